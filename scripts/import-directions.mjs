@@ -14,7 +14,7 @@ import { fileURLToPath } from "node:url";
  * @type {{ rooms: string[] }[]}
  */
 const LAYERS = [
-  /* 0 */ { rooms: ["callbacks.ts", "text.ts", "variables.ts"] },
+  /* 0 */ { rooms: ["assert.ts", "callbacks.ts", "text.ts", "variables.ts"] },
   /* 1 */ { rooms: ["errors.ts"] },
   /* 2 */ { rooms: ["clock/", "events.ts"] },
   /* 3 */ { rooms: ["node/", "observe/"] },

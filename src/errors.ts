@@ -406,14 +406,6 @@ export function markErrors(errorClass: { readonly prototype: Error }, code?: Hol
   });
 }
 
-/**
- * Throws where the code itself is wrong. These assertions stay on in production: they stand where two parts meet and a broken invariant would
- * otherwise end in a wrong lock instead of an error. `what` is a constant, so that a passing assertion builds no message.
- */
-export function assert(condition: boolean, what: string): asserts condition {
-  if (!condition) throw new Error(`bug: ${what}`);
-}
-
 /** How many of these nodes could vote on the key, by their reports. */
 export function ableToVote(nodes: readonly NodeReport[]): number {
   return nodes.filter(canVote).length;

@@ -2,21 +2,18 @@
  * The acquirer turns a call into a lease: a ticket in the local queue, a turn, and attempts until one is granted. hand-over.ts takes the lock back.
  * Queue, retry loop, protocol and leases meet here; none of them knows the others.
  */
-import { type Clock, type Entropy, type Instant, OpenCalls, sleep, within } from "../clock/clock.ts";
-import {
-  assert,
-  LeaseLostError,
-  LockerClosedError,
-  QueueFullError,
-  QuorumUnreachableError,
-} from "../errors.ts";
+import { assert } from "../assert.ts";
+import type { Clock, Entropy, Instant } from "../clock/clock.ts";
+import { sleep, within } from "../clock/latch.ts";
 import type { NodeTime } from "../clock/node-time.ts";
+import { OpenCalls } from "../clock/open-calls.ts";
+import { LeaseLostError, LockerClosedError, QueueFullError, QuorumUnreachableError } from "../errors.ts";
 import type { Events } from "../events.ts";
 import { Beats } from "../lease/beats.ts";
 import { Lease } from "../lease/lease.ts";
 import type { LeaseHome, LeaseTerms } from "../lease/terms.ts";
+import { waiterName } from "../node/client-name.ts";
 import type { Fleet, NoticeSource } from "../node/lock-node.ts";
-import { waiterName } from "../node/names.ts";
 import { checkTtl, type Settings } from "../options/settings.ts";
 import type { AttemptRequest, Denial, DetachedLock, Grant, LockProtocol } from "../protocol/contract.ts";
 import { type AcquireCall, isSingleTry } from "./call.ts";

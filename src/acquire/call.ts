@@ -3,9 +3,8 @@ import type { Clock, Instant } from "../clock/clock.ts";
 import { ttlForValidityMs, validityMs } from "../clock/validity.ts";
 import { checkSlots } from "../cluster/slots.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
-import { shown } from "../text.ts";
 import type { LeaseToken, LeaseWish } from "../lease/terms.ts";
-import { isReserved, LOCK_NAME_RULE } from "../node/names.ts";
+import { isReserved, LOCK_NAME_RULE } from "../node/key-names.ts";
 import type { SharedKeys } from "../node/lock-node.ts";
 import { checkCallOptions, KEYS_MAX } from "../options/call-options.ts";
 import { AT_LEAST_0, AT_LEAST_1, checkNote, checkOwner, number } from "../options/checks.ts";
@@ -13,6 +12,7 @@ import type { AcquireOptions, UsingOptions } from "../options/options.ts";
 import { type RetryFunction, retrying } from "../options/retry-strategies.ts";
 import { checkTtl, type Settings, TTL_MS_MIN } from "../options/settings.ts";
 import type { AttemptRequest } from "../protocol/contract.ts";
+import { shown } from "../text.ts";
 
 /** One call of acquire, checked. Its `ttlMs` and `minValidityMs` are those of the lock on the nodes, with `lockDelayMs` and `reserveMs` in them. */
 export interface AcquireCall extends AttemptRequest, LeaseWish {

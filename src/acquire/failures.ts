@@ -3,7 +3,7 @@
  * quorum, from all reports that have arrived by then. A try has three answers: acquired, held by somebody else, or unknown. None of them is ever
  * turned into another.
  */
-import { within } from "../clock/clock.ts";
+import { within } from "../clock/latch.ts";
 import {
   ableToVote,
   AcquireTimeoutError,
@@ -12,13 +12,13 @@ import {
   QueueFullError,
   QuorumUnreachableError,
 } from "../errors.ts";
-import { quoted } from "../text.ts";
+import type { Lease } from "../lease/lease.ts";
+import { ownerIn } from "../node/holder.ts";
+import { isShared } from "../node/readers.ts";
 import type { Denial } from "../protocol/contract.ts";
+import { quoted } from "../text.ts";
 import type { AcquirerContext, Acquisition } from "./acquirer.ts";
 import type { AcquireCall } from "./call.ts";
-import type { Lease } from "../lease/lease.ts";
-import { ownerIn } from "../node/names.ts";
-import { isShared } from "../node/readers.ts";
 
 /** The outcome of one attempt. */
 export type Attempt =

@@ -4,8 +4,11 @@
  * process lives, it gives the lock back when the time has come, since the ttl may be longer, and it extends a lock that has to stay for longer than the
  * nodes keep one.
  */
-import { type Clock, Fifo, type Instant, OpenCalls, sleep, type Timer } from "../clock/clock.ts";
-import { slotIn } from "../node/names.ts";
+import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import { Fifo } from "../clock/fifo.ts";
+import { sleep } from "../clock/latch.ts";
+import { OpenCalls } from "../clock/open-calls.ts";
+import { slotIn } from "../node/slot-names.ts";
 import type { HeldLock, ReleaseReport, Renewal } from "../protocol/contract.ts";
 import type { AcquireParts, Acquisition } from "./acquirer.ts";
 

@@ -8,8 +8,9 @@
  * block its other keys: later calls overtake it (see `mayGo`). To prevent starvation, each chance that it loses to overtakers closes its
  * keys to others for a while, twice as long every time.
  */
-import { type Clock, type Instant, Latch, type Timer } from "../clock/clock.ts";
-import { assert } from "../errors.ts";
+import { assert } from "../assert.ts";
+import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import { Latch } from "../clock/latch.ts";
 import type { SharedKeys } from "../node/lock-node.ts";
 import { isShared } from "../node/readers.ts";
 

@@ -3,7 +3,9 @@
  * extra connection per node, opened when a call has to wait and closed after a while without waiting calls. Safety never depends on a
  * notice: a lost, late, doubled or forged one costs time or an attempt, and a timer always runs beside it.
  */
-import { Fifo, type Instant, Latch, sleep, type Timer } from "../clock/clock.ts";
+import type { Instant, Timer } from "../clock/clock.ts";
+import { Fifo } from "../clock/fifo.ts";
+import { Latch, sleep } from "../clock/latch.ts";
 import type { NoticeSource, SharedKeys } from "../node/lock-node.ts";
 import type { LinePlace } from "../protocol/contract.ts";
 import type { AcquirerContext } from "./acquirer.ts";

@@ -2,8 +2,9 @@
  * The retry loop of one call: asks the nodes, sleeps until a notice or a timer, and asks again, until the lock is granted, the time is over
  * or the caller gives up. The loop decides nothing about safety.
  */
-import { type Ends, type Instant, sleep, within } from "../clock/clock.ts";
-import { assert } from "../errors.ts";
+import { assert } from "../assert.ts";
+import type { Instant } from "../clock/clock.ts";
+import { type Ends, sleep, within } from "../clock/latch.ts";
 import type { AttemptWay, Denial, Grant, LinePlace } from "../protocol/contract.ts";
 import type { AcquireParts, Acquisition } from "./acquirer.ts";
 import { delayMs, ignoresNoticesMs, isContested, ROUND_TRIP_MS_MIN, waitsForHolder } from "./backoff.ts";

@@ -1,6 +1,6 @@
 /** What one server says of itself, over a connection of its own that is closed again. */
 import type { NodeInput } from "../index.ts";
-import { MARKER_KEY } from "../node/names.ts";
+import { MARKER_KEY } from "../node/key-names.ts";
 import type { Marker } from "../node/lock-node.ts";
 import { parseMarker } from "../node/marker-text.ts";
 import { clientOf, nameOf, withoutCredentials } from "./node-client.ts";

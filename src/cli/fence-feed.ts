@@ -6,7 +6,7 @@
 import type { Redis } from "ioredis";
 
 import type { NodeInput } from "../index.ts";
-import { FENCE_SUFFIX, fenceKey } from "../node/names.ts";
+import { FENCE_SUFFIX, fenceKey } from "../node/key-names.ts";
 import { clientOf } from "./node-client.ts";
 
 const CHANNEL = "__redis__:invalidate";

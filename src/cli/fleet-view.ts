@@ -3,7 +3,8 @@
  * functions; `fleet-reader.ts` asks them. `list`, `top`, `serve`, `release` and `inspect` show it. For people, never for decisions of a program.
  */
 import type { FleetNodeState } from "../index.ts";
-import { fenceIn, noteIn, ownerIn, slotIn } from "../node/names.ts";
+import { fenceIn, noteIn, ownerIn } from "../node/holder.ts";
+import { slotIn } from "../node/slot-names.ts";
 import { quorumOf } from "../quorum/tally.ts";
 import type { Standing } from "./verdict.ts";
 

@@ -1,7 +1,7 @@
 /** `holdfast inspect`: who holds a key, node by node. */
 import type { Inspection, Locker, LockerOptions, NodeInspection, SemaphoreInspection } from "../index.ts";
+import { withoutNote } from "../node/holder.ts";
 import { counted, printableJson } from "../text.ts";
-import { withoutNote } from "../node/names.ts";
 import type { Command } from "./command.ts";
 import { EXIT } from "./exit.ts";
 import { NODE_FLAGS, oneKey, parsed, span, withLocker } from "./flags.ts";

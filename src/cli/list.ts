@@ -1,4 +1,5 @@
 /** `holdfast list`: every lock on the fleet. */
+import { slotIn } from "../node/slot-names.ts";
 import { printableJson } from "../text.ts";
 import type { Command } from "./command.ts";
 import { argument, EXIT, UsageError } from "./exit.ts";
@@ -23,7 +24,6 @@ import {
   permitCells,
   permitRemarks,
 } from "./lock-rows.ts";
-import { slotIn } from "../node/names.ts";
 import type { Progress } from "./node-reader.ts";
 import type { Terminal } from "./terminal.ts";
 

@@ -1,8 +1,8 @@
 /** Locks and nodes as lines for people. What comes from keys, owners and servers is made printable here, and nowhere else. */
+import { slotIn } from "../node/slot-names.ts";
 import { span } from "./flags.ts";
 import { dissentersOf, type FleetView, type LockView, type NodeView, type Waiting } from "./fleet-view.ts";
 import { type Column, printable } from "./layout.ts";
-import { slotIn } from "../node/names.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Of those who wait, so many are named. */

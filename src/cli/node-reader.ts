@@ -3,19 +3,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Redis, RedisOptions } from "ioredis";
 
-import { messageOf } from "../text.ts";
 import type { NodeInput } from "../index.ts";
-import {
-  FENCE_KEY_PATTERN,
-  fenceKey,
-  lineKey,
-  lockOfFence,
-  PROBE_PREFIX,
-  readersKey,
-} from "../node/names.ts";
+import { FENCE_KEY_PATTERN, fenceKey, lineKey, lockOfFence, PROBE_PREFIX, readersKey } from "../node/key-names.ts";
 import { keySnapshotOf } from "../node/lock-record.ts";
 import { READERS } from "../node/readers.ts";
 import { keyPrefixOf } from "../redis/transport.ts";
+import { messageOf } from "../text.ts";
 import { FenceFeed } from "./fence-feed.ts";
 import type { KeySighting, NodeView } from "./fleet-view.ts";
 import { clientOf, nameOf, PATIENCE_MS, withoutCredentials } from "./node-client.ts";

@@ -3,9 +3,9 @@
  * it back. Whoever came after the person had looked is another holder, and keeps the lock (S7).
  */
 import { LeaseLostError, type Locker } from "../index.ts";
-import { messageOf } from "../text.ts";
-import { fenceIn } from "../node/names.ts";
+import { fenceIn } from "../node/holder.ts";
 import { READERS } from "../node/readers.ts";
+import { messageOf } from "../text.ts";
 import type { LockView } from "./fleet-view.ts";
 import { printable } from "./layout.ts";
 

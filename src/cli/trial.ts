@@ -5,24 +5,24 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { validityMs } from "../clock/validity.ts";
-import { Latch } from "../clock/clock.ts";
+import { Latch } from "../clock/latch.ts";
 import { SystemClock } from "../clock/system-clock.ts";
-import type { LockerOptions } from "../index.ts";
-import { machine } from "../locker/environment.ts";
-import { messageOf } from "../text.ts";
-import { Events } from "../events.ts";
-import type { AttemptRequest } from "../protocol/contract.ts";
-import type { NodeInput } from "../redis/connection.ts";
-import { noticeChannel, PROBE_PREFIX } from "../node/names.ts";
-import type { FleetNodeState, LockNode } from "../node/lock-node.ts";
-import { NEUTRAL_ADMISSION } from "../node/node-admission.ts";
+import { validityMs } from "../clock/validity.ts";
 import { Slot } from "../cluster/slot-node.ts";
+import { Events } from "../events.ts";
 import { serverOf } from "../fleet/node-status.ts";
 import { RedisNode } from "../fleet/redis-node.ts";
+import type { LockerOptions } from "../index.ts";
+import { machine } from "../locker/environment.ts";
+import { Shard } from "../locker/shard.ts";
+import { noticeChannel, PROBE_PREFIX } from "../node/key-names.ts";
+import type { FleetNodeState, LockNode } from "../node/lock-node.ts";
+import { NEUTRAL_ADMISSION } from "../node/node-admission.ts";
 import { resolveOptions, type Settings } from "../options/settings.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
-import { Shard } from "../locker/shard.ts";
+import type { AttemptRequest } from "../protocol/contract.ts";
+import type { NodeInput } from "../redis/connection.ts";
+import { messageOf } from "../text.ts";
 import { FleetReader } from "./fleet-reader.ts";
 import { clientOf, nameOf } from "./node-client.ts";
 import { fleetSizeIn, mayShareLocks, partWords } from "./part-of-fleet.ts";

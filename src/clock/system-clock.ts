@@ -3,12 +3,13 @@
  * suspended, the wall clock may step. Elapsed time follows the monotonic clock and adds every forward jump of the wall or the
  * boot clock against it, so it is never behind any of the three; a step back of the wall clock changes nothing. A step forward makes
  * leases end early: safe, and reported through `onJump`. Where the nodes' clocks run faster than all three (NTP slews the three
- * together, see node-time.ts), elapsed time runs as fast as the nodes' clocks.
+ * together, see rate-watch.ts), elapsed time runs as fast as the nodes' clocks.
  */
+import { assert } from "../assert.ts";
 import { outside } from "../callbacks.ts";
-import { assert } from "../errors.ts";
 import { messageOf } from "../text.ts";
-import { type Clock, type Instant, type Paced, type Timer, TimerQueue } from "./clock.ts";
+import type { Clock, Instant, Paced, Timer } from "./clock.ts";
+import { TimerQueue } from "./timer-queue.ts";
 
 /** The clocks of a machine, in ms, and its timers. */
 export interface ClockSource {

@@ -2,7 +2,8 @@
  * A clock that stands still until its owner advances it, and then goes from event to event: ten seconds of leases and timeouts pass in
  * microseconds, in the same order every time. For tests and simulations of the code that production runs.
  */
-import { type Clock, type Instant, type Timer, TimerQueue } from "./clock.ts";
+import type { Clock, Instant, Timer } from "./clock.ts";
+import { TimerQueue } from "./timer-queue.ts";
 
 export class VirtualClock implements Clock {
   readonly #queue = new TimerQueue();

@@ -2,8 +2,11 @@
  * Cluster mode: one Redis Cluster, whose masters share the hash slots. Each slot in use has the protocol of a single server (slot-node.ts); this
  * file finds the slot of a call, and speaks for the masters where the whole fleet is meant.
  */
-import { type Instant, sleep, type Timer, within } from "../clock/clock.ts";
+import type { Instant, Timer } from "../clock/clock.ts";
+import { sleep, within } from "../clock/latch.ts";
 import { ConfigError } from "../errors.ts";
+import { remedyFor, withRemedy } from "../fleet/remedies.ts";
+import { noticeChannel } from "../node/key-names.ts";
 import type { Fleet, FleetNodeState, LeaveRequest, LockNode, NoticeSource, Vote } from "../node/lock-node.ts";
 import type {
   Adoption,
@@ -14,9 +17,7 @@ import type {
   Grant,
   LockProtocol,
 } from "../protocol/contract.ts";
-import { noticeChannel } from "../node/names.ts";
 import { type Listener, type NodeInput, NOT_CONNECTED_YET } from "../redis/connection.ts";
-import { remedyFor, withRemedy } from "../fleet/remedies.ts";
 import { keyPrefixOf } from "../redis/transport.ts";
 import type { ServerLink } from "./server-link.ts";
 import { declareSlots, type MetMaster, UnusedSlots } from "./slot-admissions.ts";

@@ -5,8 +5,8 @@
 import calculateSlot from "cluster-key-slot";
 
 import { OptionRangeError } from "../errors.ts";
+import { canShareSlot } from "../node/key-names.ts";
 import { shown } from "../text.ts";
-import { canShareSlot } from "../node/names.ts";
 
 export const SLOT_COUNT = 16_384;
 

@@ -2,20 +2,21 @@
  * The Redis servers of one locker: their life from the first dial to the last close, and the events about their states. The admission
  * (admission.ts) decides which of them may vote.
  */
-import { type Clock, type Instant, Latch } from "../clock/clock.ts";
+import type { Clock, Instant } from "../clock/clock.ts";
+import { Latch } from "../clock/latch.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import { leadMs } from "../clock/validity.ts";
 import { ConfigError } from "../errors.ts";
 import type { Events } from "../events.ts";
-import type { OwnKeys } from "../node/names.ts";
+import type { OwnKeys } from "../node/key-names.ts";
 import type { Fleet, FleetNodeState } from "../node/lock-node.ts";
 import type { KeptTerms } from "../node/stored-keys.ts";
+import type { ConnectionTimes } from "../redis/connection.ts";
+import type { Transport } from "../redis/transport.ts";
 import { Admission, type AdmissionTerms } from "./admission.ts";
 import { Checkups } from "./checkups.ts";
-import type { ConnectionTimes } from "../redis/connection.ts";
 import { serverOf } from "./node-status.ts";
 import { RedisNode } from "./redis-node.ts";
-import type { Transport } from "../redis/transport.ts";
 import type { ReplicaTerms } from "./replica-wait.ts";
 import type { ServerInfo } from "./server-info.ts";
 

@@ -1,8 +1,7 @@
 /** The scripts that a node runs, with their digests. */
 import { createHash } from "node:crypto";
 
-import { FENCE_KEY_PATTERN, isFenceKey } from "../node/names.ts";
-import type { Connection, Script } from "../redis/connection.ts";
+import { FENCE_KEY_PATTERN, isFenceKey } from "../node/key-names.ts";
 import {
   ADMIT_SCRIPT,
   FORGET_SCRIPT,
@@ -11,6 +10,7 @@ import {
   SPENT_SCRIPT,
   VOTE_SCRIPT,
 } from "../node/scripts.ts";
+import type { Connection, Script } from "../redis/connection.ts";
 
 function scriptOf(lua: string): Script {
   return { lua, sha: createHash("sha1").update(lua).digest("hex") };

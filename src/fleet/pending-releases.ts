@@ -4,8 +4,8 @@
  * tombstone is not final, since it cannot stop a late acquire: its proposal was too far ahead of the node's time (a client whose clock had
  * just jumped; found by simulation, seed 7175), or the node could not write the tombstone (R2).
  */
+import { assert } from "../assert.ts";
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
-import { assert } from "../errors.ts";
 import type { ReleaseRequest, Vote } from "../node/lock-node.ts";
 
 interface PendingRelease {

@@ -4,8 +4,7 @@
  */
 import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
-import { messageOf } from "../text.ts";
-import { noticeChannel, OWN_KEYS } from "../node/names.ts";
+import { noticeChannel, OWN_KEYS } from "../node/key-names.ts";
 import type {
   Faulted,
   Granted,
@@ -17,20 +16,7 @@ import type {
   Vote,
 } from "../node/lock-node.ts";
 import type { Admission, AdmitRequest } from "../node/node-admission.ts";
-import { PendingReleases } from "./pending-releases.ts";
-import {
-  type Connection,
-  type Script,
-  ConnectionEndedError,
-  isMendedByRedial,
-  type Listener,
-} from "../redis/connection.ts";
-import type { FleetTerms } from "./fleet.ts";
-import { MemoryWatch } from "./memory-watch.ts";
-import { type NodeStatus, CurrentStatus, type StatusTerms } from "./node-status.ts";
-import { faultOf, oddReply, unsent, withRemedy } from "./remedies.ts";
-import { type Lack, lackOf, type ReplicaTerms, ReplicaWatch } from "./replica-wait.ts";
-import { type Answer, RequestBatcher } from "./request-batcher.ts";
+import { decodeAdmission, decodeSnapshot, decodeSpent } from "../node/replies.ts";
 import {
   admissionWire,
   admitCall,
@@ -49,11 +35,25 @@ import {
   type Wire,
   wireOf,
 } from "../node/script-codec.ts";
-import { decodeAdmission, decodeSnapshot, decodeSpent } from "../node/replies.ts";
-import { ADMIT, FORGET, INSPECT, loadVote, resetFences, SPENT, VOTE } from "./node-scripts.ts";
-import { SpentRecords } from "./spent-records.ts";
-import { readServerAgain, readServerInfo, type ServerInfo, weaknessOf } from "./server-info.ts";
+import {
+  type Connection,
+  type Script,
+  ConnectionEndedError,
+  isMendedByRedial,
+  type Listener,
+} from "../redis/connection.ts";
 import type { Transport } from "../redis/transport.ts";
+import { messageOf } from "../text.ts";
+import type { FleetTerms } from "./fleet.ts";
+import { MemoryWatch } from "./memory-watch.ts";
+import { ADMIT, FORGET, INSPECT, loadVote, resetFences, SPENT, VOTE } from "./node-scripts.ts";
+import { type NodeStatus, CurrentStatus, type StatusTerms } from "./node-status.ts";
+import { PendingReleases } from "./pending-releases.ts";
+import { faultOf, oddReply, unsent, withRemedy } from "./remedies.ts";
+import { type Lack, lackOf, type ReplicaTerms, ReplicaWatch } from "./replica-wait.ts";
+import { type Answer, RequestBatcher } from "./request-batcher.ts";
+import { readServerAgain, readServerInfo, type ServerInfo, weaknessOf } from "./server-info.ts";
+import { SpentRecords } from "./spent-records.ts";
 
 export interface RedisNodeEvents {
   /** The server introduced itself, for the first time on a connection or again. */

@@ -2,7 +2,8 @@
  * Batches the requests to one node: the requests of one turn of the event loop share a script call. A single request is sent at the end of
  * its turn and waits for no other. The queue is bounded: a node that does not answer costs a full queue, not memory.
  */
-import { Fifo, nextMicrotask } from "../clock/clock.ts";
+import { nextMicrotask } from "../clock/clock.ts";
+import { Fifo } from "../clock/fifo.ts";
 import { notAsked } from "../node/faults.ts";
 import type { Vote } from "../node/lock-node.ts";
 import { type EncodedRequest, LOCKS_PER_CALL_MAX } from "../node/script-codec.ts";

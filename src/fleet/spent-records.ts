@@ -2,7 +2,8 @@
  * N11: the records of released locks. A record would stay for a day, in case the clock of its server goes back. Clients note the keys that they have released in a
  * queue on the server. An hour later the floor of the server takes the place of the records, so a million locks a day, each on a key of its own, leave nothing.
  */
-import { type Clock, type Instant, within } from "../clock/clock.ts";
+import type { Clock, Instant } from "../clock/clock.ts";
+import { within } from "../clock/latch.ts";
 import type { ReleaseRequest } from "../node/lock-node.ts";
 import type { ForgetRequest } from "../node/node-state.ts";
 import type { decodeSpent } from "../node/replies.ts";

@@ -2,10 +2,12 @@
  * The extensions of one lease, one at a time: when its holder asks, and in time by itself (rule K3), which is when a third of the ttl has gone, and
  * again soon after an extension that failed, until the validity ends. A lease that nobody extends has no extender.
  */
-import { type Clock, type Instant, sleep, type Timer } from "../clock/clock.ts";
-import { assert, type NodeReport, QuorumUnreachableError } from "../errors.ts";
-import { quoted } from "../text.ts";
+import { assert } from "../assert.ts";
+import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import { sleep } from "../clock/latch.ts";
+import { type NodeReport, QuorumUnreachableError } from "../errors.ts";
 import type { LockKeeper, NodeAnswers, Renewal } from "../protocol/contract.ts";
+import { quoted } from "../text.ts";
 import type { Place } from "./beats.ts";
 import type { Lease } from "./lease.ts";
 import type { ExtendableLock, LeaseTerms } from "./terms.ts";

@@ -3,10 +3,11 @@
  * The lock as its user sees it. The lease computes from the clock whether it is held, at the moment of asking (rule K1), and never remembers
  * the answer. A local timer aborts its signal before the validity ends, whatever the network does (K2). A lost lease stays lost.
  */
+import { assert } from "../assert.ts";
 import { OwnAbort } from "../callbacks.ts";
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { guardMs } from "../clock/validity.ts";
-import { assert, LeaseLostError, type LossCause, OptionRangeError } from "../errors.ts";
+import { LeaseLostError, type LossCause, OptionRangeError } from "../errors.ts";
 import type { Grant, NodeAnswers, ReleaseReport } from "../protocol/contract.ts";
 import { Extender } from "./extender.ts";
 import type { ExtendableLock, LeaseTerms, LeaseToken, ReleaseOptions } from "./terms.ts";

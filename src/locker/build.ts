@@ -4,12 +4,13 @@
  */
 import type { AcquirerContext } from "../acquire/acquirer.ts";
 import type { Clock, Paced } from "../clock/clock.ts";
-import { NodeTime, RateWatch } from "../clock/node-time.ts";
+import { NodeTime } from "../clock/node-time.ts";
+import { RateWatch } from "../clock/rate-watch.ts";
 import { leadMs } from "../clock/validity.ts";
 import { Cluster } from "../cluster/cluster.ts";
 import { type FleetTerms, RedisFleet } from "../fleet/fleet.ts";
 import { FORGET_AFTER_MS } from "../fleet/spent-records.ts";
-import { clientName } from "../node/names.ts";
+import { clientName } from "../node/client-name.ts";
 import type { Fleet, LockNode, NoticeSource } from "../node/lock-node.ts";
 import { memoryFleet } from "../node/memory-node.ts";
 import { AttemptLimit } from "../protocol/attempt-limit.ts";

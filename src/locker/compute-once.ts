@@ -3,7 +3,8 @@
  * wait until the key is free, take nothing, and look again. Callers of this process share the look after a wait, and the value of a calculation here.
  */
 import { type AcquireCall, checkKey } from "../acquire/call.ts";
-import { type Instant, within } from "../clock/clock.ts";
+import type { Instant } from "../clock/clock.ts";
+import { within } from "../clock/latch.ts";
 import { AcquireTimeoutError, DeadlockError, type NodeReport, QuorumUnreachableError } from "../errors.ts";
 import { type ComputeWork, computeTerms } from "../options/call-options.ts";
 import type { ComputeOptions } from "../options/options.ts";

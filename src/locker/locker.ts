@@ -16,11 +16,11 @@ import { setMaxListeners } from "node:events";
 
 import { type AcquireCall, checkKey, checkToken, NO_OPTIONS, nodeKeyOf } from "../acquire/call.ts";
 import type { Attempt } from "../acquire/failures.ts";
-import { Latch } from "../clock/clock.ts";
+import { Latch } from "../clock/latch.ts";
 import { OptionRangeError } from "../errors.ts";
 import { Lease } from "../lease/lease.ts";
 import type { LeaseToken } from "../lease/terms.ts";
-import { ownerIn } from "../node/names.ts";
+import { ownerIn } from "../node/holder.ts";
 import type { Inspection } from "../node/inspection.ts";
 import type { FleetNodeState } from "../node/lock-node.ts";
 import {
@@ -49,8 +49,8 @@ import { type Environment, type LockerParts, machine, partsOf } from "./environm
 import { lead, type Term } from "./leader/lead.ts";
 import { changesOf, type Leader, leaderIn } from "./leader/leader-of.ts";
 import { type Locks, NamedLock, pathOf, Workspace } from "./named-lock.ts";
-import { Remembered } from "./remembered.ts";
 import { oncePer, type OncePer, type OncePerOptions } from "./once-per.ts";
+import { Remembered } from "./remembered.ts";
 import { permitsOf, Semaphore } from "./semaphore/semaphore.ts";
 import type { Shards } from "./shard.ts";
 import { outerLeaseOf, tenuresOf, workUnder, workWithin } from "./using.ts";

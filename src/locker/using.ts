@@ -8,13 +8,13 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 
 import type { AcquireCall } from "../acquire/call.ts";
-import { OpenCalls } from "../clock/clock.ts";
+import { OpenCalls } from "../clock/open-calls.ts";
 import { ConfigError, DeadlockError, LeaseLostError, OptionRangeError, UpgradeError } from "../errors.ts";
-import { shown } from "../text.ts";
 import { Lease } from "../lease/lease.ts";
 import type { ReleaseOptions } from "../lease/terms.ts";
 import { isShared } from "../node/readers.ts";
 import type { UsingOptions } from "../options/options.ts";
+import { shown } from "../text.ts";
 import type { LockerParts } from "./environment.ts";
 import type { Shards } from "./shard.ts";
 

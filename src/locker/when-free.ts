@@ -5,10 +5,11 @@
 import { nodeKeyOf } from "../acquire/call.ts";
 import type { NoticeSubscription } from "../acquire/release-notices.ts";
 import { outside } from "../callbacks.ts";
-import { type Instant, type Latch, latchForAnswers, sleep, type Timer } from "../clock/clock.ts";
+import type { Instant, Timer } from "../clock/clock.ts";
+import { type Latch, latchForAnswers, sleep } from "../clock/latch.ts";
 import { ConfigError, type NodeReport, QueueFullError, QuorumUnreachableError } from "../errors.ts";
+import { holderOf } from "../node/holder.ts";
 import type { AcquireRequest, Vote } from "../node/lock-node.ts";
-import { holderOf } from "../node/names.ts";
 import { freeTerms } from "../options/call-options.ts";
 import type { FreeOptions } from "../options/options.ts";
 import { reportsOf } from "../protocol/report.ts";

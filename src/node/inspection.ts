@@ -1,6 +1,7 @@
 /** Reads keys on all nodes, and writes nothing: shows a person who holds a key, and which nodes would vote. */
-import { type Clock, latchForAnswers } from "../clock/clock.ts";
-import { fenceIn, noteIn } from "./names.ts";
+import type { Clock } from "../clock/clock.ts";
+import { latchForAnswers } from "../clock/latch.ts";
+import { fenceIn, noteIn } from "./holder.ts";
 import type { Faulted, Fleet, FleetNodeState, LockNode, NodeSnapshot } from "./lock-node.ts";
 
 /** The holder of a key, as the nodes report it. Result of `locker.inspect`. */

@@ -3,8 +3,9 @@
  * A2, Q1–Q4, J1–J6). The Lua in lua/ must do the same; a test drives both with the same requests and compares the answers. Time is an
  * argument. The memory mode and simulated nodes use this class.
  */
+import { assert } from "../assert.ts";
 import { QUARANTINE_TTL_MS_MAX } from "../clock/validity.ts";
-import { assert } from "../errors.ts";
+import { KEEPABLE } from "./client-name.ts";
 import { failed } from "./faults.ts";
 import type {
   AcquireRequest,
@@ -29,7 +30,6 @@ import {
 } from "./node-admission.ts";
 import { isShared, READERS } from "./readers.ts";
 import { type KeptTerms, StoredKey } from "./stored-keys.ts";
-import { KEEPABLE } from "./names.ts";
 import { KEPT_FOR_WRITER_MS, type Tell } from "./waiting-lines.ts";
 
 /** The client's terms, which every script call carries besides its requests. */

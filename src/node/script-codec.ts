@@ -2,21 +2,12 @@
  * Encodes requests as arguments of the scripts in scripts.ts, as the text that travels: a request to five nodes is encoded once, and a call of sixty
  * requests is the concatenation of their encodings. A call that was granted is decoded here, too; every other reply in replies.ts.
  */
-import {
-  digitsOf,
-  FENCE_SUFFIX,
-  fenceKey,
-  LINE_SUFFIX,
-  MARKER_KEY,
-  OWN_KEYS,
-  type OwnKeys,
-  readersKey,
-  taggedKey,
-} from "./names.ts";
+import { digitsOf } from "./holder.ts";
+import { FENCE_SUFFIX, fenceKey, LINE_SUFFIX, MARKER_KEY, OWN_KEYS, type OwnKeys, readersKey, taggedKey } from "./key-names.ts";
 import type { AcquireRequest, Extended, ExtendedWire, Request, Vote } from "./lock-node.ts";
+import type { KnownNode } from "./marker-text.ts";
 import type { AdmitRequest } from "./node-admission.ts";
 import type { ForgetRequest, NodeTerms } from "./node-state.ts";
-import type { KnownNode } from "./marker-text.ts";
 import { ADMIT, CALL_HEAD, type Fields, REQUEST, type ValuesOf, WAITING_LETTER } from "./opcodes.ts";
 import { isInteger, votesOf } from "./replies.ts";
 

@@ -2,7 +2,7 @@
  * What a node stores for a lock: its holder, record, readers and line, each until Redis deletes it (rules N9, N10, E3, R1, R2, J1 to J4). Part of
  * node-state.ts, which decides about requests.
  */
-import { assert } from "../errors.ts";
+import { assert } from "../assert.ts";
 import type { AcquireRequest, ExtendRequest, NodeSnapshot, Waiter } from "./lock-node.ts";
 import { type KeyState, keyStateOf, type LockRecord } from "./lock-record.ts";
 import { Readers, READERS } from "./readers.ts";

@@ -2,8 +2,8 @@
 import { defaultMaxListeners, getMaxListeners, setMaxListeners } from "node:events";
 
 import { ConfigError, OptionRangeError } from "../errors.ts";
+import { mayBeNote, mayBeOwner } from "../node/holder.ts";
 import { shown } from "../text.ts";
-import { mayBeNote, mayBeOwner } from "../node/names.ts";
 import { didYouMean } from "./suggestion.ts";
 
 /** The names of options; a missing one does not compile. */

@@ -8,8 +8,10 @@
  * No more than are needed begin: whatever is under way lives for as long as the garbage collector takes to come twice, and then costs as much again. With
  * 1,024 instead of 256, a burst of 30,000 locks took 1.3 times the processor time.
  */
-import { type Clock, Fifo, type Instant, patiently, type Timer } from "../clock/clock.ts";
-import { assert } from "../errors.ts";
+import { assert } from "../assert.ts";
+import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import { Fifo } from "../clock/fifo.ts";
+import { patiently } from "../clock/patiently.ts";
 
 /** So few that slow nodes answer all of them in some 30 ms. */
 const ATTEMPTS_MAX = 1_024;

@@ -2,7 +2,9 @@
  * A lock that the nodes granted to this client, and the operations on it: extend (K3, K4, E2), verify, release (K5), hand over (X1), adopt
  * (H1). The same object undoes a failed attempt (C5), since for the nodes both are releases.
  */
-import { type Clock, deadline, type Entropy, type Instant, type Timer, within } from "../clock/clock.ts";
+import { assert } from "../assert.ts";
+import { type Clock, deadline, type Entropy, type Instant, type Timer } from "../clock/clock.ts";
+import { within } from "../clock/latch.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import {
   agreeing,
@@ -11,17 +13,17 @@ import {
   validityMs,
   type ValidityRules,
 } from "../clock/validity.ts";
+import type { NodeReport } from "../errors.ts";
+import { readAll } from "../node/inspection.ts";
+import type { Extended, ExtendRequest, Request, SharedKeys, Vote } from "../node/lock-node.ts";
+import { isHeldBy } from "../node/readers.ts";
 import type { AttemptLimit } from "./attempt-limit.ts";
+import type { Adoption, AttemptRequest, HandOver, HeldLock, ReleaseReport, Renewal } from "./contract.ts";
 import type { VotingProtocol } from "./lock-protocol.ts";
 import { NodeStandings } from "./node-standings.ts";
 import type { Proposals } from "./proposals.ts";
-import type { Ballot, Voters } from "./voters.ts";
-import { assert, type NodeReport } from "../errors.ts";
-import type { Adoption, AttemptRequest, HandOver, HeldLock, ReleaseReport, Renewal } from "./contract.ts";
-import type { Extended, ExtendRequest, Request, SharedKeys, Vote } from "../node/lock-node.ts";
-import { readAll } from "../node/inspection.ts";
-import { isHeldBy } from "../node/readers.ts";
 import { reportsOf } from "./report.ts";
+import type { Ballot, Voters } from "./voters.ts";
 
 const NO_NODES: readonly string[] = [];
 const NO_INDICES: readonly number[] = [];

@@ -2,11 +2,12 @@
  * One attempt to acquire, in every mode (rules C1–C6, X1): propose, ask, read the clock again, grant or undo. This file does not know how
  * nodes are asked and counted (quorum/, single/), nor how calls wait between attempts (acquire/).
  */
+import { assert } from "../assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import { agreeing, validityMs } from "../clock/validity.ts";
-import { assert, type NodeReport } from "../errors.ts";
+import type { NodeReport } from "../errors.ts";
+import { holderOf } from "../node/holder.ts";
 import type { AcquireRequest, Request, SharedKeys, Vote, Waiter } from "../node/lock-node.ts";
-import { holderOf } from "../node/names.ts";
 import type {
   Adoption,
   AttemptRequest,

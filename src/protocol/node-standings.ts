@@ -1,5 +1,5 @@
 /** What this client knows of one holder value on each node, as votes come in (E2, C5, K4). */
-import { assert } from "../errors.ts";
+import { assert } from "../assert.ts";
 import type { Vote } from "../node/lock-node.ts";
 
 /**

@@ -3,7 +3,7 @@
  * time. Two proposals of one client for one key are never equal. A proposal that is too small costs a round trip and no more: safety comes
  * from the nodes.
  */
-import { assert } from "../errors.ts";
+import { assert } from "../assert.ts";
 
 /** Fences ahead of the nodes' time are rare and at most B ahead, so only extreme load comes near this limit. */
 const REMEMBERED_KEYS_MAX = 10_000;

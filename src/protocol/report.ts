@@ -5,8 +5,8 @@
 import { medianOf } from "../clock/node-time.ts";
 import { leadMs } from "../clock/validity.ts";
 import { canVote, type NodeReport } from "../errors.ts";
+import { ownerIn } from "../node/holder.ts";
 import type { FleetNodeState, Granted, LockNode, Refused, Vote } from "../node/lock-node.ts";
-import { ownerIn } from "../node/names.ts";
 import { printable, printableJson } from "../text.ts";
 import type { Denial, RefusalKind } from "./contract.ts";
 import type { Ballot } from "./voters.ts";

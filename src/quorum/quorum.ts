@@ -2,10 +2,10 @@
  * Quorum mode: asks many independent nodes at once; their majority decides. One lost or hung node changes nothing: a round settles at the moment of the
  * verdict, and votes after it go to `late`. Knows nothing of locks.
  */
+import { assert } from "../assert.ts";
 import { type Clock, deadline, type Instant, type Timer } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import { agreeing } from "../clock/validity.ts";
-import { assert } from "../errors.ts";
 import { notAsked, timedOut } from "../node/faults.ts";
 import type { Granted, LockNode, Vote } from "../node/lock-node.ts";
 import { silenceEnds } from "../protocol/silence.ts";

@@ -3,17 +3,11 @@
  * rest: the times of dials, timeouts, silence, the requests of a session that ends, and the replacement of a session whose server answers but
  * is of no use (a replica, a wrong password). The new session is opened before the old one ends.
  */
-import {
-  type Clock,
-  deadline,
-  type Instant,
-  nextMicrotask,
-  patiently,
-  sleep,
-  type Timer,
-  within,
-} from "../clock/clock.ts";
 import { outside } from "../callbacks.ts";
+import { type Clock, deadline, type Instant, nextMicrotask, type Timer } from "../clock/clock.ts";
+import { sleep, within } from "../clock/latch.ts";
+import { patiently } from "../clock/patiently.ts";
+import { argumentsOf, type Wire } from "../node/script-codec.ts";
 import { messageOf } from "../text.ts";
 import {
   type Answered,
@@ -30,7 +24,6 @@ import {
   type Session,
   SESSION_DONE,
 } from "./connection.ts";
-import { argumentsOf, type Wire } from "../node/script-codec.ts";
 
 /** The pause before a server that loads its data is asked again. */
 const LOADING_MS = 100;

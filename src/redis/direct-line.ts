@@ -5,7 +5,8 @@
  */
 import type { Socket } from "node:net";
 
-import { Fifo, nextMicrotask } from "../clock/clock.ts";
+import { nextMicrotask } from "../clock/clock.ts";
+import { Fifo } from "../clock/fifo.ts";
 import { commandOf } from "../node/script-codec.ts";
 import { type Answered, ConnectionEndedError, type Failed } from "./connection.ts";
 

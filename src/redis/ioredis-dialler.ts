@@ -8,10 +8,13 @@ import { Socket } from "node:net";
 
 import type { Redis, RedisOptions } from "ioredis";
 
-import { type Clock, type Instant, patiently } from "../clock/clock.ts";
 import { heeded } from "../callbacks.ts";
+import type { Clock, Instant } from "../clock/clock.ts";
+import { patiently } from "../clock/patiently.ts";
 import { ConfigError } from "../errors.ts";
+import { argumentsOf, commandOf, scriptCommand, type Wire } from "../node/script-codec.ts";
 import { messageOf } from "../text.ts";
+import { addressOf, profile } from "./client-options.ts";
 import {
   type Answered,
   type ClientAdapter,
@@ -27,13 +30,11 @@ import {
   SESSION_DONE,
   type SessionTerms,
 } from "./connection.ts";
-import { addressOf, profile } from "./client-options.ts";
 import { dialInTurn } from "./dial-turns.ts";
+import { DirectLine } from "./direct-line.ts";
 import { ioredis } from "./ioredis.ts";
 import { lossOf, noteLost, noteReached } from "./lost-servers.ts";
 import { escapedUrl } from "./redis-url.ts";
-import { DirectLine } from "./direct-line.ts";
-import { argumentsOf, commandOf, scriptCommand, type Wire } from "../node/script-codec.ts";
 import { endingSentinels, SentinelTurns } from "./sentinels.ts";
 
 /** A node that is no adapter. */

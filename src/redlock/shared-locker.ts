@@ -9,8 +9,8 @@
  * from time to time: the locker would dial for ever, and keep the process alive.
  */
 import { outside } from "../callbacks.ts";
-import { OpenCalls } from "../clock/clock.ts";
 import { unlessIdle } from "../clock/machine-clocks.ts";
+import { OpenCalls } from "../clock/open-calls.ts";
 import { LockerClosedError } from "../errors.ts";
 import type { Locker } from "../locker/locker.ts";
 import type { RedlockClient } from "./errors.ts";

@@ -1,10 +1,10 @@
 /** Single mode: one node, one request, one vote. The same contract as a quorum, with nothing to count. */
+import { assert } from "../assert.ts";
 import { type Clock, deadline, type Instant, type Timer } from "../clock/clock.ts";
-import { assert } from "../errors.ts";
-import { silenceEnds } from "../protocol/silence.ts";
-import type { Ballot, Voters, Poll } from "../protocol/voters.ts";
 import { timedOut } from "../node/faults.ts";
 import type { LockNode, Request, Vote } from "../node/lock-node.ts";
+import { silenceEnds } from "../protocol/silence.ts";
+import type { Ballot, Voters, Poll } from "../protocol/voters.ts";
 
 const DONE = Promise.resolve();
 const ASKED = [true] as const;

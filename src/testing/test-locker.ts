@@ -12,13 +12,14 @@ import {
   type NodeReport,
   QuorumUnreachableError,
 } from "../errors.ts";
-import { quoted, shown } from "../text.ts";
 import type { Lease } from "../lease/lease.ts";
 import { type Environment, machine } from "../locker/environment.ts";
 import { Locker } from "../locker/locker.ts";
-import { MemoryNode } from "../node/memory-node.ts";
-import { holderOf, slotIn } from "../node/names.ts";
 import type { OncePer, OncePerOptions } from "../locker/once-per.ts";
+import { holderOf } from "../node/holder.ts";
+import { MemoryNode } from "../node/memory-node.ts";
+import { slotIn } from "../node/slot-names.ts";
+import { oneOf } from "../options/checks.ts";
 import type {
   AcquireOptions,
   CloseOptions,
@@ -26,7 +27,7 @@ import type {
   Period,
   UsingOptions,
 } from "../options/options.ts";
-import { oneOf } from "../options/checks.ts";
+import { quoted, shown } from "../text.ts";
 
 /** The options of a locker in memory mode. */
 export type TestLockerOptions = Omit<MemoryOptions, "mode">;

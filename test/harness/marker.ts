@@ -1,8 +1,8 @@
 /** The marker of a real node, as the node has it now. */
-import { MARKER_KEY } from "../../src/node/names.ts";
+import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { MARKER_KEY } from "../../src/node/key-names.ts";
 import type { Marker } from "../../src/node/lock-node.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
 
 /** Rejects where the node has none. */
 export async function markerOf(node: Pick<ServerNode, "cli">): Promise<Marker> {

@@ -1,13 +1,13 @@
 /** G1 in a Redis Cluster: replicas, backups and freed backlogs change the replication id of a master that has forgotten nothing. */
 import { expect, test } from "vitest";
 
+import { slotOf, tagOf } from "../../src/cluster/slots.ts";
+import { createLocker, type Locker } from "../../src/index.ts";
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { type RedisCluster, startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
-import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { slotOf, tagOf } from "../../src/cluster/slots.ts";
-import { createLocker, type Locker } from "../../src/index.ts";
-import { ownKeysOf } from "../../src/node/names.ts";
+import { ownKeysOf } from "../../src/node/key-names.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { replicates } from "../harness/sentinel.ts";

@@ -5,21 +5,21 @@ import { createClient, createCluster } from "redis";
 import * as redis6 from "redis6";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { type RedisCluster, startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
-import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { iovalkey } from "../../src/clients/iovalkey.ts";
+import { nodeRedis, nodeRedisCluster } from "../../src/clients/node-redis.ts";
 import { slotOf, tagOf } from "../../src/cluster/slots.ts";
 import { type ClusterOptions, createLocker, type Locker } from "../../src/index.ts";
-import { iovalkey } from "../../src/clients/iovalkey.ts";
-import { ownKeysOf } from "../../src/node/names.ts";
-import { nodeRedis, nodeRedisCluster } from "../../src/clients/node-redis.ts";
+import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
+import { type RedisCluster, startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { ownKeysOf } from "../../src/node/key-names.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
-import { failure } from "../harness/failure.ts";
 import { runCli } from "../harness/cli.ts";
 import { type Contest, startContest } from "../harness/contest.ts";
+import { failure } from "../harness/failure.ts";
 
 const TTL_MS = 1_500;
 /** One on each master of a new cluster. */

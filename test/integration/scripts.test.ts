@@ -9,12 +9,14 @@ import fc from "fast-check";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
+import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
+import { MARKER_KEY, noticeChannel, WAITING_KEY } from "../../src/node/key-names.ts";
 import type { Marker, Request, Vote } from "../../src/node/lock-node.ts";
+import { knownNode, markerText, parseMarker } from "../../src/node/marker-text.ts";
 import { type AdmitRequest, type ServerFacts } from "../../src/node/node-admission.ts";
 import { NodeState, type NodeTerms, type WriteRefusal } from "../../src/node/node-state.ts";
-import { MARKER_KEY, noticeChannel, WAITING_KEY } from "../../src/node/names.ts";
-import { ADMIT_SCRIPT, FORGET_SCRIPT, INSPECT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
-import { knownNode, markerText, parseMarker } from "../../src/node/marker-text.ts";
+import { decodeAdmission, decodeSnapshot } from "../../src/node/replies.ts";
 import {
   admissionWire,
   admitCall,
@@ -29,9 +31,7 @@ import {
   type Wire,
   wireOf,
 } from "../../src/node/script-codec.ts";
-import { decodeAdmission, decodeSnapshot } from "../../src/node/replies.ts";
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
+import { ADMIT_SCRIPT, FORGET_SCRIPT, INSPECT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
 import { extent, isWhole } from "../harness/extent.ts";
 import { admissionOf, serverOf } from "../unit/support/admission.ts";
 

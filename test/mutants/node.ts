@@ -243,7 +243,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     name: "a key and the same in braces share a fence",
     rule: "N9",
-    file: "src/node/names.ts",
+    file: "src/node/key-names.ts",
     find: 'key.startsWith("{") && key.endsWith("}") ? BRACED_PREFIX',
     replace: 'key.startsWith("{") && key.length < 0 ? BRACED_PREFIX',
   },

@@ -1,9 +1,9 @@
 /** Assertions that stay on: a caller that breaks the contract of a class gets an error, and no lock that is silently wrong. */
 import { expect, test } from "vitest";
 
+import { assert } from "../../src/assert.ts";
 import { type ClockSource, SystemClock } from "../../src/clock/system-clock.ts";
 import { VirtualClock } from "../../src/clock/virtual-clock.ts";
-import { assert } from "../../src/errors.ts";
 import type { LockNode, Request, Vote } from "../../src/node/lock-node.ts";
 import { AttemptLimit } from "../../src/protocol/attempt-limit.ts";
 import { NodeStandings } from "../../src/protocol/node-standings.ts";

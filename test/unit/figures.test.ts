@@ -80,7 +80,7 @@ test.each([
   [/make one attempt every (\d+) ms/, "acquire/pace.ts", "GAP_MS"],
   [/closes it (\d+) s after its last wait/, "acquire/acquirer.ts", "LISTENING_IDLE_MS"],
   [/again after (\d+) s without use/, "cluster/cluster.ts", "IDLE_MS"],
-  [/cut after (\d+) characters/, "node/names.ts", "CLIENT_NAME_LENGTH_MAX"],
+  [/cut after (\d+) characters/, "node/client-name.ts", "CLIENT_NAME_LENGTH_MAX"],
   [/Up to (\d+) characters/, "options/checks.ts", "NOTE_LENGTH_MAX"],
 ])("docs: %s", (sentence, file, constant) => {
   const [, value = ""] = new RegExp(`const ${constant} = ([\\d_]+);`).exec(read(`src/${file}`)) ?? [];

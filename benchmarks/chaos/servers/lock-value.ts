@@ -1,7 +1,7 @@
 /** How a library keeps its lock on a server: as a string, a hash (Redisson) or a sorted set (Symfony). Whose lock it is can be read and changed. */
 import type { Redis } from "ioredis";
 
-import { fenceKey } from "../../../src/node/names.ts";
+import { fenceKey } from "../../../src/node/key-names.ts";
 import { keySnapshotOf } from "../../../src/node/lock-record.ts";
 import type { Server } from "./kind.ts";
 

@@ -3,10 +3,10 @@
  * lease that is held, because a jump of its client's clock moves the end of the lease's validity.
  */
 import type { HoldfastEvent } from "../../events.ts";
-import type { Condition, HistoryEvent, Operation } from "../history/history.ts";
 import type { Lease } from "../../lease/lease.ts";
 import type { Vote } from "../../node/lock-node.ts";
-import { slotIn } from "../../node/names.ts";
+import { slotIn } from "../../node/slot-names.ts";
+import type { Condition, HistoryEvent, Operation } from "../history/history.ts";
 import type { SimProcess } from "./process.ts";
 import type { Execution, OpenTerms, SimServer } from "./server.ts";
 import type { Simulation } from "./simulation.ts";

@@ -3,12 +3,13 @@
  * scripts by their text and runs node-state.ts in their place; a test against real servers shows that both do the same.
  */
 import type { VirtualClock } from "../../clock/virtual-clock.ts";
+import { fenceIn, ownerIn } from "../../node/holder.ts";
+import { noticeChannel } from "../../node/key-names.ts";
+import type { Marker, Request, Vote } from "../../node/lock-node.ts";
 import { markerText } from "../../node/marker-text.ts";
-import { fenceIn, noticeChannel, ownerIn } from "../../node/names.ts";
-import { isHeldBy } from "../../node/readers.ts";
 import { type ServerFacts } from "../../node/node-admission.ts";
 import { NodeState, type NodeTerms, type WriteRefusal } from "../../node/node-state.ts";
-import type { Marker, Request, Vote } from "../../node/lock-node.ts";
+import { isHeldBy } from "../../node/readers.ts";
 import type { Tell } from "../../node/waiting-lines.ts";
 import { Channels, CLEAR, type NoticeWeather, type Subscriber } from "./channels.ts";
 import type { Prng } from "./prng.ts";

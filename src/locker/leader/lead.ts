@@ -3,7 +3,7 @@
  * and no two leaders share one. A candidate waits for the lock, leads while it has the lock, and is a candidate again when it has lost it.
  */
 import { OwnAbort } from "../../callbacks.ts";
-import { type Ends, hasAborted, sleep } from "../../clock/clock.ts";
+import { type Ends, hasAborted, sleep } from "../../clock/latch.ts";
 import type { Lease } from "../../lease/lease.ts";
 import type { LeadOptions } from "../../options/options.ts";
 import type { LockerParts } from "../environment.ts";

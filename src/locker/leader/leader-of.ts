@@ -1,14 +1,14 @@
 /** Who leads, for those who do not: read from the nodes, and nothing is written. */
 import { nodeKeyOf } from "../../acquire/call.ts";
-import { hasAborted, sleep } from "../../clock/clock.ts";
+import { hasAborted, sleep } from "../../clock/latch.ts";
 import { QuorumUnreachableError } from "../../errors.ts";
-import { shown } from "../../text.ts";
-import { ownerIn } from "../../node/names.ts";
+import { ownerIn } from "../../node/holder.ts";
 import type { Inspection } from "../../node/inspection.ts";
 import { watchTerms } from "../../options/call-options.ts";
 import type { WatchOptions } from "../../options/options.ts";
 import { reportsOfStates } from "../../protocol/report.ts";
 import { quorumOf } from "../../quorum/tally.ts";
+import { shown } from "../../text.ts";
 import type { LockerParts } from "../environment.ts";
 
 /** The leader, as the nodes report it. */

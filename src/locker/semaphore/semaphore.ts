@@ -8,7 +8,7 @@ import { type NodeReport, OptionRangeError } from "../../errors.ts";
 import { Lease } from "../../lease/lease.ts";
 import { type Inspection, readAll } from "../../node/inspection.ts";
 import type { NodeSnapshot } from "../../node/lock-node.ts";
-import { gateKey, slotIn, slotKey } from "../../node/names.ts";
+import { gateKey, slotIn, slotKey } from "../../node/slot-names.ts";
 import { checkPermitOptions, KEYS_MAX } from "../../options/call-options.ts";
 import { integer, namedOptions, namesOf } from "../../options/checks.ts";
 import type { PermitOptions, SemaphoreOptions } from "../../options/options.ts";

@@ -1,9 +1,9 @@
 /** What the Lua shares with TypeScript, by the names that the Lua uses. `npm run lua` writes the values into the scripts. */
-import { noticeChannel } from "../names.ts";
+import { noticeChannel } from "../key-names.ts";
 import { MARKER_FIELDS, MARKER_VERSION as VERSION, REPLICATION_ID_PREFIX } from "../marker-text.ts";
 import * as opcodes from "../opcodes.ts";
 
-export { KEEPABLE } from "../names.ts";
+export { KEEPABLE } from "../client-name.ts";
 export { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
 export { REPLICATION_ID_PREFIX } from "../marker-text.ts";
 export { STATUS } from "../opcodes.ts";

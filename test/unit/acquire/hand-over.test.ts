@@ -5,13 +5,13 @@
 import { describe, expect, test } from "vitest";
 
 import { Acquisition } from "../../../src/acquire/acquirer.ts";
-import { Beats } from "../../../src/lease/beats.ts";
 import { HandOver } from "../../../src/acquire/hand-over.ts";
 import { LocalQueue, type Turn } from "../../../src/acquire/local-queue.ts";
 import { AttemptPace } from "../../../src/acquire/pace.ts";
-import { OpenCalls } from "../../../src/clock/clock.ts";
+import { OpenCalls } from "../../../src/clock/open-calls.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { Events } from "../../../src/events.ts";
+import { Beats } from "../../../src/lease/beats.ts";
 import type { LeaseHome } from "../../../src/lease/terms.ts";
 import type {
   AttemptRequest,

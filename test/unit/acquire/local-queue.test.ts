@@ -4,9 +4,9 @@ import { setMaxListeners } from "node:events";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { OpenCalls } from "../../../src/clock/clock.ts";
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { addTo, LocalQueue, removeFrom, Ticket, type Turn } from "../../../src/acquire/local-queue.ts";
+import { OpenCalls } from "../../../src/clock/open-calls.ts";
+import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 
 const CLOSING = new AbortController().signal;
 setMaxListeners(0, CLOSING);

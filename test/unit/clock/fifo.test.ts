@@ -5,7 +5,7 @@ import { runInNewContext } from "node:vm";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { Fifo } from "../../../src/clock/clock.ts";
+import { Fifo } from "../../../src/clock/fifo.ts";
 
 test("what went in first comes out first, in whatever order of steps", () => {
   fc.assert(

@@ -1,7 +1,7 @@
 /** A dial is given up for the silence of its server, and not since this process had no time to listen. */
 import { expect, test } from "vitest";
 
-import { patiently } from "../../../src/clock/clock.ts";
+import { patiently } from "../../../src/clock/patiently.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 
 function begun(ms: number): { readonly clock: VirtualClock; readonly isOver: () => boolean } {

@@ -1,8 +1,9 @@
 /** A client's clock that runs slower than the nodes' follows them (K6), as far as a quorum proves it, and never by more than a bounded factor. */
 import { expect, test } from "vitest";
 
-import { NodeTime, RateWatch } from "../../../src/clock/node-time.ts";
 import type { Paced } from "../../../src/clock/clock.ts";
+import { NodeTime } from "../../../src/clock/node-time.ts";
+import { RateWatch } from "../../../src/clock/rate-watch.ts";
 
 /** A client among nodes: true time passes, its own clock and theirs run at their rates, and replies take a while. */
 class World implements Paced {

@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { TimerQueue } from "../../../src/clock/clock.ts";
+import { TimerQueue } from "../../../src/clock/timer-queue.ts";
 
 test("runs in order of time, then of arrival, and never what was cancelled", () => {
   const entry = fc.record({ at: fc.integer({ min: 0, max: 20 }), isCancelled: fc.boolean() });

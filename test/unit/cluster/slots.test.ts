@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { checkSlots, SLOT_COUNT, slotOf, tagOf } from "../../../src/cluster/slots.ts";
-import { fenceKey, lineKey, ownKeysOf } from "../../../src/node/names.ts";
+import { fenceKey, lineKey, ownKeysOf } from "../../../src/node/key-names.ts";
 
 // As `CLUSTER KEYSLOT` of a redis-server says.
 test.each([

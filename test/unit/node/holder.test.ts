@@ -1,7 +1,7 @@
 /** The value in a lock key, `<owner>#<fence>.<unique>`: made, read, and whose it is where another library wrote it. */
 import { expect, test } from "vitest";
 
-import { fenceIn, holderOf, mayBeOwner, ownerIn } from "../../../src/node/names.ts";
+import { fenceIn, holderOf, mayBeOwner, ownerIn } from "../../../src/node/holder.ts";
 
 test.each<[string, number, string, string]>([
   ["worker-1", 17, "0198", "worker-1#17.0198"],

@@ -1,8 +1,8 @@
 /** What the rules of shared keys are for, one by one (J1–J7). That the scripts say the same is tested on a real server (scripts.test.ts). */
 import { beforeEach, describe, expect, test } from "vitest";
 
+import { waiterName } from "../../../src/node/client-name.ts";
 import type { Request, Vote } from "../../../src/node/lock-node.ts";
-import { waiterName } from "../../../src/node/names.ts";
 import { NodeState, type NodeTerms } from "../../../src/node/node-state.ts";
 import { Readers, RELEASED_MAX } from "../../../src/node/readers.ts";
 import { admissionOf, serverOf } from "../support/admission.ts";

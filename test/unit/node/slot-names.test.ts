@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { gateKey, slotIn, slotKey } from "../../../src/node/names.ts";
+import { gateKey, slotIn, slotKey } from "../../../src/node/slot-names.ts";
 
 /** Keys made of what could be mistaken. */
 const key = fc

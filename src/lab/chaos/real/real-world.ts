@@ -6,13 +6,13 @@ import { randomUUID } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { setTimeout } from "node:timers/promises";
 
+import { slotOf, tagOf } from "../../../cluster/slots.ts";
+import { fenceKey } from "../../../node/key-names.ts";
+import { keySnapshotOf } from "../../../node/lock-record.ts";
+import { messageOf } from "../../../text.ts";
 import { castOf } from "../cast.ts";
 import { ResourceState, type ResourceServer, serveResource } from "../client/resource.ts";
 import type { NodeSighting } from "../client/terms.ts";
-import { slotOf, tagOf } from "../../../cluster/slots.ts";
-import { messageOf } from "../../../text.ts";
-import { fenceKey } from "../../../node/names.ts";
-import { keySnapshotOf } from "../../../node/lock-record.ts";
 import { type Ability, needsOf } from "../faults.ts";
 import { clientOf, Journal } from "../journal.ts";
 import { lockerOptionsOf, type PlannedOptions, silentMs } from "../locker-options.ts";

@@ -2,7 +2,7 @@
  * Faults of a running Redis server that commands can cause, as an operator, a memory limit or another server would. A counterpart here, or a
  * restart of the node, undoes each of them.
  */
-import { noticeChannel } from "../../../node/names.ts";
+import { noticeChannel } from "../../../node/key-names.ts";
 import { sleep } from "../machine/wait-for.ts";
 import type { ChaosNode } from "./server-node.ts";
 
