@@ -4,7 +4,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Redis, RedisOptions } from "ioredis";
 
 import type { NodeInput } from "../index.ts";
-import { FENCE_KEY_PATTERN, fenceKey, lineKey, lockOfFence, PROBE_PREFIX, readersKey } from "../node/key-names.ts";
+import {
+  FENCE_KEY_PATTERN,
+  fenceKey,
+  lineKey,
+  lockOfFence,
+  PROBE_PREFIX,
+  readersKey,
+} from "../node/key-names.ts";
 import { keySnapshotOf } from "../node/lock-record.ts";
 import { READERS } from "../node/readers.ts";
 import { keyPrefixOf } from "../redis/transport.ts";

@@ -3,7 +3,16 @@
  * requests is the concatenation of their encodings. A call that was granted is decoded here, too; every other reply in replies.ts.
  */
 import { digitsOf } from "./holder.ts";
-import { FENCE_SUFFIX, fenceKey, LINE_SUFFIX, MARKER_KEY, OWN_KEYS, type OwnKeys, readersKey, taggedKey } from "./key-names.ts";
+import {
+  FENCE_SUFFIX,
+  fenceKey,
+  LINE_SUFFIX,
+  MARKER_KEY,
+  OWN_KEYS,
+  type OwnKeys,
+  readersKey,
+  taggedKey,
+} from "./key-names.ts";
 import type { AcquireRequest, Extended, ExtendedWire, Request, Vote } from "./lock-node.ts";
 import type { KnownNode } from "./marker-text.ts";
 import type { AdmitRequest } from "./node-admission.ts";

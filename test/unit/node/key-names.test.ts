@@ -2,7 +2,14 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { fenceKey, isReserved, lineKey, lockOfFence, MARKER_KEY, WAITING_KEY } from "../../../src/node/key-names.ts";
+import {
+  fenceKey,
+  isReserved,
+  lineKey,
+  lockOfFence,
+  MARKER_KEY,
+  WAITING_KEY,
+} from "../../../src/node/key-names.ts";
 import { extent } from "../../harness/extent.ts";
 
 /** What Redis Cluster hashes of a key. */
