@@ -1,9 +1,9 @@
 /**
- * Output that nobody reads any more, as behind `| head -1`. Node reports each such write as an error of the stream, which would end the process
- * at once: with a stack trace, with its locks left behind, and without the command that it guards.
+ * Handles a closed pipe, as after `| head -1`. Node would crash on the stream error, and leave the locks and the guarded command
+ * behind.
  */
 
-/** A process whose results nobody reads ends as with SIGTERM, and gives back its locks. Remarks that nobody reads are dropped. */
+/** A closed stdout acts like SIGTERM, which releases the locks. Writes to a closed stderr are dropped. */
 export function endWithTheReader(): void {
   process.stdout.once("error", () => process.kill(process.pid, "SIGTERM")).on("error", () => {});
   process.stderr.on("error", () => {});

@@ -1,4 +1,4 @@
-/** `holdfast demo`: the library at work, on servers of its own. */
+/** `holdfast demo`: runs the demo on servers that it starts itself. */
 import { findRedisServer } from "../lab/chaos/servers/redis-binary.ts";
 import { demo } from "../lab/demo/demo.ts";
 import { messageOf } from "../text.ts";

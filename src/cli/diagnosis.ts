@@ -1,4 +1,4 @@
-/** From what servers say of themselves, and what a lock on each came to, to findings: pure. Every finding that is not good says what to do. */
+/** Turns server reports and test locks into the findings of `doctor`. Pure. Every warning and failure carries advice. */
 import { QUARANTINE_ADVICE } from "../text.ts";
 import { remedyFor } from "../fleet/remedies.ts";
 import { roleIn, weaknessIn } from "../fleet/server-info.ts";
@@ -29,16 +29,14 @@ export interface Terms {
 
 export interface Diagnosis {
   readonly findings: readonly Finding[];
-  /** Whether enough of them can be reached. */
+  /** Whether a quorum of nodes is reachable. */
   readonly hasQuorum: boolean;
-  /** How many nodes vote now, and how many a lock needs. */
+  /** The number of nodes that would grant a lock now. */
   readonly voters: number;
   readonly quorum: number;
-  /** Whether a lock can be taken now. */
   readonly canLock: boolean;
 }
 
-/** A node, and what became of the lock that was tried on it. */
 export interface Examined {
   readonly patient: Patient;
   readonly trial: Trial;
@@ -80,7 +78,6 @@ function findingsOf({ patient, trial }: Examined, medianOffsetMs: number, terms:
   return judged.filter((finding) => finding !== undefined);
 }
 
-/** Of one that cannot vote for a reason that is found above it, nothing new is said. */
 function lock({ state, votes, detail }: Trial): Judged {
   if (state === "admitted" || votes) return { check: "lock", verdict: "good", detail };
   if (state === "unadmitted" || state === "quarantined")
@@ -121,7 +118,6 @@ function isRefusedRight(detail: string): boolean {
   return /NOPERM|NOAUTH|WRONGPASS|can't run this command|permissions|can't access/i.test(detail);
 }
 
-/** Nothing where none was to be heard. */
 function notices({ notice: { outcome, detail } }: Trial): Judged | undefined {
   if (outcome === "untried") return undefined;
   if (outcome === "heard") return { check: "notices", verdict: "good", detail };
@@ -217,7 +213,7 @@ function persistence(info: Patient["info"], { restartGuard, mode: wanted }: Term
     };
   if (aof) return { check: "persistence", verdict: "good", detail: "append-only file" };
   const detail = "not every write is persisted: after a restart";
-  // A new set of nodes votes at once with `first-use`, and one server that was restarted looks like one.
+  // `first-use` admits a new fleet at once, and cannot tell it from a restarted single server.
   if (restartGuard === "trust" || (restartGuard === "first-use" && wanted === "single"))
     return {
       check: "persistence",
@@ -299,7 +295,7 @@ function fleetFindings(
           advice: "no lock can be acquired or extended until a majority is back",
         },
     votes(examined, verdict),
-    // The replicas of a cluster's master are no nodes, and take over all the same.
+    // A cluster master fails over to its replicas, so the node count says nothing about availability.
     ...(terms.mode === "cluster" ? [] : [size(patients.length), ...parts(reached, patients.length)]),
     ...twins(reached),
     ...neighbours(patients),
@@ -337,7 +333,7 @@ function size(nodes: number): Judged {
   };
 }
 
-/** Programs with other nodes: two majorities need no node in common. */
+/** Finds clients with a different node list, whose majorities may not overlap with ours. */
 function parts(reached: readonly Patient[], named: number): Judged[] {
   const sizeOf = ({ marker }: Patient): number => fleetSizeIn(marker) ?? named;
   const part = reached.find((each) => sizeOf(each) > named || mayShareLocks(sizeOf(each), named));
@@ -345,7 +341,7 @@ function parts(reached: readonly Patient[], named: number): Judged[] {
   return [
     {
       check: "fleet",
-      // A server notes the number when it is admitted, and a fleet may have grown since.
+      // The marker has the size at admission time. The fleet may have grown since.
       verdict: sizeOf(part) > named ? "bad" : "warning",
       detail: `${part.node} ${partWords(sizeOf(part), named)}`,
       advice: "name the same nodes in all clients, and here: otherwise two clients can hold the same lock",
@@ -377,7 +373,7 @@ function neighbours(patients: readonly Patient[]): Judged[] {
     }));
 }
 
-/** Started together: likely to be stopped together. */
+/** Nodes that started together are likely to restart together. */
 function ages(reached: readonly Patient[]): Judged[] {
   const starts = reached.map(({ info }) => Number(info.get("uptime_in_seconds") ?? 0));
   if (reached.length < 2 || Math.min(...starts) > YOUNG_S) return [];

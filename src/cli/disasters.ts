@@ -1,4 +1,4 @@
-/** `holdfast chaos` and `holdfast sim`: the commands of those rooms, under this name. */
+/** `holdfast chaos` and `holdfast sim`, which are implemented in src/lab. */
 import type { Command } from "./command.ts";
 
 export const chaosShell: Command = {

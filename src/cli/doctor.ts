@@ -1,7 +1,4 @@
-/**
- * `holdfast doctor`: whether these nodes can carry locks, and what to do where they cannot. It proves that by a lock on each node, and changes
- * nothing else.
- */
+/** `holdfast doctor`: checks each node with a test lock, and says what to fix. */
 import type { LockerOptions } from "../index.ts";
 import { resolveOptions, type Settings } from "../options/settings.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
@@ -59,7 +56,7 @@ export const doctorCommand: Command = {
   },
 };
 
-/** Each master decides about its keys alone. */
+/** Each master decides alone about its slots, so each gets its own diagnosis. */
 async function clusterDiagnoses(settings: Settings, keyPrefix: string): Promise<readonly ShardDiagnosis[]> {
   const masters = Object.entries(await mastersOf(settings.shards.flatMap(({ nodes }) => nodes)));
   const nodes = masters.flatMap(([, inputs]) => inputs);

@@ -1,10 +1,10 @@
-/** How a command is ended that must not go on: SIGTERM, and SIGKILL when its grace is over. `holdfast` does it, and its watchdog where it cannot. */
+/** Stops a command: SIGTERM, then SIGKILL after the grace period. Used by `holdfast` and by its watchdog. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { JobProcesses } from "./job-processes.ts";
 
 const LOOK_MS = 100;
-/** The longest that a timer of Node can wait: 24 days. */
+/** Node's longest timer: 24 days. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export class Ending {
@@ -19,7 +19,6 @@ export class Ending {
     this.#graceMs = graceMs;
   }
 
-  /** Whether the command was told to stop, or killed. */
   get hasBegun(): boolean {
     return this.#isTold || this.#isKilled;
   }
@@ -27,11 +26,11 @@ export class Ending {
   tell(): void {
     if (this.hasBegun) return;
     this.noteTold();
-    // A command that stands still could not tidy up.
+    // A suspended command needs SIGCONT to handle SIGTERM.
     this.#processes.sendToAll("SIGTERM", "SIGCONT");
   }
 
-  /** Somebody else has told it: only its grace begins. */
+  /** Starts the grace period of a command that has already received SIGTERM. */
   noteTold(): void {
     if (this.hasBegun) return;
     this.#isTold = true;
@@ -45,7 +44,7 @@ export class Ending {
     this.#processes.kill();
   }
 
-  /** Settles when nothing of the command runs any more: its parts end one after the other. */
+  /** Resolves once all processes of the command have exited or been killed. */
   async over(): Promise<void> {
     while (!this.#isKilled && this.#processes.living().length > 0) await sleep(LOOK_MS);
     clearTimeout(this.#timer);

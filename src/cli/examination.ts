@@ -1,4 +1,4 @@
-/** What one server says of itself, over a connection of its own that is closed again. */
+/** Reads the INFO, clock and marker of one server over a temporary connection. */
 import type { NodeInput } from "../index.ts";
 import { MARKER_KEY } from "../node/key-names.ts";
 import type { Marker } from "../node/lock-node.ts";
@@ -9,14 +9,13 @@ export interface Patient {
   /** Address without credentials. */
   readonly node: string;
   readonly host: string;
-  /** Why it could not be asked; undefined where it could. */
+  /** Why the server could not be read, if it could not. */
   readonly trouble: string | undefined;
-  /** Of INFO, by field. */
   readonly info: ReadonlyMap<string, string>;
-  /** Its clock minus ours, in ms, and how far off that may be. */
+  /** The server's clock minus ours, accurate to `uncertaintyMs`. */
   readonly offsetMs: number;
   readonly uncertaintyMs: number;
-  /** Undefined where no client of this version has admitted the node. */
+  /** Undefined until a compatible client has admitted the node. */
   readonly marker: Marker | undefined;
 }
 

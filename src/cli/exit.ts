@@ -1,11 +1,11 @@
-/** Exit codes, and what errors become on a command line. */
+/** Exit codes, and the mapping of errors to them. */
 
 import { UsageError } from "../lab/usage.ts";
 import { shown } from "../text.ts";
 
 export { UsageError };
 
-/** Where BSD's sysexits.h has a number for it, that one: 69 unavailable, 75 try again later. */
+/** 69 (unavailable) and 75 (try again later) follow BSD's sysexits.h. */
 export const EXIT = {
   ok: 0,
   failed: 1,
@@ -26,7 +26,7 @@ export function exitCodeOf(error: unknown): number {
       return EXIT.unreachable;
     case "ACQUIRE_TIMEOUT":
       return EXIT.held;
-    // Ctrl-C at a question.
+    // Ctrl-C at a prompt.
     case "ABORT_ERR":
       return EXIT.interrupted;
     case "LEASE_LOST":
@@ -36,7 +36,7 @@ export function exitCodeOf(error: unknown): number {
   }
 }
 
-/** A word of the command line in a message. Addresses get into the wrong place, and their passwords into logs. */
+/** Quotes an argument for a message. Hides credentials, since a misplaced URL would leak its password into logs. */
 export function argument(text: string | undefined): string {
   return shown(text?.replace(/^[^/]*:.*@/s, "***@"));
 }

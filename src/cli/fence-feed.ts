@@ -1,7 +1,7 @@
 /**
- * The fences that a server writes, told by the server itself: so a lock is known as soon as it is acquired, and millions of other keys need not be
- * looked through again. This is the broadcasting mode of client-side caching (CLIENT TRACKING), which needs no setting and changes no data; the
- * server compares the beginning of each key it writes with a few texts. Where it is refused, there is no feed, and SCAN goes on alone.
+ * Reports each fence that a server writes, so new locks appear without another SCAN of millions of keys. Uses CLIENT TRACKING in
+ * broadcast mode, which needs no configuration and costs the server a few prefix comparisons per write. If the server refuses it,
+ * the reader falls back to SCAN.
  */
 import type { Redis } from "ioredis";
 
@@ -10,18 +10,18 @@ import { FENCE_SUFFIX, fenceKey } from "../node/key-names.ts";
 import { clientOf } from "./node-client.ts";
 
 const CHANNEL = "__redis__:invalidate";
-/** Beginnings of names that a server compares: a few more than a fleet has. */
+/** Upper bound of tracked prefixes. The server compares each written key with all of them. */
 const FAMILIES_MAX = 32;
-/** Fences that were not asked for yet. Where more are written between two looks, SCAN costs less. */
+/** Upper bound of unread fences. Above it, a SCAN is cheaper than the feed. */
 const TOLD_MAX = 20_000;
 
-/** Every fence has a hash tag, so its name up to the first brace is not the beginning of another family's. */
+/** Redis rejects overlapping prefixes. Cutting each name after its first brace rules them out. */
 function familyOf(fence: string): string {
   return fence.slice(0, fence.indexOf("{") + 1);
 }
 
 export class FenceFeed {
-  /** Whose tracking it is: the feed ends with this connection, too. */
+  /** Owns the tracking: if this connection closes, the feed ends. */
   readonly #asker: Redis;
   readonly #ear: Redis;
   readonly #families = new Set([fenceKey("a"), fenceKey("{a}")].map(familyOf));
@@ -35,9 +35,9 @@ export class FenceFeed {
     this.#ear = ear;
   }
 
-  /** Rejects where the server does not do it for this user, or cannot be reached. */
+  /** Rejects if the server is unreachable or refuses tracking. */
   static async open(input: NodeInput, asker: Redis): Promise<FenceFeed> {
-    // In RESP 3 the names would come in a push, which not every version of the client hands on.
+    // RESP3 would deliver the names as push messages, which some ioredis versions drop.
     const feed = new FenceFeed(asker, clientOf(input, { protocol: 2 }));
     try {
       await feed.#open();
@@ -59,7 +59,7 @@ export class FenceFeed {
     await this.#ear.connect();
     this.#id = String(await this.#ear.client("ID"));
     await this.#ear.subscribe(CHANNEL);
-    // What an earlier feed of this connection has asked for would be refused as a repetition.
+    // Redis would reject the prefixes that an earlier feed registered on this connection.
     await this.#asker.call("CLIENT", "TRACKING", "OFF");
     await this.#track([...this.#families]);
     this.#isOpen = this.#ear.status === "ready";
@@ -70,7 +70,7 @@ export class FenceFeed {
     await this.#asker.call("CLIENT", "TRACKING", "ON", "REDIRECT", this.#id, "BCAST", ...prefixes);
   }
 
-  /** `names`: an array, or null after a flush. A replica that is loaded anew tells of a flush, and of none of the keys that follow. */
+  /** `names` is null after a flush or a full resync. Keys loaded by a resync are not reported. */
   #hear(names: unknown): void {
     if (!Array.isArray(names)) return this.close();
     for (const each of names) {
@@ -80,7 +80,7 @@ export class FenceFeed {
     if (this.#told.size > TOLD_MAX) this.close();
   }
 
-  /** Whether it has told of all these locks from its beginning; of the others it does from now on. */
+  /** Whether all these keys were already tracked. Starts tracking those that were not. */
   coversAll(keys: readonly string[]): boolean {
     return (
       [...new Set(keys.map((key) => familyOf(fenceKey(key))))].filter((each) => !this.#covers(each))
@@ -98,7 +98,7 @@ export class FenceFeed {
 
   /** The fences written since the last call. */
   taken(): string[] {
-    // A connection that the network has forgotten is silent for ever; this one answers, or is closed.
+    // Detects a half-open connection, which would otherwise look like an idle server.
     this.#ear.ping().catch(this.#end);
     const told = [...this.#told];
     this.#told = new Set();

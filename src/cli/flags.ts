@@ -1,4 +1,4 @@
-/** Flags that many commands share, and how durations are written. */
+/** Flags shared by the commands, and the format of durations. */
 import { createLocker, loadConfig, type Locker, type LockerOptions, type QuorumOptions } from "../index.ts";
 import { UNITS } from "../lab/usage.ts";
 import { addressesIn } from "../redis/redis-url.ts";
@@ -22,13 +22,13 @@ export interface NodeFlags {
   readonly config?: string | undefined;
 }
 
-/** The flags before `--`, and the user's command behind it. */
+/** Splits the arguments at `--` into flags and the user's command. */
 export function atCommand(args: readonly string[]): [flags: readonly string[], command: readonly string[]] {
   const end = args.indexOf("--");
   return end < 0 ? [args, []] : [args.slice(0, end), args.slice(end + 1)];
 }
 
-/** The user's command, where there is one and nothing unknown stands before it. */
+/** Throws unless there is a command after `--` and no stray argument before it. */
 export function wholeCommand(
   positionals: readonly string[],
   [program, ...programArgs]: readonly string[],
@@ -39,7 +39,6 @@ export function wholeCommand(
   return [program, ...programArgs];
 }
 
-/** The one key a command is about. */
 export function oneKey(positionals: readonly string[]): string {
   const [key, ...rest] = positionals;
   if (key === undefined) throw new UsageError("no key: name one");
@@ -47,7 +46,7 @@ export function oneKey(positionals: readonly string[]): string {
   return key;
 }
 
-/** Options from flags, over the environment, over the config file. */
+/** Flags override the environment, which overrides the config file. */
 export function lockerOptions({ nodes, mode, ttl, config }: NodeFlags): LockerOptions {
   const env: Record<string, string | undefined> = { ...process.env };
   if (nodes !== undefined) {
@@ -60,23 +59,22 @@ export function lockerOptions({ nodes, mode, ttl, config }: NodeFlags): LockerOp
     file: config,
     env: completed(env, nodes !== undefined, config !== undefined),
   });
-  // A command ends when its work is done, whatever the program does that these options are for.
+  // An application's `unref` would let the command exit before its work is done.
   return options.unref === true ? { ...options, unref: false } : options;
 }
 
-/** With a mode, where only nodes are named. */
+/** Infers the mode from the number of nodes if none is given. */
 function completed(env: Variables, isGiven: boolean, hasFlag: boolean): Variables {
   const hasFile = hasFlag || variable("HOLDFAST_CONFIG", env) !== undefined;
   const known = variable("HOLDFAST_NODES", env);
   if (known === undefined && variable("HOLDFAST_SHARDS", env) === undefined && !hasFile)
     throw new UsageError("no nodes: give --nodes redis://host:6379,..., HOLDFAST_NODES or a --config file");
-  // Nodes that were named here are not of the mode that a file has for its own.
+  // The mode in a config file does not apply to the nodes of --nodes.
   const mayGuess = variable("HOLDFAST_MODE", env) === undefined && (isGiven || !hasFile);
   if (known === undefined || !mayGuess) return env;
   return { ...env, HOLDFAST_MODE: addressesIn(known).length > 1 ? "quorum" : "single" };
 }
 
-/** A locker for one command, closed at its end. */
 export async function withLocker<T>(
   flags: NodeFlags,
   work: (locker: Locker, options: LockerOptions) => Promise<T>,
@@ -87,7 +85,7 @@ export async function withLocker<T>(
   return await work(locker, options);
 }
 
-/** `500ms`, `30s`, `5m`, `1.5h`, `0`, in ms, and times as `span` writes them. A number alone would be taken for one unit by some and for another by others. */
+/** Parses `500ms`, `30s`, `5m`, `1.5h`, `0` and the output of `span` into ms. A bare number is ambiguous, and rejected. */
 export function duration(flag: string, text: string): number {
   const [, number, unit] = /^(\d+(?:\.\d+)?) ?(ms|s|m|min|h)$/.exec(text) ?? [];
   if (text === "0") return 0;
@@ -96,7 +94,7 @@ export function duration(flag: string, text: string): number {
   return Number(number) * (UNITS[unit] ?? 1);
 }
 
-/** For people: 2.7 s rather than 2707 ms. */
+/** Formats a duration: 2.7 s rather than 2707 ms. */
 export function span(ms: number): string {
   if (ms === Infinity) return "ever";
   if (ms < 1_000) return `${Math.round(ms)} ms`;

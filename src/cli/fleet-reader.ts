@@ -1,7 +1,7 @@
 /**
- * Asks a whole fleet what it looks like, by commands that only read, over one connection of its own to each node. Locks are found by their
- * fences, which stand beside them: SCAN in small pages, one under way on each node, so that no server is kept from its work. A node that
- * does not answer costs one timeout and is named; what the others say is worth no less for that.
+ * Reads the nodes and locks of a fleet, with read-only commands on its own connections. It finds locks by scanning for their
+ * fence keys, one small page at a time per node, so other clients are not blocked. A silent node costs one timeout and is
+ * reported.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -23,16 +23,16 @@ import { PATIENCE_MS } from "./node-client.ts";
 import { NodeReader, type Pass } from "./node-reader.ts";
 import type { Standing } from "./verdict.ts";
 
-/** Keys that are asked after at once: four short commands each. */
+/** Keys per pipeline, at four short commands each. A larger batch blocks the server for longer. */
 const BATCH_KEYS = 100;
 
-/** Between two searches, so many times as long as one took. */
+/** The pause between two scans, as a multiple of the duration of the last one. */
 const REST = 4;
-/** Where the nodes tell of new locks, a search is for what they may have failed to tell: a page of keys for each of these. */
+/** The pause per scanned page while the feed works, and scans are only a safety net. */
 const PAGE_REST_MS = 1_000;
 const REST_MAX_MS = 600_000;
 
-/** Tells the state of each node, as a client sees it: a `readOnly` locker, or the trials. */
+/** Reports node states as a client sees them: a `readOnly` locker, or `Trials`. */
 interface Teller {
   nodes(): readonly Standing[];
 }
@@ -63,7 +63,7 @@ export class FleetReader implements AsyncDisposable {
     return new FleetReader(teller, options, options.shards ?? { "": options.nodes });
   }
 
-  /** Until every node has had its first chance, of two seconds at most. */
+  /** Resolves once each node has connected, failed or timed out. */
   async opened(): Promise<void> {
     await Promise.all(this.#nodeReaders().map((node) => node.opened()));
     const until = performance.now() + PATIENCE_MS;
@@ -71,18 +71,17 @@ export class FleetReader implements AsyncDisposable {
     while (isDeciding() && performance.now() < until) await sleep(10);
   }
 
-  /** One whole pass: everything that is there now. */
   async view(pass: Pass = {}): Promise<FleetView> {
     await this.find(pass);
     return this.look();
   }
 
-  /** Looks for locks on all nodes; `look` shows each as soon as it is found. */
+  /** Scans all nodes for locks. `look` includes each lock as soon as it is found. */
   async find(pass: Pass = {}): Promise<void> {
     await Promise.all(this.#shards.map((shard) => shard.find(pass)));
   }
 
-  /** How long after a search the next one is due. It may change at any time, when a node stops telling of new locks. */
+  /** The pause before the next scan. It shrinks if a node's feed closes. */
   restMs(tookMs: number): number {
     const restMs = REST * tookMs;
     if (!this.#shards.every((shard) => shard.isTold)) return restMs;
@@ -90,19 +89,19 @@ export class FleetReader implements AsyncDisposable {
     return Math.max(restMs, Math.min(REST_MAX_MS, pages * PAGE_REST_MS));
   }
 
-  /** What all nodes say now of the locks that were found. A node that does not greet back in time is not asked. */
+  /** Reads the current state of the known locks. Skips nodes that do not reply to TIME within the timeout. */
   async look(patienceMs: number = PATIENCE_MS): Promise<FleetView> {
     await Promise.all(this.#nodeReaders().map((node) => node.greetWithin(patienceMs)));
-    // A search that ends meanwhile has found locks that are not asked after in this look.
+    // Read first: a scan that ends during this call finds locks that this view lacks.
     const wasSearched = isComplete(this.#nodes());
     const locks = await Promise.all(this.#shards.map((shard) => shard.look(this.#standingsOf(shard))));
     const nodes = this.#nodes();
     return { atMs: Date.now(), nodes, locks: locks.flat(), isComplete: wasSearched && isComplete(nodes) };
   }
 
-  /** What the nodes of its shard say of one key, held or not. */
+  /** The state of one key on each node of its shard. */
   async sightings(key: string, shard: string = ""): Promise<readonly (KeySighting | undefined)[]> {
-    // The masters without the slot of the key refuse to answer.
+    // In a cluster, all masters are asked, and only the slot's owner replies.
     const homes = this.#shards.filter(({ name }) => this.#isCluster || name === shard);
     const seen = homes.map((home) =>
       home.nodes.map(async (node) => {
@@ -131,7 +130,7 @@ export class FleetReader implements AsyncDisposable {
     });
   }
 
-  /** The locker has the nodes in the same order, except in a cluster, where names find them. */
+  /** Matches states to nodes by position, or by name in a cluster. */
   #standingsOf(shard: ShardReader): Standing[] {
     const first = this.#nodeReaders().findIndex((node) => node === shard.nodes[0]);
     const states = this.#teller.nodes();
@@ -146,7 +145,7 @@ class ShardReader {
   readonly name: string;
   readonly nodes: readonly NodeReader[];
   readonly #prefix: string;
-  /** The locks that were found, as users name them; some are free by now. */
+  /** Keys found so far, without the prefix. Some may be free by now. */
   readonly #known = new Set<string>();
 
   constructor(
@@ -163,12 +162,12 @@ class ShardReader {
     return this.#prefix + key;
   }
 
-  /** Whether a lock that a quorum acquires becomes known without a search. */
+  /** Whether every quorum includes a node whose feed reports all new locks. */
   get isTold(): boolean {
     return this.#isQuorate(({ tellsAll }) => tellsAll);
   }
 
-  /** Fewer nodes than a quorum are not like this. */
+  /** Whether every quorum includes a node that passes the test. */
   #isQuorate(isIt: (node: NodeReader, index: number) => boolean): boolean {
     return this.nodes.filter((node, index) => !isIt(node, index)).length < quorumOf(this.nodes.length);
   }
@@ -185,7 +184,7 @@ class ShardReader {
       },
     };
     await Promise.all(this.nodes.map((node) => node.find(this.#prefix, finds, pass)));
-    // What was told behind the back of the search is none of its finds.
+    // Do not prune while the feed runs: it adds keys that the scan has already passed.
     if (this.isTold || !this.#isQuorate(({ isScanned }) => isScanned)) return;
     for (const key of known) if (!found.has(key)) known.delete(key);
   }
@@ -202,7 +201,7 @@ class ShardReader {
         const sightings = seen.map((each) => each?.[index]);
         const lock = lockView(key, this.name, standings, sightings);
         if (lock !== undefined) locks.push(lock);
-        // It is free: whoever acquires it is told of.
+        // The key is free, and the feed will report its next acquire.
         else if (this.isTold && this.#isQuorate((_, node) => sightings[node] !== undefined))
           this.#known.delete(key);
       });

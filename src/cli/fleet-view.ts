@@ -1,6 +1,6 @@
 /**
- * What a whole fleet looks like at one moment: its nodes, every lock that is known, and who waits. Made of what the nodes said, by pure
- * functions; `fleet-reader.ts` asks them. `list`, `top`, `serve`, `release` and `inspect` show it. For people, never for decisions of a program.
+ * A snapshot of a fleet: nodes, locks and waiters. Pure functions build it from the replies that fleet-reader.ts collects. It is
+ * for display only, and never decides who gets a lock.
  */
 import type { FleetNodeState } from "../index.ts";
 import { fenceIn, noteIn, ownerIn } from "../node/holder.ts";
@@ -8,45 +8,45 @@ import { slotIn } from "../node/slot-names.ts";
 import { quorumOf } from "../quorum/tally.ts";
 import type { Standing } from "./verdict.ts";
 
-/** What one node says of one key. */
+/** The state of one key on one node. */
 export interface KeySighting {
-  /** Node time when it was asked. */
+  /** The node's clock at the time of reading. */
   readonly nowUs: number;
   readonly holder: string | undefined;
-  /** 0 without a holder; Infinity for a key without an end. */
+  /** 0 without a holder; Infinity for a key without a ttl. */
   readonly remainingMs: number;
-  /** The largest proposal it accepted for the key; 0 where none is remembered. */
+  /** The largest accepted proposal; 0 if the node has none. */
   readonly fence: number;
-  /** The holders that share the key; undefined where one has it alone. */
+  /** Undefined unless the lock is shared. */
   readonly readers?: readonly string[];
-  /** How many are in its line. */
+  /** The length of the queue. */
   readonly waiting: number;
-  /** The longest waiting of them, and since when by node time. */
+  /** The head of the queue, with arrival times on the node's clock. */
   readonly line: readonly (readonly [id: string, sinceUs: number])[];
 }
 
 /**
- * `held`: by a quorum of nodes. `minority`: some nodes have it, fewer than a quorum: nobody holds it, and it is what is left of an attempt or of
- * a lock that was lost. `unknown`: nodes that did not answer, or have lost their memory, decide between the two.
+ * `held`: a quorum of nodes has the lock. `minority`: the remains of a failed attempt or a lost lock. `unknown`: the result
+ * depends on nodes that did not reply or lost their data.
  */
 type LockState = (typeof LOCK_STATES)[number];
 export const LOCK_STATES = ["held", "minority", "unknown"] as const;
 
 export interface Waiting {
   readonly waiter: string;
-  /** The readable part of its name; undefined where it has none. */
+  /** The owner in the waiter's id, if it has one. */
   readonly owner: string | undefined;
   readonly waitedMs: number;
 }
 
-/** `waiting`: how many wait. `waiters`: the longest waiting of them. */
+/** `waiting` is the length of the queue, `waiters` its head. */
 export type WaitingLine = Pick<LockView, "waiters" | "waiting">;
 
 export interface LockOnNode {
   readonly node: string;
-  /** False where the node did not answer: nothing is known of the key there. */
+  /** If false, the state of the key on this node is unknown. */
   readonly answered: boolean;
-  /** True where it names no holder, and may have forgotten one: it does not vote yet, after a restart for example. */
+  /** The node names no holder but is not admitted, so it may have lost the lock in a restart. */
   readonly mayHaveForgotten: boolean;
   readonly holder: string | undefined;
   readonly remainingMs: number;
@@ -55,39 +55,38 @@ export interface LockOnNode {
 
 export interface LockView {
   readonly key: string;
-  /** Empty where there are no shards. */
+  /** Empty without shards. */
   readonly shard: string;
   readonly state: LockState;
   readonly holder: string;
-  /** The readable part of the holder; undefined for a lock of another library. */
+  /** The owner in the holder value; undefined for another library's lock. */
   readonly owner: string | undefined;
-  /** What the holder says of its work; undefined for nothing. */
   readonly note?: string | undefined;
-  /** The holders that share it, on any node; none where one has it alone. */
+  /** The readers on any node; empty for an exclusive lock. */
   readonly readers: readonly string[];
-  /** Since the lease was acquired, told by `fence`; undefined where nothing tells it. */
+  /** The time since the acquire, derived from `fence`. */
   readonly ageMs: number | undefined;
-  /** For how long a quorum will still have it; without a quorum, the longest of its nodes. */
+  /** How long a quorum keeps the lock. Without a quorum: the longest ttl on any node. */
   readonly remainingMs: number;
-  /** The holder's; undefined where its value names none: it is another library's, or an older version's. */
+  /** Undefined if another library or an older version wrote the holder value. */
   readonly fence: number | undefined;
-  /** The largest fence any node has accepted for it: attempts that failed raise it, too. */
+  /** The largest fence on any node, including those of failed attempts. */
   readonly largestFence: number;
   readonly waiting: number;
-  /** Of those, the longest waiting. */
+  /** The head of the queue, longest wait first. */
   readonly waiters: readonly Waiting[];
   readonly nodes: readonly LockOnNode[];
 }
 
 export interface NodeView extends Standing {
   readonly shard: string;
-  /** Whether it answered this time; `trouble` is why not. */
+  /** Whether the node replied to the last poll. If not, `trouble` has the reason. */
   readonly answered: boolean;
   readonly trouble: string | undefined;
   readonly latencyMs: number | undefined;
-  /** Its clock ahead of the median of the nodes of its shard. */
+  /** The node's clock minus the median clock of its shard. */
   readonly skewMs: number | undefined;
-  /** Whether all its keys were looked through. */
+  /** Whether a SCAN of all its keys has finished. */
   readonly isScanned: boolean;
 }
 
@@ -96,11 +95,11 @@ export interface FleetView {
   readonly atMs: number;
   readonly nodes: readonly NodeView[];
   readonly locks: readonly LockView[];
-  /** Whether every lock that a quorum holds must be among them: so many nodes were looked through that none can be on the others alone. */
+  /** Whether every quorum includes a scanned node, so that no held lock can be missing. */
   readonly isComplete: boolean;
 }
 
-/** Of one key, by what each node of its shard says; undefined where no node has it. */
+/** Combines the replies of a shard for one key; undefined if no node names a holder. */
 export function lockView(
   key: string,
   shard: string,
@@ -132,7 +131,7 @@ export function lockView(
 
 type State = Pick<FleetNodeState, "node" | "state">;
 
-/** It did not answer; or names nobody, and has lost its memory of whom it had named. */
+/** A node that did not reply, or lost its data, may have granted the lock. */
 function mayHave({ state }: State, seen: KeySighting | undefined): boolean {
   return seen === undefined || (seen.holder === undefined && state !== "admitted");
 }
@@ -143,10 +142,10 @@ function mostNamed(holders: readonly (string | undefined)[]): string | undefined
   return [...counts].sort(([, a], [, b]) => b - a)[0]?.[0];
 }
 
-/** A fence so far ahead of its node's clock tells no age: clocks were wrong. */
+/** A fence further ahead of the node's clock than this comes from a wrong clock, and gives no age. */
 const AHEAD_US_MAX = 2_000_000;
 
-/** A fence is a time of the nodes: when its attempt was made. */
+/** A fence is the node time of its attempt, which gives the age of the lease. */
 function leaseOf(holder: string, own: readonly KeySighting[]): Pick<LockView, "ageMs" | "fence"> {
   const fence = fenceIn(holder);
   const nowUs = lowerMedianOf(own.map((seen) => seen.nowUs));
@@ -155,12 +154,12 @@ function leaseOf(holder: string, own: readonly KeySighting[]): Pick<LockView, "a
   return { fence, ageMs: ageUs < -AHEAD_US_MAX ? undefined : Math.max(0, ageUs / 1_000) };
 }
 
-/** The median; the lower one of two, so that it is a value that was seen. Undefined for no values. */
+/** Takes the lower of two middle values, so the result is always an observed one. */
 export function lowerMedianOf(values: readonly number[]): number | undefined {
   return [...values].sort((a, b) => a - b)[Math.floor((values.length - 1) / 2)];
 }
 
-/** A waiter is in the line of every node that refused it; the longest wait of them is its own. */
+/** A waiter is queued on every node that denied it. Its wait is the longest of these. */
 export function waitingIn(sightings: readonly (KeySighting | undefined)[]): WaitingLine {
   const waited = new Map<string, number>();
   for (const { line, nowUs } of sightings.filter((seen) => seen !== undefined))
@@ -186,12 +185,12 @@ function onNode({ node, state }: State, seen: KeySighting | undefined): LockOnNo
   };
 }
 
-/** Nodes that answered and do not say what most of them say. One that lost its memory says nothing against them. */
+/** Nodes that disagree about the holder, except those that are silent or lost their data. */
 export function dissentersOf({ nodes, holder }: LockView): readonly LockOnNode[] {
   return nodes.filter((node) => node.answered && !node.mayHaveForgotten && node.holder !== holder);
 }
 
-/** In each shard, fewer nodes than a quorum were not looked through. */
+/** Whether every quorum of every shard includes a scanned node. */
 export function isComplete(nodes: readonly Pick<NodeView, "isScanned" | "shard">[]): boolean {
   return [...new Set(nodes.map(({ shard }) => shard))].every((shard) => {
     const own = nodes.filter((node) => node.shard === shard);
@@ -199,16 +198,15 @@ export function isComplete(nodes: readonly Pick<NodeView, "isScanned" | "shard">
   });
 }
 
-/** How far each clock is ahead of the median of them; undefined where it is not known. */
+/** Each clock's offset from the median; undefined for unknown clocks. */
 export function skewsOf(offsetsMs: readonly (number | undefined)[]): (number | undefined)[] {
   const median = lowerMedianOf(offsetsMs.filter((each) => each !== undefined)) ?? 0;
   return offsetsMs.map((each) => (each === undefined ? undefined : each - median));
 }
 
 export interface LockFilter {
-  /** What keys begin with. */
   readonly prefix?: string | undefined;
-  /** An owner; `*` stands for any text. */
+  /** `*` matches any text. */
   readonly owner?: string | undefined;
 }
 
@@ -219,17 +217,16 @@ export function isWanted(lock: LockView, { prefix, owner }: LockFilter): boolean
   return readersOf(lock, owner).length > 0;
 }
 
-/** Of those who share the lock, the ones with this owner. */
 export function readersOf({ readers }: Pick<LockView, "readers">, owner: string): readonly string[] {
   return readers.filter((reader) => matches(owner, ownerIn(reader) ?? reader));
 }
 
-/** What a search field finds: the text in the key, its shard, or a holder, in any case. */
+/** Case-insensitive search in the shard, the key and the holders. */
 export function hasText({ shard, key, holder, readers }: LockView, text: string): boolean {
   return [`${shard}/${key}`, holder, ...readers].join("\n").toLowerCase().includes(text.toLowerCase());
 }
 
-/** Some node is looked through for the first time: locks are still to come. */
+/** Whether a first scan is still running, so more locks may appear. */
 export function isSearching({ nodes }: Pick<FleetView, "nodes">): boolean {
   return nodes.some(({ answered, isScanned }) => answered && !isScanned);
 }
@@ -242,7 +239,7 @@ function matches(pattern: string, text: string): boolean {
 export const ORDERS = ["age", "left", "key", "owner", "waiting"] as const;
 export type Order = (typeof ORDERS)[number];
 
-/** By age the oldest come first, and those whose age nothing tells last; keys decide between equals. */
+/** Ties are broken by key. By age, the oldest come first and unknown ages last. */
 export function sorted(locks: readonly LockView[], order: Order): LockView[] {
   return [...locks].sort((a, b) => difference(a, b, order) || compared(a.key, b.key));
 }
@@ -266,7 +263,7 @@ function compared(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** For programs: what is not known is null, not absent. */
+/** The JSON form: unknown values are null rather than absent. */
 export function plainLock(lock: LockView): object {
   return {
     ...lock,
@@ -275,7 +272,7 @@ export function plainLock(lock: LockView): object {
     permit: slotIn(lock.key) ?? null,
     ageMs: lock.ageMs ?? null,
     fence: lock.fence ?? null,
-    // A key without an end: JSON has no Infinity.
+    // JSON has no Infinity for a key without a ttl.
     remainingMs: Number.isFinite(lock.remainingMs) ? lock.remainingMs : null,
     waiters: lock.waiters.map(plainWaiter),
     nodes: lock.nodes.map((node) => ({

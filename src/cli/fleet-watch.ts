@@ -1,17 +1,16 @@
 /**
- * A fleet, looked at again and again, for `top` and `serve`. The nodes are shown at once, and locks as they are found. Known locks are asked after
- * at every turn. New ones are told of by the nodes, and looked for in the background, with pauses, so that a server with millions of keys spends a
- * small part of its time on it however long that takes.
+ * Polls a fleet for `top` and `serve`. Each poll reads the nodes and the known locks. New locks come from the fence feed and from
+ * a background scan, which pauses to limit the load on servers with millions of keys.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { FleetReader } from "./fleet-reader.ts";
 import type { FleetView } from "./fleet-view.ts";
 
-/** A node that has not answered by then is shown without one; the next turn does not wait for it. */
+/** A slower node is shown as silent, and does not delay the next poll. */
 const PATIENCE_MS = 500;
 
-/** A search that is over by then is in the first view. */
+/** The first view waits up to this time for the first scan. */
 const FIRST_VIEW_MS = 200;
 
 export class FleetWatch {
@@ -27,7 +26,7 @@ export class FleetWatch {
     this.#seen = seen;
   }
 
-  /** Goes on until `stop`; rejects where the reader does, which is a bug. */
+  /** Runs until `stop`. Rejects only on a bug in the reader. */
   async run(): Promise<void> {
     await this.#reader.opened();
     const search = this.#search();
@@ -35,7 +34,6 @@ export class FleetWatch {
     await Promise.all([search.then((tookMs) => this.#searches(tookMs)), this.#looks()]);
   }
 
-  /** The next look comes now. */
   hurry(): void {
     this.#wake.abort();
   }
@@ -46,18 +44,18 @@ export class FleetWatch {
   }
 
   async #searches(firstTookMs: number): Promise<void> {
-    // Whoever waits for the end of a long search need not wait for the next turn, too.
+    // Show the result of the first scan without waiting for the next poll.
     this.hurry();
     let [tookMs, ended] = [firstTookMs, performance.now()];
     while (await this.#rested(this.#everyMs, this.#end.signal)) {
-      // Asked at every turn: the rest is shorter where a node has stopped telling of new locks.
+      // Checked at every poll, since the pause shrinks if a feed closes.
       if (performance.now() - ended < this.#reader.restMs(tookMs)) continue;
       tookMs = await this.#search();
       ended = performance.now();
     }
   }
 
-  /** How long it took. */
+  /** Resolves to the duration of the scan in ms. */
   async #search(): Promise<number> {
     const began = performance.now();
     await this.#reader.find({ signal: this.#end.signal, follows: true });
@@ -74,7 +72,7 @@ export class FleetWatch {
     } while (!this.#end.signal.aborted);
   }
 
-  /** False where the end came first. */
+  /** Resolves to false after `stop`. */
   async #rested(ms: number, signal: AbortSignal): Promise<boolean> {
     await sleep(ms, undefined, { signal }).catch(() => {});
     return !this.#end.signal.aborted;

@@ -1,6 +1,6 @@
 /**
- * Words for the command that are not UTF-8, such as file names of older systems. Node reads each byte that it does not understand as U+FFFD, and gives a
- * process nothing but UTF-8. Linux still has the bytes, and a shell can pass them on.
+ * Passes on arguments and variables that are not UTF-8, such as Latin-1 file names. Node replaces invalid bytes with U+FFFD and
+ * can only spawn with UTF-8, so the original bytes are read from /proc and passed through a shell.
  */
 import { readFileSync } from "node:fs";
 
@@ -9,7 +9,7 @@ type Command = readonly [program: string, args: readonly string[]];
 const UNREADABLE = "\uFFFD";
 const VARIABLE = /^[A-Za-z_]\w*$/;
 
-/** The command and its arguments as they were given; through a shell where Node cannot pass them or the variables on. */
+/** Wraps the command in a shell only if an argument or a variable needs it. */
 export function asGiven(program: string, args: readonly string[]): Command {
   const words = [program, ...args];
   const rawWords = rawOf("cmdline").slice(-words.length);
@@ -27,7 +27,7 @@ export function asGiven(program: string, args: readonly string[]): Command {
   return ["/bin/sh", ["-c", [...variables, ...list, 'exec "$@"'].join("\n")]];
 }
 
-/** What this process was started with, one character for each byte; nothing on systems without /proc. */
+/** The raw entries, one character per byte. Empty if all are UTF-8, or without /proc. */
 function rawOf(file: "cmdline" | "environ"): string[] {
   const isOdd = [...process.argv, ...Object.values(process.env)].some((text) => text?.includes(UNREADABLE));
   if (!isOdd) return [];
@@ -46,7 +46,7 @@ function isUnreadable(raw: string): boolean {
   return Buffer.from(textOf(raw)).toString("latin1") !== raw;
 }
 
-/** The dot keeps newlines at the end, which `$(…)` would remove. */
+/** The dot protects trailing newlines, which `$(…)` would strip. */
 function literal(raw: string): string {
   const octal = Array.from(raw, (byte) => `\\${byte.charCodeAt(0).toString(8).padStart(3, "0")}`).join("");
   return `holdfast_word=$(printf '${octal}.')`;

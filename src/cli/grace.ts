@@ -1,7 +1,4 @@
-/**
- * How long the lock of a command lasts. Its ttl has to cover, one after the other: the time since the last extension, a silence of the servers, and the
- * grace in which the command stops.
- */
+/** Chooses the ttl for a command's lock. It must cover the extension interval, a server outage and the grace period in a row. */
 import { guardMs, validityMs, type ValidityRules } from "../clock/validity.ts";
 import type { LockerOptions } from "../index.ts";
 import { resolveOptions } from "../options/settings.ts";
@@ -10,17 +7,17 @@ import { duration } from "./flags.ts";
 export interface GraceTerms {
   readonly graceMs: number;
   readonly ttlMs: number;
-  /** Options of the locker, which has to allow that ttl. */
+  /** Locker options that permit this ttl. */
   readonly allowing: { readonly maxTtlMs: number; readonly quarantineTtlMs: number };
 }
 
-/** Of the ttl that was asked for: the shortest silence of the servers that a command survives. */
+/** A command survives an outage of at least this fraction of the requested ttl. */
 const SILENCE_PART = 0.5;
 const LONGER = 1.05;
-/** A lock is extended so often in its ttl: the rule for programs (K3), three times, would leave too little for the rest. */
+/** Extensions per ttl. The library's three (K3) would leave too little time for an outage and the grace period. */
 const EXTENSIONS = 10;
 
-/** `asked`: the flag --grace. `usualTtlMs`: where the options name no ttl. */
+/** `asked` is the value of --grace. `usualTtlMs` applies if the options have no ttl. */
 export function graceTerms(options: LockerOptions, asked: string, usualTtlMs?: number): GraceTerms {
   const graceMs = duration("--grace", asked);
   const settings = resolveOptions(options);
@@ -29,7 +26,7 @@ export function graceTerms(options: LockerOptions, asked: string, usualTtlMs?: n
   while (silenceMs(ttlMs, settings) - graceMs < SILENCE_PART * askedTtlMs) ttlMs = Math.ceil(ttlMs * LONGER);
   const { mode, restartGuard, quarantineTtlMs } = settings;
   const maxTtlMs = Math.max(ttlMs, settings.maxTtlMs);
-  // G3: these clients wait for the locks that the nodes have noted, or for none. With a quarantine of its own, this one would be `mixed-options` to the others.
+  // G3: these guards use the ttl in the markers, or no quarantine. A longer one would only cause `mixed-options` events.
   const isUsual = restartGuard === "trust" || (mode === "quorum" && restartGuard === "strict");
   return {
     graceMs,
@@ -38,14 +35,13 @@ export function graceTerms(options: LockerOptions, asked: string, usualTtlMs?: n
   };
 }
 
-/** The time between two extensions. */
 export function extensionPauseMs(ttlMs: number): number {
   return ttlMs / EXTENSIONS;
 }
 
 /**
- * So long before the end of the validity the command is killed at the latest, by this process or else by the watchdog: a busy machine gives neither
- * its time at once. At least the guard of the lease (K2), whose signal is the last call for programs.
+ * The command is killed at least this time before the validity ends, to allow for scheduling delays on a busy machine. The margin
+ * is never smaller than the lease's own guard (K2).
  */
 export function killMarginMs(ttlMs: number): number {
   return Math.max(guardMs(ttlMs), Math.min(KILL_MARGIN_MS, ttlMs / 8));

@@ -1,4 +1,4 @@
-/** `holdfast hold`: a lock for as long as somebody wants it, for shells and for people. */
+/** `holdfast hold`: holds a lock until Ctrl-C or the end of stdin. */
 import { fstatSync } from "node:fs";
 
 import type { Lease } from "../index.ts";
@@ -80,7 +80,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   }
 }
 
-/** Until the lock is lost, somebody wants an end, or its time is over. */
+/** Resolves when the lock is lost, a stop is requested, or `maxMs` has passed. */
 function endOf(lease: Lease, wish: AbortSignal, maxMs: number | undefined): Promise<void> {
   return new Promise((resolve) => {
     let timer: NodeJS.Timeout | undefined;
@@ -95,7 +95,7 @@ function endOf(lease: Lease, wish: AbortSignal, maxMs: number | undefined): Prom
   });
 }
 
-/** The longest a timer of Node can wait: 24 days. */
+/** Node's longest timer: 24 days. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
 async function giveBack(
@@ -121,7 +121,7 @@ async function giveBack(
   return EXIT.failed;
 }
 
-/** What says that the lock is not wanted any more, before it is held and after. */
+/** Aborts on a stop signal or at the end of stdin, before or after the acquire. */
 class WishToEnd {
   readonly #wish = new AbortController();
   readonly #end = (): void => this.#wish.abort();
@@ -129,7 +129,7 @@ class WishToEnd {
 
   constructor() {
     if (!isLifeline()) return;
-    // Flowing, since the end is not seen before all of it was read.
+    // A stream emits `end` only after all its data was read.
     process.stdin.resume().once("end", this.#end).once("error", this.#end);
   }
 
@@ -144,8 +144,8 @@ class WishToEnd {
 }
 
 /**
- * Whether the end of stdin says anything. A shell gives its background jobs /dev/null, which has ended before it begins, and one that reads from
- * the terminal there is stopped, so that nobody extends the lock.
+ * Only the end of a pipe or socket is a request to stop. A background job has /dev/null, which ends at once, or a terminal, where
+ * a read would suspend the process and its extensions.
  */
 function isLifeline(): boolean {
   try {

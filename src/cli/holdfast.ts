@@ -1,14 +1,14 @@
-/** `holdfast`: one command a file. What they share is in command.ts (the contract), flags.ts and terminal.ts. */
+/** Dispatches to the commands, one per file. They share command.ts, flags.ts and terminal.ts. */
 import { endWithTheReader } from "./broken-pipe.ts";
 import type { Command } from "./command.ts";
 import { messageOf, printable } from "../text.ts";
 import { argument, EXIT, exitCodeOf, UsageError } from "./exit.ts";
 import { terminal } from "./terminal.ts";
 
-/** A command is loaded when it is asked for, so that the program starts soon. */
+/** Commands load on demand to keep startup fast. */
 interface Entry {
   readonly name: string;
-  /** A few words, for the list. */
+  /** Shown by --help. */
   readonly summary: string;
   readonly load: () => Promise<Command>;
 }
@@ -91,7 +91,6 @@ const COMMANDS: readonly Entry[] = [
   },
 ];
 
-/** What the program reads of its package.json. */
 interface Manifest {
   readonly version: string;
 }
@@ -123,7 +122,7 @@ export async function holdfast([name, ...args]: readonly string[], { version }: 
     return await command.run(args, out);
   } catch (error) {
     const hint = error instanceof UsageError ? `\nTry holdfast ${name} --help.` : "";
-    // The errors of this library have several lines, and are printable; those of others may be anything.
+    // Keep the line breaks, but escape control characters: other libraries' errors may contain any.
     const lines = messageOf(error).split("\n").map(printable);
     out.error(`holdfast ${name}: ${lines.join("\n")}${hint}`);
     return exitCodeOf(error);

@@ -1,4 +1,4 @@
-/** `holdfast init --dry-run`: what init would do, and whom it would harm. Reads only. */
+/** `holdfast init --dry-run`: shows what init would do and which locks it would endanger. Read-only. */
 import { printableJson } from "../text.ts";
 import { EXIT } from "./exit.ts";
 import { type NodeFlags, withLocker } from "./flags.ts";

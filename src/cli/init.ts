@@ -10,7 +10,7 @@ import { rehearsal } from "./init-rehearsal.ts";
 import { printable, table } from "./layout.ts";
 import { missingNodes } from "./part-of-fleet.ts";
 
-/** Quarantines end now by the nodes' clocks; in a moment by what this client knows of them. */
+/** Quarantines end by the nodes' clocks, and this client's estimate lags by a few ms. Poll for up to 200 ms. */
 const MOMENTS_MAX = 40;
 const MOMENT_MS = 5;
 

@@ -79,7 +79,7 @@ function describedPermits(
   return `${printable(key)}  ${held} of ${permits} permits are held${doubt}\n${table([head, ...rows])}`;
 }
 
-/** For programs: what there is not, or is not known, is null and not absent; `state` says which. */
+/** The JSON form: missing and unknown values are both null, and `state` tells them apart. */
 export function plain(seen: Inspection): object {
   return {
     ...seen,
@@ -91,7 +91,7 @@ export function plain(seen: Inspection): object {
 
 type Painter = Pick<Terminal, "paint">;
 
-/** The nodes as a table, or where that is too wide, one below the other. */
+/** Shows the nodes as a table, or as a list if the table is too wide. */
 export function described(seen: Inspection, out: Painter, columns: number): string {
   const nodes = tabled(seen, out);
   const readers = seen.readers.map(
@@ -116,12 +116,11 @@ function holderIn({ holder = "", note, readers }: Inspection): string {
   return printable(note === undefined ? holder : `${withoutNote(holder)} (${note})`);
 }
 
-/** What has no ttl is no lock of this library, and does not end by itself. */
+/** A key without a ttl was not written by holdfast, and never expires. */
 export function lifetime(remainingMs: number): string {
   return remainingMs === Infinity ? "ever (it has no ttl)" : `${span(remainingMs)} more`;
 }
 
-/** Nodes that could make a quorum for somebody, and do not say so. */
 export function whyUnknown({ nodes }: Inspection): string {
   const answers = nodes.filter(({ answered }) => answered).length;
   return 2 * answers <= nodes.length
@@ -160,7 +159,7 @@ function stateOf({ state }: NodeInspection, { paint }: Painter): string {
   return state === "admitted" ? paint.good(state) : paint.bad(state);
 }
 
-/** Most nodes name the holder that was named above. */
+/** Abbreviates the holder that the headline already names. */
 function holderOf({ answered, holder }: NodeInspection, seen: Inspection, { paint }: Painter): string {
   if (!answered) return paint.bad("no answer");
   if (holder === undefined) return "-";

@@ -1,19 +1,19 @@
 /**
- * The processes of a command: the command, and all that it has started. A signal for its process group misses those that have a group of their own
- * (`timeout`, the jobs of a shell with job control, `setsid`), and those that have lost their parent. On Linux they are known by the environment
- * that they have from the command: a daemon that is to outlive the lock is started without HOLDFAST_HOLDER.
+ * Finds a command and all its descendants. A signal to the process group misses orphans and processes with their own group
+ * (`timeout`, `setsid`, job control). On Linux they are recognised by the inherited HOLDFAST_HOLDER, so a daemon that should
+ * outlive the lock must be started without it.
  */
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 
 import type { Variables } from "../variables.ts";
 
-/** Ends each of the holders in HOLDFAST_OUTER_HOLDERS. */
+/** Terminates each entry of HOLDFAST_OUTER_HOLDERS. */
 const OUTER_END = "\n";
 
 /**
- * The variables by which the processes of a command are found. A command may be a part of another one, under a lock of its own (`holdfast run` in a
- * script of `holdfast run`): then it also has to end with the locks around it.
+ * The variables that identify a command's processes. A nested `holdfast run` also lists the outer holders, so that its command
+ * stops if an outer lock is lost.
  */
 export function variablesOf(
   holder: string,
@@ -26,9 +26,9 @@ export function variablesOf(
 export interface JobIdentity {
   /** Undefined while the command is being started. */
   readonly pid?: number;
-  /** Whether the command leads a session and a process group of its own. */
+  /** Whether the command leads its own session and process group. */
   readonly hasOwnGroup: boolean;
-  /** The value of HOLDFAST_HOLDER in its environment: no other command has it. */
+  /** The command's HOLDFAST_HOLDER, which is unique. */
   readonly holder: string;
 }
 
@@ -37,9 +37,8 @@ interface Row {
   readonly parent: number;
   readonly group: number;
   readonly session: number;
-  /** When it was started, in ticks since the boot; 0 where the system does not say. */
+  /** The start time in ticks since boot; 0 if unknown. */
   readonly started: number;
-  /** It runs no more, and its parent has not asked for its exit code yet. */
   readonly isOver: boolean;
 }
 
@@ -52,13 +51,13 @@ export class JobProcesses {
     this.#started = job.pid === undefined ? 0 : (rowOf(job.pid)[0]?.started ?? 0);
   }
 
-  /** To the command and its group, as a terminal does it. */
+  /** Signals the command and its group, as a terminal would. */
   send(signal: NodeJS.Signals): void {
     const { pid, hasOwnGroup } = this.#job;
     if (pid !== undefined) sendTo(hasOwnGroup ? -pid : pid, signal);
   }
 
-  /** To each process once; several signals in their order. */
+  /** Sends the signals in order, once to each process. */
   sendToAll(...signals: readonly NodeJS.Signals[]): void {
     const { pid, hasOwnGroup } = this.#job;
     const others = this.living().filter((row) => row.pid !== pid && !(hasOwnGroup && row.group === pid));
@@ -68,7 +67,7 @@ export class JobProcesses {
     }
   }
 
-  /** Kills all, and whatever they start meanwhile. A process that was killed does nothing more, even where it takes a moment to vanish. */
+  /** Repeats until no new process appears. A killed process may stay listed, but runs no more code. */
   kill(): void {
     this.send("SIGKILL");
     const killed = new Set<number>();
@@ -82,7 +81,7 @@ export class JobProcesses {
     }
   }
 
-  /** Those that the signals of `send` were meant for, and not a daemon with a session of its own. */
+  /** The command's processes, except daemons that started their own session. */
   ofSession(): readonly Row[] {
     const { pid, hasOwnGroup } = this.#job;
     const session = hasOwnGroup ? pid : processTable().find((row) => row.pid === process.pid)?.session;
@@ -93,7 +92,6 @@ export class JobProcesses {
     for (const { pid } of this.ofSession()) sendTo(pid, "SIGKILL");
   }
 
-  /** All that run now. */
   living(): readonly Row[] {
     const rows = processTable();
     const children = new Map<number, Row[]>();
@@ -112,7 +110,7 @@ export class JobProcesses {
       if (environment.includes(`HOLDFAST_HOLDER=${holder}\0`)) return true;
       return environment.includes("HOLDFAST_HOLDER=") && environment.includes(`${holder}${OUTER_END}`);
     } catch {
-      return false; // It has ended, or is another user's; or this system has no such file.
+      return false; // The process has exited or belongs to another user, or there is no /proc.
     }
   }
 }
@@ -121,7 +119,7 @@ function sendTo(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch {
-    // It has ended, or is another user's.
+    // The process has exited or belongs to another user.
   }
 }
 
@@ -134,15 +132,15 @@ function processTable(): readonly Row[] {
   });
 }
 
-/** The place of this field in /proc/PID/stat, behind the name. */
+/** The index of `starttime` in /proc/PID/stat, counted after the program name. */
 const STARTED = 19;
 
-/** Nothing for a name that is no process, or one that has just ended. */
+/** Empty if the entry of /proc is not a process, or the process has just exited. */
 function rowOf(pid: number): readonly Row[] {
   if (!Number.isInteger(pid)) return [];
   try {
     const text = readFileSync(`/proc/${pid}/stat`, "latin1");
-    // The name of the program stands in parentheses, and may have any characters.
+    // The program name is in parentheses and may itself contain any character.
     const fields = text.slice(text.lastIndexOf(")") + 2).split(" ", STARTED + 1);
     const [parent = 0, group = 0, session = 0] = fields.slice(1).map(Number);
     const started = Number(fields[STARTED]);

@@ -1,4 +1,4 @@
-/** The command that `holdfast run` and `holdfast lead` start under a lock: it never runs longer than the lock lasts. */
+/** Runs the command of `holdfast run` or `holdfast lead`, and stops it before the lock expires. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -18,20 +18,20 @@ import { Watchdog } from "./watchdog.ts";
 export interface JobTerms extends KeepingTerms {
   readonly remark: (text: string) => void;
   readonly signals: Signals;
-  /** Aborted where nobody wants the command any more before it has begun. */
+  /** Aborts if a signal arrives before the command has started. */
   readonly interrupted: AbortSignal;
-  /** Hears each signal before the command gets it. `isEnding`: the command was told to stop already, because of the lock. */
+  /** Sees each signal before it is forwarded. `isEnding`: the command is already being stopped because of the lock. */
   readonly overhear?: (signal: NodeJS.Signals, isEnding: boolean) => void;
 }
 
 export interface JobEnd {
-  /** That of the command, or the one for a lost lock. */
+  /** The command's exit code, or `EXIT.lost`. */
   readonly code: number;
-  /** Whether the command had to stop because of the lock, or of its time (--max). */
+  /** Whether the command was stopped because of the lock or of --max. */
   readonly isLost: boolean;
 }
 
-/** What holds where this process itself stands still. */
+/** These protect the lock while this process is suspended. */
 interface Guards {
   readonly watchdog: Watchdog;
   readonly pauses: Pauses;
@@ -39,14 +39,13 @@ interface Guards {
 
 const LOST: JobEnd = { code: EXIT.lost, isLost: true };
 const LOOK_MS = 50;
-/** How much later than its command this process may hear a signal that was for both, on a busy machine. */
+/** On a busy machine, a signal sent to both may reach this process up to this time after the command. */
 const LATE_SIGNAL_MS = 250;
 
-/** The command while the lock is held. */
 export class Job {
   readonly #lease: Lease;
   readonly #terms: JobTerms;
-  /** A group of its own can be ended whole; a terminal's signals and input would not reach it. */
+  /** A separate group can be killed as a whole, but would get no input or signals from a terminal. */
   readonly #hasOwnGroup: boolean = process.stdin.isTTY !== true;
 
   constructor(lease: Lease, terms: JobTerms) {
@@ -54,7 +53,7 @@ export class Job {
     this.#terms = terms;
   }
 
-  /** Until nothing works under the lock any more. `more`: variables for the command besides those of the lock. */
+  /** Resolves when the command has ended. `more` has additional environment variables. */
   async run(
     program: string,
     args: readonly string[],
@@ -66,7 +65,7 @@ export class Job {
     try {
       await watchdog.ready();
       const isLongEnough = await lastsLongEnough(this.#lease, this.#terms);
-      // After the last wait: from the start on, signals go to the command.
+      // Checked after the last await: once the command runs, signals are forwarded to it.
       this.#terms.interrupted.throwIfAborted();
       if (isLongEnough) return await this.#started(program, args, more, { watchdog, pauses });
       const { keys } = this.#lease;
@@ -91,7 +90,7 @@ export class Job {
     const lock = { HOLDFAST_KEY: key, HOLDFAST_FENCE: String(fence), ...variablesOf(holder) };
     const hasOwnGroup = this.#hasOwnGroup;
     const env = { ...process.env, ...lock, ...more };
-    // Before the start: this process can be stopped or killed as soon as the command runs.
+    // Arm the watchdog first: this process may be suspended or killed right after the spawn.
     guards.watchdog.watch({ hasOwnGroup, holder });
     guards.watchdog.kept(this.#lease.remainingMs() - killMarginMs(this.#terms.ttlMs));
     const child = spawn(...asGiven(program, args), { stdio: "inherit", detached: hasOwnGroup, env });
@@ -128,7 +127,7 @@ export class Job {
       kept: (leftMs) => watchdog.kept(leftMs),
     });
     const wasStopped = this.#passOn(processes, ending);
-    // The terminal has told the command, which may want to leave the screen in order. Without a terminal only SIGSTOP stops it.
+    // On a terminal, SIGTSTP lets the command restore the screen. Without one, only SIGSTOP suspends it.
     pauses.pause = () => processes.sendToAll(this.#hasOwnGroup ? "SIGSTOP" : "SIGTSTP");
     pauses.resume = () =>
       void setImmediate(() => {
@@ -138,7 +137,7 @@ export class Job {
     keeper.start();
     try {
       const code = await ended;
-      // Ctrl-C reaches the command and this process in any order. Where the command does not say that a signal ended it, the signal may be on its way.
+      // Ctrl-C reaches the command and this process in either order, so ours may still be pending.
       const isStopped = () => wasStopped() || isCodeOfStop(code);
       if (!isStopped() && processes.ofSession().length > 0) await sleep(LATE_SIGNAL_MS);
       if (isStopped() && !ending.hasBegun) await stragglers(processes, graceMs);
@@ -149,23 +148,23 @@ export class Job {
     }
   }
 
-  /** Gives the command the signals of this process. Answers with a function that says whether one of them was to stop it. */
+  /** Forwards signals to the command. The returned function tells whether one of them was a stop signal. */
   #passOn(processes: JobProcesses, ending: Ending): () => boolean {
     let wasStopped = false;
     const { signals, overhear } = this.#terms;
     signals.heard = (sent) => {
       overhear?.(sent, ending.hasBegun);
       if (isStop(sent)) wasStopped = true;
-      // It has had its SIGTERM; one more would tell it to hurry.
+      // Many programs take a second SIGTERM as an order to skip their clean-up.
       if (sent === "SIGTERM") return ending.hasBegun ? undefined : processes.sendToAll(sent);
-      // A terminal sends Ctrl-C to all processes before it.
+      // A terminal already sends Ctrl-C to its whole foreground group.
       if (sent !== "SIGINT" || this.#hasOwnGroup) processes.send(sent);
     };
     return () => wasStopped;
   }
 }
 
-/** What was told to stop together with the command may still write when the command itself has ended. */
+/** Waits for child processes, which may still write after the command has exited. Kills them after the grace period. */
 async function stragglers(processes: JobProcesses, graceMs: number): Promise<void> {
   const until = performance.now() + graceMs;
   while (processes.ofSession().length > 0 && performance.now() < until) await sleep(LOOK_MS);

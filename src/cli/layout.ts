@@ -1,19 +1,18 @@
-/** Text for a screen: how wide it is, tables, and lines that fit. Pure. Colours take no room, and some characters take two places or none. */
+/** Widths, tables and wrapping for terminals. Pure. Colour codes have no width, and a character takes 0, 1 or 2 columns. */
 
 export { printable } from "../text.ts";
 
-/** ESC, as code sequences of terminals begin. */
 const ESC = "\u001b";
 const COLOUR = new RegExp(`${ESC}\\[[\\d;]*m`, "g");
 const COLOUR_HERE = new RegExp(`${ESC}\\[[\\d;]*m`, "y");
-/** A colour, or a character. */
+/** Matches one colour code or one character. */
 const PIECE = new RegExp(`${ESC}\\[[\\d;]*m|.`, "gsu");
-/** Marks that stand over the character before them, and characters that show nothing. */
+/** Combining marks and invisible format characters. */
 const NO_PLACE = /^[\p{Mn}\p{Me}\p{Cf}]$/u;
-/** East Asian wide and fullwidth characters, and what is shown as a picture. */
+/** East Asian wide and fullwidth characters, and emoji. */
 const TWO_PLACES =
   /^[\u1100-\u115f\u2e80-\u303e\u3041-\ua4cf\ua960-\ua97c\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff01-\uff60\uffe0-\uffe6\u{20000}-\u{3fffd}\p{Emoji_Presentation}]$/u;
-/** In columns. */
+/** The width in terminal columns. */
 export function widthOf(text: string): number {
   let width = 0;
   for (const character of text.replace(COLOUR, "")) width += placesOf(character);
@@ -29,7 +28,7 @@ export function padded(text: string, width: number): string {
   return text + " ".repeat(Math.max(0, width - widthOf(text)));
 }
 
-/** One line in so many columns at most; what is left out shows as one sign, and its colours still end. */
+/** Truncates a line to `width` columns with an ellipsis. Keeps all colour codes, so colours are still reset. */
 export function shortened(text: string, width: number): string {
   if (widthOf(text) <= width) return text;
   let [taken, used, isCut] = ["", 0, false];
@@ -46,7 +45,6 @@ export function shortened(text: string, width: number): string {
   return taken;
 }
 
-/** Rows as aligned text. */
 export function table(rows: readonly (readonly string[])[]): string {
   const widths = widthsOf(rows);
   return rows.map((row) => joined(row.map((text, column) => padded(text, widths[column] ?? 0)))).join("\n");
@@ -54,12 +52,12 @@ export function table(rows: readonly (readonly string[])[]): string {
 
 export interface Column {
   readonly title: string;
-  /** The least it may be narrowed to; undefined for one whose text must be whole. */
+  /** The minimum width. Without it, the column is never truncated. */
   readonly narrowest?: number;
   readonly paint?: (text: string) => string;
 }
 
-/** Lines of a table with titles that is as wide as its text, or as `width` where the columns that may be narrowed allow that. */
+/** Renders a table with titles, and narrows it to `width` as far as the columns allow. */
 export function tableLines(
   columns: readonly Column[],
   rows: readonly (readonly string[])[],
@@ -87,7 +85,7 @@ function widthsOf(rows: readonly (readonly string[])[]): number[] {
   return (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => widthOf(row[column] ?? ""))));
 }
 
-/** Takes what is too much from the widest column that may give, again and again. */
+/** Shrinks the widest flexible column by one until the table fits. */
 function narrowed(columns: readonly Column[], natural: readonly number[], width: number): number[] {
   const widths = [...natural];
   const total = (): number => widths.reduce((sum, each) => sum + each, 0) + GAP.length * (widths.length - 1);
@@ -103,12 +101,11 @@ function narrowed(columns: readonly Column[], natural: readonly number[], width:
   return widths;
 }
 
-/** Whether no line of it is wider. */
 export function fits(text: string, columns: number): boolean {
   return text.split("\n").every((line) => widthOf(line) <= columns);
 }
 
-/** Lines of so many columns at most: broken between words where they can be, and inside of a word where that is too long. */
+/** Wraps between words, or inside a word that is longer than a line. */
 export function wrapped(text: string, columns: number): string[] {
   return text.split("\n").flatMap((line) => brokenUp(line, Math.max(1, columns)));
 }
@@ -128,7 +125,7 @@ function brokenUp(line: string, columns: number): string[] {
   return [...lines, rest];
 }
 
-/** Where a line is to end that begins with `indent` blanks: behind the last blank that fits, else behind the last character that does. */
+/** The index after the last space that fits, or else after the last character that fits. */
 function breakIn(line: string, columns: number, indent: number): number {
   let [at, width, blank] = [0, 0, -1];
   while (at < line.length) {
@@ -144,11 +141,11 @@ function breakIn(line: string, columns: number, indent: number): number {
     at += character.length;
     if (character === " " && line.slice(0, at).trim() !== "" && at > indent) blank = at;
   }
-  // A column too narrow for its character still takes one.
+  // Always take one character, even if it is wider than the line.
   return blank > 0 ? blank : Math.max(at, String.fromCodePoint(line.codePointAt(0) ?? 0).length);
 }
 
-/** No more lines than there are rows; what is left out is said. */
+/** Keeps at most `rows` lines, the last of which counts the omitted ones. */
 export function clipped(lines: readonly string[], rows: number): readonly string[] {
   if (lines.length <= rows) return lines;
   const shown = lines.slice(0, Math.max(0, rows - 1));

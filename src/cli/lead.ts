@@ -1,4 +1,4 @@
-/** `holdfast lead`: a command that runs on one machine of many. Where its process dies or is cut off, another machine runs it. */
+/** `holdfast lead`: runs a command on one of several machines. If that one dies or is cut off, another takes over. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Locker, Term } from "../index.ts";
@@ -85,7 +85,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
         const end = await locker.lead(key, serve, { value, ttlMs, signal });
         if (end?.isLost === false) return end.code;
         if (signal.aborted) return codeOfSignal(signal.reason as NodeJS.Signals);
-        // The command had to stop while the lock was still held: somebody who reaches the servers may lead now.
+        // This leader could not extend its lock. Give a candidate with a better connection a head start.
         await sleep(PAUSE_MS, undefined, { signal }).catch(() => {});
       }
     } finally {
@@ -96,5 +96,5 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
 }
 
 const PAUSE_MS = 500;
-/** The others may mean something to the command, such as "read your configuration again", and then it goes on. */
+/** Other signals, such as SIGHUP for a reload, are only forwarded to the command. */
 const ENDS_CANDIDATE: ReadonlySet<NodeJS.Signals> = new Set(["SIGTERM", "SIGINT", "SIGQUIT"]);

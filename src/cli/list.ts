@@ -73,7 +73,7 @@ export const listCommand: Command = {
   },
 };
 
-/** One pass, with its progress on stderr where a person looks on. */
+/** Scans the fleet once, with progress on stderr if that is a terminal. */
 export async function seen(reader: FleetReader, out: Terminal): Promise<FleetView> {
   const meter = new Meter(out);
   try {
@@ -111,7 +111,7 @@ function print(view: FleetView, order: Order, out: Terminal): void {
   for (const line of unseen) out.error(view.isComplete ? line : paint.bad(line));
 }
 
-/** Within the width of the terminal; whole where there is none. */
+/** Truncates to the width of the terminal, if there is one. */
 export function lockTable({ locks }: Pick<FleetView, "locks">, order: Order, out: Terminal): string[] {
   if (locks.length === 0) return [];
   const { paint, columns: width } = out;
@@ -136,11 +136,10 @@ export function lockTable({ locks }: Pick<FleetView, "locks">, order: Order, out
   ];
 }
 
-/** A scan that is over before this shows nothing. */
+/** A faster scan shows no progress. */
 const QUICK_MS = 300;
 const REDRAW_MS = 100;
 
-/** How far a scan is, for a person who looks on; nothing elsewhere. */
 class Meter {
   readonly #line: ReturnType<Terminal["progress"]>;
   readonly #began = performance.now();

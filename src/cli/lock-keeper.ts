@@ -1,19 +1,18 @@
 /**
- * Keeps the lock of a command, and says in time when that fails: early enough for the grace of the command, and for the last time before the lock
- * ends. The lease by itself speaks up only for the last time (rule K2).
+ * Extends a command's lock, and reports two deadlines if that fails: the start of the grace period, and the time to kill the
+ * command. The lease's own signal (K2) only covers the second.
  */
 import { messageOf, printableJson } from "../text.ts";
 import type { Lease } from "../index.ts";
 import { span } from "./flags.ts";
 import { extensionPauseMs, killMarginMs } from "./grace.ts";
 
-/** What the command under the lock must do. */
 export interface Orders {
-  /** Stop: the lock ends soon. Once. */
+  /** Called at most once, when the grace period must begin. */
   readonly tell: (why: string) => void;
-  /** End now: the lock ends at once, or is over. Once. */
+  /** Called at most once, when the lock is about to expire or is lost. */
   readonly kill: (why: string) => void;
-  /** For so long, the command need not be killed. */
+  /** Reports how much longer the command may run. */
   readonly kept: (leftMs: number) => void;
 }
 
@@ -21,14 +20,14 @@ export interface KeepingTerms {
   /** The ttl of the lease, which each extension asks for. */
   readonly ttlMs: number;
   readonly graceMs: number;
-  /** After this time the command must stop, whatever becomes of the lock. */
+  /** --max: the command is stopped after this time, even if the lock is held. */
   readonly maxMs?: number | undefined;
 }
 
-/** A pause of the whole process is noticed within this time after its end. */
+/** The polling interval, which bounds how late a suspension of this process is noticed. */
 const LOOK_MS = 250;
 
-/** Whether a command that is started now would not have to stop at once: this process may have stood still since it got the lock. */
+/** Whether the lease still covers the grace period. This process may have been suspended since the acquire. */
 export async function lastsLongEnough(lease: Lease, { ttlMs, graceMs }: KeepingTerms): Promise<boolean> {
   const leftMs = (): number => lease.remainingMs() - killMarginMs(ttlMs) - graceMs;
   if (leftMs() <= 0) await lease.extend(ttlMs).catch(() => {});
@@ -65,18 +64,18 @@ export class LockKeeper {
     clearTimeout(this.#extending);
   }
 
-  /** How long until the last moment at which the command may run. */
+  /** The time until the command must be killed. */
   get #leftMs(): number {
     return this.#lease.signal.aborted ? 0 : this.#lease.remainingMs() - killMarginMs(this.#terms.ttlMs);
   }
 
-  /** How long until the command has run for as long as it may. */
+  /** The time until --max is reached. */
   get #allowedMs(): number {
     const { maxMs = Infinity } = this.#terms;
     return maxMs - (performance.now() - this.#began);
   }
 
-  /** To be called also when this process was stopped and goes on. */
+  /** Checks the deadlines. Also call it when this process resumes from a suspension. */
   readonly look = (): void => {
     if (this.#isOver) return;
     clearTimeout(this.#looking);
@@ -94,7 +93,7 @@ export class LockKeeper {
       this.#orders.tell(allowedMs <= 0 ? "its time (--max) is over" : this.#late(leftMs));
     }
     const nextMs = this.#hasTold ? leftMs : Math.min(leftMs - graceMs, allowedMs);
-    // When this process was stopped and goes on, the watchdog may have a word to say first: its message is read before the next look.
+    // After a suspension, `setImmediate` lets a pending message from the watchdog arrive first.
     this.#looking = setTimeout(() => setImmediate(this.look), Math.min(LOOK_MS, Math.max(1, nextMs)));
   };
 

@@ -1,13 +1,13 @@
-/** Locks and nodes as lines for people. What comes from keys, owners and servers is made printable here, and nowhere else. */
+/** Formats locks and nodes for display, and escapes the text that comes from keys, owners and servers. */
 import { slotIn } from "../node/slot-names.ts";
 import { span } from "./flags.ts";
 import { dissentersOf, type FleetView, type LockView, type NodeView, type Waiting } from "./fleet-view.ts";
 import { type Column, printable } from "./layout.ts";
 import type { Terminal } from "./terminal.ts";
 
-/** Of those who wait, so many are named. */
+/** Further waiters are only counted. */
 const NAMED_MAX = 3;
-/** A holder that has no owner, or a waiter, is named by the beginning of its value. */
+/** A holder or waiter without an owner is shown by this many characters of its id. */
 const ID_LENGTH = 12;
 
 export function lockColumns(paint: Terminal["paint"]): Column[] {
@@ -33,14 +33,14 @@ export function lockCells(lock: LockView): string[] {
   ];
 }
 
-/** The slot of a semaphore has the name of the semaphore, and its number. */
+/** A permit is shown as its semaphore's name and its number. */
 function shownKey({ key, shard }: Pick<LockView, "key" | "shard">): string {
   const permit = slotIn(key);
   const name = permit === undefined ? key : `${permit.key} (permit ${permit.slot})`;
   return printable(shard === "" ? name : `${shard}/${name}`);
 }
 
-/** The locks, with the permits of one semaphore together, where the first of them stands. */
+/** Groups the permits of each semaphore at the position of the first one. */
 export function bySemaphore(locks: readonly LockView[]): readonly (readonly LockView[])[] {
   const groups = new Map<string, LockView[]>();
   for (const lock of locks) {
@@ -54,7 +54,7 @@ export function bySemaphore(locks: readonly LockView[]): readonly (readonly Lock
   return [...groups.values()];
 }
 
-/** One row for all permits of a semaphore that are taken. */
+/** One row for all held permits of a semaphore. */
 export function permitCells(permits: readonly LockView[]): string[] {
   const [first] = permits;
   const { key = "" } = slotIn(first?.key ?? "") ?? {};
@@ -70,7 +70,7 @@ export function permitCells(permits: readonly LockView[]): string[] {
   ];
 }
 
-/** The holder of each permit, and what is not as it should be. */
+/** The holder of each permit, and any anomalies. */
 export function permitRemarks(permits: readonly LockView[]): ReturnType<typeof lockRemarks> {
   return [...permits]
     .sort((a, b) => slotOf(a) - slotOf(b))
@@ -85,7 +85,6 @@ function slotOf({ key }: LockView): number {
   return slotIn(key)?.slot ?? 0;
 }
 
-/** The owner, and its note. */
 export function ownerOf({ owner, holder, note }: Pick<LockView, "owner" | "holder" | "note">): string {
   const name = owner ?? `${holder.slice(0, ID_LENGTH)}${holder.length > ID_LENGTH ? "…" : ""}`;
   return printable(note === undefined ? name : `${name} (${note})`);
@@ -95,7 +94,7 @@ export function waiterName({ owner, waiter }: Waiting): string {
   return printable(owner ?? waiter.slice(0, ID_LENGTH));
 }
 
-/** What the row alone does not say: who waits, and what is not as it should be. */
+/** The lines below a lock's row: anomalies and waiters. */
 export function lockRemarks(lock: LockView): { readonly text: string; readonly isBad: boolean }[] {
   const { state, waiters, waiting } = lock;
   const remarks: { text: string; isBad: boolean }[] = [];
@@ -123,7 +122,7 @@ const STATE_WORDS: Readonly<Record<"minority" | "unknown", string>> = {
   unknown: "held or free: nodes that did not answer, or lost their data, would decide",
 };
 
-/** What was not seen, a line each; empty where all was. */
+/** Names the nodes that were not scanned, and says whether locks may be missing. */
 export function blindSpots({ nodes, isComplete }: FleetView): string[] {
   const unseen = nodes.filter(({ isScanned, answered }) => !isScanned || !answered);
   if (unseen.length === 0) return [];

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The program. Everything else is in holdfast.ts: scripts/build.mjs copies this file as it is, so it has no types. */
+/** The entry point. scripts/build.mjs copies this file without compiling it, so it must have no type annotations. */
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 

@@ -1,10 +1,10 @@
-/** The masters of a cluster, for commands that ask each server by itself. */
+/** Discovers the masters of a cluster, for commands that query each server directly. */
 import type { NodeInput } from "../index.ts";
 import { rangesIn } from "../cluster/slot-map.ts";
 import { atAddress } from "../redis/other-address.ts";
 import { clientOf, nameOf } from "./node-client.ts";
 
-/** By name; the first address that answers tells them all. Where none does, the addresses themselves, so that each can say why. */
+/** Asks the first seed that replies. If none does, returns the seeds, so that the caller reports their errors. */
 export async function mastersOf(seeds: readonly NodeInput[]): Promise<Record<string, NodeInput[]>> {
   for (const seed of seeds) {
     const masters = await mastersBy(seed);

@@ -1,14 +1,14 @@
-/** A connection of a command's own to one server, beside those of its locker: for questions that are no locks. */
+/** Direct connections for reading servers, separate from those of the locker. */
 import { Redis, type RedisOptions } from "ioredis";
 
 import { messageOf } from "../text.ts";
 import type { NodeInput } from "../index.ts";
 import { escapedUrl } from "../redis/redis-url.ts";
 
-/** A node that needs longer for one command does not answer. */
+/** A node that takes longer for one command counts as unreachable. */
 export const PATIENCE_MS = 2_000;
 
-/** Not connected yet, and for one errand: unless `more` says so, it does not connect again. */
+/** The client connects on demand, and does not reconnect unless `more` says so. */
 export function clientOf(input: NodeInput, more: RedisOptions = {}): Redis {
   const profile = {
     lazyConnect: true,
@@ -17,22 +17,22 @@ export function clientOf(input: NodeInput, more: RedisOptions = {}): Redis {
     maxRetriesPerRequest: 0,
     retryStrategy: () => null,
     disableClientInfo: true,
-    // The library's own keys have none; names of fences and lines have the one of their lock inside.
+    // Callers add the prefix: the marker has none, and fence and queue keys have it inside their hash tag.
     keyPrefix: "",
     ...more,
   } satisfies RedisOptions;
-  // What stands in a URL's query would win over what comes behind it.
+  // In ioredis the first argument wins, so the profile must precede the URL and its query.
   if (typeof input === "string") return Reflect.construct(Redis, [profile, escapedUrl(input)]) as Redis;
   if ("duplicate" in input && typeof input.duplicate === "function") return input.duplicate(profile) as Redis;
   return new Redis({ ...input, ...profile } as object);
 }
 
-/** What its node is called: its address, without credentials. */
+/** The node's address without credentials. */
 export function nameOf({ options: { host = "localhost", port = 6379, path } }: Redis): string {
   return path ?? `${host}:${port}`;
 }
 
-/** Messages of clients and servers may repeat an address. */
+/** Error messages may quote a URL with its password. */
 export function withoutCredentials(error: unknown): string {
   return messageOf(error).replaceAll(/:\/\/[^@\s]*@/g, "://***@");
 }

@@ -1,4 +1,4 @@
-/** One node of a fleet, asked by commands that only read: its time, the locks it has, and what it says of them. */
+/** Reads the clock and the locks of one node, with read-only commands. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Redis, RedisOptions } from "ioredis";
@@ -21,12 +21,12 @@ import type { KeySighting, NodeView } from "./fleet-view.ts";
 import { clientOf, nameOf, PATIENCE_MS, withoutCredentials } from "./node-client.ts";
 import { type Standing, wordsOn } from "./verdict.ts";
 
-/** Keys that a server looks at for one page: a tenth of a millisecond of its time. */
+/** COUNT of one SCAN: about 0.1 ms of server time. */
 const PAGE_KEYS = 500;
-/** Of a line, so many are read. */
+/** Further waiters of a queue are only counted. */
 const LINE_READ_MAX = 100;
 const REDIAL_MS = 500;
-/** Connects again and again; a question to a node that is not there fails at once. */
+/** Reconnects forever. Commands fail at once while the node is down. */
 const PERSISTENT: RedisOptions = {
   enableOfflineQueue: false,
   enableReadyCheck: false,
@@ -37,7 +37,7 @@ const PERSISTENT: RedisOptions = {
 export interface Progress {
   readonly node: string;
   readonly scanned: number;
-  /** How many keys it has; undefined where it does not say. */
+  /** DBSIZE; undefined if the server refuses it. */
   readonly of: number | undefined;
   /** Locks found so far on all nodes. */
   readonly found: number;
@@ -46,11 +46,11 @@ export interface Progress {
 export interface Pass {
   readonly signal?: AbortSignal;
   readonly progress?: (progress: Progress) => void;
-  /** The nodes are to tell of new locks from now on. */
+  /** Also opens the fence feed, which reports later locks. */
   readonly follows?: boolean;
 }
 
-/** Where keys go as they are found. */
+/** Collects keys as they are found. */
 interface Finds {
   readonly size: number;
   add(key: string): void;
@@ -62,27 +62,26 @@ interface Page {
   readonly locked: readonly string[];
 }
 
-/** Its connection, and what it said last. */
 export class NodeReader {
   readonly name: string;
-  /** What its client puts before every key. */
+  /** The `keyPrefix` of the user's client. */
   readonly #prefix: string;
   readonly #input: NodeInput;
   readonly #client: Redis;
   readonly #isCluster: boolean;
   #trouble: string | undefined = "not connected yet";
   #lastError = "";
-  /** Whether all its keys were looked through. */
+  /** Whether the last scan covered all keys. */
   isScanned = false;
-  /** How many pages its keys were last time. */
+  /** The number of pages in the last scan. */
   pages = 0;
   #feed: FenceFeed | undefined;
   #refusesFeed = false;
-  /** The feed that was there during a whole scan: with it, no lock is missed. */
+  /** The feed, if it was open throughout a scan: together they miss no lock. */
   #wholeFeed: FenceFeed | undefined;
   #greeting: Promise<void> | undefined;
   #latencyMs: number | undefined;
-  /** Its clock minus ours, and its time when it was greeted last. */
+  /** The node's clock minus ours. */
   offsetMs: number | undefined;
   #nowUs = 0;
 
@@ -95,7 +94,7 @@ export class NodeReader {
     this.#client.on("error", (error: Error) => (this.#lastError = withoutCredentials(error)));
   }
 
-  /** Connected, or refused, or given the time it may take. */
+  /** Resolves once the connection is ready, has failed or has timed out. */
   async opened(): Promise<void> {
     const patience = new AbortController();
     await Promise.race([
@@ -110,7 +109,7 @@ export class NodeReader {
     this.#client.disconnect();
   }
 
-  /** Asks for its time: whether it answers, how soon, and what its clock shows. */
+  /** Measures latency and clock offset with TIME. */
   async greet(): Promise<void> {
     const asked = performance.now();
     const answer = await this.#asked(() => this.#client.time());
@@ -124,7 +123,7 @@ export class NodeReader {
     this.offsetMs = this.#nowUs / 1_000 - (performance.timeOrigin + (asked + answered) / 2);
   }
 
-  /** Waits no longer than that for a greeting, which goes on. */
+  /** After `ms` the node counts as silent. The request stays pending, and the next call reuses it. */
   async greetWithin(ms: number): Promise<void> {
     this.#greeting ??= this.greet().finally(() => (this.#greeting = undefined));
     const patience = new AbortController();
@@ -143,12 +142,12 @@ export class NodeReader {
     return { ...standing, votes, shard, answered, trouble, latencyMs, skewMs, isScanned: this.isScanned };
   }
 
-  /** Whether it tells of every lock that it has not had at its last scan. */
+  /** Whether the feed reports every lock acquired since the last scan. */
   get tellsAll(): boolean {
     return this.#wholeFeed?.isOpen === true;
   }
 
-  /** Adds the keys, as users name them, of the locks it has. */
+  /** Scans the node, and adds the keys of its locks without the prefix. */
   async find(prefix: string, found: Finds, pass: Pass): Promise<void> {
     await this.greet();
     if (this.#trouble === undefined && pass.follows === true) await this.#follow();
@@ -160,12 +159,12 @@ export class NodeReader {
     try {
       this.#feed = await FenceFeed.open(this.#input, this.#client);
     } catch (error) {
-      // An answer, and no trouble on the way: it would be the same the next time.
+      // Retry after a network error, but not after the server has refused.
       this.#refusesFeed = error instanceof Error && error.name === "ReplyError";
     }
   }
 
-  /** Adds the locks that it has told of since the last time. */
+  /** Adds the locks that the feed has reported since the last call. */
   async hear(prefix: string, found: Finds): Promise<void> {
     const feed = this.#feed;
     if (this.#trouble !== undefined || feed?.isOpen !== true) return;
@@ -173,13 +172,13 @@ export class NodeReader {
     for (let start = 0; start < fences.length; start += PAGE_KEYS) {
       const keys = this.#keysOf(fences.slice(start, start + PAGE_KEYS), this.#prefix + prefix);
       const locked = await this.#locked(keys, this.#prefix + prefix);
-      // These are not told again: only a scan finds them now.
+      // The feed will not repeat these keys. Closing it forces a scan.
       if (locked === undefined) return feed.close();
       for (const key of locked) found.add(key);
     }
   }
 
-  /** Rests after each page for as long as it took: a node is asked half of the time at most. */
+  /** Pauses after each page for the time the page took, so the scan runs at most half of the time. */
   async #scanned(prefix: string, found: Finds, { signal, progress }: Pass): Promise<boolean> {
     const tell = await this.#meter(found, progress);
     const feed = this.#feed;
@@ -208,7 +207,7 @@ export class NodeReader {
     };
   }
 
-  /** `keys`: of all fences on the page. `locked`: those of them that are locked, as users name them. */
+  /** `keys` has every key with a fence on the page; `locked` has the held ones, without the prefix. */
   async #page(cursor: string, prefix: string): Promise<Page | undefined> {
     const page = await this.#asked(() =>
       this.#client.scan(cursor, "MATCH", FENCE_KEY_PATTERN, "COUNT", PAGE_KEYS),
@@ -227,7 +226,7 @@ export class NodeReader {
     });
   }
 
-  /** Those that are locked: most fences outlive their lock by a day (N10). */
+  /** Keeps only held keys: a fence can outlive its lock by a day (N10). */
   async #locked(keys: readonly string[], prefix: string): Promise<string[] | undefined> {
     if (keys.length === 0) return [];
     const values = await this.#asked(() => this.#values([...keys, ...keys.map(fenceKey)]));
@@ -237,9 +236,9 @@ export class NodeReader {
     });
   }
 
-  /** What it says of these keys; undefined where it does not answer. */
+  /** Undefined if the node does not reply. */
   async sightings(keys: readonly string[]): Promise<KeySighting[] | undefined> {
-    // It did not answer a moment ago: a second timeout would tell nothing more.
+    // The last command failed: do not wait for a second timeout.
     if (this.#trouble !== undefined || keys.length === 0) return undefined;
     const names = keys.map((key) => this.#prefix + key);
     const answers = await this.#asked(() => this.#answersOf(names));
@@ -256,7 +255,7 @@ export class NodeReader {
     return this.#withReaders(names, seen);
   }
 
-  /** J3: readers have one value together, and names of their own beside the key. */
+  /** J3: a shared key has one placeholder value, and its readers are in a sorted set. */
   async #withReaders(names: readonly string[], seen: readonly KeySighting[]): Promise<KeySighting[]> {
     const nowMs = Math.floor(this.#nowUs / 1_000);
     return Promise.all(
@@ -269,13 +268,13 @@ export class NodeReader {
     );
   }
 
-  /** MGET takes a key of another type for an absent one. One call may have keys of one slot. */
+  /** MGET, unlike GET, treats a key of another type as absent. In a cluster it cannot span slots. */
   async #values(names: readonly string[]): Promise<(string | null)[]> {
     if (!this.#isCluster) return this.#client.mget([...names]);
     return (await Promise.all(names.map((name) => this.#client.mget(name)))).flat();
   }
 
-  /** Holders, fences, and PTTL, ZCARD and ZRANGE for each; undefined in place of those three where the node refuses one. */
+  /** Holders, fences, then PTTL, ZCARD and ZRANGE per key. A refused command yields undefined. */
   async #answersOf(names: readonly string[]): Promise<unknown[]> {
     const batch = this.#client.pipeline();
     for (const name of names) {
@@ -293,7 +292,7 @@ export class NodeReader {
     return [holders, fences, ...(replies ?? []).map(([error, value]) => (error ? undefined : value))];
   }
 
-  /** What it answers, within its time; or undefined, and what the trouble is. */
+  /** On failure, records the reason and resolves to undefined. */
   async #asked<T>(command: () => Promise<T>): Promise<T | undefined> {
     try {
       const answer = await command();
@@ -312,7 +311,7 @@ export class NodeReader {
   }
 }
 
-/** `rest`: PTTL, ZCARD and ZRANGE, where they could be answered. */
+/** The array has the replies to PTTL, ZCARD and ZRANGE. */
 function sightingOf(
   nowUs: number,
   holder: unknown,

@@ -1,6 +1,6 @@
 /**
- * Nodes that may be only a part of their fleet. Each node has noted with how many others a program used it that admitted its memory, which may be years ago. If
- * the others are still in use, a part shows too few locks, and if it is declared new, a second holder can get a lock that is held.
+ * Detects a node list that may be incomplete. Each marker has the fleet size of the client that admitted the node, possibly years
+ * ago. If the missing nodes are still in use, their locks are invisible, and `init` can give such a lock a second holder.
  */
 import type { LockerOptions } from "../index.ts";
 import type { Marker } from "../node/lock-node.ts";
@@ -9,13 +9,13 @@ import { examine } from "./examination.ts";
 import { quorumOf } from "../quorum/tally.ts";
 import { printable } from "./layout.ts";
 
-/** How many nodes the fleet of a node has; undefined where no program has told the node. */
+/** Undefined if no client has recorded a size. */
 export function fleetSizeIn(marker: Marker | undefined): number | undefined {
   const [, nodes] = /(?:^| )nodes=(\d+)(?: |$)/.exec(marker?.options ?? "") ?? [];
   return nodes === undefined ? undefined : Number(nodes);
 }
 
-/** A sentence for each node whose fleet had more nodes than were named; none in a cluster, which names its nodes itself. */
+/** One sentence for each node that recorded a larger fleet. Empty in a cluster, whose nodes are discovered. */
 export async function missingNodes(options: LockerOptions): Promise<readonly string[]> {
   const { mode, shards } = resolveOptions(options);
   if (mode === "cluster" || mode === "memory") return [];
@@ -29,7 +29,7 @@ export async function missingNodes(options: LockerOptions): Promise<readonly str
   return (await Promise.all(found)).flat();
 }
 
-/** Where some clients name `size` nodes and others `named`, whether two of them can hold one lock: their majorities need no node in common. */
+/** Whether a majority of `size` nodes and a majority of `named` nodes can be disjoint, which allows two holders. */
 export function mayShareLocks(size: number, named: number): boolean {
   return quorumOf(size) + quorumOf(named) <= Math.max(size, named);
 }

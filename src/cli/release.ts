@@ -1,4 +1,4 @@
-/** `holdfast release`: takes locks away from whoever holds them. */
+/** `holdfast release`: releases locks that other clients hold. */
 import type { Locker } from "../index.ts";
 import { printableJson } from "../text.ts";
 import type { Command } from "./command.ts";
@@ -141,15 +141,15 @@ async function releaseMany(
   return takeAll(locks, locker, { ttlMs, shownAtMs, owner, json, out });
 }
 
-/** Of a shared lock, the owner's readers are released, and no others. */
+/** With --owner, only that owner's readers of a shared lock are released. */
 function sharersOf({ readers }: LockView, owner: string | undefined): Pick<Taking, "readers" | "staying"> {
   const own = owner === undefined ? readers : readersOf({ readers }, owner);
-  // The name of all readers together was asked for.
+  // The pattern matched the placeholder value, which stands for all readers.
   if (own.length === 0) return { readers };
   return { readers: own, staying: readers.filter((reader) => !own.includes(reader)) };
 }
 
-/** One after the other: so that an interruption leaves no doubt about which. */
+/** Releases one lock at a time, so that the output is accurate after an interruption. */
 async function takeAll(
   locks: readonly LockView[],
   locker: Locker,

@@ -1,4 +1,4 @@
-/** `holdfast run`: a command that runs only while the lock is held. Where the lock cannot be kept, the command ends before the lock does. */
+/** `holdfast run`: runs a command under a lock, and stops it before the lock expires. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Lease, Locker } from "../index.ts";
@@ -57,7 +57,7 @@ command was stopped; 127 command not found
 
   holdfast run --key report:nightly --wait 30s -- ./make-report --month 11`;
 
-/** A command outlives servers that are silent for ten seconds, and has its usual grace after that. */
+/** Long enough for a server outage of 10 s followed by the default grace period. */
 const TTL_MS = 21_000;
 
 export const runCommand: Command = {
@@ -118,7 +118,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   return withLocker(values, work, allowing);
 }
 
-/** Extends the lock until its ttl covers the rest of the time, and leaves it to that. */
+/** --hold-at-least: waits until the ttl covers the remaining time, then leaves the lock to expire. */
 async function keep(lease: Lease, until: number, interrupted: AbortSignal): Promise<void> {
   const leftMs = () => until - performance.now();
   const signal = AbortSignal.any([lease.signal, interrupted]);

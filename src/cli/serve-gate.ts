@@ -1,11 +1,11 @@
-/** Who may read the page of `serve`: pure. What a browser can be made to ask for by a foreign page is refused here. */
+/** Access control for `serve`. Pure. Also rejects the requests that a foreign web page can make a browser send. */
 import { createHash, timingSafeEqual } from "node:crypto";
 import { isIP } from "node:net";
 
 export interface Gate {
-  /** Names, in small letters, under which the page may be asked for besides addresses and localhost. */
+  /** Accepted host names in lower case, besides localhost and IP addresses. */
   readonly names: ReadonlySet<string>;
-  /** Undefined where none is asked for. */
+  /** Undefined if no token is required. */
   readonly token: string | undefined;
 }
 
@@ -15,17 +15,17 @@ export interface Asked {
   readonly host: string | undefined;
   readonly authorization: string | undefined;
   readonly cookie: string | undefined;
-  /** Of the query. */
+  /** From the query string. */
   readonly token: string | undefined;
 }
 
 export type Verdict =
   | { readonly kind: "welcome" }
-  /** With the token in its address, which is to be seen no longer than necessary: it becomes a cookie. */
+  /** The token came in the URL, and moves to a cookie to get it out of the address bar. */
   | { readonly kind: "cookie"; readonly cookie: string }
   | { readonly kind: "refused"; readonly status: number; readonly reason: string };
 
-/** Cookies know no ports: each console of a host has one of its own, by its token. */
+/** Cookies ignore ports, so the name depends on the token to keep two servers on one host apart. */
 function cookieName(token: string): string {
   return `holdfast_serve_${digest(`name ${token}`).slice(0, 12)}`;
 }
@@ -40,7 +40,7 @@ export function judge(asked: Asked, { names, token }: Gate): Verdict {
   if (token === undefined || isToken(bearer(asked.authorization), token)) return { kind: "welcome" };
   if (isSame(cookieIn(asked.cookie, cookieName(token)), digest(token))) return { kind: "welcome" };
   if (asked.path === "/" && isToken(asked.token, token))
-    // Lax: a browser sends it when somebody follows a link of a wiki or a chat, and with nothing else that a foreign page makes it ask for.
+    // Lax: links from a wiki or a chat work, but cross-site subrequests carry no cookie.
     return {
       kind: "cookie",
       cookie: `${cookieName(token)}=${digest(token)}; HttpOnly; SameSite=Lax; Path=/`,
@@ -52,13 +52,13 @@ function refused(status: number, reason: string): Verdict {
   return { kind: "refused", status, reason };
 }
 
-/** DNS rebinding needs a name: whoever asks by an address has reached what is there. */
+/** DNS rebinding needs a host name, so IP addresses are safe. */
 function isKnownHost(host: string | undefined, names: ReadonlySet<string>): boolean {
   const name = hostName(host ?? "").toLowerCase();
   return name === "localhost" || isIP(name) !== 0 || names.has(name);
 }
 
-/** Without the port. */
+/** Strips the port. */
 function hostName(host: string): string {
   const bracketed = /^\[([^\]]+)\](:\d+)?$/.exec(host)?.[1];
   return bracketed ?? host.replace(/:\d+$/, "");
@@ -77,7 +77,7 @@ function isToken(given: string | undefined, token: string): boolean {
   return given !== undefined && isSame(digest(given), digest(token));
 }
 
-/** In the same time for every difference. */
+/** Compares in constant time. */
 function isSame(one: string | undefined, other: string): boolean {
   const [a, b] = [Buffer.from(one ?? ""), Buffer.from(other)];
   return a.length === b.length && timingSafeEqual(a, b);

@@ -1,4 +1,4 @@
-/** The fleet as gauges, in Prometheus' text format. Keys are no labels: there may be millions. */
+/** The fleet as Prometheus gauges. Keys are not used as labels, since there may be millions. */
 import { printable } from "../text.ts";
 import { type FleetView, LOCK_STATES, type LockView, type NodeView } from "./fleet-view.ts";
 import { shardsOf, verdictOn } from "./verdict.ts";

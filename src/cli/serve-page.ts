@@ -1,6 +1,6 @@
-/** The page of `serve`: one document without anything from elsewhere. Text of the nodes enters it as text only, never as markup. */
+/** The self-contained page of `serve`. Data from the nodes is inserted as text, never as markup. */
 
-/** `nonce`: names the one style and the one script that may run. */
+/** The content security policy allows only the style and the script with this nonce. */
 export function pageOf(nonce: string): string {
   return `<!doctype html>
 <html lang="en">
@@ -98,7 +98,7 @@ function row(...cells) {
 }
 
 function nodeRow(node) {
-  // It is on its way back.
+  // "fair": the node will vote once it is admitted.
   const level = node.votes ? "good" : node.answered && ["quarantined", "unadmitted", "connecting"].includes(node.state) ? "fair" : "bad";
   const clock = node.skewMs === null ? "" : (node.skewMs >= 0 ? "+" : "") + node.skewMs.toFixed(1) + " ms";
   return row(
@@ -189,15 +189,15 @@ const ASKING_MS = 200;
 const PATIENCE_MS = 10000;
 let turn = 0;
 let timer;
-/** Short questions, and no stream: browsers allow six connections to one host, and more tabs than that may be open. */
+/** Polls instead of streaming: browsers allow only six connections per host, across all tabs. */
 async function ask() {
   clearTimeout(timer);
-  // What was asked with another filter is not shown any more.
+  // Discards responses to an earlier filter.
   const own = ++turn;
   const pause = await answered(() => own === turn).catch(() => (own === turn ? lost("holdfast serve does not answer.") : 0));
   if (own === turn) timer = setTimeout(ask, pause);
 }
-/** Until the next question. */
+/** Resolves to the pause before the next poll. */
 async function answered(isWanted) {
   const query = new URLSearchParams();
   if ($("filter").value !== "") query.set("filter", $("filter").value);
@@ -205,7 +205,7 @@ async function answered(isWanted) {
   const address = String(query) === "" ? "events" : "events?" + query;
   const answer = await fetch(address, { headers: { accept: "application/json" }, signal: AbortSignal.timeout(PATIENCE_MS) });
   if (answer.status === 204) return ASKING_MS;
-  // A new token ends the old cookie, and no trying again mends that.
+  // A new token invalidates the cookie, so a retry cannot succeed.
   if (answer.status === 401 && isWanted()) return lost("holdfast serve has another token now: open the link with the new one (/?token=...).");
   if (!answer.ok) throw new Error(answer.statusText);
   const seen = await answer.json();
@@ -224,7 +224,7 @@ function lost(why) {
 }
 $("filter").oninput = ask;
 $("order").onchange = ask;
-// Browsers let the clocks of hidden tabs go slowly.
+// Browsers throttle the timers of hidden tabs.
 document.onvisibilitychange = () => document.hidden || ask();
 ask();
 `;

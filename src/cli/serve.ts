@@ -1,4 +1,4 @@
-/** `holdfast serve`: the fleet as a page that is only read, live, and as metrics. Nothing on it changes anything. */
+/** `holdfast serve`: a live, read-only web page of the fleet, with metrics. */
 import { randomBytes } from "node:crypto";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -48,7 +48,7 @@ proxy in front, or use ssh -L 7379:127.0.0.1:7379.
 exit codes: 0 ended by a signal; ${EXIT.failed} cannot listen on this address`;
 
 const EVERY_MS_MIN = 100;
-/** A token that can be guessed is none. */
+/** A shorter token could be guessed. */
 const TOKEN_LENGTH_MIN = 16;
 const PORT_MAX = 65_535;
 
@@ -96,11 +96,11 @@ function tokenFor(host: string, token: string | undefined): string | undefined {
   return token;
 }
 
-/** Pages that are open at once. */
+/** Upper bound of open event streams. */
 const READERS_MAX = 100;
-/** On the page; the others are counted, and its filter searches them all. */
+/** Locks shown on the page. The count and the filter still cover all. */
 const LOCKS_MAX = 500;
-/** Filters whose answer is kept until the next view: tabs that show the same cost no more than one. */
+/** Responses cached until the next poll, so that tabs with the same filter share one. */
 const ANSWERS_MAX = 100;
 
 class Page {
@@ -145,7 +145,7 @@ class Page {
     this.#answers.clear();
     if (this.#readers.size === 0) return;
     const event = eventOf(view);
-    // Who reads too slowly gets the next one.
+    // A slow client skips this event.
     for (const each of this.#readers) if (!each.writableNeedDrain) each.write(event);
   }
 
@@ -180,10 +180,7 @@ class Page {
     text(response, 200, `${JSON.stringify(plainFleet(view))}\n`, JSON_TYPE);
   }
 
-  /**
-   * One event, as the page asks for it again and again. A browser has six connections to a host, for all tabs together: a stream for each tab would
-   * leave none to the seventh.
-   */
+  /** The page polls instead of streaming: a browser's six connections per host would allow only six tabs. */
   #once(query: URLSearchParams, response: ServerResponse): void {
     const view = this.#view;
     if (view === undefined) return void response.writeHead(204).end();
@@ -215,7 +212,7 @@ class Page {
 const JSON_TYPE = "application/json";
 const SIGNALS: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP"];
 
-/** No other origin may read it, show it in a frame, or learn of it; nothing is kept. */
+/** Forbids caching, framing, referrers and cross-origin reads. */
 const HEADERS: readonly (readonly [string, string])[] = [
   ["cache-control", "no-store"],
   ["x-content-type-options", "nosniff"],
@@ -228,7 +225,7 @@ function text(response: ServerResponse, status: number, body: string, type = "te
   response.writeHead(status, { "content-type": `${type}; charset=utf-8` }).end(body);
 }
 
-/** Whatever was sent in place of an address is one that is not there. */
+/** An invalid URL maps to a path that gives 404. */
 function addressOf({ url = "" }: IncomingMessage): URL {
   try {
     return new URL(url, "http://page");
@@ -251,7 +248,7 @@ function eventOf(view: FleetView): string {
   return `data: ${shown(view, { filter: "", order: "age" })}\n\n`;
 }
 
-/** `matchCount`: the locks that the filter finds, of which the first are there. */
+/** `matchCount` counts all matching locks, including those beyond `LOCKS_MAX`. */
 function shown(view: FleetView, { filter, order }: Choice, more: object = {}): string {
   const matching = view.locks.filter((lock) => hasText(lock, filter));
   const locks = sorted(matching, order).slice(0, LOCKS_MAX);
@@ -264,7 +261,7 @@ function shown(view: FleetView, { filter, order }: Choice, more: object = {}): s
     verdict: sentenceOn(view.nodes),
     ...more,
   };
-  // For a page: the text that comes from others is made printable here, and /fleet.json has it as it is.
+  // Escapes control characters for display. /fleet.json keeps the raw text.
   return JSON.stringify(all, (_, value: unknown) => (typeof value === "string" ? printable(value) : value));
 }
 

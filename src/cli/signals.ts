@@ -1,21 +1,21 @@
-/** The signals that this process gets. What one decision of a person or a platform is, the library says (locker/decisions.ts). */
+/** Signal handling for `run` and `lead`. locker/decisions.ts recognises duplicates of one stop request. */
 import { codeOfSignal, ENDING } from "../lab/usage.ts";
 import { Decisions } from "../locker/decisions.ts";
 
 const FORWARDED: readonly NodeJS.Signals[] = [...ENDING, "SIGUSR1"];
-/** With these, people and parents say that a program is to stop; the others may mean anything to it. */
+/** These ask a program to stop. The meaning of other signals is up to the command. */
 const STOPS: ReadonlySet<NodeJS.Signals> = new Set(["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP"]);
-/** What stops a process until SIGCONT, and can be heard: Ctrl-Z, and the use of the terminal from the background. */
+/** The catchable signals that suspend a process: Ctrl-Z, and terminal access from the background. */
 const PAUSES: readonly NodeJS.Signals[] = ["SIGTSTP", "SIGTTIN", "SIGTTOU"];
 
 export function isStop(signal: NodeJS.Signals): boolean {
   return STOPS.has(signal);
 }
 
-/** What this process is sent, to whoever it is for at the moment. */
+/** Delivers this process's signals to a replaceable handler. */
 export class Signals {
   heard: (signal: NodeJS.Signals) => void;
-  /** One for each signal: whoever hears them may heed only one of two, so none is taken for the echo of another. */
+  /** Duplicates are dropped per signal, since the command may ignore one signal and obey another. */
   readonly #decisions = new Map(FORWARDED.map((signal) => [signal, new Decisions()]));
   readonly #listener = (signal: NodeJS.Signals): void => {
     if (!isStop(signal) || this.#decisions.get(signal)?.isNew(signal) === true) this.heard(signal);
@@ -31,7 +31,7 @@ export class Signals {
   }
 }
 
-/** What stops with this process, and goes on with it. SIGSTOP cannot be heard. */
+/** Suspends and resumes the command together with this process. SIGSTOP cannot be caught. */
 export class Pauses {
   pause: () => void = () => {};
   resume: () => void = () => {};
@@ -39,7 +39,7 @@ export class Pauses {
   readonly #stop = (): void => {
     this.#isPaused = true;
     this.pause();
-    // SIGTSTP itself would not stop a process whose parent is in another session.
+    // The kernel ignores SIGTSTP for a process whose parent is in another session.
     process.kill(process.pid, "SIGSTOP");
   };
   readonly #goOn = (): void => {
@@ -58,7 +58,7 @@ export class Pauses {
   }
 }
 
-/** Also of a shell whose command was ended by the signal. */
+/** Also matches a shell that exits with 128 + n because the signal ended its command. */
 export function isCodeOfStop(code: number): boolean {
   return [...STOPS].some((signal) => codeOfSignal(signal) === code);
 }

@@ -1,6 +1,6 @@
 /**
- * Takes a lock from the holder that a person has seen, by the rules: it is adopted, and then released, so that nothing that is still under way brings
- * it back. Whoever came after the person had looked is another holder, and keeps the lock (S7).
+ * Force-releases a lock by adopting it first, so that no request in flight can restore it. Only the holder that the operator saw
+ * is affected: a later holder keeps the lock (S7).
  */
 import { LeaseLostError, type Locker } from "../index.ts";
 import { fenceIn } from "../node/holder.ts";
@@ -9,28 +9,28 @@ import { messageOf } from "../text.ts";
 import type { LockView } from "./fleet-view.ts";
 import { printable } from "./layout.ts";
 
-/** A lock as it was seen. */
+/** The lock as it was shown to the operator. */
 export interface Taking extends Pick<LockView, "key" | "holder"> {
-  /** Those who share it. */
+  /** The readers to release. */
   readonly readers?: readonly string[];
-  /** Those who share it, too, and keep it. */
+  /** The readers that keep the lock. */
   readonly staying?: readonly string[];
-  /** Of all nodes, for the key. */
+  /** The key's largest fence on any node. */
   readonly largestFence: number;
-  /** When it would end, by the clock of this process; undefined where it is taken at once. */
+  /** The expiry on this process's clock. Omit it if the release follows the reading at once. */
   readonly endsAtMs?: number;
   readonly ttlMs: number;
 }
 
 interface Taken {
   readonly outcome: string;
-  /** None of those that were seen holds it any more. */
+  /** Whether all the holders that were shown are gone. */
   readonly isDone: boolean;
 }
 
 const GONE: Taken = { outcome: "not held any more, and what was left of it is deleted", isDone: true };
 
-/** All whom a release takes the lock from, by the values of their own. */
+/** Names the readers of a shared lock, or else the holder. */
 export function holdersOf(holder: string, readers: readonly string[]): string {
   return (readers.length > 0 ? readers : [holder]).map(printable).join(" and ");
 }
@@ -46,7 +46,7 @@ export async function takeAway(locker: Locker, lock: Taking): Promise<Taken> {
   }
 }
 
-/** All readers together have one value under the key: each is released by its own. */
+/** The key has only a placeholder, so each reader is released by its own holder value. */
 async function takeFromReaders(locker: Locker, lock: Taking): Promise<Taken> {
   const ends: Taken[] = [];
   for (const reader of lock.readers ?? []) ends.push(await takeFrom(locker, reader, lock));
@@ -65,7 +65,7 @@ async function takeFrom(
   { key, holder: value, largestFence, ttlMs }: Taking,
 ): Promise<Taken> {
   const fence = fenceIn(holder) ?? largestFence;
-  // The nodes' fences are smaller where they were reset, or where a record was deleted.
+  // The nodes' fences can be below the holder's after a reset or a deleted record.
   const token = { keys: [key], holder, fence, proposal: Math.max(fence, largestFence), ttlMs };
   try {
     const shared = value === READERS ? { shared: [key] } : {};
@@ -78,10 +78,10 @@ async function takeFrom(
   }
 }
 
-/** Two readings of a time that is left, by different clocks. */
+/** Tolerance for comparing two ttl readings taken on different clocks. */
 const READING_MS = 250;
 
-/** Many other libraries write the same value for each of their locks: only a later end tells the next one from the one that was seen. */
+/** Other libraries may reuse one value for every lock, so only a later expiry reveals a new holder. */
 async function isTheSame(locker: Locker, { key, holder, endsAtMs }: Taking): Promise<boolean> {
   if (endsAtMs === undefined || fenceIn(holder) !== undefined) return true;
   const seen = await locker.inspect(key);

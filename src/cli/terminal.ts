@@ -1,23 +1,23 @@
-/** Where output goes: results to stdout, remarks to stderr; colours and redrawing only where a person looks on. */
+/** Results go to stdout, diagnostics to stderr. Colours and redrawing are used only on a terminal. */
 import { createInterface } from "node:readline/promises";
 
 import { clipped, shortened, wrapped } from "./layout.ts";
 
 export interface Terminal {
-  /** A result. */
+  /** Writes to stdout. */
   readonly line: (text: string) => void;
-  /** A remark, or what went wrong. */
+  /** Writes to stderr. */
   readonly error: (text: string) => void;
   readonly isTerminal: boolean;
   readonly hasColours: boolean;
-  /** How wide results may be; as wide as they are where nobody looks on. */
+  /** The terminal's width, or Infinity without a terminal. */
   readonly columns: number;
   readonly paint: Paint;
-  /** A screen of its own, where `isTerminal`; to be closed again. */
+  /** Opens the alternate screen, which the caller must close. Requires `isTerminal`. */
   readonly screen: () => Screen;
-  /** Remarks that take each other's place, where a person looks on; elsewhere the first of them is a line. To be closed again. */
+  /** Opens a status line, which the caller must close. Without a terminal, only its first text is printed. */
   readonly progress: () => Progress;
-  /** Asks yes or no; undefined where nobody can answer. */
+  /** Asks yes or no; undefined without a terminal. */
   readonly ask: (question: string) => Promise<boolean | undefined>;
 }
 
@@ -25,11 +25,11 @@ type Paint = Readonly<Record<"good" | "bad" | "dim" | "strong" | "chosen", (text
 
 export interface Screen {
   readonly size: Size;
-  /** Shows what `view` makes for a size, now and whenever the size changes; lines that are too long are broken. */
+  /** Renders `view` now and after each resize. Long lines wrap. */
   readonly show: (view: (size: Size) => string) => void;
-  /** For a terminal on which something else has written meanwhile. */
+  /** Redraws after another program has written to the terminal. */
   readonly renew: () => void;
-  /** Gives the screen back; what was shown last is left there, unless that is not wanted. */
+  /** Restores the normal screen, and by default prints the last frame there. */
   readonly close: (leavesPicture?: boolean) => void;
 }
 
@@ -76,12 +76,12 @@ function canRedraw(stream: NodeJS.WriteStream): boolean {
   return stream.isTTY === true && process.env["TERM"] !== "dumb";
 }
 
-/** Some terminals do not say, or say 0. */
+/** Some terminals report no size, or 0. */
 function sizeOf(stream: NodeJS.WriteStream): Size {
   return { columns: stream.columns || 80, rows: stream.rows || 24 };
 }
 
-/** The other screen that terminals have: nothing that stood there before is touched, whatever the size becomes. */
+/** Uses the alternate screen, which leaves the scrollback intact even after a resize. */
 function openScreen(stream: NodeJS.WriteStream): Screen {
   let view: (size: Size) => string = () => "";
   const picture = (): string[] => {
@@ -91,7 +91,7 @@ function openScreen(stream: NodeJS.WriteStream): Screen {
   const draw = (): void => {
     const { rows } = sizeOf(stream);
     const lines = clipped(picture(), rows);
-    // Each is cleared before it is written: behind a full line the cursor still stands on its last column.
+    // Clear before writing: after a full line the cursor is still on the last column, which would be erased.
     const drawn = lines.map((line) => `${ESC}2K${line}`).join("\r\n");
     stream.write(`${ESC}H${drawn}${ESC}0m${lines.length < rows ? `\r\n${ESC}J` : ""}`);
   };
@@ -103,7 +103,7 @@ function openScreen(stream: NodeJS.WriteStream): Screen {
   const restore = (): void => void stream.write(`${ESC}?25h${ESC}?1049l`);
   enter();
   stream.on("resize", draw);
-  // Stopped, and brought back by a shell that has the terminal meanwhile.
+  // The shell has used the terminal while this process was suspended.
   process.on("SIGCONT", renew).on("exit", restore);
   return {
     get size() {
@@ -123,11 +123,10 @@ function openScreen(stream: NodeJS.WriteStream): Screen {
   };
 }
 
-/** One line that is written over. */
 function liveProgress(stream: NodeJS.WriteStream): Progress {
   return {
     tell: (text) => {
-      // One column less: a full line would take the cursor to the next one.
+      // Leave the last column empty, or the cursor would wrap.
       stream.write(`\r${ESC}2K${shortened(text, sizeOf(stream).columns - 1)}`);
     },
     close: () => void stream.write(`\r${ESC}2K`),

@@ -1,4 +1,4 @@
-/** What `top` shows, and what a key does to it: pure. A frame has exactly as many lines as the terminal, none wider. */
+/** The rendering and key handling of `top`. Pure. A frame has exactly the terminal's height and at most its width. */
 import { span } from "./flags.ts";
 import {
   type FleetView,
@@ -18,14 +18,14 @@ import { shardsOf, verdictOn } from "./verdict.ts";
 export interface TopState {
   readonly view: FleetView | undefined;
   readonly order: Order;
-  /** A text that the key, owner or holder of what is shown contains, in any case. */
+  /** Case-insensitive search text for keys, owners and holders. */
   readonly filter: string;
   readonly mode: "list" | "filter" | "lock" | "confirm" | "help";
-  /** The lock that keys are about, by name; the first where it is gone. */
+  /** The id of the selected lock. If that lock is gone, the first one is selected. */
   readonly selected: string | undefined;
-  /** What it is asked about whether to release it: as it was then, so that nobody else's lock is taken who came meanwhile. */
+  /** The lock as shown in the confirmation prompt, so that a later holder is not released. */
   readonly asked: LockView | undefined;
-  /** What came of the last thing that was done. */
+  /** The result of the last action. */
   readonly message: string;
 }
 
@@ -41,11 +41,11 @@ export const TOP_START: TopState = {
 
 export interface KeyPress {
   readonly name: string;
-  /** What was typed, where it is text. */
+  /** The typed character, if any. */
   readonly text: string;
 }
 
-/** What is to be done besides showing it. */
+/** A side effect for top.ts to perform. */
 type TopDeed =
   | { readonly kind: "quit" }
   | { readonly kind: "refresh" }
@@ -74,7 +74,7 @@ function selectedIn(state: TopState, locks: readonly LockView[]): number {
   );
 }
 
-/** `page`: how many locks a page has. */
+/** `page` is the number of locks per page. */
 export function pressed(state: TopState, key: KeyPress, page: number): Step {
   if (state.mode === "filter") return { state: filtering(state, key) };
   const locks = shownLocks(state);
@@ -153,7 +153,7 @@ function confirming({ asked, ...state }: TopState, { name }: KeyPress): Step {
   return { state: { ...back, message }, deed: { kind: "release", lock: asked } };
 }
 
-/** How many nodes are shown before the locks, of a screen with so many lines. */
+/** The node table takes at most a third of the screen. */
 function nodeLines(nodes: number, rows: number): number {
   return Math.min(nodes, Math.max(1, Math.floor(rows / 3)));
 }
@@ -226,7 +226,7 @@ function nodeTable(
     { title: "clock" },
     { title: "", narrowest: 0 },
   ];
-  // Those with something to say first, where not all fit.
+  // If not all nodes fit, unhealthy ones come first.
   const isWell = ({ votes }: NodeView) => votes === true;
   const count = nodeLines(nodes.length, rows);
   const shown =
@@ -250,7 +250,7 @@ function nodeTable(
   ];
 }
 
-/** Below this the fence is shown by `inspect` alone. */
+/** Narrower terminals show the fence only in the detail view. */
 const WIDE = 100;
 
 function lockTable(

@@ -1,4 +1,4 @@
-/** `holdfast top`: the fleet live, as `top` and `htop` are for processes. The screen is top-screen.ts; this is the terminal around it. */
+/** `holdfast top`: connects the pure screen of top-screen.ts to a terminal and a fleet. */
 import { emitKeypressEvents } from "node:readline";
 
 import { createLocker, type Locker, type LockerOptions } from "../index.ts";
@@ -47,7 +47,7 @@ export const topCommand: Command = {
   },
 };
 
-/** Has a locker that may write from when one is needed: who only looks admits no node. */
+/** Creates a writing locker only for the first release, so that watching alone admits no node. */
 class Releaser implements AsyncDisposable {
   readonly #options: LockerOptions;
   #locker: Locker | undefined;
@@ -74,7 +74,6 @@ interface Keypress {
 
 const SIGNALS: readonly NodeJS.Signals[] = ["SIGTERM", "SIGHUP", "SIGINT"];
 
-/** The screen of `top`, and the keyboard before it. */
 class Console {
   readonly #watch: FleetWatch;
   readonly #releaser: Releaser;
@@ -91,7 +90,7 @@ class Console {
   async run(): Promise<void> {
     const { stdin } = process;
     const stop = (): void => this.#watch.stop();
-    // A shell that had the terminal meanwhile has taken the raw mode back.
+    // The shell resets raw mode while this process is suspended.
     const listen = (): void => void stdin.setRawMode(true);
     const key = (text: string | undefined, press: Keypress): void => this.#press(text ?? "", press);
     emitKeypressEvents(stdin);
@@ -129,7 +128,7 @@ class Console {
     }
   }
 
-  /** Ctrl-C, which a terminal in raw mode makes no signal of; Ctrl-L draws anew. */
+  /** In raw mode, Ctrl-C is a key rather than a signal. Ctrl-L redraws. */
   #control(name: string): void {
     if (name === "c") this.#watch.stop();
     if (name === "l") this.#screen?.renew();

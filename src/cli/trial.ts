@@ -1,7 +1,7 @@
 /**
- * What a lock through each node alone comes to, by the same connections, guard and scripts as any lock: the only proof that a node votes. A node
- * that no client has admitted is not admitted by it either: it is asked for all that an admission and a lock need. All that is written is a key of
- * the trial's own, which is given back, its fence for a second or two, and what every granted lock notes in the marker of its node (rule N3).
+ * Proves that a node votes by taking a test lock on it, with the library's own connections, guard and scripts. An unadmitted node
+ * stays unadmitted, and is only checked for what an admission and a lock need. A trial writes its own key, a fence that expires
+ * within 2 s, and the ttl that every grant records in the marker (N3).
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -30,27 +30,27 @@ import type { Standing } from "./verdict.ts";
 
 export type Trial = Standing & { readonly notice: NoticeTrial };
 
-/** `untried`: nobody could be told of anything, since there was no lock to release, or notices are switched off. */
+/** `untried`: there was no lock to release, or notices are off. */
 interface NoticeTrial {
   readonly outcome: "heard" | "unheard" | "untried";
   readonly detail: string;
 }
 
-/** Nodes that are slower than this to say who they are do not vote in time either. */
+/** A node that takes longer to connect would not vote in time either. */
 const PATIENCE_MS = 2_000;
 const LOOK_MS = 10;
-/** The least time between two trials of one node. */
+/** The pause between two rounds of trials. */
 const AGAIN_MS = 3_000;
-/** A message takes half a round trip; this is for a busy host. */
+/** A notice takes half a round trip. The rest allows for a busy host. */
 const NOTICE_MS = 1_000;
-/** The trial's traces are gone so soon. */
+/** Short, so that a trial leaves nothing behind. */
 const FENCE_TTL_MS = 1_000;
 const TRIAL_TTL_MS = 1_000;
 
 const UNTRIED: NoticeTrial = { outcome: "untried", detail: "there was no lock to release" };
 const SWITCHED_OFF: NoticeTrial = { outcome: "untried", detail: "switched off (notify: false)" };
 
-/** One trial of each node, and whether a client that waits there is notified. In a cluster the nodes are its masters, found by their names. */
+/** Tries a lock and a release notice on each node. In a cluster, the nodes are the masters. */
 export async function tryNodes(
   shard: ShardSettings,
   settings: Settings,
@@ -83,7 +83,7 @@ const NOT_MET = {
   detail: "the cluster does not name it as a master",
 } as const;
 
-/** Looks at a fleet while its nodes are tried again and again. */
+/** Runs `work` with a reader whose node states come from repeated trials. */
 export async function withTrials<T>(
   options: LockerOptions,
   work: (reader: FleetReader) => Promise<T>,
@@ -94,7 +94,7 @@ export async function withTrials<T>(
   return await work(reader);
 }
 
-/** The nodes of a locker with these settings, and what a lock through each comes to. */
+/** Takes test locks on each node of a locker with these settings. */
 export class Trials implements AsyncDisposable {
   readonly #settings: Settings;
   readonly #keyPrefix: string;
@@ -105,14 +105,13 @@ export class Trials implements AsyncDisposable {
     () => {},
     () => {},
   );
-  /** By node: what the last round found, and the state that the node had then. Undefined before the first round. */
+  /** Each node's last result, and its state at that time. Undefined before the first round. */
   #last: ReadonlyMap<LockNode | undefined, { readonly was: string; readonly found: Standing }> | undefined;
 
-  /** `keyPrefix`: what the keys of the trials begin with. */
   constructor(settings: Settings, keyPrefix?: string) {
     const traces = { fenceTtlMs: FENCE_TTL_MS, hasFenceTtl: true, lingerMs: 0 };
     this.#settings = { ...settings, ...traces, readOnly: true, owner: "doctor" };
-    // With a hash tag in it, all keys of a lock begin as its own does: access rules allow the library's keys.
+    // With a hash tag, the fence and queue keys share the prefix, which the ACL pattern `~holdfast:*` allows.
     this.#keyPrefix = keyPrefix ?? PROBE_PREFIX + (settings.mode === "cluster" ? "" : "{0}");
     const context = {
       settings: this.#settings,
@@ -133,7 +132,7 @@ export class Trials implements AsyncDisposable {
     this.#clock.close();
   }
 
-  /** By the last round, unless the state of the node has changed since. */
+  /** The result of the last round, unless a node's state has changed since. */
   nodes(): readonly Standing[] {
     return this.#shards.flatMap(({ fleet }) =>
       fleet.state().map((now, place) => {
@@ -144,14 +143,14 @@ export class Trials implements AsyncDisposable {
     );
   }
 
-  /** Until every node has said who it is, or is too slow. */
+  /** Resolves once each node has connected, failed or timed out. */
   async opened(): Promise<void> {
     const isOpen = (): boolean =>
       this.#shards.every(({ fleet }) => fleet.state().every(({ state }) => state !== "connecting"));
     for (let waitedMs = 0; waitedMs < PATIENCE_MS && !isOpen(); waitedMs += LOOK_MS) await sleep(LOOK_MS);
   }
 
-  /** One round after the other, until the end. */
+  /** Runs rounds until disposal. */
   async repeat(): Promise<void> {
     const { signal } = this.#closing;
     await this.opened();
@@ -161,7 +160,7 @@ export class Trials implements AsyncDisposable {
     }
   }
 
-  /** A lock through each node, at the same time: one after the other would take as long as all dead nodes together. */
+  /** Tries all nodes in parallel, so that the timeouts of dead nodes do not add up. */
   async round(hearerAt?: (node: LockNode, place: number) => Subscription | undefined): Promise<void> {
     const rounds = this.#shards.map(async (shard) => {
       const { nodes } = shard.fleet;
@@ -185,7 +184,7 @@ export class Trials implements AsyncDisposable {
     const { node, state } = tried;
     const { deciders } = shard;
     const key = this.#keyPrefix + deciders.tagFor(node) + machine.entropy.unique();
-    // An admitted server that has refused requests counts as excluded until it answers one.
+    // An admitted server that refused a request stays `excluded` until one succeeds, so try it too.
     if (node.identity !== undefined && state.state !== "quarantined") return this.#vote(shard, tried, key);
     if (state.state !== "unadmitted" && state.state !== "quarantined") return { ...state, votes: false };
     const fault = await this.#obstacle(shard, tried, key);
@@ -193,20 +192,20 @@ export class Trials implements AsyncDisposable {
     return { ...state, votes: state.state === "unadmitted" && this.#votesOnceAdmitted(shard) };
   }
 
-  /** A lock, and where notices are wanted, a client that waits for it and is notified of its release. */
+  /** Acquires and releases a lock. With a subscription, also queues a waiter to test the notice. */
   async #vote(shard: Shard, { node, state, hearer }: Tried, key: string): Promise<Standing> {
     const protocol = shard.deciders.protocolThrough(node);
     const isLongEnough = validityMs(TRIAL_TTL_MS, this.#settings) >= this.#settings.nodeTimeoutMs;
     const request: AttemptRequest = {
       nodeKeys: [key],
       owner: this.#settings.owner,
-      // A short one, since its length is noted: it is what others wait for should the node lose its memory.
+      // Keep it short: the marker records this ttl, which sets the quarantine after a data loss.
       ttlMs: isLongEnough ? TRIAL_TTL_MS : this.#settings.ttlMs,
       minValidityMs: 0,
     };
     const asked = performance.now();
     let first = await protocol.attempt(request);
-    // A lock waits longer for a server that was late once, too.
+    // Retry with a longer timeout, as a real acquire does.
     if (first.kind === "denied" && first.isSilent === true)
       first = await protocol.attempt(request, { silences: 2 });
     const tookMs = performance.now() - asked;
@@ -244,19 +243,19 @@ export class Trials implements AsyncDisposable {
     });
   }
 
-  /** Why a client could not admit the node, or have a lock there afterwards. */
+  /** Why a client could not admit the node or lock on it afterwards. */
   async #obstacle({ deciders }: Shard, { place, node }: Tried, key: string): Promise<string | undefined> {
     const server = node instanceof Slot ? node.fleet.nodes[0] : node;
     if (!(server instanceof RedisNode)) return undefined;
     const askedAt = this.#clock.now();
-    // Of a memory that is nobody's: the script looks at its server, and admits nothing.
+    // No server has this incarnation, so the script runs its checks and admits nothing.
     const answer = await server.admit({ ...NEUTRAL_ADMISSION, incarnation: "nobody's" });
     if (answer.kind === "faulted") return answer.detail;
     deciders.nodeTime?.observe(place, answer.nowUs, askedAt, this.#clock.now());
     return (await server.writeFault(key, TRIAL_TTL_MS))?.detail;
   }
 
-  /** Rule G4: whether the first client that admits a node has its vote at once. */
+  /** G4: whether the node votes right after its admission, without a quarantine. */
   #votesOnceAdmitted({ fleet }: Shard): boolean {
     const { restartGuard } = this.#settings;
     if (restartGuard !== "first-use") return restartGuard === "trust";
@@ -266,7 +265,7 @@ export class Trials implements AsyncDisposable {
     return servers.every((server) => server !== undefined && server.marker === undefined);
   }
 
-  /** Other clients name another number of nodes. */
+  /** Warns if the marker shows a fleet size whose majorities may not overlap with ours. */
   #warningOf({ fleet }: Shard, place: number): string | undefined {
     const node = fleet.nodes[place];
     const [named, size] = [fleet.nodes.length, node instanceof RedisNode && fleetSizeIn(node.current.marker)];
@@ -296,7 +295,7 @@ function refusing(state: FleetNodeState, detail: string): Standing {
   return { node: state.node, state: "excluded", detail, votes: false };
 }
 
-/** Another connection to the node, on which one waiter hears of releases. */
+/** A subscriber connection on which one waiter receives release notices. */
 class Subscription {
   readonly node: string;
   readonly waiter: string;
@@ -328,7 +327,7 @@ class Subscription {
     }
   }
 
-  /** The lock was released. */
+  /** Call after the release: a notice is now due. */
   expect(): void {
     this.#isDue = true;
   }

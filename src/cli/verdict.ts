@@ -1,14 +1,11 @@
-/**
- * Whether a lock can be acquired now, from what a request for one came to on each node (trial.ts). `doctor`, the page and the metrics of `serve`, and
- * `top` all ask this function. Pure.
- */
+/** Decides from the test locks (trial.ts) whether a lock can be acquired now. Pure. Used by `doctor`, `top`, `serve` and its metrics. */
 import type { FleetNodeState } from "../index.ts";
 import { quorumOf } from "../quorum/tally.ts";
 
-/** A node, and whether it would grant a free lock now; `detail` has the reason where it would not. Undefined where no lock was tried. */
+/** `votes`: whether the node would grant a free lock now, or undefined if none was tried. `detail` explains a refusal. */
 export interface Standing extends FleetNodeState {
   readonly votes?: boolean | undefined;
-  /** Why its vote may be worth less than it seems. */
+  /** A risk to exclusion that does not stop the node from voting. */
   readonly warning?: string | undefined;
 }
 
@@ -16,11 +13,11 @@ export interface LockVerdict {
   readonly canLock: boolean;
   readonly voters: number;
   readonly quorum: number;
-  /** No lock can be acquired now, and none of the nodes that are needed for one waits for anything but time. */
+  /** No lock can be acquired now, but a quorum will vote once the quarantines end. */
   readonly isPassing: boolean;
 }
 
-/** The nodes of one shard, which decide by themselves. */
+/** Takes the nodes of one shard. */
 export function verdictOn(nodes: readonly Standing[]): LockVerdict {
   const quorum = quorumOf(nodes.length);
   const voters = nodes.filter(({ votes }) => votes).length;
@@ -35,14 +32,14 @@ function willVote({ state, votes }: Standing): boolean {
 
 type Placed = Standing & { readonly shard: string };
 
-/** By the name of the shard. */
+/** Groups nodes by shard name. */
 export function shardsOf<T extends { readonly shard: string }>(nodes: readonly T[]): Map<string, T[]> {
   const shards = new Map<string, T[]>();
   for (const node of nodes) shards.set(node.shard, [...(shards.get(node.shard) ?? []), node]);
   return shards;
 }
 
-/** The verdict on a whole fleet as a sentence, with the number of failures that its locks survive. */
+/** The verdict on a whole fleet as a sentence, including how many more nodes may fail. */
 export function sentenceOn(nodes: readonly Placed[]): {
   readonly canLock: boolean;
   readonly level: "good" | "warning" | "bad";
@@ -74,12 +71,12 @@ export function sentenceOn(nodes: readonly Placed[]): {
   };
 }
 
-/** Whether a server said this: its errors begin with a code, such as OOM or DENIED. */
+/** Redis errors begin with a code, such as OOM or DENIED. */
 function isOfRedis(detail: string): boolean {
   return /^[A-Z]{3,} /.test(detail);
 }
 
-/** What the nodes say that refuse; each reason once, and only its first sentence. */
+/** The first sentence of each distinct refusal. */
 function reasonsOf(nodes: readonly Standing[]): string {
   const refusing = nodes.filter(
     ({ votes, state, detail }) => !votes && (state === "excluded" || isOfRedis(detail)),
@@ -88,7 +85,7 @@ function reasonsOf(nodes: readonly Standing[]): string {
   return reasons.size === 0 ? "too few nodes answer" : [...reasons].join("; ");
 }
 
-/** A server that lets nobody in may close the connection before its reason was read. */
+/** Prefers the server's own error: in protected mode, one connection may read DENIED while another only sees a reset. */
 export function wordsOn(trouble: string, { detail }: Pick<Standing, "detail">): string {
   return isOfRedis(detail) && !isOfRedis(trouble) ? detail : trouble;
 }

@@ -1,4 +1,4 @@
-/** Who waits for one key, for `inspect`: read from the lines that waiters stand in on the nodes. */
+/** Reads and formats the queue of one key for `inspect`. */
 import type { Locker, LockerOptions } from "../index.ts";
 import { span } from "./flags.ts";
 import { FleetReader } from "./fleet-reader.ts";
@@ -8,7 +8,7 @@ import { waiterName } from "./lock-rows.ts";
 import type { Terminal } from "./terminal.ts";
 
 const NOBODY: WaitingLine = { waiting: 0, waiters: [] };
-/** On a screen; programs get more of them. */
+/** Applies to the table only; --json lists more. */
 const SHOWN_MAX = 10;
 
 export async function lineOf(key: string, locker: Locker, options: LockerOptions): Promise<WaitingLine> {

@@ -1,4 +1,4 @@
-/** What a command waits for, told while it waits: whoever looks on should not have to guess whether it hangs. */
+/** Reports what a command is waiting for, so that it does not seem to hang. */
 import type { FleetNodeState, Inspection, Locker } from "../index.ts";
 import { span } from "./flags.ts";
 import { lifetime } from "./inspect.ts";
@@ -8,18 +8,18 @@ import type { Terminal } from "./terminal.ts";
 export interface Wait {
   readonly locker: Locker;
   readonly keys: readonly string[];
-  /** How long it may take; undefined for as long as the locker's own options say. */
+  /** Undefined if the locker's default applies. */
   readonly waitMs?: number;
   readonly out: Terminal;
 }
 
-/** Shorter waits are none to a person. */
+/** Shorter waits are not reported. */
 const QUIET_MS = 500;
 const LOOK_EVERY_MS = 1_000;
-/** Nodes that hang are not waited for: what is known of them says so. */
+/** If an inspection takes longer, the report shows the node states instead. */
 const LOOK_MS = 300;
 
-/** The same as `work`; what it waits for is told once it takes long. */
+/** Awaits `work`, and reports the reason for the wait every second. */
 export async function tellingOfWait<T>(work: Promise<T>, wait: Wait): Promise<T> {
   const began = performance.now();
   const progress = wait.out.progress();
@@ -30,7 +30,7 @@ export async function tellingOfWait<T>(work: Promise<T>, wait: Wait): Promise<T>
       LOOK_MS,
       wait.keys.map((key) => wait.locker.inspect(key)),
     );
-    // What was seen may be the lock that `work` is about to answer with.
+    // The inspection may show our own new lock: let `work` settle first.
     await new Promise(setImmediate);
     if (isOver) return;
     progress.tell(`holdfast: ${textOf(wait, seen, performance.now() - began)}`);
@@ -46,7 +46,7 @@ export async function tellingOfWait<T>(work: Promise<T>, wait: Wait): Promise<T>
   }
 }
 
-/** What has come so soon, without what failed. */
+/** The values of the promises that resolve within `ms`. */
 async function within<T>(ms: number, asked: readonly Promise<T>[]): Promise<readonly T[]> {
   const answers: T[] = [];
   const all = asked.map((each) => each.then((answer) => void answers.push(answer)).catch(() => {}));
@@ -71,7 +71,7 @@ function reasonOf(seen: readonly Inspection[], states: readonly FleetNodeState[]
   return votersOf(states) ?? "contended";
 }
 
-/** Which nodes may not vote, and why; undefined where all may. */
+/** Names the nodes that cannot vote, with reasons; undefined if all can. */
 export function votersOf(states: readonly FleetNodeState[]): string | undefined {
   const silent = states.filter(({ state }) => state !== "admitted");
   if (silent.length === 0) return undefined;

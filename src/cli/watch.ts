@@ -1,4 +1,4 @@
-/** `holdfast watch`: the same as `inspect`, again and again. */
+/** `holdfast watch`: repeats `inspect`. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Inspection, Locker } from "../index.ts";
@@ -43,7 +43,7 @@ export const watchCommand: Command = {
   },
 };
 
-/** Until the signal aborts; an answer that is then under way is not waited for. */
+/** Polls until the signal aborts, without waiting for an inspection in flight. */
 async function looking(
   inspect: () => Promise<Inspection>,
   everyMs: number,
@@ -56,7 +56,7 @@ async function looking(
   });
   for (;;) {
     const look = inspect();
-    // One that nobody waits for any more may reject, since the locker closes.
+    // An abandoned inspection rejects when the locker closes.
     look.catch(() => {});
     const seen = await Promise.race([look, ended]);
     if (seen === undefined) return;

@@ -1,6 +1,6 @@
 /**
- * The process beside `holdfast run` and `holdfast lead`. It ends the command in time where holdfast itself cannot: because holdfast was stopped or
- * killed, or gets no time from the machine. It has a session of its own, so that whatever stops holdfast does not stop it.
+ * The watchdog of `holdfast run` and `holdfast lead`. It stops the command in time if holdfast is suspended, killed or starved of
+ * CPU. It runs in its own session, so signals to holdfast's group do not reach it.
  */
 import { constants, setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -15,13 +15,13 @@ import { type FromWatchdog, machineMs, type ToWatchdog } from "./watchdog.ts";
 const clock = new SystemClock(new MachineClocks());
 
 try {
-  // It needs little time, and needs it at once: where the machine is busy, holdfast may be late itself.
+  // The watchdog must run on time even if the machine is too busy for holdfast.
   setPriority(constants.priority.PRIORITY_HIGHEST);
 } catch {
-  // Only an administrator may do that.
+  // Raising the priority needs privileges.
 }
 
-/** A service manager tells all processes of a service. This one ends when there is nothing to watch. */
+/** A service manager signals all processes of a service, but the watchdog must outlive the command. */
 for (const signal of ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"])
   process.on(signal, () => {});
 
@@ -40,7 +40,7 @@ class Watch {
     this.#graceMs = graceMs;
   }
 
-  /** The command may run until then. */
+  /** Sets the deadline at which the command is killed. */
   until(end: Instant): void {
     this.stop();
     this.#end = end;
@@ -50,7 +50,7 @@ class Watch {
     ];
   }
 
-  /** Leaves the command to another watch, which has a better description of it. */
+  /** Passes the deadline to a watch that also knows the command's pid. */
   handOver(next: Watch): void {
     this.stop();
     next.until(this.#end);
@@ -60,7 +60,7 @@ class Watch {
     for (const timer of this.#timers) timer.cancel();
   }
 
-  /** And says so: holdfast may go on meanwhile, and must not tell the command once more. */
+  /** Notifies holdfast first, so that it sends no second SIGTERM if it resumes. */
   #act(act: () => void): void {
     if (!this.#ending.hasBegun) say("acted");
     act();
@@ -70,9 +70,9 @@ class Watch {
     this.#ending.noteTold();
   }
 
-  /** Nobody keeps the lock any more. */
+  /** holdfast has died, so the lock is no longer extended. */
   async abandoned(): Promise<void> {
-    // A process has the variables of the command only when it has become the command.
+    // A forked process shows the command's environment only after its exec.
     if (this.#isStarting) await sleep(START_MS);
     this.#ending.tell();
     await this.#ending.over();
@@ -87,7 +87,7 @@ process.on("message", (message: ToWatchdog) => {
     watch?.handOver(next);
     watch = next;
   } else if ("leftMs" in message) {
-    // The message has used some of the time on its way.
+    // Subtract the time that the message was in transit.
     watch?.until(clock.now() + message.leftMs - (machineMs() - message.sentAtMs));
   } else watch?.told();
 });

@@ -1,4 +1,4 @@
-/** The link to the watchdog process: what it must know to end the command where this process cannot. */
+/** Starts the watchdog process, and sends it the command's identity and deadline. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 
@@ -7,7 +7,7 @@ import type { JobIdentity } from "./job-processes.ts";
 export type ToWatchdog =
   /** The first message. */
   | { readonly job: JobIdentity; readonly graceMs: number }
-  /** The command may run for so long, from `sentAtMs` on. */
+  /** The command may run for `leftMs`, counted from `sentAtMs`. */
   | { readonly leftMs: number; readonly sentAtMs: number }
   /** The command got its SIGTERM. */
   | { readonly isTold: true };
@@ -18,12 +18,12 @@ const PROCESS = fileURLToPath(new URL("./watchdog-process.js", import.meta.url))
 
 export interface WatchdogTerms {
   readonly graceMs: number;
-  /** It acts later than this process by so much: only where this process does not. */
+  /** The watchdog's deadlines are later by this time, so it acts only if this process fails to. */
   readonly laterMs: number;
 }
 
 export class Watchdog {
-  /** Called when it had to act. */
+  /** Called when the watchdog has signalled the command. */
   hasActed: () => void = () => {};
   readonly #terms: WatchdogTerms;
   #process: ChildProcess | undefined;
@@ -34,7 +34,7 @@ export class Watchdog {
     this.#terms = terms;
   }
 
-  /** Settles when the process runs: on a busy machine that takes seconds, and until then nobody would watch a command. */
+  /** Resolves once the watchdog runs, which can take seconds on a busy machine. The command must not start earlier. */
   ready(): Promise<void> {
     const started = this.#start();
     return new Promise((resolve) => {
@@ -48,7 +48,7 @@ export class Watchdog {
     this.#send({ job, graceMs: this.#terms.graceMs });
   }
 
-  /** The command may run for so long. Starts another process where somebody has ended the last one. */
+  /** Moves the deadline, and restarts the watchdog if it has died. */
   kept(leftMs: number): void {
     if (this.#process === undefined && this.#job !== undefined) {
       this.#start();
@@ -63,7 +63,7 @@ export class Watchdog {
     this.#send({ isTold: true });
   }
 
-  /** The command is over. A watchdog that only loses its link would look for it. */
+  /** Kills the watchdog: after a mere disconnect, it would stop the command's background processes. */
   close(): void {
     this.#process?.kill("SIGKILL");
     this.#process = undefined;
@@ -73,7 +73,7 @@ export class Watchdog {
     const { PATH = "", SystemRoot = "" } = process.env;
     const started = spawn(process.execPath, [PROCESS], {
       detached: true,
-      // Without the variables of the command, by which its processes are found.
+      // Omit HOLDFAST_HOLDER, or the watchdog would count as part of an outer command.
       env: { PATH, SystemRoot },
       stdio: ["ignore", "ignore", "ignore", "ipc"],
       windowsHide: true,

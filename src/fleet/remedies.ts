@@ -1,7 +1,6 @@
 /**
- * Errors of servers, TLS and client libraries as faults of their nodes, with remedies for those that only an operator can mend. Errors that may pass by
- * themselves have none: a failover (READONLY, MASTERDOWN), a server that loads, is full or cannot be reached. The text of an error decides, since
- * client libraries have nothing else in common. Pure.
+ * Turns errors into node faults, with a remedy if an operator must act. Transient errors (failover, loading, full memory, no
+ * connection) have none. Matches by text, since client libraries share no error types.
  */
 import type { Faulted } from "../node/lock-node.ts";
 import { ConnectionEndedError, NotServedError } from "../redis/connection.ts";
@@ -46,22 +45,22 @@ const REMEDIES: readonly (readonly [sign: RegExp, remedy: string])[] = [
   ],
 ];
 
-/** Errors of dials, after which the next dial may succeed. They contain the host's name, which may look like any of the signs above. */
+/** Transient. Checked first, since the host name in them could match a pattern above. */
 const OF_A_DIAL = /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH)\b/;
 
-/** The remedy for an error, or undefined where the error may pass by itself. */
+/** Undefined for a transient error. */
 export function remedyFor(detail: string): string | undefined {
   if (OF_A_DIAL.test(detail)) return undefined;
   return REMEDIES.find(([sign]) => sign.test(detail))?.[1];
 }
 
-/** The detail with its remedy; a detail that has its remedy already stays as it is. */
+/** Idempotent. */
 export function withRemedy(detail: string): string {
   const remedy = remedyFor(detail);
   return remedy === undefined || detail.includes(remedy) ? detail : `${detail}; ${remedy}`;
 }
 
-/** An error is not proof that the server did nothing: a proxy on the way may have made the error up. */
+/** An error may come from a proxy, so it does not prove that the server did nothing. */
 export function faultOf(error: unknown): Faulted {
   if (error instanceof ConnectionEndedError)
     return { kind: "faulted", reason: "unreachable", detail: error.message, sent: true };
@@ -76,7 +75,6 @@ export function oddReply(answer: unknown): Faulted {
   return faultOf(new Error(`unexpected reply of type ${Array.isArray(answer) ? "array" : typeof answer}`));
 }
 
-/** The fault of a request that did not leave the client. */
 export function unsent(reason: Faulted["reason"], detail: string, isLasting: boolean = false): Faulted {
   return { kind: "faulted", reason, detail, sent: false, ...(isLasting && { isLasting }) };
 }

@@ -1,35 +1,30 @@
-/**
- * The introduction of a server (rules G1, G2): its memory, the marker of its last admission, and the reasons why it must not vote. Parsing
- * and judging are pure; this file keeps no state.
- */
+/** Reads a server's identity and marker (G1), and decides whether it may vote (G2). */
 import type { Clock, Instant } from "../clock/clock.ts";
 import type { Connection } from "../redis/connection.ts";
 import { replicasIn } from "./replica-wait.ts";
 import type { Marker } from "../node/lock-node.ts";
 import { otherVersionDetail, otherVersionOf, parseMarker } from "../node/marker-text.ts";
 
-/** The mode of a server that has locks. */
 export type ServerMode = "standalone" | "cluster";
 
-/** The fields of INFO that tell one memory of a server from the next. */
+/** The INFO fields that identify an incarnation. */
 const IDS = ["run_id", "master_replid"] as const;
 
 export interface ServerInfo {
-  /** Where the server reports one id only, that one stands for both; without any, both are the same for all such servers. */
+  /** A missing id is replaced by the other one, or by zeros if both are missing. */
   readonly runId: string;
-  /** The run id alone survives a promotion; uptime follows the wall clock. */
+  /** Detects a promotion, which keeps the run id. */
   readonly replicationId: string;
   /** The ids that the server does not report. */
   readonly lacks: readonly string[];
   readonly evictedKeys: number;
   readonly role: string;
-  /** How many replicas follow it. */
   readonly replicas?: number | undefined;
   /** A `ServerMode`, or `sentinel`. */
   readonly serverMode: string;
-  /** What else than Redis or Valkey the server says it is. */
+  /** Undefined for Redis and Valkey. */
   readonly product?: string | undefined;
-  /** The version of Redis; Valkey reports the version of Redis with which it is compatible. */
+  /** Valkey reports the Redis version that it is compatible with. */
   readonly version: string;
   readonly maxMemory: number;
   readonly maxMemoryPolicy: string;
@@ -37,24 +32,24 @@ export interface ServerInfo {
   readonly askedAt: Instant;
   readonly answeredAt: Instant;
   readonly marker: Marker | undefined;
-  /** The version of this library's data on the node, where it is not the version of this client. */
+  /** The marker's format version, if this client cannot read it. */
   readonly otherVersion: string | undefined;
 }
 
-/** The first version with ZPOPMIN, and whose scripts may write after they have read the time. */
+/** The first version with ZPOPMIN, and with writes after TIME in scripts. */
 const MAJOR_VERSION_MIN = 5;
 
-/** Servers that speak the protocol of Redis and differ from it, by the name in the field of their version. */
+/** Redis-compatible servers, recognised by their `<name>_version` field. */
 const PRODUCTS = ["Dragonfly", "Upstash", "Garnet"] as const;
 
-/** Reads the introduction; rejects when the connection ends, or when a server of the right mode refuses one of the commands. */
+/** Rejects if the connection ends, or if a server in the expected mode refuses a command. */
 export async function readServerInfo(
   connection: Connection,
   clock: Clock,
   markerKey: string,
   serverMode: ServerMode = "standalone",
 ): Promise<ServerInfo> {
-  // All usual sections in one answer: servers before Redis 7.0 cannot be asked for several by name.
+  // INFO takes several section names only since Redis 7.0.
   const told = connection.call("INFO").then(parseInfo);
   // For a Sentinel or a cluster node, the mode explains more than the refused command.
   const [info, moment] = await Promise.all([told, readMoment(connection, clock, markerKey)]).catch(
@@ -86,13 +81,12 @@ export async function readServerInfo(
   };
 }
 
-/** What changes from one moment to the next: the server's time and its marker. */
 type Moment = Pick<ServerInfo, "nodeUs" | "askedAt" | "answeredAt" | "marker" | "otherVersion">;
 
 async function readMoment(connection: Connection, clock: Clock, markerKey: string): Promise<Moment> {
   const askedAt = clock.coarseNow();
   const time = connection.call("TIME").then((answer) => ({ answer, answeredAt: clock.coarseNow() }));
-  // MGET takes a key of another type for an absent one, as the scripts do.
+  // MGET treats a key of another type as absent, as the scripts do.
   const [{ answer, answeredAt }, markers] = await Promise.all([time, connection.call("MGET", markerKey)]);
   const marker = Array.isArray(markers) ? (markers as unknown[])[0] : undefined;
   const [seconds, micros] = Array.isArray(answer) ? (answer as unknown[]) : [];
@@ -100,10 +94,7 @@ async function readMoment(connection: Connection, clock: Clock, markerKey: strin
   return { nodeUs, askedAt, answeredAt, marker: parseMarker(marker), otherVersion: otherVersionOf(marker) };
 }
 
-/**
- * The same server a moment later, for a twentieth of the cost; undefined where its marker shows that more has changed. The scripts compare all of it
- * with every vote.
- */
+/** Rereads only time and marker, at 5 % of the cost; undefined if the marker changed. Scripts check the rest when they vote. */
 export async function readServerAgain(
   connection: Connection,
   clock: Clock,
@@ -122,7 +113,6 @@ export async function readServerAgain(
 
 type Fields = ReadonlyMap<string, string>;
 
-/** G1: the marker has a place for both ids. */
 function identityIn(info: Fields): Pick<ServerInfo, "runId" | "replicationId" | "lacks"> {
   const [runId, replicationId] = IDS.map((name) => idIn(info, name));
   const known = runId ?? replicationId ?? "0".repeat(40);
@@ -142,17 +132,17 @@ function productIn(info: Fields): string | undefined {
   return PRODUCTS.find((name) => info.has(versionField(name)));
 }
 
-/** What the server promises less than Redis, from its INFO; undefined for nothing. */
+/** Describes the server's weaker guarantee, if any. */
 export function weaknessIn(info: Fields): string | undefined {
   return weaknessOf({ product: productIn(info), lacks: idsLackingIn(info) });
 }
 
-/** Whether an answer to INFO is that of a service which hides what its servers are. */
+/** Managed services that hide their servers omit the ids. */
 export function isOfService(answer: unknown): boolean {
   return idsLackingIn(parseInfo(answer)).length > 0;
 }
 
-/** `refusesInfo`: whether its scripts may not ask. */
+/** `refusesInfo`: the server forbids INFO in scripts. */
 export function weaknessOf(
   { product, lacks }: Pick<ServerInfo, "product" | "lacks">,
   refusesInfo = false,
@@ -163,7 +153,7 @@ export function weaknessOf(
   return `${name} ${cause}, so a failover or a restored backup that forgot locks may go unnoticed`;
 }
 
-/** Some services have no replicas to tell of; a Sentinel has no role either. */
+/** Sentinels and some services report no role. */
 export function roleIn(info: Fields): string {
   return info.get("role") ?? (modeOf(info) === "sentinel" ? "unknown" : "master");
 }
@@ -173,12 +163,12 @@ function modeOf(info: Fields): string {
   return info.get("redis_mode") ?? info.get("server_mode") ?? "standalone";
 }
 
-/** The incarnation of a memory of this server that is admitted now (rule G1). */
+/** G1. */
 export function incarnationOf({ runId, replicationId }: ServerInfo): string {
   return `${runId}:${replicationId}`;
 }
 
-/** The fields that are read here, in the order in which servers report them: one pass over the text finds them. */
+/** In INFO's order, so that one pass finds them all. */
 const FIELDS = [
   "redis_version",
   "redis_mode",
@@ -189,17 +179,16 @@ const FIELDS = [
   "role",
   "master_replid",
 ];
-/** Counted in several lines. */
+/** Computed, not a field of INFO. */
 const REPLICAS = "replicas";
-/** Most servers lack them. Those that have them report them in their first section. */
+/** Usually absent, so only the first section is searched. */
 const FIELDS_OF_SOME = ["server_mode", ...PRODUCTS.map(versionField)];
 
-/** Where a product has its own version. */
 function versionField(product: string): string {
   return `${product.toLowerCase()}_version`;
 }
 
-/** The slots of a cluster's server share its answers: the last texts are parsed once. */
+/** The slots of a cluster master share one INFO reply, which is parsed once. */
 const PARSED_MAX = 16;
 const parsedTexts = new Map<string, ReadonlyMap<string, string>>();
 
@@ -221,7 +210,7 @@ function parseInfo(answer: unknown): ReadonlyMap<string, string> {
   return info;
 }
 
-/** Answers with the place of the field, or with `from` where there is none: the next one is likely to be behind it. */
+/** Returns the position at which to search for the next field. */
 function readField(info: Map<string, string>, name: string, lines: string, from: number): number {
   const begin = `\n${name}:`;
   const behind = lines.indexOf(begin, from);
@@ -232,26 +221,24 @@ function readField(info: Map<string, string>, name: string, lines: string, from:
   return at;
 }
 
-/** Why a server must not vote, and whether only an operator can remove the reason. */
+/** Why a server must not vote. `isLasting`: only an operator can fix it. */
 export interface Objection {
   readonly detail: string;
   readonly isLasting: boolean;
 }
 
-/** What a client expects of its servers. */
 export interface ServerTerms {
-  /** The mode in which the servers must run; default `standalone`. */
+  /** Default `standalone`. */
   readonly serverMode?: ServerMode | undefined;
   readonly allowEviction: boolean;
   readonly restartGuard: string;
-  /** Whether the servers allow INFO inside scripts; default true. */
+  /** Default true. */
   readonly infoInScripts?: boolean | undefined;
 }
 
 /**
- * Undefined where the server may vote (G2). Its clock is judged with every vote, by the script (N8). A replica that never was a master here is a wrong
- * address; a former master may be part of a failover, after which its name leads to another server or it is promoted again. `isOnly`: no other server
- * decides about its keys.
+ * G2; the scripts check the clock (N8). `isOnly`: the server decides alone. A replica is a lasting fault unless it `wasMaster`,
+ * which suggests a failover in progress.
  */
 export function objection(
   met: ServerInfo,
@@ -265,7 +252,6 @@ export function objection(
   return detail === undefined ? undefined : { detail, isLasting: met.role === "master" || !wasMaster };
 }
 
-/** The objection to a server of the wrong kind, which stays whatever its state. */
 function kindObjection(
   { serverMode, version, otherVersion, product, lacks }: ServerInfo,
   wanted: ServerMode = "standalone",
@@ -275,7 +261,7 @@ function kindObjection(
     return "it is Garnet, whose scripts are not atomic: other commands run between theirs, so two clients could acquire one lock; give a server of Redis or Valkey, see docs/servers.md";
   if (serverMode === "sentinel")
     return "it is a Sentinel, which stores no locks: give ioredis options with sentinels: [{ host, port }] and the name of the master";
-  // Services that spread keys behind one address may say that they are one server.
+  // A sharded service behind one address may report `standalone`.
   if (serverMode !== wanted && (wanted === "standalone" || lacks.length === 0))
     return wanted === "standalone"
       ? `it runs in ${serverMode} mode, which spreads keys over several servers: give mode: "cluster", or standalone servers`
@@ -285,12 +271,12 @@ function kindObjection(
     : undefined;
 }
 
-/** A version that cannot be read is none to object to. */
+/** An unparsable version passes. */
 function isTooOld(version: string): boolean {
   return Number.parseInt(version, 10) < MAJOR_VERSION_MIN;
 }
 
-/** G1: a guard and a quorum rest on servers that show when they lost their memory. With `infoInScripts: false`, the options have been checked for that. */
+/** G1: guards and quorums must detect data loss. With `infoInScripts: false`, option validation covers that. */
 function identityObjection(met: ServerInfo, terms: ServerTerms, isOnly: boolean): string | undefined {
   const weakness = weaknessOf(met);
   if (weakness === undefined || (isOnly && terms.restartGuard === "trust")) return undefined;
