@@ -6,7 +6,7 @@ import type { Locker } from "../index.ts";
 import { duration, type NodeFlags, span, withLocker } from "./flags.ts";
 import { table } from "./layout.ts";
 import type { Terminal } from "./terminal.ts";
-import { tellingOfWait, votersOf } from "./waiting.ts";
+import { reportingWait, votersOf } from "./waiting.ts";
 
 interface Figures {
   readonly atOnce: number;
@@ -35,7 +35,7 @@ export async function benchNodes(flags: NodesFlags, out: Terminal): Promise<numb
     const { signal } = interrupted;
     const pair = (key: string) => locker.acquire(key, { signal }).then((lease) => lease.release());
     try {
-      await tellingOfWait(pair(FIRST_KEY), { locker, keys: [FIRST_KEY], out });
+      await reportingWait(pair(FIRST_KEY), { locker, keys: [FIRST_KEY], out });
     } catch (error) {
       if (signal.aborted) return EXIT.interrupted;
       throw error;

@@ -4,7 +4,7 @@
  */
 
 /** A closed stdout acts like SIGTERM, which releases the locks. Writes to a closed stderr are dropped. */
-export function endWithTheReader(): void {
+export function handleBrokenPipes(): void {
   process.stdout.once("error", () => process.kill(process.pid, "SIGTERM")).on("error", () => {});
   process.stderr.on("error", () => {});
 }

@@ -3,11 +3,11 @@ import { QUARANTINE_ADVICE } from "../text.ts";
 import { remedyFor } from "../fleet/remedies.ts";
 import { roleIn, weaknessIn } from "../fleet/server-info.ts";
 import type { RestartGuard } from "../fleet/admission-rules.ts";
-import type { Patient } from "./examination.ts";
+import type { ServerReport } from "./examination.ts";
 import { lowerMedianOf } from "./fleet-view.ts";
-import { fleetSizeIn, mayShareLocks, partWords } from "./part-of-fleet.ts";
+import { fleetSizeIn, mayBeDisjoint, sizeMismatch } from "./part-of-fleet.ts";
 import type { Trial } from "./trial.ts";
-import { type LockVerdict, verdictOn, wordsOn } from "./verdict.ts";
+import { type LockVerdict, verdictOn, bestReason } from "./verdict.ts";
 
 export type Verdict = "good" | "warning" | "bad";
 
@@ -37,48 +37,48 @@ export interface Diagnosis {
   readonly canLock: boolean;
 }
 
-export interface Examined {
-  readonly patient: Patient;
+export interface CheckedNode {
+  readonly server: ServerReport;
   readonly trial: Trial;
 }
 
-export function diagnose(examined: readonly Examined[], terms: Terms): Diagnosis {
-  const patients = examined.map(({ patient }) => patient);
-  const reached = patients.filter(({ trouble }) => trouble === undefined);
+export function diagnose(checked: readonly CheckedNode[], terms: Terms): Diagnosis {
+  const servers = checked.map(({ server }) => server);
+  const reached = servers.filter(({ trouble }) => trouble === undefined);
   const median = lowerMedianOf(reached.map(({ offsetMs }) => offsetMs)) ?? 0;
-  const verdict = verdictOn(examined.map(({ trial }) => trial));
+  const verdict = verdictOn(checked.map(({ trial }) => trial));
   const findings = [
-    ...examined.flatMap((each) =>
-      findingsOf(each, median, terms).map((found) => ({ node: each.patient.node, ...found })),
+    ...checked.flatMap((each) =>
+      findingsOf(each, median, terms).map((found) => ({ node: each.server.node, ...found })),
     ),
-    ...fleetFindings(examined, reached, verdict, terms).map((each) => ({ node: "fleet", ...each })),
+    ...fleetFindings(checked, reached, verdict, terms).map((each) => ({ node: "fleet", ...each })),
   ];
   const { canLock, voters, quorum } = verdict;
   return { findings, hasQuorum: reached.length >= quorum, voters, quorum, canLock };
 }
 
-type Judged = Omit<Finding, "node">;
+type Check = Omit<Finding, "node">;
 
-function findingsOf({ patient, trial }: Examined, medianOffsetMs: number, terms: Terms): Judged[] {
-  const { trouble, info } = patient;
-  if (trouble !== undefined) return [reachable(wordsOn(trouble, trial))];
-  const judged: (Judged | undefined)[] = [
-    { check: "reachable", verdict: "good", detail: `Redis ${version(info)}, up ${days(info)}` },
+function findingsOf({ server, trial }: CheckedNode, medianOffsetMs: number, terms: Terms): Check[] {
+  const { trouble, info } = server;
+  if (trouble !== undefined) return [reachable(bestReason(trouble, trial))];
+  const checks: (Check | undefined)[] = [
+    { check: "reachable", verdict: "good", detail: `Redis ${version(info)}, up ${uptime(info)}` },
     mode(info, terms),
     role(info),
     identity(info),
     eviction(info, terms),
     memory(info),
     persistence(info, terms),
-    clock(patient, medianOffsetMs, terms),
-    admission(patient, trial),
+    clock(server, medianOffsetMs, terms),
+    admission(server, trial),
     lock(trial),
     notices(trial),
   ];
-  return judged.filter((finding) => finding !== undefined);
+  return checks.filter((finding) => finding !== undefined);
 }
 
-function lock({ state, votes, detail }: Trial): Judged {
+function lock({ state, votes, detail }: Trial): Check {
   if (state === "admitted" || votes) return { check: "lock", verdict: "good", detail };
   if (state === "unadmitted" || state === "quarantined")
     return {
@@ -90,7 +90,7 @@ function lock({ state, votes, detail }: Trial): Judged {
   return { check: "lock", verdict: "bad", detail, advice: lockAdvice(detail) };
 }
 
-const RIGHTS =
+const ACL_ADVICE =
   "grant its user the permissions that docs/operations.md lists under ACL rules; if they restrict keys, give --probe-prefix";
 
 const REFUSALS: readonly (readonly [sign: RegExp, advice: string])[] = [
@@ -106,7 +106,7 @@ const REFUSALS: readonly (readonly [sign: RegExp, advice: string])[] = [
 ];
 
 function lockAdvice(detail: string): string {
-  if (isRefusedRight(detail)) return RIGHTS;
+  if (isAclError(detail)) return ACL_ADVICE;
   const refusal = REFUSALS.find(([sign]) => sign.test(detail));
   if (refusal !== undefined) return refusal[1];
   if (/script|\bERR\b/i.test(detail))
@@ -114,24 +114,24 @@ function lockAdvice(detail: string): string {
   return "its vote does not count until this is fixed; the line above has the reason";
 }
 
-function isRefusedRight(detail: string): boolean {
+function isAclError(detail: string): boolean {
   return /NOPERM|NOAUTH|WRONGPASS|can't run this command|permissions|can't access/i.test(detail);
 }
 
-function notices({ notice: { outcome, detail } }: Trial): Judged | undefined {
+function notices({ notice: { outcome, detail } }: Trial): Check | undefined {
   if (outcome === "untried") return undefined;
   if (outcome === "heard") return { check: "notices", verdict: "good", detail };
   return {
     check: "notices",
     verdict: "bad",
     detail,
-    advice: isRefusedRight(detail)
+    advice: isAclError(detail)
       ? "waiting clients are not notified of releases, and poll: grant +subscribe +unsubscribe +publish &holdfast:wake:*, or set notify: false"
       : "waiting clients are not notified of releases, and poll: check that its user may PUBLISH and SUBSCRIBE to &holdfast:wake:*",
   };
 }
 
-function mode(info: Patient["info"], { mode: wanted }: Terms): Judged | undefined {
+function mode(info: ServerReport["info"], { mode: wanted }: Terms): Check | undefined {
   const found = info.get("redis_mode") ?? info.get("server_mode") ?? "standalone";
   if (found === (wanted === "cluster" ? "cluster" : "standalone")) return undefined;
   if (wanted === "cluster" && weaknessIn(info) !== undefined) return undefined;
@@ -148,14 +148,14 @@ function mode(info: Patient["info"], { mode: wanted }: Terms): Judged | undefine
   };
 }
 
-function reachable(trouble: string): Judged {
+function reachable(trouble: string): Check {
   const advice =
     remedyFor(trouble) ??
     "check that the server runs and that this host can reach it; held locks survive while a majority of the nodes is reachable";
   return { check: "reachable", verdict: "bad", detail: trouble, advice };
 }
 
-function role(info: Patient["info"]): Judged {
+function role(info: ServerReport["info"]): Check {
   const found = roleIn(info);
   if (found === "master") return { check: "role", verdict: "good", detail: "master" };
   return {
@@ -167,13 +167,13 @@ function role(info: Patient["info"]): Judged {
   };
 }
 
-function identity(info: Patient["info"]): Judged | undefined {
+function identity(info: ServerReport["info"]): Check | undefined {
   const detail = weaknessIn(info);
   const advice = 'use it in mode "single" with restartGuard "trust" only; docs/servers.md has more';
   return detail === undefined ? undefined : { check: "identity", verdict: "warning", detail, advice };
 }
 
-function eviction(info: Patient["info"], { allowEviction }: Terms): Judged {
+function eviction(info: ServerReport["info"], { allowEviction }: Terms): Check {
   const policy = info.get("maxmemory_policy") ?? "noeviction";
   const limit = Number(info.get("maxmemory") ?? 0);
   if (limit === 0 || policy === "noeviction")
@@ -186,7 +186,7 @@ function eviction(info: Patient["info"], { allowEviction }: Terms): Judged {
   };
 }
 
-function memory(info: Patient["info"]): Judged {
+function memory(info: ServerReport["info"]): Check {
   const [used, limit] = [Number(info.get("used_memory") ?? 0), Number(info.get("maxmemory") ?? 0)];
   const most = limit > 0 ? limit : Number(info.get("total_system_memory") ?? 0);
   const detail = `${mebibytes(used)} of ${mebibytes(most)} used`;
@@ -200,7 +200,7 @@ function memory(info: Patient["info"]): Judged {
   };
 }
 
-function persistence(info: Patient["info"], { restartGuard, mode: wanted }: Terms): Judged {
+function persistence(info: ServerReport["info"], { restartGuard, mode: wanted }: Terms): Check {
   const [aof, saves] = [info.get("aof_enabled") === "1", info.get("rdb_last_bgsave_status") ?? "ok"];
   const failing =
     aof && info.get("aof_last_write_status") === "err" ? "AOF" : saves === "err" ? "RDB" : undefined;
@@ -230,10 +230,10 @@ function persistence(info: Patient["info"], { restartGuard, mode: wanted }: Term
 }
 
 function clock(
-  { offsetMs, uncertaintyMs }: Patient,
+  { offsetMs, uncertaintyMs }: ServerReport,
   medianOffsetMs: number,
   { clockWindowMs }: Terms,
-): Judged {
+): Check {
   const skewMs = offsetMs - medianOffsetMs;
   const detail = `${skewMs >= 0 ? "+" : ""}${skewMs.toFixed(1)} ms against the median of the nodes (± ${uncertaintyMs.toFixed(1)} ms)`;
   const off = Math.max(0, Math.abs(skewMs) - uncertaintyMs);
@@ -247,7 +247,7 @@ function clock(
   };
 }
 
-function admission({ marker }: Patient, { state, detail }: Trial): Judged | undefined {
+function admission({ marker }: ServerReport, { state, detail }: Trial): Check | undefined {
   if (state === "admitted" && marker !== undefined) {
     const { sinceUs, declared, ttlMs, earlierTtlMs } = marker;
     const declaration = declared === undefined ? "" : `, declared new (${declared})`;
@@ -276,15 +276,15 @@ function admission({ marker }: Patient, { state, detail }: Trial): Judged | unde
 const END_OF_QUARANTINE = "`holdfast init` ends the quarantine, if no lock can be outstanding";
 
 function fleetFindings(
-  examined: readonly Examined[],
-  reached: readonly Patient[],
+  checked: readonly CheckedNode[],
+  reached: readonly ServerReport[],
   verdict: LockVerdict,
   terms: Terms,
-): Judged[] {
+): Check[] {
   const { quorum } = verdict;
-  const detail = `${reached.length} of ${examined.length} nodes reached, ${quorum} needed`;
+  const detail = `${reached.length} of ${checked.length} nodes reached, ${quorum} needed`;
   const hasQuorum = reached.length >= quorum;
-  const patients = examined.map(({ patient }) => patient);
+  const servers = checked.map(({ server }) => server);
   return [
     hasQuorum
       ? { check: "reachable", verdict: "good", detail }
@@ -294,24 +294,22 @@ function fleetFindings(
           detail,
           advice: "no lock can be acquired or extended until a majority is back",
         },
-    votes(examined, verdict),
+    votes(checked, verdict),
     // A cluster master fails over to its replicas, so the node count says nothing about availability.
-    ...(terms.mode === "cluster" ? [] : [size(patients.length), ...parts(reached, patients.length)]),
-    ...twins(reached),
-    ...neighbours(patients),
-    ...ages(reached),
+    ...(terms.mode === "cluster" ? [] : [size(servers.length), ...otherFleetSizes(reached, servers.length)]),
+    ...duplicates(reached),
+    ...sharedHosts(servers),
+    ...recentRestarts(reached),
   ];
 }
 
 const NEW_SERVERS =
   "These servers are new: run `holdfast init` once, and they vote. (If they were in use and have lost all their data, wait instead.) ";
 
-function votes(examined: readonly Examined[], { canLock, voters, quorum, isPassing }: LockVerdict): Judged {
-  const detail = `${voters} of ${examined.length} nodes vote now, ${quorum} needed`;
+function votes(checked: readonly CheckedNode[], { canLock, voters, quorum, isPassing }: LockVerdict): Check {
+  const detail = `${voters} of ${checked.length} nodes vote now, ${quorum} needed`;
   if (canLock) return { check: "votes", verdict: "good", detail };
-  const isNew = examined.every(
-    ({ patient }) => patient.trouble === undefined && patient.marker === undefined,
-  );
+  const isNew = checked.every(({ server }) => server.trouble === undefined && server.marker === undefined);
   return {
     check: "votes",
     verdict: "bad",
@@ -322,7 +320,7 @@ function votes(examined: readonly Examined[], { canLock, voters, quorum, isPassi
   };
 }
 
-function size(nodes: number): Judged {
+function size(nodes: number): Check {
   if (nodes % 2 === 1)
     return { check: "size", verdict: "good", detail: `${nodes}: ${(nodes - 1) / 2} may fail` };
   return {
@@ -334,23 +332,23 @@ function size(nodes: number): Judged {
 }
 
 /** Finds clients with a different node list, whose majorities may not overlap with ours. */
-function parts(reached: readonly Patient[], named: number): Judged[] {
-  const sizeOf = ({ marker }: Patient): number => fleetSizeIn(marker) ?? named;
-  const part = reached.find((each) => sizeOf(each) > named || mayShareLocks(sizeOf(each), named));
+function otherFleetSizes(reached: readonly ServerReport[], named: number): Check[] {
+  const sizeOf = ({ marker }: ServerReport): number => fleetSizeIn(marker) ?? named;
+  const part = reached.find((each) => sizeOf(each) > named || mayBeDisjoint(sizeOf(each), named));
   if (part === undefined) return [];
   return [
     {
       check: "fleet",
       // The marker has the size at admission time. The fleet may have grown since.
       verdict: sizeOf(part) > named ? "bad" : "warning",
-      detail: `${part.node} ${partWords(sizeOf(part), named)}`,
+      detail: `${part.node} ${sizeMismatch(sizeOf(part), named)}`,
       advice: "name the same nodes in all clients, and here: otherwise two clients can hold the same lock",
     },
   ];
 }
 
 /** One server under two names would vote twice. */
-function twins(reached: readonly Patient[]): Judged[] {
+function duplicates(reached: readonly ServerReport[]): Check[] {
   const byRunId = groupedBy(reached, ({ info }) => info.get("run_id") ?? "");
   return [...byRunId.values()]
     .filter((same) => same.length > 1)
@@ -362,19 +360,19 @@ function twins(reached: readonly Patient[]): Judged[] {
     }));
 }
 
-function neighbours(patients: readonly Patient[]): Judged[] {
-  return [...groupedBy(patients, ({ host }) => host).entries()]
+function sharedHosts(servers: readonly ServerReport[]): Check[] {
+  return [...groupedBy(servers, ({ host }) => host).entries()]
     .filter(([, same]) => same.length > 1)
     .map(([host, same]) => ({
       check: "independence",
       verdict: "warning",
-      detail: `${same.length} of ${patients.length} nodes are on ${host}`,
+      detail: `${same.length} of ${servers.length} nodes are on ${host}`,
       advice: "they fail together: run each on a host of its own",
     }));
 }
 
 /** Nodes that started together are likely to restart together. */
-function ages(reached: readonly Patient[]): Judged[] {
+function recentRestarts(reached: readonly ServerReport[]): Check[] {
   const starts = reached.map(({ info }) => Number(info.get("uptime_in_seconds") ?? 0));
   if (reached.length < 2 || Math.min(...starts) > YOUNG_S) return [];
   const young = starts.filter((seconds) => seconds <= YOUNG_S).length;
@@ -399,11 +397,11 @@ function groupedBy<T>(all: readonly T[], keyOf: (each: T) => string): Map<string
   return groups;
 }
 
-function version(info: Patient["info"]): string {
+function version(info: ServerReport["info"]): string {
   return info.get("valkey_version") ?? info.get("redis_version") ?? "?";
 }
 
-function days(info: Patient["info"]): string {
+function uptime(info: ServerReport["info"]): string {
   const seconds = Number(info.get("uptime_in_seconds") ?? 0);
   if (seconds < 3_600) return `${Math.floor(seconds / 60)} min`;
   return seconds < 172_800 ? `${Math.floor(seconds / 3_600)} h` : `${Math.floor(seconds / 86_400)} days`;

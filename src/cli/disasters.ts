@@ -1,14 +1,14 @@
 /** `holdfast chaos` and `holdfast sim`, which are implemented in src/lab. */
 import type { Command } from "./command.ts";
 
-export const chaosShell: Command = {
+export const chaosEntry: Command = {
   help: "holdfast chaos --help tells more.",
   ownHelp: true,
   run: async (args, { line, error }) =>
     (await import("../lab/chaos/command.ts")).chaosCommand(args, { line, error, name: "holdfast chaos" }),
 };
 
-export const simShell: Command = {
+export const simEntry: Command = {
   help: "holdfast sim --help tells more.",
   ownHelp: true,
   run: async (args, { line, error }) =>

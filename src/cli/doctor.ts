@@ -5,7 +5,7 @@ import type { ShardSettings } from "../options/shard-settings.ts";
 import { printableJson } from "../text.ts";
 import type { Command } from "./command.ts";
 import { diagnose, type Diagnosis, type Finding, type Verdict } from "./diagnosis.ts";
-import { examine } from "./examination.ts";
+import { readServer } from "./examination.ts";
 import { argument, EXIT, UsageError } from "./exit.ts";
 import { lockerOptions, NODE_FLAGS, parsed } from "./flags.ts";
 import { printable, table, wrapped } from "./layout.ts";
@@ -51,8 +51,8 @@ export const doctorCommand: Command = {
     if (values.json) out.line(printableJson({ shards: diagnoses }, 2));
     else for (const diagnosis of diagnoses) print(diagnosis, out);
     if (diagnoses.some(({ hasQuorum }) => !hasQuorum)) return EXIT.unreachable;
-    const isIll = diagnoses.some(({ findings }) => findings.some(({ verdict }) => verdict === "bad"));
-    return isIll ? EXIT.failed : EXIT.ok;
+    const hasFailure = diagnoses.some(({ findings }) => findings.some(({ verdict }) => verdict === "bad"));
+    return hasFailure ? EXIT.failed : EXIT.ok;
   },
 };
 
@@ -60,14 +60,14 @@ export const doctorCommand: Command = {
 async function clusterDiagnoses(settings: Settings, keyPrefix: string): Promise<readonly ShardDiagnosis[]> {
   const masters = Object.entries(await mastersOf(settings.shards.flatMap(({ nodes }) => nodes)));
   const nodes = masters.flatMap(([, inputs]) => inputs);
-  const [patients, trials] = await Promise.all([
-    Promise.all(nodes.map(examine)),
+  const [servers, trials] = await Promise.all([
+    Promise.all(nodes.map(readServer)),
     tryNodes({ name: "", nodes }, settings, keyPrefix),
   ]);
   return masters.flatMap(([shard], index) => {
-    const [patient, trial] = [patients[index], trials[index]];
-    if (patient === undefined || trial === undefined) return [];
-    return [{ shard, ...diagnose([{ patient, trial }], settings) }];
+    const [server, trial] = [servers[index], trials[index]];
+    if (server === undefined || trial === undefined) return [];
+    return [{ shard, ...diagnose([{ server, trial }], settings) }];
   });
 }
 
@@ -76,15 +76,15 @@ async function diagnosisOf(
   settings: Settings,
   keyPrefix: string,
 ): Promise<ShardDiagnosis> {
-  const [patients, trials] = await Promise.all([
-    Promise.all(shard.nodes.map(examine)),
+  const [servers, trials] = await Promise.all([
+    Promise.all(shard.nodes.map(readServer)),
     tryNodes(shard, settings, keyPrefix),
   ]);
-  const examined = trials.flatMap((trial, index) => {
-    const patient = patients[index];
-    return patient === undefined ? [] : [{ patient, trial }];
+  const checked = trials.flatMap((trial, index) => {
+    const server = servers[index];
+    return server === undefined ? [] : [{ server, trial }];
   });
-  return { shard: shard.name, ...diagnose(examined, settings) };
+  return { shard: shard.name, ...diagnose(checked, settings) };
 }
 
 const MARKS: Readonly<Record<Verdict, string>> = { good: "ok", warning: "warn", bad: "FAIL" };

@@ -3,14 +3,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { JobProcesses } from "./job-processes.ts";
 
-const LOOK_MS = 100;
+const POLL_MS = 100;
 /** Node's longest timer: 24 days. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-export class Ending {
+export class Termination {
   readonly #processes: JobProcesses;
   readonly #graceMs: number;
-  #isTold = false;
+  #isTerminating = false;
   #isKilled = false;
   #timer: NodeJS.Timeout | undefined;
 
@@ -20,20 +20,20 @@ export class Ending {
   }
 
   get hasBegun(): boolean {
-    return this.#isTold || this.#isKilled;
+    return this.#isTerminating || this.#isKilled;
   }
 
-  tell(): void {
+  terminate(): void {
     if (this.hasBegun) return;
-    this.noteTold();
+    this.startGrace();
     // A suspended command needs SIGCONT to handle SIGTERM.
     this.#processes.sendToAll("SIGTERM", "SIGCONT");
   }
 
   /** Starts the grace period of a command that has already received SIGTERM. */
-  noteTold(): void {
+  startGrace(): void {
     if (this.hasBegun) return;
-    this.#isTold = true;
+    this.#isTerminating = true;
     this.#timer = setTimeout(() => this.kill(), Math.min(this.#graceMs, TIMER_MS_MAX));
   }
 
@@ -45,8 +45,8 @@ export class Ending {
   }
 
   /** Resolves once all processes of the command have exited or been killed. */
-  async over(): Promise<void> {
-    while (!this.#isKilled && this.#processes.living().length > 0) await sleep(LOOK_MS);
+  async finished(): Promise<void> {
+    while (!this.#isKilled && this.#processes.living().length > 0) await sleep(POLL_MS);
     clearTimeout(this.#timer);
   }
 }

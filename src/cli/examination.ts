@@ -5,7 +5,7 @@ import type { Marker } from "../node/lock-node.ts";
 import { parseMarker } from "../node/marker-text.ts";
 import { clientOf, nameOf, withoutCredentials } from "./node-client.ts";
 
-export interface Patient {
+export interface ServerReport {
   /** Address without credentials. */
   readonly node: string;
   readonly host: string;
@@ -19,7 +19,7 @@ export interface Patient {
   readonly marker: Marker | undefined;
 }
 
-export async function examine(input: NodeInput): Promise<Patient> {
+export async function readServer(input: NodeInput): Promise<ServerReport> {
   const client = clientOf(input);
   const { host = "localhost", path } = client.options;
   const place = { node: nameOf(client), host: path ?? host };

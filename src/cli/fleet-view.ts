@@ -6,10 +6,10 @@ import type { FleetNodeState } from "../index.ts";
 import { fenceIn, noteIn, ownerIn } from "../node/holder.ts";
 import { slotIn } from "../node/slot-names.ts";
 import { quorumOf } from "../quorum/tally.ts";
-import type { Standing } from "./verdict.ts";
+import type { NodeHealth } from "./verdict.ts";
 
 /** The state of one key on one node. */
-export interface KeySighting {
+export interface KeyReading {
   /** The node's clock at the time of reading. */
   readonly nowUs: number;
   readonly holder: string | undefined;
@@ -22,7 +22,7 @@ export interface KeySighting {
   /** The length of the queue. */
   readonly waiting: number;
   /** The head of the queue, with arrival times on the node's clock. */
-  readonly line: readonly (readonly [id: string, sinceUs: number])[];
+  readonly queue: readonly (readonly [id: string, sinceUs: number])[];
 }
 
 /**
@@ -40,7 +40,7 @@ export interface Waiting {
 }
 
 /** `waiting` is the length of the queue, `waiters` its head. */
-export type WaitingLine = Pick<LockView, "waiters" | "waiting">;
+export type WaitQueue = Pick<LockView, "waiters" | "waiting">;
 
 export interface LockOnNode {
   readonly node: string;
@@ -78,7 +78,7 @@ export interface LockView {
   readonly nodes: readonly LockOnNode[];
 }
 
-export interface NodeView extends Standing {
+export interface NodeView extends NodeHealth {
   readonly shard: string;
   /** Whether the node replied to the last poll. If not, `trouble` has the reason. */
   readonly answered: boolean;
@@ -103,14 +103,14 @@ export interface FleetView {
 export function lockView(
   key: string,
   shard: string,
-  standings: readonly State[],
-  sightings: readonly (KeySighting | undefined)[],
+  healths: readonly State[],
+  readings: readonly (KeyReading | undefined)[],
 ): LockView | undefined {
-  const holder = mostNamed(sightings.map((seen) => seen?.holder));
+  const holder = mostNamed(readings.map((seen) => seen?.holder));
   if (holder === undefined) return undefined;
-  const own = sightings.filter((seen) => seen?.holder === holder) as KeySighting[];
-  const quorum = quorumOf(standings.length);
-  const undecided = standings.filter((standing, index) => mayHave(standing, sightings[index])).length;
+  const own = readings.filter((seen) => seen?.holder === holder) as KeyReading[];
+  const quorum = quorumOf(healths.length);
+  const undecided = healths.filter((health, index) => mayHave(health, readings[index])).length;
   const state = own.length >= quorum ? "held" : own.length + undecided >= quorum ? "unknown" : "minority";
   const remaining = own.map(({ remainingMs }) => remainingMs).sort((a, b) => b - a);
   return {
@@ -123,16 +123,16 @@ export function lockView(
     readers: [...new Set(own.flatMap(({ readers = [] }) => readers))],
     ...leaseOf(holder, own),
     remainingMs: remaining[state === "held" ? quorum - 1 : 0] ?? 0,
-    largestFence: Math.max(0, ...sightings.map((seen) => seen?.fence ?? 0)),
-    ...waitingIn(sightings),
-    nodes: standings.map((standing, index) => onNode(standing, sightings[index])),
+    largestFence: Math.max(0, ...readings.map((seen) => seen?.fence ?? 0)),
+    ...waitingIn(readings),
+    nodes: healths.map((health, index) => onNode(health, readings[index])),
   };
 }
 
 type State = Pick<FleetNodeState, "node" | "state">;
 
 /** A node that did not reply, or lost its data, may have granted the lock. */
-function mayHave({ state }: State, seen: KeySighting | undefined): boolean {
+function mayHave({ state }: State, seen: KeyReading | undefined): boolean {
   return seen === undefined || (seen.holder === undefined && state !== "admitted");
 }
 
@@ -146,7 +146,7 @@ function mostNamed(holders: readonly (string | undefined)[]): string | undefined
 const AHEAD_US_MAX = 2_000_000;
 
 /** A fence is the node time of its attempt, which gives the age of the lease. */
-function leaseOf(holder: string, own: readonly KeySighting[]): Pick<LockView, "ageMs" | "fence"> {
+function leaseOf(holder: string, own: readonly KeyReading[]): Pick<LockView, "ageMs" | "fence"> {
   const fence = fenceIn(holder);
   const nowUs = lowerMedianOf(own.map((seen) => seen.nowUs));
   if (fence === undefined || nowUs === undefined) return { fence, ageMs: undefined };
@@ -160,21 +160,21 @@ export function lowerMedianOf(values: readonly number[]): number | undefined {
 }
 
 /** A waiter is queued on every node that denied it. Its wait is the longest of these. */
-export function waitingIn(sightings: readonly (KeySighting | undefined)[]): WaitingLine {
+export function waitingIn(readings: readonly (KeyReading | undefined)[]): WaitQueue {
   const waited = new Map<string, number>();
-  for (const { line, nowUs } of sightings.filter((seen) => seen !== undefined))
-    for (const [id, sinceUs] of line)
+  for (const { queue, nowUs } of readings.filter((seen) => seen !== undefined))
+    for (const [id, sinceUs] of queue)
       waited.set(id, Math.max(waited.get(id) ?? 0, (nowUs - sinceUs) / 1_000, 0));
   const waiters = [...waited]
     .map(([waiter, waitedMs]) => ({ waiter, owner: ownerIn(waiter), waitedMs }))
     .sort((a, b) => b.waitedMs - a.waitedMs);
   return {
     waiters,
-    waiting: Math.max(waiters.length, ...sightings.map((seen) => seen?.waiting ?? 0)),
+    waiting: Math.max(waiters.length, ...readings.map((seen) => seen?.waiting ?? 0)),
   };
 }
 
-function onNode({ node, state }: State, seen: KeySighting | undefined): LockOnNode {
+function onNode({ node, state }: State, seen: KeyReading | undefined): LockOnNode {
   return {
     node,
     answered: seen !== undefined,

@@ -8,7 +8,7 @@ import type { FleetReader } from "./fleet-reader.ts";
 import type { FleetView } from "./fleet-view.ts";
 
 /** A slower node is shown as silent, and does not delay the next poll. */
-const PATIENCE_MS = 500;
+const TIMEOUT_MS = 500;
 
 /** The first view waits up to this time for the first scan. */
 const FIRST_VIEW_MS = 200;
@@ -29,12 +29,12 @@ export class FleetWatch {
   /** Runs until `stop`. Rejects only on a bug in the reader. */
   async run(): Promise<void> {
     await this.#reader.opened();
-    const search = this.#search();
-    await Promise.race([search, this.#rested(FIRST_VIEW_MS, this.#end.signal)]);
-    await Promise.all([search.then((tookMs) => this.#searches(tookMs)), this.#looks()]);
+    const search = this.#scan();
+    await Promise.race([search, this.#pause(FIRST_VIEW_MS, this.#end.signal)]);
+    await Promise.all([search.then((tookMs) => this.#scanLoop(tookMs)), this.#pollLoop()]);
   }
 
-  hurry(): void {
+  refresh(): void {
     this.#wake.abort();
   }
 
@@ -43,37 +43,37 @@ export class FleetWatch {
     this.#wake.abort();
   }
 
-  async #searches(firstTookMs: number): Promise<void> {
+  async #scanLoop(firstTookMs: number): Promise<void> {
     // Show the result of the first scan without waiting for the next poll.
-    this.hurry();
+    this.refresh();
     let [tookMs, ended] = [firstTookMs, performance.now()];
-    while (await this.#rested(this.#everyMs, this.#end.signal)) {
+    while (await this.#pause(this.#everyMs, this.#end.signal)) {
       // Checked at every poll, since the pause shrinks if a feed closes.
-      if (performance.now() - ended < this.#reader.restMs(tookMs)) continue;
-      tookMs = await this.#search();
+      if (performance.now() - ended < this.#reader.pauseMs(tookMs)) continue;
+      tookMs = await this.#scan();
       ended = performance.now();
     }
   }
 
   /** Resolves to the duration of the scan in ms. */
-  async #search(): Promise<number> {
+  async #scan(): Promise<number> {
     const began = performance.now();
     await this.#reader.find({ signal: this.#end.signal, follows: true });
     return performance.now() - began;
   }
 
-  async #looks(): Promise<void> {
+  async #pollLoop(): Promise<void> {
     do {
       this.#wake = new AbortController();
-      const view = await this.#reader.look(PATIENCE_MS);
+      const view = await this.#reader.poll(TIMEOUT_MS);
       if (this.#end.signal.aborted) return;
       this.#seen(view);
-      await this.#rested(this.#everyMs, this.#wake.signal);
+      await this.#pause(this.#everyMs, this.#wake.signal);
     } while (!this.#end.signal.aborted);
   }
 
   /** Resolves to false after `stop`. */
-  async #rested(ms: number, signal: AbortSignal): Promise<boolean> {
+  async #pause(ms: number, signal: AbortSignal): Promise<boolean> {
     await sleep(ms, undefined, { signal }).catch(() => {});
     return !this.#end.signal.aborted;
   }

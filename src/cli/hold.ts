@@ -9,7 +9,7 @@ import { EXIT, UsageError } from "./exit.ts";
 import { duration, NODE_FLAGS, parsed, withLocker } from "./flags.ts";
 import { printable } from "./layout.ts";
 import type { Terminal } from "./terminal.ts";
-import { tellingOfWait } from "./waiting.ts";
+import { reportingWait } from "./waiting.ts";
 
 const HELP = `usage: holdfast hold KEY... [--shared] [--wait 30s] [--max 10m] [--owner NAME]
                      [--quiet] [--json] [--nodes ...]
@@ -57,56 +57,56 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const maxMs = values.max === undefined ? undefined : duration("--max", values.max);
   if (maxMs === 0) throw new UsageError("--max must be above 0");
   const remark = (text: string) => (values.quiet ? undefined : out.error(`holdfast: ${text}`));
-  const wish = new WishToEnd();
+  const stop = new StopRequest();
   try {
     return await withLocker(values, async (locker) => {
       const { owner, shared } = values;
-      const options = { waitMs, owner, shared, autoExtend: true, signal: wish.signal };
+      const options = { waitMs, owner, shared, autoExtend: true, signal: stop.signal };
       const acquiring = locker.acquire(keys, options);
       const wait = { locker, keys, waitMs, out };
-      const lease = await (values.quiet ? acquiring : tellingOfWait(acquiring, wait));
+      const lease = await (values.quiet ? acquiring : reportingWait(acquiring, wait));
       const { key, fence, holder } = lease;
       out.line(values.json ? printableJson({ key, keys, fence, holder }) : String(fence));
       remark(`holds ${keys.map(printable).join(", ")} with fence ${fence}`);
-      await endOf(lease, wish.signal, maxMs);
-      return giveBack(lease, values.json ? (text) => out.line(text) : undefined, remark);
+      await endOf(lease, stop.signal, maxMs);
+      return release(lease, values.json ? (text) => out.line(text) : undefined, remark);
     });
   } catch (error) {
-    if (!wish.signal.aborted) throw error;
+    if (!stop.signal.aborted) throw error;
     remark("interrupted before the lock was acquired");
     return EXIT.interrupted;
   } finally {
-    wish.close();
+    stop.close();
   }
 }
 
 /** Resolves when the lock is lost, a stop is requested, or `maxMs` has passed. */
-function endOf(lease: Lease, wish: AbortSignal, maxMs: number | undefined): Promise<void> {
+function endOf(lease: Lease, stop: AbortSignal, maxMs: number | undefined): Promise<void> {
   return new Promise((resolve) => {
     let timer: NodeJS.Timeout | undefined;
     const end = (): void => {
       clearTimeout(timer);
-      for (const signal of [lease.signal, wish]) signal.removeEventListener("abort", end);
+      for (const signal of [lease.signal, stop]) signal.removeEventListener("abort", end);
       resolve();
     };
-    for (const signal of [lease.signal, wish]) signal.addEventListener("abort", end);
+    for (const signal of [lease.signal, stop]) signal.addEventListener("abort", end);
     if (maxMs !== undefined) timer = setTimeout(end, Math.min(maxMs, TIMER_MS_MAX));
-    if (lease.signal.aborted || wish.aborted) end();
+    if (lease.signal.aborted || stop.aborted) end();
   });
 }
 
 /** Node's longest timer: 24 days. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-async function giveBack(
+async function release(
   lease: Lease,
-  tell: ((json: string) => void) | undefined,
+  print: ((json: string) => void) | undefined,
   remark: (text: string) => void,
 ): Promise<number> {
   const reason: unknown = lease.signal.aborted ? lease.signal.reason : undefined;
   const { outcome, uncertain } = await lease.release();
   const isLost = reason !== undefined || outcome === "expired";
-  tell?.(printableJson({ outcome: isLost ? "lost" : outcome }));
+  print?.(printableJson({ outcome: isLost ? "lost" : outcome }));
   if (isLost) {
     remark(reason === undefined ? "the lock expired before its release" : messageOf(reason));
     return EXIT.lost;
@@ -122,23 +122,23 @@ async function giveBack(
 }
 
 /** Aborts on a stop signal or at the end of stdin, before or after the acquire. */
-class WishToEnd {
-  readonly #wish = new AbortController();
-  readonly #end = (): void => this.#wish.abort();
-  readonly #listenNoMore = whenStopped(this.#end);
+class StopRequest {
+  readonly #stop = new AbortController();
+  readonly #end = (): void => this.#stop.abort();
+  readonly #removeListeners = whenStopped(this.#end);
 
   constructor() {
-    if (!isLifeline()) return;
+    if (!isStdinPipe()) return;
     // A stream emits `end` only after all its data was read.
     process.stdin.resume().once("end", this.#end).once("error", this.#end);
   }
 
   get signal(): AbortSignal {
-    return this.#wish.signal;
+    return this.#stop.signal;
   }
 
   close(): void {
-    this.#listenNoMore();
+    this.#removeListeners();
     process.stdin.pause().off("end", this.#end).off("error", this.#end);
   }
 }
@@ -147,7 +147,7 @@ class WishToEnd {
  * Only the end of a pipe or socket is a request to stop. A background job has /dev/null, which ends at once, or a terminal, where
  * a read would suspend the process and its extensions.
  */
-function isLifeline(): boolean {
+function isStdinPipe(): boolean {
   try {
     const stdin = fstatSync(0);
     return stdin.isFIFO() || stdin.isSocket();

@@ -1,5 +1,5 @@
 /** Dispatches to the commands, one per file. They share command.ts, flags.ts and terminal.ts. */
-import { endWithTheReader } from "./broken-pipe.ts";
+import { handleBrokenPipes } from "./broken-pipe.ts";
 import type { Command } from "./command.ts";
 import { messageOf, printable } from "../text.ts";
 import { argument, EXIT, exitCodeOf, UsageError } from "./exit.ts";
@@ -82,12 +82,12 @@ const COMMANDS: readonly Entry[] = [
   {
     name: "chaos",
     summary: "break real servers under locks, and write a report",
-    load: async () => (await import("./disasters.ts")).chaosShell,
+    load: async () => (await import("./disasters.ts")).chaosEntry,
   },
   {
     name: "sim",
     summary: "break simulated servers under locks, a thousand times",
-    load: async () => (await import("./disasters.ts")).simShell,
+    load: async () => (await import("./disasters.ts")).simEntry,
   },
 ];
 
@@ -97,7 +97,7 @@ interface Manifest {
 
 /** Resolves to the exit code. */
 export async function holdfast([name, ...args]: readonly string[], { version }: Manifest): Promise<number> {
-  endWithTheReader();
+  handleBrokenPipes();
   const out = terminal();
   if (name === undefined || ["help", "--help", "-h"].includes(name)) {
     out.line(await helpOn(args[0], version));

@@ -6,11 +6,11 @@ import { FleetReader } from "./fleet-reader.ts";
 import { type FleetView, type NodeView, plainFleet } from "./fleet-view.ts";
 import { printable, tableLines } from "./layout.ts";
 import { lockTable, seen } from "./list.ts";
-import { blindSpots } from "./lock-rows.ts";
+import { scanWarnings } from "./lock-rows.ts";
 import { missingNodes } from "./part-of-fleet.ts";
 import type { Terminal } from "./terminal.ts";
 
-export function rehearsal(flags: NodeFlags & { readonly json: boolean }, out: Terminal): Promise<number> {
+export function dryRun(flags: NodeFlags & { readonly json: boolean }, out: Terminal): Promise<number> {
   return withLocker(
     flags,
     async (locker, options) => {
@@ -43,7 +43,7 @@ function print(view: FleetView, missing: readonly string[], out: Terminal): void
   );
   for (const line of missing) out.line(paint.bad(`${line}: locks on the other nodes are not visible here.`));
   if (missing.length > 0) out.line(NAME_ALL);
-  for (const line of blindSpots(view)) out.error(line);
+  for (const line of scanWarnings(view)) out.error(line);
 }
 
 const NAME_ALL =

@@ -6,18 +6,18 @@ import { printableJson } from "../text.ts";
 import type { Command } from "./command.ts";
 import { argument, EXIT, UsageError } from "./exit.ts";
 import { NODE_FLAGS, parsed, withLocker } from "./flags.ts";
-import { rehearsal } from "./init-rehearsal.ts";
+import { dryRun } from "./init-rehearsal.ts";
 import { printable, table } from "./layout.ts";
 import { missingNodes } from "./part-of-fleet.ts";
 
 /** Quarantines end by the nodes' clocks, and this client's estimate lags by a few ms. Poll for up to 200 ms. */
-const MOMENTS_MAX = 40;
-const MOMENT_MS = 5;
+const POLLS_MAX = 40;
+const POLL_MS = 5;
 
 async function settledStates(locker: Locker, resetFences: boolean): Promise<readonly FleetNodeState[]> {
   let states = await locker.init({ resetFences });
-  for (let i = 0; i < MOMENTS_MAX && states.some(({ state }) => state === "quarantined"); i++) {
-    await sleep(MOMENT_MS);
+  for (let i = 0; i < POLLS_MAX && states.some(({ state }) => state === "quarantined"); i++) {
+    await sleep(POLL_MS);
     states = locker.nodes();
   }
   return states;
@@ -59,15 +59,15 @@ export const initCommand: Command = {
       "these-are-all": { type: "boolean", default: false },
     });
     if (positionals.length > 0) throw new UsageError(`unexpected ${argument(positionals[0])}`);
-    if (values["dry-run"]) return rehearsal(values, out);
+    if (values["dry-run"]) return dryRun(values, out);
     return withLocker(values, async (locker, options) => {
       const missing = values["these-are-all"] ? [] : await missingNodes(options);
       for (const line of missing) out.error(`holdfast: ${line}. ${RISK}`);
-      const isMeant =
+      const isConfirmed =
         values.yes || (await out.ask("Is it certain that no client holds a lock on these nodes?"));
-      if (isMeant === undefined)
+      if (isConfirmed === undefined)
         throw new UsageError("cannot ask for confirmation without a terminal: give --yes");
-      if (!isMeant) return EXIT.failed;
+      if (!isConfirmed) return EXIT.failed;
       const nodes = await settledStates(locker, values["reset-fences"]);
       const rows = nodes.map(({ node, state, detail }) => [
         printable(node),

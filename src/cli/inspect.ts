@@ -7,7 +7,7 @@ import { EXIT } from "./exit.ts";
 import { NODE_FLAGS, oneKey, parsed, span, withLocker } from "./flags.ts";
 import { fits, printable, table, wrapped } from "./layout.ts";
 import type { Terminal } from "./terminal.ts";
-import { describedLine, lineOf, plainLine } from "./waiting-line.ts";
+import { describedQueue, queueOf, plainQueue } from "./waiting-line.ts";
 
 const HELP = `usage: holdfast inspect KEY [--permits N] [--json] [--nodes ...]
 
@@ -40,9 +40,9 @@ export const inspectCommand: Command = {
         },
       );
     const look = async (locker: Locker, options: LockerOptions) => {
-      const [seen, line] = await Promise.all([locker.inspect(key), lineOf(key, locker, options)]);
-      const text = (): string => [described(seen, out, out.columns), ...describedLine(line, out)].join("\n");
-      if (values.json) out.line(printableJson({ ...plain(seen), ...plainLine(line) }));
+      const [seen, line] = await Promise.all([locker.inspect(key), queueOf(key, locker, options)]);
+      const text = (): string => [described(seen, out, out.columns), ...describedQueue(line, out)].join("\n");
+      if (values.json) out.line(printableJson({ ...plain(seen), ...plainQueue(line) }));
       else out.line(wrapped(text(), out.columns).join("\n"));
       return seen.state === "unknown" ? EXIT.unreachable : EXIT.ok;
     };

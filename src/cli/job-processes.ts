@@ -39,7 +39,7 @@ interface Row {
   readonly session: number;
   /** The start time in ticks since boot; 0 if unknown. */
   readonly started: number;
-  readonly isOver: boolean;
+  readonly isZombie: boolean;
 }
 
 export class JobProcesses {
@@ -98,7 +98,7 @@ export class JobProcesses {
     for (const row of rows) children.set(row.parent, [...(children.get(row.parent) ?? []), row]);
     const found = new Set(rows.filter((row) => this.#isOurs(row)));
     for (const { pid } of found) for (const child of children.get(pid) ?? []) found.add(child);
-    return [...found].filter(({ isOver }) => !isOver);
+    return [...found].filter(({ isZombie }) => !isZombie);
   }
 
   #isOurs({ pid, group, session, started }: Row): boolean {
@@ -128,7 +128,7 @@ function processTable(): readonly Row[] {
   const { stdout } = spawnSync("ps", ["-A", "-o", "pid=,ppid=,pgid=,stat="], { encoding: "utf8" });
   return (stdout ?? "").split("\n").flatMap((line) => {
     const [pid = 0, parent = 0, group = 0] = line.trim().split(/\s+/).map(Number);
-    return pid > 0 ? [{ pid, parent, group, session: 0, started: 0, isOver: /Z\S*$/.test(line) }] : [];
+    return pid > 0 ? [{ pid, parent, group, session: 0, started: 0, isZombie: /Z\S*$/.test(line) }] : [];
   });
 }
 
@@ -144,7 +144,7 @@ function rowOf(pid: number): readonly Row[] {
     const fields = text.slice(text.lastIndexOf(")") + 2).split(" ", STARTED + 1);
     const [parent = 0, group = 0, session = 0] = fields.slice(1).map(Number);
     const started = Number(fields[STARTED]);
-    return [{ pid, parent, group, session, started, isOver: "ZX".includes(fields[0] ?? "") }];
+    return [{ pid, parent, group, session, started, isZombie: "ZX".includes(fields[0] ?? "") }];
   } catch {
     return [];
   }

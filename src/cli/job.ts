@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Lease } from "../index.ts";
 import { codeOfSignal } from "../lab/usage.ts";
-import { Ending } from "./ending.ts";
+import { Termination } from "./ending.ts";
 import { EXIT } from "./exit.ts";
 import { span } from "./flags.ts";
 import { asGiven } from "./given-bytes.ts";
@@ -21,7 +21,7 @@ export interface JobTerms extends KeepingTerms {
   /** Aborts if a signal arrives before the command has started. */
   readonly interrupted: AbortSignal;
   /** Sees each signal before it is forwarded. `isEnding`: the command is already being stopped because of the lock. */
-  readonly overhear?: (signal: NodeJS.Signals, isEnding: boolean) => void;
+  readonly onSignal?: (signal: NodeJS.Signals, isEnding: boolean) => void;
 }
 
 export interface JobEnd {
@@ -38,7 +38,7 @@ interface Guards {
 }
 
 const LOST: JobEnd = { code: EXIT.lost, isLost: true };
-const LOOK_MS = 50;
+const POLL_MS = 50;
 /** On a busy machine, a signal sent to both may reach this process up to this time after the command. */
 const LATE_SIGNAL_MS = 250;
 
@@ -92,7 +92,7 @@ export class Job {
     const env = { ...process.env, ...lock, ...more };
     // Arm the watchdog first: this process may be suspended or killed right after the spawn.
     guards.watchdog.watch({ hasOwnGroup, holder });
-    guards.watchdog.kept(this.#lease.remainingMs() - killMarginMs(this.#terms.ttlMs));
+    guards.watchdog.allow(this.#lease.remainingMs() - killMarginMs(this.#terms.ttlMs));
     const child = spawn(...asGiven(program, args), { stdio: "inherit", detached: hasOwnGroup, env });
     const ended = exitOf(child, printable(program), this.#terms.remark);
     if (child.pid === undefined) return { code: await ended, isLost: false };
@@ -108,31 +108,31 @@ export class Job {
     { watchdog, pauses }: Guards,
   ): Promise<JobEnd> {
     const { graceMs, remark } = this.#terms;
-    const ending = new Ending(processes, graceMs);
-    watchdog.hasActed = () => {
-      if (!ending.hasBegun) remark(`the lock was not extended in time, and ${program} was stopped`);
-      ending.noteTold();
+    const termination = new Termination(processes, graceMs);
+    watchdog.onAction = () => {
+      if (!termination.hasBegun) remark(`the lock was not extended in time, and ${program} was stopped`);
+      termination.startGrace();
     };
     const keeper = new LockKeeper(this.#lease, this.#terms, {
-      tell: (why) => {
-        if (ending.hasBegun) return;
+      terminate: (why) => {
+        if (termination.hasBegun) return;
         remark(`${why}\nholdfast: stopping ${program}, with a grace of ${span(graceMs)}`);
-        watchdog.told();
-        ending.tell();
+        watchdog.noteSigterm();
+        termination.terminate();
       },
       kill: (why) => {
         remark(`${why}\nholdfast: killing ${program}`);
-        ending.kill();
+        termination.kill();
       },
-      kept: (leftMs) => watchdog.kept(leftMs),
+      allow: (leftMs) => watchdog.allow(leftMs),
     });
-    const wasStopped = this.#passOn(processes, ending);
+    const wasStopped = this.#forwardSignals(processes, termination);
     // On a terminal, SIGTSTP lets the command restore the screen. Without one, only SIGSTOP suspends it.
     pauses.pause = () => processes.sendToAll(this.#hasOwnGroup ? "SIGSTOP" : "SIGTSTP");
     pauses.resume = () =>
       void setImmediate(() => {
-        keeper.look();
-        if (!ending.hasBegun) processes.sendToAll("SIGCONT");
+        keeper.check();
+        if (!termination.hasBegun) processes.sendToAll("SIGCONT");
       });
     keeper.start();
     try {
@@ -140,23 +140,23 @@ export class Job {
       // Ctrl-C reaches the command and this process in either order, so ours may still be pending.
       const isStopped = () => wasStopped() || isCodeOfStop(code);
       if (!isStopped() && processes.ofSession().length > 0) await sleep(LATE_SIGNAL_MS);
-      if (isStopped() && !ending.hasBegun) await stragglers(processes, graceMs);
-      if (ending.hasBegun) await ending.over();
-      return ending.hasBegun ? LOST : { code, isLost: false };
+      if (isStopped() && !termination.hasBegun) await stragglers(processes, graceMs);
+      if (termination.hasBegun) await termination.finished();
+      return termination.hasBegun ? LOST : { code, isLost: false };
     } finally {
       keeper.stop();
     }
   }
 
   /** Forwards signals to the command. The returned function tells whether one of them was a stop signal. */
-  #passOn(processes: JobProcesses, ending: Ending): () => boolean {
+  #forwardSignals(processes: JobProcesses, termination: Termination): () => boolean {
     let wasStopped = false;
-    const { signals, overhear } = this.#terms;
-    signals.heard = (sent) => {
-      overhear?.(sent, ending.hasBegun);
+    const { signals, onSignal } = this.#terms;
+    signals.handler = (sent) => {
+      onSignal?.(sent, termination.hasBegun);
       if (isStop(sent)) wasStopped = true;
       // Many programs take a second SIGTERM as an order to skip their clean-up.
-      if (sent === "SIGTERM") return ending.hasBegun ? undefined : processes.sendToAll(sent);
+      if (sent === "SIGTERM") return termination.hasBegun ? undefined : processes.sendToAll(sent);
       // A terminal already sends Ctrl-C to its whole foreground group.
       if (sent !== "SIGINT" || this.#hasOwnGroup) processes.send(sent);
     };
@@ -167,7 +167,7 @@ export class Job {
 /** Waits for child processes, which may still write after the command has exited. Kills them after the grace period. */
 async function stragglers(processes: JobProcesses, graceMs: number): Promise<void> {
   const until = performance.now() + graceMs;
-  while (processes.ofSession().length > 0 && performance.now() < until) await sleep(LOOK_MS);
+  while (processes.ofSession().length > 0 && performance.now() < until) await sleep(POLL_MS);
   processes.killSession();
 }
 

@@ -67,16 +67,16 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const work = async (locker: Locker): Promise<number> => {
     const interrupted = new AbortController();
     const interrupt = (signal: NodeJS.Signals): void => interrupted.abort(signal);
-    const overhear = (signal: NodeJS.Signals, isEnding: boolean): void => {
+    const onSignal = (signal: NodeJS.Signals, isEnding: boolean): void => {
       const isHangUp = signal === "SIGHUP" && process.stdin.isTTY === true;
       if (isEnding || isHangUp || ENDS_CANDIDATE.has(signal)) interrupt(signal);
     };
     const signals = new Signals(interrupt);
     const { signal } = interrupted;
-    const terms = { ttlMs, graceMs, remark, signals, overhear, interrupted: signal };
+    const terms = { ttlMs, graceMs, remark, signals, onSignal, interrupted: signal };
     const serve = async ({ lease, term }: Term): Promise<JobEnd> => {
       const end = await new Job(lease, terms).run(program, programArgs, { HOLDFAST_TERM: String(term) });
-      signals.heard = interrupt;
+      signals.handler = interrupt;
       return end;
     };
     try {

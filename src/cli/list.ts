@@ -16,7 +16,7 @@ import {
 } from "./fleet-view.ts";
 import { shortened, tableLines } from "./layout.ts";
 import {
-  blindSpots,
+  scanWarnings,
   bySemaphore,
   lockCells,
   lockColumns,
@@ -107,7 +107,7 @@ function print(view: FleetView, order: Order, out: Terminal): void {
   out.line(
     paint.dim(`${length === 0 ? "no locks" : length === 1 ? "1 lock" : `${length} locks`} on ${where}`),
   );
-  const unseen = blindSpots(view);
+  const unseen = scanWarnings(view);
   for (const line of unseen) out.error(view.isComplete ? line : paint.bad(line));
 }
 
@@ -160,7 +160,7 @@ class Meter {
     const scanned = all.reduce((sum, each) => sum + each.scanned, 0);
     const of = all.reduce((sum, each) => sum + (each.of ?? each.scanned), 0);
     const share = of === 0 ? 100 : Math.floor((100 * scanned) / of);
-    this.#line.tell(`scanning ${of} keys on ${all.length} nodes: ${share} %, ${progress.found} locks`);
+    this.#line.update(`scanning ${of} keys on ${all.length} nodes: ${share} %, ${progress.found} locks`);
   }
 
   close(): void {

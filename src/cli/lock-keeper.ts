@@ -7,13 +7,13 @@ import type { Lease } from "../index.ts";
 import { span } from "./flags.ts";
 import { extensionPauseMs, killMarginMs } from "./grace.ts";
 
-export interface Orders {
+export interface JobControl {
   /** Called at most once, when the grace period must begin. */
-  readonly tell: (why: string) => void;
+  readonly terminate: (why: string) => void;
   /** Called at most once, when the lock is about to expire or is lost. */
   readonly kill: (why: string) => void;
   /** Reports how much longer the command may run. */
-  readonly kept: (leftMs: number) => void;
+  readonly allow: (leftMs: number) => void;
 }
 
 export interface KeepingTerms {
@@ -25,7 +25,7 @@ export interface KeepingTerms {
 }
 
 /** The polling interval, which bounds how late a suspension of this process is noticed. */
-const LOOK_MS = 250;
+const POLL_MS = 250;
 
 /** Whether the lease still covers the grace period. This process may have been suspended since the acquire. */
 export async function lastsLongEnough(lease: Lease, { ttlMs, graceMs }: KeepingTerms): Promise<boolean> {
@@ -37,31 +37,31 @@ export async function lastsLongEnough(lease: Lease, { ttlMs, graceMs }: KeepingT
 export class LockKeeper {
   readonly #lease: Lease;
   readonly #terms: KeepingTerms;
-  readonly #orders: Orders;
+  readonly #control: JobControl;
   readonly #began: number = performance.now();
-  #looking: NodeJS.Timeout | undefined;
-  #extending: NodeJS.Timeout | undefined;
+  #checkTimer: NodeJS.Timeout | undefined;
+  #extendTimer: NodeJS.Timeout | undefined;
   #trouble = "";
-  #hasTold = false;
-  #isOver = false;
+  #isTerminating = false;
+  #isStopped = false;
 
-  constructor(lease: Lease, terms: KeepingTerms, orders: Orders) {
+  constructor(lease: Lease, terms: KeepingTerms, control: JobControl) {
     this.#lease = lease;
     this.#terms = terms;
-    this.#orders = orders;
+    this.#control = control;
   }
 
   start(): void {
-    this.#lease.signal.addEventListener("abort", this.look);
-    this.look();
+    this.#lease.signal.addEventListener("abort", this.check);
+    this.check();
     this.#extendLater();
   }
 
   stop(): void {
-    this.#isOver = true;
-    this.#lease.signal.removeEventListener("abort", this.look);
-    clearTimeout(this.#looking);
-    clearTimeout(this.#extending);
+    this.#isStopped = true;
+    this.#lease.signal.removeEventListener("abort", this.check);
+    clearTimeout(this.#checkTimer);
+    clearTimeout(this.#extendTimer);
   }
 
   /** The time until the command must be killed. */
@@ -76,25 +76,25 @@ export class LockKeeper {
   }
 
   /** Checks the deadlines. Also call it when this process resumes from a suspension. */
-  readonly look = (): void => {
-    if (this.#isOver) return;
-    clearTimeout(this.#looking);
+  readonly check = (): void => {
+    if (this.#isStopped) return;
+    clearTimeout(this.#checkTimer);
     const leftMs = this.#leftMs;
     if (leftMs <= 0) {
       this.stop();
       const { aborted, reason } = this.#lease.signal;
-      return this.#orders.kill(aborted ? messageOf(reason) : this.#late(leftMs));
+      return this.#control.kill(aborted ? messageOf(reason) : this.#late(leftMs));
     }
-    this.#orders.kept(leftMs);
+    this.#control.allow(leftMs);
     const { graceMs } = this.#terms;
     const allowedMs = this.#allowedMs;
-    if (!this.#hasTold && (leftMs <= graceMs || allowedMs <= 0)) {
-      this.#hasTold = true;
-      this.#orders.tell(allowedMs <= 0 ? "its time (--max) is over" : this.#late(leftMs));
+    if (!this.#isTerminating && (leftMs <= graceMs || allowedMs <= 0)) {
+      this.#isTerminating = true;
+      this.#control.terminate(allowedMs <= 0 ? "its time (--max) is over" : this.#late(leftMs));
     }
-    const nextMs = this.#hasTold ? leftMs : Math.min(leftMs - graceMs, allowedMs);
+    const nextMs = this.#isTerminating ? leftMs : Math.min(leftMs - graceMs, allowedMs);
     // After a suspension, `setImmediate` lets a pending message from the watchdog arrive first.
-    this.#looking = setTimeout(() => setImmediate(this.look), Math.min(LOOK_MS, Math.max(1, nextMs)));
+    this.#checkTimer = setTimeout(() => setImmediate(this.check), Math.min(POLL_MS, Math.max(1, nextMs)));
   };
 
   #late(leftMs: number): string {
@@ -104,9 +104,9 @@ export class LockKeeper {
   }
 
   #extendLater(): void {
-    this.#extending = setTimeout(() => {
+    this.#extendTimer = setTimeout(() => {
       void this.#extend().then(() => {
-        if (!this.#isOver) this.#extendLater();
+        if (!this.#isStopped) this.#extendLater();
       });
     }, extensionPauseMs(this.#terms.ttlMs));
   }
@@ -118,6 +118,6 @@ export class LockKeeper {
     } catch (error) {
       this.#trouble = `: ${messageOf(error)}`;
     }
-    if (!this.#isOver) this.look();
+    if (!this.#isStopped) this.check();
   }
 }

@@ -123,7 +123,7 @@ const STATE_WORDS: Readonly<Record<"minority" | "unknown", string>> = {
 };
 
 /** Names the nodes that were not scanned, and says whether locks may be missing. */
-export function blindSpots({ nodes, isComplete }: FleetView): string[] {
+export function scanWarnings({ nodes, isComplete }: FleetView): string[] {
   const unseen = nodes.filter(({ isScanned, answered }) => !isScanned || !answered);
   if (unseen.length === 0) return [];
   return [

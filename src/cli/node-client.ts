@@ -6,14 +6,14 @@ import type { NodeInput } from "../index.ts";
 import { escapedUrl } from "../redis/redis-url.ts";
 
 /** A node that takes longer for one command counts as unreachable. */
-export const PATIENCE_MS = 2_000;
+export const TIMEOUT_MS = 2_000;
 
 /** The client connects on demand, and does not reconnect unless `more` says so. */
 export function clientOf(input: NodeInput, more: RedisOptions = {}): Redis {
   const profile = {
     lazyConnect: true,
-    connectTimeout: PATIENCE_MS,
-    commandTimeout: PATIENCE_MS,
+    connectTimeout: TIMEOUT_MS,
+    commandTimeout: TIMEOUT_MS,
     maxRetriesPerRequest: 0,
     retryStrategy: () => null,
     disableClientInfo: true,

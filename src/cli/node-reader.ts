@@ -17,21 +17,21 @@ import { READERS } from "../node/readers.ts";
 import { keyPrefixOf } from "../redis/transport.ts";
 import { messageOf } from "../text.ts";
 import { FenceFeed } from "./fence-feed.ts";
-import type { KeySighting, NodeView } from "./fleet-view.ts";
-import { clientOf, nameOf, PATIENCE_MS, withoutCredentials } from "./node-client.ts";
-import { type Standing, wordsOn } from "./verdict.ts";
+import type { KeyReading, NodeView } from "./fleet-view.ts";
+import { clientOf, nameOf, TIMEOUT_MS, withoutCredentials } from "./node-client.ts";
+import { type NodeHealth, bestReason } from "./verdict.ts";
 
 /** COUNT of one SCAN: about 0.1 ms of server time. */
 const PAGE_KEYS = 500;
 /** Further waiters of a queue are only counted. */
-const LINE_READ_MAX = 100;
-const REDIAL_MS = 500;
+const QUEUE_READ_MAX = 100;
+const RECONNECT_MS = 500;
 /** Reconnects forever. Commands fail at once while the node is down. */
 const PERSISTENT: RedisOptions = {
   enableOfflineQueue: false,
   enableReadyCheck: false,
   protocol: 2,
-  retryStrategy: () => REDIAL_MS,
+  retryStrategy: () => RECONNECT_MS,
 };
 
 export interface Progress {
@@ -43,7 +43,7 @@ export interface Progress {
   readonly found: number;
 }
 
-export interface Pass {
+export interface ScanOptions {
   readonly signal?: AbortSignal;
   readonly progress?: (progress: Progress) => void;
   /** Also opens the fence feed, which reports later locks. */
@@ -51,7 +51,7 @@ export interface Pass {
 }
 
 /** Collects keys as they are found. */
-interface Finds {
+interface KeySink {
   readonly size: number;
   add(key: string): void;
 }
@@ -79,7 +79,7 @@ export class NodeReader {
   #refusesFeed = false;
   /** The feed, if it was open throughout a scan: together they miss no lock. */
   #wholeFeed: FenceFeed | undefined;
-  #greeting: Promise<void> | undefined;
+  #timeRequest: Promise<void> | undefined;
   #latencyMs: number | undefined;
   /** The node's clock minus ours. */
   offsetMs: number | undefined;
@@ -96,12 +96,12 @@ export class NodeReader {
 
   /** Resolves once the connection is ready, has failed or has timed out. */
   async opened(): Promise<void> {
-    const patience = new AbortController();
+    const timeout = new AbortController();
     await Promise.race([
       this.#client.connect().catch(() => {}),
-      sleep(PATIENCE_MS, undefined, { signal: patience.signal }).catch(() => {}),
+      sleep(TIMEOUT_MS, undefined, { signal: timeout.signal }).catch(() => {}),
     ]);
-    patience.abort();
+    timeout.abort();
   }
 
   close(): void {
@@ -110,9 +110,9 @@ export class NodeReader {
   }
 
   /** Measures latency and clock offset with TIME. */
-  async greet(): Promise<void> {
+  async readTime(): Promise<void> {
     const asked = performance.now();
-    const answer = await this.#asked(() => this.#client.time());
+    const answer = await this.#request(() => this.#client.time());
     if (answer === undefined) {
       [this.#latencyMs, this.offsetMs] = [undefined, undefined];
       return;
@@ -124,32 +124,32 @@ export class NodeReader {
   }
 
   /** After `ms` the node counts as silent. The request stays pending, and the next call reuses it. */
-  async greetWithin(ms: number): Promise<void> {
-    this.#greeting ??= this.greet().finally(() => (this.#greeting = undefined));
-    const patience = new AbortController();
+  async readTimeWithin(ms: number): Promise<void> {
+    this.#timeRequest ??= this.readTime().finally(() => (this.#timeRequest = undefined));
+    const timeout = new AbortController();
     const isLate = await Promise.race([
-      this.#greeting.then(() => false),
-      sleep(ms, true, { signal: patience.signal }).catch(() => false),
+      this.#timeRequest.then(() => false),
+      sleep(ms, true, { signal: timeout.signal }).catch(() => false),
     ]);
-    patience.abort();
+    timeout.abort();
     if (isLate) [this.#trouble, this.#latencyMs] = [`no answer within ${ms} ms`, undefined];
   }
 
-  view(shard: string, standing: Standing, skewMs: number | undefined): NodeView {
-    const [trouble, latencyMs] = [this.#trouble && wordsOn(this.#trouble, standing), this.#latencyMs];
+  view(shard: string, health: NodeHealth, skewMs: number | undefined): NodeView {
+    const [trouble, latencyMs] = [this.#trouble && bestReason(this.#trouble, health), this.#latencyMs];
     const answered = trouble === undefined;
-    const votes = standing.votes && answered;
-    return { ...standing, votes, shard, answered, trouble, latencyMs, skewMs, isScanned: this.isScanned };
+    const votes = health.votes && answered;
+    return { ...health, votes, shard, answered, trouble, latencyMs, skewMs, isScanned: this.isScanned };
   }
 
   /** Whether the feed reports every lock acquired since the last scan. */
-  get tellsAll(): boolean {
+  get hasFullFeed(): boolean {
     return this.#wholeFeed?.isOpen === true;
   }
 
   /** Scans the node, and adds the keys of its locks without the prefix. */
-  async find(prefix: string, found: Finds, pass: Pass): Promise<void> {
-    await this.greet();
+  async find(prefix: string, found: KeySink, pass: ScanOptions): Promise<void> {
+    await this.readTime();
     if (this.#trouble === undefined && pass.follows === true) await this.#follow();
     this.isScanned = this.#trouble === undefined && (await this.#scanned(prefix, found, pass));
   }
@@ -165,10 +165,10 @@ export class NodeReader {
   }
 
   /** Adds the locks that the feed has reported since the last call. */
-  async hear(prefix: string, found: Finds): Promise<void> {
+  async readFeed(prefix: string, found: KeySink): Promise<void> {
     const feed = this.#feed;
     if (this.#trouble !== undefined || feed?.isOpen !== true) return;
-    const fences = feed.taken();
+    const fences = feed.drain();
     for (let start = 0; start < fences.length; start += PAGE_KEYS) {
       const keys = this.#keysOf(fences.slice(start, start + PAGE_KEYS), this.#prefix + prefix);
       const locked = await this.#locked(keys, this.#prefix + prefix);
@@ -179,8 +179,8 @@ export class NodeReader {
   }
 
   /** Pauses after each page for the time the page took, so the scan runs at most half of the time. */
-  async #scanned(prefix: string, found: Finds, { signal, progress }: Pass): Promise<boolean> {
-    const tell = await this.#meter(found, progress);
+  async #scanned(prefix: string, found: KeySink, { signal, progress }: ScanOptions): Promise<boolean> {
+    const report = await this.#meter(found, progress);
     const feed = this.#feed;
     let [cursor, pages, isWhole] = ["0", 0, true];
     do {
@@ -190,7 +190,7 @@ export class NodeReader {
       cursor = page.next;
       for (const key of page.locked) found.add(key);
       isWhole = feed?.coversAll(page.keys) === true && isWhole;
-      tell(++pages);
+      report(++pages);
       await sleep(performance.now() - began);
     } while (cursor !== "0");
     this.pages = pages;
@@ -198,7 +198,7 @@ export class NodeReader {
     return true;
   }
 
-  async #meter(found: Finds, progress: Pass["progress"]): Promise<(pages: number) => void> {
+  async #meter(found: KeySink, progress: ScanOptions["progress"]): Promise<(pages: number) => void> {
     if (progress === undefined) return () => {};
     const of = await this.#client.dbsize().catch(() => undefined);
     return (pages) => {
@@ -209,7 +209,7 @@ export class NodeReader {
 
   /** `keys` has every key with a fence on the page; `locked` has the held ones, without the prefix. */
   async #page(cursor: string, prefix: string): Promise<Page | undefined> {
-    const page = await this.#asked(() =>
+    const page = await this.#request(() =>
       this.#client.scan(cursor, "MATCH", FENCE_KEY_PATTERN, "COUNT", PAGE_KEYS),
     );
     if (page === undefined) return undefined;
@@ -229,7 +229,7 @@ export class NodeReader {
   /** Keeps only held keys: a fence can outlive its lock by a day (N10). */
   async #locked(keys: readonly string[], prefix: string): Promise<string[] | undefined> {
     if (keys.length === 0) return [];
-    const values = await this.#asked(() => this.#values([...keys, ...keys.map(fenceKey)]));
+    const values = await this.#request(() => this.#values([...keys, ...keys.map(fenceKey)]));
     return values?.slice(0, keys.length).flatMap((value, index) => {
       const { holder } = keySnapshotOf(value, 0, values[keys.length + index], this.#nowUs);
       return holder === undefined ? [] : [(keys[index] ?? "").slice(prefix.length)];
@@ -237,15 +237,15 @@ export class NodeReader {
   }
 
   /** Undefined if the node does not reply. */
-  async sightings(keys: readonly string[]): Promise<KeySighting[] | undefined> {
+  async readings(keys: readonly string[]): Promise<KeyReading[] | undefined> {
     // The last command failed: do not wait for a second timeout.
     if (this.#trouble !== undefined || keys.length === 0) return undefined;
     const names = keys.map((key) => this.#prefix + key);
-    const answers = await this.#asked(() => this.#answersOf(names));
+    const answers = await this.#request(() => this.#answersOf(names));
     if (answers === undefined) return undefined;
     const [holders, fences, ...rest] = answers;
     const seen = names.map((_, index) =>
-      sightingOf(
+      readingOf(
         this.#nowUs,
         (holders as unknown[])[index],
         (fences as unknown[])[index],
@@ -256,13 +256,13 @@ export class NodeReader {
   }
 
   /** J3: a shared key has one placeholder value, and its readers are in a sorted set. */
-  async #withReaders(names: readonly string[], seen: readonly KeySighting[]): Promise<KeySighting[]> {
+  async #withReaders(names: readonly string[], seen: readonly KeyReading[]): Promise<KeyReading[]> {
     const nowMs = Math.floor(this.#nowUs / 1_000);
     return Promise.all(
       seen.map(async (each, index) => {
         if (each.holder !== READERS) return each;
         const key = readersKey(names[index] ?? "");
-        const readers = await this.#asked(() => this.#client.zrange(key, nowMs, "+inf", "BYSCORE"));
+        const readers = await this.#request(() => this.#client.zrange(key, nowMs, "+inf", "BYSCORE"));
         return { ...each, readers: readers ?? [] };
       }),
     );
@@ -278,11 +278,11 @@ export class NodeReader {
   async #answersOf(names: readonly string[]): Promise<unknown[]> {
     const batch = this.#client.pipeline();
     for (const name of names) {
-      const line = lineKey(name);
+      const queue = lineKey(name);
       batch
         .pttl(name)
-        .zcard(line)
-        .zrange(line, 0, `${LINE_READ_MAX - 1}`, "WITHSCORES");
+        .zcard(queue)
+        .zrange(queue, 0, `${QUEUE_READ_MAX - 1}`, "WITHSCORES");
     }
     const [holders, fences, replies] = await Promise.all([
       this.#values(names),
@@ -293,7 +293,7 @@ export class NodeReader {
   }
 
   /** On failure, records the reason and resolves to undefined. */
-  async #asked<T>(command: () => Promise<T>): Promise<T | undefined> {
+  async #request<T>(command: () => Promise<T>): Promise<T | undefined> {
     try {
       const answer = await command();
       this.#trouble = undefined;
@@ -302,7 +302,7 @@ export class NodeReader {
       const message = messageOf(error);
       this.#trouble =
         message === "Command timed out"
-          ? `no answer within ${PATIENCE_MS} ms`
+          ? `no answer within ${TIMEOUT_MS} ms`
           : this.#client.status === "ready"
             ? withoutCredentials(error)
             : this.#lastError || "connect timed out";
@@ -312,18 +312,18 @@ export class NodeReader {
 }
 
 /** The array has the replies to PTTL, ZCARD and ZRANGE. */
-function sightingOf(
+function readingOf(
   nowUs: number,
   holder: unknown,
   fence: unknown,
-  [pttl, length, line]: readonly unknown[],
-): KeySighting {
-  const members = Array.isArray(line) ? (line as string[]) : [];
+  [pttl, length, queue]: readonly unknown[],
+): KeyReading {
+  const members = Array.isArray(queue) ? (queue as string[]) : [];
   return {
     nowUs,
     ...keySnapshotOf(holder, pttl, fence, nowUs),
     waiting: typeof length === "number" ? length : 0,
-    line: members.flatMap((id, index) =>
+    queue: members.flatMap((id, index) =>
       index % 2 === 0 ? [[id, Number(members[index + 1])] as const] : [],
     ),
   };

@@ -5,7 +5,7 @@
 import type { LockerOptions } from "../index.ts";
 import type { Marker } from "../node/lock-node.ts";
 import { resolveOptions } from "../options/settings.ts";
-import { examine } from "./examination.ts";
+import { readServer } from "./examination.ts";
 import { quorumOf } from "../quorum/tally.ts";
 import { printable } from "./layout.ts";
 
@@ -20,20 +20,20 @@ export async function missingNodes(options: LockerOptions): Promise<readonly str
   const { mode, shards } = resolveOptions(options);
   if (mode === "cluster" || mode === "memory") return [];
   const found = shards.map(async ({ nodes }) => {
-    const patients = await Promise.all(nodes.map(examine));
-    return patients.flatMap(({ node, marker }) => {
+    const servers = await Promise.all(nodes.map(readServer));
+    return servers.flatMap(({ node, marker }) => {
       const size = fleetSizeIn(marker) ?? 0;
-      return size > nodes.length ? [`${printable(node)} ${partWords(size, nodes.length)}`] : [];
+      return size > nodes.length ? [`${printable(node)} ${sizeMismatch(size, nodes.length)}`] : [];
     });
   });
   return (await Promise.all(found)).flat();
 }
 
 /** Whether a majority of `size` nodes and a majority of `named` nodes can be disjoint, which allows two holders. */
-export function mayShareLocks(size: number, named: number): boolean {
+export function mayBeDisjoint(size: number, named: number): boolean {
   return quorumOf(size) + quorumOf(named) <= Math.max(size, named);
 }
 
-export function partWords(size: number, named: number): string {
+export function sizeMismatch(size: number, named: number): string {
   return `was used in a fleet of ${size} nodes, and you named ${named}`;
 }

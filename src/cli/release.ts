@@ -9,8 +9,8 @@ import { type FleetView, type LockView, plainLock, readersOf, sorted } from "./f
 import { lifetime, whyUnknown } from "./inspect.ts";
 import { printable } from "./layout.ts";
 import { FILTER_FLAGS, lockTable, seen, wanted } from "./list.ts";
-import { blindSpots, ownerOf } from "./lock-rows.ts";
-import { holdersOf, takeAway, type Taking } from "./take-away.ts";
+import { scanWarnings, ownerOf } from "./lock-rows.ts";
+import { holdersOf, forceRelease, type ShownLock } from "./take-away.ts";
 import type { Terminal } from "./terminal.ts";
 
 const HELP = `usage: holdfast release KEY --force [--yes] [--dry-run] [--json] [--nodes ...]
@@ -84,33 +84,33 @@ async function releaseOne(
   const inspection = await locker.inspect(key);
   const { state, holder, remainingMs, largestFence } = inspection;
   const readers = inspection.readers.map((reader) => reader.holder);
-  const tell = (outcome: string, by: string | undefined) =>
+  const print = (outcome: string, by: string | undefined) =>
     out.line(
       json
         ? printableJson({ key, outcome, holder: by ?? null, ...(isDry ? { dryRun: true } : {}) })
         : `${printable(key)}: ${outcome}`,
     );
   if (state === "unknown") {
-    tell(`unknown: ${whyUnknown(inspection)}`, undefined);
+    print(`unknown: ${whyUnknown(inspection)}`, undefined);
     return EXIT.unreachable;
   }
   if (holder === undefined) {
-    tell("free already", undefined);
+    print("free already", undefined);
     return EXIT.ok;
   }
   const endsAtMs = performance.now() + remainingMs;
   const what = `held by ${holdersOf(holder, readers)} for ${lifetime(remainingMs)}`;
   if (isDry) {
-    tell(json ? "would be released" : `would be released, ${what}`, holder);
+    print(json ? "would be released" : `would be released, ${what}`, holder);
     return EXIT.ok;
   }
-  if (!(await isMeant(`Release ${printable(key)}, ${what}?`, yes, out))) {
-    tell("left as it is", holder);
+  if (!(await isConfirmed(`Release ${printable(key)}, ${what}?`, yes, out))) {
+    print("left as it is", holder);
     return EXIT.failed;
   }
   const lock = { key, holder, readers, largestFence, endsAtMs, ttlMs };
-  const { outcome, isDone } = await takeAway(locker, lock);
-  tell(outcome, holder);
+  const { outcome, isDone } = await forceRelease(locker, lock);
+  print(outcome, holder);
   return isDone ? EXIT.ok : EXIT.failed;
 }
 
@@ -121,7 +121,7 @@ async function releaseMany(
   { owner, isDry, yes, json, out }: Terms,
 ): Promise<number> {
   if (!view.isComplete) {
-    for (const line of blindSpots(view)) out.error(line);
+    for (const line of scanWarnings(view)) out.error(line);
     out.error("Nothing was released.");
     return EXIT.unreachable;
   }
@@ -134,15 +134,15 @@ async function releaseMany(
     out.line(json ? printableJson({ dryRun: isDry, locks: locks.map(plainLock) }) : words);
     return EXIT.ok;
   }
-  if (!(await isMeant(`Release ${locks.length === 1 ? "this lock" : `these ${count}`}?`, yes, out))) {
+  if (!(await isConfirmed(`Release ${locks.length === 1 ? "this lock" : `these ${count}`}?`, yes, out))) {
     out.error("left as they are");
     return EXIT.failed;
   }
-  return takeAll(locks, locker, { ttlMs, shownAtMs, owner, json, out });
+  return releaseAll(locks, locker, { ttlMs, shownAtMs, owner, json, out });
 }
 
 /** With --owner, only that owner's readers of a shared lock are released. */
-function sharersOf({ readers }: LockView, owner: string | undefined): Pick<Taking, "readers" | "staying"> {
+function sharersOf({ readers }: LockView, owner: string | undefined): Pick<ShownLock, "readers" | "staying"> {
   const own = owner === undefined ? readers : readersOf({ readers }, owner);
   // The pattern matched the placeholder value, which stands for all readers.
   if (own.length === 0) return { readers };
@@ -150,7 +150,7 @@ function sharersOf({ readers }: LockView, owner: string | undefined): Pick<Takin
 }
 
 /** Releases one lock at a time, so that the output is accurate after an interruption. */
-async function takeAll(
+async function releaseAll(
   locks: readonly LockView[],
   locker: Locker,
   {
@@ -165,7 +165,7 @@ async function takeAll(
   let failed = 0;
   for (const lock of locks) {
     const { key, holder } = lock;
-    const { outcome, isDone } = await takeAway(locker, {
+    const { outcome, isDone } = await forceRelease(locker, {
       ...lock,
       ...sharersOf(lock, owner),
       ttlMs,
@@ -180,11 +180,9 @@ async function takeAll(
   return failed === 0 ? EXIT.ok : EXIT.failed;
 }
 
-async function isMeant(question: string, yes: boolean, out: Terminal): Promise<boolean> {
+async function isConfirmed(question: string, yes: boolean, out: Terminal): Promise<boolean> {
   const answer = yes || (await out.ask(question));
   if (answer === undefined)
     throw new UsageError("cannot ask for confirmation without a terminal: give --yes");
   return answer;
 }
-
-export { takeAway };

@@ -10,7 +10,7 @@ import { graceTerms } from "./grace.ts";
 import { Job } from "./job.ts";
 import { Signals } from "./signals.ts";
 import type { Terminal } from "./terminal.ts";
-import { tellingOfWait } from "./waiting.ts";
+import { reportingWait } from "./waiting.ts";
 
 const HELP = `usage: holdfast run --key KEY [options] -- COMMAND [ARGS]
 
@@ -101,11 +101,11 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       const keys = values.key ?? [];
       const acquiring = locker.acquire(keys, options);
       const wait = { locker, keys, waitMs, out };
-      await using lease = await (values.quiet ? acquiring : tellingOfWait(acquiring, wait));
+      await using lease = await (values.quiet ? acquiring : reportingWait(acquiring, wait));
       const until = performance.now() + leastMs;
       const terms = { ttlMs, graceMs, maxMs, remark, signals, interrupted: interrupted.signal };
       const { code } = await new Job(lease, terms).run(program, programArgs);
-      signals.heard = (signal) => interrupted.abort(signal);
+      signals.handler = (signal) => interrupted.abort(signal);
       await keep(lease, until, interrupted.signal);
       return code;
     } catch (error) {

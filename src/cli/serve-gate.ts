@@ -9,7 +9,7 @@ export interface Gate {
   readonly token: string | undefined;
 }
 
-export interface Asked {
+export interface GateRequest {
   readonly method: string | undefined;
   readonly path: string;
   readonly host: string | undefined;
@@ -30,7 +30,7 @@ function cookieName(token: string): string {
   return `holdfast_serve_${digest(`name ${token}`).slice(0, 12)}`;
 }
 
-export function judge(asked: Asked, { names, token }: Gate): Verdict {
+export function judge(asked: GateRequest, { names, token }: Gate): Verdict {
   if (asked.method !== "GET" && asked.method !== "HEAD") return refused(405, "this page is read-only");
   if (!isKnownHost(asked.host, names))
     return refused(

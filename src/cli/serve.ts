@@ -23,7 +23,7 @@ import { metricsOf } from "./serve-metrics.ts";
 import { pageOf } from "./serve-page.ts";
 import type { Terminal } from "./terminal.ts";
 import { withTrials } from "./trial.ts";
-import { sentenceOn } from "./verdict.ts";
+import { fleetVerdict } from "./verdict.ts";
 import { variable } from "../variables.ts";
 
 const HELP = `usage: holdfast serve [--port 7379] [--host 127.0.0.1] [--name NAME]
@@ -166,11 +166,11 @@ class Page {
       case "welcome":
         if (path === "/events" && request.headers.accept === JSON_TYPE)
           return this.#once(url.searchParams, response);
-        return this.#tell(path, response);
+        return this.#route(path, response);
     }
   }
 
-  #tell(path: string, response: ServerResponse): void {
+  #route(path: string, response: ServerResponse): void {
     const view = this.#view;
     if (path === "/") return this.#page(response);
     if (path === "/events") return this.#follow(response);
@@ -258,7 +258,7 @@ function shown(view: FleetView, { filter, order }: Choice, more: object = {}): s
     matchCount: matching.length,
     waiting: view.locks.reduce((sum, lock) => sum + lock.waiting, 0),
     searching: isSearching(view),
-    verdict: sentenceOn(view.nodes),
+    verdict: fleetVerdict(view.nodes),
     ...more,
   };
   // Escapes control characters for display. /fleet.json keeps the raw text.

@@ -14,15 +14,15 @@ export function isStop(signal: NodeJS.Signals): boolean {
 
 /** Delivers this process's signals to a replaceable handler. */
 export class Signals {
-  heard: (signal: NodeJS.Signals) => void;
+  handler: (signal: NodeJS.Signals) => void;
   /** Duplicates are dropped per signal, since the command may ignore one signal and obey another. */
   readonly #decisions = new Map(FORWARDED.map((signal) => [signal, new Decisions()]));
   readonly #listener = (signal: NodeJS.Signals): void => {
-    if (!isStop(signal) || this.#decisions.get(signal)?.isNew(signal) === true) this.heard(signal);
+    if (!isStop(signal) || this.#decisions.get(signal)?.isNew(signal) === true) this.handler(signal);
   };
 
-  constructor(heard: (signal: NodeJS.Signals) => void) {
-    this.heard = heard;
+  constructor(handler: (signal: NodeJS.Signals) => void) {
+    this.handler = handler;
     for (const signal of FORWARDED) process.on(signal, this.#listener);
   }
 
@@ -42,19 +42,19 @@ export class Pauses {
     // The kernel ignores SIGTSTP for a process whose parent is in another session.
     process.kill(process.pid, "SIGSTOP");
   };
-  readonly #goOn = (): void => {
+  readonly #continue = (): void => {
     if (this.#isPaused) this.resume();
     this.#isPaused = false;
   };
 
   constructor() {
     for (const signal of PAUSES) process.on(signal, this.#stop);
-    process.on("SIGCONT", this.#goOn);
+    process.on("SIGCONT", this.#continue);
   }
 
   close(): void {
     for (const signal of PAUSES) process.off(signal, this.#stop);
-    process.off("SIGCONT", this.#goOn);
+    process.off("SIGCONT", this.#continue);
   }
 }
 

@@ -10,7 +10,7 @@ import type { LockView } from "./fleet-view.ts";
 import { printable } from "./layout.ts";
 
 /** The lock as it was shown to the operator. */
-export interface Taking extends Pick<LockView, "key" | "holder"> {
+export interface ShownLock extends Pick<LockView, "key" | "holder"> {
   /** The readers to release. */
   readonly readers?: readonly string[];
   /** The readers that keep the lock. */
@@ -22,34 +22,37 @@ export interface Taking extends Pick<LockView, "key" | "holder"> {
   readonly ttlMs: number;
 }
 
-interface Taken {
+interface ReleaseResult {
   readonly outcome: string;
   /** Whether all the holders that were shown are gone. */
   readonly isDone: boolean;
 }
 
-const GONE: Taken = { outcome: "not held any more, and what was left of it is deleted", isDone: true };
+const GONE: ReleaseResult = {
+  outcome: "not held any more, and what was left of it is deleted",
+  isDone: true,
+};
 
 /** Names the readers of a shared lock, or else the holder. */
 export function holdersOf(holder: string, readers: readonly string[]): string {
   return (readers.length > 0 ? readers : [holder]).map(printable).join(" and ");
 }
 
-export async function takeAway(locker: Locker, lock: Taking): Promise<Taken> {
+export async function forceRelease(locker: Locker, lock: ShownLock): Promise<ReleaseResult> {
   try {
-    if (lock.holder === READERS) return await takeFromReaders(locker, lock);
+    if (lock.holder === READERS) return await releaseReaders(locker, lock);
     if (!(await isTheSame(locker, lock)))
       return { outcome: "left as it is: it may have been extended or taken anew meanwhile", isDone: false };
-    return await takeFrom(locker, lock.holder, lock);
+    return await releaseHolder(locker, lock.holder, lock);
   } catch (error) {
     return { outcome: `not released: ${messageOf(error)}`, isDone: false };
   }
 }
 
 /** The key has only a placeholder, so each reader is released by its own holder value. */
-async function takeFromReaders(locker: Locker, lock: Taking): Promise<Taken> {
-  const ends: Taken[] = [];
-  for (const reader of lock.readers ?? []) ends.push(await takeFrom(locker, reader, lock));
+async function releaseReaders(locker: Locker, lock: ShownLock): Promise<ReleaseResult> {
+  const ends: ReleaseResult[] = [];
+  for (const reader of lock.readers ?? []) ends.push(await releaseHolder(locker, reader, lock));
   const { readers } = await locker.inspect(lock.key);
   const later = readers.filter(({ holder }) => lock.staying?.includes(holder) !== true).length;
   const failed = ends.find(({ isDone }) => !isDone);
@@ -59,11 +62,11 @@ async function takeFromReaders(locker: Locker, lock: Taking): Promise<Taken> {
   return { outcome: later === 0 ? outcome : `${outcome}; ${newcomers}`, isDone: true };
 }
 
-async function takeFrom(
+async function releaseHolder(
   locker: Locker,
   holder: string,
-  { key, holder: value, largestFence, ttlMs }: Taking,
-): Promise<Taken> {
+  { key, holder: value, largestFence, ttlMs }: ShownLock,
+): Promise<ReleaseResult> {
   const fence = fenceIn(holder) ?? largestFence;
   // The nodes' fences can be below the holder's after a reset or a deleted record.
   const token = { keys: [key], holder, fence, proposal: Math.max(fence, largestFence), ttlMs };
@@ -82,7 +85,7 @@ async function takeFrom(
 const READING_MS = 250;
 
 /** Other libraries may reuse one value for every lock, so only a later expiry reveals a new holder. */
-async function isTheSame(locker: Locker, { key, holder, endsAtMs }: Taking): Promise<boolean> {
+async function isTheSame(locker: Locker, { key, holder, endsAtMs }: ShownLock): Promise<boolean> {
   if (endsAtMs === undefined || fenceIn(holder) !== undefined) return true;
   const seen = await locker.inspect(key);
   if (seen.state === "unknown") return false;

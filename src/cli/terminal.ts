@@ -39,7 +39,7 @@ interface Size {
 }
 
 interface Progress {
-  readonly tell: (text: string) => void;
+  readonly update: (text: string) => void;
   readonly close: () => void;
 }
 
@@ -125,7 +125,7 @@ function openScreen(stream: NodeJS.WriteStream): Screen {
 
 function liveProgress(stream: NodeJS.WriteStream): Progress {
   return {
-    tell: (text) => {
+    update: (text) => {
       // Leave the last column empty, or the cursor would wrap.
       stream.write(`\r${ESC}2K${shortened(text, sizeOf(stream).columns - 1)}`);
     },
@@ -134,11 +134,11 @@ function liveProgress(stream: NodeJS.WriteStream): Progress {
 }
 
 function firstLine(): Progress {
-  let hasTold = false;
+  let hasPrinted = false;
   return {
-    tell: (text) => {
-      if (!hasTold) console.error(text);
-      hasTold = true;
+    update: (text) => {
+      if (!hasPrinted) console.error(text);
+      hasPrinted = true;
     },
     close: () => {},
   };

@@ -46,14 +46,14 @@ export interface KeyPress {
 }
 
 /** A side effect for top.ts to perform. */
-type TopDeed =
+type TopAction =
   | { readonly kind: "quit" }
   | { readonly kind: "refresh" }
   | { readonly kind: "release"; readonly lock: LockView };
 
 export interface Step {
   readonly state: TopState;
-  readonly deed?: TopDeed;
+  readonly action?: TopAction;
 }
 
 export function shownLocks({ view, order, filter }: TopState): LockView[] {
@@ -82,7 +82,7 @@ export function pressed(state: TopState, key: KeyPress, page: number): Step {
   if (state.mode === "confirm") return confirming(state, key);
   switch (key.name) {
     case "q":
-      return { state, deed: { kind: "quit" } };
+      return { state, action: { kind: "quit" } };
     case "escape":
       return { state: state.mode === "list" ? { ...state, filter: "" } : { ...state, mode: "list" } };
     case "return":
@@ -96,7 +96,7 @@ export function pressed(state: TopState, key: KeyPress, page: number): Step {
     case "s":
       return { state: { ...state, order: next(state.order), message: "" } };
     case "space":
-      return { state, deed: { kind: "refresh" } };
+      return { state, action: { kind: "refresh" } };
     default:
       return { state: typed(state, key, locks, page) };
   }
@@ -150,7 +150,7 @@ function confirming({ asked, ...state }: TopState, { name }: KeyPress): Step {
   const back = { ...state, asked: undefined, mode: "list" } as const;
   if (asked === undefined || name !== "y") return { state: { ...back, message: "left as it is" } };
   const message = `releasing ${printable(asked.key)} ...`;
-  return { state: { ...back, message }, deed: { kind: "release", lock: asked } };
+  return { state: { ...back, message }, action: { kind: "release", lock: asked } };
 }
 
 /** The node table takes at most a third of the screen. */

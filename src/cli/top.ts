@@ -10,7 +10,7 @@ import type { FleetReader } from "./fleet-reader.ts";
 import type { LockView } from "./fleet-view.ts";
 import { FleetWatch } from "./fleet-watch.ts";
 import { printable } from "./layout.ts";
-import { takeAway } from "./take-away.ts";
+import { forceRelease } from "./take-away.ts";
 import type { Screen, Terminal } from "./terminal.ts";
 import { withTrials } from "./trial.ts";
 import { frame, pageOf, pressed, TOP_START, type TopState } from "./top-screen.ts";
@@ -59,7 +59,7 @@ class Releaser implements AsyncDisposable {
   async release(lock: LockView): Promise<string> {
     this.#locker ??= createLocker({ ...this.#options, readOnly: false } as LockerOptions);
     const { ttlMs = 10_000 } = this.#options;
-    return (await takeAway(this.#locker, { ...lock, ttlMs })).outcome;
+    return (await forceRelease(this.#locker, { ...lock, ttlMs })).outcome;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -114,15 +114,15 @@ class Console {
   #press(text: string, { name = text, ctrl = false }: Keypress): void {
     if (ctrl) return this.#control(name);
     const { rows = 0 } = this.#screen?.size ?? {};
-    const { state, deed } = pressed(this.#state, { name, text }, pageOf(this.#state, rows));
+    const { state, action } = pressed(this.#state, { name, text }, pageOf(this.#state, rows));
     this.#show(state);
-    switch (deed?.kind) {
+    switch (action?.kind) {
       case "quit":
         return this.#watch.stop();
       case "refresh":
-        return this.#watch.hurry();
+        return this.#watch.refresh();
       case "release":
-        void this.#release(deed.lock);
+        void this.#release(action.lock);
         return;
       case undefined:
     }
@@ -137,7 +137,7 @@ class Console {
   async #release(lock: LockView): Promise<void> {
     const outcome = await this.#releaser.release(lock).catch((error: unknown) => messageOf(error));
     this.#show({ ...this.#state, message: printable(`${lock.key}: ${outcome}`) });
-    this.#watch.hurry();
+    this.#watch.refresh();
   }
 
   #show(state: TopState): void {

@@ -25,10 +25,10 @@ import type { NodeInput } from "../redis/connection.ts";
 import { messageOf } from "../text.ts";
 import { FleetReader } from "./fleet-reader.ts";
 import { clientOf, nameOf } from "./node-client.ts";
-import { fleetSizeIn, mayShareLocks, partWords } from "./part-of-fleet.ts";
-import type { Standing } from "./verdict.ts";
+import { fleetSizeIn, mayBeDisjoint, sizeMismatch } from "./part-of-fleet.ts";
+import type { NodeHealth } from "./verdict.ts";
 
-export type Trial = Standing & { readonly notice: NoticeTrial };
+export type Trial = NodeHealth & { readonly notice: NoticeTrial };
 
 /** `untried`: there was no lock to release, or notices are off. */
 interface NoticeTrial {
@@ -37,10 +37,10 @@ interface NoticeTrial {
 }
 
 /** A node that takes longer to connect would not vote in time either. */
-const PATIENCE_MS = 2_000;
-const LOOK_MS = 10;
+const TIMEOUT_MS = 2_000;
+const POLL_MS = 10;
 /** The pause between two rounds of trials. */
-const AGAIN_MS = 3_000;
+const ROUND_PAUSE_MS = 3_000;
 /** A notice takes half a round trip. The rest allows for a busy host. */
 const NOTICE_MS = 1_000;
 /** Short, so that a trial leaves nothing behind. */
@@ -58,26 +58,26 @@ export async function tryNodes(
 ): Promise<readonly Trial[]> {
   const isCluster = settings.mode === "cluster";
   await using trials = new Trials({ ...settings, shards: [shard] }, keyPrefix);
-  const hearers = shard.nodes.map((input) => new Subscription(input, machine.entropy.unique()));
+  const subscribers = shard.nodes.map((input) => new Subscription(input, machine.entropy.unique()));
   try {
-    await Promise.all([trials.opened(), ...hearers.map((each) => settings.notify && each.open())]);
+    await Promise.all([trials.opened(), ...subscribers.map((each) => settings.notify && each.open())]);
     await trials.round(({ name }, place) =>
-      isCluster ? hearers.find(({ node }) => node === name) : hearers[place],
+      isCluster ? subscribers.find(({ node }) => node === name) : subscribers[place],
     );
     const found = trials.nodes();
     const notices = await Promise.all(
-      hearers.map((each) => (settings.notify ? each.notice() : SWITCHED_OFF)),
+      subscribers.map((each) => (settings.notify ? each.notice() : SWITCHED_OFF)),
     );
-    return hearers.map(({ node: name }, place) => {
-      const standing = isCluster ? found.find(({ node }) => node === name) : found[place];
-      return { ...(standing ?? { ...NOT_MET, node: name }), notice: notices[place] ?? UNTRIED };
+    return subscribers.map(({ node: name }, place) => {
+      const health = isCluster ? found.find(({ node }) => node === name) : found[place];
+      return { ...(health ?? { ...NOT_A_MASTER, node: name }), notice: notices[place] ?? UNTRIED };
     });
   } finally {
-    for (const each of hearers) each.close();
+    for (const each of subscribers) each.close();
   }
 }
 
-const NOT_MET = {
+const NOT_A_MASTER = {
   state: "unreachable",
   votes: false,
   detail: "the cluster does not name it as a master",
@@ -106,7 +106,7 @@ export class Trials implements AsyncDisposable {
     () => {},
   );
   /** Each node's last result, and its state at that time. Undefined before the first round. */
-  #last: ReadonlyMap<LockNode | undefined, { readonly was: string; readonly found: Standing }> | undefined;
+  #last: ReadonlyMap<LockNode | undefined, { readonly was: string; readonly found: NodeHealth }> | undefined;
 
   constructor(settings: Settings, keyPrefix?: string) {
     const traces = { fenceTtlMs: FENCE_TTL_MS, hasFenceTtl: true, lingerMs: 0 };
@@ -133,7 +133,7 @@ export class Trials implements AsyncDisposable {
   }
 
   /** The result of the last round, unless a node's state has changed since. */
-  nodes(): readonly Standing[] {
+  nodes(): readonly NodeHealth[] {
     return this.#shards.flatMap(({ fleet }) =>
       fleet.state().map((now, place) => {
         if (this.#last === undefined) return { ...now, state: "connecting", votes: false };
@@ -147,7 +147,7 @@ export class Trials implements AsyncDisposable {
   async opened(): Promise<void> {
     const isOpen = (): boolean =>
       this.#shards.every(({ fleet }) => fleet.state().every(({ state }) => state !== "connecting"));
-    for (let waitedMs = 0; waitedMs < PATIENCE_MS && !isOpen(); waitedMs += LOOK_MS) await sleep(LOOK_MS);
+    for (let waitedMs = 0; waitedMs < TIMEOUT_MS && !isOpen(); waitedMs += POLL_MS) await sleep(POLL_MS);
   }
 
   /** Runs rounds until disposal. */
@@ -156,31 +156,31 @@ export class Trials implements AsyncDisposable {
     await this.opened();
     while (!signal.aborted) {
       await this.round();
-      await sleep(AGAIN_MS, undefined, { signal }).catch(() => {});
+      await sleep(ROUND_PAUSE_MS, undefined, { signal }).catch(() => {});
     }
   }
 
   /** Tries all nodes in parallel, so that the timeouts of dead nodes do not add up. */
-  async round(hearerAt?: (node: LockNode, place: number) => Subscription | undefined): Promise<void> {
+  async round(subscriberAt?: (node: LockNode, place: number) => Subscription | undefined): Promise<void> {
     const rounds = this.#shards.map(async (shard) => {
       const { nodes } = shard.fleet;
       const states = shard.fleet.state();
       const tried = nodes.map((node, place) => {
-        const state = states[place] ?? { node: node.name, ...NOT_MET };
-        return this.#try(shard, { place, node, state, hearer: hearerAt?.(node, place) });
+        const state = states[place] ?? { node: node.name, ...NOT_A_MASTER };
+        return this.#try(shard, { place, node, state, subscriber: subscriberAt?.(node, place) });
       });
       const found = await Promise.all(tried);
       return found.map((each, place) => {
-        const doubt = each.votes ? this.#clockDoubt(shard, place) : undefined;
-        const standing =
-          doubt === undefined ? { ...each, warning: this.#warningOf(shard, place) } : refusing(each, doubt);
-        return [nodes[place], { was: states[place]?.state ?? "", found: standing }] as const;
+        const fault = each.votes ? this.#clockFault(shard, place) : undefined;
+        const health =
+          fault === undefined ? { ...each, warning: this.#warningOf(shard, place) } : refusing(each, fault);
+        return [nodes[place], { was: states[place]?.state ?? "", found: health }] as const;
       });
     });
     this.#last = new Map((await Promise.all(rounds)).flat());
   }
 
-  async #try(shard: Shard, tried: Tried): Promise<Standing> {
+  async #try(shard: Shard, tried: Tried): Promise<NodeHealth> {
     const { node, state } = tried;
     const { deciders } = shard;
     const key = this.#keyPrefix + deciders.tagFor(node) + machine.entropy.unique();
@@ -193,7 +193,7 @@ export class Trials implements AsyncDisposable {
   }
 
   /** Acquires and releases a lock. With a subscription, also queues a waiter to test the notice. */
-  async #vote(shard: Shard, { node, state, hearer }: Tried, key: string): Promise<Standing> {
+  async #vote(shard: Shard, { node, state, subscriber }: Tried, key: string): Promise<NodeHealth> {
     const protocol = shard.deciders.protocolThrough(node);
     const isLongEnough = validityMs(TRIAL_TTL_MS, this.#settings) >= this.#settings.nodeTimeoutMs;
     const request: AttemptRequest = {
@@ -214,13 +214,13 @@ export class Trials implements AsyncDisposable {
       const refused = refusing(state, report?.detail ?? "it did not grant a lock");
       return report?.reason === "timeout" ? { ...refused, state: "unreachable" } : refused;
     }
-    if (hearer?.isListening === true) {
-      const linePlace = { id: hearer.waiter, since: this.#clock.now(), leavesOthers: false };
+    if (subscriber?.isListening === true) {
+      const linePlace = { id: subscriber.waiter, since: this.#clock.now(), leavesOthers: false };
       const second = await protocol.attempt(request, { linePlace: () => linePlace });
       if (second.kind === "granted") await second.lock.release();
     }
     const { outcome } = await first.lock.release();
-    hearer?.expect();
+    subscriber?.expect();
     if (outcome === "released")
       return {
         ...state,
@@ -233,7 +233,7 @@ export class Trials implements AsyncDisposable {
   }
 
   #releaseFault(node: LockNode, key: string, holder: string): Promise<string> {
-    const late = new Latch(this.#clock, PATIENCE_MS);
+    const late = new Latch(this.#clock, TIMEOUT_MS);
     return new Promise((resolve) => {
       void late.settled.then(() => resolve(""));
       node.ask({ op: "release", keys: [key], holder, proposal: 1, wakes: false }, (vote) => {
@@ -249,7 +249,7 @@ export class Trials implements AsyncDisposable {
     if (!(server instanceof RedisNode)) return undefined;
     const askedAt = this.#clock.now();
     // No server has this incarnation, so the script runs its checks and admits nothing.
-    const answer = await server.admit({ ...NEUTRAL_ADMISSION, incarnation: "nobody's" });
+    const answer = await server.admit({ ...NEUTRAL_ADMISSION, incarnation: "trial" });
     if (answer.kind === "faulted") return answer.detail;
     deciders.nodeTime?.observe(place, answer.nowUs, askedAt, this.#clock.now());
     return (await server.writeFault(key, TRIAL_TTL_MS))?.detail;
@@ -269,12 +269,12 @@ export class Trials implements AsyncDisposable {
   #warningOf({ fleet }: Shard, place: number): string | undefined {
     const node = fleet.nodes[place];
     const [named, size] = [fleet.nodes.length, node instanceof RedisNode && fleetSizeIn(node.current.marker)];
-    if (!size || this.#settings.mode === "cluster" || !mayShareLocks(size, named)) return undefined;
-    return `${node.name} ${partWords(size, named)}: two clients can hold the same lock`;
+    if (!size || this.#settings.mode === "cluster" || !mayBeDisjoint(size, named)) return undefined;
+    return `${node.name} ${sizeMismatch(size, named)}: two clients can hold the same lock`;
   }
 
   /** Rules C4 and G3: votes whose clocks disagree do not count together. */
-  #clockDoubt({ deciders: { nodeTime, quorum } }: Shard, place: number): string | undefined {
+  #clockFault({ deciders: { nodeTime, quorum } }: Shard, place: number): string | undefined {
     const { clockWindowMs } = this.#settings;
     const now = this.#clock.now();
     if (clockWindowMs === 0 || nodeTime === undefined || nodeTime.known(now) < quorum) return undefined;
@@ -288,10 +288,10 @@ interface Tried {
   readonly place: number;
   readonly node: LockNode;
   readonly state: FleetNodeState;
-  readonly hearer: Subscription | undefined;
+  readonly subscriber: Subscription | undefined;
 }
 
-function refusing(state: FleetNodeState, detail: string): Standing {
+function refusing(state: FleetNodeState, detail: string): NodeHealth {
   return { node: state.node, state: "excluded", detail, votes: false };
 }
 

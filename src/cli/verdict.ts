@@ -3,7 +3,7 @@ import type { FleetNodeState } from "../index.ts";
 import { quorumOf } from "../quorum/tally.ts";
 
 /** `votes`: whether the node would grant a free lock now, or undefined if none was tried. `detail` explains a refusal. */
-export interface Standing extends FleetNodeState {
+export interface NodeHealth extends FleetNodeState {
   readonly votes?: boolean | undefined;
   /** A risk to exclusion that does not stop the node from voting. */
   readonly warning?: string | undefined;
@@ -18,7 +18,7 @@ export interface LockVerdict {
 }
 
 /** Takes the nodes of one shard. */
-export function verdictOn(nodes: readonly Standing[]): LockVerdict {
+export function verdictOn(nodes: readonly NodeHealth[]): LockVerdict {
   const quorum = quorumOf(nodes.length);
   const voters = nodes.filter(({ votes }) => votes).length;
   const canLock = voters >= quorum;
@@ -26,11 +26,11 @@ export function verdictOn(nodes: readonly Standing[]): LockVerdict {
   return { canLock, voters, quorum, isPassing: !canLock && voters + later >= quorum };
 }
 
-function willVote({ state, votes }: Standing): boolean {
+function willVote({ state, votes }: NodeHealth): boolean {
   return !votes && (state === "quarantined" || state === "unadmitted");
 }
 
-type Placed = Standing & { readonly shard: string };
+type Placed = NodeHealth & { readonly shard: string };
 
 /** Groups nodes by shard name. */
 export function shardsOf<T extends { readonly shard: string }>(nodes: readonly T[]): Map<string, T[]> {
@@ -40,7 +40,7 @@ export function shardsOf<T extends { readonly shard: string }>(nodes: readonly T
 }
 
 /** The verdict on a whole fleet as a sentence, including how many more nodes may fail. */
-export function sentenceOn(nodes: readonly Placed[]): {
+export function fleetVerdict(nodes: readonly Placed[]): {
   readonly canLock: boolean;
   readonly level: "good" | "warning" | "bad";
   readonly text: string;
@@ -77,7 +77,7 @@ function isOfRedis(detail: string): boolean {
 }
 
 /** The first sentence of each distinct refusal. */
-function reasonsOf(nodes: readonly Standing[]): string {
+function reasonsOf(nodes: readonly NodeHealth[]): string {
   const refusing = nodes.filter(
     ({ votes, state, detail }) => !votes && (state === "excluded" || isOfRedis(detail)),
   );
@@ -86,6 +86,6 @@ function reasonsOf(nodes: readonly Standing[]): string {
 }
 
 /** Prefers the server's own error: in protected mode, one connection may read DENIED while another only sees a reset. */
-export function wordsOn(trouble: string, { detail }: Pick<Standing, "detail">): string {
+export function bestReason(trouble: string, { detail }: Pick<NodeHealth, "detail">): string {
   return isOfRedis(detail) && !isOfRedis(trouble) ? detail : trouble;
 }

@@ -2,23 +2,23 @@
 import type { Locker, LockerOptions } from "../index.ts";
 import { span } from "./flags.ts";
 import { FleetReader } from "./fleet-reader.ts";
-import { plainWaiter, waitingIn, type WaitingLine } from "./fleet-view.ts";
+import { plainWaiter, waitingIn, type WaitQueue } from "./fleet-view.ts";
 import { tableLines } from "./layout.ts";
 import { waiterName } from "./lock-rows.ts";
 import type { Terminal } from "./terminal.ts";
 
-const NOBODY: WaitingLine = { waiting: 0, waiters: [] };
+const EMPTY: WaitQueue = { waiting: 0, waiters: [] };
 /** Applies to the table only; --json lists more. */
 const SHOWN_MAX = 10;
 
-export async function lineOf(key: string, locker: Locker, options: LockerOptions): Promise<WaitingLine> {
-  if (options.mode === "memory") return NOBODY;
+export async function queueOf(key: string, locker: Locker, options: LockerOptions): Promise<WaitQueue> {
+  if (options.mode === "memory") return EMPTY;
   await using reader = await FleetReader.of(locker, options);
   await reader.opened();
-  return waitingIn(await reader.sightings(key, locker.shardOf(key)));
+  return waitingIn(await reader.readings(key, locker.shardOf(key)));
 }
 
-export function describedLine({ waiting, waiters }: WaitingLine, { paint }: Terminal): string[] {
+export function describedQueue({ waiting, waiters }: WaitQueue, { paint }: Terminal): string[] {
   if (waiting === 0) return [];
   const shown = waiters.slice(0, SHOWN_MAX);
   const rows = shown.map((each) => [waiterName(each), span(each.waitedMs)]);
@@ -27,6 +27,6 @@ export function describedLine({ waiting, waiters }: WaitingLine, { paint }: Term
   return [paint.dim(head), ...lines, ...(more > 0 ? [paint.dim(`  and ${more} more`)] : [])];
 }
 
-export function plainLine({ waiting, waiters }: WaitingLine): object {
+export function plainQueue({ waiting, waiters }: WaitQueue): object {
   return { waiting, waiters: waiters.map(plainWaiter) };
 }

@@ -15,32 +15,32 @@ export interface Wait {
 
 /** Shorter waits are not reported. */
 const QUIET_MS = 500;
-const LOOK_EVERY_MS = 1_000;
+const REPORT_EVERY_MS = 1_000;
 /** If an inspection takes longer, the report shows the node states instead. */
-const LOOK_MS = 300;
+const INSPECT_TIMEOUT_MS = 300;
 
 /** Awaits `work`, and reports the reason for the wait every second. */
-export async function tellingOfWait<T>(work: Promise<T>, wait: Wait): Promise<T> {
+export async function reportingWait<T>(work: Promise<T>, wait: Wait): Promise<T> {
   const began = performance.now();
   const progress = wait.out.progress();
   let timer: NodeJS.Timeout | undefined;
-  let isOver = false;
+  let isDone = false;
   const look = async (): Promise<void> => {
     const seen = await within(
-      LOOK_MS,
+      INSPECT_TIMEOUT_MS,
       wait.keys.map((key) => wait.locker.inspect(key)),
     );
     // The inspection may show our own new lock: let `work` settle first.
     await new Promise(setImmediate);
-    if (isOver) return;
-    progress.tell(`holdfast: ${textOf(wait, seen, performance.now() - began)}`);
-    timer = setTimeout(() => void look(), LOOK_EVERY_MS);
+    if (isDone) return;
+    progress.update(`holdfast: ${textOf(wait, seen, performance.now() - began)}`);
+    timer = setTimeout(() => void look(), REPORT_EVERY_MS);
   };
   timer = setTimeout(() => void look(), QUIET_MS);
   try {
     return await work;
   } finally {
-    isOver = true;
+    isDone = true;
     clearTimeout(timer);
     progress.close();
   }
@@ -77,8 +77,8 @@ export function votersOf(states: readonly FleetNodeState[]): string | undefined 
   if (silent.length === 0) return undefined;
   const able = states.length - silent.length;
   const why = silent.map(({ node, state, detail }) => {
-    const told = state === "quarantined" ? `in quarantine, ${detail}` : detail;
-    return printable(`${node} ${told}`);
+    const reason = state === "quarantined" ? `in quarantine, ${detail}` : detail;
+    return printable(`${node} ${reason}`);
   });
   return `${able} of ${states.length} nodes may vote; ${why.join("; ")}`;
 }

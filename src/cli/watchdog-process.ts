@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { SystemClock } from "../clock/system-clock.ts";
 import { MachineClocks } from "../clock/machine-clocks.ts";
 import type { Instant, Timer } from "../clock/clock.ts";
-import { Ending } from "./ending.ts";
+import { Termination } from "./ending.ts";
 import { type JobIdentity, JobProcesses } from "./job-processes.ts";
 import { type FromWatchdog, machineMs, type ToWatchdog } from "./watchdog.ts";
 
@@ -29,14 +29,14 @@ const START_MS = 1_000;
 
 class Watch {
   readonly #isStarting: boolean;
-  readonly #ending: Ending;
+  readonly #termination: Termination;
   readonly #graceMs: number;
   #timers: readonly Timer[] = [];
   #end: Instant = Infinity;
 
   constructor(job: JobIdentity, graceMs: number) {
     this.#isStarting = job.pid === undefined;
-    this.#ending = new Ending(new JobProcesses(job), graceMs);
+    this.#termination = new Termination(new JobProcesses(job), graceMs);
     this.#graceMs = graceMs;
   }
 
@@ -45,8 +45,8 @@ class Watch {
     this.stop();
     this.#end = end;
     this.#timers = [
-      clock.at(end - this.#graceMs, () => this.#act(() => this.#ending.tell())),
-      clock.at(end, () => this.#act(() => this.#ending.kill())),
+      clock.at(end - this.#graceMs, () => this.#act(() => this.#termination.terminate())),
+      clock.at(end, () => this.#act(() => this.#termination.kill())),
     ];
   }
 
@@ -62,20 +62,20 @@ class Watch {
 
   /** Notifies holdfast first, so that it sends no second SIGTERM if it resumes. */
   #act(act: () => void): void {
-    if (!this.#ending.hasBegun) say("acted");
+    if (!this.#termination.hasBegun) send("acted");
     act();
   }
 
-  told(): void {
-    this.#ending.noteTold();
+  noteSigterm(): void {
+    this.#termination.startGrace();
   }
 
   /** holdfast has died, so the lock is no longer extended. */
   async abandoned(): Promise<void> {
     // A forked process shows the command's environment only after its exec.
     if (this.#isStarting) await sleep(START_MS);
-    this.#ending.tell();
-    await this.#ending.over();
+    this.#termination.terminate();
+    await this.#termination.finished();
   }
 }
 
@@ -89,13 +89,13 @@ process.on("message", (message: ToWatchdog) => {
   } else if ("leftMs" in message) {
     // Subtract the time that the message was in transit.
     watch?.until(clock.now() + message.leftMs - (machineMs() - message.sentAtMs));
-  } else watch?.told();
+  } else watch?.noteSigterm();
 });
 process.on("disconnect", () => {
   void (watch?.abandoned() ?? Promise.resolve()).finally(() => process.exit());
 });
-say("ready");
+send("ready");
 
-function say(word: FromWatchdog): void {
+function send(word: FromWatchdog): void {
   process.send?.(word, () => {});
 }

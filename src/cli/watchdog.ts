@@ -10,7 +10,7 @@ export type ToWatchdog =
   /** The command may run for `leftMs`, counted from `sentAtMs`. */
   | { readonly leftMs: number; readonly sentAtMs: number }
   /** The command got its SIGTERM. */
-  | { readonly isTold: true };
+  | { readonly isTerminating: true };
 
 export type FromWatchdog = "ready" | "acted";
 
@@ -24,11 +24,11 @@ export interface WatchdogTerms {
 
 export class Watchdog {
   /** Called when the watchdog has signalled the command. */
-  hasActed: () => void = () => {};
+  onAction: () => void = () => {};
   readonly #terms: WatchdogTerms;
   #process: ChildProcess | undefined;
   #job: JobIdentity | undefined;
-  #isTold = false;
+  #isTerminating = false;
 
   constructor(terms: WatchdogTerms) {
     this.#terms = terms;
@@ -49,18 +49,18 @@ export class Watchdog {
   }
 
   /** Moves the deadline, and restarts the watchdog if it has died. */
-  kept(leftMs: number): void {
+  allow(leftMs: number): void {
     if (this.#process === undefined && this.#job !== undefined) {
       this.#start();
       this.watch(this.#job);
-      if (this.#isTold) this.told();
+      if (this.#isTerminating) this.noteSigterm();
     }
     this.#send({ leftMs: leftMs + this.#terms.laterMs, sentAtMs: machineMs() });
   }
 
-  told(): void {
-    this.#isTold = true;
-    this.#send({ isTold: true });
+  noteSigterm(): void {
+    this.#isTerminating = true;
+    this.#send({ isTerminating: true });
   }
 
   /** Kills the watchdog: after a mere disconnect, it would stop the command's background processes. */
@@ -81,10 +81,10 @@ export class Watchdog {
     const forget = (): void => {
       if (this.#process === started) this.#process = undefined;
     };
-    const heard = (message: FromWatchdog): void => {
-      if (message === "acted") this.hasActed();
+    const handler = (message: FromWatchdog): void => {
+      if (message === "acted") this.onAction();
     };
-    started.once("exit", forget).on("error", forget).on("message", heard);
+    started.once("exit", forget).on("error", forget).on("message", handler);
     this.#process = started;
     return started;
   }

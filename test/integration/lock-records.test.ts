@@ -3,7 +3,7 @@
  */
 import { describe, expect, test } from "vitest";
 
-import { takeAway } from "../../src/cli/release.ts";
+import { forceRelease } from "../../src/cli/take-away.ts";
 import { createLocker, type Locker, type QuorumOptions } from "../../src/index.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
@@ -43,7 +43,9 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     await lock();
     const taking = { key: KEY, holder: "client-7", largestFence: 0, ttlMs: TTL_MS };
     // On a busy machine a node may answer too late to be counted, and is asked again.
-    await waitFor(async () => (await takeAway(locker, taking)).isDone, { what: "all nodes have answered" });
+    await waitFor(async () => (await forceRelease(locker, taking)).isDone, {
+      what: "all nodes have answered",
+    });
     expect(await lock()).toEqual(["OK", "OK", "OK"]);
     pass(cluster, 30_000);
     expect(await locker.tryAcquire(KEY)).toBeUndefined();
@@ -58,7 +60,7 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     const locker = await client(cluster);
     await locker.init({ resetFences: true });
     const { largestFence } = await locker.inspect(KEY);
-    expect(await takeAway(locker, { key: KEY, holder, largestFence, ttlMs: TTL_MS })).toMatchObject({
+    expect(await forceRelease(locker, { key: KEY, holder, largestFence, ttlMs: TTL_MS })).toMatchObject({
       outcome: "released",
     });
     expect(await locker.acquire(KEY)).toBeDefined();
@@ -69,7 +71,7 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     const locker = await client(cluster);
     const { holder } = await locker.acquire(KEY, { autoExtend: false });
     await onAll(cluster, "DEL", `{${KEY}}:fence`);
-    expect(await takeAway(locker, { key: KEY, holder, largestFence: 0, ttlMs: TTL_MS })).toMatchObject({
+    expect(await forceRelease(locker, { key: KEY, holder, largestFence: 0, ttlMs: TTL_MS })).toMatchObject({
       outcome: "released",
     });
     expect(await locker.tryAcquire(KEY)).toBeDefined();

@@ -1,7 +1,7 @@
 /** `holdfast release` and whoever takes the lock after a person was shown its holder: that one keeps it. */
 import { describe, expect, test } from "vitest";
 
-import { takeAway } from "../../src/cli/release.ts";
+import { forceRelease } from "../../src/cli/take-away.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { READERS } from "../../src/node/readers.ts";
@@ -62,10 +62,10 @@ test("a lock of another library that was taken anew with the same value stays", 
   const seen = { key: "job", holder: "locked", largestFence: 0, ttlMs: 10_000 };
   // Shown when half of its time was over.
   const taking = { ...seen, endsAtMs: performance.now() + remainingMs / 2 };
-  expect(await takeAway(operator, taking)).toMatchObject({ isDone: false });
+  expect(await forceRelease(operator, taking)).toMatchObject({ isDone: false });
   expect(await operator.inspect("job")).toMatchObject({ holder: "locked" });
   const asShown = { ...seen, endsAtMs: performance.now() + remainingMs };
-  const isTaken = async () => (await takeAway(operator, asShown)).isDone;
+  const isTaken = async () => (await forceRelease(operator, asShown)).isDone;
   await waitFor(isTaken, { what: "the lock that was shown is taken" });
   expect((await operator.inspect("job")).holder).toBeUndefined();
 });

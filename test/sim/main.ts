@@ -1,8 +1,8 @@
 /** `npm run sim`: see `npm run sim -- --help`. */
-import { endWithTheReader } from "../../src/cli/broken-pipe.ts";
+import { handleBrokenPipes } from "../../src/cli/broken-pipe.ts";
 import { simCommand } from "../../src/lab/sim/command.ts";
 
-endWithTheReader();
+handleBrokenPipes();
 process.exitCode = await simCommand(process.argv.slice(2), {
   line: (text) => console.log(text),
   error: (text) => console.error(text),

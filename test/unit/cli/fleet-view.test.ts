@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import {
   isComplete,
   isWanted,
-  type KeySighting,
+  type KeyReading,
   type LockView,
   lockView,
   skewsOf,
@@ -18,22 +18,22 @@ const LARGEST = NOW_US - 1_000_000;
 const HOLDERS: Readonly<Record<string, string>> = { f: "foreign", o: "old#a7864fb6" };
 
 /** `-`: free · `!`: free, and it lost its memory · `?`: no answer · a letter: held by that owner. */
-function nodes(picture: string, clocksMs: readonly number[] = []): (KeySighting | undefined)[] {
+function nodes(picture: string, clocksMs: readonly number[] = []): (KeyReading | undefined)[] {
   return picture.split("").map((sign, index) => {
     if (sign === "?") return undefined;
     const holder = "-!".includes(sign) ? undefined : (HOLDERS[sign] ?? `${sign}#${FENCE}.1`);
     const nowUs = NOW_US + (clocksMs[index] ?? 0) * 1_000;
-    return { nowUs, holder, remainingMs: 1_000 * (index + 1), fence: LARGEST, waiting: 0, line: [] };
+    return { nowUs, holder, remainingMs: 1_000 * (index + 1), fence: LARGEST, waiting: 0, queue: [] };
   });
 }
 
-const standings = (picture: string) =>
+const healths = (picture: string) =>
   picture.split("").map((sign, index) => ({
     node: `n${index + 1}`,
     state: sign === "!" ? ("quarantined" as const) : ("admitted" as const),
   }));
 const view = (picture: string, clocksMs?: readonly number[]) =>
-  lockView("k", "", standings(picture), nodes(picture, clocksMs));
+  lockView("k", "", healths(picture), nodes(picture, clocksMs));
 
 test.each([
   ["aaa", "held"],
@@ -71,14 +71,14 @@ test("its fence is the one that its value names, whatever the nodes remember, an
 });
 
 test("who waits on several nodes waits once, for as long as on the one that knows it longest", () => {
-  const line = (sinceMs: number) => [["w#1", NOW_US - sinceMs * 1_000] as const];
-  const [a, b, c] = nodes("aaa") as KeySighting[];
+  const queue = (sinceMs: number) => [["w#1", NOW_US - sinceMs * 1_000] as const];
+  const [a, b, c] = nodes("aaa") as KeyReading[];
   const seen = [
-    { ...(a as KeySighting), waiting: 1, line: line(300) },
-    { ...(b as KeySighting), waiting: 1, line: line(700) },
+    { ...(a as KeyReading), waiting: 1, queue: queue(300) },
+    { ...(b as KeyReading), waiting: 1, queue: queue(700) },
     c,
   ];
-  expect(lockView("k", "", standings("aaa"), seen)).toMatchObject({
+  expect(lockView("k", "", healths("aaa"), seen)).toMatchObject({
     waiting: 1,
     waiters: [{ waiter: "w#1", owner: "w", waitedMs: 700 }],
   });

@@ -30,10 +30,10 @@ test("inspect and the rows of the command line have it", async () => {
     remainingMs: 1,
     fence: 1,
     waiting: 0,
-    line: [],
+    queue: [],
   };
-  const standing = { node: "n", answered: true, state: "admitted", detail: "" } as never;
-  const lock = lockView("report", "", [standing], [seen]);
+  const health = { node: "n", answered: true, state: "admitted", detail: "" } as never;
+  const lock = lockView("report", "", [health], [seen]);
   expect(lock && lockCells(lock)[1]).toMatch(/^web-3 \(b\\u/);
 });
 

@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { type FleetView, type KeySighting, type LockView, lockView } from "../../../src/cli/fleet-view.ts";
+import { type FleetView, type KeyReading, type LockView, lockView } from "../../../src/cli/fleet-view.ts";
 import { widthOf } from "../../../src/cli/layout.ts";
 import { frame, pressed, shownLocks, TOP_START, type TopState } from "../../../src/cli/top-screen.ts";
 
@@ -14,16 +14,16 @@ const NOW_US = 1_795_000_000_000_000;
 
 function lock(key: string, owner = "web-3:812", ageMs = 5_000): LockView {
   const fence = NOW_US - ageMs * 1_000;
-  const seen: KeySighting = {
+  const seen: KeyReading = {
     nowUs: NOW_US,
     holder: `${owner}#${fence}.1`,
     remainingMs: 9_000,
     fence: NOW_US,
     waiting: 1,
-    line: [["w#1", NOW_US - 1_000_000]],
+    queue: [["w#1", NOW_US - 1_000_000]],
   };
-  const standings = NODES.map((node) => ({ node, state: "admitted" as const }));
-  return lockView(key, "", standings, [seen, seen, undefined]) as LockView;
+  const healths = NODES.map((node) => ({ node, state: "admitted" as const }));
+  return lockView(key, "", healths, [seen, seen, undefined]) as LockView;
 }
 
 function stateOf(locks: readonly LockView[], more: Partial<TopState> = {}): TopState {
@@ -104,7 +104,7 @@ test("sorting goes round, a filter is typed and taken back", () => {
   expect(press(typed, "backspace", "return").state).toMatchObject({ mode: "list", filter: "Am" });
   expect(press(typed, "escape").state.filter).toBe("");
   // Keys of the list mean text while a filter is typed.
-  expect(press(typed, "q", "r").deed).toBeUndefined();
+  expect(press(typed, "q", "r").action).toBeUndefined();
 });
 
 test("a release is of the lock that was asked about, by the holder it had then", () => {
@@ -112,10 +112,10 @@ test("a release is of the lock that was asked about, by the holder it had then",
   const asked = press(stateOf([before, lock("other", "b", 1)]), "r").state;
   expect(frame(asked, 80, 24, PLAIN).at(-1)).toBe("Release k, held by dead? y or n");
   const later = { ...asked, view: { ...(asked.view as FleetView), locks: [lock("k", "alive")] } };
-  expect(press(later, "y").deed).toEqual({ kind: "release", lock: before });
+  expect(press(later, "y").action).toEqual({ kind: "release", lock: before });
   for (const key of ["n", "return", "escape", "q", "r", "Y"]) {
-    const { state, deed } = press(asked, key);
-    expect([key, deed, state.mode]).toEqual([key, undefined, "list"]);
+    const { state, action } = press(asked, key);
+    expect([key, action, state.mode]).toEqual([key, undefined, "list"]);
   }
 });
 

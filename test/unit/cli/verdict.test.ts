@@ -1,9 +1,9 @@
 /** Whether a lock can be acquired now, as `doctor`, `serve` and `top` say it. */
 import { expect, test } from "vitest";
 
-import { sentenceOn, type Standing, verdictOn } from "../../../src/cli/verdict.ts";
+import { fleetVerdict, type NodeHealth, verdictOn } from "../../../src/cli/verdict.ts";
 
-const STATES: Readonly<Record<string, Omit<Standing, "node">>> = {
+const STATES: Readonly<Record<string, Omit<NodeHealth, "node">>> = {
   "+": { state: "admitted", detail: "", votes: true },
   // As soon as a client has admitted it.
   t: { state: "unadmitted", detail: "waits for its admission", votes: true },
@@ -14,11 +14,11 @@ const STATES: Readonly<Record<string, Omit<Standing, "node">>> = {
 };
 
 /** A space begins the next shard. */
-function nodes(signs: string): (Standing & { readonly shard: string })[] {
+function nodes(signs: string): (NodeHealth & { readonly shard: string })[] {
   return signs.split(" ").flatMap((shard, index) =>
     shard.split("").flatMap((sign) => {
-      const standing = STATES[sign];
-      return standing ? [{ node: sign, shard: signs.includes(" ") ? `s${index + 1}` : "", ...standing }] : [];
+      const health = STATES[sign];
+      return health ? [{ node: sign, shard: signs.includes(" ") ? `s${index + 1}` : "", ...health }] : [];
     }),
   );
 }
@@ -46,6 +46,6 @@ test.each([
 ])("%s: %s, %s", (signs, level, text) => {
   const all = nodes(signs);
   const canLock = text.startsWith("Locks work.");
-  expect(sentenceOn(all)).toEqual({ canLock, level, text });
+  expect(fleetVerdict(all)).toEqual({ canLock, level, text });
   if (!signs.includes(" ")) expect(verdictOn(all).canLock).toBe(canLock);
 });
