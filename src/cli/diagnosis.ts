@@ -3,7 +3,7 @@ import { QUARANTINE_ADVICE } from "../text.ts";
 import { remedyFor } from "../fleet/remedies.ts";
 import { roleIn, weaknessIn } from "../fleet/server-info.ts";
 import type { RestartGuard } from "../fleet/admission-rules.ts";
-import type { ServerReport } from "./examination.ts";
+import type { ServerReport } from "./server-report.ts";
 import { lowerMedianOf } from "./fleet-view.ts";
 import { fleetSizeIn, mayBeDisjoint, sizeMismatch } from "./part-of-fleet.ts";
 import type { Trial } from "./trial.ts";

@@ -5,7 +5,7 @@ import type { ShardSettings } from "../options/shard-settings.ts";
 import { printableJson } from "../text.ts";
 import type { Command } from "./command.ts";
 import { diagnose, type Diagnosis, type Finding, type Verdict } from "./diagnosis.ts";
-import { readServer } from "./examination.ts";
+import { readServer } from "./server-report.ts";
 import { argument, EXIT, UsageError } from "./exit.ts";
 import { lockerOptions, NODE_FLAGS, parsed } from "./flags.ts";
 import { printable, table, wrapped } from "./layout.ts";

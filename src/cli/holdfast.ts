@@ -82,12 +82,12 @@ const COMMANDS: readonly Entry[] = [
   {
     name: "chaos",
     summary: "break real servers under locks, and write a report",
-    load: async () => (await import("./disasters.ts")).chaosEntry,
+    load: async () => (await import("./lab-commands.ts")).chaosEntry,
   },
   {
     name: "sim",
     summary: "break simulated servers under locks, a thousand times",
-    load: async () => (await import("./disasters.ts")).simEntry,
+    load: async () => (await import("./lab-commands.ts")).simEntry,
   },
 ];
 

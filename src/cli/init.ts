@@ -6,7 +6,7 @@ import { printableJson } from "../text.ts";
 import type { Command } from "./command.ts";
 import { argument, EXIT, UsageError } from "./exit.ts";
 import { NODE_FLAGS, parsed, withLocker } from "./flags.ts";
-import { dryRun } from "./init-rehearsal.ts";
+import { dryRun } from "./init-dry-run.ts";
 import { printable, table } from "./layout.ts";
 import { missingNodes } from "./part-of-fleet.ts";
 

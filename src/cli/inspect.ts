@@ -7,7 +7,7 @@ import { EXIT } from "./exit.ts";
 import { NODE_FLAGS, oneKey, parsed, span, withLocker } from "./flags.ts";
 import { fits, printable, table, wrapped } from "./layout.ts";
 import type { Terminal } from "./terminal.ts";
-import { describedQueue, queueOf, plainQueue } from "./waiting-line.ts";
+import { describedQueue, queueOf, plainQueue } from "./wait-queue.ts";
 
 const HELP = `usage: holdfast inspect KEY [--permits N] [--json] [--nodes ...]
 

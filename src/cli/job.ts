@@ -4,10 +4,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Lease } from "../index.ts";
 import { codeOfSignal } from "../lab/usage.ts";
-import { Termination } from "./ending.ts";
+import { Termination } from "./termination.ts";
 import { EXIT } from "./exit.ts";
 import { span } from "./flags.ts";
-import { asGiven } from "./given-bytes.ts";
+import { asGiven } from "./raw-arguments.ts";
 import { killMarginMs } from "./grace.ts";
 import { JobProcesses, variablesOf } from "./job-processes.ts";
 import { printable } from "./layout.ts";

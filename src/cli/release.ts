@@ -10,7 +10,7 @@ import { lifetime, whyUnknown } from "./inspect.ts";
 import { printable } from "./layout.ts";
 import { FILTER_FLAGS, lockTable, seen, wanted } from "./list.ts";
 import { scanWarnings, ownerOf } from "./lock-rows.ts";
-import { holdersOf, forceRelease, type ShownLock } from "./take-away.ts";
+import { holdersOf, forceRelease, type ShownLock } from "./force-release.ts";
 import type { Terminal } from "./terminal.ts";
 
 const HELP = `usage: holdfast release KEY --force [--yes] [--dry-run] [--json] [--nodes ...]

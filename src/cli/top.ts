@@ -10,7 +10,7 @@ import type { FleetReader } from "./fleet-reader.ts";
 import type { LockView } from "./fleet-view.ts";
 import { FleetWatch } from "./fleet-watch.ts";
 import { printable } from "./layout.ts";
-import { forceRelease } from "./take-away.ts";
+import { forceRelease } from "./force-release.ts";
 import type { Screen, Terminal } from "./terminal.ts";
 import { withTrials } from "./trial.ts";
 import { frame, pageOf, pressed, TOP_START, type TopState } from "./top-screen.ts";

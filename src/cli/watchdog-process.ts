@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { SystemClock } from "../clock/system-clock.ts";
 import { MachineClocks } from "../clock/machine-clocks.ts";
 import type { Instant, Timer } from "../clock/clock.ts";
-import { Termination } from "./ending.ts";
+import { Termination } from "./termination.ts";
 import { type JobIdentity, JobProcesses } from "./job-processes.ts";
 import { type FromWatchdog, machineMs, type ToWatchdog } from "./watchdog.ts";
 

@@ -3,7 +3,7 @@
  */
 import { describe, expect, test } from "vitest";
 
-import { forceRelease } from "../../src/cli/take-away.ts";
+import { forceRelease } from "../../src/cli/force-release.ts";
 import { createLocker, type Locker, type QuorumOptions } from "../../src/index.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";

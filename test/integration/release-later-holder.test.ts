@@ -1,7 +1,7 @@
 /** `holdfast release` and whoever takes the lock after a person was shown its holder: that one keeps it. */
 import { describe, expect, test } from "vitest";
 
-import { forceRelease } from "../../src/cli/take-away.ts";
+import { forceRelease } from "../../src/cli/force-release.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { READERS } from "../../src/node/readers.ts";
