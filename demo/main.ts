@@ -1,7 +1,7 @@
 /** `npm run demo`: the demo of the package (src/lab/demo), from the sources. Exits with 0 only if every claim held. */
-import { endWithTheReader } from "../src/cli/broken-pipe.ts";
+import { handleBrokenPipes } from "../src/cli/broken-pipe.ts";
 import { demo } from "../src/lab/demo/demo.ts";
 
-endWithTheReader();
+handleBrokenPipes();
 const isFine = await demo((line) => console.log(line), process.stdout.isTTY);
 process.exitCode = isFine ? 0 : 1;

@@ -71,7 +71,7 @@ function tellingOfRuns(
   const tell = (passedMs = performance.now() - began): void => {
     const trouble = votersOf(locker.nodes());
     const time = `${span(passedMs)} of ${span(ms)}`;
-    progress.tell(
+    progress.update(
       `holdfast: measures ${count} at once (${time})${trouble === undefined ? "" : `: ${trouble}`}`,
     );
   };

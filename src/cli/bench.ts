@@ -80,11 +80,11 @@ async function recommend(load: Load, isJson: boolean, out: Terminal): Promise<nu
   const unlisten = whenStopped(() => interrupted.abort());
   const signal = AbortSignal.any([interrupted.signal, AbortSignal.timeout(LIMIT_MS)]);
   const progress = out.progress();
-  progress.tell("holdfast: starts servers and processes");
+  progress.update("holdfast: starts servers and processes");
   try {
     const measured = await measureLoad(load, {
       signal,
-      tell: (mode, run, runs) => progress.tell(`holdfast: measures "${mode}" (run ${run} of ${runs})`),
+      tell: (mode, run, runs) => progress.update(`holdfast: measures "${mode}" (run ${run} of ${runs})`),
     });
     progress.close();
     if (interrupted.signal.aborted) return EXIT.interrupted;
