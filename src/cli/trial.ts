@@ -268,8 +268,9 @@ export class Trials implements AsyncDisposable {
   /** Warns if the marker shows a fleet size whose majorities may not overlap with ours. */
   #warningOf({ fleet }: Shard, place: number): string | undefined {
     const node = fleet.nodes[place];
-    const [named, size] = [fleet.nodes.length, node instanceof RedisNode && fleetSizeIn(node.current.marker)];
-    if (!size || this.#settings.mode === "cluster" || !mayBeDisjoint(size, named)) return undefined;
+    if (!(node instanceof RedisNode)) return undefined;
+    const [named, size] = [fleet.nodes.length, fleetSizeIn(node.current.marker)];
+    if (size === undefined || !mayBeDisjoint(size, named)) return undefined;
     return `${node.name} ${sizeMismatch(size, named)}: two clients can hold the same lock`;
   }
 

@@ -105,7 +105,7 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
     breaks: all((node) =>
       node.connected(async (redis) => {
         await redis.config("SET", "requirepass", "sesame");
-        await redis.client("KILL", "TYPE", "normal");
+        await redis.call("CLIENT", "KILL", "TYPE", "normal");
       }),
     ),
     words: /NOAUTH/,
@@ -172,13 +172,13 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
     size: 5,
     names: ({ urls }) => urls.slice(0, 3),
     works: true,
-    words: /belongs to a fleet of 5 nodes, and you named 3/,
+    words: /was used in a fleet of 5 nodes, and you named 3/,
   },
   "a longer list of nodes than that of other clients": {
     size: 5,
     declares: ({ urls }) => urls.slice(0, 3),
     works: true,
-    words: /belongs to a fleet of 3 nodes, and you named 5/,
+    words: /was used in a fleet of 3 nodes, and you named 5/,
   },
 };
 
