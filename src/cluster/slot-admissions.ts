@@ -6,7 +6,8 @@
  */
 import type { Timer } from "../clock/clock.ts";
 import { leadMs } from "../clock/validity.ts";
-import { guardWords, type GuardTerms } from "../fleet/admission-rules.ts";
+import { guardWords } from "../fleet/admission-report.ts";
+import type { GuardTerms } from "../fleet/admission-rules.ts";
 import type { FleetTerms } from "../fleet/fleet.ts";
 import { ADMIT } from "../fleet/node-scripts.ts";
 import { incarnationOf, type ServerInfo } from "../fleet/server-info.ts";

@@ -14,6 +14,7 @@ import type { KeptTerms } from "../node/stored-keys.ts";
 import type { ConnectionTimes } from "../redis/connection.ts";
 import type { Transport } from "../redis/transport.ts";
 import { Admission, type AdmissionTerms } from "./admission.ts";
+import { type AdmissionReport, admissionReport } from "./admission-report.ts";
 import { Checkups } from "./checkups.ts";
 import { serverOf } from "./node-status.ts";
 import { RedisNode } from "./redis-node.ts";
@@ -42,6 +43,7 @@ export class RedisFleet implements Fleet {
   readonly #clock: Clock;
   readonly #events: Events;
   readonly #admission: Admission;
+  readonly #report: AdmissionReport;
   readonly #checkups: Checkups;
   /** Those who wait for the next change. */
   readonly #waiting = new Set<Latch>();
@@ -72,7 +74,9 @@ export class RedisFleet implements Fleet {
     this.nodes = transports.map(
       (transport, index) => new RedisNode(transport, { ...nodeTerms, index }, clock, { met, changed }),
     );
-    this.#admission = new Admission({ nodes: this.nodes, terms, clock, nodeTime, events, changed });
+    const context = { nodes: this.nodes, terms, clock, nodeTime };
+    this.#report = admissionReport(context, events, changed);
+    this.#admission = new Admission(context, this.#report);
     // A server under two addresses shows only when it is met (G2).
     const names = this.nodes.map(({ name }) => name);
     const twin = names.find((name, index) => names.indexOf(name) !== index);
@@ -135,7 +139,7 @@ export class RedisFleet implements Fleet {
   }
 
   misconfigured(): ConfigError | undefined {
-    return this.#admission.misconfigured();
+    return this.#report.misconfigured();
   }
 
   async close(): Promise<void> {
@@ -157,7 +161,8 @@ export class RedisFleet implements Fleet {
 
   async #declare(node: RedisNode, resetsFences: boolean): Promise<void> {
     while (this.#admission.isAdmitting(node)) await this.#nextChange();
-    await this.#admission.declare(node, resetsFences);
+    await this.#admission.admit(node, { resetsFloor: resetsFences });
+    if (resetsFences && node.status.kind === "admitted") await node.resetFences();
   }
 
   #isOpen(): boolean {

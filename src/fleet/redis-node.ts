@@ -45,7 +45,7 @@ import {
 import type { Transport } from "../redis/transport.ts";
 import { messageOf } from "../text.ts";
 import type { FleetTerms } from "./fleet.ts";
-import { MemoryWatch } from "./memory-watch.ts";
+import { IncarnationWatch } from "./incarnation-watch.ts";
 import { ADMIT, FORGET, INSPECT, loadVote, resetFences, SPENT, VOTE } from "./node-scripts.ts";
 import { type NodeStatus, CurrentStatus, type StatusTerms } from "./node-status.ts";
 import { PendingReleases } from "./pending-releases.ts";
@@ -62,7 +62,10 @@ export interface RedisNodeEvents {
 }
 
 export interface RedisNodeTerms
-  extends StatusTerms, ReplicaTerms, Pick<FleetTerms, "forgetAfterMs" | "ownKeys" | "serverMode" | "infoInScripts"> {
+  extends
+    StatusTerms,
+    ReplicaTerms,
+    Pick<FleetTerms, "forgetAfterMs" | "ownKeys" | "serverMode" | "infoInScripts"> {
   /** The node's place among the nodes of its fleet. */
   readonly index: number;
   /** Whether the fleet has no other node. */
@@ -80,8 +83,7 @@ interface Refusal {
 export class RedisNode implements LockNode {
   /** Its place among the nodes of its fleet. */
   readonly index: number;
-  /** The memories that this client has seen behind the node's name. */
-  readonly memory: MemoryWatch = new MemoryWatch();
+  readonly watch: IncarnationWatch = new IncarnationWatch();
   readonly current: CurrentStatus;
   readonly #transport: Transport;
   readonly #connection: Connection;
@@ -356,7 +358,7 @@ export class RedisNode implements LockNode {
       (reply) => {
         const at = this.#clock.coarseNow();
         if (reply !== 1 && reply !== 2) return inFull();
-        this.#heard(askedAt, at);
+        this.watch.heard(askedAt, at);
         const nowUs = this.#terms.nodeTime.estimateUs(at);
         const granted: Granted = { kind: "granted", nowUs, tookMs: at - askedAt };
         answer([reply === 2 ? { ...granted, woke: true } : granted]);
@@ -386,7 +388,7 @@ export class RedisNode implements LockNode {
         if (found === undefined) return fail(oddReply(reply));
         const { nowUs, marker } = found;
         const votes = votesOn(requests, found.votes);
-        this.#heard(askedAt, at);
+        this.watch.heard(askedAt, at);
         this.#terms.nodeTime.observe(this.index, nowUs, askedAt, at);
         if (nowUs > provenUntilUs && isProof(requests, votes)) this.current.noteProof(nowUs, session);
         if (marker !== undefined && session === this.#connection.session) this.current.learnMarker(marker);
@@ -414,11 +416,6 @@ export class RedisNode implements LockNode {
     this.#refusesInfo = true;
     this.current.asksInScripts = false;
     return true;
-  }
-
-  #heard(askedAt: Instant, at: Instant): void {
-    this.memory.heardAt = at;
-    if (askedAt > this.memory.askedAt) this.memory.askedAt = askedAt;
   }
 
   #heed(vote: Refused | Faulted, session: number): void {

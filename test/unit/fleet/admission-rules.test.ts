@@ -6,14 +6,14 @@ import type { Marker } from "../../../src/node/lock-node.ts";
 import {
   type FirstHand,
   type GuardTerms,
-  guardWords,
   outstandingTtlMs,
-  silenceMs,
-  silenceUntilKnownMs,
+  quarantineOf,
+  provisionalQuarantineMs,
   type Standing,
   standingOf,
   votesUntil,
 } from "../../../src/fleet/admission-rules.ts";
+import { guardWords } from "../../../src/fleet/admission-report.ts";
 import type { ServerInfo } from "../../../src/fleet/server-info.ts";
 
 const NODE_US = 1_800_000_000_000_000;
@@ -30,7 +30,7 @@ const TERMS: GuardTerms = {
   allowEviction: false,
 };
 
-/** A memory that began a minute ago. */
+/** An incarnation that began a minute ago. */
 const MARKER: Marker = {
   incarnation: `${RUN_ID}:${REPLICATION_ID}:1`,
   replicationId: REPLICATION_ID,
@@ -67,10 +67,10 @@ function serverWith(marker: Partial<Marker> | undefined, more: Partial<ServerInf
   };
 }
 
-/** A client that has seen nothing of the memories behind the name. */
+/** A client that has seen nothing of the incarnations behind the name. */
 const NOTHING_SEEN: FirstHand = { notBeforeUs: 0, youngSinceUs: 0 };
 
-describe("a memory is", () => {
+describe("an incarnation is", () => {
   test.each<[Standing, string, ServerInfo]>([
     ["known", "its marker names this server and nothing was lost", serverWith({})],
     ["new", "it has no marker", serverWith(undefined)],
@@ -119,9 +119,9 @@ describe("a memory is", () => {
   });
 });
 
-describe("the silence of a client towards a memory (N2, G3)", () => {
+describe("the quarantine of an incarnation (N2, G3)", () => {
   /** By the drift of 1 % and the window of 100 ms. */
-  const quarantineOf = (ttlMs: number) => 1.01 * ttlMs + 200;
+  const expectedMs = (ttlMs: number) => 1.01 * ttlMs + 200;
 
   test.each<[GuardTerms["restartGuard"], Marker["declared"], readonly number[], number, string]>([
     ["strict", undefined, [], 10_000, "the client's own least ttl"],
@@ -132,7 +132,7 @@ describe("the silence of a client towards a memory (N2, G3)", () => {
     ["first-use", undefined, [30_000], 30_000, "a fleet that was used is waited for"],
   ])("%s, declared: %s, noted: %j: the quarantine of %d ms, %s", (restartGuard, declared, noted, ttlMs) => {
     const terms = { ...TERMS, restartGuard };
-    expect(silenceMs({ declared }, noted, terms)).toBe(quarantineOf(ttlMs));
+    expect(quarantineOf(declared, Math.max(0, ...noted), terms)).toBe(expectedMs(ttlMs));
   });
 
   test.each<[GuardTerms["restartGuard"], Marker["declared"], string]>([
@@ -141,29 +141,29 @@ describe("the silence of a client towards a memory (N2, G3)", () => {
     ["trust", undefined, "nothing is ever waited for"],
     ["trust", "init", "the same"],
   ])("none: %s, declared: %s, %s", (restartGuard, declared) => {
-    expect(silenceMs({ declared }, [30_000], { ...TERMS, restartGuard })).toBe(0);
+    expect(quarantineOf(declared, 30_000, { ...TERMS, restartGuard })).toBe(0);
   });
 });
 
-describe("the silence while nobody knows what a memory forgot (G3)", () => {
+describe("the quarantine while no client knows what an incarnation forgot (G3)", () => {
   const forAll = quarantineMs(TERMS.maxTtlMs, TERMS);
   const { quarantineTtlMs } = TERMS;
 
   test.each<[GuardTerms["restartGuard"], boolean, number, number, string]>([
-    ["strict", false, 3, forAll, "for the longest ttl that anybody may have been granted"],
+    ["strict", false, 3, forAll, "for the longest ttl that any client may have been granted"],
     ["strict", true, 3, 0, "it is known"],
-    ["strict", false, 1, 0, "the only node: there is nobody to be asked"],
+    ["strict", false, 1, 0, "the only node: there is no other marker to read"],
     ["strict", false, 2, forAll, "two nodes: the other one may know of a longer ttl"],
     ["first-use", false, 3, 0, "the ttl of the option is all that is waited for"],
     ["trust", false, 3, 0, "nothing is ever waited for"],
   ])("%s, known: %s, %d nodes: %d ms, %s", (restartGuard, isKnown, nodes, expected) => {
-    expect(silenceUntilKnownMs(isKnown, nodes, { ...TERMS, restartGuard })).toBe(expected);
+    expect(provisionalQuarantineMs(isKnown, nodes, { ...TERMS, restartGuard })).toBe(expected);
     expect(forAll).toBeGreaterThan(quarantineTtlMs);
   });
 
   test("counts locks for longer than a day as locks for a day", () => {
     const terms = { ...TERMS, maxTtlMs: 30 * QUARANTINE_TTL_MS_MAX };
-    expect(silenceUntilKnownMs(false, 3, terms)).toBe(quarantineMs(QUARANTINE_TTL_MS_MAX, TERMS));
+    expect(provisionalQuarantineMs(false, 3, terms)).toBe(quarantineMs(QUARANTINE_TTL_MS_MAX, TERMS));
   });
 });
 
@@ -183,9 +183,9 @@ describe("the largest ttl that may be outstanding (N3)", () => {
   );
 });
 
-describe("the largest ttl of what a memory forgot counts (N3, G3)", () => {
+describe("the largest ttl of what an incarnation forgot counts (N3, G3)", () => {
   test.each<[number | undefined, number, number, number, string]>([
-    [undefined, 5_000, 1_000, 5_000, "nobody knows what it forgot: its own notes alone"],
+    [undefined, 5_000, 1_000, 5_000, "no client knows what it forgot: its own notes alone"],
     [0, 5_000, 1_000, 5_000, "it forgot nothing"],
     [60_000, 5_000, 1_000, 60_000, "what it forgot may be outstanding, and is longer"],
     [3_000, 5_000, 1_000, 5_000, "and is shorter than its own"],
@@ -198,7 +198,7 @@ describe("the largest ttl of what a memory forgot counts (N3, G3)", () => {
   });
 });
 
-describe("until when a memory may vote without a sign of life (G7)", () => {
+describe("until when an incarnation may vote without a sign of life (G7)", () => {
   test.each<[number, number, number, string]>([
     [0, 1_000, 1_000, "the contact was noted just now"],
     [300, 1_000, 700, "a contact of 300 ms ago: so much less is left"],
@@ -208,13 +208,13 @@ describe("until when a memory may vote without a sign of life (G7)", () => {
   ])("contact %d ms ago, stale after %d ms: %d ms after the question, %s", (agoMs, staleAfterMs, afterMs) => {
     const askedAt = 50_000;
     const contactUs = NODE_US - 1_000 * agoMs;
-    const until = votesUntil({ nodeUs: NODE_US, askedAt }, { contactUs }, { staleAfterMs });
+    const until = votesUntil(serverWith({}, { askedAt }), { ...MARKER, contactUs }, staleAfterMs);
     expect(until).toBe(askedAt + afterMs);
   });
 
   test("for ever where silence is no loss", () => {
-    const long = { contactUs: NODE_US - 1e12 };
-    expect(votesUntil({ nodeUs: NODE_US, askedAt: 0 }, long, { staleAfterMs: 0 })).toBe(Infinity);
+    const long = { ...MARKER, contactUs: NODE_US - 1e12 };
+    expect(votesUntil(serverWith({}), long, 0)).toBe(Infinity);
   });
 });
 

@@ -1,8 +1,8 @@
-/** What one client knows at first hand of the memories behind a name. Instants are ms, node times µs. */
+/** What one client knows at first hand of the incarnations behind a name. Instants are ms, node times µs. */
 import { describe, expect, test } from "vitest";
 
 import type { Marker } from "../../../src/node/lock-node.ts";
-import { MemoryWatch } from "../../../src/fleet/memory-watch.ts";
+import { IncarnationWatch } from "../../../src/fleet/incarnation-watch.ts";
 
 /** The node's time at instant 0. */
 const NODE_US = 1_800_000_000_000_000;
@@ -22,27 +22,27 @@ function marker(sinceUs: number, incarnation = "run:replication"): Marker {
 }
 
 function met(runId: string, incarnation: string | undefined, askedAt: number, turnUs = 0) {
-  const memory = incarnation === undefined ? undefined : { ...marker(0, incarnation), turnUs };
-  return { runId, marker: memory, askedAt };
+  const stored = incarnation === undefined ? undefined : { ...marker(0, incarnation), turnUs };
+  return { runId, marker: stored, askedAt };
 }
 
 describe("G6: another server under the same name", () => {
-  test("a memory must have begun after the other one was heard last", () => {
-    const watch = new MemoryWatch();
+  test("an incarnation must have begun after the other one was heard last", () => {
+    const watch = new IncarnationWatch();
     watch.meet(met("A", undefined, 0));
     expect(watch.notBeforeUs(nodeUs(0), 0)).toBe(0);
     watch.meet(met("B", undefined, 100));
-    Object.assign(watch, { askedAt: 240, heardAt: 250 });
+    watch.heard(240, 250);
     watch.meet(met("A", undefined, 400));
     expect(watch.notBeforeUs(nodeUs(400), 400)).toBe(nodeUs(250));
     expect(watch.notBeforeUs(nodeUs(500), 500)).toBe(nodeUs(250));
   });
 
-  test("another memory of the same server must have begun after the first one was asked last", () => {
-    const watch = new MemoryWatch();
+  test("another incarnation of the same server must have begun after the first one was asked last", () => {
+    const watch = new IncarnationWatch();
     watch.meet(met("A", "one", 0));
     watch.accept(marker(nodeUs(-9_000), "one"), nodeUs(0), 0, 0);
-    Object.assign(watch, { askedAt: 240, heardAt: 250 });
+    watch.heard(240, 250);
     watch.meet(met("A", "one", 300));
     expect(watch.notBeforeUs(nodeUs(300), 300)).toBe(0);
     watch.meet(met("A", undefined, 350));
@@ -51,8 +51,8 @@ describe("G6: another server under the same name", () => {
     expect(watch.notBeforeUs(nodeUs(400), 400)).toBe(nodeUs(350));
   });
 
-  test("a memory that took over the notes of the one before has its locks, too", () => {
-    const watch = new MemoryWatch();
+  test("an incarnation that took over the notes of the one before has its locks, too", () => {
+    const watch = new IncarnationWatch();
     watch.meet(met("A", "one", 0, 7_000));
     watch.accept(marker(nodeUs(0), "one"), nodeUs(0), 0, 0);
     watch.meet(met("A", "two", 400, 7_000));
@@ -61,16 +61,16 @@ describe("G6: another server under the same name", () => {
     expect(watch.notBeforeUs(nodeUs(500), 500)).toBe(nodeUs(400));
   });
 
-  test("two memories without such notes need not have the same locks", () => {
-    const watch = new MemoryWatch();
+  test("two incarnations without such notes need not have the same locks", () => {
+    const watch = new IncarnationWatch();
     watch.meet(met("A", "one", 0));
     watch.accept(marker(nodeUs(0), "one"), nodeUs(0), 0, 0);
     watch.meet(met("A", "two", 400));
     expect(watch.notBeforeUs(nodeUs(400), 400)).toBe(nodeUs(0));
   });
 
-  test("is judged once: a clock that is corrected later makes no memory too old", () => {
-    const watch = new MemoryWatch();
+  test("is judged once: a clock that is corrected later makes no incarnation too old", () => {
+    const watch = new IncarnationWatch();
     watch.meet(met("A", undefined, 0));
     watch.meet(met("B", undefined, 100));
     watch.accept(marker(nodeUs(90)), nodeUs(100), 100, 100);
@@ -80,67 +80,67 @@ describe("G6: another server under the same name", () => {
   });
 });
 
-describe("G8: a node's clock that leaps ahead during a quarantine", () => {
-  function watched(): MemoryWatch {
-    const watch = new MemoryWatch();
+describe("G8: a node's clock that jumps ahead during a quarantine", () => {
+  function watched(): IncarnationWatch {
+    const watch = new IncarnationWatch();
     watch.meet(met("A", undefined, 0));
     watch.accept(marker(nodeUs(-500)), nodeUs(0), 0, 0);
-    watch.silenceMs(10_000, 0);
+    watch.quarantineMs(10_000, 0);
     return watch;
   }
   const hourAhead = nodeUs(2_000) + 3_600_000_000;
 
-  test("makes no memory older than this client has seen it grow", () => {
+  test("makes no incarnation older than this client has seen it grow", () => {
     const watch = watched();
     expect(watch.oldEnoughAt(10_000)).toBe(9_500);
     expect(watch.youngSinceUs(marker(nodeUs(-500)), nodeUs(2_000), 2_000, 0.01)).toBe(0);
     expect(watch.youngSinceUs(marker(nodeUs(-500)), hourAhead, 2_000, 0.01)).toBe(hourAhead - 2_500_000);
   });
 
-  test("is none where the answer was read late: the memory may be as old as if it had been given at once", () => {
-    const watch = new MemoryWatch();
+  test("is none where the answer was read late: the incarnation may be as old as if it had been given at once", () => {
+    const watch = new IncarnationWatch();
     watch.accept(marker(nodeUs(-500)), nodeUs(0), 0, 3_000);
     expect(watch.youngSinceUs(marker(nodeUs(-500)), nodeUs(3_000), 3_000, 0.01)).toBe(0);
     expect(watch.oldEnoughAt(10_000)).toBe(12_500);
   });
 
-  test("does not matter once it is old enough, nor for a memory that was admitted anew", () => {
+  test("does not matter once it is old enough, nor for an incarnation that was admitted anew", () => {
     const watch = watched();
     expect(watch.youngSinceUs(marker(nodeUs(1_000)), hourAhead, 2_000, 0.01)).toBe(0);
-    watch.endSilence();
+    watch.hasLeftQuarantine = true;
     expect(watch.youngSinceUs(marker(nodeUs(-500)), hourAhead, 2_000, 0.01)).toBe(0);
   });
 
-  test("a memory that lies in the future is as young as can be", () => {
-    const watch = new MemoryWatch();
+  test("an incarnation that lies in the future is as young as can be", () => {
+    const watch = new IncarnationWatch();
     watch.accept(marker(nodeUs(60_000)), nodeUs(0), 0, 0);
     expect(watch.oldEnoughAt(1_000)).toBe(1_000);
   });
 });
 
-describe("N2: how old a memory must be", () => {
+describe("N2: how old an incarnation must be", () => {
   test("the most that was asked for, until it was that old once", () => {
-    const watch = new MemoryWatch();
+    const watch = new IncarnationWatch();
     watch.accept(marker(nodeUs(0)), nodeUs(0), 0, 0);
-    expect([10, 60, 20].map((wanted) => watch.silenceMs(wanted, 0))).toEqual([10, 60, 60]);
-    watch.endSilence();
-    expect(watch.silenceMs(1_000, 0)).toBe(60);
+    expect([10, 60, 20].map((wanted) => watch.quarantineMs(wanted, 0))).toEqual([10, 60, 60]);
+    watch.hasLeftQuarantine = true;
+    expect(watch.quarantineMs(1_000, 0)).toBe(60);
   });
 
   test("more until all is known that it may have forgotten", () => {
-    const watch = new MemoryWatch();
+    const watch = new IncarnationWatch();
     watch.accept(marker(nodeUs(0)), nodeUs(0), 3, 5);
-    expect(watch.silenceMs(10, 100)).toBe(100);
-    expect([2, 4, 5, 6].map((askedAt) => watch.isSince(askedAt, 0))).toEqual([false, false, true, true]);
-    // A request that was granted before may still be on its way to the others, for so long.
-    expect([204, 205].map((askedAt) => watch.isSince(askedAt, 100))).toEqual([false, true]);
-    expect(watch.silenceMs(20, 0)).toBe(20);
-    watch.endSilence();
-    expect(watch.silenceMs(10, 100)).toBe(20);
+    expect(watch.quarantineMs(10, 100)).toBe(100);
+    expect([2, 4, 5, 6].map((askedAt) => watch.isSettled(askedAt, 0))).toEqual([false, false, true, true]);
+    // A request that was granted before may still be on its way to the other nodes for 2 W.
+    expect([204, 205].map((askedAt) => watch.isSettled(askedAt, 100))).toEqual([false, true]);
+    expect(watch.quarantineMs(20, 0)).toBe(20);
+    watch.hasLeftQuarantine = true;
+    expect(watch.quarantineMs(10, 100)).toBe(20);
   });
 
-  test("what earlier memories had noted, until it cannot be outstanding", () => {
-    const watch = new MemoryWatch();
+  test("what earlier incarnations had noted, until it cannot be outstanding", () => {
+    const watch = new IncarnationWatch();
     watch.note(marker(1, "first"), 1_000, 0);
     watch.note(marker(1, "first"), 50, 10);
     expect(watch.formerTtlMs(10)).toBe(0);
@@ -152,12 +152,12 @@ describe("N2: how old a memory must be", () => {
     expect([1_129, 1_130].map((at) => watch.formerTtlMs(at))).toEqual([30, 0]);
   });
 
-  test("another memory starts over", () => {
-    const watch = new MemoryWatch();
+  test("another incarnation starts over", () => {
+    const watch = new IncarnationWatch();
     watch.accept(marker(nodeUs(0)), nodeUs(0), 0, 0);
-    watch.silenceMs(60, 0);
-    watch.endSilence();
+    watch.quarantineMs(60, 0);
+    watch.hasLeftQuarantine = true;
     watch.accept(marker(nodeUs(500)), nodeUs(500), 500, 500);
-    expect(watch.silenceMs(10, 0)).toBe(10);
+    expect(watch.quarantineMs(10, 0)).toBe(10);
   });
 });

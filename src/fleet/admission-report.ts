@@ -1,0 +1,73 @@
+/** The restart guard's events, and its explanations of why a node may not vote. */
+import { ConfigError } from "../errors.ts";
+import type { Events } from "../events.ts";
+import { otherVersionDetail } from "../node/marker-text.ts";
+import { clockDetail } from "../protocol/report.ts";
+import type { GuardTerms } from "./admission-rules.ts";
+import type { AdmissionContext, AdmissionListener, GuardedNode } from "./admission.ts";
+
+export interface AdmissionReport extends AdmissionListener {
+  /** G2: the error for two addresses that have led to one server since the first contact. */
+  misconfigured(): ConfigError | undefined;
+}
+
+export function admissionReport(
+  context: AdmissionContext,
+  events: Events,
+  settled: () => void,
+): AdmissionReport {
+  const { nodes, terms, nodeTime } = context;
+  const own = guardWords(terms, nodes.length);
+  const duplicates = new Set<GuardedNode>();
+  const reportedOptions = new Map<string, string>();
+  return {
+    options: own,
+    settled,
+    clockRead: ({ name, index }) =>
+      events.emit(() => ({ type: "node-clock", node: name, skewMs: nodeTime.skewMs(index) ?? 0 })),
+    clockDisagrees: (node) => disagreement(node, context),
+    admitted({ name }, { options }) {
+      // Release af0970db appends its lists of nodes.
+      const [others = ""] = options.split(" lists=", 1);
+      if (others === "" || others === own || reportedOptions.get(name) === others) return;
+      reportedOptions.set(name, others);
+      events.emit(() => ({ type: "mixed-options", node: name, own, others }));
+    },
+    duplicate(node, first, runId) {
+      if (node.status.kind === "connecting") duplicates.add(node);
+      return `it is the same server as ${first.name} (run_id ${runId}), which has its vote under that name`;
+    },
+    refused(reply, tauUs) {
+      if (reply.kind === "faulted") return `not admitted: ${reply.detail}`;
+      if (reply.kind === "other-version") return `not admitted: ${otherVersionDetail(reply.version)}`;
+      if (reply.kind === "other-incarnation")
+        return "not admitted: the server was restarted, promoted or replaced while it was asked";
+      return `not admitted: ${clockDetail((reply.nowUs - tauUs) / 1_000, terms.clockWindowMs)}`;
+    },
+    misconfigured() {
+      for (const node of duplicates) {
+        const { status } = node;
+        if (status.kind === "excluded")
+          return new ConfigError(`nodes: ${node.name}: ${status.detail}; a quorum needs independent servers`);
+        duplicates.delete(node);
+      }
+      return undefined;
+    },
+  };
+}
+
+function disagreement({ index }: GuardedNode, { nodes, terms, nodeTime, clock }: AdmissionContext): string {
+  const known = nodeTime.known(clock.now());
+  const rule = `the clocks of ${terms.quorum} nodes, its own among them, must agree within ${terms.clockWindowMs} ms`;
+  if (known < terms.quorum)
+    return `not admitted yet: ${rule}, and only ${known} of ${nodes.length} ${known === 1 ? "is" : "are"} known`;
+  const agreeing = nodeTime.agreeing(index, terms.clockWindowMs, clock.now());
+  const skewMs = Math.round(nodeTime.skewMs(index) ?? 0);
+  return `not admitted: ${rule}, and ${agreeing} of ${known} ${agreeing === 1 ? "does" : "do"} (its own is ${skewMs} ms from their median)`;
+}
+
+/** The options on which all clients of a node should agree, as stored in its marker. */
+export function guardWords(terms: GuardTerms, nodes: number): string {
+  const { restartGuard, clockWindowMs, quarantineTtlMs } = terms;
+  return `restartGuard=${restartGuard} clockWindowMs=${clockWindowMs} quarantineTtlMs=${quarantineTtlMs} nodes=${nodes}`;
+}

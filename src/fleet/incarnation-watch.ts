@@ -1,0 +1,127 @@
+/**
+ * What this client has itself seen of the incarnations at one address (G3, G6, G8). A marker alone can overstate an
+ * incarnation's age: the node's clock may jump, and the address may have led to another server in between.
+ */
+import type { Instant } from "../clock/clock.ts";
+import type { Marker } from "../node/lock-node.ts";
+import type { ServerInfo } from "./server-info.ts";
+
+/** The first reading of a marker: the incarnation was `ageMs` old at some instant between request and reply. */
+interface Accepted extends Pick<Marker, "incarnation" | "sinceUs"> {
+  readonly askedAt: Instant;
+  readonly readAt: Instant;
+  readonly ageMs: number;
+}
+
+/** A lock of `ttlMs` may be outstanding until `until`. */
+interface Noted {
+  readonly incarnation: string;
+  readonly ttlMs: number;
+  readonly until: Instant;
+}
+
+/** G8: a smaller value mistakes pauses for clock jumps; a larger one lets a jump cut more off a quarantine. */
+const JUMP_MS_MIN = 1_000;
+
+export class IncarnationWatch {
+  /** Every lock granted before the current incarnation has expired. */
+  hasLeftQuarantine = false;
+  #runId: string | undefined;
+  #askedAt: Instant = -Infinity;
+  #heardAt: Instant = -Infinity;
+  /** When another server or incarnation last replied at this address. */
+  #otherHeardAt: Instant = -Infinity;
+  #accepted: Accepted | undefined;
+  #turnUs = 0;
+  #quarantineMs = 0;
+  #noted: Noted | undefined;
+  #notedBefore: Noted | undefined;
+
+  get incarnation(): string | undefined {
+    return this.#accepted?.incarnation;
+  }
+
+  /** Call with every vote. */
+  heard(askedAt: Instant, at: Instant): void {
+    this.#heardAt = at;
+    if (askedAt > this.#askedAt) this.#askedAt = askedAt;
+  }
+
+  /** Call with every reading of the server's identity or marker. */
+  meet({ runId, marker, askedAt }: Pick<ServerInfo, "runId" | "marker" | "askedAt">): void {
+    if (this.#runId !== runId) {
+      this.#otherHeardAt = this.#heardAt;
+      this.#accepted = undefined;
+    } else if (marker !== undefined && this.#isUnrelated(marker)) this.#otherHeardAt = this.#askedAt;
+    this.#runId = runId;
+    this.#heardAt = askedAt;
+    this.#askedAt = askedAt;
+    if (marker !== undefined) this.#turnUs = marker.turnUs;
+  }
+
+  /** After SWAPDB, for example. A successor (A2) keeps the locks and `turnUs`, to the µs. */
+  #isUnrelated({ incarnation, turnUs }: Marker): boolean {
+    const isSuccessor = turnUs > 0 && turnUs === this.#turnUs;
+    return this.#accepted !== undefined && incarnation !== this.incarnation && !isSuccessor;
+  }
+
+  /** Accepts that no other incarnation has voted at this address since this one began. */
+  accept({ incarnation, sinceUs }: Marker, nowUs: number, askedAt: Instant, readAt: Instant): void {
+    // G6 is decided once: after a clock correction, the incarnation would look too old.
+    this.#otherHeardAt = -Infinity;
+    if (this.#accepted?.incarnation === incarnation && this.#accepted.sinceUs === sinceUs) return;
+    this.#accepted = { incarnation, sinceUs, askedAt, readAt, ageMs: Math.max(0, (nowUs - sinceUs) / 1_000) };
+    this.#quarantineMs = 0;
+    this.hasLeftQuarantine = false;
+  }
+
+  /** G6: an incarnation older than this node time may lack another one's grants; 0 if no other was seen. */
+  notBeforeUs(nowUs: number, at: Instant): number {
+    return Math.max(0, Math.ceil(nowUs - (at - this.#otherHeardAt) * 1_000));
+  }
+
+  /** G8: the earliest start of the incarnation by this client's clock; 0 unless the node's clock jumped ahead. */
+  youngSinceUs({ incarnation, sinceUs }: Marker, nowUs: number, at: Instant, driftFactor: number): number {
+    const known = this.#accepted;
+    if (this.hasLeftQuarantine || known?.incarnation !== incarnation || known.sinceUs !== sinceUs) return 0;
+    // Counted from the request, since the reply may have been read late.
+    const ageMs = known.ageMs + (at - known.askedAt);
+    const jumpMs = (nowUs - sinceUs) / 1_000 - ageMs;
+    return jumpMs > JUMP_MS_MIN + driftFactor * ageMs ? Math.floor(nowUs - ageMs * 1_000) : 0;
+  }
+
+  /** N2: the largest `wantedMs` so far, frozen once the quarantine has ended. `provisionalMs` is not remembered. */
+  quarantineMs(wantedMs: number, provisionalMs: number): number {
+    if (this.hasLeftQuarantine) return this.#quarantineMs;
+    this.#quarantineMs = Math.max(this.#quarantineMs, wantedMs);
+    return Math.max(this.#quarantineMs, provisionalMs);
+  }
+
+  oldEnoughAt(ageMs: number): Instant {
+    return this.#accepted === undefined ? Infinity : this.#accepted.readAt + ageMs - this.#accepted.ageMs;
+  }
+
+  /** G3: by this instant, other nodes have noted or will refuse (N8) every request that an earlier incarnation granted. */
+  isSettled(at: Instant, clockWindowMs: number): boolean {
+    return this.#accepted !== undefined && at >= this.#accepted.readAt + 2 * clockWindowMs;
+  }
+
+  /** N3: remembers a marker's ttl beyond its incarnation, since no other node may have noted it. */
+  note({ incarnation }: Marker, ttlMs: number, at: Instant): void {
+    if (this.#noted !== undefined && this.#noted.incarnation !== incarnation) {
+      this.#notedBefore = covering(this.#notedBefore, this.#noted, at);
+      this.#noted = undefined;
+    }
+    this.#noted = covering(this.#noted, { incarnation, ttlMs, until: at + ttlMs }, at);
+  }
+
+  /** G3: the longest ttl of earlier incarnations that may still be outstanding. */
+  formerTtlMs(at: Instant): number {
+    return this.#notedBefore !== undefined && at < this.#notedBefore.until ? this.#notedBefore.ttlMs : 0;
+  }
+}
+
+function covering(old: Noted | undefined, next: Noted, at: Instant): Noted {
+  if (old === undefined || at >= old.until) return next;
+  return { ...next, ttlMs: Math.max(old.ttlMs, next.ttlMs), until: Math.max(old.until, next.until) };
+}
