@@ -6,7 +6,7 @@ body:
     id: case
     attributes:
       label: What do you want to do?
-      description: Say what your program does, and not only which option you would like. Then we may find a way that exists already.
+      description: Describe your use case as well as the feature. There may already be a way to do it.
     validations:
       required: true
   - type: textarea

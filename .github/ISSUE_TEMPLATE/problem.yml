@@ -1,5 +1,5 @@
 name: Something does not work
-description: A lock cannot be taken, is lost, or an error says something strange.
+description: You can't acquire a lock, you lose one, or an error is unclear.
 labels: [bug]
 body:
   - type: markdown
@@ -7,7 +7,7 @@ body:
       value: |
         Thank you. Please look at [Troubleshooting](../blob/main/docs/troubleshooting.md) first: it explains every error by its code.
 
-        **Two programs hold one lock?** Then please do not write here. Use the private form that [SECURITY.md](../blob/main/SECURITY.md) names.
+        **Two programs hold one lock?** Please report that [privately](../blob/main/SECURITY.md).
   - type: textarea
     id: happened
     attributes:
@@ -18,7 +18,7 @@ body:
   - type: textarea
     id: error
     attributes:
-      label: The whole message of the error
+      label: The full error message
       description: It has a line for each server, and ends with a code. It has no passwords.
       render: text
   - type: textarea
@@ -26,7 +26,7 @@ body:
     attributes:
       label: What does `npx holdfast doctor --json` say?
       description: |
-        Give the command the same servers as your program: `--nodes redis://…,redis://…`, or `HOLDFAST_NODES`. It takes a small lock of its own and gives it back. Its answer has the addresses of your servers, and no passwords. You may change the addresses.
+        Give the command the same servers as your program: `--nodes redis://…,redis://…`, or `HOLDFAST_NODES`. It briefly takes a test lock. The output includes server addresses, which you may redact, but never passwords.
       render: json
     validations:
       required: true

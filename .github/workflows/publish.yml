@@ -1,5 +1,5 @@
-# Publishes what a release tag names, by trusted publishing: the registry believes this workflow and no token, and shows from which commit and
-# by which run the package was made (provenance). The package's page has to name this workflow as its publisher, once.
+# Publishes a release tag with provenance, using trusted publishing instead of a token. The package's settings
+# must list this workflow as its publisher.
 name: publish
 on:
   release:
