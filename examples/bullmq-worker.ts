@@ -1,30 +1,29 @@
 /**
- * BullMQ: jobs of one customer run one after the other, whichever worker takes them. A job that finds its customer busy goes back into the queue for a
- * moment, so that its worker can do the job of another customer.
+ * BullMQ: runs each customer's jobs one at a time. A job whose customer is locked is postponed, which frees
+ * the worker for other customers.
  */
-import { DelayedError, type Job, Queue, Worker } from "bullmq";
+import { DelayedError, type Job, Worker } from "bullmq";
 
 import { createLocker, loadConfig } from "holdfast";
 
 const connection = { url: (process.env["HOLDFAST_NODES"] ?? "redis://localhost:6379").split(",")[0] ?? "" };
 const locker = createLocker(loadConfig());
 
-async function oneForEachCustomer(
-  job: Job<{ customer: string; invoice: number }>,
-  token?: string,
-): Promise<void> {
+async function processJob(job: Job<{ customer: string; invoice: number }>, token?: string): Promise<void> {
   const lease = await locker.tryAcquire(`customer:${job.data.customer}`, { autoExtend: true });
   if (lease === undefined) {
     await job.moveToDelayed(Date.now() + 50, token);
-    throw new DelayedError(); // Tells BullMQ that the job has not failed.
+    throw new DelayedError(); // Postponed, not failed.
   }
   await using _ = lease;
-  await pay(job.data.invoice); // BullMQ can start a job twice: docs/once.md has a payment that bears it.
+  await pay(job.data.invoice); // Must be idempotent: BullMQ can start a job twice.
 }
 
-const worker = new Worker("charges", oneForEachCustomer, { connection, concurrency: 4 });
+const worker = new Worker("charges", processJob, { connection, concurrency: 4 });
 
-// From here on: a second worker, and twelve jobs, two for each invoice. The payment is one without a database.
+// From here on: a second worker, and twelve jobs, two for each invoice. The payment is a stub.
+import { Queue } from "bullmq";
+
 const atWork = new Set<string>();
 const charged = new Set<number>();
 let [most, charges] = [0, 0];
@@ -39,7 +38,7 @@ async function pay(invoice: number): Promise<void> {
   atWork.delete(customer);
 }
 const customerOf = (invoice: number) => (invoice % 2 === 0 ? "anna" : "ben");
-const second = new Worker("charges", oneForEachCustomer, { connection, concurrency: 4 });
+const second = new Worker("charges", processJob, { connection, concurrency: 4 });
 const queue = new Queue("charges", { connection });
 const invoices = Array.from({ length: 12 }, (_, index) => index % 6);
 await queue.addBulk(

@@ -1,4 +1,4 @@
-/** A thousand requests miss the cache at once: one of them calculates, and the others wait for its value. */
+/** Many requests miss the cache at once. One computes the value while the others wait. */
 import { Redis } from "ioredis";
 
 import { createLocker, loadConfig } from "holdfast";
@@ -31,7 +31,7 @@ async function askSupplier(article: string, { aborted }: AbortSignal): Promise<s
 if (cluster.isPrimary) {
   cluster.setupPrimary({ exec: fileURLToPath(import.meta.url) });
   const shops = Array.from({ length: 4 }, () => cluster.fork());
-  await Promise.all(shops.map((shop) => once(shop, "message"))); // All are there.
+  await Promise.all(shops.map((shop) => once(shop, "message"))); // All have started.
   const ended = shops.map(async (shop) => {
     shop.send("go");
     return ((await once(shop, "message")) as [number])[0];

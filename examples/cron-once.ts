@@ -1,10 +1,10 @@
-/** A cron job that starts on every machine and runs on one: with croner here, and the same with any other timer. */
+/** Runs a scheduled job on only one machine. This uses croner, but any timer works. */
 import { Cron } from "croner";
 
 import { createLocker, loadConfig } from "holdfast";
 
 const locker = createLocker(loadConfig());
-const options = { catch: (error: unknown) => console.error(error) }; // Too few servers answered: no report.
+const options = { catch: (error: unknown) => console.error(error) }; // An outage skips the run.
 const job = new Cron("*/2 * * * * *", options, async () => {
   await locker.oncePer(2_000, "report", makeReport);
 });
@@ -13,7 +13,7 @@ const job = new Cron("*/2 * * * * *", options, async () => {
 import cluster from "node:cluster";
 import { fileURLToPath } from "node:url";
 
-/** Their fences: times, in µs. */
+/** The fence of each report, which is a time in µs. */
 const reports: number[] = [];
 function makeReport({ fence }: { readonly fence: number }): void {
   if (cluster.isPrimary) reports.push(fence);

@@ -1,26 +1,29 @@
 /**
- * Express: a handler that runs under a lock. Whoever comes second gets the answer 409 at once. This is a handler and not a middleware with `next`, since
- * the lock must end with the work, and not with the response: the work of a client that hangs up goes on.
+ * Express: responds with 409 while another request holds the lock. Middleware would release the lock when
+ * the client disconnects, while the work is still running.
  */
 import express from "express";
 
-import { createLocker, type Lease, loadConfig } from "holdfast";
+import { createLocker, loadConfig } from "holdfast";
 
 const locker = createLocker(loadConfig());
 const app = express();
 
 app.post("/invoices/:id/charge", async ({ params }, response) => {
-  const attempt = await locker.attempt(`invoice:${params.id}`, { autoExtend: true });
-  if (attempt.outcome === "unknown") return void response.sendStatus(503); // No quorum of the servers answers.
+  const id = Number(params.id);
+  const attempt = await locker.attempt(`invoice:${id}`, { autoExtend: true });
+  if (attempt.outcome === "unknown") return void response.sendStatus(503);
   if (attempt.outcome === "held") {
     const seconds = Math.ceil(attempt.remainingMs / 1_000);
     return void response.set("retry-after", `${seconds}`).sendStatus(409);
   }
   await using lease = attempt.lease;
-  response.json(await chargeOnce(Number(params.id), lease)); // The payment of docs/once.md, or your own work.
+  response.json(await chargeOnce(id, lease));
 });
 
-// From here on: a server, two requests at once, and one later. The payment is one without a database.
+// From here on: a server, two requests at once, and one later. The payment is a stub.
+import type { Lease } from "holdfast";
+
 const charged = new Set<number>();
 async function chargeOnce(id: number, _: Lease): Promise<string> {
   if (charged.has(id)) return "charged before";

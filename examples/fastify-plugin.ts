@@ -1,20 +1,20 @@
-/**
- * Fastify: a plugin that gives routes a locker, closes it at the end, and turns the errors of locks into answers. The lock ends with the promise of the
- * handler, not with the response: the work of a client that hangs up goes on, and so does its lock.
- */
+/** Fastify: the lock lasts until the work ends, even if the client disconnects. */
 import fastify from "fastify";
 
-import { type Lease, loadConfig } from "holdfast";
+import { loadConfig } from "holdfast";
 import { holdfast } from "holdfast/fastify";
 
 const app = fastify();
 await app.register(holdfast, loadConfig());
 
-app.post<{ Params: { id: string } }>("/invoices/:id/charge", ({ params }) =>
-  app.locker.using(`invoice:${params.id}`, { waitMs: 0 }, (lease) => chargeOnce(Number(params.id), lease)),
-);
+app.post<{ Params: { id: string } }>("/invoices/:id/charge", ({ params }) => {
+  const id = Number(params.id);
+  return app.locker.using(`invoice:${id}`, { waitMs: 0 }, (lease) => chargeOnce(id, lease));
+});
 
-// From here on: a second route, which waits for the lock, and two requests at once for each of them. The payment is one without a database.
+// From here on: a second route, which waits for the lock, and two requests at once for each of them. The payment is a stub.
+import type { Lease } from "holdfast";
+
 const charged = new Set<number>();
 async function chargeOnce(id: number, _: Lease): Promise<string> {
   if (charged.has(id)) return "charged before";

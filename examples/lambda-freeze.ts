@@ -1,14 +1,14 @@
 /**
- * AWS Lambda stops the process of a function between two calls, and may wake it up minutes later. The locker stands outside the handler, so that its
- * connections serve many calls. Each lock is given back before the handler ends: a process that stands still holds no lock for long.
+ * AWS Lambda freezes the process between invocations. The locker lives outside the handler so that its
+ * connections are reused.
  */
 import { createLocker, type Lease, loadConfig } from "holdfast";
 
 const locker = createLocker(loadConfig());
 
 export async function handler({ invoice }: { readonly invoice: number }): Promise<string> {
-  // The handler answers when the work is done and the lock is given back: nothing goes on behind its answer.
-  return locker.using(`invoice:${invoice}`, (lease) => chargeOnce(invoice, lease)); // The payment of docs/once.md.
+  // Returning the promise releases the lock before the freeze.
+  return locker.using(`invoice:${invoice}`, (lease) => chargeOnce(invoice, lease)); // See docs/once.md.
 }
 
 // From here on: this program starts itself as the function, stops it with SIGSTOP, and wakes it up with SIGCONT.
@@ -26,7 +26,7 @@ if (process.send === undefined) {
   });
   await once(child, "message"); // The function holds a lock, against the advice above.
   child.kill("SIGSTOP");
-  const next = await locker.acquire("left-behind", { waitMs: 30_000 }); // Free when its ttl is over.
+  const next = await locker.acquire("left-behind", { waitMs: 30_000 }); // Waits for the TTL.
   child.kill("SIGCONT");
   child.send({ fence: next.fence });
   await once(child, "exit");

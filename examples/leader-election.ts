@@ -1,9 +1,9 @@
-/** One leader at a time. Each candidate waits until there is no leader, and leads until its signal aborts. Here it resigns soon, for the example. */
+/** Elects one leader at a time. A real leader works until its signal aborts; these resign after 50 ms. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { createLocker, loadConfig } from "holdfast";
 
-const end = new AbortController(); // In your program: abort it at SIGTERM.
+const end = new AbortController(); // Abort this on SIGTERM.
 const terms: { name: string; term: number }[] = [];
 
 async function stand(name: string): Promise<void> {
@@ -14,7 +14,7 @@ async function stand(name: string): Promise<void> {
       "scheduler",
       async ({ term, signal }) => {
         terms.push({ name, term });
-        await sleep(50, undefined, { signal }); // Here a real leader works, and sends `term` with every write.
+        await sleep(50, undefined, { signal }); // Work here, and send `term` with every write.
         if (terms.length === 6) end.abort();
       },
       options,

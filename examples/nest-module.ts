@@ -4,17 +4,17 @@ import "reflect-metadata";
 import { Injectable, Module } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
 
-import { type Lease, loadConfig } from "holdfast";
+import { loadConfig } from "holdfast";
 import { currentLease, HoldfastModule, Locked, OncePer } from "holdfast/nestjs";
 
 @Injectable()
 class Invoices {
   @Locked((id: number) => `invoice:${id}`, { waitMs: 30_000 })
   async charge(id: number): Promise<string> {
-    return chargeOnce(id, currentLease()!); // The payment of docs/once.md, or your own work.
+    return chargeOnce(id, currentLease()!);
   }
 
-  @OncePer("day") // Above it, of @nestjs/schedule: @Cron("0 3 * * *")
+  @OncePer("day") // Put your @Cron decorator above this one.
   async remind(): Promise<string> {
     return "reminded";
   }
@@ -24,9 +24,11 @@ class Invoices {
 class AppModule {}
 
 const app = await NestFactory.createApplicationContext(AppModule, { logger: ["error"] });
-app.enableShutdownHooks(); // SIGTERM then closes the application, and the application closes the locker.
+app.enableShutdownHooks(); // Closes the locker on SIGTERM.
 
 // From here on: two processes, with five calls for an invoice and one reminder each.
+import type { Lease } from "holdfast";
+
 import cluster from "node:cluster";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";

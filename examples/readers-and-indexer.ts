@@ -1,10 +1,10 @@
 /**
- * Many processes search an index, and sometimes one of them builds the index anew. The searches share the lock. The indexer has the lock alone while
- * it writes, and checks its work as a reader: no other client can write in between, and the searches go on already.
+ * Searches share the lock. The indexer writes under an exclusive lock, then downgrades it, so searches resume
+ * while it verifies its work.
  */
 import { createLocker, loadConfig } from "holdfast";
 
-/** In your program: files, or a table. Between the two parts of a change, the index makes no sense. */
+/** Stands in for files or a table. It is inconsistent halfway through an update. */
 const index = { version: 1, pages: 1 };
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -13,7 +13,7 @@ const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 const searchers = Array.from({ length: 3 }, () => createLocker(loadConfig()));
 const indexer = createLocker(loadConfig());
 
-let [searches, nonsense, isDone] = [0, 0, false];
+let [searches, tornReads, isDone] = [0, 0, false];
 
 async function search(locker: (typeof searchers)[number]): Promise<void> {
   while (!isDone) {
@@ -21,7 +21,7 @@ async function search(locker: (typeof searchers)[number]): Promise<void> {
       const { version } = index;
       await pause(1); // Reads the pages.
       searches++;
-      if (index.pages !== version) nonsense++;
+      if (index.pages !== version) tornReads++;
     });
   }
 }
@@ -31,7 +31,7 @@ async function rebuild(): Promise<void> {
     index.version++;
     await pause(5); // Writes the pages, and sends lease.fence with every write.
     index.pages++;
-    await lease.downgrade(); // From here on, the searches go on.
+    await lease.downgrade(); // Searches resume.
     if (index.pages !== index.version) throw new Error("another client has written");
   });
 }
@@ -40,6 +40,6 @@ const searching = Promise.all(searchers.flatMap((locker) => [search(locker), sea
 for (let round = 0; round < 3; round++) await rebuild();
 isDone = true;
 await searching;
-console.log(`${searches} searches, ${nonsense === 0 ? "none" : nonsense} in a half-built index`);
+console.log(`${searches} searches, ${tornReads === 0 ? "none" : tornReads} in a half-built index`);
 console.log(`version ${index.version}`);
 await Promise.all([indexer, ...searchers].map((locker) => locker.close()));

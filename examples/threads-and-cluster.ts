@@ -1,7 +1,4 @@
-/**
- * Processes of `node:cluster` and worker threads: each of them makes a locker of its own, with the same servers. Mode "memory" excludes no other
- * thread, since every thread has a memory of its own.
- */
+/** Each process and worker thread needs its own locker. Mode "memory" would not exclude other threads. */
 import { isMainThread, threadId, Worker } from "node:worker_threads";
 
 import { createLocker, loadConfig } from "holdfast";

@@ -1,10 +1,10 @@
-/** A worker whose requests end with its lock: the signal of the lease goes into fetch, so that nothing goes on that must not. */
+/** Passes the lease's signal to fetch, so the request is aborted when the lock is lost. */
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 
 import { createLocker, LeaseLostError, loadConfig } from "holdfast";
 
-// A service that takes its time.
+// A slow service.
 const server = createServer((_, response) => void setTimeout(() => response.end("rendered"), 200)).listen(0);
 const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 
@@ -24,5 +24,5 @@ async function render(job: string, maxHoldMs: number): Promise<string> {
 }
 
 console.log(await render("a", 10_000));
-console.log(await render("b", 100)); // may have the lock for less than the request takes
+console.log(await render("b", 100)); // The lock ends before the request does.
 server.close();

@@ -1,6 +1,5 @@
-// Puts the programs of examples/ on the pages of docs/, between the lines "```ts [name]" and "```". A page shows what a reader copies: no comment
-// at the head, which the page says itself, and no demonstration behind "// From here on". With --check it only says whether the pages are up to
-// date.
+// Copies programs from examples/ into the "```ts [name]" blocks of docs/, without their header comment or the
+// demonstration after "// From here on". With --check, it only reports outdated pages.
 
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import process from "node:process";
@@ -17,7 +16,7 @@ for (const page of readdirSync(`${root}docs`).filter((name) => name.endsWith(".m
   if (before === after) continue;
   if (!process.argv.includes("--check")) writeFileSync(`${root}docs/${page}`, after);
   else {
-    console.error(`docs/${page} does not show the programs of examples/ as they are: npm run docs:api`);
+    console.error(`docs/${page} differs from examples/: run npm run docs:api`);
     process.exitCode = 1;
   }
 }

@@ -1,5 +1,5 @@
-// `npm run docs`: the pages as a site, in build/site, with search. The generator and its packages are in site/, so that nobody installs them who
-// only works on the code. `npm run docs -- --serve` also shows the site on this machine.
+// `npm run docs` builds the site into build/site, and `-- --serve` previews it. The generator has its own
+// package in site/, so that work on the code doesn't install it.
 
 import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
@@ -11,11 +11,10 @@ const SITE = `${root}site/`;
 /** The generator takes pages from its own folder only. */
 const PAGES = `${SITE}pages/`;
 
-/** Pages that others have replaced, and where their addresses lead now. */
+/** Redirects for removed pages. */
 const MOVED = {
   adapters: "testing.html#adapters",
   chaos: "testing.html#fault-injection",
-  cli: "observability.html#command-line",
   cluster: "servers.html#redis-cluster",
   comparison: "performance.html",
   scaling: "performance.html#shards",
@@ -29,14 +28,14 @@ mkdirSync(PAGES);
 cpSync(`${root}README.md`, `${PAGES}index.md`);
 for (const each of ["docs", "CHANGELOG.md", "SECURITY.md"])
   cpSync(root + each, PAGES + each, { recursive: true });
-// What pages link to and is no page: the adapters, the dashboard, the alerts.
-const isNoPage = (/** @type {string} */ path) => !path.endsWith(".md");
-cpSync(`${root}docs`, `${PAGES}public/docs`, { recursive: true, filter: isNoPage });
+// Linked downloads: adapters, dashboard and alerts.
+const isDownload = (/** @type {string} */ path) => !path.endsWith(".md");
+cpSync(`${root}docs`, `${PAGES}public/docs`, { recursive: true, filter: isDownload });
 for (const [page, target] of Object.entries(MOVED)) {
   const redirect = `<!doctype html><meta http-equiv="refresh" content="0; url=${target}">`;
   writeFileSync(`${PAGES}public/docs/${page}.html`, redirect);
 }
-// The generator takes a link to a file of another kind for one to a page that is missing.
+// Otherwise VitePress reports links to these file types as dead.
 process.env["VITE_EXTRA_EXTENSIONS"] = "go,java,php,py";
 run("npx", "vitepress", "build");
 if (process.argv.includes("--serve")) run("npx", "vitepress", "preview");

@@ -1,4 +1,4 @@
-/** In your program: `export const db = new pg.Pool()`. Here: the PostgreSQL of test/integration/once.test.ts, which also stops and kills its callers. */
+/** Replace this with `export const db = new pg.Pool()`. It talks to the database of once.test.ts. */
 export const db = {
   // oxlint-disable-next-line typescript/no-explicit-any -- pg has the same type.
   async query(sql: string, values: readonly unknown[]): Promise<{ rows: any[] }> {

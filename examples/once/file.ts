@@ -8,7 +8,7 @@ const locker = createLocker(loadConfig());
 export function writeOnce(path: string, make: () => Promise<string>): Promise<void> {
   return locker.using(`file:${path}`, async ({ fence }) => {
     if (existsSync(path)) return;
-    const draft = `${path}.${fence}`; // No other holder has this fence.
+    const draft = `${path}.${fence}`; // Unique to this holder.
     await writeFile(draft, await make(), { flush: true });
     await link(draft, path).catch((error) => {
       if (!existsSync(path)) throw error; // Unlike `rename`, `link` never replaces a file.

@@ -1,4 +1,4 @@
-// The site is made of the same Markdown as the pages of the repository and of the package: README.md is its first page. `npm run docs` builds it.
+// `npm run docs` builds the site from the repository's Markdown, with README.md as the home page.
 import { defineConfig } from "vitepress";
 
 /** A padlock. */
@@ -9,40 +9,48 @@ const sidebar = [
   {
     text: "Start",
     items: [
-      { text: "What it is", link: "/" },
+      { text: "Overview", link: "/" },
       { text: "Do something once", link: "/docs/once" },
       { text: "Concepts", link: "/docs/concepts" },
+      { text: "Safety", link: "/docs/safety" },
+      { text: "FAQ", link: "/docs/faq" },
+    ],
+  },
+  {
+    text: "Build",
+    items: [
       { text: "Usage", link: "/docs/usage" },
-      { text: "Integrations", link: "/docs/integrations" },
       { text: "Coordination", link: "/docs/coordination" },
+      { text: "Integrations", link: "/docs/integrations" },
+      { text: "Testing", link: "/docs/testing" },
       { text: "Migrating", link: "/docs/migrating" },
     ],
   },
   {
-    text: "Look up",
+    text: "Deploy",
+    items: [
+      { text: "Going to production", link: "/docs/production" },
+      { text: "Servers", link: "/docs/servers" },
+      { text: "Operations", link: "/docs/operations" },
+      { text: "Observability", link: "/docs/observability" },
+      { text: "Performance", link: "/docs/performance" },
+    ],
+  },
+  {
+    text: "Reference",
     items: [
       { text: "Options", link: "/docs/options" },
+      { text: "Command line", link: "/docs/cli" },
       { text: "API", link: "/docs/api" },
       { text: "Troubleshooting", link: "/docs/troubleshooting" },
       { text: "Changelog", link: "/CHANGELOG" },
     ],
   },
   {
-    text: "Run it",
+    text: "Verify",
     items: [
-      { text: "Operations", link: "/docs/operations" },
-      { text: "Servers and clusters", link: "/docs/servers" },
-      { text: "Observability and command line", link: "/docs/observability" },
-      { text: "Performance", link: "/docs/performance" },
+      { text: "Promises and rules", link: "/docs/algorithm" },
       { text: "Security", link: "/SECURITY" },
-    ],
-  },
-  {
-    text: "Check our claims",
-    items: [
-      { text: "Safety", link: "/docs/safety" },
-      { text: "The rules", link: "/docs/algorithm" },
-      { text: "Testing", link: "/docs/testing" },
     ],
   },
 ];
@@ -50,14 +58,14 @@ const sidebar = [
 export default defineConfig({
   title: "holdfast",
   description: "Distributed locks for Node.js, backed by Redis or Valkey.",
-  // Where the site does not stand at the root of its host: SITE_BASE=/holdfast/ npm run docs
+  // To serve the site under a path: SITE_BASE=/holdfast/ npm run docs
   base: process.env["SITE_BASE"] ?? "/",
   head: [["link", { rel: "icon", href: `data:image/svg+xml,${encodeURIComponent(ICON)}` }]],
   srcDir: "pages", // Copies, made by scripts/site.mjs.
   outDir: "../build/site",
   cacheDir: "../build/site-cache",
   markdown: {
-    // The anchors that GitHub makes, since the links of the pages use them. test/unit/pages.test.ts checks these links.
+    // Match GitHub's anchors, so that links work in both places.
     anchor: { slugify: anchorOf },
     toc: { slugify: anchorOf },
   },

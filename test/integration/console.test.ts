@@ -1,4 +1,4 @@
-/** The terminal sessions of docs/ are what a shell shows, but for fences, identifiers, times and the width of columns. */
+/** The manual's terminal sessions match real output, apart from fences, IDs, times and column widths. */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -41,10 +41,10 @@ test("no other page has one", () => {
   const withSessions = [...pages.filter((page) => page.endsWith(".md")), "README.md"].filter(
     (page) => sessionsOf(page).length > 0,
   );
-  expect(withSessions).toEqual(["docs/observability.md"]);
+  expect(withSessions).toEqual(["docs/cli.md"]);
 });
 
-test("docs/observability.md", async () => {
+test("docs/cli.md", async () => {
   await using cluster = await startCluster(3);
   const folder = mkdtempSync(join(tmpdir(), "holdfast-console-"));
   try {
@@ -59,7 +59,7 @@ test("docs/observability.md", async () => {
     await holder.init();
     const places = cluster.nodes.map(({ port }, index) => [`10.0.0.${index + 1}:6379`, `127.0.0.1:${port}`]);
     const exports: string[] = [];
-    for (const { typed, shown } of sessionsOf("docs/observability.md")) {
+    for (const { typed, shown } of sessionsOf("docs/cli.md")) {
       if (typed.startsWith("holdfast inspect")) {
         await holder.acquire("report:nightly");
         await cluster.nodes[2]?.kill();

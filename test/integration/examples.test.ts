@@ -1,4 +1,4 @@
-/** The programs of examples/, as they are, on real servers; and what they are to show. */
+/** Runs each program of examples/ unchanged on real servers. */
 import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
@@ -11,7 +11,7 @@ import { runProgram } from "../harness/program.ts";
 
 const folder = fileURLToPath(new URL("../../examples/", import.meta.url));
 
-/** What each writes. */
+/** The expected output. */
 const SHOWN: Readonly<Record<string, RegExp>> = {
   "bullmq-worker.ts": /^6 charges, at most 1 at once for a customer\n$/,
   "compute-once.ts": /^1000 requests, 1 calculation\n$/,

@@ -1,6 +1,6 @@
 /**
- * The programs of docs/once.md, in processes that are stopped for longer than their lease, killed, or get no reply, at each of their calls. Another
- * process does the same work meanwhile and afterwards. What counts is how often the customer paid, the mail was sent, and so on.
+ * Runs the programs of docs/once.md with a pause, a kill or a lost reply at each of their calls, while a second
+ * process repeats the work. The assertions count the effects.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
@@ -19,11 +19,11 @@ import { runProgram } from "../harness/program.ts";
 const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
 const folder = mkdtempSync(join(tmpdir(), "once-"));
 
-/** By the amount, which is also the number of the invoice. */
+/** Charged amounts. Each amount equals its invoice ID. */
 const charges: number[] = [];
-/** By the address, which is also the number of the mail. */
+/** Recipients. Each address equals its mail ID. */
 const mails: string[] = [];
-/** What the provider of payments answered to each idempotency key. */
+/** The provider's status for each idempotency key. */
 const answered = new Map<string, number>();
 /** The provider declines the next charge of these. */
 const declining = new Set<number>();
@@ -31,7 +31,7 @@ const declining = new Set<number>();
 let db: PGlite;
 let redis: Cluster;
 
-/** What the outside world does when a program calls it: the status and the body of its answer. */
+/** Plays the database and the providers. */
 async function act(path: string, body: string, key: unknown): Promise<[status: number, body?: unknown]> {
   if (path === "db") {
     const { sql, values } = JSON.parse(body) as { sql: string; values: unknown[] };
@@ -53,7 +53,7 @@ const FAULTS = ["stopped before", "killed after", "not answered at"] as const;
 interface Fault {
   readonly kind: (typeof FAULTS)[number];
   readonly call: number;
-  /** What others do while the process stands still. */
+  /** Runs while the process is paused. */
   readonly meanwhile: () => Promise<unknown>;
 }
 
@@ -63,7 +63,7 @@ class Worker {
   fault: Fault | undefined;
   readonly ended: Promise<unknown>;
   #pid = 0;
-  /** The question of an idle process. */
+  /** The pending request of a process that waits for work. */
   #idle: ServerResponse | undefined;
   readonly #work: string[] = [];
   readonly #said = new Map<string, (said: string) => void>();
@@ -79,7 +79,7 @@ class Worker {
     this.ended = runProgram(program, env, modules).catch((error: unknown) => error);
   }
 
-  /** What it says in the end; "" if it was killed. */
+  /** Resolves to the result, or "" if the process was killed. */
   do(work: string): Promise<string> {
     const said = new Promise<string>((resolve) => this.#said.set(work, resolve));
     this.#give(work);
@@ -133,7 +133,7 @@ const server = createServer((request, response) => {
 server.keepAliveTimeout = 0;
 let url = "";
 
-/** Follows the program: what the worker is told to do, it does. */
+/** Appended to the program: fetches work and reports each result. */
 const LOOP = `
 import * as files from "node:fs/promises";
 async function ask(path: string, body: string) {
@@ -146,7 +146,7 @@ for (let work; (work = await ask("/next", String(process.pid))) !== "";) {
 process.exit();
 `;
 
-/** Each step of a file is a call, too, and half a file is a step. */
+/** Makes each file operation a fault point, including halfway through a write. */
 const FILES = `
 import * as files from "node:fs/promises";
 const step = () => fetch(process.env.TEST_URL + "/step", { method: "POST" });
@@ -162,11 +162,11 @@ export const rm = (path: string) => files.rm(path).finally(step);
 
 interface Program {
   readonly name: string;
-  /** The function of the program, for a number. */
+  /** The expression that does the work for `id`. */
   readonly perform: string;
-  /** How many calls it makes when nothing happens. */
+  /** How many calls it makes without a fault. */
   readonly calls: number;
-  /** A part of the program, and what stands there instead. */
+  /** A replacement to apply to the source. */
   readonly change?: readonly [part: string | RegExp, instead: string];
 }
 
@@ -188,7 +188,7 @@ let last = 0;
 const others = new Map<string, Worker>();
 
 /** One process does the work, and the fault hits it; another one does the same work meanwhile or afterwards, and a day later. */
-async function sufferFrom(
+async function runWithFault(
   program: Program,
   [kind, call]: readonly [Fault["kind"], number],
   isDeclined = false,
@@ -249,7 +249,7 @@ describe("a payment", () => {
 
   test.concurrent.for(casesOf(PAYMENT))("%s call %i: one charge", async (fault, { expect }) => {
     for (const isDeclined of [false, true]) {
-      const { id } = await sufferFrom(PAYMENT, fault, isDeclined);
+      const { id } = await runWithFault(PAYMENT, fault, isDeclined);
       expect([chargesOf(id), await stateOf("invoices", id)]).toEqual([1, "charged"]);
     }
   });
@@ -259,7 +259,7 @@ describe("a payment", () => {
     ["the fence", /AND fence <?= \$2/g, "AND $$2::bigint > 0", ["stopped before", 3], true],
     ["the same key for each try", ":${begun}`", ":${fence}`", ["not answered at", 2], false],
   ] as const)("without %s, there are two", async ([, part, instead, fault, isDeclined], { expect }) => {
-    const { id } = await sufferFrom({ ...PAYMENT, change: [part, instead] }, fault, isDeclined);
+    const { id } = await runWithFault({ ...PAYMENT, change: [part, instead] }, fault, isDeclined);
     expect(chargesOf(id)).toBeGreaterThan(1);
   });
 });
@@ -299,7 +299,7 @@ describe("an e-mail", () => {
   const mailsTo = (id: number) => mails.filter((address) => address === String(id)).length;
 
   test.concurrent.for(casesOf(MAIL))("%s call %i: at most one", async (fault, { expect }) => {
-    const { id } = await sufferFrom(MAIL, fault);
+    const { id } = await runWithFault(MAIL, fault);
     // A mail whose sender stopped between two records may have left or not; the others are sent.
     const outcomes = [
       [0, "sending"],
@@ -313,14 +313,14 @@ describe("an e-mail", () => {
   test.concurrent.for(casesOf(MAIL))(
     "%s call %i, as the page changes it: at least one",
     async (fault, { expect }) => {
-      const { id } = await sufferFrom({ ...MAIL, change: ["state = 'new'", "state <> 'sent'"] }, fault);
+      const { id } = await runWithFault({ ...MAIL, change: ["state = 'new'", "state <> 'sent'"] }, fault);
       expect(mailsTo(id)).toBeGreaterThanOrEqual(1);
       expect(await stateOf("mails", id)).toBe("sent");
     },
   );
 
   test("without the state, there are two", async () => {
-    const { id } = await sufferFrom({ ...MAIL, change: [" AND state = 'new'", ""] }, ["killed after", 2]);
+    const { id } = await runWithFault({ ...MAIL, change: [" AND state = 'new'", ""] }, ["killed after", 2]);
     expect(mailsTo(id)).toBeGreaterThan(1);
   });
 });
@@ -331,7 +331,7 @@ describe("a file", () => {
   const FILE: Program = { name: "file", perform, calls: 4 };
 
   test.concurrent.for(casesOf(FILE))("%s call %i: whole, and never replaced", async (fault, { expect }) => {
-    const { id, said } = await sufferFrom(FILE, fault);
+    const { id, said } = await runWithFault(FILE, fault);
     const text = readFileSync(join(folder, String(id)), "utf8");
     expect(text).toMatch(/^made by \d+$/);
     expect(new Set(said)).toEqual(new Set([text]));
@@ -339,7 +339,7 @@ describe("a file", () => {
 
   test("with `rename` instead of `link`, it is replaced", async () => {
     const change = ["link(draft", "files.rename(draft"] as const;
-    const { said } = await sufferFrom({ ...FILE, change }, ["stopped before", 2]);
+    const { said } = await runWithFault({ ...FILE, change }, ["stopped before", 2]);
     expect(new Set(said.filter((text) => text.startsWith("made by"))).size).toBe(2);
   });
 });
@@ -348,7 +348,7 @@ describe("a nightly job", () => {
   const JOB: Program = { name: "job", perform: 'closeDay(id, async () => "report")', calls: 2 };
 
   test.concurrent.for(casesOf(JOB))("%s call %i: one report", async (fault, { expect }) => {
-    const { id } = await sufferFrom(JOB, fault);
+    const { id } = await runWithFault(JOB, fault);
     const { rows } = await db.query("SELECT FROM reports WHERE day = $1", [String(id)]);
     expect(rows.length).toBe(1);
   });

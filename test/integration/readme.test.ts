@@ -1,7 +1,4 @@
-/**
- * Every snippet of the README and of docs/ runs as it is printed, on real servers in place of the addresses it names. Plain JavaScript runs as
- * it stands, on the Node of this test, and ends by itself.
- */
+/** Runs every snippet of the manual as printed, with its addresses replaced by those of real test servers. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -11,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { type RedisCluster, startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
 import { startFleet } from "../harness/fleet.ts";
-import { runProgram, runScript } from "../harness/program.ts";
+import { runModules, runProgram, runScript } from "../harness/program.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const docs = readdirSync(join(root, "docs")).filter((name) => name.endsWith(".md"));
@@ -22,8 +19,7 @@ const snippetsIn = (language: "js" | "ts"): { readonly name: string; readonly co
       ...readFileSync(join(root, page), "utf8").matchAll(new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, "gs")),
     ].map(([, code = ""], index) => ({ name: `${page}, ${language} ${index + 1}`, code })),
   );
-// What a snippet calls but does not show, and an end for those that leave their locker open.
-const PRELUDE = "const [charge, transfer] = [async () => {}, async () => 1];\n";
+/** Ends TypeScript snippets that leave their locker open. JavaScript snippets must end by themselves. */
 const END = "\nsetTimeout(() => process.exit(), 0);\n";
 
 describe("the README and docs", () => {
@@ -39,6 +35,7 @@ describe("the README and docs", () => {
   const onServers = (code: string): string =>
     [
       ["redis://localhost:6379", cluster.urls[0] ?? ""] as const,
+      ['host: "localhost", port: 6379', `host: "127.0.0.1", port: ${cluster.nodes[0]?.port}`] as const,
       ...cluster.urls.map((url, index) => [`redis://10.0.0.${index + 1}:6379`, url] as const),
       ...redisCluster.urls.map((url, index) => [`redis://10.1.0.${index + 1}:6379`, url] as const),
     ].reduce((text, [address, url]) => text.replaceAll(address, url), code);
@@ -48,9 +45,15 @@ describe("the README and docs", () => {
     expect(snippetsIn("js").length).toBeGreaterThanOrEqual(4);
   });
 
+  test("TypeScript snippets pass the type checker", async () => {
+    const snippets = Object.fromEntries(snippetsIn("ts").map(({ code }, index) => [`snippet${index}`, code]));
+    // Exits before the snippets run: the tests below run each in its own process.
+    await runModules({ exit: "process.exit();", ...snippets });
+  });
+
   test.each(snippetsIn("ts"))("$name runs", async ({ code }) => {
-    // Tests end by themselves, and later than their program.
-    await runProgram(onServers(PRELUDE + code + (code.includes('"node:test"') ? "" : END)));
+    // node:test keeps running after the module has been evaluated.
+    await runProgram(onServers(code + (code.includes('"node:test"') ? "" : END)));
   });
 
   test.each(snippetsIn("js"))("$name runs as it stands", async ({ code }) => {

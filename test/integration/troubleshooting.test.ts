@@ -20,7 +20,7 @@ afterAll(() => cluster.stop());
 
 const memory = (options = {}) => createLocker({ mode: "memory", ...options });
 
-/** What makes each error, on a server at `url`. */
+/** Triggers each error on a server at `url`. */
 const CASES: Readonly<Record<HoldfastErrorCode, (url: string) => Promise<Error>>> = {
   ACQUIRE_TIMEOUT: async (url) => {
     await using theirs = createLocker({ mode: "single", nodes: [url] });

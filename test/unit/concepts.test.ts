@@ -17,16 +17,15 @@ function figuresBelow(heading: string): string[][] {
 const seconds = (text = ""): number => Number.parseFloat(text) * 1_000;
 
 test("which ttl?", () => {
-  const rows = figuresBelow("Which ttl\\?");
+  const rows = figuresBelow("Which TTL\\?");
   expect(rows.length).toBeGreaterThan(3);
-  for (const [ttl = "", valid, signal, pause, crash, quarantine] of rows) {
-    const ttlMs = Number(ttl.replaceAll(" ", ""));
+  for (const [ttl = "", valid, signal, pause, quarantine] of rows) {
+    const ttlMs = Number(ttl.replaceAll(",", ""));
     const rules = resolveOptions({ mode: "quorum", nodes: ["redis://a:1"], ttlMs });
     const signalMs = validityMs(ttlMs, rules) - guardMs(ttlMs);
     expect(Math.abs(seconds(valid) - validityMs(ttlMs, rules)), ttl).toBeLessThanOrEqual(5);
     expect(Math.abs(seconds(signal) - signalMs), ttl).toBeLessThanOrEqual(5);
     expect(Math.abs(seconds(pause) - (signalMs - ttlMs / 3)), ttl).toBeLessThanOrEqual(10);
-    expect(seconds(crash), ttl).toBe(ttlMs);
     expect(Math.abs(seconds(quarantine) - quarantineMs(ttlMs, rules)), ttl).toBeLessThanOrEqual(50);
   }
 });

@@ -94,7 +94,7 @@ const REASONS: Readonly<Record<Refused["reason"] | Faulted["reason"], true>> = {
 test.each([...Object.keys(REASONS), "fence-ahead", "pending", "not-asked", "granted", "admitted"])(
   "the page says what to do where a node says %s",
   (reason) => {
-    const [, rows = ""] = /^## What a node says\n(.*?)^## /ms.exec(page) ?? [];
+    const [, rows = ""] = /^## Why a server didn't vote\n(.*?)^## /ms.exec(page) ?? [];
     expect(rows).toMatch(new RegExp(`^\\| [^|]*\`${reason}\``, "m"));
   },
 );

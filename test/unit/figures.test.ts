@@ -1,19 +1,25 @@
-/**
- * Every figure that README.md and SECURITY.md have in their prose is checked here: a new one needs its source. The limits that other pages give are those of
- * the code.
- */
+/** Limits and defaults in the manual match the code. A new figure fails until it has a source here. */
 import { readdirSync, readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";
 
-import { quarantineMs } from "../../src/clock/validity.ts";
+import { EXIT } from "../../src/cli/exit.ts";
+import { QUARANTINE_TTL_MS_MAX, quarantineMs } from "../../src/clock/validity.ts";
 import { createLocker } from "../../src/index.ts";
-import { resolveOptions } from "../../src/options/settings.ts";
+import { OPTIONS, resolveOptions, TTL_MS_MIN } from "../../src/options/settings.ts";
 
 const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");
 const { engines, peerDependencies } = JSON.parse(read("package.json")) as {
   readonly engines: { readonly node: string };
   readonly peerDependencies: Readonly<Record<string, string>>;
+};
+
+const nodes = ["redis://a:1"];
+const DEFAULTS = {
+  quorum: resolveOptions({ mode: "quorum", nodes }),
+  single: resolveOptions({ mode: "single", nodes }),
+  cluster: resolveOptions({ mode: "cluster", nodes }),
+  memory: resolveOptions({ mode: "memory" }),
 };
 
 /** Without programs, pictures, commands and addresses. */
@@ -23,13 +29,13 @@ const proseOf = (page: string): string =>
     .replaceAll(/`[^`\n]+`|!\[[^\]]*\]|\]\([^)]*\)/g, "");
 
 /** Fails unless the page has each of these phrases and no other figure. */
-function expectFigures(prose: string, phrases: readonly string[]): void {
+function expectFigures(prose: string, phrases: readonly string[], figure = /^.*\d.*$/gm): void {
   let rest = prose;
   for (const phrase of phrases) {
     expect(rest).toContain(phrase);
     rest = rest.replaceAll(phrase, "");
   }
-  expect(rest.match(/^.*\d.*$/gm) ?? []).toEqual([]);
+  expect(rest.match(figure) ?? []).toEqual([]);
 }
 
 const majors = (range = ""): string =>
@@ -38,19 +44,16 @@ const majors = (range = ""): string =>
 test("README.md", () => {
   const [prose = "", compared = ""] = proseOf("README.md").split(/^## (?:Compared|Documentation)$/m);
   const ports = [...read("docker-compose.yml").matchAll(/127\.0\.0\.1:(71\d\d):/g)].map(([, port]) => port);
-  const [, redis] = /Redis (\S+) or later is needed/.exec(read("src/fleet/server-info.ts")) ?? [];
   expectFigures(prose, [
     `Node ${engines.node.replace(">=", "")}+`,
-    `Redis ${redis}+`,
-    `${ports.length === 5 ? "five" : ports.length} servers for a quorum, on the ports ${ports.at(0)} to ${ports.at(-1)}`,
+    `Redis ${constant("fleet/server-info.ts", "MAJOR_VERSION_MIN")}+`,
+    `${ports.length === 5 ? "five" : ports.length} servers on ports ${ports.at(0)} to ${ports.at(-1)}`,
     `ioredis ${majors(peerDependencies["ioredis"]).split(" ")[0]}+`,
     `node-redis ${majors(peerDependencies["redis"])}`,
+    `first lock after ${quarantineMs(DEFAULTS.quorum.ttlMs, DEFAULTS.quorum) / 1_000} s`,
   ]);
-  const rules = resolveOptions({ mode: "quorum", nodes: ["redis://a:1"] });
-  expect(Math.round(quarantineMs(rules.ttlMs, rules) / 1_000)).toBe(10);
-  expect(prose).toContain("A new quorum grants its first lock after ten seconds");
 
-  // Measured: the pages of results have these figures.
+  // Measured figures must appear in the published results.
   const results = read("benchmarks/README.md") + read("docs/performance.md");
   const measured = compared.match(/\d[\d.]*(?= (?:to|ms|s)\b)/g) ?? [];
   expect(measured.length).toBeGreaterThan(5);
@@ -60,34 +63,108 @@ test("README.md", () => {
 test("SECURITY.md", async () => {
   const prose = proseOf("SECURITY.md");
   await using locker = createLocker({ mode: "memory" });
-  const bytes = Number(/at most ([\d ]+) bytes/.exec(prose)?.[1]?.replace(" ", ""));
+  const bytes = Number(/at most ([\d,]+) bytes/.exec(prose)?.[1]?.replace(",", ""));
   const keys = Number(/at most (\d+) keys/.exec(prose)?.[1]);
   const several = (count: number) => Array.from({ length: count }, (_, index) => `k${index}`);
   for (const most of ["k".repeat(bytes), several(keys)]) await (await locker.acquire(most)).release();
   for (const more of ["k".repeat(bytes + 1), several(keys + 1)])
     await expect(locker.acquire(more)).rejects.toThrow(RangeError);
-  expectFigures(prose, [`${bytes}`.replace(/(?=...$)/, " ") + " bytes", `${keys} keys`]);
+  expectFigures(prose, [`${bytes.toLocaleString("en-US")} bytes`, `${keys} keys`]);
 });
 
-/** What pages say, and the constant behind it; times are ms there. A sentence may go, or move to another page. */
-test.each([
-  [/each call takes up to (\d+) keys/, "options/call-options.ts", "KEYS_MAX"],
-  [/works up to (\d+) permits/, "options/call-options.ts", "KEYS_MAX"],
-  [/With more than (\d+) permits/, "locker/semaphore/waiting-calls.ts", "FOREIGN_SLOTS_MAX"],
-  [/After (\d+) such turns/, "acquire/hand-over.ts", "HAND_OVERS_MAX"],
-  [/such turns or (\d+) ms/, "acquire/hand-over.ts", "HELD_MS_MAX"],
-  [/after (\d+) failed attempts in a row/, "acquire/pace.ts", "BURST"],
-  [/make one attempt every (\d+) ms/, "acquire/pace.ts", "GAP_MS"],
-  [/closes it (\d+) s after its last wait/, "acquire/acquirer.ts", "LISTENING_IDLE_MS"],
-  [/again after (\d+) s without use/, "cluster/cluster.ts", "IDLE_MS"],
-  [/cut after (\d+) characters/, "node/client-name.ts", "CLIENT_NAME_LENGTH_MAX"],
-  [/Up to (\d+) characters/, "options/checks.ts", "NOTE_LENGTH_MAX"],
-])("docs: %s", (sentence, file, constant) => {
-  const [, value = ""] = new RegExp(`const ${constant} = ([\\d_]+);`).exec(read(`src/${file}`)) ?? [];
-  const limit = Number(value.replaceAll("_", ""));
-  expect(limit).toBeGreaterThan(0);
-  const pages = readdirSync(new URL("../../docs", import.meta.url)).filter((name) => name.endsWith(".md"));
-  const said = pages.flatMap((page) => sentence.exec(read(`docs/${page}`))?.[1] ?? []);
-  for (const figure of said)
-    expect(Number(figure)).toBe(sentence.source.includes(" s ") ? limit / 1_000 : limit);
+/** Reads a private constant from the source, so that it needn't be exported for this test. */
+function constant(file: string, name: string): number {
+  const [, value = ""] = new RegExp(`const ${name} = ([\\d_.]+);`).exec(read(`src/${file}`)) ?? [];
+  expect(value, `${name} in src/${file}`).not.toBe("");
+  return Number(value.replaceAll("_", ""));
+}
+
+const HOUR_MS = 3_600_000;
+const days = (ms: number): string => (ms === 24 * HOUR_MS ? "a day" : `${ms} ms`);
+const oncePer = (name: string): number => constant("locker/once-per.ts", name);
+const QUANTITY =
+  /.*(?:\d(?:%| (?:ms|s|minutes|hours|days|bytes|characters|keys|permits)\b)|a day|an hour).*/g;
+
+const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
+  "cli.md": () => [`defaults to ${constant("cli/run.ts", "TTL_MS") / 1_000} s`],
+  "concepts.md": () => [`the default of ${DEFAULTS.quorum.ttlMs / 1_000} s`],
+  "coordination.md": () => [
+    `more than ${constant("locker/semaphore/waiting-calls.ts", "FOREIGN_SLOTS_MAX")} permits`,
+    `up to ${constant("options/call-options.ts", "KEYS_MAX")} permits`,
+    `${100 * oncePer("KEPT")}% of the period`,
+    `${oncePer("PERIODS_MAX")} periods or ${oncePer("MAX_HOLD_MS_MIN") / HOUR_MS} hours`,
+  ],
+  "faq.md": () => [`key for ${days(DEFAULTS.single.lingerMs)}`],
+  "integrations.md": () => [
+    `servers for ${100 * constant("plugins/fastify.ts", "PART_OF_TIMEOUT")}%`,
+    `at most ${constant("plugins/fastify.ts", "START_MS_MAX") / 1_000} s`,
+    `blocks the others for ${days(oncePer("MAX_HOLD_MS_MIN"))}`,
+  ],
+  "migrating.md": () => [
+    `can wait ${days(DEFAULTS.single.lingerMs)}`,
+    `at least ${TTL_MS_MIN} ms`,
+    `sits out for ${constant("redlock/index.ts", "USUAL_TTL_MS_MAX") / 1_000} s`,
+    `up to ${days(QUARANTINE_TTL_MS_MAX)}`,
+  ],
+  "once.md": () => [
+    "may drop them after a day", // Stripe's figure, which the page links to.
+    `retry after ${/(\d+) \* 3_600_000/.exec(read("examples/once/payment.ts"))?.[1]} hours`,
+  ],
+  "options.md": () => [
+    `at least ${TTL_MS_MIN} ms`,
+    `Up to ${constant("options/checks.ts", "NOTE_LENGTH_MAX")} characters`,
+  ],
+  "safety.md": () => [
+    `within ${constant("fleet/node-status.ts", "PROOF_MS")} ms`,
+    `jumps by ${days(DEFAULTS.quorum.fenceTtlMs)}`,
+  ],
+  "usage.md": () => [
+    `up to ${constant("options/call-options.ts", "KEYS_MAX")} keys`,
+    `After ${constant("acquire/hand-over.ts", "HAND_OVERS_MAX")} handovers`,
+    `or ${constant("acquire/hand-over.ts", "HELD_MS_MAX")} ms`,
+    `after ${constant("acquire/pace.ts", "BURST")} consecutive failures`,
+    `one attempt every ${constant("acquire/pace.ts", "GAP_MS")} ms`,
+  ],
+};
+
+/** Generated pages, the specification, and pages that report measurements. */
+const EXEMPT = ["api.md", "algorithm.md", "audit.md", "performance.md", "testing.md"];
+const PAGES = readdirSync(new URL("../../docs", import.meta.url)).filter(
+  (name) => name.endsWith(".md") && !EXEMPT.includes(name),
+);
+
+test.each(PAGES)("%s: every quantity has a source", (page) => {
+  // concepts.test.ts checks the tables of numbers.
+  const prose = proseOf(`docs/${page}`).replaceAll(/^\| \d.*$/gm, "");
+  expectFigures(prose, QUANTITIES[page]?.() ?? [], QUANTITY);
+});
+
+test("performance.md: how long a released lock uses memory", () => {
+  expect(read("docs/performance.md")).toContain("until an hour after release");
+  expect(constant("fleet/spent-records.ts", "FORGET_AFTER_MS")).toBe(HOUR_MS);
+});
+
+test("options.md lists every option, with its default in each mode", () => {
+  const [tables = ""] = read("docs/options.md").split("## Per-call options");
+  const rows = [...tables.matchAll(/^\| `(\w+)` +\| (.*?) +\|/gm)];
+  expect(rows.map(([, name = ""]) => name).toSorted()).toEqual(Object.keys(OPTIONS).toSorted());
+  const withoutFixedDefault = ["mode", "nodes", "shards", "owner", "minValidityMs", "retry"];
+  for (const [mode, resolved] of Object.entries(DEFAULTS)) {
+    const settings: Record<string, unknown> = { ...resolved, redlockClients: resolved.lingerMs === 0 };
+    for (const [, name = "", cell = ""] of rows) {
+      if (withoutFixedDefault.includes(name)) continue;
+      const [usual = "", exceptMode, exception = ""] = cell.replaceAll(/[`,]/g, "").split(/[;:] /);
+      const stated = exceptMode === mode ? exception : usual;
+      if (stated === "none") expect(settings[name] ?? "", name).toBe("");
+      else
+        expect(String(settings[name]), `${name} in ${mode}`).toBe(
+          stated in settings ? String(settings[stated]) : stated,
+        );
+    }
+  }
+});
+
+test("cli.md lists every exit code", () => {
+  const codes = [...read("docs/cli.md").matchAll(/^\| (\d+) /gm)].map(([, code]) => Number(code));
+  expect(codes).toEqual(Object.values(EXIT));
 });

@@ -1,4 +1,4 @@
-/** CONTRIBUTING names every room of src on the layer that lint holds it to (scripts/import-directions.mjs). */
+/** CONTRIBUTING lists every module of src on the layer that lint enforces (scripts/import-directions.mjs). */
 import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";

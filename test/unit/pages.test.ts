@@ -1,4 +1,4 @@
-/** What the pages say of the project is there: commands, their options, files and sections. */
+/** The commands, files and sections that pages mention exist, and the manual stays within its budget. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -18,7 +18,7 @@ function textOf(page: string): string {
   return readFileSync(join(root, page), "utf8");
 }
 
-/** As the sites that show these pages make it. */
+/** GitHub's algorithm. */
 function anchorOf(heading: string): string {
   return heading
     .toLowerCase()
@@ -26,7 +26,7 @@ function anchorOf(heading: string): string {
     .replaceAll(" ", "-");
 }
 
-/** Those of headings, and those that stand in the text. */
+/** Heading anchors and explicit ones. */
 function anchorsOf(page: string): string[] {
   const text = textOf(page);
   const headings = [...text.matchAll(/^#+ (.*)$/gm)].map(([, heading = ""]) => anchorOf(heading));
@@ -74,15 +74,13 @@ test.each(PAGES)("%s: every link leads somewhere", (page) => {
 });
 
 const { files: FILES } = JSON.parse(textOf("package.json")) as { files: string[] };
-/** The README says that these are in the repository only. */
-const LEFT_OUT = ["docs/algorithm.md", "docs/api.md", "docs/images"];
+const LEFT_OUT = FILES.filter((file) => file.startsWith("!")).map((file) => file.slice(1));
 
 /** These pages come with the package, so their readers may have nothing but the package. */
 test.each(PAGES.filter(isPacked))("%s: every link leads to a file of the package", (page) => {
   const targets = [...textOf(page).matchAll(/\]\(([^)\s#]+)/g)].map(([, target = ""]) => target);
   const files = targets.filter((target) => !/^[a-z]+:/.test(target)).map((path) => join(dirname(page), path));
-  expect(files.filter((file) => !isPacked(file) && !isIn(LEFT_OUT, file))).toEqual([]);
-  expect(FILES.filter((file) => file.startsWith("!"))).toEqual(LEFT_OUT.map((file) => `!${file}`));
+  expect(files.filter((file) => !isPacked(file))).toEqual([]);
 });
 
 function isIn(places: readonly string[], file: string): boolean {
@@ -129,4 +127,26 @@ test("the catalogue of faults has every chaos scenario", () => {
   const [, catalogue = ""] =
     /^## Catalogue of faults\n(.*?)^## /ms.exec(textOf("test/chaos/README.md")) ?? [];
   expect(SCENARIOS.map(({ name }) => name).filter((name) => !catalogue.includes(`\`${name}\``))).toEqual([]);
+});
+
+test("the manual has at most 16,000 words, and the changelog 40 lines", () => {
+  const manual = PAGES.filter((page) => /^(?:README|docs\/(?!api|algorithm))/.test(page));
+  expect(manual.flatMap((page) => textOf(page).match(/\S+/g) ?? []).length).toBeLessThanOrEqual(16_000);
+  expect(textOf("CHANGELOG.md").trimEnd().split("\n").length).toBeLessThanOrEqual(40);
+});
+
+test("CONTRIBUTING shows a test that runs", () => {
+  expect(textOf("CONTRIBUTING.md")).toContain(textOf("test/unit/first.test.ts"));
+});
+
+// The site's search ranks headings first.
+test.each([
+  ["payment", "once"],
+  ["idempotency", "once"],
+  ["exactly once", "once"],
+  ["heartbeat", "faq"],
+  ["GC pause", "faq"],
+  ["lock expired", "faq"],
+])("%j is in a heading of %s.md", (words, page) => {
+  expect(textOf(`docs/${page}.md`)).toMatch(new RegExp(`^#+ .*${words}`, "im"));
 });

@@ -1,4 +1,4 @@
-/** The pages of rules and promises define every number once, at an anchor of its own, and every number that is cited anywhere is defined. */
+/** Every rule and promise is defined once, at its own anchor, and every cited number exists. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -9,25 +9,18 @@ const root = fileURLToPath(new URL("../..", import.meta.url));
 
 /** How a number is defined: its anchor, then the number. */
 const DEFINITION = /^<a id="([^"]*)"><\/a>\*\*([A-Z]\d+)\.\*\*/gm;
-const PAGES = ["docs/algorithm.md", "docs/safety.md"];
+const PAGE = "docs/algorithm.md";
 
 const FOLDERS = ["src", "test", "docs", "scripts", "spec", "benchmarks", "demo", "examples"];
 const TEXT = /\.(?:ts|mjs|pml|md|svg)$/;
 
 interface Definition {
-  readonly page: string;
   readonly anchor: string;
   readonly number: string;
 }
 
-function definitions(): Definition[] {
-  return PAGES.flatMap((page) =>
-    [...textOf(page).matchAll(DEFINITION)].map(([, anchor = "", number = ""]) => ({
-      page,
-      anchor,
-      number,
-    })),
-  );
+function definitions(text = textOf(PAGE)): Definition[] {
+  return [...text.matchAll(DEFINITION)].map(([, anchor = "", number = ""]) => ({ anchor, number }));
 }
 
 /** Without the tags of pictures, whose coordinates look like numbers of rules. */
@@ -62,10 +55,10 @@ test("every number is defined once, at the anchor that is called like it", () =>
   for (const { anchor, number } of all) expect(anchor).toBe(number.toLowerCase());
 });
 
-test("a letter belongs to one page: a rule cannot be taken for a promise", () => {
-  const lettersOf = (of: string) =>
-    new Set(definitions().flatMap(({ page, number }) => (page === of ? [number.charAt(0)] : [])));
-  const [rules = "", promises = ""] = PAGES;
+test("rules and promises use different letters", () => {
+  const lettersOf = (part: string) => new Set(definitions(part).map(({ number }) => number.charAt(0)));
+  const [promises = "", rules = ""] = textOf(PAGE).split("## Keys on a node");
+  expect([...lettersOf(promises)]).toEqual(["S", "L"]);
   expect([...lettersOf(rules)].filter((letter) => lettersOf(promises).has(letter))).toEqual([]);
 });
 

@@ -1,0 +1,20 @@
+import { expect, test } from "vitest";
+
+import { createLocker } from "../../src/index.ts";
+
+test("a waiter gets the lock after its release, with a larger fence (S1, S2)", async () => {
+  // In memory mode, two lockers act like two clients of one server.
+  await using alice = createLocker({ mode: "memory" });
+  await using bob = createLocker({ mode: "memory" });
+
+  const first = await alice.acquire("first-test", { autoExtend: true });
+  expect(await bob.tryAcquire("first-test")).toBeUndefined();
+
+  // Await the event itself. A sleep would make the test depend on timing.
+  const waiting = bob.acquire("first-test", { waitMs: Infinity });
+  await first.release();
+  await using second = await waiting;
+
+  expect(first.isHeld()).toBe(false);
+  expect(second.fence).toBeGreaterThan(first.fence);
+});
