@@ -1,54 +1,41 @@
-/**
- * The end of a process that is told to stop. A killed process leaves its locks on the servers until their ttl is over; a process that closes its
- * lockers first gives the locks back. This file knows the signals of the process, and of lockers only that they close.
- */
+/** Closes lockers on a stop signal, so that their locks are released instead of left to expire. */
 import { constants } from "node:os";
 
 import { ConfigError } from "../errors.ts";
 import { shown } from "../text.ts";
-import { flag, namedOptions, namesOf } from "../options/checks.ts";
+import { flag, namedOptions } from "../options/checks.ts";
 import { closeWithinMs } from "../options/call-options.ts";
 import type { CloseOptions } from "../options/options.ts";
 import { Decisions } from "./decisions.ts";
 
 /** Options of `closeOnSignals`. */
 export interface CloseOnSignalsOptions extends CloseOptions {
-  /**
-   * The names of the signals. Default: `SIGTERM`, which platforms send to stop a program, and `SIGINT`, which is Ctrl-C; also `SIGHUP` (the
-   * terminal was closed) and `SIGUSR2` (nodemon restarts the program), but these two only while the program has no other listener for them, and not with
-   * `exit: false`: they would no longer end the program.
-   */
+  /** Default `SIGTERM` and `SIGINT`; also `SIGHUP` and `SIGUSR2` (nodemon), unless the program listens for those itself or `exit` is false. */
   readonly signals?: readonly string[] | undefined;
-  /**
-   * Whether the process ends as soon as the lockers are closed, with the exit code 128 + the number of the signal (143 for SIGTERM). With
-   * false, another part of the program must end the process. Default true.
-   */
+  /** Whether to exit once the lockers are closed, with code 128 + the signal number (143 for SIGTERM). Default true. */
   readonly exit?: boolean | undefined;
 }
 
-/** Anything that closes as a locker does. */
+/** Anything with a locker's `close` method. */
 export interface Closable {
   /** See `locker.close`. */
   close(options?: CloseOptions): Promise<void>;
 }
 
-const OPTION_NAMES = namesOf<CloseOnSignalsOptions>({ signals: true, exit: true, withinMs: true });
 const DEFAULT_SIGNALS = ["SIGTERM", "SIGINT"];
-/** They end a program that does not listen, and have another meaning in many that do: "read the configuration again", "write a heap dump". */
+/** Fatal by default, but many programs use them to reload their configuration or write a heap dump. */
 const DEFAULT_IF_UNUSED: readonly NodeJS.Signals[] = ["SIGHUP", "SIGUSR2"];
 const NUMBERS: Readonly<Record<string, number>> = constants.signals;
 
-/** Marks the listeners of this function, in any copy of the package: the last one to finish ends the process. */
+/** Marks our listeners across copies of the package: the last one to finish exits the process. */
 const MARK = Symbol.for("holdfast.closing");
 
 /**
- * Closes lockers when the process gets a stop signal, then ends the process. The signals of all leases abort at once, and each lock is released
- * when its holder has stopped: see `locker.close`. After a second signal, the process no longer waits for holders; their locks expire with their
- * ttl. One Ctrl-C can arrive several times within milliseconds, as under `npm start`: that counts as one signal. Returns a function that removes
- * the listeners.
+ * Closes lockers on a stop signal (see `locker.close`), then exits. A second signal stops the wait for holders and leaves their locks to
+ * expire; one Ctrl-C delivered twice, as under `npm start`, counts once. Returns a function that removes the listeners.
  *
- * Only the main thread gets signals. If a framework has its own shutdown, close the locker there, and do not call this function. Throws a
- * `ConfigError` for an unknown option or signal, and an `OptionRangeError` for a `withinMs` below 0.
+ * Only the main thread receives signals. If your framework handles shutdown, close the locker there instead. Throws `ConfigError` for an
+ * unknown option or signal, and `OptionRangeError` for a negative `withinMs`.
  *
  * @example
  * import { closeOnSignals, createLocker } from "holdfast";
@@ -62,7 +49,7 @@ export function closeOnSignals(
   lockers: Closable | readonly Closable[],
   options: CloseOnSignalsOptions = {},
 ): () => void {
-  const { signals, exit }: CloseOnSignalsOptions = namedOptions(options, OPTION_NAMES);
+  const { signals, exit } = namedOptions(options, { signals: true, exit: true, withinMs: true });
   const withinMs = closeWithinMs({ withinMs: options.withinMs });
   const exits = flag("exit", exit, true);
   const closables = checkClosables(lockers);
@@ -73,7 +60,7 @@ export function closeOnSignals(
   let isClosing = false;
   const stop = (signal: NodeJS.Signals): void => {
     if ((unused.includes(signal) && isUsed(signal)) || !decisions.isNew(signal)) return;
-    // Async, so that an error thrown by one of them keeps none of the others open.
+    // Async, so that one `close` that throws does not skip the rest.
     const closed = closables.map(async (each) => each.close({ withinMs: isClosing ? 0 : withinMs }));
     const settled = Promise.allSettled(closed);
     if (isClosing) return;
@@ -90,26 +77,18 @@ export function closeOnSignals(
     for (const signal of [...always, ...unused]) process.removeListener(signal, stop);
   };
   for (const signal of always) process.on(signal, stop);
-  // Before the others: a listener that was added by `once` is gone when it has run.
+  // Prepended, because `isUsed` would miss a `once` listener that has already run.
   for (const signal of unused) process.prependListener(signal, stop);
   return stopListening;
 }
 
-/** Whether a listener besides those of this function, and of signal-exit, hears the signal. */
+type SignalExit = Partial<Record<string | symbol, { readonly count?: number }>>;
+
+/** Whether the program listens for the signal. signal-exit does not count: it also defers to other listeners, so neither would exit. */
 function isUsed(signal: NodeJS.Signals): boolean {
-  const others = process.listeners(signal).filter((listener) => !(MARK in listener));
-  return others.length > courteousListeners();
-}
-
-/** The packages signal-exit 3 and 4, which most command lines have, end a process only where nobody else listens: each would wait for the other. */
-function courteousListeners(): number {
-  const { __signal_exit_emitter__: third } = process as { readonly __signal_exit_emitter__?: Counting };
-  const fourth = (globalThis as Record<symbol, Counting | undefined>)[Symbol.for("signal-exit emitter")];
-  return (third?.count ?? 0) + (fourth?.count ?? 0);
-}
-
-interface Counting {
-  readonly count?: number;
+  const version3 = (process as unknown as SignalExit)["__signal_exit_emitter__"]?.count ?? 0;
+  const version4 = (globalThis as unknown as SignalExit)[Symbol.for("signal-exit emitter")]?.count ?? 0;
+  return process.listeners(signal).filter((listener) => !(MARK in listener)).length > version3 + version4;
 }
 
 function checkClosables(lockers: Closable | readonly Closable[]): readonly Closable[] {

@@ -1,6 +1,6 @@
 /** What the lockers of this process share that have the same servers: see `CommonLimit`. */
 import { CommonLimit } from "../protocol/attempt-limit.ts";
-import { Remembered } from "./remembered.ts";
+import { WeakCache } from "./weak-cache.ts";
 
 export interface CommonLimits {
   readonly attempts: CommonLimit;
@@ -10,7 +10,7 @@ export interface CommonLimits {
 /** So few extensions come in time wherever a lone one does; a lease cannot wait as a call can. */
 const EXTENSIONS_LEAST = 16;
 
-const [attempts, extensions] = [new Remembered<CommonLimit>(), new Remembered<CommonLimit>()];
+const [attempts, extensions] = [new WeakCache<CommonLimit>(), new WeakCache<CommonLimit>()];
 
 /** Those of a locker that shares nothing. */
 export function ownLimits(): CommonLimits {

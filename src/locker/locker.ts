@@ -1,35 +1,17 @@
 /// <reference lib="esnext.disposable" preserve="true" />
-/**
- * The public calls: the locker checks each call and passes it to the shard of its keys. The path of an acquire:
- *
- *   locker -- AcquireCall --> shard --> acquire/acquirer       the local queue, attempts, the lease
- *                                         | the same call
- *                                       protocol/lock-protocol  one attempt: propose, ask, count, grant or undo (C1-C6)
- *                                         | Poll
- *                                       quorum/ or single/      all nodes at once and their majority, or the only one (C3, C7)
- *                                         | Request, one for each node
- *                                       fleet/redis-node        batched, encoded, one script call (N1-N9)
- *
- * and back: a Vote of each node, a Ballot, a Grant or Denial, a Lease or an error.
- */
+/** The public calls. Each is checked here and passed to the shard of its keys; CONTRIBUTING.md shows the rest of the path. */
 import { setMaxListeners } from "node:events";
 
 import { type AcquireCall, checkKey, checkToken, NO_OPTIONS, nodeKeyOf } from "../acquire/call.ts";
-import type { Attempt } from "../acquire/failures.ts";
+import type { AcquireFailure, Attempt } from "../acquire/failures.ts";
 import { Latch } from "../clock/latch.ts";
-import { OptionRangeError } from "../errors.ts";
 import { Lease } from "../lease/lease.ts";
 import type { LeaseToken } from "../lease/terms.ts";
 import { ownerIn } from "../node/holder.ts";
 import type { Inspection } from "../node/inspection.ts";
 import type { FleetNodeState } from "../node/lock-node.ts";
-import {
-  checkCallOptions,
-  checkLeadOptions,
-  closeWithinMs,
-  initTerms,
-  readyTerms,
-} from "../options/call-options.ts";
+import { checkCallOptions, closeWithinMs, readyTerms } from "../options/call-options.ts";
+import { flag, namedOptions } from "../options/checks.ts";
 import type {
   AcquireOptions,
   CloseOptions,
@@ -48,17 +30,17 @@ import { Computations } from "./compute-once.ts";
 import { type Environment, type LockerParts, machine, partsOf } from "./environment.ts";
 import { lead, type Term } from "./leader/lead.ts";
 import { changesOf, type Leader, leaderIn } from "./leader/leader-of.ts";
-import { type Locks, NamedLock, pathOf, Workspace } from "./named-lock.ts";
+import { NamedLock } from "./named-lock.ts";
 import { oncePer, type OncePer, type OncePerOptions } from "./once-per.ts";
-import { Remembered } from "./remembered.ts";
 import { permitsOf, Semaphore } from "./semaphore/semaphore.ts";
 import type { Shards } from "./shard.ts";
-import { outerLeaseOf, tenuresOf, workUnder, workWithin } from "./using.ts";
+import { type Body, outerLeaseOf, scopesOf, usingArguments, workUnder, workWithin } from "./using.ts";
+import { WeakCache } from "./weak-cache.ts";
 import { FreeWaits } from "./when-free.ts";
+import { type Keys, type Locks, workspaceOf } from "./workspace.ts";
 
 /**
- * Creates a locker, which connects in the background (see `ready`). One locker is enough for a process, for all its keys. Throws `ConfigError` or
- * `OptionRangeError`.
+ * Creates a locker, which connects in the background (see `ready`). Throws `ConfigError` or `OptionRangeError`.
  *
  * @example
  * import { createLocker } from "holdfast";
@@ -71,35 +53,31 @@ export function createLocker(options: LockerOptions): Locker {
   return new Locker(options);
 }
 
-/** Locks on a quorum of Redis servers, on one server, or in the memory of this process: the same calls and leases in each mode. */
-export class Locker implements AsyncDisposable, Locks {
+/** Locks on a quorum of Redis servers, on one server, or in memory. The calls are the same in every mode. */
+export class Locker implements AsyncDisposable {
   readonly #closing = new AbortController();
-  /** Aborts when the time of `close` for the holders is over. */
-  readonly #hurry = new AbortController();
+  readonly #closeTimeout = new AbortController();
   readonly #parts: LockerParts;
   readonly #shards: Shards;
   readonly #waits: FreeWaits;
   readonly #computations: Computations;
-  readonly #named = new Remembered<NamedLock>();
-  readonly #semaphores = new Remembered<Semaphore>();
+  readonly #named = new WeakCache<NamedLock>();
+  readonly #semaphores = new WeakCache<Semaphore>();
   #closed: Promise<void> | undefined;
 
   /** @internal See `createLocker`. */
   constructor(options: LockerOptions, environment: Environment = machine) {
-    const [closing, hurry] = [this.#closing.signal, this.#hurry.signal];
-    // Every waiting acquire has a listener, so that any number of listeners is no leak.
-    setMaxListeners(0, closing, hurry);
-    this.#parts = partsOf(options, environment, closing);
+    setMaxListeners(0, this.#closing.signal, this.#closeTimeout.signal); // Every waiting call adds one.
+    this.#parts = partsOf(options, environment, this.#closing.signal);
     this.#shards = this.#parts.shards;
     this.#waits = new FreeWaits(this.#parts);
     this.#computations = new Computations(this.#parts, this.#waits);
   }
 
   /**
-   * Locks one key, or several keys all or nothing, and waits while other clients hold them. Rejects with `AcquireTimeoutError` when a key is still
-   * held after `waitMs`, with `QuorumUnreachableError` when too few nodes can vote in time, with `QueueFullError` when too many calls of this
-   * locker wait already, and with the reason of `options.signal` when the signal aborts. Calls of one locker for one key are served in the order of
-   * their arrival.
+   * Locks one key, or several atomically, waiting while they are held. A locker serves calls for one key in arrival order. Rejects with
+   * `AcquireTimeoutError` after `waitMs`, `QuorumUnreachableError` if too few nodes can vote, `QueueFullError` if too many calls are
+   * waiting, or the reason of `options.signal`.
    *
    * @example
    * const lease = await locker.acquire(["account:1", "account:2"], { waitMs: 5_000 });
@@ -109,42 +87,40 @@ export class Locker implements AsyncDisposable, Locks {
    *   await lease.release();
    * }
    */
-  acquire(keys: string | readonly string[], options: AcquireOptions = NO_OPTIONS): Promise<Lease> {
-    // No async function: 100,000 calls may wait here, and each would keep one.
+  acquire(keys: Keys, options?: AcquireOptions): Promise<Lease> {
+    // Not async: each of 100,000 waiting calls would retain a suspended function.
     try {
-      return this.#leaseFor(this.#parts.kinds.acquire(keys, options));
+      const call = this.#parts.kinds.acquire(keys, options);
+      return this.#shards.acquire(call).then((got) => (got instanceof Lease ? got : this.#reject(got, call)));
     } catch (error) {
       return Promise.reject(error);
     }
   }
 
   /**
-   * Makes one attempt, past all waiting calls of this locker: resolves to the lease, or to undefined if another client holds a key. Rejects with
-   * `QuorumUnreachableError` if too few nodes can vote in time, since it is then unknown whether the key is held.
+   * Makes one attempt, bypassing this locker's queue. Resolves to the lease, or to undefined if a key is held. Rejects with
+   * `QuorumUnreachableError` if too few nodes can vote.
    *
    * @example
    * const lease = await locker.tryAcquire("report");
    * if (lease === undefined) console.log("Another process makes the report.");
    * await lease?.release();
    */
-  async tryAcquire(
-    keys: string | readonly string[],
-    options: AcquireOptions = NO_OPTIONS,
-  ): Promise<Lease | undefined> {
+  async tryAcquire(keys: Keys, options?: AcquireOptions): Promise<Lease | undefined> {
     const attempt = await this.attempt(keys, options);
     if (attempt.outcome === "unknown") throw attempt.error;
     return attempt.outcome === "acquired" ? attempt.lease : undefined;
   }
 
   /**
-   * As `tryAcquire`, but distinguishes the three outcomes: `acquired` with the lease, `held` with the holder, `unknown` with the error.
+   * Like `tryAcquire`, with three outcomes: `acquired` with the lease, `held` with the holder, or `unknown` with the error.
    *
    * @example
    * const attempt = await locker.attempt("report");
    * if (attempt.outcome === "held") console.log(`${attempt.owner} makes the report.`);
    * if (attempt.outcome === "acquired") await attempt.lease.release();
    */
-  async attempt(keys: string | readonly string[], options: AcquireOptions = NO_OPTIONS): Promise<Attempt> {
+  async attempt(keys: Keys, options?: AcquireOptions): Promise<Attempt> {
     const call = this.#parts.kinds.attempt(keys, options);
     const result = await this.#shards.acquire(call);
     if (result instanceof Lease) return { outcome: "acquired", owner: result.owner, lease: result };
@@ -152,13 +128,12 @@ export class Locker implements AsyncDisposable, Locks {
   }
 
   /**
-   * Acquires a lease, runs `body` while the lease is extended automatically, and releases it. Resolves to the result of the body only if the lease
-   * was never lost; otherwise rejects with `LeaseLostError`, whose cause is the body's own error. A failing release hides neither.
+   * Acquires a lease, extends it while `body` runs, then releases it. If the lease was lost, rejects with `LeaseLostError`, whose `cause`
+   * is the body's error, if any. A failed release never changes the result.
    *
-   * Inside a body, a `using` of the same key waits like any other call; if the body awaits it, the two are deadlocked. With `within: lease` the
-   * inner body runs at once under that lease, and with `reentrant: true` under the lease of the `using` around the call, by the async context. Both
-   * reject with `DeadlockError` if the outer lease holds only some of the keys. Inner bodies do not exclude each other, and the outer lock is
-   * released when all of them have ended.
+   * Awaiting a nested `using` of the same key deadlocks, unless `within: lease` or `reentrant: true` lets it share the outer lease. That
+   * lease must hold all its keys, or the call rejects with `DeadlockError`. Nested bodies do not exclude each other, and the lock is
+   * released after the last one.
    *
    * @example
    * const pages = await locker.using("report", { waitMs: 5_000 }, async ({ signal, fence }) => {
@@ -167,41 +142,28 @@ export class Locker implements AsyncDisposable, Locks {
    * });
    * console.log(pages);
    */
-  using<T>(keys: string | readonly string[], body: (lease: Lease) => T | Promise<T>): Promise<T>;
-  using<T>(
-    keys: string | readonly string[],
-    options: UsingOptions,
-    body: (lease: Lease) => T | Promise<T>,
-  ): Promise<T>;
-  async using<T>(
-    keys: string | readonly string[],
-    optionsOrBody: UsingOptions | ((lease: Lease) => T | Promise<T>),
-    maybeBody?: (lease: Lease) => T | Promise<T>,
-  ): Promise<T> {
-    const body = typeof optionsOrBody === "function" ? optionsOrBody : maybeBody;
-    const options: UsingOptions = typeof optionsOrBody === "function" ? NO_OPTIONS : optionsOrBody;
-    if (typeof body !== "function") throw new OptionRangeError("body", "be a function", body);
+  using<T>(keys: Keys, body: (lease: Lease) => T | Promise<T>): Promise<T>;
+  using<T>(keys: Keys, options: UsingOptions, body: (lease: Lease) => T | Promise<T>): Promise<T>;
+  async using<T>(keys: Keys, first: UsingOptions | Body<T>, second?: Body<T>): Promise<T> {
+    const [options, body] = usingArguments<UsingOptions, Body<T>>(first, second);
     const call = this.#parts.kinds.using(keys, options);
     const outer = outerLeaseOf(call, options, this.#parts);
     if (outer !== undefined) return workWithin(outer, call.nodeKeys, () => body(outer));
-    const lease = await this.#leaseFor(call);
+    const lease = await this.#shards.acquire(call);
+    if (!(lease instanceof Lease)) return this.#reject(lease, call);
     return workUnder(lease, call.nodeKeys, () => body(lease));
   }
 
-  /**
-   * How many `using` of this key surround the current code, by the async context; 0 outside. With queues and event emitters, the context may
-   * come from unrelated code: for logs and tests, not for decisions.
-   */
+  /** How many `using` calls for this key enclose the caller. For logs and tests only: unrelated tasks can share an async context. */
   depth(key: string): number {
     const nodeKey = nodeKeyOf(key, this.#parts.settings);
-    return tenuresOf(this.#shards).filter(({ nodeKeys }) => nodeKeys.includes(nodeKey)).length;
+    return scopesOf(this.#shards).filter(({ nodeKeys }) => nodeKeys.includes(nodeKey)).length;
   }
 
   /**
-   * Creates a lease from a lock that another process has detached (`lease.detach`), with the same holder value and fence. A caller that knows the
-   * holder value can also take over the lock of a holder that is certainly dead. Rejects with `LeaseLostError` if a quorum of nodes no longer has
-   * the lock. Rejects with `QuorumUnreachableError` if too few nodes confirm the lock, or so late that less than `minValidityMs` is left: the token
-   * then stays valid, and `adopt` can be called again until the ttl is over.
+   * Takes over a lock from `lease.detach`, or from a holder that is certainly dead, keeping its holder value and fence. Rejects with
+   * `LeaseLostError` if the lock is gone. Rejects with `QuorumUnreachableError` if too few nodes confirm it while `minValidityMs` remains;
+   * you can then retry until the lock expires.
    */
   async adopt(token: LeaseToken, options: AcquireOptions = NO_OPTIONS): Promise<Lease> {
     const { keys, holder, fence, proposal, ttlMs, shared } = checkToken(token);
@@ -214,15 +176,14 @@ export class Locker implements AsyncDisposable, Locks {
   }
 
   /**
-   * Asks the nodes whether the named holder still holds a lock: for a resource that gets `keys` and `holder` with a request, and cannot compare
-   * fences. `held` was true when the nodes answered, and can be outdated on arrival: only a fence is certain. `unknown` if too few nodes answered
-   * in time. Changes nothing, so a locker with `readOnly` can call it, too.
+   * Asks the nodes whether a holder still has its lock, for resources that cannot compare fences. Unlike a fence, `held` can be outdated on
+   * arrival. `unknown` means that too few nodes replied. Works with `readOnly`.
    */
   async verify(token: Pick<LeaseToken, "keys" | "holder">): Promise<"held" | "gone" | "unknown"> {
     return this.#shards.verify(token);
   }
 
-  /** The named lock, an object to pass around, whose key is the name. All callers get the same instance while it is referenced. */
+  /** Returns the lock on `name` as an object to pass around. Callers share one instance while it is referenced. */
   lock(name: string): NamedLock {
     checkKey(name, this.#parts.settings.nodePrefixes);
     return this.#named.get(name, () => new NamedLock(name, this));
@@ -234,8 +195,8 @@ export class Locker implements AsyncDisposable, Locks {
   }
 
   /**
-   * A semaphore: at most `permits` holders of the key at a time, over all processes. All processes must give the same number; if they differ, the
-   * largest counts. A semaphore and a lock of the same name do not exclude each other. Throws `OptionRangeError`.
+   * Returns a semaphore: at most `permits` holders across all processes. If processes disagree on `permits`, the largest number applies. It
+   * does not exclude a lock of the same name. Throws `OptionRangeError`.
    *
    * @example
    * const api = locker.semaphore("partner-api", { permits: 5 });
@@ -248,20 +209,18 @@ export class Locker implements AsyncDisposable, Locks {
   }
 
   /**
-   * Runs `job` in one of the processes that call this within a period, and reports whether it ran here: `{ ran: true, value }` or `{ ran: false }`.
-   * For jobs that a timer or a cron package starts on every machine.
+   * Runs `job` in only one of the processes that call this within a period, as when cron starts it on every machine. Resolves to `{ ran:
+   * true, value }` or `{ ran: false }`.
    *
-   * From the start of a job, no other process starts it for nine tenths of `period` (`minute`, `hour`, `day`, or ms; 1 000 … 366 days). No clock of
-   * a process counts, so machines may differ by most of a period. A job that throws has run; `lease.release({ done: false })` lets the next caller
-   * do it again. `key` is a lock as any other, and taken for as long: give the job a key of its own.
+   * `key` stays locked for 90 % of `period` from the start of the job, so use it for nothing else. Wall clocks are not compared. A job that
+   * throws counts as run; `lease.release({ done: false })` lets the next caller repeat it.
    *
-   * The limits: a process that dies or closes cannot keep the lock for the rest of the period. It is free `ttlMs` later, or `maxTtlMs` if the job
-   * was done (both 10 s by default; during the job at most half of the period, or 2 s), and the next caller runs the job again. If a second run
-   * does damage, send `lease.fence` with every write, and record the period in the transaction of the result. While too few servers answer, the
-   * call retries for a twentieth of the period, then rejects with `QuorumUnreachableError`: the job did not run here.
+   * If the process dies or closes, the next caller repeats the job once the lock expires: after `maxTtlMs` if the job was done, otherwise
+   * after `ttlMs` (capped at half the period, but not below 2 s). If a second run is harmful, send `lease.fence` with every write and
+   * record the period in the same transaction.
    *
-   * A job that hangs keeps its lock until `maxHoldMs`: by default for ten periods, at least a day. The call then rejects with `LeaseLostError`
-   * (`max-hold`) when the job ends, and another process may run the next job meanwhile.
+   * Without a quorum, the call retries for up to 5 % of the period, then rejects with `QuorumUnreachableError`. A hung job loses its lock
+   * after `maxHoldMs`, and its call rejects with `LeaseLostError` if the job ever ends.
    *
    * @example
    * const { ran } = await locker.oncePer("hour", "report", ({ signal }) => console.log("makes the report", signal.aborted));
@@ -277,10 +236,11 @@ export class Locker implements AsyncDisposable, Locks {
   }
 
   /**
-   * One calculation for many callers, over all processes. Calls `read`; if it finds no value, one caller acquires the lock `compute:<key>` and runs
-   * `compute`, and the others wait, then call `read` again together. If `compute` throws, its caller gets the error; if its process dies, the lock
-   * ends with its ttl; in both cases one other caller calculates. If that one fails as well, all callers that wait in its process get its error. Rejects
-   * as `acquire`, and with a `DeadlockError` inside the calculation of the same key. If the lock is lost meanwhile, two callers may calculate.
+   * Prevents a cache stampede across processes. If `read` finds no value, one caller locks `compute:<key>` and runs `compute`; the others
+   * wait, then read again. If that caller fails, dies or exceeds `maxHoldMs`, another takes over. If that one throws too, all callers
+   * waiting in its process get its error.
+   *
+   * Rejects like `acquire`, or with `DeadlockError` if called from its own calculation. If the lock is lost, two callers may calculate.
    *
    * @example
    * const cache = new Map<string, number>(); // Redis, or another cache that all processes share.
@@ -298,8 +258,8 @@ export class Locker implements AsyncDisposable, Locks {
   }
 
   /**
-   * Waits until the key is free, without acquiring it: true as soon as it is free, false if it is still held after `waitMs`. Another client may
-   * acquire it before you do. Rejects with `QuorumUnreachableError` if too few nodes answer, and with the reason of `options.signal`.
+   * Waits for the key without acquiring it: true once it is free, false after `waitMs`. Another client may acquire it before you do.
+   * Rejects with `QuorumUnreachableError` or the reason of `options.signal`.
    *
    * @example
    * if (await locker.whenFree("deployment", { waitMs: 60_000 })) console.log("No deployment is under way.");
@@ -309,10 +269,10 @@ export class Locker implements AsyncDisposable, Locks {
   }
 
   /**
-   * Leader election: waits until no other process leads `key`, and runs `body` as the leader. If the leadership is lost, the signal of the term
-   * aborts, and when the body has ended the process is a candidate again; errors of the body do not count then. Resolves to the result of a body
-   * that ended while it led, which resigns the leadership, and rejects with its error. Resolves to undefined if `options.signal` has aborted or the
-   * locker has closed. After a crash of the leader, the next one leads when the ttl is over; after an orderly end, one round trip later.
+   * Leader election: waits until `key` has no leader, then runs `body`. When the body ends, the process resigns and the call settles with
+   * its result or error. If leadership is lost first, the term's signal aborts, the body's outcome is ignored, and the process campaigns
+   * again. Resolves to undefined if `options.signal` aborts or the locker closes. A successor takes over one round trip after a
+   * resignation, or within one ttl of a crash.
    *
    * @example
    * const shutdown = new AbortController(); // In your program: abort it at SIGTERM.
@@ -322,118 +282,109 @@ export class Locker implements AsyncDisposable, Locks {
    *   while (!signal.aborted) shutdown.abort(); // The work of the leader.
    * }, options);
    */
-  async lead<T>(
+  lead<T>(
     key: string,
     body: (term: Term) => T | Promise<T>,
-    options: LeadOptions = NO_OPTIONS,
+    options: LeadOptions = {},
   ): Promise<T | undefined> {
-    if (typeof body !== "function") throw new OptionRangeError("body", "be a function", body);
-    const checked = checkLeadOptions(options);
-    this.#shards.refuseClosed();
-    return lead(this.#parts, this, key, body, checked);
+    return lead(this.#parts, this, key, body, options);
   }
 
-  /** The current leader of `key`; undefined if there is none. Rejects with `QuorumUnreachableError` if too few nodes answer. */
+  /** The current leader of `key`, if any. Rejects with `QuorumUnreachableError` if too few nodes reply. */
   async leader(key: string): Promise<Leader | undefined> {
     return leaderIn(await this.inspect(key));
   }
 
   /**
-   * Yields the current leader of `key`, and then each change: `for await (const leader of locker.watchLeader(key))`. Undefined means that there is
-   * no leader. Yields nothing while too few nodes answer. Ends when `options.signal` aborts or the locker closes.
+   * Yields the current leader of `key` (undefined for none), then each change. Yields nothing while too few nodes reply. Ends when
+   * `options.signal` aborts or the locker closes.
    */
   watchLeader(key: string, options: WatchOptions = {}): AsyncIterable<Leader | undefined> {
     return changesOf(this.#parts, key, options);
   }
 
   /**
-   * The same calls for one tenant, with the prefix `<name>:` before every key. `:` and `%` in the name become `%3A` and `%25`, so that no two
-   * workspaces share a lock. The prefix of a workspace in a workspace is `<name>%/<name>:`.
+   * The same calls for one tenant, with every key prefixed by `<name>:`, or `<outer>%/<name>:` when nested. `:` and `%` in the name become
+   * `%3A` and `%25`, so workspaces never share a lock.
    *
    * @example
    * const tenant = locker.workspace("tenant-7");
    * await tenant.using("invoice:42", ({ key }) => console.log(key)); // tenant-7:invoice:42
    */
   workspace(name: string): Locks {
-    return new Workspace(this, pathOf(name));
+    return workspaceOf(this, "", name);
   }
 
-  /** Every lease of this locker that was neither lost nor released. */
+  /** The leases that this locker currently holds. */
   leases(): readonly Lease[] {
     return this.#shards.all.flatMap(({ acquirer }) => acquirer.leases()).filter((lease) => lease.isHeld()); // K8
   }
 
-  /** The holder of the key on each node, and the state of the node: for operators and for `holdfast doctor`, never for decisions. */
+  /** Each node's state and its holder of the key. For diagnosis, never for decisions. */
   async inspect(key: string): Promise<Inspection> {
     return this.#shards.inspect(key);
   }
 
-  /** The name of the shard of a key; undefined if the locker has no named shards. */
+  /** The name of the key's shard; undefined without named shards. */
   shardOf(key: string): string | undefined {
     return this.#shards.of([nodeKeyOf(key, this.#parts.settings)]).name || undefined;
   }
 
   /**
-   * Declares that no lock is outstanding on these nodes, and so ends all quarantines. Call it once when a fleet is first set up; a call while locks
-   * are held breaks their exclusion. Resolves to the state of every node.
+   * Ends all quarantines by declaring that no lock is outstanding, and resolves to each node's state. Call it once on a new fleet: calling
+   * it while locks are held breaks their exclusion.
    *
-   * `resetFences`: a clock that was ahead and is corrected leaves fences in the future, and their keys cannot be locked before that time. This
-   * option resets such fences to the present. Later fences are then smaller than earlier ones: a resource that has seen a larger fence rejects
-   * every write until that fence is removed from the resource.
+   * `resetFences` unblocks keys whose fences lie in the future because a clock was ahead. Fences then go backwards, so also clear the fence
+   * stored in each resource, or it will reject every write.
    */
   async init(options: InitOptions = {}): Promise<readonly FleetNodeState[]> {
-    return this.#parts.awake(this.#shards.init(initTerms(options)));
+    const { resetFences } = namedOptions(options, { resetFences: true });
+    return this.#parts.awake(this.#shards.init(flag("resetFences", resetFences, false)));
   }
 
   /**
-   * Resolves when a quorum of nodes may vote on every shard, after the end of quarantines. Rejects with `QuorumUnreachableError`, which has the
-   * state of each node, after `timeoutMs`; or at once if so many nodes need an operator (a wrong password, a server in cluster mode) that waiting
-   * will not help.
+   * Resolves once a quorum can vote on every shard, which includes waiting out quarantines. Rejects with `QuorumUnreachableError` after
+   * `timeoutMs`, or immediately if waiting cannot help, as with a wrong password.
    */
   async ready(options: ReadyOptions = {}): Promise<void> {
     const { timeoutMs, signal } = readyTerms(options, this.#parts.settings);
     await this.#parts.awake(this.#shards.ready(timeoutMs, signal));
   }
 
-  /** The state of every node, as this client knows it now. */
+  /** The last known state of each node. */
   nodes(): readonly FleetNodeState[] {
     return this.#shards.all.flatMap(({ fleet }) => fleet.state());
   }
 
   /**
-   * Rejects waiting calls, and aborts the signals of all leases at once, with a `LeaseLostError` (`closed`). Then waits until each lock is
-   * released, by the end of its `using` or by `release`, or until its validity ends, since no lease is extended any more; finally closes
-   * connections and timers. With `withinMs` the wait ends earlier: locks that are still held keep their ttl on the nodes, so that no other client
-   * gets them while their holders may still work. A holder that itself awaits `close` delays it until its validity or `withinMs` ends.
+   * Rejects waiting calls, stops extending leases, and aborts their signals with `LeaseLostError` (`closed`). Then waits until each lease
+   * is released or expires, and closes connections and timers. A holder that awaits `close` therefore waits for its own lease to expire.
+   * Locks still held after `withinMs` are left to expire, because their holders may still be working.
    *
-   * Rejects only if `withinMs` is out of range. A second call is safe: the earliest end counts. See `closeOnSignals` for processes that a platform
-   * stops.
+   * Rejects only for an invalid `withinMs`. If called twice, the earlier deadline applies. See also `closeOnSignals`.
    */
   async close(options: CloseOptions = {}): Promise<void> {
     const withinMs = closeWithinMs(options);
     this.#closed ??= this.#close();
-    const patience = new Latch(this.#parts.clock, withinMs);
-    void patience.settled.then(() => this.#hurry.abort());
+    const timeout = new Latch(this.#parts.clock, withinMs);
+    void timeout.settled.then(() => this.#closeTimeout.abort());
     await this.#closed;
-    patience.settle();
+    timeout.settle();
   }
 
-  /** For `await using`: as `close`. */
+  /** Calls `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  /** Rejects with the error of a call that gets no lease. Throws as `Shards.acquire`. */
-  #leaseFor(call: AcquireCall): Promise<Lease> {
-    return this.#shards.acquire(call).then((result) => {
-      if (result instanceof Lease) return result;
-      return this.#shards.error(result, call).then((error) => Promise.reject(error as Error));
-    });
+  async #reject(failure: AcquireFailure, call: AcquireCall): Promise<never> {
+    throw await this.#shards.error(failure, call);
   }
 
   async #close(): Promise<void> {
     this.#closing.abort();
-    await this.#parts.awake(Promise.all(this.#shards.all.map((shard) => shard.close(this.#hurry.signal))));
+    const { signal } = this.#closeTimeout;
+    await this.#parts.awake(Promise.all(this.#shards.all.map((shard) => shard.close(signal))));
     this.#parts.closeClocks();
   }
 }

@@ -1,48 +1,51 @@
 /**
- * The bodies of `using`: the lease that each works under, its own or an outer one, who releases the lease, and which error wins.
+ * Runs the bodies of `using`, under their own lease or an outer one.
  *
- * AsyncLocalStorage tells which bodies are around the current code. The context proves that the body of a `using` has started the current code,
- * directly or not. The context does not prove that the body waits for this code: a queue, an event emitter or a batch loader may run a task in the
- * context of another caller. So the context grants re-entry only on request (`reentrant`); otherwise it only adds a remark to an error.
+ * The async context proves that a body started the current code, but not that it awaits it: queues, event emitters and batch loaders run
+ * unrelated tasks in one context. That is why re-entry by context is opt-in (`reentrant`).
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 
-import type { AcquireCall } from "../acquire/call.ts";
+import { type AcquireCall, NO_OPTIONS } from "../acquire/call.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
 import { ConfigError, DeadlockError, LeaseLostError, OptionRangeError, UpgradeError } from "../errors.ts";
 import { Lease } from "../lease/lease.ts";
 import type { ReleaseOptions } from "../lease/terms.ts";
 import { isShared } from "../node/readers.ts";
+import { checkFunction } from "../options/checks.ts";
 import type { UsingOptions } from "../options/options.ts";
 import { shown } from "../text.ts";
 import type { LockerParts } from "./environment.ts";
 import type { Shards } from "./shard.ts";
 
-/** One `using` around the current code, linked to the next outer one. */
-interface Tenure {
+/** A function that runs under a lease. */
+export type Body<T, Held = Lease> = (lease: Held) => T | Promise<T>;
+
+/** One `using` that encloses the current code. */
+interface Scope {
   readonly nodeKeys: readonly string[];
-  /** Undefined after the end of the body: promises made under it may live long, and must not keep the lease in memory. */
+  /** Cleared when the body ends, so that long-lived promises do not retain the lease. */
   lease: Lease | undefined;
-  outer: Tenure | undefined;
+  outer: Scope | undefined;
 }
 
-/**
- * One storage for all lockers of the process. Before Node 24, every promise copies the value of every storage that was ever used: with one
- * storage for each of 200 lockers, a lease cost 30 ms of CPU, and a closed locker would go on costing.
- */
-const contexts = new AsyncLocalStorage<Tenure | undefined>();
+/** Shared by all lockers: before Node 24, every promise copies every storage. With 200 storages, a lease cost 30 ms of CPU. */
+const contexts = new AsyncLocalStorage<Scope | undefined>();
 
-/** The bodies of inner calls that work under a lease, which ends with the last of them. */
-const guests = new WeakMap<Lease, OpenCalls>();
+const nestedBodies = new WeakMap<Lease, OpenCalls>();
 
 const STOPPED: ReleaseOptions = { done: false };
 
 type Outcome<T> = { readonly value: T } | { readonly error: unknown };
 
-/**
- * Runs the body under a lease of its own, and releases the lease when all bodies under it have ended. The body does not begin under a lease that has
- * ended since the votes were counted (K8): the process may have been stopped, or busy with other bodies.
- */
+/** Resolves the overloads `using(body)` and `using(options, body)`. */
+export function usingArguments<Options, Run>(first: Options | Run, second?: Run): [Options, Run] {
+  if (typeof first === "function") return [NO_OPTIONS as Options, first as Run];
+  checkFunction("body", second);
+  return [first as Options, second as Run];
+}
+
+/** Releases the lease after the body and all nested bodies. Skips the body if the lease has expired since the vote (K8). */
 export async function workUnder<T>(
   lease: Lease,
   nodeKeys: readonly string[],
@@ -50,22 +53,22 @@ export async function workUnder<T>(
 ): Promise<T> {
   const lossBefore = lease.lossSinceGrant();
   const outcome = lossBefore === undefined ? await outcomeOf(lease, nodeKeys, body) : { error: lossBefore };
-  const others = guests.get(lease);
+  const others = nestedBodies.get(lease);
   if (others !== undefined) await others.allEnded();
   const loss = lease.lossOfWork();
-  // K10: a body that fails after its locker began to close was stopped midway.
+  // K10: a body that fails while its locker closes was interrupted.
   await lease.release("error" in outcome && !lease.isOpen ? STOPPED : undefined);
   return resultOf(outcome, loss);
 }
 
-/** Runs the body under the lease of an outer call. A release before the end of the body counts as a loss. */
+/** Runs the body under an outer lease. An early release counts as a loss. */
 export async function workWithin<T>(
   lease: Lease,
   nodeKeys: readonly string[],
   body: () => T | Promise<T>,
 ): Promise<T> {
-  const others = guests.get(lease) ?? new OpenCalls();
-  guests.set(lease, others);
+  const others = nestedBodies.get(lease) ?? new OpenCalls();
+  nestedBodies.set(lease, others);
   others.begin();
   const outcome = await outcomeOf(lease, nodeKeys, body);
   const loss = lease.lossOfWork() ?? (lease.isOver ? new LeaseLostError(lease, "released") : undefined);
@@ -78,13 +81,13 @@ async function outcomeOf<T>(
   nodeKeys: readonly string[],
   body: () => T | Promise<T>,
 ): Promise<Outcome<T>> {
-  const tenure: Tenure = { nodeKeys, lease, outer: unended(contexts.getStore()) };
+  const scope: Scope = { nodeKeys, lease, outer: liveScope(contexts.getStore()) };
   try {
-    return { value: await contexts.run(tenure, body) };
+    return { value: await contexts.run(scope, body) };
   } catch (error) {
     return { error };
   } finally {
-    tenure.lease = undefined;
+    scope.lease = undefined;
   }
 }
 
@@ -97,7 +100,7 @@ function resultOf<T>(outcome: Outcome<T>, loss: LeaseLostError | undefined): T {
   return outcome.value;
 }
 
-/** The lease that the call goes on under: that of `within`, or of the `using` around the call. Undefined where it has to acquire a lease of its own. */
+/** The lease that the call re-enters; undefined if it must acquire its own. */
 export function outerLeaseOf(
   call: AcquireCall,
   { within, reentrant }: UsingOptions,
@@ -105,9 +108,8 @@ export function outerLeaseOf(
 ): Lease | undefined {
   if (within === undefined && !(reentrant ?? settings.reentrant)) return undefined;
   const { keys, nodeKeys } = call;
-  const around = within === undefined ? tenuresOf(shards) : [tenureOf(within, shards)];
+  const around = within === undefined ? scopesOf(shards) : [scopeOf(within, shards)];
   const outer = around.find(({ nodeKeys: held }) => nodeKeys.every((key) => held.includes(key)))?.lease;
-  /** The users' names of the keys. */
   const namesOf = (held: readonly string[]) => held.map((key) => key.slice(settings.keyPrefix.length));
   if (outer === undefined) {
     const held = nodeKeys.filter((key) => around.some((each) => each.nodeKeys.includes(key)));
@@ -123,37 +125,33 @@ export function outerLeaseOf(
   return outer;
 }
 
-/** As if the call were made in a `using` under this lease. */
-function tenureOf(lease: Lease, shards: Shards): Tenure {
+function scopeOf(lease: Lease, shards: Shards): Scope {
   if (!(lease instanceof Lease && shards.haveMade(lease)))
     throw new ConfigError(`within must be a lease of this locker, got ${shown(lease)}`);
   return { nodeKeys: lease.lock.nodeKeys, lease, outer: undefined };
 }
 
-/** Every `using` of this locker around the current code, the innermost first. */
-export function tenuresOf(shards: Shards): readonly Tenure[] {
-  return tenuresAround().filter(({ lease }) => lease !== undefined && shards.haveMade(lease));
+/** This locker's enclosing `using` calls, innermost first. */
+export function scopesOf(shards: Shards): readonly Scope[] {
+  return scopesAround().filter(({ lease }) => lease !== undefined && shards.haveMade(lease));
 }
 
-/** The leases of all lockers around the current code, by the async context: for messages, never for decisions. */
+/** The enclosing leases of all lockers. For messages only. */
 export function leasesAround(): readonly Lease[] {
-  return tenuresAround().flatMap(({ lease }) => lease ?? []);
+  return scopesAround().flatMap(({ lease }) => lease ?? []);
 }
 
-function tenuresAround(): readonly Tenure[] {
-  const tenures: Tenure[] = [];
-  for (let tenure = unended(contexts.getStore()); tenure !== undefined; tenure = tenure.outer)
-    tenures.push(tenure);
-  return tenures;
+function scopesAround(): readonly Scope[] {
+  const scopes: Scope[] = [];
+  for (let scope = liveScope(contexts.getStore()); scope !== undefined; scope = scope.outer)
+    scopes.push(scope);
+  return scopes;
 }
 
-/**
- * The innermost tenure that has not ended; ended ones are unlinked all the way out. Work may outlive the `using` that started it: a job that
- * starts its successor inside its own `using` would otherwise keep all its ancestors in memory.
- */
-function unended(tenure: Tenure | undefined): Tenure | undefined {
-  if (tenure === undefined) return undefined;
-  tenure.outer = unended(tenure.outer);
-  const { lease, outer } = tenure;
-  return lease === undefined || lease.isOver ? outer : tenure;
+/** Unlinks ended scopes. Otherwise a job that starts its successor inside `using` would retain all its ancestors. */
+function liveScope(scope: Scope | undefined): Scope | undefined {
+  if (scope === undefined) return undefined;
+  scope.outer = liveScope(scope.outer);
+  const { lease, outer } = scope;
+  return lease === undefined || lease.isOver ? outer : scope;
 }

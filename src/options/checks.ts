@@ -1,4 +1,4 @@
-/** Checks of single values: each answers with the value or its default, or throws an error that names option, rule and value. */
+/** Each check returns the value or its default, or throws an error that names the option, the rule and the value. */
 import { defaultMaxListeners, getMaxListeners, setMaxListeners } from "node:events";
 
 import { ConfigError, OptionRangeError } from "../errors.ts";
@@ -6,35 +6,41 @@ import { mayBeNote, mayBeOwner } from "../node/holder.ts";
 import { shown } from "../text.ts";
 import { didYouMean } from "./suggestion.ts";
 
-/** The names of options; a missing one does not compile. */
-export function namesOf<Options>(names: Readonly<Record<keyof Options, true>>): ReadonlySet<string> {
-  return new Set(Object.keys(names));
+/** Rejects unknown option names and an invalid `signal`. The compiler ensures that `known` lists every option. */
+export function namedOptions<Options>(
+  options: Options,
+  known: Record<keyof NoInfer<Options>, unknown>,
+): Options {
+  if (!isObject(options)) throw new ConfigError(`options must be an object, got ${shown(options)}`);
+  for (const name in options) {
+    if (Object.hasOwn(known, name)) continue;
+    const names = Object.keys(known);
+    throw new ConfigError(
+      `unknown option ${shown(name)}; known are ${names.join(", ")}${didYouMean(name, names)}`,
+    );
+  }
+  if (options["signal"] !== undefined) checkSignal(options["signal"]);
+  return options;
 }
 
-/** The options, if all names are known, and `signal` is one. An unknown name is probably misspelt, and the option would have no effect. */
-export function namedOptions(options: unknown, known: ReadonlySet<string>): Record<string, unknown> {
-  if (typeof options !== "object" || options === null)
-    throw new ConfigError(`options must be an object, got ${shown(options)}`);
-  for (const name in options)
-    if (!known.has(name))
-      throw new ConfigError(
-        `unknown option ${shown(name)}; known are ${[...known].join(", ")}${didYouMean(name, known)}`,
-      );
-  const named = options as Record<string, unknown>;
-  if (named["signal"] !== undefined) checkSignal(named["signal"]);
-  return named;
+export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null;
 }
 
-/** Checks the shape, not the class: programs under test often have the AbortSignal of a DOM. */
+export function checkFunction(option: string, value: unknown): void {
+  if (typeof value !== "function") throw new OptionRangeError(option, "be a function", value);
+}
+
+/** Checks the shape, not the class: tests often use the AbortSignal of a simulated DOM. */
 function checkSignal(signal: unknown): void {
-  const isSignal =
-    typeof signal === "object" &&
-    signal !== null &&
+  if (!(
+    isObject(signal) &&
     "aborted" in signal &&
     "throwIfAborted" in signal &&
-    "addEventListener" in signal;
-  if (!isSignal) throw new ConfigError(`signal must be an AbortSignal, got ${shown(signal)}`);
-  // Node's default limit is ten, and one signal for many acquires is no leak. A limit that the user has set stays.
+    "addEventListener" in signal
+  ))
+    throw new ConfigError(`signal must be an AbortSignal, got ${shown(signal)}`);
+  // Many acquires may share one signal, and Node warns above ten listeners.
   if (signal instanceof EventTarget && getMaxListeners(signal) === defaultMaxListeners)
     setMaxListeners(LISTENERS_MAX, signal);
 }
@@ -52,7 +58,6 @@ export const AT_LEAST_0: Range = { least: 0, most: Infinity };
 export const AT_LEAST_1: Range = { least: 1, most: Infinity };
 export const COUNT: Range = { least: 0, most: Number.MAX_SAFE_INTEGER };
 
-/** Without a range, any number of at least 0. */
 export function number(
   option: string,
   value: unknown,
@@ -96,13 +101,10 @@ export function oneOf<T extends string>(option: string, value: unknown, allowed:
 const OWNER_LENGTH_MAX = 128;
 const NOTE_LENGTH_MAX = 200;
 
-/** `option`: the name under which the user gave it. */
 export function checkOwner(owner: unknown, option = "owner"): string {
   const value = text(option, owner, "");
-  const isFine = value.length > 0 && value.length <= OWNER_LENGTH_MAX && mayBeOwner(value);
-  if (!isFine)
-    throw new OptionRangeError(option, `be 1 to ${OWNER_LENGTH_MAX} printable characters without #`, owner);
-  return value;
+  if (value.length > 0 && value.length <= OWNER_LENGTH_MAX && mayBeOwner(value)) return value;
+  throw new OptionRangeError(option, `be 1 to ${OWNER_LENGTH_MAX} printable characters without #`, owner);
 }
 
 export function checkNote(note: unknown): string | undefined {

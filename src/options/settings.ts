@@ -1,4 +1,4 @@
-/** Options as the library uses them: checked, with defaults. In each configuration that passes, a lock has at least half of its ttl as validity. */
+/** Checks a locker's options and fills in defaults. Every accepted configuration leaves at least half the ttl as validity. */
 import { hostname } from "node:os";
 
 import { DRIFT_FACTOR, QUARANTINE_TTL_MS_MAX, quarantineMs, validityMs } from "../clock/validity.ts";
@@ -13,10 +13,8 @@ import type { LockerOptions, QuorumOptions } from "./options.ts";
 import { type RetryFunction, retrying } from "./retry-strategies.ts";
 import { checkShards, nodePrefixesOf, type ShardSettings } from "./shard-settings.ts";
 
-/** Options without a default, or in another form in the settings. */
+/** Options that have no default, or another form in the settings. */
 type Other = "mode" | "nodes" | "shards" | "minValidityMs" | "observer" | "redlockClients" | "retry";
-
-/** All other options, with their defaults filled in. */
 type Filled = { readonly [Name in Exclude<keyof QuorumOptions, Other>]-?: NonNullable<QuorumOptions[Name]> };
 
 export interface Settings extends Filled, GuardTerms, KeptTerms, ReplicaTerms {
@@ -24,34 +22,32 @@ export interface Settings extends Filled, GuardTerms, KeptTerms, ReplicaTerms {
   /** At least one. */
   readonly shards: readonly ShardSettings[];
   readonly minValidityMs: number | undefined;
-  /** Whether the user gave `fenceTtlMs`: records then stay for that time (N11). */
+  /** Whether the user set `fenceTtlMs`, which then applies to released keys too (N11). */
   readonly hasFenceTtl: boolean;
-  /** The prefixes of keys on the nodes, each once: the prefix of the node's own client, then `keyPrefix`. */
+  /** The distinct key prefixes on the nodes: each client's own prefix, followed by `keyPrefix`. */
   readonly nodePrefixes: readonly string[];
   readonly observer: Observer | undefined;
   readonly retry: (() => RetryFunction) | undefined;
 }
 
-/** The margins would use up a shorter lock. */
+/** The safety margins would consume a shorter ttl. */
 export const TTL_MS_MIN = 500;
 const DAY_MS = 86_400_000;
-/** As good as for ever, and the sum of a few of them is still an exact number. */
+/** Effectively unlimited, while sums stay exact integers. */
 const TTL_MS_MAX = 2 ** 52;
-/** Clients write their presence to the nodes three times in this time. */
+/** Clients write three heartbeats in this time. */
 const STALE_AFTER_MS_MIN = 1_000;
 const WAIT_MS = 10_000;
-/** Time for connecting to a new fleet and comparing its clocks, before the quarantine begins. */
+/** Time to connect to a new fleet and compare its clocks before the quarantine starts. */
 const WAIT_MARGIN_MS = 2_500;
 const REPLICAS_MAX = 16;
-/** D1. Every quarantine lasts longer by this time; the masters are asked four times in it. */
+/** D1. Lengthens every quarantine; the masters are polled four times per mandate. */
 const MANDATE_MS = 2_000;
 
-/**
- * Every option of every mode, and how its text is read from an environment variable; a missing one does not compile. `code` is only for programs.
- */
-export const OPTIONS: Readonly<
-  Record<OptionName, "word" | "addresses" | "shards" | "number" | "flag" | "text" | "code">
-> = {
+export type OptionKind = "word" | "addresses" | "shards" | "number" | "flag" | "text" | "code";
+
+/** Every option, and how it is parsed from text. `code` options have no environment variable. */
+export const OPTIONS: Readonly<Record<OptionName, OptionKind>> = {
   mode: "word",
   nodes: "addresses",
   shards: "shards",
@@ -85,9 +81,8 @@ export const OPTIONS: Readonly<
 type OptionName = LockerOptions extends infer Mode ? (Mode extends unknown ? keyof Mode : never) : never;
 type Given = { readonly [Name in OptionName]?: unknown };
 
-/** Fills in defaults; throws `ConfigError` for values of the wrong kind and `OptionRangeError` for values out of range. */
 export function resolveOptions(options: LockerOptions): Settings {
-  const given: Given = namedOptions(options, new Set(Object.keys(OPTIONS)));
+  const given = namedOptions<Given>(options, OPTIONS);
   const mode = oneOf("mode", given.mode, ["quorum", "single", "cluster", "memory"]);
   if (given.observer !== undefined && typeof given.observer !== "function")
     throw new ConfigError(`observer must be a function, got ${shown(given.observer)}`);
@@ -138,13 +133,12 @@ export function resolveOptions(options: LockerOptions): Settings {
   return settings;
 }
 
-/** The quarantine that these options impose on a new fleet before it grants its first lock; 0 where they impose none. */
+/** How long a new fleet waits before it grants its first lock. */
 export function imposedQuarantineMs(guard: Guard & Pick<Settings, "mode">): number {
   if (guard.mode === "memory" || guard.restartGuard === "trust") return 0;
   return quarantineMs(guard.quarantineTtlMs, guard);
 }
 
-/** The settings for nodes that lost their memory, and for the validity of a lock. */
 type Guard = Omit<GuardTerms, "maxTtlMs" | "staleAfterMs" | "allowEviction">;
 
 const GUARDS = ["strict", "first-use", "trust"] as const;
@@ -175,7 +169,7 @@ function fenceTtlOf(given: unknown, maxTtlMs: number): number {
   return integer("fenceTtlMs", given, Math.max(DAY_MS, leastMs), { least: leastMs, most: 366 * DAY_MS });
 }
 
-/** `staleAfterMs` must not exceed the quarantine: a server that took a node's place within that time is itself still in quarantine. */
+/** Within one quarantine, a server that replaced the node cannot have granted a lock yet; hence the upper bound. */
 function checkStaleAfter(settings: Settings): void {
   const { staleAfterMs, quarantineTtlMs, restartGuard } = settings;
   if (staleAfterMs === 0) return;
@@ -190,7 +184,7 @@ function checkStaleAfter(settings: Settings): void {
     );
 }
 
-/** Without INFO no script sees a promotion, so nothing may rest on that. */
+/** Without INFO, scripts cannot detect a promotion. */
 function checkInfoInScripts({ infoInScripts, restartGuard, waitReplicas }: Settings): void {
   if (infoInScripts || restartGuard === "trust" || waitReplicas > 0) return;
   throw new ConfigError(
@@ -198,7 +192,6 @@ function checkInfoInScripts({ infoInScripts, restartGuard, waitReplicas }: Setti
   );
 }
 
-/** Throws an `OptionRangeError` where no call may ask for `ttlMs`. */
 export function checkTtl(settings: Settings, ttlMs: number): void {
   if (!Number.isInteger(ttlMs) || ttlMs < TTL_MS_MIN)
     throw new OptionRangeError("ttlMs", `be an integer of at least ${TTL_MS_MIN}`, ttlMs);

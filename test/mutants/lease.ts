@@ -131,7 +131,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     name: "a call gets a slot beyond the permits",
     rule: "S12",
-    file: "src/locker/semaphore/waiting-calls.ts",
+    file: "src/locker/semaphore/slots.ts",
     find: "const slot = (this.#last + step) % this.permits;",
     replace: "const slot = this.#last + step;",
   },
@@ -153,7 +153,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     name: "a process that waits for no permit stands in line for all",
     rule: "semaphore",
     file: "src/locker/semaphore/waiting-calls.ts",
-    find: "    for (const pursuit of this.#pursuits.values()) pursuit.abort(NOT_WANTED);\n",
+    find: "    for (const bid of this.#bids.values()) bid.abort(NOT_WANTED);\n",
     replace: "",
   },
   {

@@ -1,38 +1,39 @@
-/**
- * One process that leads among many. A leader is the holder of a lock, and its term is the fence of the lock: so a later leader has a larger term,
- * and no two leaders share one. A candidate waits for the lock, leads while it has the lock, and is a candidate again when it has lost it.
- */
+/** Leader election: the leader holds a lock, and its term is the lock's fence, so terms are unique and increasing. */
 import { OwnAbort } from "../../callbacks.ts";
 import { type Ends, hasAborted, sleep } from "../../clock/latch.ts";
 import type { Lease } from "../../lease/lease.ts";
+import { checkFunction, checkOwner, namedOptions } from "../../options/checks.ts";
 import type { LeadOptions } from "../../options/options.ts";
 import type { LockerParts } from "../environment.ts";
-import type { Locks } from "../named-lock.ts";
+import type { Locker } from "../locker.ts";
 
 /** One term of a leader. */
 export interface Term {
-  /** The number of the term: larger than that of every earlier leader. Send it with every write, as the fence of a lock. */
+  /** Larger than every earlier term. Send it with every write, like a fence. */
   readonly term: number;
-  /** What other processes read of this leader: the option `value`. */
+  /** The `value` option, which other processes can read. */
   readonly value: string;
-  /** Aborts when the leadership is about to end: it was lost, or the candidate gives it up. The body must stop then. */
+  /** Aborts when the leader loses its lock or resigns. The body must then stop. */
   readonly signal: AbortSignal;
-  /** The lease of the lock that makes this process the leader. */
+  /** The lease behind the leadership. */
   readonly lease: Lease;
 }
 
-/** The first pause after a lost term, and the longest: a process that loses its terms at once must not take the next one each time. */
+/** Backoff after a lost term, so that an unstable process does not win every election. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 5_000;
 
-/** Answers with the result of the body; with undefined where the candidate gave up, or the locker closed. */
 export async function lead<T>(
-  { clock, closing, entropy }: LockerParts,
-  locks: Pick<Locks, "acquire">,
+  { clock, closing, entropy, shards }: LockerParts,
+  locks: Pick<Locker, "acquire">,
   key: string,
   body: (term: Term) => T | Promise<T>,
-  { value, ttlMs, signal }: LeadOptions,
+  given: LeadOptions,
 ): Promise<T | undefined> {
+  checkFunction("body", body);
+  const { value, ttlMs, signal } = namedOptions(given, { value: true, signal: true, ttlMs: true });
+  if (value !== undefined) checkOwner(value, "value");
+  shards.refuseClosed();
   const ends = [signal, closing];
   const options = { ttlMs, signal, owner: value, autoExtend: true, waitMs: Infinity };
   for (let lost = 0; !hasAborted(ends);) {
@@ -43,7 +44,7 @@ export async function lead<T>(
     if (lease === undefined) break;
     const outcome = await serve(lease, body, ends);
     if (outcome !== undefined) return outcome.value;
-    // A leader that was there for a while has lost nothing before.
+    // A term that lasted through an extension resets the backoff.
     lost = lease.extensions > 0 ? 1 : lost + 1;
     const pauseMs = Math.min(PAUSE_MS_MIN * 2 ** (lost - 1), PAUSE_MS_MAX) * entropy.random();
     await sleep(clock, pauseMs, ends);
@@ -51,10 +52,7 @@ export async function lead<T>(
   return undefined;
 }
 
-/**
- * Runs the body for one term. Answers with its result; with undefined where the term ended before the body had. The lease decides, by the clock (K8): a
- * process that was stopped in the middle of a calculation has not come to the timer that aborts the signal.
- */
+/** Undefined if the term ended before the body. Asks the lease (K8), because the signal aborts late in a paused process. */
 async function serve<T>(
   lease: Lease,
   body: (term: Term) => T | Promise<T>,
@@ -71,7 +69,7 @@ async function serve<T>(
     const value = await body({ term: lease.fence, value: lease.owner, signal, lease });
     return lease.lossOfWork() === undefined ? { value } : undefined;
   } catch (error) {
-    // Most bodies end with an error when their signal aborts.
+    // Most bodies throw when their signal aborts.
     if (lease.lossOfWork() === undefined && !signal.aborted) throw error;
     return undefined;
   } finally {

@@ -1,10 +1,10 @@
-/** Who leads, for those who do not: read from the nodes, and nothing is written. */
+/** Reads the current leader from the nodes. */
 import { nodeKeyOf } from "../../acquire/call.ts";
 import { hasAborted, sleep } from "../../clock/latch.ts";
 import { QuorumUnreachableError } from "../../errors.ts";
 import { ownerIn } from "../../node/holder.ts";
 import type { Inspection } from "../../node/inspection.ts";
-import { watchTerms } from "../../options/call-options.ts";
+import { namedOptions, number } from "../../options/checks.ts";
 import type { WatchOptions } from "../../options/options.ts";
 import { reportsOfStates } from "../../protocol/report.ts";
 import { quorumOf } from "../../quorum/tally.ts";
@@ -13,15 +13,14 @@ import type { LockerParts } from "../environment.ts";
 
 /** The leader, as the nodes report it. */
 export interface Leader {
-  /** The option `value` that the leader gave to `lead`. */
+  /** The `value` that the leader passed to `lead`. */
   readonly value: string;
   /** The number of its term. */
   readonly term: number;
-  /** How long it leads at least, without another extension, in ms by the clocks of the nodes. */
+  /** The time left on its lock, in ms by the nodes' clocks. */
   readonly remainingMs: number;
 }
 
-/** Undefined where nobody leads. Throws a `QuorumUnreachableError` where too few nodes answer. */
 export function leaderIn({ key, state, holder, fence, remainingMs, nodes }: Inspection): Leader | undefined {
   if (state === "unknown")
     throw new QuorumUnreachableError(
@@ -33,13 +32,13 @@ export function leaderIn({ key, state, holder, fence, remainingMs, nodes }: Insp
   return { value: ownerIn(holder) ?? holder, term: fence, remainingMs };
 }
 
-/** Gives the leader that is there, and then each next one. While too few nodes answer, nothing is given. */
 export function changesOf(
   { clock, closing, settings, shards }: LockerParts,
   key: string,
   options: WatchOptions,
 ): AsyncIterable<Leader | undefined> {
-  const { everyMs, signal } = watchTerms(options);
+  const { signal } = namedOptions(options, { everyMs: true, signal: true });
+  const everyMs = number("everyMs", options.everyMs, 1_000, { least: 10, most: 86_400_000 });
   nodeKeyOf(key, settings);
   shards.refuseClosed();
   const ends = [signal, closing];

@@ -1,11 +1,10 @@
-/** Objects by name, held weakly: an object that nobody references is forgotten. */
-export class Remembered<T extends object> {
+/** Objects by name, dropped once nothing else references them. */
+export class WeakCache<T extends object> {
   readonly #byName = new Map<string, WeakRef<T>>();
   readonly #forgotten = new FinalizationRegistry<string>((name) => {
     if (this.#byName.get(name)?.deref() === undefined) this.#byName.delete(name);
   });
 
-  /** The object with this name; `make` makes it where there is none. */
   get(name: string, make: () => T): T {
     const known = this.#byName.get(name)?.deref();
     if (known !== undefined) return known;

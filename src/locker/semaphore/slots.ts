@@ -1,0 +1,43 @@
+import type { Lease } from "../../lease/lease.ts";
+
+/** The slots of one semaphore that this process holds or is requesting. */
+export class Slots {
+  readonly permits: number;
+  readonly requested: Set<number> = new Set();
+  readonly #leases = new Map<number, Lease>();
+  #last: number;
+
+  /** `chance` is uniform in [0, 1), so that processes start at different slots. */
+  constructor(permits: number, chance: number) {
+    this.permits = permits;
+    this.#last = Math.floor(chance * permits);
+  }
+
+  /** Prefers the slot used last, which is probably free: an uncontended permit then costs one round trip. */
+  next(): number | undefined {
+    for (let step = 0; step < this.permits; step++) {
+      const slot = (this.#last + step) % this.permits;
+      if (!this.isInUse(slot)) return slot;
+    }
+    return undefined;
+  }
+
+  isInUse(slot: number): boolean {
+    return this.isHeld(slot) || this.requested.has(slot);
+  }
+
+  isHeld(slot: number): boolean {
+    const lease = this.#leases.get(slot);
+    return lease !== undefined && !lease.isOver && lease.isHeld();
+  }
+
+  noteLease(slot: number, lease: Lease): void {
+    this.#leases.set(slot, lease);
+    this.#last = slot;
+  }
+}
+
+export function rotated(slots: readonly number[], chance: number): number[] {
+  const from = Math.floor(chance * slots.length);
+  return [...slots.slice(from), ...slots.slice(0, from)];
+}
