@@ -1,20 +1,18 @@
 /**
- * How the library calls the functions of its users: in which async context, and what becomes of their errors. Timers, sockets and listeners run
- * in the context in which somebody made them first. What the library calls back runs in the context of the call that it belongs to, or in none:
- * in a stranger's, a `using` with `reentrant` would go on under the stranger's lock, log lines would carry the stranger's request, and the
- * request would stay in memory for as long as the timer or the socket.
+ * How user code is called. Timers and sockets inherit the async context that created them, so each callback runs in its own call's context
+ * or in none. Otherwise a `reentrant` call could share an unrelated request's lock, and that request would stay in memory.
  */
 import { AsyncResource } from "node:async_hooks";
 
-/** A resource without any context, whoever loads this module: a program may import it in the middle of its first request. */
+/** Stripped of its context, because this module may be imported during a request. */
 const NOWHERE = withoutContext(new AsyncResource("HOLDFAST"));
 
-/** Runs `run` in no async context. Timers, sockets and promises that it makes stay there. */
+/** Runs `run`, and the timers, sockets and promises it creates, without an async context. */
 export function outside<T>(run: () => T): T {
   return NOWHERE.runInAsyncScope(run);
 }
 
-/** An `AbortController` whose listeners run in the async context in which it was made, whoever aborts it. */
+/** An `AbortController` whose listeners run in its creator's async context. */
 export class OwnAbort extends AsyncResource {
   readonly #controller = new AbortController();
 
@@ -31,10 +29,7 @@ export class OwnAbort extends AsyncResource {
   }
 }
 
-/**
- * Calls a function of the user whose failure must not disturb the caller. `failed` hears what the function throws, and why its promise was rejected
- * if it is async: a rejection that nobody handles ends the process, with all of its locks. Answers with what the function gives at once.
- */
+/** Passes a user function's exception or rejection to `failed`: an unhandled rejection would end the process. */
 export function callHeeded<T>(call: () => T, failed: (error: unknown) => void): T | undefined {
   try {
     return heeded(call(), failed);
@@ -44,7 +39,7 @@ export function callHeeded<T>(call: () => T, failed: (error: unknown) => void): 
   }
 }
 
-/** The value; undefined for a promise, whose rejection `failed` hears. */
+/** Returns a synchronous value. For a promise, returns undefined and passes its rejection to `failed`. */
 export function heeded<T>(value: T, failed: (error: unknown) => void = () => {}): T | undefined {
   if (!isThenable(value)) return value;
   void Promise.resolve(value).catch(failed);
@@ -55,12 +50,12 @@ function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof value === "object" && value !== null && "then" in value && typeof value.then === "function";
 }
 
-/** Tells the operator of a function of the user that failed: as a warning of the process, since the error belongs to no call. */
+/** A process warning, for problems that belong to no call. */
 export function warn(message: string, code: string): void {
   outside(() => process.emitWarning(message, { code }));
 }
 
-/** Node keeps the context of a resource under symbols, next to its two ids: one symbol for each storage, or one for all from Node 24 on. */
+/** Node stores a resource's context and its two ids under symbols. */
 function withoutContext(resource: AsyncResource): AsyncResource {
   const kept: unknown[] = [resource.asyncId(), resource.triggerAsyncId()];
   const stores = resource as unknown as Record<symbol, unknown>;

@@ -1,10 +1,7 @@
-/**
- * Every error that this library makes: a code for programs, a sentence for people, and a report of each node. Contention has a code of its
- * own, so that nobody mistakes a held lock for unreachable nodes. Each code is the heading of a section of docs/troubleshooting.md.
- */
+/** Every error of this library. Each code has a section in docs/troubleshooting.md. */
 import { counted, doesRedisRun, listed, printable, QUARANTINE_ADVICE, quoted, shown } from "./text.ts";
 
-/** One node's answer in an attempt, for programs and operators. */
+/** One node's reply to an attempt. */
 export interface NodeReport {
   /** Address of the node, without credentials. */
   readonly node: string;
@@ -12,13 +9,13 @@ export interface NodeReport {
   readonly verdict: "granted" | "refused" | "faulted" | "unanswered";
   /** Stable code for programs, e.g. `held`, `quarantined`, `timeout`, `unreachable`. */
   readonly reason: string;
-  /** The reason as text for operators, with the holder and the rest of its ttl. */
+  /** The reason as text, with the holder and its remaining ttl. */
   readonly detail: string;
-  /** Milliseconds from the request to the answer; undefined if no answer came. */
+  /** The time to the reply, in ms; undefined without one. */
   readonly latencyMs: number | undefined;
-  /** The holder of the key on this node, if the node named one. */
+  /** The holder that the node reported, if any. */
   readonly holder?: string;
-  /** The rest of that holder's ttl on this node, in ms; Infinity for a lock without a ttl, which another program made. */
+  /** That holder's remaining ttl, in ms; Infinity for another program's lock without a ttl. */
   readonly remainingMs?: number;
 }
 
@@ -33,38 +30,37 @@ export type HoldfastErrorCode =
   | "CONFIG_INVALID"
   | "OPTION_RANGE"
   | "LOCKER_CLOSED"
-  /** Of `holdfast/redlock`: an `ExecutionError`. */
+  /** An `ExecutionError` from `holdfast/redlock`. */
   | "EXECUTION_FAILED"
-  /** Of `holdfast/redlock`: a `ResourceLockedError`. */
+  /** A `ResourceLockedError` from `holdfast/redlock`. */
   | "RESOURCE_LOCKED";
 
-/** All realms and copies of this package share the registry of symbols, but no classes. `import` and `require` are two copies already. */
+/** Realms and copies of the package share registered symbols, but not classes. */
 const MARK = Symbol.for("holdfast.error");
 
 /**
- * The base of every error of this library. By `instanceof` this includes those that extend `RangeError` or `AggregateError`. Each error class of
- * this library includes the errors of another copy, version or realm of the package, too. Only this library makes such errors.
+ * The base of every holdfast error. `instanceof` also matches those that extend `RangeError` or `AggregateError`, and for every error class
+ * it works across copies, versions and realms.
  */
 export abstract class HoldfastError extends Error {
   /** Stable code for programs; the message ends with it. */
   abstract readonly code: HoldfastErrorCode;
-  /** The file and section of the installed package that explain this error: what it means, why it comes, what to do. */
+  /** The path of this error's troubleshooting section. */
   abstract readonly help: string;
 }
 
-/** The address of the section that explains errors with this code, on a page that npm installs. */
 export function helpOn(code: HoldfastErrorCode): string {
   return `node_modules/holdfast/docs/troubleshooting.md#${code.toLowerCase()}`;
 }
 
-/** The message with the code at its end: logs often keep nothing but the message, and readers search for the code. */
+/** Appends the code, because logs often keep only the message. */
 export function withCode(code: HoldfastErrorCode, message: string): string {
   const isSentence = /[.?]$/.test(message);
   return `${message}${message.includes("\n") ? "\n" : isSentence ? " " : "; "}code: ${code}`;
 }
 
 /**
- * Whether this library made the error, in any copy, version or realm; `code` is then the kind of error.
+ * Whether any copy of this library created the error. `code` then narrows its type.
  *
  * @example
  * import { isHoldfastError } from "holdfast";
@@ -91,7 +87,7 @@ export function isHoldfastError(
   return typeof error === "object" && error !== null && MARK in error;
 }
 
-/** Other clients held the key (or contenders split the votes) until `waitMs` was over. */
+/** Other clients held the key, or contenders split the votes, for all of `waitMs`. */
 export class AcquireTimeoutError extends HoldfastError {
   override readonly name: string = "AcquireTimeoutError";
   readonly code = "ACQUIRE_TIMEOUT" as const;
@@ -100,19 +96,16 @@ export class AcquireTimeoutError extends HoldfastError {
   readonly keys: readonly string[];
   /** The report of each node in the last attempt. */
   readonly nodes: readonly NodeReport[];
-  /** How many attempts the call made; 0 if it was still in the queue of this process. */
+  /** How many attempts the call made; 0 if it never left the local queue. */
   readonly attempts: number;
   /** How long the call waited, in ms. */
   readonly waitedMs: number;
-  /** How many calls of this locker were still ahead of this call in the queue; 0 if none was. */
+  /** How many calls were still ahead in the local queue. */
   readonly ahead: number;
-  /**
-   * Whether a `using` around this call, by the async context, holds a lock in the way: a deadlock, unless the two only share a context by
-   * accident (a queue, an event emitter, a batch loader).
-   */
+  /** Whether an enclosing `using` holds the lock. That is a deadlock, unless the two only happen to share an async context. */
   readonly isHeldAround: boolean;
 
-  /** For programs that make the error themselves, such as tests. */
+  /** For tests that create the error themselves. */
   constructor(
     keys: readonly string[],
     nodes: readonly NodeReport[],
@@ -120,7 +113,7 @@ export class AcquireTimeoutError extends HoldfastError {
     waitedMs: number,
     ahead?: number,
   );
-  /** The same, with names. `isHeldAround` and `holder`, a lease of this process that is in the way, are optional. */
+  /** The same, with named arguments. */
   constructor(failed: FailedAcquire);
   constructor(
     failed: FailedAcquire | readonly string[],
@@ -129,29 +122,29 @@ export class AcquireTimeoutError extends HoldfastError {
     waitedMs = 0,
     ahead = 0,
   ) {
-    const told = "attempts" in failed ? failed : { keys: failed, nodes, attempts, waitedMs, ahead };
-    super(withCode("ACQUIRE_TIMEOUT", sentenceOf(told)));
-    this.keys = told.keys;
-    this.nodes = told.nodes;
-    this.attempts = told.attempts;
-    this.waitedMs = told.waitedMs;
-    this.ahead = told.ahead ?? 0;
-    this.isHeldAround = told.isHeldAround ?? false;
+    const details = "attempts" in failed ? failed : { keys: failed, nodes, attempts, waitedMs, ahead };
+    super(withCode("ACQUIRE_TIMEOUT", sentenceOf(details)));
+    this.keys = details.keys;
+    this.nodes = details.nodes;
+    this.attempts = details.attempts;
+    this.waitedMs = details.waitedMs;
+    this.ahead = details.ahead ?? 0;
+    this.isHeldAround = details.isHeldAround ?? false;
   }
 }
 
 interface FailedAcquire extends Pick<AcquireTimeoutError, "keys" | "nodes" | "attempts" | "waitedMs"> {
   readonly ahead?: number | undefined;
-  /** The lease of this process that is in the way. */
+  /** The local lease that blocks the call. */
   readonly holder?: { readonly holder: string; remainingMs(): number } | undefined;
   readonly isHeldAround?: boolean;
-  /** The call waited for the calculation of another caller, and not for the lock. */
+  /** The call waited in `computeOnce`. */
   readonly isCalculation?: boolean;
 }
 
 function sentenceOf(failed: FailedAcquire): string {
   const { keys, nodes, attempts, waitedMs, ahead = 0, holder, isHeldAround = false } = failed;
-  const inLine = ahead === 0 ? "" : `, ${counted(ahead, "call")} of this process ahead`;
+  const queued = ahead === 0 ? "" : `, ${counted(ahead, "call")} of this process ahead`;
   const local =
     holder === undefined
       ? ""
@@ -159,7 +152,7 @@ function sentenceOf(failed: FailedAcquire): string {
   if (failed.isCalculation === true)
     return `the calculation of ${quoted(keys)} by another caller has not ended within ${Math.round(waitedMs)} ms; it hangs, or waitMs is too short${nodes.length === 0 ? "" : ":"}${listed(nodes)}`;
   const colon = local === "" && nodes.length === 0 ? "" : ":";
-  return `${quoted(keys)} could not be acquired within ${Math.round(waitedMs)} ms (${counted(attempts, "attempt")}${inLine})${colon}${local}${listed(nodes)}${isHeldAround ? HELD_AROUND : ""}`;
+  return `${quoted(keys)} could not be acquired within ${Math.round(waitedMs)} ms (${counted(attempts, "attempt")}${queued})${colon}${local}${listed(nodes)}${isHeldAround ? HELD_AROUND : ""}`;
 }
 
 const WAYS_OUT =
@@ -169,17 +162,14 @@ const HELD_AROUND = `
   A using around this call, by the async context, holds the lock: if that using waits for this call, the two are deadlocked.
   A call that belongs to it can share its lease: ${WAYS_OUT}.`;
 
-/**
- * The call was to continue under a lease (`within`, or `reentrant` and the async context) that holds some of its keys and not the others. Such a
- * call would deadlock, so the locker rejects it at once. Also of a `computeOnce` inside the calculation of the same key.
- */
+/** A nested call (`within` or `reentrant`) needs keys that the outer lease holds only in part, or `computeOnce` waits for itself. */
 export class DeadlockError extends HoldfastError {
   override readonly name: string = "DeadlockError";
   readonly code = "DEADLOCK" as const;
   readonly help: string = helpOn(this.code);
   /** The keys of the call, without prefix. */
   readonly keys: readonly string[];
-  /** Those of the keys that the lease holds. */
+  /** The keys that the outer lease holds. */
   readonly held: readonly string[];
 
   constructor(keys: readonly string[], held: readonly string[]) {
@@ -195,17 +185,14 @@ export class DeadlockError extends HoldfastError {
   }
 }
 
-/**
- * The call was to continue under a lease that shares its keys with other readers (`within`, or `reentrant` and the async context), and needs them
- * exclusively. A reader cannot become a writer: two readers that both upgrade would deadlock. So the locker rejects the call at once.
- */
+/** A nested call needs exclusive access under a shared lease. Upgrades are rejected, because two upgrading readers would deadlock. */
 export class UpgradeError extends HoldfastError {
   override readonly name: string = "UpgradeError";
   readonly code = "UPGRADE" as const;
   readonly help: string = helpOn(this.code);
   /** The keys of the call, without prefix. */
   readonly keys: readonly string[];
-  /** Those of the keys that the lease shares, and that the call needs exclusively. */
+  /** The shared keys that the call needs exclusively. */
   readonly shared: readonly string[];
 
   constructor(keys: readonly string[], shared: readonly string[]) {
@@ -219,33 +206,34 @@ export class UpgradeError extends HoldfastError {
   }
 }
 
-/** As many calls of this locker wait for their turn as `queueLengthMax` allows. */
+/** `queueLengthMax` calls are already waiting in this locker. */
 export class QueueFullError extends HoldfastError {
   override readonly name: string = "QueueFullError";
   readonly code = "QUEUE_FULL" as const;
   readonly help: string = helpOn(this.code);
 
   constructor(queueLengthMax: number) {
-    super(withCode("QUEUE_FULL", `the queue of this locker is full: queueLengthMax is ${queueLengthMax}`));
+    const message = `the queue of this locker is full: queueLengthMax is ${queueLengthMax}; retry later, or raise it`;
+    super(withCode("QUEUE_FULL", message));
   }
 }
 
-/** The types of `AggregateError`, and of `ErrorOptions` for all errors here, came to the compiler after ES2020, and programs may be compiled for that. */
+/** Spelled out for programs compiled against ES2020, which lacks the types `AggregateError` and `ErrorOptions`. */
 const Aggregate: new (
   errors: Iterable<unknown>,
   message?: string,
   options?: { readonly cause?: unknown },
-  // oxlint-disable-next-line typescript/no-explicit-any -- As the language has it: users read the errors without a check.
+  // oxlint-disable-next-line typescript/no-explicit-any -- Matches the standard declaration.
 ) => Error & { errors: any[] } = AggregateError;
 
-/** Too few nodes could vote in time, so no client can get the lock now: nodes are down, hung, excluded or in quarantine. */
+/** Too few nodes could vote in time: they are down, hung, excluded or quarantined. */
 export class QuorumUnreachableError extends Aggregate {
   override readonly name: string = "QuorumUnreachableError";
   /** Stable code for programs; the message ends with it. */
   readonly code = "QUORUM_UNREACHABLE" as const;
-  /** The file and section of the installed package that explain this error. */
+  /** The path of this error's troubleshooting section. */
   readonly help: string = helpOn(this.code);
-  /** The report of each node; empty if no node was asked for a vote. */
+  /** The report of each node; empty if none was asked. */
   readonly nodes: readonly NodeReport[];
   /** How many nodes must grant. */
   readonly quorum: number;
@@ -263,7 +251,7 @@ export class QuorumUnreachableError extends Aggregate {
   }
 }
 
-/** Never empty: test runners print these in place of the error itself, and of an empty list nothing. */
+/** Never empty: test runners print this list instead of the error. */
 function causesIn(what: string, nodes: readonly NodeReport[]): Error[] {
   const unable = nodes.filter((node) => !canVote(node));
   const named = unable.length > 0 ? unable : nodes;
@@ -271,7 +259,6 @@ function causesIn(what: string, nodes: readonly NodeReport[]): Error[] {
   return causes.length > 0 ? causes : [new Error(what)];
 }
 
-/** How many nodes were missing; `nodes` is empty where the nodes were asked for no vote. Where there is one server, nobody votes. */
 function shortage(quorum: number, nodes: readonly NodeReport[]): string {
   if (nodes.length === 0)
     return quorum === 1 ? "no server answered in time" : `fewer than ${quorum} nodes answered in time`;
@@ -292,23 +279,23 @@ function adviceOn(nodes: readonly NodeReport[]): string {
 export type LossCause =
   /** Extensions did not reach a quorum in time; signalled before the validity ends. */
   | "expired"
-  /** A quorum of nodes said that they no longer hold the lock. */
+  /** A quorum reported that it no longer holds the lock. */
   | "gone"
-  /** `maxHoldMs` is used up. */
+  /** `maxHoldMs` has elapsed. */
   | "max-hold"
-  /** The locker closes: the signal aborts at once; the lock stays held until the holder releases it or the validity ends. */
+  /** The locker is closing. The lock stays held until it is released or expires. */
   | "closed"
-  /** The holder released or detached the lease, and then used the lease again. */
+  /** The lease was used after its release or detach. */
   | "released";
 
-/** The lease is lost, or is about to end and cannot be extended. Also the reason of `lease.signal`. */
+/** The lease is lost or about to expire. Also the reason of `lease.signal`. */
 export class LeaseLostError extends HoldfastError {
   override readonly name: string = "LeaseLostError";
   readonly code = "LEASE_LOST" as const;
   readonly help: string = helpOn(this.code);
   /** The keys of the lease, without prefix. */
   readonly keys: readonly string[];
-  /** The fence of the lease that is lost. */
+  /** The fence of the lease. */
   readonly fence: number;
   /** Why the lease is lost. */
   readonly lossCause: LossCause;
@@ -320,7 +307,7 @@ export class LeaseLostError extends HoldfastError {
     lossCause: LossCause,
     nodes: readonly NodeReport[] = [],
     options?: { readonly cause?: unknown },
-    /** The message for a lease that is held, with less validity left than the caller needs. */
+    /** Replaces the message if the lease is held but has too little validity left. */
     shortfall?: string,
   ) {
     const what = shortfall ?? LOSSES[lossCause];
@@ -341,7 +328,7 @@ const LOSSES: Record<LossCause, string> = {
   released: "is over: its holder has released or detached it",
 };
 
-/** The configuration can never work: a value of the wrong kind, one server under two addresses, a Cluster client. */
+/** The configuration cannot work, such as a value of the wrong type or one server listed twice. */
 export class ConfigError extends HoldfastError {
   override readonly name: string = "ConfigError";
   readonly code = "CONFIG_INVALID" as const;
@@ -352,12 +339,12 @@ export class ConfigError extends HoldfastError {
   }
 }
 
-/** An option is out of its range, or contradicts another option; the message names option, rule and value. */
+/** An option is out of range or contradicts another. */
 export class OptionRangeError extends RangeError {
   override readonly name: string = "OptionRangeError";
   /** Stable code for programs; the message ends with it. */
   readonly code = "OPTION_RANGE" as const;
-  /** The file and section of the installed package that explain this error. */
+  /** The path of this error's troubleshooting section. */
   readonly help: string = helpOn(this.code);
   /** The name of the option or argument. */
   readonly option: string;
@@ -390,16 +377,13 @@ markErrors(ConfigError, "CONFIG_INVALID");
 markErrors(OptionRangeError, "OPTION_RANGE");
 markErrors(LockerClosedError, "LOCKER_CLOSED");
 
-/**
- * Makes `instanceof` of a class include the errors of other copies with this code, or with any code where none is given. The mark is on the
- * prototype: no error prints it, and errors with a base class of the language have it, too.
- */
+/** Makes `instanceof` match other copies' errors with this code, or with any code if none is given. */
 export function markErrors(errorClass: { readonly prototype: Error }, code?: HoldfastErrorCode): void {
   Object.defineProperty(errorClass.prototype, MARK, { value: true });
   const inherited = Function.prototype[Symbol.hasInstance];
   Object.defineProperty(errorClass, Symbol.hasInstance, {
     value(this: unknown, value: unknown): boolean {
-      // Classes that users derive from this one keep the usual `instanceof`.
+      // Users' subclasses keep the standard `instanceof`.
       if (this !== errorClass || !isHoldfastError(value)) return inherited.call(this, value);
       return code === undefined || value.code === code;
     },
@@ -411,12 +395,12 @@ export function ableToVote(nodes: readonly NodeReport[]): number {
   return nodes.filter(canVote).length;
 }
 
-/** Whether the node granted, or may grant another attempt: an unanswered node may, and one that refused because of the key. */
+/** Whether the node granted this attempt or could grant another. */
 export function canVote({ verdict, reason }: Pick<NodeReport, "verdict" | "reason">): boolean {
   return (
     verdict === "granted" || verdict === "unanswered" || (verdict === "refused" && ABOUT_THE_KEY.has(reason))
   );
 }
 
-/** Reasons of refusals that concern the key; all other reasons concern the node. */
+/** All other refusals concern the node itself. */
 const ABOUT_THE_KEY: ReadonlySet<string> = new Set(["held", "stale", "missing"]);

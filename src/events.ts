@@ -1,7 +1,4 @@
-/**
- * The events of the library: one discriminated union, sent to the `observer` of a locker and to the diagnostics channel `holdfast`. Metrics
- * and tracing use these events alone. Contention is an outcome here, never an error.
- */
+/** Events, the only source of metrics, spans and logs. */
 import { channel } from "node:diagnostics_channel";
 
 import { callHeeded, outside, warn } from "./callbacks.ts";
@@ -25,14 +22,14 @@ export type HoldfastEvent =
   | {
       readonly type: "acquire-failed";
       readonly keys: readonly string[];
-      /** Code of the error the caller got, `CONTENDED` if `tryAcquire` returned undefined, `ABORTED` if the caller gave up. */
+      /** The error's code, `CONTENDED` if `tryAcquire` returned undefined, or `ABORTED`. */
       readonly code: string;
       readonly attempts: number;
       readonly waitedMs: number;
       readonly nodes: readonly NodeReport[];
     }
   | {
-      /** The first caller waits for a key of a lease: see `lease.waiters`. */
+      /** A lease got its first waiter: see `lease.waiters`. */
       readonly type: "wanted";
       readonly keys: readonly string[];
       readonly fence: number;
@@ -78,45 +75,33 @@ export type HoldfastEvent =
       readonly state: "connecting" | "unreachable" | "excluded" | "unadmitted" | "quarantined" | "admitted";
       readonly detail: string;
     }
-  /** How far a node's clock is ahead of the median of the nodes, in ms: sent at every check-up, at least every five seconds. */
+  /** How far a node's clock is ahead of the median. Sent at least every five seconds. */
   | { readonly type: "node-clock"; readonly node: string; readonly skewMs: number }
-  /** A client with other options admitted this node; both clients then have only the guarantees of the weaker options. */
+  /** A client with different options admitted this node, so the weaker guarantees apply to both. */
   | { readonly type: "mixed-options"; readonly node: string; readonly own: string; readonly others: string }
-  /** The client's clocks jumped forward by `jumpMs`: a suspend, or a step of the wall clock. Leases end that much earlier. */
+  /** The client's clock jumped ahead, as after a suspend. Leases end that much earlier. */
   | { readonly type: "clock-jump"; readonly jumpMs: number }
-  /**
-   * Most nodes' clocks run `rate` times as fast as this client's clock: NTP slows this clock down, or speeds all of theirs up. From now on the
-   * client counts leases at the nodes' rate, so leases end that much earlier. Sent from 1.01 on, at every change, and with 1 at the end.
-   */
+  /** Most nodes' clocks run `rate` times as fast as the client's, so leases end earlier. Sent on changes from 1.01, and on return to 1. */
   | { readonly type: "clock-rate"; readonly rate: number }
-  /** The boot clock (/proc/uptime), which shows suspends, failed or was wrong, and is read no more; the wall clock still shows suspends. */
+  /** The boot clock (/proc/uptime) failed and is no longer read. The wall clock still detects suspends. */
   | { readonly type: "clock-dropped"; readonly clock: "boot"; readonly detail: string };
 
 /**
- * Gets each event synchronously, in order. An exception, or the rejection of its promise if it is async, becomes one process warning, and affects
- * no lock. It runs in the async context of the call that the event is about, or in none.
+ * Receives each event synchronously and in order, in the async context of its call or in none. An exception or rejection causes one process
+ * warning and affects no lock.
  */
 export type Observer = (event: HoldfastEvent) => void;
 
-/** The codes of failed acquires that are ordinary outcomes: no error of a span, and not worth a line in a log. */
+/** Failed acquires that are neither logged nor marked as span errors. */
 export const ORDINARY_CODES: ReadonlySet<string> = new Set(["CONTENDED", "ABORTED"]);
 
 /** Name of the diagnostics channel. */
 export const CHANNEL_NAME = "holdfast";
 
-/**
- * The events that are sent by the call that they are about, in its async context. All others are about something that outlives the call in which they are
- * noticed, and are sent in no context.
- */
-const OF_CALLS: ReadonlySet<HoldfastEvent["type"]> = new Set<HoldfastEvent["type"]>([
-  "acquired",
-  "acquire-failed",
-  "extended",
-  "extension-failed",
-  "released",
-]);
+/** Sent in their call's async context. Other events outlive the call that notices them. */
+const OF_CALLS = new Set(["acquired", "acquire-failed", "extended", "extension-failed", "released"]);
 
-/** Sends events, and makes them only when there is a listener. An observer that throws causes one warning and never harms a lock. */
+/** Builds and sends events only while there is a listener. */
 export class Events {
   readonly #observers: readonly Observer[];
   readonly #channel = channel(CHANNEL_NAME);
@@ -126,7 +111,6 @@ export class Events {
     this.#observers = observers.filter((each) => each !== undefined);
   }
 
-  /** Whether any listener gets the events. */
   get isHeard(): boolean {
     return this.#observers.length > 0 || this.#channel.hasSubscribers;
   }
@@ -140,16 +124,11 @@ export class Events {
 
   #send(event: HoldfastEvent): void {
     this.#channel.publish(event);
-    for (const observe of this.#observers)
-      callHeeded(
-        () => observe(event),
-        (error) => this.#warn(error),
-      );
+    for (const observe of this.#observers) callHeeded(() => observe(event), this.#warn);
   }
 
-  #warn(error: unknown): void {
-    if (this.#warned) return;
+  readonly #warn = (error: unknown): void => {
+    if (!this.#warned) warn(`the observer given to holdfast threw: ${textOf(error)}`, "HOLDFAST_OBSERVER");
     this.#warned = true;
-    warn(`the observer given to holdfast threw: ${textOf(error)}`, "HOLDFAST_OBSERVER");
-  }
+  };
 }

@@ -1,15 +1,9 @@
-/**
- * Sentences for people. Text of others in them (keys, holders, options, what servers say, what was thrown) is printable, short, on one line, and
- * without credentials. Advice that several errors and warnings give is here, too.
- */
+/** Formats untrusted text (keys, holders, server replies, thrown values) for messages: one printable line, without credentials. */
 
-/** Controls, line separators, and marks that turn the direction of what follows. */
+/** Control characters, line separators and bidirectional marks. */
 const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069\ufeff]/gu;
 
-/**
- * Text of others as text: keys, holders, and what servers say. What would move a cursor, begin a line or turn a line around is written out. Whatever
- * makes a sentence of such text for a terminal, a page or a log uses this function.
- */
+/** Escapes characters that could forge a line in a terminal, page or log. */
 export function printable(text: string): string {
   return text.replace(UNPRINTABLE, (found) => {
     const code = found.codePointAt(0) ?? 0;
@@ -19,7 +13,7 @@ export function printable(text: string): string {
   });
 }
 
-/** As `JSON.stringify`, for a terminal: JSON itself leaves the marks and some controls as they are. */
+/** `JSON.stringify` alone leaves bidirectional marks and some controls unescaped. */
 export function printableJson(value: unknown, indent?: number): string {
   const escaped = (found: string): string => `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`;
   return JSON.stringify(value, undefined, indent).replace(UNPRINTABLE, (found) =>
@@ -27,7 +21,6 @@ export function printableJson(value: unknown, indent?: number): string {
   );
 }
 
-/** Names in a sentence. */
 export function quoted(keys: readonly string[]): string {
   return keys.map((key) => printableJson(key)).join(", ");
 }
@@ -36,13 +29,13 @@ export function counted(n: number, word: string): string {
   return `${n} ${word}${n === 1 ? "" : "s"}`;
 }
 
-/** User input in a message: any value, short, on one line, and without the credentials of a URL. */
+/** Any value as one short line, without URL credentials. */
 export function shown(value: unknown): string {
   const text = typeof value === "string" ? printableJson(withoutCredentials(value)) : printed(value);
   return text.length > 80 ? `${text.slice(0, 77)}...` : text;
 }
 
-/** What stands before an @, and also a password whose URL lacks its host. */
+/** Also masks the password of a URL that lacks its host. */
 function withoutCredentials(text: string): string {
   return text
     .replaceAll(/:\/\/.*@/gs, "://***@")
@@ -57,15 +50,14 @@ function printed(value: unknown): string {
 }
 
 /**
- * The message of any thrown value. For an error without a message this is the message of its parts: where a host name has several addresses,
- * and none can be reached, Node throws an AggregateError without a message. Errors are recognized by their properties: errors of other realms
- * are no instances of this realm's classes, and a minifier changes the names of classes.
+ * The message of any thrown value, from any realm. Falls back to nested errors: Node throws an AggregateError without a message when all
+ * addresses of a host fail.
  */
 export function messageOf(error: unknown): string {
   return wordsOf(error, PARTS_DEPTH) ?? "an error without a message";
 }
 
-/** A thrown value with its class, as Node prints it. Never throws: anything may be thrown, also what has no text. */
+/** Like `String(error)`, but never throws. */
 export function textOf(error: unknown): string {
   try {
     return String(error);
@@ -74,24 +66,19 @@ export function textOf(error: unknown): string {
   }
 }
 
-/** Servers repeat the arguments of a command that they do not know. Where AUTH was renamed, these are the password. */
+/** Servers echo the arguments of an unknown command, which leaks the password if AUTH was renamed. */
 const ECHO = /,? with args beginning with: .*$/s;
 
-/** How deep parts of errors are searched for a message. */
+/** Bounds the search through nested errors, which may be circular. */
 const PARTS_DEPTH = 3;
 
 function wordsOf(error: unknown, depth: number): string | undefined {
   if (typeof error !== "object" || error === null) return error === "" ? undefined : String(error);
   const { message, errors, cause, code } = error as Partial<Record<string, unknown>>;
   if (isText(message)) return message.replace(ECHO, "");
-  return partsOf(Array.isArray(errors) ? errors : [cause], depth) ?? (isText(code) ? code : undefined);
-}
-
-/** The messages of the parts, each message once. */
-function partsOf(parts: readonly unknown[], depth: number): string | undefined {
-  if (depth === 0) return undefined;
-  const words = parts.map((part) => (part === undefined ? undefined : wordsOf(part, depth - 1)));
-  return [...new Set(words.filter(isText))].join("; ") || undefined;
+  const parts: readonly unknown[] = Array.isArray(errors) ? errors : [cause];
+  const words = parts.map((part) => part !== undefined && depth > 0 && wordsOf(part, depth - 1));
+  return [...new Set(words.filter(isText))].join("; ") || (isText(code) ? code : undefined);
 }
 
 function isText(value: unknown): value is string {
@@ -104,7 +91,7 @@ interface Answer {
   readonly latencyMs: number | undefined;
 }
 
-/** What each node said, on lines of their own. */
+/** One line per node. */
 export function listed(nodes: readonly Answer[]): string {
   return nodes.map((node) => `\n  ${printable(`${node.node}  ${node.detail}`)}${latency(node)}`).join("");
 }
@@ -113,14 +100,12 @@ function latency({ latencyMs }: Answer): string {
   return latencyMs === undefined ? "" : ` (${latencyMs.toFixed(1)} ms)`;
 }
 
-/** Asked of somebody who reads that nobody listens at an address. */
 export function doesRedisRun(details: readonly string[]): string {
   const refused = details.filter((detail) => detail.includes("ECONNREFUSED")).length;
   if (refused === 0) return "";
   return refused === 1 ? "Does Redis run at that address?" : "Does Redis run at those addresses?";
 }
 
-/** Tells an operator how to end a quarantine. */
 export const QUARANTINE_ADVICE: string =
   "A node that is new, or that lost its data, has no vote until every lock that it may have forgotten has expired. " +
   "If the fleet is new, or no lock can be outstanding for another reason, `await locker.init()` (or `holdfast init`) ends the " +

@@ -1,22 +1,21 @@
-/** Environment variables as people and their tools set them. */
+/** Reads environment variables the same way, whichever tool loaded them. */
 
-/** The variables of a process, or what stands for them. */
 export type Variables = Readonly<Record<string, string | undefined>>;
 
 const BYTE_ORDER_MARK = "\uFEFF";
 
-/** Quotes around a whole value, maybe with a comment after them. */
+/** A quoted value, optionally followed by a comment. */
 const QUOTED = /^(["'`])(.*)\1(?:\s+#[^"'`]*)?$/s;
 
-/** The value that the author of a variable meant; undefined where it is empty, as compose files set it for a variable that is not there. */
+/** An empty value counts as unset: compose files pass missing variables that way. */
 export function variable(name: string, env: Variables = process.env): string | undefined {
-  // An env file with a byte-order mark has it in the name of its first variable.
+  // An env file's byte-order mark ends up in its first variable's name.
   return plainText(env[name] ?? env[BYTE_ORDER_MARK + name] ?? "") || undefined;
 }
 
 /**
- * The text without white space and quotes around it. Of one env file, shells, systemd and Node drop the quotes, and docker and Kubernetes keep them; files
- * from Windows leave a carriage return, and `set NAME=value && …` a space. All layers go, since each tool drops at most one.
+ * Strips surrounding white space and every layer of quotes. Shells, systemd and Node remove one layer, docker and Kubernetes none, and
+ * Windows files leave a carriage return.
  */
 export function plainText(text: string): string {
   const trimmed = text.trim();

@@ -1,7 +1,4 @@
-/**
- * `holdfast/iovalkey`: nodes reached by iovalkey. The user's client is duplicated for every connection, never used or changed; its
- * duplicates queue nothing, send nothing twice, and do not connect again by themselves.
- */
+/** `holdfast/iovalkey`. Each connection is a duplicate of the user's client that never queues, resends or reconnects. */
 import { ConfigError } from "../errors.ts";
 import { messageOf } from "../text.ts";
 import type { ClientAdapter, ClientSession } from "../redis/connection.ts";
@@ -11,17 +8,17 @@ import { isIovalkeyClient, kindOf } from "../options/node-input.ts";
 
 /** The part of an iovalkey client that this adapter needs. */
 export interface IovalkeyClient {
-  /** The options of the client, read again for every connection. */
+  /** Read again for every connection. */
   readonly options: object;
-  /** Makes a client with the same options, and those given here. */
+  /** Creates a client with these options overridden. */
   duplicate(override?: object): unknown;
 }
 
 interface IovalkeySession {
   readonly options: IovalkeyOptions;
-  on(event: "error", heard: (error: Error) => void): unknown;
-  on(event: "end" | "connect", heard: () => void): unknown;
-  on(event: "message", heard: (channel: string, message: string) => void): unknown;
+  on(event: "error", listener: (error: Error) => void): unknown;
+  on(event: "end" | "connect", listener: () => void): unknown;
+  on(event: "message", listener: (channel: string, message: string) => void): unknown;
   connect(): Promise<void>;
   call(command: string, ...args: readonly string[]): Promise<unknown>;
   subscribe(channel: string): Promise<unknown>;
@@ -30,13 +27,13 @@ interface IovalkeySession {
 }
 
 interface IovalkeyOptions extends ServerOptions {
-  /** Whether the client tries IPv6 after a failed dial over IPv4, and the other way round; set by the first dial. */
+  /** Whether to alternate between IPv4 and IPv6 after a failure. */
   readonly familyFallback?: { readonly enabled?: boolean } | null;
 }
 
 /**
- * A node for `createLocker`, from a client of iovalkey, connected or not. A change of the client's `options`
- * (`client.options.password = token`) counts from the next connection. Throws `ConfigError` for anything else.
+ * Wraps an iovalkey client, connected or not, as a node for `createLocker`. Changes to `client.options`, such as a new password, apply from
+ * the next connection. Throws `ConfigError` for any other value.
  *
  * @example
  * import { createLocker } from "holdfast";
@@ -53,11 +50,8 @@ export function iovalkey(client: IovalkeyClient): ClientAdapter {
   return adapterTo(client, {});
 }
 
-/** `address`: of another server than the client's, in a cluster; the path of a socket leads to the client's own. */
-function adapterTo(
-  client: IovalkeyClient,
-  address: { readonly host?: string; readonly port?: number; readonly path?: undefined },
-): ClientAdapter {
+/** `address` points to another server of a cluster. */
+function adapterTo(client: IovalkeyClient, address: object): ClientAdapter {
   const options: IovalkeyOptions = { ...client.options, ...address };
   const { db } = options;
   const turns = new SentinelTurns();
@@ -96,8 +90,8 @@ function adapterTo(
       failed = undefined;
       return {
         send: ([command = "", ...args]) => session.call(command, ...args),
-        subscribe: async (channel, heard) => {
-          session.on("message", (from, message) => from === channel && heard(message));
+        subscribe: async (channel, listener) => {
+          session.on("message", (from, message) => from === channel && listener(message));
           await session.subscribe(channel);
         },
       };
@@ -105,13 +99,13 @@ function adapterTo(
   };
 }
 
-/** The family for the next dial: a new client would always begin with the family of its options. */
+/** A new client would otherwise always start with the same IP family. */
 function otherFamily({ family, familyFallback }: IovalkeyOptions): number | undefined {
   if (familyFallback?.enabled !== true) return family;
   return family === 6 ? 4 : 6;
 }
 
-/** Ends a session at once: a server that hangs never answers an orderly end. */
+/** Destroys the socket too: a hung server never completes a graceful close. */
 function end(session: IovalkeySession): void {
   session.disconnect();
   session.stream?.destroy();

@@ -1,7 +1,4 @@
-/**
- * `holdfast/node-redis`: nodes reached by node-redis (the package `redis`, 5 or 6). The user's client is duplicated for every
- * connection, never used or changed; its duplicates queue nothing and do not connect again by themselves.
- */
+/** `holdfast/node-redis`. Each connection is a duplicate of the user's client that never queues or reconnects. */
 import { heeded } from "../callbacks.ts";
 import { ConfigError } from "../errors.ts";
 import { messageOf } from "../text.ts";
@@ -12,9 +9,9 @@ import { foreignKind, isNodeRedisClient, isNodeRedisCluster, kindOf } from "../o
 
 /** The part of a node-redis client that this adapter needs. */
 export interface NodeRedisClient {
-  /** The options of the client, read again for every connection. */
+  /** Read again for every connection. */
   readonly options?: NodeRedisOptions | undefined;
-  /** Makes a client with the same options, and those given here. */
+  /** Creates a client with these options overridden. */
   duplicate(overrides?: object): NodeRedisSession;
 }
 
@@ -30,18 +27,18 @@ interface NodeRedisOptions {
 }
 
 interface NodeRedisSession {
-  on(event: "error" | "end" | "connect", heard: (error?: Error) => void): unknown;
+  on(event: "error" | "end" | "connect", listener: (error?: Error) => void): unknown;
   connect(): Promise<unknown>;
   sendCommand(args: readonly string[]): Promise<unknown>;
-  subscribe(channel: string, heard: (message: string) => void): Promise<void>;
+  subscribe(channel: string, listener: (message: string) => void): Promise<void>;
   unref?(): void;
   destroy(): void;
 }
 
 /**
- * A node for `createLocker`, from a client of node-redis 5 or 6, connected or not. The client's `options` are read again for every
- * connection: a changed password, or the result of its `credentialsProvider`, counts from the next one. Provider and dial together have
- * twice `connectTimeoutMs`. Throws `ConfigError` for anything else: a pool, a cluster, a Sentinel client, options.
+ * Wraps a node-redis 5 or 6 client, connected or not, as a node for `createLocker`. Changed credentials apply from the next connection. A
+ * `credentialsProvider` and the connection together may take twice `connectTimeoutMs`. Throws `ConfigError` for any other value, including
+ * pools, clusters and Sentinel clients.
  *
  * @example
  * import { createLocker } from "holdfast";
@@ -57,7 +54,7 @@ export function nodeRedis(client: NodeRedisClient): ClientAdapter {
   return adapterTo(client, {});
 }
 
-/** The part of a cluster client of node-redis that this library needs: the cluster client is never used or changed. */
+/** The part of a node-redis cluster client that this adapter reads. */
 export interface NodeRedisCluster {
   /** What `createCluster` was given. */
   readonly _options: object;
@@ -71,9 +68,9 @@ interface NodeRedisClusterOptions {
 }
 
 /**
- * The `nodes` of the mode `cluster`, from a cluster client of node-redis 5 or 6, connected or not: its root nodes, with its `defaults`,
- * `keyPrefix` and `nodeAddressMap` of this moment. `createClient` of the same package makes a client for each of them, which is never
- * connected itself. A password that changes needs a `credentialsProvider` in `defaults`. Throws `ConfigError` for anything else.
+ * Returns the `nodes` for cluster mode from a node-redis 5 or 6 cluster client, connected or not. Its root nodes, `defaults`, `keyPrefix`
+ * and `nodeAddressMap` are read once, so rotating passwords need a `credentialsProvider` in `defaults`. Pass `createClient` from the same
+ * package. Throws `ConfigError` for other values.
  *
  * @example
  * import { createLocker } from "holdfast";
@@ -106,19 +103,18 @@ export function nodeRedisCluster(
   });
 }
 
-/** `address`: of another server than the client's, in a cluster; `reached`: where to dial a server that the cluster names. */
+/** `address` points to another server of a cluster; `reached` maps announced addresses to reachable ones. */
 function adapterTo(
   client: NodeRedisClient,
   address: Partial<Address>,
   reached: (named: Address) => Address = (named) => named,
 ): ClientAdapter {
-  const options = client.options ?? {};
-  const given = { ...options };
-  // To ask node-redis 5 for RESP 2 sends HELLO, which Redis 5 lacks.
-  const RESP = isResp3Usual(client) ? 2 : undefined;
+  const given = { ...client.options };
+  // An explicit RESP 2 makes node-redis 5 send HELLO, which Redis 5 lacks.
+  const RESP = defaultsToResp3(client) ? 2 : undefined;
   return {
-    name: addressOf({ ...options, socket: socketAt(options.socket, address) }),
-    keyPrefix: options.keyPrefix?.toString(),
+    name: nameOf(given, socketAt(given.socket, address)),
+    keyPrefix: given.keyPrefix?.toString(),
     at: (host, port) => adapterTo(client, reached({ host, port }), reached),
     get connectionName() {
       return client.options?.name || undefined;
@@ -131,8 +127,7 @@ function adapterTo(
         ...OVERRIDES,
         RESP,
         ...changedSince(given, client.options ?? {}),
-        // Without activity, `socketTimeout` would end the connection; the locker itself gives up those that do not answer. The signal ends a socket that
-        // node-redis still connects.
+        // `socketTimeout` would close idle connections. The signal destroys a socket that is still connecting.
         socket: {
           ...socket,
           connectTimeout: connectTimeoutMs,
@@ -144,23 +139,20 @@ function adapterTo(
       heeded(session);
       session.on("error", (error) => ended(messageOf(error)));
       session.on("end", () => ended("the connection ended"));
-      // A client that connects knows no socket yet: one that was ended before would keep the socket.
+      // A client destroyed while connecting would keep its socket.
       session.on("connect", () => signal.aborted && end(session));
       signal.addEventListener("abort", () => end(session), { once: true });
       await session.connect();
       if (unref === true) session.unref?.();
       return {
         send: (args) => session.sendCommand(args),
-        subscribe: (channel, heard) => session.subscribe(channel, heard),
+        subscribe: (channel, listener) => session.subscribe(channel, listener),
       };
     },
   };
 }
 
-/**
- * Override the options of the user's client: duplicates queue no requests and speak RESP 2. node-redis refuses a duplicate whose options
- * need RESP 3 (the default of node-redis 6), so those options are switched off, too.
- */
+/** Disables queueing, and every option that needs RESP 3: node-redis rejects those in a RESP 2 duplicate. */
 const OVERRIDES: object = {
   disableOfflineQueue: true,
   pingInterval: undefined,
@@ -171,8 +163,8 @@ const OVERRIDES: object = {
   commandOptions: undefined,
 };
 
-/** Whether the client speaks RESP 3 unless it is told otherwise, as node-redis 6: only then it may have options that need it. */
-function isResp3Usual(client: NodeRedisClient): boolean {
+/** True for node-redis 6, which therefore accepts `emitInvalidate`. */
+function defaultsToResp3(client: NodeRedisClient): boolean {
   try {
     client.duplicate({ ...OVERRIDES, RESP: undefined, emitInvalidate: true });
     return true;
@@ -181,7 +173,6 @@ function isResp3Usual(client: NodeRedisClient): boolean {
   }
 }
 
-/** A part of what node-redis gives the sockets of Node. */
 interface SocketOptions {
   readonly host?: string;
   readonly port?: number;
@@ -190,7 +181,7 @@ interface SocketOptions {
   readonly lookup?: unknown;
 }
 
-/** The user's options for sockets, for another server of a cluster where `address` names one. node-redis takes any `path` for a socket's, an undefined one, too. */
+/** Omits `path` for another server: node-redis treats even `path: undefined` as a Unix socket. */
 function socketAt(given: object | undefined, address: Partial<Address>): SocketOptions {
   if (address.host === undefined) return { ...given };
   const { path: _, ...others }: SocketOptions = { ...given };
@@ -209,31 +200,23 @@ function checkClient(client: unknown): void {
   );
 }
 
-/**
- * A client's options hold its credentials twice: as a URL or a password, and as the parsed fields or a provider. A duplicate would read the
- * first again, and miss later changes of the second.
- */
+/** Drops the URL and the provider derived from the old password, which would override changed credentials in a duplicate. */
 function changedSince(given: NodeRedisOptions, now: NodeRedisOptions): object {
   const isRenamed = given.username !== now.username || given.password !== now.password;
   const isProvided = given.credentialsProvider !== now.credentialsProvider;
   return { url: undefined, ...(isRenamed && !isProvided ? { credentialsProvider: undefined } : {}) };
 }
 
-/** Ends a session; `destroy` throws where the session has ended already. */
 function end(session: NodeRedisSession): void {
   try {
     session.destroy();
   } catch {
-    // Nothing is left to end.
+    // Already destroyed.
   }
 }
 
-/** The address without credentials. */
-function addressOf({ url, socket, database }: NodeRedisOptions): string {
-  const given = url === undefined ? undefined : new URL(url);
-  const own: { host?: string; port?: number; path?: string } = socket ?? {};
-  const host = own.host ?? given?.hostname ?? "localhost";
-  const port = own.port ?? (given?.port || "6379");
-  const address = own.path ?? `${host}:${port}`;
+function nameOf({ url, database }: NodeRedisOptions, socket: SocketOptions): string {
+  const port = socket.port ?? ((url && new URL(url).port) || 6379);
+  const address = socket.path ?? `${hostIn(url, socket) ?? "localhost"}:${port}`;
   return database ? `${address}/${database}` : address;
 }

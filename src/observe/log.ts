@@ -1,8 +1,4 @@
-/**
- * What the library tells of itself, as lines for people. A line names what happened, to which keys or node, and what a person needs next to it;
- * nothing in it can begin another line. Part of the main entry and not one of its own, since it needs no package, and the main entry writes the
- * same lines itself where HOLDFAST_DEBUG is set.
- */
+/** Events as log lines. */
 import { writeSync } from "node:fs";
 
 import { wallTime } from "../clock/machine-clocks.ts";
@@ -13,20 +9,14 @@ import { type HoldfastEvent, type Observer, ORDINARY_CODES } from "../events.ts"
 
 /** Options of `logObserver`. */
 export interface LogOptions {
-  /**
-   * Gets each line, without a line break, and the event it is made of: `(line) => logger.warn(line)`. Default: to stderr, with the time before it.
-   */
+  /** Receives each line, without a line break, and its event. Default: stderr, with a timestamp. */
   readonly write?: ((line: string, event: HoldfastEvent) => void) | undefined;
-  /**
-   * Whether to log every event. Default false: failures, losses, state changes of nodes, and wrong clocks; not successful acquires, extensions and
-   * releases, nor a `tryAcquire` that found its key held, nor a call whose signal aborted.
-   */
+  /** Whether to log every event. Default false: only failures, losses, node states and clock problems, not contention or aborts. */
   readonly all?: boolean | undefined;
 }
 
 /**
- * An observer that logs failures, losses and changes of nodes: `createLocker({ observer: logObserver() })`. The environment variable
- * HOLDFAST_DEBUG=1 does the same for all events of all lockers of a process, beside their observers, without a change of code.
+ * An observer that logs failures, losses and node states. HOLDFAST_DEBUG=1 logs all events of all lockers without a code change.
  *
  * @example
  * import { createLocker, logObserver } from "holdfast";
@@ -38,16 +28,15 @@ export interface LogOptions {
 export function logObserver({ write = toStderr, all = false }: LogOptions = {}): Observer {
   return (event) => {
     if (!all && !isWorthALine(event)) return;
-    // A thrown error is the business of the caller. Most programs drop the result of an observer, and so the promise of an async `write`.
-    heeded<unknown>(write(lineOf(event), event), hasFailed);
+    const sentenceOf = SENTENCES[event.type] as (event: HoldfastEvent) => string;
+    // Callers usually drop an observer's result, so the rejection of an async `write` is handled here.
+    heeded<unknown>(write(printable(`holdfast: ${sentenceOf(event)}`), event), (error) =>
+      warn(`the function "write" given to logObserver failed: ${textOf(error)}`, "HOLDFAST_OBSERVER"),
+    );
   };
 }
 
-function hasFailed(error: unknown): void {
-  warn(`the function "write" given to logObserver failed: ${textOf(error)}`, "HOLDFAST_OBSERVER");
-}
-
-/** The observer that HOLDFAST_DEBUG asks for; undefined where it does not. */
+/** The observer for a value of HOLDFAST_DEBUG. */
 export function debugObserver(variable: string | undefined): Observer | undefined {
   const isOff = ["", "0", "false", "no", "off"].includes((variable ?? "").trim().toLowerCase());
   return isOff ? undefined : logObserver({ all: true });
@@ -55,15 +44,12 @@ export function debugObserver(variable: string | undefined): Observer | undefine
 
 const STDERR = 2;
 
-/**
- * Not through `process.stderr`: when the reader of a pipe has gone away, several writes in one turn end the process, even those of a `Console`
- * that is told to ignore errors (seen with Node 20).
- */
+/** Avoids `process.stderr`, where several writes to a closed pipe end the process (Node 20). */
 function toStderr(line: string): void {
   try {
     writeSync(STDERR, `${wallTime()} ${line}\n`);
   } catch {
-    // Nobody reads it, or not fast enough: a line is lost, and nothing else.
+    // The pipe is closed or full: drop the line.
   }
 }
 
@@ -85,25 +71,18 @@ function isWorthALine(event: HoldfastEvent): boolean {
   }
 }
 
-function lineOf(event: HoldfastEvent): string {
-  const sentenceOf = SENTENCES[event.type] as (event: HoldfastEvent) => string;
-  // Keys, owners and messages of servers are anybody's text.
-  return printable(`holdfast: ${sentenceOf(event)}`);
-}
-
-/** What is said of each event; a missing one does not compile. */
 const SENTENCES: {
   readonly [Type in HoldfastEvent["type"]]: (event: Extract<HoldfastEvent, { type: Type }>) => string;
 } = {
   acquired: ({ keys, waitedMs, attempts, fence, remainingMs, holder }) =>
     `acquired ${named(keys)} after ${span(waitedMs)} (${counted(attempts, "attempt")}): fence ${fence}, valid for ${span(remainingMs)}, holder ${holder}`,
   "acquire-failed": ({ keys, waitedMs, attempts, code, nodes }) =>
-    `did not acquire ${named(keys)} after ${span(waitedMs)} (${counted(attempts, "attempt")}): ${code}${said(nodes)}`,
+    `did not acquire ${named(keys)} after ${span(waitedMs)} (${counted(attempts, "attempt")}): ${code}${replies(nodes)}`,
   extended: ({ keys, durationMs, remainingMs, fence }) =>
     `extended ${named(keys)} in ${span(durationMs)}: valid for ${span(remainingMs)}, fence ${fence}`,
   wanted: ({ waiters, keys, fence }) => `${waiters} wait for ${named(keys)}, fence ${fence}`,
   "extension-failed": ({ keys, outcome, remainingMs, fence, nodes }) =>
-    `could not extend ${named(keys)} (${outcome}): ${span(remainingMs)} of its validity left, fence ${fence}${said(nodes)}`,
+    `could not extend ${named(keys)} (${outcome}): ${span(remainingMs)} of its validity left, fence ${fence}${replies(nodes)}`,
   lost: ({ keys, cause, marginMs, fence }) =>
     `LOST ${named(keys)} (${LOSSES[cause]}): told ${margin(marginMs)}, fence ${fence}`,
   released: ({ keys, outcome, heldMs, durationMs, fence }) =>
@@ -138,7 +117,7 @@ function named(keys: readonly string[]): string {
   return keys.map((key) => shown(key)).join(", ");
 }
 
-function said(nodes: readonly NodeReport[]): string {
+function replies(nodes: readonly NodeReport[]): string {
   return nodes.map(({ node, detail }) => `; ${node}: ${detail}`).join("");
 }
 

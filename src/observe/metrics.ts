@@ -1,33 +1,16 @@
-/** The metrics of all exporters, and what each event adds to them. Events are the only source: a metric repeats the report of the lock itself. */
+/** The metrics of all exporters, derived from events. */
 import type { HoldfastEvent, Observer } from "../events.ts";
 import type { LossCause, NodeReport } from "../errors.ts";
 
-interface Metric {
+export interface Metric {
   readonly type: "counter" | "gauge" | "histogram";
   readonly help: string;
   readonly labels: readonly string[];
-  /** Values of the only label whose series begin at 0: Prometheus sees no increase where a series begins, and would miss a first loss. */
+  /** Label values whose series start at 0; otherwise Prometheus would miss their first increase. */
   readonly known: readonly string[];
 }
 
-export type MetricName =
-  | "acquire_attempts_total"
-  | "acquire_duration_seconds"
-  | "clock_jumps_total"
-  | "clock_rate"
-  | "extension_duration_seconds"
-  | "extensions_total"
-  | "hold_duration_seconds"
-  | "leases"
-  | "loss_margin_seconds"
-  | "losses_total"
-  | "node_clock_skew_seconds"
-  | "node_latency_seconds"
-  | "node_state"
-  | "node_votes_total"
-  | "release_margin_seconds";
-
-/** The upper bounds of all histograms, in seconds: from the answer of a near node to a wait of minutes. */
+/** The upper bounds of all histograms, in seconds. */
 export const BUCKETS: readonly number[] = [
   0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300,
 ];
@@ -46,8 +29,7 @@ const LOSS_CAUSES: readonly LossCause[] = ["expired", "gone", "max-hold", "close
 
 const [counter, gauge, histogram] = [rowOf("counter"), rowOf("gauge"), rowOf("histogram")];
 
-/** The names are Prometheus's; OpenTelemetry's names have dots in the place of underscores. */
-export const METRICS: Readonly<Record<MetricName, Metric>> = {
+const TABLE = {
   acquire_duration_seconds: histogram("Duration of a call, waiting included", ["outcome"], ACQUIRE_OUTCOMES),
   acquire_attempts_total: counter("Attempts at the nodes to acquire a lock", ["outcome"], ACQUIRE_OUTCOMES),
   leases: gauge("Leases that this process holds now"),
@@ -76,117 +58,79 @@ export const METRICS: Readonly<Record<MetricName, Metric>> = {
   clock_rate: gauge("Rate of the nodes' clocks by this client's clock, if they are more than 1 % faster"),
 };
 
+/** By their Prometheus names. */
+export const METRICS: Readonly<Record<string, Metric>> = TABLE;
+
 function rowOf(type: Metric["type"]) {
   return (help: string, labels: readonly string[] = [], known: readonly string[] = []): Metric => {
     return { type, help, labels, known };
   };
 }
 
-export type Recorder = (measure: Measure) => void;
+export type Recorder = (value: number, labels?: Readonly<Record<string, string>>) => void;
+type Recorders = Record<keyof typeof TABLE, Recorder>;
 
-interface Measure {
-  readonly metric: MetricName;
-  readonly value: number;
-  readonly labels: Readonly<Record<string, string>>;
-}
-
-/** An observer that gives the measures of each event to the recorders of their metrics. */
-export function measured(recorderOf: (metric: MetricName) => Recorder): Observer {
-  const names = Object.keys(METRICS) as MetricName[];
-  const record = new Map(names.map((name) => [name, recorderOf(name)]));
-  const measurer = new Measurer();
+/** An observer that feeds one recorder per metric. */
+export function measured(recorderOf: (name: string, metric: Metric) => Recorder): Observer {
+  const entries = Object.entries(METRICS).map(([name, metric]) => [name, recorderOf(name, metric)]);
+  const record = Object.fromEntries(entries) as Recorders;
+  const states = new Map<string, string>();
+  const held = new Set<string>();
   return (event) => {
-    for (const measure of measurer.measure(event)) record.get(measure.metric)?.(measure);
+    measure(event, record);
+    if ("nodes" in event) measureVotes(event.nodes, record);
+    if (event.type === "acquired") record.leases(held.add(nameOf(event)).size);
+    else if (event.type === "lost" || event.type === "released") {
+      held.delete(nameOf(event));
+      record.leases(held.size);
+    } else if (event.type === "node") {
+      const { node, state } = event;
+      // Alerts count `admitted` series, so a node that was down from the start needs one too.
+      const zeros = new Set([states.get(node) ?? state, state === "connecting" ? state : "admitted"]);
+      for (const other of zeros) if (other !== state) record.node_state(0, { node, state: other });
+      record.node_state(1, { node, state });
+      states.set(node, state);
+    }
   };
 }
 
-/** Turns events into measures. Keeps the state that gauges need: the state of every node, and the leases that are held. */
-export class Measurer {
-  readonly #states = new Map<string, string>();
-  readonly #held = new Set<string>();
-
-  measure(event: HoldfastEvent): readonly Measure[] {
-    switch (event.type) {
-      case "acquired":
-        this.#held.add(nameOf(event));
-        return [...acquisition("acquired", event), this.#leases()];
-      case "acquire-failed":
-        return acquisition(OUTCOMES[event.code] ?? "error", event);
-      case "extended":
-        return [
-          measureOf("extensions_total", 1, { outcome: "renewed" }),
-          measureOf("extension_duration_seconds", event.durationMs / 1_000),
-        ];
-      case "extension-failed":
-        return [measureOf("extensions_total", 1, { outcome: event.outcome }), ...votes(event.nodes)];
-      case "lost":
-        this.#held.delete(nameOf(event));
-        return [
-          measureOf("losses_total", 1, { cause: event.cause }),
-          measureOf("loss_margin_seconds", event.marginMs / 1_000, { cause: event.cause }),
-          this.#leases(),
-        ];
-      case "released":
-        this.#held.delete(nameOf(event));
-        return [
-          measureOf("hold_duration_seconds", event.heldMs / 1_000, { outcome: event.outcome }),
-          measureOf("release_margin_seconds", event.remainingMs / 1_000),
-          this.#leases(),
-        ];
-      case "node":
-        return this.#nodeState(event.node, event.state);
-      case "node-clock":
-        return [measureOf("node_clock_skew_seconds", event.skewMs / 1_000, { node: event.node })];
-      case "clock-jump":
-        return [measureOf("clock_jumps_total", 1)];
-      case "clock-rate":
-        return [measureOf("clock_rate", event.rate)];
-      case "clock-dropped":
-      case "mixed-options":
-      case "wanted":
-        return [];
+function measure(event: HoldfastEvent, record: Recorders): void {
+  switch (event.type) {
+    case "acquired":
+    case "acquire-failed": {
+      const outcome = event.type === "acquired" ? "acquired" : (OUTCOMES[event.code] ?? "error");
+      record.acquire_duration_seconds(event.waitedMs / 1_000, { outcome });
+      return record.acquire_attempts_total(event.attempts, { outcome });
     }
-  }
-
-  #leases(): Measure {
-    return measureOf("leases", this.#held.size);
-  }
-
-  #nodeState(node: string, state: string): Measure[] {
-    // Alerts count the nodes that may vote. One that was down when the process began was never admitted, and counts all the same.
-    const zeros = new Set([this.#states.get(node) ?? state, state === "connecting" ? state : "admitted"]);
-    zeros.delete(state);
-    this.#states.set(node, state);
-    return [
-      ...[...zeros].map((each) => measureOf("node_state", 0, { node, state: each })),
-      measureOf("node_state", 1, { node, state }),
-    ];
+    case "extended":
+      record.extensions_total(1, { outcome: "renewed" });
+      return record.extension_duration_seconds(event.durationMs / 1_000);
+    case "extension-failed":
+      return record.extensions_total(1, { outcome: event.outcome });
+    case "lost":
+      record.losses_total(1, { cause: event.cause });
+      return record.loss_margin_seconds(event.marginMs / 1_000, { cause: event.cause });
+    case "released":
+      record.hold_duration_seconds(event.heldMs / 1_000, { outcome: event.outcome });
+      return record.release_margin_seconds(event.remainingMs / 1_000);
+    case "node-clock":
+      return record.node_clock_skew_seconds(event.skewMs / 1_000, { node: event.node });
+    case "clock-jump":
+      return record.clock_jumps_total(1);
+    case "clock-rate":
+      return record.clock_rate(event.rate);
+    default:
   }
 }
 
-/** The name of a lease: no two leases have the same keys and fence. */
+function measureVotes(nodes: readonly NodeReport[], record: Recorders): void {
+  for (const { node, verdict, reason, latencyMs } of nodes) {
+    record.node_votes_total(1, { node, verdict, reason });
+    if (latencyMs !== undefined) record.node_latency_seconds(latencyMs / 1_000, { node });
+  }
+}
+
+/** Keys and fence identify a lease. */
 export function nameOf(lease: { readonly keys: readonly string[]; readonly fence: number }): string {
   return `${lease.fence} ${lease.keys.join(" ")}`;
-}
-
-function acquisition(
-  outcome: string,
-  { waitedMs, attempts, nodes }: { waitedMs: number; attempts: number; nodes: readonly NodeReport[] },
-): Measure[] {
-  return [
-    measureOf("acquire_duration_seconds", waitedMs / 1_000, { outcome }),
-    measureOf("acquire_attempts_total", attempts, { outcome }),
-    ...votes(nodes),
-  ];
-}
-
-function votes(nodes: readonly NodeReport[]): Measure[] {
-  return nodes.flatMap(({ node, verdict, reason, latencyMs }) => [
-    measureOf("node_votes_total", 1, { node, verdict, reason }),
-    ...(latencyMs === undefined ? [] : [measureOf("node_latency_seconds", latencyMs / 1_000, { node })]),
-  ]);
-}
-
-function measureOf(metric: MetricName, value: number, labels: Measure["labels"] = {}): Measure {
-  return { metric, value, labels };
 }

@@ -1,8 +1,8 @@
-/** `holdfast/prometheus`: the library's events as metrics of prom-client. */
+/** `holdfast/prometheus`: events as prom-client metrics. */
 import { Counter, Gauge, Histogram, register as defaultRegister, type Registry } from "prom-client";
 
 import type { Observer } from "../events.ts";
-import { BUCKETS, measured, METRICS, type MetricName, type Recorder } from "./metrics.ts";
+import { BUCKETS, measured, type Metric, type Recorder } from "./metrics.ts";
 
 /** Options of `prometheusObserver`. */
 export interface PrometheusOptions {
@@ -13,8 +13,7 @@ export interface PrometheusOptions {
 }
 
 /**
- * An observer that keeps metrics, for one locker or for all lockers of a process. Throws prom-client's error if a name is taken in the registry, so
- * make one observer for each registry.
+ * An observer that records metrics for one or more lockers. Create one per registry: prom-client throws on duplicate names.
  *
  * @example
  * import { createLocker } from "holdfast";
@@ -30,27 +29,26 @@ export function prometheusObserver({
   register = defaultRegister,
   prefix = "holdfast_",
 }: PrometheusOptions = {}): Observer {
-  return measured((metric) => recorderOf(metric, prefix + metric, register));
+  return measured((name, metric) => recorderOf(prefix + name, metric, register));
 }
 
-function recorderOf(metric: MetricName, name: string, register: Registry): Recorder {
-  const { type, help, labels, known } = METRICS[metric];
+function recorderOf(name: string, { type, help, labels, known }: Metric, register: Registry): Recorder {
   const [label = ""] = labels;
   const common = { name, help, labelNames: [...labels], registers: [register] };
   switch (type) {
     case "counter": {
       const counter = new Counter(common);
       for (const value of known) counter.inc({ [label]: value }, 0);
-      return ({ labels: given, value }) => counter.inc(given, value);
+      return (value, given = {}) => counter.inc(given, value);
     }
     case "gauge": {
       const gauge = new Gauge(common);
-      return ({ labels: given, value }) => gauge.set(given, value);
+      return (value, given = {}) => gauge.set(given, value);
     }
     case "histogram": {
       const histogram = new Histogram({ ...common, buckets: [...BUCKETS] });
       for (const value of known) histogram.zero({ [label]: value });
-      return ({ labels: given, value }) => histogram.observe(given, value);
+      return (value, given = {}) => histogram.observe(given, value);
     }
   }
 }

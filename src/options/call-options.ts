@@ -1,6 +1,6 @@
 /** Checks the options of individual calls. */
 import { flag, namedOptions, number } from "./checks.ts";
-import type { CloseOptions, ReadyOptions, UsingOptions } from "./options.ts";
+import type { CloseOptions, ReadyOptions, UsingOptions, WatchOptions } from "./options.ts";
 import { imposedQuarantineMs, type Settings } from "./settings.ts";
 
 export const KEYS_MAX = 64;
@@ -28,6 +28,11 @@ export function checkCallOptions(given: unknown): UsingOptions {
   flag("autoExtend", options.autoExtend, false);
   flag("reentrant", options.reentrant, false);
   return options;
+}
+
+export function watchTerms(given: WatchOptions): WatchOptions & { everyMs: number } {
+  const { everyMs, signal } = namedOptions(given, { everyMs: true, signal: true });
+  return { everyMs: number("everyMs", everyMs, 1_000, { least: 10, most: 86_400_000 }), signal };
 }
 
 /** Time to connect to the nodes and admit them, on top of any quarantine. */

@@ -1,13 +1,13 @@
-/** Files with data that people write: JSON with comments and trailing commas, as in tsconfig.json, in any encoding that can be told for sure. */
+/** Reads hand-written JSON, with comments and trailing commas, in UTF-8 or UTF-16. */
 import { readFileSync } from "node:fs";
 
 import stripJsonComments from "strip-json-comments";
 
 import { faultInJson } from "./json-fault.ts";
 
-/** Throws an error that says where the fault is. It never quotes the file, which may have passwords. */
+/** Errors give a position but never quote the file, which may contain passwords. */
 export function dataInFile(path: string): unknown {
-  // Spaces take the place of comments, so that places stay right.
+  // Comments become spaces, which preserves positions.
   const json = stripJsonComments(textOf(readFileSync(path)), { trailingCommas: true });
   try {
     return JSON.parse(json);
@@ -16,10 +16,7 @@ export function dataInFile(path: string): unknown {
   }
 }
 
-/**
- * A text file as editors and shells save it, without its byte-order mark: Notepad and PowerShell write one, and PowerShell writes UTF-16. Throws where
- * the encoding is not known: a guess would change the letters of passwords.
- */
+/** Drops a byte-order mark. Rejects other encodings, because a wrong guess would corrupt passwords. */
 function textOf(bytes: Uint8Array): string {
   const encoding = encodingOf(bytes);
   try {
@@ -30,14 +27,14 @@ function textOf(bytes: Uint8Array): string {
   }
 }
 
-/** By the mark. Without one, the first character of a file for programs is ASCII, which has a zero beside it in UTF-16. */
+/** PowerShell writes UTF-16. Without a byte-order mark, a zero byte in the first character reveals it. */
 function encodingOf([first, second]: Uint8Array): string {
   if ((first === 0xff && second === 0xfe) || (first !== undefined && first !== 0 && second === 0))
     return "utf-16le";
   return (first === 0xfe && second === 0xff) || first === 0 ? "utf-16be" : "utf-8";
 }
 
-/** A number written as text; undefined where it is none, or where its point may separate thousands. */
+/** Undefined for text that is not a number, or is ambiguous like `10.000`. */
 export function numberIn(text: string): number | undefined {
   const number = /^[1-9]\d{0,2}(?:\.\d{3})+$/.test(text) || text === "" ? NaN : Number(text);
   return Number.isNaN(number) ? undefined : number;
@@ -49,7 +46,7 @@ export function flagIn(text: string): boolean | undefined {
   return ["false", "0", "no", "off"].includes(word) ? false : undefined;
 }
 
-/** The data with each text in it read by `read`. The texts of a list have the name of its field. */
+/** Maps every string in `data` through `read`. List items get their list's field name. */
 export function withTexts(
   data: unknown,
   read: (text: string, field: string) => unknown,

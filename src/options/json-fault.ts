@@ -1,14 +1,11 @@
-/**
- * Where a text stops being JSON, and what is expected there. The messages of the language quote the text around the fault, which in a file with
- * addresses is likely to be a password. Pure.
- */
+/** Locates a JSON syntax error. The messages of `JSON.parse` quote the surrounding text, which may be a password. */
 
-/** A token, behind white space: punctuation, a text in quotes, or another value. */
+/** White space, then punctuation, a string or a literal. */
 const TOKEN =
   // oxlint-disable-next-line no-control-regex -- JSON forbids them in a text.
   /[ \t\n\r]*(?:([{}[\]:,]|"(?:[^"\\\u0000-\u001f]|\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4}))*")|(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null)(?![\w.]))/y;
 
-/** What has to come. Behind an entry this is the bracket around it. */
+/** What must come next. After an entry, the state is the enclosing bracket. */
 type State = "value" | "first value" | "name" | "first name" | "colon" | "{" | "[" | "end";
 
 const WANTED: Readonly<Record<State, string>> = {
@@ -23,7 +20,7 @@ const WANTED: Readonly<Record<State, string>> = {
 };
 
 const AFTER_VALUE = { "{": "first name", "[": "first value", '"': "done", "0": "done" } as const;
-/** By state, the tokens that may stand there, with the next state. `0` is any value without quotes, and `done` the end of a value. */
+/** The transitions by token. `0` stands for any literal, and `done` ends a value. */
 const AFTER: Readonly<Record<State, Readonly<Partial<Record<string, State | "done">>>>> = {
   value: AFTER_VALUE,
   "first value": { ...AFTER_VALUE, "]": "done" },
@@ -35,7 +32,7 @@ const AFTER: Readonly<Record<State, Readonly<Partial<Record<string, State | "don
   end: {},
 };
 
-/** "line 3, column 14: …", without any part of the text. */
+/** Returns "line 3, column 14: …". */
 export function faultInJson(text: string): string {
   const open: ("{" | "[")[] = [];
   let state: State = "value";
@@ -61,7 +58,7 @@ function placeOf(text: string, at: number): string {
   return `line ${lines.length}, column ${(lines.at(-1) ?? "").length + 1}: `;
 }
 
-/** Where no token is: the file ends, or a text in quotes is broken, or ended too soon. */
+/** No token matches: the file is truncated or a string is malformed. */
 function hintAt(text: string, at: number, state: State): string {
   const rest = text.slice(at).trimStart();
   if (rest === "") return ", and the file ends";

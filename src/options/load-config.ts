@@ -1,8 +1,9 @@
-/** A locker's options from a JSON file and from environment variables, which win: mode and nodes change with the deployment, without a release. */
+/** Reads a locker's options from a JSON file and from environment variables, which take precedence. */
 import { ConfigError } from "../errors.ts";
 import { messageOf, shown } from "../text.ts";
 import { addressesIn } from "../redis/redis-url.ts";
 import { plainText, variable as valueOf, type Variables } from "../variables.ts";
+import { isObject } from "./checks.ts";
 import { dataInFile, flagIn, numberIn, withTexts } from "./data-file.ts";
 import type { LockerOptions } from "./options.ts";
 import { OPTIONS, resolveOptions } from "./settings.ts";
@@ -16,10 +17,8 @@ export interface ConfigSources {
   readonly env?: Readonly<Record<string, string | undefined>> | undefined;
 }
 
-/** How a text becomes an option: of a variable, or of a file. What it does not understand is undefined. */
-type Reader = (text: string, place: string) => unknown;
-
-const READERS: Readonly<Record<string, Reader>> = {
+/** Each returns undefined for text that it cannot parse. */
+const READERS: Readonly<Record<string, (text: string, place: string) => unknown>> = {
   word: (text) => text.toLowerCase(),
   addresses: addressesIn,
   shards: asShards,
@@ -28,13 +27,13 @@ const READERS: Readonly<Record<string, Reader>> = {
   text: (text) => text,
 };
 
-/** Reads and checks the options; throws `ConfigError` or `OptionRangeError`. Pass the result to `createLocker`, with further options as needed. */
+/** Reads and checks options for `createLocker`. Variables override the file. Throws `ConfigError` or `OptionRangeError`. */
 export function loadConfig({ file, env = process.env }: ConfigSources = {}): LockerOptions {
   const path = file ?? valueOf("HOLDFAST_CONFIG", env);
   const options: Record<string, unknown> = path === undefined ? {} : optionsInFile(path);
   const given = optionsIn(env);
   warnOfUnknown(env);
-  // They exclude each other, so one of them here replaces the other one in the file.
+  // The two are mutually exclusive, so either variable replaces both.
   if (given["nodes"] !== undefined || given["shards"] !== undefined) {
     delete options["nodes"];
     delete options["shards"];
@@ -49,20 +48,21 @@ export function loadConfig({ file, env = process.env }: ConfigSources = {}): Loc
   return options as unknown as LockerOptions;
 }
 
-/** The options in a JSON file. The messages quote nothing of it: it has passwords. */
+/** Errors never quote the file, which may contain passwords. */
 function optionsInFile(path: string): Record<string, unknown> {
   if (path.includes("://") && !path.startsWith("file:"))
     throw new ConfigError(
       "the config file must be a path, got a URL; the addresses of servers belong in HOLDFAST_NODES",
     );
   const data = contentOf(path);
-  if (typeof data !== "object" || data === null || Array.isArray(data)) {
+  if (!isObject(data) || Array.isArray(data)) {
     const kind = typeof data === "string" ? "a string" : shown(data);
     throw new ConfigError(`config file ${shown(path)} must hold one JSON object, got ${kind}`);
   }
   const options: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(data)) {
-    const option = Object.keys(OPTIONS).find((each) => each.toLowerCase() === name.toLowerCase()) ?? name;
+    const plain = name.trim().toLowerCase();
+    const option = Object.keys(OPTIONS).find((each) => each.toLowerCase() === plain) ?? name;
     if (Object.hasOwn(options, option))
       throw new ConfigError(`config file ${shown(path)} has ${option} twice, in different letter case`);
     const meant = meantBy(value, option);
@@ -79,7 +79,7 @@ function contentOf(path: string): unknown {
   }
 }
 
-/** A text in a file means what it means in a variable, and is absent where it is empty. What no reader understands is left to the check of the options. */
+/** Parses strings like variables. Anything unparsable is left for `resolveOptions` to reject. */
 function meantBy(value: unknown, option: string): unknown {
   const kind = (OPTIONS as Readonly<Record<string, string>>)[option] ?? "";
   if (typeof value === "string") {
@@ -87,7 +87,7 @@ function meantBy(value: unknown, option: string): unknown {
     return text === "" ? undefined : (READERS[kind]?.(text, option) ?? value);
   }
   if (kind === "addresses") return nodesIn(value);
-  if (kind === "shards" && typeof value === "object" && value !== null && !Array.isArray(value))
+  if (kind === "shards" && isObject(value) && !Array.isArray(value))
     return Object.fromEntries(Object.entries(value).map(([name, nodes]) => [name.trim(), nodesIn(nodes)]));
   // Delays of `retry`.
   return kind === "code" ? withTexts(value, (text) => numberIn(plainText(text)) ?? text) : value;
@@ -98,22 +98,18 @@ function nodesIn(nodes: unknown): unknown {
   return Array.isArray(nodes) ? nodes.flatMap((node) => addressOf(node)) : nodes;
 }
 
-/** An empty address stays, to be refused: with fewer nodes, a smaller majority would decide. */
+/** Keeps an empty address so that it is rejected: dropping it would shrink the quorum. */
 function addressOf(node: unknown): unknown {
-  // Options of ioredis, whose credentials may have any characters.
+  // ioredis options. Credentials are never trimmed.
   if (typeof node !== "string")
     return withTexts(node, (text, field) => (/pass|user/i.test(field) ? text : plainText(text)));
   const addresses = addressesIn(node);
   return addresses.length === 0 ? node : addresses;
 }
 
-/** A comment after a value, which docker, systemd and Kubernetes keep. With an @ it may be the end of a password. */
+/** A trailing comment, which docker, systemd and Kubernetes keep. One containing @ may be part of a password. */
 const COMMENT = /(?<=^|\s)#[^@\r\n]*$/gm;
 
-/**
- * The variable of the option `ttlMs` is `HOLDFAST_TTL_MS`. `HOLDFAST_NODES` is `URL,URL…`, and `HOLDFAST_SHARDS` is `name=URL,URL;name=URL…`; spaces,
- * new lines and semicolons between addresses are as good as commas.
- */
 function optionsIn(env: Variables): Record<string, unknown> {
   const options: Record<string, unknown> = {};
   for (const [option, variable] of VARIABLES) {
@@ -132,17 +128,17 @@ function optionsIn(env: Variables): Record<string, unknown> {
   return options;
 }
 
-/** Another reader of the same env file would take another prefix, and the locks of the two programs would not exclude each other. */
+/** Tools that read one env file differently would get different prefixes, and their locks would not exclude each other. */
 function refuseAmbiguous(prefix: string, variable: string): void {
-  if (!/^["'`]|["'`]$|\s#|^#\s|\$[({]/.test(prefix)) return;
+  if (!/^["'`]|["'`]$|\s#|^#\s|\$[({]|\$[A-Z][A-Z_]/.test(prefix)) return;
   throw new ConfigError(
-    `${variable} must have no quote at one end only, no comment and no \${…}, which shells and docker read differently, got ${shown(prefix)}; ` +
+    `${variable} must have no quote at one end only, no comment and no $NAME or \${…}, which shells and docker read differently, got ${shown(prefix)}; ` +
       "if the keys really begin like this, give keyPrefix in the config file",
   );
 }
 
 const ADDRESS = String.raw`\s*=\s*(?=["']?(?:[a-z][a-z0-9+.-]*://|/(?![^\s,;]*@)))`;
-/** A new shard begins where a name and an address do, since a password may have any of these characters. Behind a space or a comma, a name has none. */
+/** Matches `name=` only before an address, because passwords may contain any separator. */
 const SHARD = new RegExp(
   String.raw`(?:^|[;\r\n])[\s,;]*([^;=\r\n]+?)${ADDRESS}|[\s,]+([^\s,;=]+)${ADDRESS}`,
   "gi",

@@ -1,20 +1,20 @@
 /**
- * Checks each given node before any connection. A client library that gets options without an address dials localhost:6379; with a Redis
- * in every container, each would then have a lock of its own. So a value without an address, or a client that this library cannot
- * duplicate, is refused with its kind and a way to wrap it. Messages never show values, since they may be secrets.
+ * Checks nodes before connecting. Options without an address would reach localhost:6379, where each container may have its own Redis and so
+ * its own lock. Messages never show values that may be secrets.
  */
 import { shown } from "../text.ts";
 import { isClusterClient } from "../redis/cluster-client.ts";
 import { faultInUrl } from "../redis/redis-url.ts";
+import { isObject } from "./checks.ts";
 import { didYouMean } from "./suggestion.ts";
 
-/** The options of ioredis 5 and 6; other names would have no effect. The first line has addresses and credentials. */
+/** The options of ioredis 5 and 6. */
 const KNOWN: ReadonlySet<string> = new Set(
   [
     "host port path family db username password credentials tls connectionName keyPrefix keepAlive noDelay Connector",
     "sentinels name role sentinelUsername sentinelPassword sentinelTLS enableTLSForSentinelMode natMap updateSentinels",
     "sentinelRetryStrategy sentinelReconnectStrategy sentinelCommandTimeout sentinelMaxConnections failoverDetector preferredSlaves",
-    // This library sets or ignores these; they are accepted, since users share options with other code.
+    // Overridden or ignored, but accepted because users share options with other code.
     "retryStrategy reconnectOnError connectTimeout disconnectTimeout commandTimeout socketTimeout blockingTimeout",
     "blockingTimeoutGrace disableClientInfo clientInfoTag autoResubscribe autoResendUnfulfilledCommands readOnly",
     "stringNumbers protocol replyMapping monitor maxRetriesPerRequest maxLoadingRetryTime enableAutoPipelining",
@@ -30,7 +30,7 @@ const CLUSTER =
 const CLUSTER_OF_NODE_REDIS =
   'with mode: "cluster", give nodes: nodeRedisCluster(cluster, createClient) from holdfast/node-redis';
 
-/** Option names of other libraries, with hints for this one. */
+/** Hints for other libraries' option names. */
 const INSTEAD: Readonly<Record<string, string>> = {
   url: "give the URL itself, as a string: nodes: [url]",
   uri: "give the URL itself, as a string: nodes: [uri]",
@@ -49,33 +49,29 @@ const INSTEAD: Readonly<Record<string, string>> = {
   nodes: "give each of these as a node of its own",
 };
 
-/** The fault of a given node, as the end of the error message; undefined for a good node. */
+/** The end of the error message; undefined for a valid node. */
 export function faultOfNode(node: unknown): string | undefined {
   if (typeof node === "string") return faultOfUrl(node);
   const foreign = foreignKind(node);
   if (foreign !== undefined) return `${foreign.kind}: ${foreign.asNode}`;
-  if (typeof node !== "object" || node === null) return shown(node);
+  if (!isObject(node)) return shown(node);
   if (isIoredisClient(node)) return undefined;
   if (!hasMethods(node, "open")) return faultOfOptions(node);
   return isText(node["name"]) ? undefined : "an adapter without a name: it must have its address there";
 }
 
-/** As `faultOfNode`, for an address of a cluster. */
+/** Like `faultOfNode`, in cluster mode. */
 export function faultOfSeed(node: unknown): string | undefined {
   if (isClusterClient(node)) return undefined;
   if (isNodeRedisCluster(node)) return `a cluster client of node-redis: ${CLUSTER_OF_NODE_REDIS}`;
   const fault = faultOfNode(node);
-  if (fault !== undefined || typeof node !== "object" || node === null) return fault;
+  if (fault !== undefined || !isObject(node)) return fault;
   if (hasMethods(node, "open") && !hasMethods(node, "at"))
     return "an adapter that reaches one server only (it has no method at), and a cluster has several";
-  if ("sentinels" in node && node.sentinels) return "options with sentinels: a cluster has none";
-  return undefined;
+  return node["sentinels"] ? "options with sentinels: a cluster has none" : undefined;
 }
 
-/**
- * The URL without parts that may be secrets. In a malformed one these are all text before the last `@`, and what follows a colon and is no port,
- * or may be the beginning of a password with `?` or `#`.
- */
+/** Masks everything in a malformed URL that could be a password, even one containing `?` or `#`. */
 function withoutSecrets(url: string): string {
   const [, scheme = "", rest = ""] = /^([a-z][a-z0-9+.-]*:\/\/)?(.*)$/is.exec(url) ?? [];
   const [address = ""] = rest.split(/[?#]/);
@@ -100,7 +96,7 @@ function schemeHint(text: string): string {
 }
 
 function faultOfOptions(options: object): string | undefined {
-  // Own names only: the client sees no inherited ones.
+  // ioredis ignores inherited properties.
   const names = Object.keys(options);
   if (!isPlain(options) && !names.some((name) => KNOWN.has(name)))
     return `${kindOf(options)}: it has no options of ioredis`;
@@ -115,7 +111,6 @@ function faultOfOptions(options: object): string | undefined {
   return `options whose credentials are no function, but ${kindOf(credentials)}`;
 }
 
-/** The fault in the address of the options; reads own names only, as the client does. */
 function faultOfAddress(options: object): string | undefined {
   const { host, port, path, sentinels, name, Connector }: Unchecked = { ...options };
   if (typeof Connector === "function") return undefined;
@@ -146,7 +141,7 @@ function isPort(value: unknown): boolean {
   return typeof port === "number" && Number.isInteger(port) && port > 0 && port < 65_536;
 }
 
-/** The kind of a value, in words; never its content. */
+/** Describes a value without revealing its content. */
 export function kindOf(value: unknown): string {
   const foreign = foreignKind(value);
   if (foreign !== undefined) return foreign.kind;
@@ -164,17 +159,14 @@ interface Foreign {
   readonly forNodeRedis?: string;
 }
 
-/** The entry of a known kind of value that is no node by itself. */
 export function foreignKind(value: unknown): Foreign | undefined {
-  const isObject = (typeof value === "object" && value !== null) || typeof value === "function";
-  return isObject ? FOREIGN.find(({ is }) => is(value)) : undefined;
+  return isObject(value) || typeof value === "function" ? FOREIGN.find(({ is }) => is(value)) : undefined;
 }
 
 const ONE_CLIENT =
   "give one client of each server, nodeRedis(createClient(options)) from holdfast/node-redis";
-const A_CLIENT = "give createClient(options) itself";
 
-/** The first match counts. The tests look at shapes, not classes: every copy and version of a library has its own classes. */
+/** The first match wins. Matches shapes, because every copy of a library has its own classes. */
 const FOREIGN: readonly (Foreign & { readonly is: (value: object) => boolean })[] = [
   { kind: "a function", asNode: "give the client it makes", is: (value) => typeof value === "function" },
   { kind: "an array", asNode: "give each of its entries as a node", is: Array.isArray },
@@ -214,7 +206,7 @@ const FOREIGN: readonly (Foreign & { readonly is: (value: object) => boolean })[
   {
     kind: "a pool of node-redis",
     asNode: ONE_CLIENT,
-    forNodeRedis: A_CLIENT,
+    forNodeRedis: "give createClient(options) itself",
     is: (value) => hasMethods(value, "execute") && "idleClients" in value,
   },
   {
@@ -242,25 +234,20 @@ const FOREIGN: readonly (Foreign & { readonly is: (value: object) => boolean })[
   },
 ];
 
-/** An object of which nothing is known. */
 type Unchecked = Readonly<Record<string, unknown>>;
 
-/** Whether the value is a client of ioredis 5 or 6, of any copy of the package. */
 function isIoredisClient(value: unknown): value is Unchecked {
   if (!hasMethods(value, "duplicate", "sendCommand")) return false;
   return typeof value["status"] === "string" && typeof value["options"] === "object";
 }
 
-/**
- * iovalkey is a fork of ioredis. Only its URL parser, which knows Valkey's URLs, tells the two apart; a client of iovalkey before 0.4 does not
- * know them, counts as ioredis, and works as such.
- */
+/** Only its URL parser distinguishes iovalkey from ioredis. Versions before 0.4 count as ioredis, and work as such. */
 export function isIovalkeyClient(value: unknown): boolean {
   const parser = isIoredisClient(value) ? value["parseOptions"] : undefined;
   return typeof parser === "function" && Function.prototype.toString.call(parser).includes("valkeys");
 }
 
-/** Whether the value is node-redis's client of one server, version 5 or later: earlier ones have no `destroy`. */
+/** Version 5 or later: earlier ones lack `destroy`. */
 export function isNodeRedisClient(value: unknown): boolean {
   return (
     hasMethods(value, "duplicate", "sendCommand", "destroy", "pSubscribe", "connect", "select") &&
@@ -269,17 +256,15 @@ export function isNodeRedisClient(value: unknown): boolean {
   );
 }
 
-/** Whether the value is a cluster client of node-redis. */
 export function isNodeRedisCluster(value: unknown): boolean {
   return hasMethods(value, "getSlotMaster") || hasMethods(value, "getSlotRandomNode");
 }
 
 function hasMethods(value: unknown, ...names: readonly string[]): value is Unchecked {
-  if (typeof value !== "object" || value === null) return false;
-  return names.every((name) => name in value && typeof (value as Unchecked)[name] === "function");
+  return isObject(value) && names.every((name) => name in value && typeof value[name] === "function");
 }
 
-/** Whether the value is a plain object, of any realm. */
+/** Works across realms. */
 function isPlain(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === null || Object.getPrototypeOf(prototype) === null;

@@ -1,23 +1,19 @@
-/**
- * Retry strategies of users: fixed delays, growing delays, a function, a list, or redlock's settings. They apply where no notice of a release
- * can come: notices are switched off, the holder is another library, or too few nodes can be reached. Pure: chance and counts come in, a
- * delay comes out.
- */
+/** Retry strategies, which apply only when no release notice can arrive. */
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { shown } from "../text.ts";
 import { integer, number } from "./checks.ts";
 
 /** The input of a retry strategy. */
 export interface RetryState {
-  /** How many attempts in a row have failed for the same reason, from 1. */
+  /** Consecutive failures for the same reason, from 1. */
   readonly failures: number;
   /** `held`: another client holds the lock. `unreachable`: too few nodes can vote. */
   readonly why: "held" | "unreachable";
-  /** A random number, uniform in [0, 1): for jitter, so that contenders do not collide again. */
+  /** Uniform in [0, 1), for jitter. */
   readonly chance: number;
 }
 
-/** Milliseconds until the next attempt, or undefined to give up before `waitMs` is over. */
+/** Returns the delay before the next attempt, in ms, or undefined to give up. */
 export type RetryFunction = (state: RetryState) => number | undefined;
 
 /** The retry settings of redlock. */
@@ -30,11 +26,11 @@ export interface RedlockRetry {
   readonly retryJitter?: number | undefined;
 }
 
-/** A function, redlock's settings, or a list of delays in ms. Every acquire iterates the list from the start, and gives up at its end. */
+/** A function, redlock's settings, or a list of delays in ms that each acquire runs through once. */
 export type RetryStrategy = RetryFunction | Iterable<number> | RedlockRetry;
 
 /**
- * Plans an attempt every `delayMs` ± `jitterMs`. `delayMs`: at least 0. `jitterMs`: 0 … `delayMs`; default 0. Throws `OptionRangeError`.
+ * Retries every `delayMs` (at least 0) ± `jitterMs` (0 … `delayMs`; default 0). Throws `OptionRangeError`.
  *
  * @example
  * import { fixedRetry } from "holdfast";
@@ -48,9 +44,8 @@ export function fixedRetry(delayMs: number, jitterMs: number = 0): RetryFunction
 }
 
 /**
- * Plans delays that grow by `factor` (at least 1; default 2) from `initialMs` (default 10) to `maxMs` (default 1 000). `jitter` makes each
- * delay a random part of that: 0 to 100 % with `"full"` (default), 50 to 100 % with `"equal"`, 100 % with `"none"`. Throws `OptionRangeError`
- * or `ConfigError`.
+ * Delays grow by `factor` (at least 1; default 2) from `initialMs` (default 10) to `maxMs` (default 1 000). `jitter` scales each to 0–100 %
+ * (`"full"`, default), 50–100 % (`"equal"`) or 100 % (`"none"`). Throws `OptionRangeError` or `ConfigError`.
  *
  * @example
  * import { exponentialRetry } from "holdfast";
@@ -75,7 +70,7 @@ export function exponentialRetry(
     Math.min(initialMs * factor ** (failures - 1), maxMs) * (least + (1 - least) * chance);
 }
 
-/** Checks a strategy. Answers with a factory, since every acquire needs a function with its own state. */
+/** Returns a factory, because each acquire needs its own state. */
 export function retrying(strategy: unknown): () => RetryFunction {
   if (typeof strategy === "function") return () => strategy as RetryFunction;
   if (typeof strategy !== "object" || strategy === null)
@@ -88,7 +83,6 @@ export function retrying(strategy: unknown): () => RetryFunction {
 
 function fromList(delays: Iterable<number>): () => RetryFunction {
   const first: unknown = delays[Symbol.iterator]();
-  // An iterator that returns itself would be empty for the second acquire.
   if (first === delays)
     throw new ConfigError("retry must be iterable again for every acquire, got an iterator that runs once");
   return () => {

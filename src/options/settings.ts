@@ -34,7 +34,7 @@ export interface Settings extends Filled, GuardTerms, KeptTerms, ReplicaTerms {
 export const TTL_MS_MIN = 500;
 const DAY_MS = 86_400_000;
 /** Effectively unlimited, while sums stay exact integers. */
-const TTL_MS_MAX = 2 ** 52;
+export const TTL_MS_MAX: number = 2 ** 52;
 /** Clients write three heartbeats in this time. */
 const STALE_AFTER_MS_MIN = 1_000;
 const WAIT_MS = 10_000;

@@ -1,4 +1,4 @@
-/** The options `nodes` and `shards`, checked. */
+/** Checks the options `nodes` and `shards`. */
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { shown } from "../text.ts";
 import { seedsOf } from "../redis/cluster-client.ts";
@@ -12,14 +12,13 @@ const NODES_MAX = 15;
 const SHARDS_MAX = 64;
 const SHARD_NAME_LENGTH_MAX = 64;
 
-/** Nodes that decide together. The nodes of different shards decide nothing together. */
+/** Nodes that vote together. */
 export interface ShardSettings {
   /** Empty if the locker has no named shards. */
   readonly name: string;
   readonly nodes: readonly NodeInput[];
 }
 
-/** The shards of the options `nodes` or `shards`, which exclude each other. */
 export function checkShards(
   mode: LockerOptions["mode"],
   { nodes, shards }: Record<string, unknown>,
@@ -37,7 +36,12 @@ export function checkShards(
   }
   if (shards === undefined) return [{ name: "", nodes: checkNodes(mode, "nodes", nodes) }];
   if (nodes !== undefined) throw new ConfigError("nodes and shards exclude each other; give one of them");
-  const entries = entriesOf(shards);
+  if (typeof shards !== "object" || shards === null || Array.isArray(shards))
+    throw new ConfigError(`shards must be an object of name: nodes, got ${shown(shards)}`);
+  return checkNamedShards(mode, Object.entries(shards));
+}
+
+function checkNamedShards(mode: "quorum" | "single", entries: [string, unknown][]): ShardSettings[] {
   if (entries.length < 1 || entries.length > SHARDS_MAX)
     throw new OptionRangeError("shards", `be 1 to ${SHARDS_MAX}`, entries.length);
   return entries.map(([name, each]) => {
@@ -47,13 +51,6 @@ export function checkShards(
   });
 }
 
-function entriesOf(shards: unknown): [string, unknown][] {
-  if (typeof shards !== "object" || shards === null || Array.isArray(shards))
-    throw new ConfigError(`shards must be an object of name: nodes, got ${shown(shards)}`);
-  return Object.entries(shards);
-}
-
-/** `Input`: cluster clients are refused outside of cluster mode. */
 function checkNodes<Input extends ClusterInput>(
   mode: "quorum" | "single" | "cluster",
   option: string,
@@ -64,15 +61,9 @@ function checkNodes<Input extends ClusterInput>(
       `${option} must be an array of URLs, ioredis options or clients, got ${shown(nodes)}`,
     );
   const most = mode === "single" ? 1 : NODES_MAX;
-  if (nodes.length < 1 || nodes.length > most) {
-    throw new OptionRangeError(
-      option,
-      mode === "single" ? "be exactly one in single mode" : `be 1 to ${most}`,
-      nodes.length,
-    );
-  }
-  // By index, so that holes in the array are checked, too.
-  for (let index = 0; index < nodes.length; index++) checkNode(mode, option, index, nodes[index]);
+  const rule = mode === "single" ? "be exactly one in single mode" : `be 1 to ${most}`;
+  if (nodes.length < 1 || nodes.length > most) throw new OptionRangeError(option, rule, nodes.length);
+  for (const [index, node] of nodes.entries()) checkNode(mode, option, index, node);
   return nodes as Input[];
 }
 
@@ -86,7 +77,6 @@ function checkNode(mode: LockerOptions["mode"], option: string, index: number, n
     text(`${option}[${index}]: keyPrefix`, node.keyPrefix, "");
 }
 
-/** The prefixes of keys on the nodes, each once: the prefix of the node's own client, then `keyPrefix`. */
 export function nodePrefixesOf(shards: readonly ShardSettings[], keyPrefix: string): readonly string[] {
   const prefixes = shards.flatMap(({ nodes }) => nodes).map((node) => keyPrefixOf(node) + keyPrefix);
   return prefixes.length === 0 ? [keyPrefix] : [...new Set(prefixes)];

@@ -1,15 +1,14 @@
-/** "Did you mean": the known name that is most similar to a misspelt one. Pure. */
+/** Suggests the known name closest to a misspelt one. */
 import { messageOf } from "../text.ts";
 
 /** Shorter parts match too many names. */
 const PART_MIN = 3;
 
-/** The most similar of the known names; undefined where none is similar. */
 export function nearest(name: string, known: Iterable<string>): string | undefined {
   const wanted = plain(name);
   let best: { readonly name: string; readonly distance: number } | undefined;
   for (const each of known) {
-    // Of two equally similar names, the longer form: of NODE, this is NODES and not MODE.
+    // A prefix match breaks ties: NODE suggests NODES, not MODE.
     const distance = distanceOf(wanted, plain(each)) - (isBeginning(wanted, plain(each)) ? 0.5 : 0);
     if (distance <= Math.max(1, Math.floor(wanted.length / 3)) && !(best && best.distance <= distance))
       best = { name: each, distance };
@@ -20,13 +19,12 @@ export function nearest(name: string, known: Iterable<string>): string | undefin
   return names.find((each) => isBeginning(wanted, plain(each))) ?? (ends.length === 1 ? ends[0] : undefined);
 }
 
-/** "; did you mean ttlMs?", or nothing. */
 export function didYouMean(name: string, known: Iterable<string>): string {
   const found = nearest(name, known);
   return found === undefined ? "" : `; did you mean ${found}?`;
 }
 
-/** What `parseArgs` says of wrong flags, in a sentence, with the flag that was meant. */
+/** The first sentence of a `parseArgs` error, with a suggestion. */
 export function flagFault(error: unknown, flags: object): string {
   const [sentence = ""] = messageOf(error).split(". ");
   const [, wrong] = /^Unknown option '(--.+)'$/.exec(sentence) ?? [];
@@ -34,7 +32,7 @@ export function flagFault(error: unknown, flags: object): string {
   return wrong === undefined ? sentence : sentence + didYouMean(wrong, known);
 }
 
-/** The name without case, separators and unit, which people write differently. */
+/** Drops case, separators and unit. */
 function plain(name: string): string {
   return name
     .toLowerCase()
@@ -47,7 +45,7 @@ function isBeginning(one: string, other: string): boolean {
   return isLongEnough && (one.startsWith(other) || other.startsWith(one));
 }
 
-/** The number of insertions, deletions, replacements and swaps of neighbours (Damerau–Levenshtein, at most one swap at a place). */
+/** The restricted Damerau–Levenshtein distance. */
 function distanceOf(a: string, b: string): number {
   const rows = [Array.from({ length: b.length + 1 }, (_, index) => index)];
   const at = (i: number, j: number): number => rows[i]?.[j] ?? Infinity;

@@ -1,4 +1,4 @@
-/** What the plugins for web frameworks share: a locker that lives as long as its application, and the answers to clients that got no lock. */
+/** Shared by the web framework plugins: the application's locker, and HTTP responses for lock errors. */
 import { STATUS_CODES } from "node:http";
 
 import { isHoldfastError, QuorumUnreachableError } from "../errors.ts";
@@ -6,7 +6,7 @@ import { Locker } from "../locker/locker.ts";
 import type { LockerOptions } from "../options/options.ts";
 import { resolveOptions } from "../options/settings.ts";
 
-/** The body of an answer, in the form of Fastify. */
+/** A response body in Fastify's format. */
 export interface Answer {
   readonly statusCode: number;
   readonly code: string;
@@ -24,10 +24,7 @@ const ANSWERS: Readonly<Record<string, typeof LOCKED | typeof NO_LOCKS>> = {
   LOCKER_CLOSED: NO_LOCKS,
 };
 
-/**
- * What a client may know of an error of this library; undefined for other errors. The error itself names servers, hosts and holder values: it is for
- * logs.
- */
+/** The public response to a holdfast error, whose own message names servers and holders. */
 export function answerTo(error: unknown): Answer | undefined {
   if (!isHoldfastError(error)) return undefined;
   const { code } = error;
@@ -35,10 +32,7 @@ export function answerTo(error: unknown): Answer | undefined {
   return { statusCode, code, error: STATUS_CODES[statusCode] ?? "", message };
 }
 
-/**
- * A locker that connects at its first call: an application that fails to start leaves no connections behind. It does not keep the process alive, unless the
- * options say so: that is the server's part. Throws where the options are wrong.
- */
+/** A locker that connects on first use, so that a failed startup leaves no connections. Checks its options immediately. */
 export function applicationLocker(given: LockerOptions): Locker {
   const options = { ...given, unref: given?.unref ?? true };
   resolveOptions(options);
@@ -50,12 +44,8 @@ export function applicationLocker(given: LockerOptions): Locker {
     return locker;
   };
   const late = Object.create(Locker.prototype) as Locker;
-  const methods = Object.getOwnPropertyDescriptors(Locker.prototype) as Record<
-    PropertyKey,
-    PropertyDescriptor
-  >;
-  for (const name of Reflect.ownKeys(methods)) {
-    const method = methods[name]?.value as ((...args: unknown[]) => unknown) | undefined;
+  for (const name of Reflect.ownKeys(Locker.prototype)) {
+    const method: unknown = Reflect.get(Locker.prototype, name);
     if (name === "constructor" || typeof method !== "function") continue;
     const value = (...args: unknown[]): unknown => method.apply(opened(), args);
     Object.defineProperty(late, name, { value, writable: true, configurable: true });
@@ -68,17 +58,14 @@ export function applicationLocker(given: LockerOptions): Locker {
   return late;
 }
 
-/**
- * Waits until locks can be acquired, and no longer than `withinMs`: an application that serves more than locks starts all the same. Answers with what the
- * operator must know of the servers, if there is something. Rejects where waiting does not help.
- */
+/** Waits up to `withinMs` for a quorum, and returns a warning if servers are missing. Rejects only if waiting cannot help. */
 export async function started(locker: Locker, withinMs: number): Promise<string | undefined> {
-  // oxlint-disable-next-line no-restricted-properties -- No simulation has applications.
+  // oxlint-disable-next-line no-restricted-properties -- Plugins are never simulated.
   const signal = AbortSignal.timeout(withinMs);
   try {
     await locker.ready({ timeoutMs: Infinity, signal });
   } catch (error) {
-    // The cause is the end of the time; an error that waiting cannot mend has none.
+    // Only a timeout has a cause.
     if (!(error instanceof QuorumUnreachableError) || error.cause === undefined) throw error;
     return `the application starts without locks: ${error.message}`;
   }

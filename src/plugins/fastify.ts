@@ -1,4 +1,4 @@
-/** `holdfast/fastify`: a locker for a Fastify application, closed with it, whose errors become answers. */
+/** `holdfast/fastify`: the application's locker, with lock errors as HTTP responses. */
 import type { FastifyInstance, FastifyReply } from "fastify";
 
 import { warn } from "../callbacks.ts";
@@ -13,18 +13,17 @@ declare module "fastify" {
   }
 }
 
-/** Of the time that Fastify gives a plugin to start (`pluginTimeout`): the rest is for a busy process. */
+/** The share of `pluginTimeout` spent waiting; the rest allows for a busy process. */
 const PART_OF_TIMEOUT = 0.8;
-/** Longer than the quarantine of new servers with the default options. */
+/** Longer than the default quarantine. */
 const START_MS_MAX = 15_000;
 
 /**
- * The Fastify plugin: `app.locker` is a locker with these options, closed after the last request. The application starts when its servers can grant
- * locks; after 8 s (four fifths of its `pluginTimeout`, at most 15 s) it starts without them, and logs which servers are missing. It fails to start only
- * where waiting does not help, as with a wrong password.
+ * Adds `app.locker`, which closes after the last request. Startup waits for a quorum for 8 s (80 % of `pluginTimeout`, at most 15 s), then
+ * logs the missing servers and continues. It fails only if waiting cannot help, as with a wrong password.
  *
- * A lock that a route does not get within `waitMs` becomes the answer 409, and servers that cannot grant locks become 503. The answers name no
- * servers and no holders; the log does. An error handler of the application gets the errors themselves.
+ * A lock timeout becomes 409 and a missing quorum 503. Servers and holders appear only in the log. Your own error handler receives the
+ * original errors.
  *
  * @example
  * import fastify from "fastify";
@@ -38,7 +37,7 @@ const START_MS_MAX = 15_000;
 export async function holdfast(app: FastifyInstance, options: LockerOptions): Promise<void> {
   app.decorate("locker", applicationLocker(options));
   app.addHook("onReady", async () => {
-    // This hook may fail, or a later one of another plugin: Fastify then closes nothing by itself.
+    // Fastify closes nothing when an `onReady` hook fails.
     void app.ready().then(undefined, () => app.locker.close());
     const pluginTimeout = app.initialConfig.pluginTimeout || Infinity;
     const missing = await started(app.locker, Math.min(PART_OF_TIMEOUT * pluginTimeout, START_MS_MAX));
@@ -62,18 +61,18 @@ export async function holdfast(app: FastifyInstance, options: LockerOptions): Pr
   });
 }
 
-/** Also where a handler of the application has passed the error on. Its own words stay as they are. */
+/** Also true if the application's handler rethrew the error. Custom responses are left alone. */
 function isMadeByFastify({ server }: FastifyReply, payload: string): boolean {
   return server.errorHandler.name === "defaultErrorHandler" || /^\{"statusCode":\d+,"code":/.test(payload);
 }
 
-/** Fastify sends the message of an error. With a schema for the answer, other fields may be missing. */
+/** Replaces only the message: a response schema may have removed other fields. */
 function withoutDetails(payload: string, error: Error): string {
   const message = (text = "") => `"message":${JSON.stringify(text)}`;
   return payload.replace(message(error.message), () => message(answerTo(error)?.message));
 }
 
-/** Fastify gives what a plugin adds to the plugin alone, unless the plugin says otherwise. */
+/** Disables Fastify's encapsulation, so that the whole application sees the locker. */
 Object.assign(holdfast, {
   [Symbol.for("skip-override")]: true,
   [Symbol.for("fastify.display-name")]: "holdfast",

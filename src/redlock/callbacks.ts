@@ -1,4 +1,4 @@
-/** The callbacks of redlock 4, and listeners: how functions are called that hear the outcome of something. */
+/** Calls redlock's callbacks and listeners. Their errors become warnings, because the process may hold other locks. */
 import type { EventEmitter } from "node:events";
 
 import { callHeeded, warn } from "../callbacks.ts";
@@ -7,22 +7,16 @@ import { textOf } from "../text.ts";
 /** The callbacks of redlock 4. */
 export type Callback<T> = (error: unknown, result?: T) => void;
 
-/**
- * Answers with the promise, and tells its outcome to the callback if there is one. With a callback, a rejection counts as handled. An error of the callback
- * itself is a warning: it must not end a process that may hold other locks.
- */
+/** Returns the promise, and reports its outcome to the callback, if any. */
 export function nodeified<T>(promise: Promise<T>, callback: unknown): Promise<T> {
   if (typeof callback !== "function") return promise;
-  const tell = (...outcome: Parameters<Callback<T>>): void =>
+  const report = (...outcome: Parameters<Callback<T>>): void =>
     void callHeeded<unknown>(() => (callback as Callback<T>)(...outcome), hasFailed);
-  promise.then(
-    (result) => tell(null, result),
-    (error: unknown) => tell(error),
-  );
+  promise.then((result) => report(null, result), report);
   return promise;
 }
 
-/** As `emit`, but an error of one listener keeps no other from hearing, and reaches nobody who waits for a lock. */
+/** Like `emit`, but a listener that throws affects neither the others nor the caller. */
 export function emitTo(emitter: EventEmitter, event: string, ...values: readonly unknown[]): void {
   for (const listener of emitter.rawListeners(event))
     callHeeded<unknown>(() => Reflect.apply(listener, emitter, values), hasFailed);

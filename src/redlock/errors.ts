@@ -1,15 +1,15 @@
-/** redlock's errors and statistics, made from the reports of the nodes. */
+/** redlock's errors and statistics, built from node reports. */
 import { helpOn, HoldfastError, LeaseLostError, markErrors, type NodeReport, withCode } from "../errors.ts";
 import type { ReleaseReport } from "../protocol/contract.ts";
 import { quorumOf } from "../quorum/tally.ts";
 import type { RedisClient } from "../redis/connection.ts";
 import type { Inspection } from "../node/inspection.ts";
 
-/** An ioredis client, as far as this facade uses one. */
+/** The part of an ioredis client that this facade uses. */
 export type RedlockClient = RedisClient & {
   readonly status?: string;
   quit?(): Promise<unknown>;
-  on?(event: string, heard: () => void): unknown;
+  on?(event: string, listener: () => void): unknown;
 };
 
 /** The votes of one attempt, as in redlock. */
@@ -28,18 +28,18 @@ export interface ExecutionStats {
 export interface ExecutionResult {
   /** The statistics of each attempt. */
   readonly attempts: readonly Promise<ExecutionStats>[];
-  /** When the call began, by the wall clock, in ms since the epoch. */
+  /** When the call began, in ms since the epoch. */
   readonly start: number;
 }
 
-/** Another client holds one of the resources on this node. The message is redlock's, to the letter, since programs may compare it. */
+/** Another client holds a resource on this node. The message matches redlock's, because programs may compare it. */
 export class ResourceLockedError extends HoldfastError {
   override readonly name = "ResourceLockedError";
   readonly code = "RESOURCE_LOCKED" as const;
   readonly help: string = helpOn(this.code);
 }
 
-/** An operation did not reach a quorum. `cause` is this library's own error, with the report of each node. */
+/** An operation did not reach a quorum. `cause` is the holdfast error, with each node's report. */
 export class ExecutionError extends HoldfastError {
   override readonly name = "ExecutionError";
   readonly code = "EXECUTION_FAILED" as const;
@@ -62,31 +62,23 @@ markErrors(ExecutionError, "EXECUTION_FAILED");
 
 const NO_QUORUM = "The operation was unable to achieve a quorum during its retry window.";
 
-/** Whether redlock's users catch the error as an `ExecutionError`. Errors for wrong arguments are not among these. */
+/** Whether the error becomes an `ExecutionError`. Invalid arguments do not. */
 export function isOutcome(error: unknown): error is Error & { readonly code: string } {
-  return error instanceof Error && "code" in error && OUTCOMES.has(error.code);
+  return error instanceof HoldfastError && OUTCOMES.includes(error.code);
 }
 
-const OUTCOMES: ReadonlySet<unknown> = new Set([
-  "ACQUIRE_TIMEOUT",
-  "QUORUM_UNREACHABLE",
-  "QUEUE_FULL",
-  "LEASE_LOST",
-  "LOCKER_CLOSED",
-]);
+const OUTCOMES = ["ACQUIRE_TIMEOUT", "QUORUM_UNREACHABLE", "QUEUE_FULL", "LEASE_LOST", "LOCKER_CLOSED"];
 
-/** `attempts`: the statistics of each try. */
 export function executionErrorOf(error: Error, attempts: ExecutionError["attempts"]): ExecutionError {
   const headline = error instanceof LeaseLostError ? error.message : `${NO_QUORUM}\n${error.message}`;
   return new ExecutionError(headline, attempts, { cause: error });
 }
 
-/** The node reports of an error; none if no node was asked. */
 export function reportsIn(error: Error): readonly NodeReport[] {
   return "nodes" in error ? (error.nodes as readonly NodeReport[]) : [];
 }
 
-/** The vote of each client's server, by the index of the client; undefined where it did not vote. The nodes have the order of the clients. */
+/** A server's vote, by the index of its client; undefined if it did not vote. */
 export type VoteOf = (index: number) => "for" | Error | undefined;
 
 export function statsOf(clients: ReadonlySet<RedlockClient>, voteOf: VoteOf): ExecutionStats {
@@ -99,7 +91,6 @@ export function statsOf(clients: ReadonlySet<RedlockClient>, voteOf: VoteOf): Ex
   return { membershipSize: clients.size, quorumSize: quorumOf(clients.size), votesFor, votesAgainst };
 }
 
-/** The votes of an operation. */
 export function votesIn(reports: readonly NodeReport[], keys: readonly string[]): VoteOf {
   return (index) => {
     const report = reports[index];
@@ -108,7 +99,7 @@ export function votesIn(reports: readonly NodeReport[], keys: readonly string[])
   };
 }
 
-/** The votes that an inspection of each key shows. A node on which all keys are free did not vote. */
+/** Votes inferred from inspections. A node whose keys are all free did not vote. */
 export function votesSeen(inspections: readonly Inspection[]): VoteOf {
   const keys = inspections.map(({ key }) => key);
   return (index) => {
@@ -120,10 +111,10 @@ export function votesSeen(inspections: readonly Inspection[]): VoteOf {
   };
 }
 
-/** The votes on a call that asked no node, because all connections have ended. */
+/** The votes after all connections have closed. */
 export const votesOfEnded: VoteOf = () => new Error(CONNECTION_CLOSED);
 
-/** The votes on a release; `names` are the nodes. After a confirmed release, nodes that have not answered did not vote. */
+/** After a confirmed release, nodes that have not replied count as not voting. */
 export function votesOnRelease(
   { outcome, uncertain }: ReleaseReport,
   names: readonly string[],
@@ -140,15 +131,15 @@ export function votesOnRelease(
 /** ioredis's message for a request on a closed connection. */
 const CONNECTION_CLOSED = "Connection is closed.";
 
-/** The error of a node in the words of redlock and ioredis, which their users know; the report is its cause. */
+/** Uses the familiar messages of redlock and ioredis, with the report as cause. */
 function voteError({ node, reason, detail }: NodeReport, keys: readonly string[]): Error {
-  const said = `${node}: ${detail}`;
-  if (reason === "held" || reason === "missing") return lockedError(said, keys);
-  if (reason === "unreachable") return new Error(CONNECTION_CLOSED, { cause: new Error(said) });
-  return new Error(said);
+  const report = `${node}: ${detail}`;
+  if (reason === "held" || reason === "missing") return lockedError(report, keys);
+  if (reason === "unreachable") return new Error(CONNECTION_CLOSED, { cause: new Error(report) });
+  return new Error(report);
 }
 
-function lockedError(said: string, keys: readonly string[]): ResourceLockedError {
+function lockedError(report: string, keys: readonly string[]): ResourceLockedError {
   const message = `The operation was applied to: 0 of the ${keys.length} requested resources.`;
-  return new ResourceLockedError(message, { cause: new Error(said) });
+  return new ResourceLockedError(message, { cause: new Error(report) });
 }

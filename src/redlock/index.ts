@@ -1,15 +1,13 @@
-/**
- * `holdfast/redlock`: the API of redlock 5, and the names of redlock 4, over this library's locks. Existing code runs with one changed
- * import; clients of both packages exclude each other on the same servers. docs/migrating.md lists the differences.
- */
+/** `holdfast/redlock`: the API of redlock 4 and 5 over holdfast. docs/migrating.md lists the differences. */
 import { EventEmitter } from "node:events";
 
 import { pause, systemEntropy, wallMs } from "../clock/machine-clocks.ts";
 import { ConfigError, LockerClosedError, OptionRangeError, QuorumUnreachableError } from "../errors.ts";
 import type { Lease } from "../lease/lease.ts";
 import { createLocker } from "../locker/locker.ts";
+import type { Keys } from "../locker/workspace.ts";
 import type { RedisClient } from "../redis/connection.ts";
-import type { LockerOptions } from "../options/options.ts";
+import { checkFunction } from "../options/checks.ts";
 import { type Callback, emitTo, nodeified } from "./callbacks.ts";
 import {
   ExecutionError,
@@ -28,16 +26,7 @@ import {
   votesSeen,
 } from "./errors.ts";
 import { Lock } from "./lock.ts";
-import {
-  type HoldfastSettings,
-  pauseMs,
-  type Settings,
-  settingsOf,
-  triesOf,
-  TTL_MS_MAX,
-  ttlOf,
-  waitingOf,
-} from "./settings.ts";
+import { type HoldfastSettings, optionsOf, type Settings, settingsOf, ttlOf, waitingOf } from "./settings.ts";
 import { SharedLocker } from "./shared-locker.ts";
 
 export { ExecutionError, Lock, ResourceLockedError };
@@ -52,20 +41,17 @@ export interface RedlockUsingContext {
   readonly lock: Lock;
   /** How often the lock was extended. */
   readonly extensions: number;
-  /** The fencing token, which no extension changes. */
+  /** The fencing token, unchanged by extensions. */
   readonly fence: number;
 }
 
 type Routine<T> = (signal: RedlockAbortSignal, context: RedlockUsingContext) => Promise<T>;
 
-/** The default of `maxTtlMs`: the quarantine of a node without memory lasts so long, or as the longest requested lock, up to a day. */
-const USUAL_TTL_MS_MAX = 60_000;
-const USUAL_TTL_MS = 10_000;
-/** redlock's margin for the servers' timer resolution, in ms; the drift comes on top. */
+/** redlock's margin for the servers' timer resolution. */
 const GRID_MS = 2;
 
 /**
- * The class of redlock 5 and 4, over the locks of this library.
+ * A drop-in replacement for the class of redlock 4 and 5.
  *
  * @example
  * import { Redlock } from "holdfast/redlock";
@@ -84,7 +70,7 @@ export class Redlock extends EventEmitter {
 
   /** The given clients. */
   readonly clients: Set<RedlockClient>;
-  /** The settings, with the defaults of those that were not given. */
+  /** The settings, with defaults filled in. */
   readonly settings: Settings;
   readonly #shared: SharedLocker;
   #hasQuit = false;
@@ -100,7 +86,7 @@ export class Redlock extends EventEmitter {
     scripts: object = {},
   ) {
     super();
-    this.on("error", () => {}); // As in redlock: faults of a minority of nodes must not crash programs that do not listen for them.
+    this.on("error", () => {}); // As in redlock, a minority's errors must not crash a program without a listener.
     this.clients = new Set(clients);
     if (this.clients.size === 0)
       throw new ConfigError("Redlock must be instantiated with at least one redis client.");
@@ -116,56 +102,41 @@ export class Redlock extends EventEmitter {
   }
 
   /** Locks all resources, or none, for `duration` ms. Rejects with an `ExecutionError` after the last attempt. */
-  acquire(
-    resources: string | readonly string[],
-    duration: number,
-    settings?: Partial<Settings> | Callback<Lock>,
-  ): Promise<Lock> {
-    return nodeified(
-      this.#acquire(resources, duration, typeof settings === "function" ? undefined : settings),
-      settings,
-    );
+  acquire(resources: Keys, duration: number, settings?: Partial<Settings> | Callback<Lock>): Promise<Lock> {
+    return nodeified(this.#acquire(resources, duration, settings), settings);
   }
 
-  /** Releases the lock. Rejects with an `ExecutionError` if the lock had expired or was released before, or if no quorum confirmed the release. */
+  /** Releases the lock. Rejects with `ExecutionError` if it had already expired or been released, or if no quorum confirms. */
   release(lock: Lock, callback?: Callback<ExecutionResult> | Partial<Settings>): Promise<ExecutionResult> {
     return nodeified(this.#release(lock), callback);
   }
 
-  /**
-   * Makes the lock valid for `duration` ms from now, but never shortens it. Resolves to a new lock; the old one has expired. If too few nodes
-   * answer, the extension is retried as the settings say, while the lock is valid.
-   */
+  /** Extends the lock to at least `duration` ms from now, and resolves to a new lock that replaces it. Retries while there is no quorum. */
   extend(lock: Lock, duration: number, settings?: Callback<Lock> | Partial<Settings>): Promise<Lock> {
-    return nodeified(
-      this.#extend(lock, duration, typeof settings === "function" ? undefined : settings),
-      settings,
-    );
+    return nodeified(this.#extend(lock, duration, settings), settings);
   }
 
-  /**
-   * Runs `routine` under a lock that is extended automatically. Rejects with the error of the routine, or with an `ExecutionError` if the lock was
-   * lost meanwhile, even if the routine succeeded.
-   */
-  using<T>(resources: string | readonly string[], duration: number, routine: Routine<T>): Promise<T>;
+  /** Runs `routine` under an automatically extended lock. Rejects with its error, or with `ExecutionError` if the lock was lost. */
+  using<T>(resources: Keys, duration: number, routine: Routine<T>): Promise<T>;
   using<T>(
-    resources: string | readonly string[],
+    resources: Keys,
     duration: number,
     settings: Partial<Settings> | undefined,
     routine: Routine<T>,
   ): Promise<T>;
   async using<T>(
-    resources: string | readonly string[],
+    resources: Keys,
     duration: number,
     settingsOrRoutine: Partial<Settings> | Routine<T> | undefined,
     maybeRoutine?: Routine<T>,
   ): Promise<T> {
     const ttlMs = ttlOf(duration);
-    const routine = typeof settingsOrRoutine === "function" ? settingsOrRoutine : maybeRoutine;
-    if (typeof routine !== "function") throw new OptionRangeError("routine", "be a function", routine);
+    const routine = (
+      typeof settingsOrRoutine === "function" ? settingsOrRoutine : maybeRoutine
+    ) as Routine<T>;
+    checkFunction("routine", routine);
     const keys = keysOf(resources);
-    const given = typeof settingsOrRoutine === "function" ? undefined : settingsOrRoutine;
-    const terms = settingsOf(given, this.settings);
+    const terms = settingsOf(settingsOrRoutine, this.settings);
     const options = { ttlMs, ...waitingOf(terms) };
     let outcome: PromiseSettledResult<T> | undefined;
     await this.#attempted(keys, terms, async () => {
@@ -176,7 +147,7 @@ export class Redlock extends EventEmitter {
       });
       await this.#shared.routines.during(work);
     }).catch((error: unknown) => {
-      // An error of the routine itself takes precedence.
+      // The routine's own error takes precedence.
       if (outcome?.status !== "rejected") throw error;
     });
     if (outcome === undefined) throw new Error("the routine did not run");
@@ -185,21 +156,21 @@ export class Redlock extends EventEmitter {
   }
 
   /**
-   * Ends all connections, including those of the given clients, after the routines of `using` have settled: their signals abort at once, and
-   * their locks are released afterwards. Locks of `acquire` that were not released stay until they expire, as in redlock.
+   * Aborts the signals of running routines, waits for them, then closes all connections, including the given clients. As in redlock,
+   * unreleased locks from `acquire` are left to expire.
    */
   quit(callback?: Callback<void>): Promise<void> {
     return nodeified(this.#quit(), callback);
   }
 
-  /** `acquire` of redlock 4. */
-  lock(resource: string | readonly string[], ttl: number, callback?: Callback<Lock>): Promise<Lock> {
+  /** redlock 4's `acquire`. */
+  lock(resource: Keys, ttl: number, callback?: Callback<Lock>): Promise<Lock> {
     return nodeified(this.#acquire(resource, ttl), callback);
   }
 
-  /** `acquire` with settings, of redlock 4. */
+  /** redlock 4's `acquire` with settings. */
   acquireWithOptions(
-    resource: string | readonly string[],
+    resource: Keys,
     ttl: number,
     options: Partial<Settings>,
     callback?: Callback<Lock>,
@@ -207,9 +178,9 @@ export class Redlock extends EventEmitter {
     return nodeified(this.#acquire(resource, ttl, options), callback);
   }
 
-  /** The same as `acquireWithOptions`, of redlock 4. */
+  /** redlock 4's alias of `acquireWithOptions`. */
   lockWithOptions(
-    resource: string | readonly string[],
+    resource: Keys,
     ttl: number,
     options: Partial<Settings>,
     callback?: Callback<Lock>,
@@ -217,16 +188,12 @@ export class Redlock extends EventEmitter {
     return this.acquireWithOptions(resource, ttl, options, callback);
   }
 
-  /** `release` of redlock 4. */
+  /** redlock 4's `release`. */
   unlock(lock: Lock, callback?: Callback<ExecutionResult>): Promise<ExecutionResult> {
     return this.release(lock, callback);
   }
 
-  async #acquire(
-    resources: string | readonly string[],
-    duration: number,
-    settings?: Partial<Settings>,
-  ): Promise<Lock> {
+  async #acquire(resources: Keys, duration: number, settings?: object): Promise<Lock> {
     const ttlMs = ttlOf(duration);
     const keys = keysOf(resources);
     const terms = settingsOf(settings, this.settings);
@@ -251,7 +218,7 @@ export class Redlock extends EventEmitter {
     throw new ExecutionError(`${NOT_RELEASED}: ${why}.`, attempts);
   }
 
-  async #extend(lock: Lock, duration: number, settings?: Partial<Settings>): Promise<Lock> {
+  async #extend(lock: Lock, duration: number, settings?: object): Promise<Lock> {
     const ttlMs = ttlOf(duration);
     const { lease } = checkedLock(lock);
     const terms = settingsOf(settings, this.settings);
@@ -261,7 +228,7 @@ export class Redlock extends EventEmitter {
     return this.#lockOf(lease, duration, terms, failed);
   }
 
-  /** Answers with the statistics of the failed tries before the successful one. */
+  /** Returns the statistics of the failed attempts. */
   async #extendInTries(lease: Lease, ttlMs: number, terms: Settings): Promise<Lock["attempts"]> {
     const failed: Promise<ExecutionStats>[] = [];
     for (let left = terms.retryCount; ; left--) {
@@ -272,11 +239,11 @@ export class Redlock extends EventEmitter {
         if (!isOutcome(error)) throw error;
         const stats = statsOf(this.clients, votesIn(reportsIn(error), lease.keys));
         failed.push(Promise.resolve(stats));
-        this.#tellFaults(stats);
+        this.#emitFaults(stats);
         const mayTryAgain = error instanceof QuorumUnreachableError && left !== 0;
         if (!mayTryAgain) throw executionErrorOf(error, failed);
       }
-      await pause(pauseMs(terms, systemEntropy.random()));
+      await pause(Math.max(0, terms.retryDelay + (2 * systemEntropy.random() - 1) * terms.retryJitter));
     }
   }
 
@@ -291,7 +258,7 @@ export class Redlock extends EventEmitter {
     return this.#shared.locker;
   }
 
-  /** Runs `ask`, and turns a failure into redlock's error, with one entry for each of its tries. */
+  /** Converts a failure of `ask` into an `ExecutionError`. */
   async #attempted<T>(keys: readonly string[], terms: Settings, ask: () => Promise<T>): Promise<T> {
     return this.#shared.during(async () => {
       try {
@@ -299,18 +266,16 @@ export class Redlock extends EventEmitter {
       } catch (error) {
         if (!isOutcome(error)) throw error;
         const stats = statsOf(this.clients, await this.#votesOn(error, keys));
-        this.#tellFaults(stats);
-        // A waiting call asks less often than redlock and gets notices instead, so that every entry has the last statistics.
-        const attempts = Array.from({ length: triesOf(terms) }, async () => stats);
+        this.#emitFaults(stats);
+        // One entry per attempt that redlock would have made, each with the last statistics.
+        const length = terms.retryCount < 0 || terms.retryCount === Infinity ? 1 : terms.retryCount + 1;
+        const attempts = Array.from({ length }, async () => stats);
         throw executionErrorOf(error, attempts);
       }
     });
   }
 
-  /**
-   * The votes on a failed call, from the reports of its nodes, or from an inspection if the call asked no node. As in redlock, the
-   * votes of a failed acquire are gone before the call rejects: each node answers the inspection after the releases.
-   */
+  /** Always inspects: that waits until the nodes have undone a failed acquire, as redlock does before it rejects. */
   async #votesOn(error: Error, keys: readonly string[]): Promise<VoteOf> {
     let locker;
     try {
@@ -323,18 +288,17 @@ export class Redlock extends EventEmitter {
     return reports.length > 0 ? votesIn(reports, keys) : votesSeen(seen);
   }
 
-  /** `failed`: the statistics of the failed tries before. */
   #lockOf(lease: Lease, duration: number, { driftFactor }: Settings, failed: Lock["attempts"] = []): Lock {
     const { answers, keys } = lease;
-    const said = answers.complete().then(() => statsOf(this.clients, votesIn(answers.reports(), keys)));
-    void said.then((stats) => this.#tellFaults(stats));
+    const votes = answers.complete().then(() => statsOf(this.clients, votesIn(answers.reports(), keys)));
+    void votes.then((stats) => this.#emitFaults(stats));
     const drift = Math.round(driftFactor * duration) + GRID_MS;
     const expiration = wallMs() + Math.min(lease.remainingMs(), duration - drift);
-    return new Lock(this, lease, expiration, [...failed, said]);
+    return new Lock(this, lease, expiration, [...failed, votes]);
   }
 
-  /** Emits the errors of nodes that could not vote, as redlock does. A lock of somebody else is no such error. */
-  #tellFaults({ votesAgainst }: ExecutionStats): void {
+  /** Emits node errors, but not contention, as redlock does. */
+  #emitFaults({ votesAgainst }: ExecutionStats): void {
     if (this.#hasQuit) return;
     for (const error of votesAgainst.values()) {
       if (error instanceof ResourceLockedError) continue;
@@ -371,45 +335,18 @@ function refuseScripts(settings: object, scripts: object): void {
     );
 }
 
-function optionsOf(
-  clients: readonly RedlockClient[],
-  { driftFactor, db }: Settings,
-  { maxTtlMs: usualMs = USUAL_TTL_MS_MAX, ...extra }: HoldfastSettings = {},
-): LockerOptions {
-  const isSingle = clients.length === 1;
-  return {
-    mode: isSingle ? "single" : "quorum",
-    nodes: db === undefined ? clients : clients.map((client) => inDatabase(client, db)),
-    ttlMs: Math.min(USUAL_TTL_MS, usualMs),
-    maxTtlMs: TTL_MS_MAX,
-    quarantineTtlMs: usualMs,
-    driftFactor,
-    // redlock accepts any duration, and a window would shorten each validity by 3 times its size.
-    clockWindowMs: 0,
-    redlockClients: true,
-    restartGuard: isSingle ? "trust" : "first-use",
-    ...extra,
-  };
-}
-
-/** The same client, but its duplicates select another database. */
-function inDatabase(client: RedlockClient, db: number): RedlockClient {
-  const duplicate = (override?: object): unknown => client.duplicate({ ...override, db });
-  return Object.create(client, { duplicate: { value: duplicate } }) as RedlockClient;
-}
-
-function keysOf(resources: string | readonly string[]): readonly string[] {
+function keysOf(resources: Keys): readonly string[] {
   return typeof resources === "string" ? [resources] : resources;
 }
 
-/** Checks the class: a lock made from a value and a time has no lease. */
+/** An object rebuilt from a value and an expiry has no lease. */
 function checkedLock(lock: Lock): Lock {
   if (!(lock instanceof Lock))
     throw new OptionRangeError("lock", "be a lock that acquire or extend returned", lock);
   return lock;
 }
 
-/** Adds `error`, in which redlock has the reason of the abort. */
+/** redlock exposes the abort reason as `error`. */
 function withError(signal: AbortSignal): RedlockAbortSignal {
   return Object.defineProperty(signal, "error", {
     configurable: true,

@@ -1,4 +1,3 @@
-/** A lock of redlock, over a lease. */
 import { ConfigError } from "../errors.ts";
 import { Lease } from "../lease/lease.ts";
 import type { Callback } from "./callbacks.ts";
@@ -13,7 +12,7 @@ export interface LockOrigin {
   unlock(lock: Lock, callback?: Callback<ExecutionResult>): Promise<ExecutionResult>;
 }
 
-/** A lock, made only by `acquire` and `extend`: each lock needs a lease, and a value and a time cannot replace a lease. */
+/** A redlock lock, backed by a lease. Only `acquire` and `extend` create one. */
 export class Lock {
   /** The instance that made the lock. */
   readonly redlock: LockOrigin;
@@ -23,7 +22,7 @@ export class Lock {
   readonly value: string;
   /** The statistics of each attempt. */
   readonly attempts: readonly Promise<ExecutionStats>[];
-  /** The end by the wall clock, in ms since the epoch; 0 after release or extension. The lease does not use the wall clock. */
+  /** The expiry, in ms since the epoch; 0 after release or extension. The lease itself ignores the wall clock. */
   expiration: number;
   /** The lease of the lock, with `fence`, `signal`, `verify()` and more. */
   readonly lease: Lease;
@@ -40,7 +39,7 @@ export class Lock {
     this.lease = lease;
   }
 
-  /** The fencing token, which is larger than that of every earlier lock of these resources. */
+  /** The fencing token, larger than any earlier one for these resources. */
   get fence(): number {
     return this.lease.fence;
   }
@@ -60,7 +59,7 @@ export class Lock {
     return this.redlock.extend(this, duration, callback);
   }
 
-  /** `release` of redlock 4. */
+  /** redlock 4's `release`. */
   unlock(callback?: Callback<ExecutionResult>): Promise<ExecutionResult> {
     return this.redlock.unlock(this, callback);
   }

@@ -1,7 +1,9 @@
-/** redlock's settings and durations, checked, and translated into options of this library. */
+/** Checks redlock's settings and durations, and translates them into locker options. */
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { shown } from "../text.ts";
-import type { AcquireOptions, QuorumOptions } from "../options/options.ts";
+import type { AcquireOptions, LockerOptions, QuorumOptions } from "../options/options.ts";
+import { TTL_MS_MAX, TTL_MS_MIN } from "../options/settings.ts";
+import type { RedlockClient } from "./errors.ts";
 
 /** The settings of redlock. */
 export interface Settings {
@@ -46,9 +48,9 @@ const DEFAULTS: Settings = Object.freeze({
 
 const NAMES = [...Object.keys(DEFAULTS), "db"] as const;
 
-/** The given settings over the defaults or those of an instance. As in redlock, undefined and null do not override; unknown names have no effect. */
+/** As in redlock, undefined, null and unknown names are ignored. A callback may take the place of the settings. */
 export function settingsOf(given: object | null | undefined, base: Settings = DEFAULTS): Settings {
-  if (given === undefined || given === null) return base;
+  if (given === undefined || given === null || typeof given === "function") return base;
   if (typeof given !== "object") throw new ConfigError(`settings must be an object, got ${shown(given)}`);
   const chosen: Record<string, unknown> = { ...base };
   for (const name of NAMES) {
@@ -61,7 +63,7 @@ export function settingsOf(given: object | null | undefined, base: Settings = DE
 function checked(name: string, value: unknown): number {
   const isCount = name === "retryCount" || name === "db";
   const least = name === "retryCount" ? -1 : 0;
-  // Infinity is another way in redlock to try without limit.
+  // redlock also accepts Infinity for unlimited retries.
   const isWhole = Number.isInteger(value) || value === Infinity;
   const isFine = typeof value === "number" && value >= least && (isCount ? isWhole : value < Infinity);
   if (isFine) return value;
@@ -69,12 +71,7 @@ function checked(name: string, value: unknown): number {
   throw new OptionRangeError(name, `be ${kind} of at least ${least}`, value);
 }
 
-/** As good as for ever, and the longest ttl on the nodes. */
-export const TTL_MS_MAX: number = 2 ** 52;
-/** The shortest ttl on the nodes. The lock's own `expiration` follows the requested duration. */
-const TTL_MS_MIN = 500;
-
-/** Checks the duration of a lock, and answers with its ttl on the nodes. */
+/** The ttl on the nodes. A lock's `expiration` still follows the requested duration. */
 export function ttlOf(duration: number): number {
   if (Number.isSafeInteger(duration) && duration >= 1)
     return Math.min(Math.max(TTL_MS_MIN, duration), TTL_MS_MAX);
@@ -84,27 +81,41 @@ export function ttlOf(duration: number): number {
   throw new FractionalDurationError("duration", rule, duration);
 }
 
-/** An error in redlock's own words, since programs may compare them. */
+/** Keeps redlock's message, because programs may compare it. */
 class FractionalDurationError extends OptionRangeError {
   override readonly message = "Duration must be an integer value in milliseconds.";
 }
 
-/** How many tries redlock makes; 1 for an endless number of tries. */
-export function triesOf({ retryCount }: Settings): number {
-  return isEndless(retryCount) ? 1 : retryCount + 1;
-}
-
-/** The options of the wait: the time that redlock's attempts would take, and its delays for waits without notices. */
+/** Waits as long as redlock's retries would take. */
 export function waitingOf({ retryCount, retryDelay, retryJitter }: Settings): AcquireOptions {
-  const waitMs = isEndless(retryCount) ? Infinity : retryCount * (retryDelay + retryJitter / 2);
+  const isEndless = retryCount < 0 || retryCount === Infinity;
+  const waitMs = isEndless ? Infinity : retryCount * (retryDelay + retryJitter / 2);
   return { waitMs, retry: { retryCount: -1, retryDelay, retryJitter } };
 }
 
-/** The pause before the next try, in ms; `chance` is uniform in [0, 1). */
-export function pauseMs({ retryDelay, retryJitter }: Settings, chance: number): number {
-  return Math.max(0, retryDelay + (2 * chance - 1) * retryJitter);
+/** redlock accepts any duration, so the user's `maxTtlMs` only sets the shortest quarantine. */
+export function optionsOf(
+  clients: readonly RedlockClient[],
+  { driftFactor, db }: Settings,
+  { maxTtlMs: quarantineTtlMs = 60_000, ...extra }: HoldfastSettings = {},
+): LockerOptions {
+  const isSingle = clients.length === 1;
+  return {
+    mode: isSingle ? "single" : "quorum",
+    nodes: db === undefined ? clients : clients.map((client) => inDatabase(client, db)),
+    ttlMs: Math.min(10_000, quarantineTtlMs),
+    maxTtlMs: TTL_MS_MAX,
+    quarantineTtlMs,
+    driftFactor,
+    clockWindowMs: 0, // A window would consume the validity of short locks.
+    redlockClients: true,
+    restartGuard: isSingle ? "trust" : "first-use",
+    ...extra,
+  };
 }
 
-function isEndless(retryCount: number): boolean {
-  return retryCount < 0 || retryCount === Infinity;
+/** The same client, but its duplicates select another database. */
+function inDatabase(client: RedlockClient, db: number): RedlockClient {
+  const duplicate = (override?: object): unknown => client.duplicate({ ...override, db });
+  return Object.create(client, { duplicate: { value: duplicate } }) as RedlockClient;
 }

@@ -1,8 +1,5 @@
 /// <reference lib="esnext.disposable" preserve="true" />
-/**
- * A locker for the tests of programs that use locks. The locker is a real one, in a memory of its own. A test can take a lock away from it, hold a
- * key as somebody else, and refuse the next call.
- */
+/** A real locker over a private in-memory node, with fault injection for users' tests. */
 import type { Attempt } from "../acquire/failures.ts";
 import { processMicros } from "../clock/machine-clocks.ts";
 import {
@@ -27,6 +24,7 @@ import type {
   Period,
   UsingOptions,
 } from "../options/options.ts";
+import type { Keys } from "../locker/workspace.ts";
 import { quoted, shown } from "../text.ts";
 
 /** The options of a locker in memory mode. */
@@ -35,11 +33,8 @@ export type TestLockerOptions = Omit<MemoryOptions, "mode">;
 /** Why a test refuses a call: another owner has the lock, or too few servers can vote. */
 export type Refusal = "held" | "unreachable";
 
-type Keys = string | readonly string[];
-
 /**
- * Creates a locker for one test. It needs no server, and its locks exclude no client outside this locker and its `hold`. Close it at the end of the
- * test, as any locker. Throws `ConfigError` or `OptionRangeError`, as `createLocker` does.
+ * Creates an isolated locker that needs no server. Close it after the test. Throws like `createLocker`.
  *
  * @example
  * import { createTestLocker } from "holdfast/testing";
@@ -61,7 +56,7 @@ export function createTestLocker(options: TestLockerOptions = {}): TestLocker {
 /** A locker whose locks a test can disturb. Made by `createTestLocker`. */
 export class TestLocker extends Locker {
   readonly #memory: MemoryNode;
-  readonly #stranger: Locker;
+  readonly #rival: Locker;
   readonly #refusals: Refusal[] = [];
 
   /** @internal */
@@ -71,21 +66,17 @@ export class TestLocker extends Locker {
     super({ ...options, mode: "memory" }, environment);
     this.#memory = memory;
     const { keyPrefix } = options;
-    this.#stranger = new Locker({ mode: "memory", owner: STRANGER, keyPrefix }, environment);
+    this.#rival = new Locker({ mode: "memory", owner: RIVAL, keyPrefix }, environment);
   }
 
-  /**
-   * Holds keys as another owner (`somebody else`), until the returned lease is released or this locker closes. Waits while the program under test
-   * holds one of the keys. The options are those of `acquire`, with `autoExtend: true` by default.
-   */
+  /** Holds keys as another owner until the lease is released or this locker closes. Like `acquire`, but extends by default. */
   hold(keys: Keys, options: AcquireOptions = {}): Promise<Lease> {
-    return this.#stranger.acquire(keys, { autoExtend: true, ...options });
+    return this.#rival.acquire(keys, { autoExtend: true, ...options });
   }
 
   /**
-   * Takes the lock away from the lease that holds the key now, as if the servers had lost it: the signal of the lease aborts with a
-   * `LeaseLostError` (`gone`), and `using` rejects with the same error. The key is free then. Also for the key of a semaphore or a leader. Rejects
-   * with a `ConfigError` if no lease of this locker holds the key.
+   * Deletes a lock as if the servers had lost it: its lease fails with `LeaseLostError` (`gone`). Also works for semaphores and leaders.
+   * Rejects with `ConfigError` unless this locker holds the key.
    */
   async lose(key: string): Promise<void> {
     const isNamed = (each: string) => each === key || slotIn(each)?.key === key;
@@ -96,19 +87,14 @@ export class TestLocker extends Locker {
     await new Promise((resolve) =>
       this.#memory.ask({ op: "release", keys, holder, proposal, wakes: true }, resolve),
     );
-    try {
-      await lease.refresh();
-    } catch (error) {
+    await lease.refresh().catch((error: unknown) => {
       if (!(error instanceof LeaseLostError)) throw error;
-    }
+    });
   }
 
   /**
-   * Makes the next `acquire`, `tryAcquire`, `attempt`, `using` or `oncePer` of this locker fail at once. Each call of `refuseNext` counts for one call.
-   *
-   * `held` (the default): as if another owner had the lock for the whole `waitMs`; `acquire` and `using` reject with `AcquireTimeoutError`,
-   * `tryAcquire` resolves to undefined, and `oncePer` reports that the job did not run here. `unreachable`: as if too few servers could vote; all
-   * of them reject with `QuorumUnreachableError`, and `attempt` answers `unknown`.
+   * Makes the next `acquire`, `tryAcquire`, `attempt`, `using` or `oncePer` fail immediately, as it would if another owner held the lock
+   * for all of `waitMs` (`held`, the default) or if there were no quorum (`unreachable`). Repeat it to refuse several calls.
    */
   refuseNext(as: Refusal = "held"): void {
     this.#refusals.push(oneOf("as", as, ["held", "unreachable"]));
@@ -124,14 +110,13 @@ export class TestLocker extends Locker {
     if (refusal === undefined) return super.attempt(keys, options);
     if (refusal === "unreachable") return { outcome: "unknown", error: unreachable(keys) };
     const { holder, remainingMs = 0 } = REPORTS.held;
-    return { outcome: "held", owner: STRANGER, holder, remainingMs };
+    return { outcome: "held", owner: RIVAL, holder, remainingMs };
   }
 
   override using<T>(keys: Keys, body: (lease: Lease) => T | Promise<T>): Promise<T>;
   override using<T>(keys: Keys, options: UsingOptions, body: (lease: Lease) => T | Promise<T>): Promise<T>;
   override async using<T>(keys: Keys, ...call: readonly unknown[]): Promise<T> {
     this.#refuse(keys);
-    // The locker checks them.
     return super.using(keys, ...(call as [UsingOptions, (lease: Lease) => T | Promise<T>]));
   }
 
@@ -147,7 +132,7 @@ export class TestLocker extends Locker {
   }
 
   override async close(options?: CloseOptions): Promise<void> {
-    await Promise.all([super.close(options), this.#stranger.close({ withinMs: 0 })]);
+    await Promise.all([super.close(options), this.#rival.close({ withinMs: 0 })]);
   }
 
   #refuse(keys: Keys): void {
@@ -158,21 +143,19 @@ export class TestLocker extends Locker {
   }
 }
 
-/** A day: no test lasts longer. */
 const FENCE_TTL_MS = 86_400_000;
-/** The owner of locks that a test holds against the program under test. */
-const STRANGER = "somebody else";
+const RIVAL = "somebody else";
 const REMAINING_MS = 10_000;
 
-/** What the only node seems to have answered to a call that a test refuses. */
+/** The simulated replies to a refused call. */
 const REPORTS: Readonly<Record<Refusal, NodeReport>> = {
   held: {
     node: "memory",
     verdict: "refused",
     reason: "held",
-    detail: `held by ${STRANGER} for ${REMAINING_MS} ms more, says the test`,
+    detail: `held by ${RIVAL} for ${REMAINING_MS} ms more, says the test`,
     latencyMs: undefined,
-    holder: holderOf(STRANGER, 1, "refused"),
+    holder: holderOf(RIVAL, 1, "refused"),
     remainingMs: REMAINING_MS,
   },
   unreachable: {

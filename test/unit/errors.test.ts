@@ -1,4 +1,4 @@
-/** One class for all errors of this library, whichever copy, version or realm made them, and a code on each. */
+/** Every error has a code, and is recognized across copies, versions and realms. */
 import { readFileSync } from "node:fs";
 import { runInNewContext } from "node:vm";
 

@@ -1,4 +1,4 @@
-/** GLIDE has words of its own for the codes of a server; the locker decides by the codes. */
+/** GLIDE renames the server's error codes; the adapter restores them. */
 import { expect, test } from "vitest";
 
 import { valkeyGlide } from "../../src/clients/valkey-glide.ts";

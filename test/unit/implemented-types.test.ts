@@ -1,4 +1,4 @@
-/** Objects that programs make themselves, in tests or around a locker, with the members of the first release: the compiler is half of these tests. */
+/** Fakes and wrappers written for the first release still compile and run. */
 import { expect, test } from "vitest";
 
 import { AcquireTimeoutError, createLocker, type Locks, type NodeInspection } from "../../src/index.ts";

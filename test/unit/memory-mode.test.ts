@@ -1,4 +1,4 @@
-/** The memory that lockers of one process share: one for all copies of the library, and bounded by what is held. */
+/** Memory mode has one store for all copies of the library, bounded by the locks held. */
 import { setImmediate } from "node:timers/promises";
 
 import { afterEach, expect, test, vi } from "vitest";
@@ -21,7 +21,7 @@ function memoryLocker(create = createLocker): Locker {
   return locker;
 }
 
-/** As a bundler makes one, or a second version. */
+/** A second copy, as a bundler or a second version creates. */
 async function anotherCopy(): Promise<typeof createLocker> {
   vi.resetModules();
   const { createLocker: create } = await import("../../src/index.ts");
@@ -66,7 +66,7 @@ test("keys that were used once leave no more than a bounded past, and no smaller
     const lease = await locker.acquire(`bounded:${key}`);
     fences.push(lease.fence);
     await lease.release();
-    // Leases in memory need no turn of the event loop, but the alarm that extends the held one does.
+    // Yields to the event loop, so that the held lease is extended.
     if (key % 100 === 0) await setImmediate();
   }
   expect(memory.size).toBeLessThan(25_000);

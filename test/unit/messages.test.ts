@@ -1,4 +1,4 @@
-/** What an error says in the words of this library, whoever made it. */
+/** `messageOf` finds a message in any thrown value. */
 import { createConnection } from "node:net";
 import { runInNewContext } from "node:vm";
 
@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 
 import { messageOf } from "../../src/text.ts";
 
-/** What Node makes of a name with two addresses on which nobody listens. */
+/** Node's error when both addresses of a host refuse the connection. */
 async function refusedTwice(): Promise<unknown> {
   const socket = createConnection({
     host: "two.example",

@@ -1,4 +1,4 @@
-/** Tests of users replace ioredis for their whole project. What needs no server works beside every such mock, and the rest says what is wrong. */
+/** With ioredis mocked project-wide, memory mode still works and the other modes explain the problem. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 
 afterEach(() => {

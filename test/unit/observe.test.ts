@@ -1,11 +1,24 @@
-/** The dashboard and the alerts speak of metrics that there are, with labels that they have; and the docs of all of them. */
+/** Dashboard, alerts and docs match the metrics, and gauges follow the events. */
 import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";
 
-import { Measurer, METRICS } from "../../src/observe/metrics.ts";
+import type { HoldfastEvent } from "../../src/events.ts";
+import { measured, METRICS } from "../../src/observe/metrics.ts";
 
 const NAMES = Object.keys(METRICS);
+
+/** Returns a function that reports what each event records. */
+function recorder() {
+  const recorded: { metric: string; value: number; labels: Readonly<Record<string, string>> }[] = [];
+  const observe = measured(
+    (metric) => (value, labels) => recorded.push({ metric, value, labels: labels ?? {} }),
+  );
+  return (event: HoldfastEvent) => {
+    observe(event);
+    return recorded.splice(0);
+  };
+}
 
 function read(name: string): string {
   return readFileSync(new URL(`../../docs/${name}`, import.meta.url), "utf8");
@@ -37,10 +50,10 @@ test("every alert has its paragraph", () => {
 });
 
 test("a lease that is lost and then released is counted out once", () => {
-  const measurer = new Measurer();
+  const measure = recorder();
   const lease = { keys: ["a"], fence: 7 };
   const leases = () => [
-    measurer.measure({
+    measure({
       type: "acquired",
       ...lease,
       holder: "o#1",
@@ -49,8 +62,8 @@ test("a lease that is lost and then released is counted out once", () => {
       remainingMs: 9,
       nodes: [],
     }),
-    measurer.measure({ type: "lost", ...lease, cause: "gone", marginMs: 0 }),
-    measurer.measure({
+    measure({ type: "lost", ...lease, cause: "gone", marginMs: 0 }),
+    measure({
       type: "released",
       ...lease,
       outcome: "expired",
@@ -64,11 +77,12 @@ test("a lease that is lost and then released is counted out once", () => {
 });
 
 test("a node is in one state at a time", () => {
-  const measurer = new Measurer();
+  const measure = recorder();
   const node = (state: "connecting" | "admitted") =>
-    measurer
-      .measure({ type: "node", node: "n1", state, detail: "" })
-      .map(({ value, labels }) => [labels["state"], value]);
+    measure({ type: "node", node: "n1", state, detail: "" }).map(({ value, labels }) => [
+      labels["state"],
+      value,
+    ]);
   expect(node("connecting")).toEqual([["connecting", 1]]);
   expect(node("admitted")).toEqual([
     ["connecting", 0],

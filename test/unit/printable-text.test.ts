@@ -1,11 +1,11 @@
-/** What others have written, as a holder's value or as a key, in messages, reports, log lines and JSON: it stays text, and moves nothing. */
+/** Control characters in keys and holders are escaped in messages, reports, log lines and JSON. */
 import { expect, test } from "vitest";
 
 import { AcquireTimeoutError, LeaseLostError } from "../../src/errors.ts";
 import { printable, printableJson } from "../../src/text.ts";
 import { logObserver } from "../../src/observe/log.ts";
 
-/** It clears the screen in two ways, begins a line and turns the rest around. */
+/** Clears the screen in two ways, starts a line and reverses the text direction. */
 const EVIL = "a\u001b[2J\u009b2J\nfree\u202e\u2028\u061c";
 const MOVES = /[^\P{Cc}\n]|[\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/u;
 

@@ -1,4 +1,4 @@
-/** What each entry of the package exports at run time, and that no other entries are there: whoever changes this changes what others depend on. */
+/** Pins the package's entry points and their run-time exports. */
 import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** The locker of `holdfast/testing`: a real one, and disturbed only as its test says. */
+/** `holdfast/testing`: a real locker with injected faults. */
 import { afterEach, expect, test } from "vitest";
 
 import { createLocker, type Lease } from "../../src/index.ts";
@@ -13,7 +13,7 @@ function testLocker(options?: TestLockerOptions): TestLocker {
   return locker;
 }
 
-test("its locks exclude its own callers, and nobody outside", async () => {
+test("its locks exclude its own callers, and no other locker", async () => {
   const locker = testLocker();
   await using other = createLocker({ mode: "memory" });
   await using _ = await locker.acquire("k");
@@ -22,7 +22,7 @@ test("its locks exclude its own callers, and nobody outside", async () => {
   await (await other.acquire("k")).release();
 });
 
-test("somebody else holds a key until the test gives it back", async () => {
+test("another owner holds a key until the test gives it back", async () => {
   const locker = testLocker({ keyPrefix: "app:" });
   const stranger = await locker.hold(["a", "b"]);
   expect(await locker.attempt("b")).toMatchObject({ outcome: "held", owner: "somebody else" });
@@ -32,7 +32,7 @@ test("somebody else holds a key until the test gives it back", async () => {
   expect((await waiting).fence).toBeGreaterThan(stranger.fence);
 });
 
-test("a key that the program holds is held for somebody else when it is free", async () => {
+test("a key that the program holds is held for another owner when it is free", async () => {
   const locker = testLocker();
   const lease = await locker.acquire("k");
   const stranger = locker.hold("k");
@@ -54,7 +54,7 @@ test("a lease is lost at any age, and while others wait for it", async () => {
   const locker = testLocker();
   const lease = await locker.acquire("k", { autoExtend: true });
   const next = locker.acquire("k");
-  // Old enough for `refresh` to extend it, and not only to ask for it.
+  // Old enough that `refresh` extends it instead of only verifying it.
   await new Promise((resolve) => setTimeout(resolve, 1_100));
   await locker.lose("k");
   expect(lease.signal.reason).toMatchObject({ lossCause: "gone" });
@@ -78,7 +78,7 @@ test("a leader and the holder of a permit lose their locks, too", async () => {
   expect(terms[1]).toBeGreaterThan(terms[0] ?? Infinity);
 });
 
-test("what nobody holds cannot be lost", async () => {
+test("a free key cannot be lost", async () => {
   const locker = testLocker();
   await locker.hold("k");
   await expect(locker.lose("k")).rejects.toMatchObject({ code: "CONFIG_INVALID" });
@@ -122,7 +122,7 @@ test("bad input is named", () => {
   expect(() => testLocker({ ttlMs: 1 })).toThrow(/ttlMs/);
 });
 
-test("close ends what somebody else holds, and what waits for it", async () => {
+test("close ends what another owner holds, and what waits for it", async () => {
   const locker = createTestLocker();
   const stranger: Lease = await locker.hold("k");
   const waiting = expect(locker.acquire("k")).rejects.toMatchObject({ code: "LOCKER_CLOSED" });

@@ -4,7 +4,7 @@ import { hasAborted, sleep } from "../../clock/latch.ts";
 import { QuorumUnreachableError } from "../../errors.ts";
 import { ownerIn } from "../../node/holder.ts";
 import type { Inspection } from "../../node/inspection.ts";
-import { namedOptions, number } from "../../options/checks.ts";
+import { watchTerms } from "../../options/call-options.ts";
 import type { WatchOptions } from "../../options/options.ts";
 import { reportsOfStates } from "../../protocol/report.ts";
 import { quorumOf } from "../../quorum/tally.ts";
@@ -37,12 +37,11 @@ export function changesOf(
   key: string,
   options: WatchOptions,
 ): AsyncIterable<Leader | undefined> {
-  const { signal } = namedOptions(options, { everyMs: true, signal: true });
-  const everyMs = number("everyMs", options.everyMs, 1_000, { least: 10, most: 86_400_000 });
+  const { everyMs, signal } = watchTerms(options);
   nodeKeyOf(key, settings);
   shards.refuseClosed();
   const ends = [signal, closing];
-  const look = async (): Promise<Leader | "unknown" | undefined> => {
+  const poll = async (): Promise<Leader | "unknown" | undefined> => {
     try {
       return leaderIn(await shards.inspect(key));
     } catch (error) {
@@ -53,7 +52,7 @@ export function changesOf(
   return (async function* changes() {
     let last: number | "unknown" | undefined = "unknown";
     while (!hasAborted(ends)) {
-      const seen = await look();
+      const seen = await poll();
       if (seen !== "unknown" && seen?.term !== last) {
         last = seen?.term;
         yield seen;

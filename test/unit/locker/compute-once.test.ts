@@ -37,11 +37,11 @@ test("a thousand callers in four processes: one calculation, and all have the va
   await here.simulation.run(Promise.all(calls));
   expect([ends.length, cache.calculations]).toEqual([1_000, 1]);
   expect(Math.max(...ends) - cache.writtenAt).toBeLessThan(6 * ROUND_TRIP_MS);
-  // Each caller looks once, and each process again: under the lock, or after the wait.
+  // One read per caller, plus one per process under the lock or after the wait.
   expect(cache.looks).toBe(1_004);
 });
 
-test("a calculation that fails: its caller hears of it, and one other takes over", async () => {
+test("a calculation that fails: its caller gets the error, and one other takes over", async () => {
   const here = await world("a b");
   const { cache, options } = cacheOf(here, (calculation) => calculation === 1);
   const calls = here.clients.flatMap(({ locker }, index) =>
@@ -52,7 +52,7 @@ test("a calculation that fails: its caller hears of it, and one other takes over
   expect(cache.calculations).toBe(2);
 });
 
-test("a source that is down: all callers of a process hear it from its next calculation", async () => {
+test("a source that is down: all callers of a process get the error of its next calculation", async () => {
   const here = await world("a b c");
   const { cache, options } = cacheOf(here, () => true);
   const calls = here.clients.flatMap(({ locker }, index) =>
@@ -61,7 +61,7 @@ test("a source that is down: all callers of a process hear it from its next calc
   const began = here.now();
   const reasons = await here.simulation.run(Promise.all(calls));
   expect(reasons.filter((reason) => /^Error: calculation \d failed$/.test(String(reason)))).toHaveLength(300);
-  // One that may be an accident, and one for each process, of a second each.
+  // The first failure, then one per process, each taking a second.
   expect(cache.calculations).toBe(4);
   expect(here.now() - began).toBeLessThan(4_500);
 });
@@ -104,7 +104,7 @@ test("a call of another request in the context of a calculation gets the value",
   const first = locker.computeOnce("price", {
     ...rest,
     compute: (lease) => {
-      other = locker.computeOnce("price", options(0)); // As a queue would that both requests use.
+      other = locker.computeOnce("price", options(0)); // As a shared queue would.
       return compute(lease);
     },
   });
@@ -114,7 +114,7 @@ test("a call of another request in the context of a calculation gets the value",
   ]);
 });
 
-test("a calculation that hangs: the others are told of it", async () => {
+test("a calculation that hangs: the timeout of the others names it", async () => {
   const here = await world("a b");
   const [a, b] = here.clients;
   const read = () => undefined;
@@ -130,7 +130,23 @@ test("a calculation that hangs: the others are told of it", async () => {
   }
 });
 
-test("a process that dies in the middle: one other takes over when its ttl is over", async () => {
+test.each([
+  ["the same process", 0],
+  ["another process", 1],
+])("after maxHoldMs, a caller in %s replaces a hung calculation", async (_, index) => {
+  const here = await world("a b");
+  const read = () => undefined;
+  const hang = () => new Promise<never>(() => {});
+  void client(here, 0).locker.computeOnce("price", { read, compute: hang, maxHoldMs: 3_000 });
+  await here.simulation.pass(100);
+  const call = client(here, index).locker.computeOnce("price", { read, compute: () => 42, waitMs: 60_000 });
+  const { value, tookMs } = await timed(here, call);
+  expect(value).toBe(42);
+  expect(tookMs).toBeGreaterThan(2_800);
+  expect(tookMs).toBeLessThan(3_200);
+});
+
+test("a process that dies in the middle: one other takes over when its lock expires", async () => {
   const here = await world("a b c");
   const { cache, options } = cacheOf(here);
   const [a, b, c] = here.clients;
@@ -146,7 +162,7 @@ test("a process that dies in the middle: one other takes over when its ttl is ov
   expect(cache.writtenAt).toBeLessThan(TTL_MS + 2_000);
 });
 
-test("waitMs and the signal end the waiting of one caller, and nobody else's", async () => {
+test("waitMs and the signal end the waiting of one caller only", async () => {
   const here = await world("a b");
   const { cache, options } = cacheOf(here);
   const [a, b] = here.clients;
@@ -166,7 +182,7 @@ test("waitMs and the signal end the waiting of one caller, and nobody else's", a
   expect([await first, cache.calculations]).toEqual(["value 1", 1]);
 });
 
-test("a look that fails is that of its caller alone", async () => {
+test("a failed read rejects only its own caller", async () => {
   const here = await world("a b");
   const { options } = cacheOf(here);
   const [a, b] = here.clients;
@@ -186,7 +202,7 @@ test("a look that fails is that of its caller alone", async () => {
   expect([String(failed), fine]).toEqual(["Error: the request of this caller has ended", "value 1"]);
 });
 
-test("refuses options that are none", async () => {
+test("rejects invalid options", async () => {
   const { locker } = client(await world("a", {}, 3), 0);
   const compute = () => 1;
   await expect(locker.computeOnce("k", { compute } as never)).rejects.toThrow("read must be a function");

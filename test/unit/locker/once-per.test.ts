@@ -1,4 +1,4 @@
-/** `oncePer`: one process of many does a job, once in each period, whatever its clock says. */
+/** `oncePer` runs a job once per period across processes, whatever their clocks show. */
 import { expect, test } from "vitest";
 
 import { maxHoldMsOf } from "../../../src/locker/once-per.ts";
@@ -6,7 +6,7 @@ import { client, reasonOf, TTL_MS, type World, world } from "../support/sim-worl
 
 const PERIOD_MS = 12_000;
 
-/** Every client asks in every period, each so many ms after the others. Answers with who ran the job, and when. */
+/** Every client calls in every period, at its own offset. Returns which client ran the job, and when. */
 async function runsOf(
   here: World,
   lateMs: readonly number[],
@@ -89,7 +89,7 @@ test("a job that throws has run, unless it says that it is not done", async () =
   expect(await here.simulation.run(locker.oncePer("minute", "job", () => 1))).toEqual({ ran: false });
 });
 
-test("nodes that are away for a moment cost no run, and for longer no second one", async () => {
+test("a short outage skips no run, and a long one repeats none", async () => {
   const here = await world("a b", {}, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   for (const server of here.simulation.servers) server.pause();
@@ -115,7 +115,9 @@ test("a job that hangs lets the others have their turn after maxHoldMs", async (
 });
 
 test("without maxHoldMs, a job may take ten periods, and at least a day", () => {
-  expect([60_000, 86_400_000].map((periodMs) => maxHoldMsOf({}, periodMs))).toEqual([86_400_000, 864_000_000]);
+  expect([60_000, 86_400_000].map((periodMs) => maxHoldMsOf({}, periodMs))).toEqual([
+    86_400_000, 864_000_000,
+  ]);
 });
 
 test("a limit that is shorter than the period changes nothing for a job that was done", async () => {

@@ -1,6 +1,4 @@
-/**
- * Re-entry where it was asked for, and what it costs a process: nothing that grows with its lockers, and no memory of work that is done.
- */
+/** Re-entry is opt-in, costs nothing per locker, and retains no finished work. */
 import { executionAsyncResource } from "node:async_hooks";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
@@ -19,7 +17,7 @@ test("any number of lockers leave one mark on the promises of a process", async 
   await Promise.all([first, ...many].map((locker) => locker.close()));
 });
 
-test("whoever did not ask for it waits for the stranger in whose context it runs", async () => {
+test("without reentrant, a call waits for the holder whose context it shares", async () => {
   await using locker = createLocker({ mode: "memory" });
   const key = "reentry:strangers";
   const order: string[] = [];
@@ -122,7 +120,7 @@ describe("a job that starts its successor inside its own using does not remember
   });
 });
 
-/** How many jobs of fifty something still remembers when the last is at work: its keys are held by its lease and by its context. */
+/** How many of fifty chained jobs are still in memory while the last one runs. */
 async function survivors(
   locker: Locker,
   startNext: (start: () => void) => void | Promise<void>,

@@ -1,4 +1,4 @@
-/** A resource asks whether a lock is held: a quorum has to say so, either way. */
+/** `locker.verify` needs a quorum for both `held` and `gone`. */
 import { expect, test } from "vitest";
 
 import { client, TTL_MS, world } from "../support/sim-world.ts";
@@ -21,7 +21,7 @@ test("a quorum says that a lock is held, or gone; fewer nodes say nothing", asyn
     server.start("nothing");
   }
   await simulation.pass(100);
-  // One node has the lock still: nobody can extend it any more.
+  // One node still has the lock, too few to extend it.
   expect(simulation.servers[0]?.holderOf("k")).toBe(lease.holder);
   expect(await ask()).toBe("gone");
 });

@@ -1,4 +1,4 @@
-/** `whenFree`: waits until nobody holds a key, and takes nothing. */
+/** `whenFree` waits for a key without acquiring it. */
 import { expect, test } from "vitest";
 
 import { client, reasonOf, ROUND_TRIP_MS, timed, TTL_MS, world } from "../support/sim-world.ts";
@@ -12,7 +12,7 @@ test("a free key: at once, in one round trip, and nothing is taken", async () =>
   await here.simulation.run(b.acquire("job", { waitMs: 0 }));
 });
 
-test("a second caller with less patience than the first hears at once that the key is held", async () => {
+test("a second caller with an earlier deadline learns at once that the key is held", async () => {
   const here = await world("holder looks");
   const [holder, looks] = here.clients.map(({ locker }) => locker);
   await here.simulation.run(holder!.acquire("job", { autoExtend: true }));
@@ -71,7 +71,7 @@ test("waits for readers, too, and keeps none of them out", async () => {
   expect(await here.simulation.run(wait)).toBe(true);
 });
 
-test("a holder that dies: free when its ttl is over", async () => {
+test("a holder that dies: free when its lock expires", async () => {
   const here = await world("a b");
   const [a, b] = [client(here, 0), client(here, 1)];
   await here.simulation.run(a.locker.acquire("job"));
@@ -104,7 +104,7 @@ test("ends with waitMs, with the signal and with the locker, and leaves nothing 
   expect(here.simulation.clock.pending).toBe(0);
 });
 
-test("nobody can say: an error, as in acquire", async () => {
+test("no quorum: an error, as in acquire", async () => {
   const here = await world("a", {}, 3);
   for (const server of here.simulation.servers) server.kill();
   const wait = client(here, 0).locker.whenFree("job", { waitMs: 2_000 });

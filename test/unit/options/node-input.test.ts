@@ -1,7 +1,4 @@
-/**
- * What is no node is refused, with what it is and what to give instead, before anything is dialled: a client library that gets options
- * without an address dials localhost:6379.
- */
+/** Invalid nodes are rejected with advice before connecting, because options without an address would reach localhost:6379. */
 import { createServer } from "node:net";
 
 import { Cluster, Redis } from "ioredis";
@@ -27,7 +24,7 @@ import { nearest } from "../../../src/options/suggestion.ts";
 const URL_ = "redis://127.0.0.1:1";
 const LAZY = { lazyConnect: true, host: "127.0.0.1", port: 1 };
 
-/** What is said of it, as the first and as the second node; "accepted" where nothing is. */
+/** The error for this value as the first and as the second node, or "accepted". */
 function said(node: unknown): string {
   try {
     void createLocker({ mode: "single", nodes: [node as NodeInput] }).close();
@@ -39,7 +36,7 @@ function said(node: unknown): string {
   }
 }
 
-/** As ioredis-mock makes them: the package asks for ioredis 5 and cannot be installed beside 6. */
+/** Imitates ioredis-mock, which cannot be installed beside ioredis 6. */
 class RedisMock {
   readonly data = new Map();
   readonly options = { host: "localhost", port: 6379, db: 0 };
@@ -300,11 +297,11 @@ test("a prefix of node-redis 6 is put before keys on that node", () => {
   expect(nodeRedis(redis5.createClient({ url: URL_ })).keyPrefix).toBeUndefined();
 });
 
-test("nobody dials localhost:6379 meanwhile", async () => {
+test("nothing connects to localhost:6379 meanwhile", async () => {
   let dialled = 0;
   const server = createServer(() => dialled++);
   const isOurs = await new Promise<boolean>((resolve) => {
-    server.once("error", () => resolve(false)); // Somebody's Redis: then the other tests must do.
+    server.once("error", () => resolve(false)); // The port is already in use.
     server.listen(6379, "127.0.0.1", () => resolve(true));
   });
   for (const node of [{}, { url: URL_ }, "redis://", redis5.createClient({ url: URL_ }), Promise.resolve()])

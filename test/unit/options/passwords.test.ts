@@ -1,16 +1,16 @@
-/** Passwords as generators make them, pasted into a URL as they are: they work, or the message says what to write instead, and never shows them. */
+/** A generated password pasted into a URL either works, or gets an error that explains the fix without revealing it. */
 import { describe, expect, test } from "vitest";
 
 import { ConfigError, createLocker, loadConfig } from "../../../src/index.ts";
 import { optionsIn } from "../../../src/redis/ioredis-dialler.ts";
 
-/** What a client dials for this URL. */
+/** The connection options for this URL. */
 function dialled(url: string): object {
   const { username, password, host, port, db } = optionsIn(url);
   return { username, password, host, port: Number(port), db: Number(db) };
 }
 
-/** Every mark of ASCII, between letters and digits, and at both ends. Only %34 is an escaped character already. */
+/** Every ASCII punctuation mark, in the middle and at both ends. Only %34 is a valid escape. */
 const MARKS = "!\"#$%&'()*+,-./:;<=>?@[\\]^_`{|}~ é€".split("");
 const PASSWORDS = [
   ...MARKS.flatMap((mark) => [`12${mark}x4`, `${mark}ab`, `ab${mark}`]),

@@ -1,4 +1,4 @@
-/** Retry strategies as users write them: what they give, and that what is no strategy is refused by name. */
+/** The delays of each retry strategy, and the errors for invalid ones. */
 import { describe, expect, test } from "vitest";
 
 import { ConfigError, OptionRangeError } from "../../../src/errors.ts";
@@ -9,7 +9,7 @@ import {
   retrying,
 } from "../../../src/options/retry-strategies.ts";
 
-/** The delays for the first tries, with chance always the same. */
+/** The first delays, with a fixed random number. */
 function delays(retry: RetryFunction, tries: number, chance = 0.5): (number | undefined)[] {
   return Array.from({ length: tries }, (_, index) => retry({ failures: index + 1, why: "held", chance }));
 }

@@ -190,6 +190,7 @@ describe("a variable", () => {
     ["shop: # the shop", /no comment/],
     ["# no prefix", /no comment/],
     ["${APP}:", /\$\{…\}/],
+    ["shop-$STAGE:", /\$NAME/],
   ])("the prefix %j, which shells and docker read differently, is refused", (text, expected) => {
     const refused = () => loadConfig({ env: { HOLDFAST_MODE: "memory", HOLDFAST_KEY_PREFIX: text } });
     expect(refused).toThrow(ConfigError);

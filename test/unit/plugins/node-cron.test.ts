@@ -1,4 +1,4 @@
-/** The run coordinator, asked by node-cron itself. */
+/** The run coordinator, driven by node-cron itself. */
 import cron from "node-cron";
 import { expect, test } from "vitest";
 
@@ -32,7 +32,7 @@ test("while a run lasts, the next occurrences are for its machine alone", async 
   one.onComplete(at(0));
   expect(await asks(2)).toEqual([false, true]);
   for (const second of [1, 2]) one.onComplete(at(second));
-  // Asked while the lock of the last run is on its way back.
+  // The previous run's lock is still being released.
   expect(await one.shouldRun(at(3), LEASE_MS)).toBe(true);
   one.onComplete(at(3));
   expect(await other.shouldRun(at(3), LEASE_MS)).toBe(false);
@@ -90,4 +90,9 @@ test("servers that cannot be reached: node-cron skips the run and says why", asy
   });
   await ran;
   expect(events.slice(0, 3)).toEqual(["coordinator-error", "not-elected", "ran"]);
+});
+
+test("invalid options fail at startup", () => {
+  const locker = { oncePer: async () => ({ ran: false }) as const };
+  expect(() => runCoordinator(locker, { maxHoldMs: 0 })).toThrow("maxHoldMs must be");
 });

@@ -1,11 +1,11 @@
-/** `@OncePer` in an application: which jobs share a lock, and what is refused before the first night. */
+/** `@OncePer`: which jobs share a lock, and what fails at startup. */
 import "reflect-metadata";
 
 import { Module } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
 import { expect, test } from "vitest";
 
-import { HoldfastModule, OncePer } from "../../../src/plugins/nestjs.ts";
+import { HoldfastModule, Locked, OncePer } from "../../../src/plugins/nestjs.ts";
 
 type JobClass = new () => { run(): Promise<unknown> };
 
@@ -28,7 +28,7 @@ function job(name: string, key?: string): JobClass {
   return decorated(type as JobClass, key);
 }
 
-/** What each job answers in an application that has them all. */
+/** Runs each job in one application, and returns the results. */
 async function answersOf(...providers: readonly JobClass[]): Promise<readonly unknown[]> {
   class AppModule {}
   const keyPrefix = `${Math.random()}:`;
@@ -89,6 +89,25 @@ test("names of their own end the clash", async () => {
     "ran",
     "ran",
   ]);
+});
+
+test("overrides with their own keys end a clash over an inherited key", async () => {
+  const Base = job("Base", "sync");
+  const heir = () =>
+    class extends Base {
+      override run(): Promise<unknown> {
+        return super.run();
+      }
+    };
+  expect(await answersOf(decorated(heir(), "a"), decorated(heir(), "b"))).toEqual(["ran", "ran"]);
+});
+
+test("a job that also has @Locked still runs once per period", async () => {
+  const Report = job("Report");
+  const descriptor = Object.getOwnPropertyDescriptor(Report.prototype, "run") as PropertyDescriptor;
+  Locked(() => "ledger")(Report.prototype as object, "run", descriptor);
+  Object.defineProperty(Report.prototype, "run", descriptor);
+  expect(await answersOf(Report, Report)).toEqual(["ran", undefined]);
 });
 
 test("a wrong period, key or limit is refused where the method is written", () => {

@@ -1,4 +1,4 @@
-/** Leaders among processes, on a virtual clock: one at a time, with growing terms, and the next one soon after the last. */
+/** Leader election on a virtual clock: one leader at a time, increasing terms, fast succession. */
 import { describe, expect, test } from "vitest";
 
 import { type Leader, LockerClosedError, QuorumUnreachableError, type Term } from "../../../../src/index.ts";
@@ -9,7 +9,7 @@ function untilTold({ signal }: Term): Promise<void> {
   return new Promise((resolve) => signal.addEventListener("abort", () => resolve()));
 }
 
-/** Processes that stand for leader, each with its own end, and the terms in the order in which they began. */
+/** Candidates that can each be stopped, and their terms in order. */
 async function candidates(names: string) {
   const here = await world(names, {}, 3);
   const terms: (Term & { readonly at: number })[] = [];
@@ -50,7 +50,7 @@ describe("a leader", () => {
     expect((terms[1]?.at ?? Infinity) - began).toBeLessThanOrEqual(2 * ROUND_TRIP_MS + 0.001);
   });
 
-  test("that crashes is followed when its ttl is over", async () => {
+  test("that crashes is followed when its lock expires", async () => {
     const { here, terms } = await candidates("a b c");
     const first = here.clients.find(({ process }) => `http://${process.name}` === terms[0]?.value);
     const began = here.now();
@@ -60,7 +60,7 @@ describe("a leader", () => {
     expect((terms[1]?.at ?? Infinity) - began).toBeLessThanOrEqual(TTL_MS + 20);
   });
 
-  test("that is cut off hears it in time, and stands again when the nodes are back", async () => {
+  test("that is cut off is notified in time, and campaigns again when the nodes are back", async () => {
     const { here, terms } = await candidates("a");
     const { simulation } = here;
     for (const { name } of simulation.servers) simulation.network.cut("a", name);
@@ -130,7 +130,7 @@ describe("lead", () => {
   });
 });
 
-test("who watches is told of each leader once, of none while the nodes are silent, and then no more", async () => {
+test("watchLeader yields each leader once, nothing during an outage, and then ends", async () => {
   const { here, terms, ends } = await candidates("a b");
   const { simulation } = here;
   const watcher = simulation.start("w", { ttlMs: TTL_MS });

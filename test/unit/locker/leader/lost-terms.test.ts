@@ -1,4 +1,4 @@
-/** K8: whether somebody led is decided by the clock. A process that stood still has not come to the timer that tells it of its loss. */
+/** K8: the clock decides whether a term was lost, because timers fire late in a paused process. */
 import { expect, test } from "vitest";
 
 import { client, TTL_MS, world } from "../../support/sim-world.ts";
@@ -14,7 +14,7 @@ test.each([
   const terms: number[] = [];
   const led = locker.lead("scheduler", ({ term }) => {
     if (terms.push(term) > 1) return "the work of the second term";
-    process.stop(LONG_MS); // In the middle of a calculation: no timer runs before the end.
+    process.stop(LONG_MS); // No timer fires during synchronous work.
     return end();
   });
   expect(await here.simulation.run(led)).toBe("the work of the second term");

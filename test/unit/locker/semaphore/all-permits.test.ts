@@ -1,4 +1,4 @@
-/** A call for all permits is alone: among readers that come and go without end, and among others of its kind. */
+/** A call for all permits excludes a steady stream of readers, and other calls for all permits. */
 import { expect, test } from "vitest";
 
 import type { Permit } from "../../../../src/index.ts";
@@ -8,7 +8,7 @@ import { client, ROUND_TRIP_MS, timed, world } from "../../support/sim-world.ts"
 const PERMITS = 4;
 const indexOf = ({ locker }: Client) => locker.semaphore("index", { permits: PERMITS });
 
-test("costs one round trip where nobody else is there", async () => {
+test("costs one round trip without contention", async () => {
   const here = await world("a", {}, 3);
   const { value, tookMs } = await timed(here, indexOf(client(here, 0)).acquire({ all: true }));
   expect(tookMs).toBeCloseTo(ROUND_TRIP_MS, 6);

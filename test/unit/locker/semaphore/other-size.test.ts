@@ -1,4 +1,4 @@
-/** While the number of permits changes in a deployment, processes count different numbers. A call for all permits is alone all the same. */
+/** A call for all permits stays exclusive while a deployment changes the number of permits. */
 import { expect, test } from "vitest";
 
 import type { Semaphore } from "../../../../src/index.ts";

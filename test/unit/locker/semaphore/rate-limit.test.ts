@@ -1,4 +1,4 @@
-/** A semaphore with `holdAtLeastMs` is a limit for the calls in a span of time, also where a process stands still. */
+/** A semaphore with `holdAtLeastMs` is a rate limit, even across process pauses. */
 import { expect, test } from "vitest";
 
 import type { Client } from "../../../../src/lab/sim/index.ts";

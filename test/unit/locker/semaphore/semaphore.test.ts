@@ -1,4 +1,4 @@
-/** How a semaphore behaves among processes, on a virtual clock: what a permit costs, and when who waits has one. */
+/** Semaphores across processes, on a virtual clock: round trips and waiting times. */
 import { expect, test } from "vitest";
 
 import type { Permit } from "../../../../src/index.ts";
@@ -9,7 +9,7 @@ import { client, ROUND_TRIP_MS, timed, TTL_MS, world } from "../../support/sim-w
 const names = (count: number) => Array.from({ length: count }, (_, index) => `c${index}`).join(" ");
 const semaphoreOf = ({ locker }: Client, permits: number) => locker.semaphore("api", { permits });
 
-test("a permit that nobody contends for costs one round trip, the first one and each later one", async () => {
+test("an uncontended permit costs one round trip, the first one and each later one", async () => {
   const here = await world("a", {}, 3);
   const semaphore = semaphoreOf(client(here, 0), 5);
   for (let turn = 0; turn < 3; turn++) {
@@ -17,7 +17,7 @@ test("a permit that nobody contends for costs one round trip, the first one and 
     expect(tookMs).toBeCloseTo(ROUND_TRIP_MS, 6);
     await here.simulation.run(value.release());
   }
-  // As many permits of one process at once: none of them asks for a slot that another one has.
+  // Concurrent local calls each request a different slot.
   const { value, tookMs } = await timed(here, Promise.all([0, 1, 2, 3, 4].map(() => semaphore.acquire())));
   expect(tookMs).toBeCloseTo(ROUND_TRIP_MS, 6);
   expect(new Set(value.map(({ slot }) => slot)).size).toBe(5);
@@ -28,7 +28,7 @@ test("a process that meets a taken slot finds the free one by one look, and asks
   await here.simulation.run(Promise.all([0, 1, 2, 3].map(() => semaphoreOf(client(here, 0), 5).acquire())));
   const semaphore = semaphoreOf(client(here, 1), 5);
   const first = await timed(here, semaphore.tryAcquire());
-  // One more round trip, once: the servers do not know the script of the look yet.
+  // One extra round trip loads the read script.
   expect(first.tookMs).toBeLessThan(4 * ROUND_TRIP_MS + 0.001);
   await here.simulation.run(Promise.resolve(first.value?.release()));
   const second = await timed(here, semaphore.tryAcquire());
@@ -52,7 +52,7 @@ test("a process that waits has a released permit within two round trips, whichev
   }
 });
 
-test("the permit of a process that died is free when its ttl is over", async () => {
+test("the permit of a process that died is free when its lock expires", async () => {
   const here = await world("a b", {}, 3);
   await here.simulation.run(
     Promise.all([0, 1].map(() => semaphoreOf(client(here, 0), 2).acquire({ autoExtend: true }))),
@@ -64,7 +64,7 @@ test("the permit of a process that died is free when its ttl is over", async () 
 
 const CONTENDERS = extent(40, 100);
 
-test("many processes contend for 5 permits: never more than 5 hold one, and nobody waits much longer than the others", async () => {
+test("many processes contend for 5 permits: never more than 5 hold one, and none waits much longer than the others", async () => {
   const here = await world(names(CONTENDERS), {}, 3);
   const held = new Set<Permit>();
   const waits: number[] = [];
@@ -107,7 +107,7 @@ test("calls of one process are served in their order, each with its own options"
   expect(served).toEqual(owners.map((owner, index) => `${index} ${owner}`));
 });
 
-test("when nobody waits any more, the process stands in no line and holds nothing", async () => {
+test("after its last waiter, the process is in no queue and holds nothing", async () => {
   const here = await world("a b", {}, 3);
   await here.simulation.run(Promise.all([0, 1, 2].map(() => semaphoreOf(client(here, 0), 3).acquire())));
   const { locker } = client(here, 1);
