@@ -33,7 +33,7 @@ export const REST_MUTANTS: readonly Mutant[] = [
   {
     name: "a variable has another name",
     rule: "released",
-    file: "src/options/load-config.ts",
+    file: "src/options/variable-names.ts",
     find: '"_$&"',
     replace: '"$&"',
   },
