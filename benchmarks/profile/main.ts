@@ -4,6 +4,7 @@
  *
  *   --nodes 1,5   these cluster sizes     --at 1,200   so many at once     --seconds 4
  *   --html FILE   the flame graphs (default reports/profile.html)
+ *   --instructions   only count the server's instructions for each kind of call (needs valgrind)
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
@@ -17,12 +18,14 @@ import { namesFor, open } from "../speed/contestants.ts";
 import { loadWith } from "../speed/measure.ts";
 import { load } from "../speed/work.ts";
 import { orUsage, usage } from "../usage.ts";
+import { printInstructions } from "./instructions.ts";
 import { flamePage, type Run } from "./page.ts";
 import { flamesOf, sharesOf } from "./profile.ts";
 import { serverCosts } from "./server-cost.ts";
 
 const SAMPLING_US = 200;
-const HELP = "npm run bench:profile -- [--nodes 1,5] [--at 1,200] [--seconds 4] [--html FILE]";
+const HELP =
+  "npm run bench:profile -- [--nodes 1,5] [--at 1,200] [--seconds 4] [--html FILE] [--instructions]";
 
 const { values } = orUsage(() =>
   parseArgs({
@@ -31,11 +34,13 @@ const { values } = orUsage(() =>
       at: { type: "string", default: "1,200" },
       seconds: { type: "string", default: "4" },
       html: { type: "string", default: "reports/profile.html" },
+      instructions: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
     },
   }),
 );
 if (values.help) console.log(HELP);
+else if (values.instructions) await printInstructions();
 else await profileAll();
 process.exit();
 

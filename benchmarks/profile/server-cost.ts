@@ -4,11 +4,12 @@
  */
 import { Redis } from "ioredis";
 
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { medianOf } from "../../src/clock/node-time.ts";
 import { createLocker, type Lease } from "../../src/index.ts";
+import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import type { Request } from "../../src/node/lock-node.ts";
-import { argumentsOf, callHead, encodeRequest, voteCall } from "../../src/node/script-codec.ts";
+import { callHead, encodeRequest, voteCall } from "../../src/node/script-codec.ts";
+import { argumentsOf } from "../../src/node/wire.ts";
 
 export interface ServerCost {
   readonly request: string;
@@ -78,7 +79,7 @@ function argumentsLike(op: "acquire" | "release", index: number): [number, ...st
   const common = { keys: [`cost:0:${index}`], holder: `host:1#${proposal}.${"0".repeat(36)}`, proposal };
   const request: Request =
     op === "acquire" ? { op, ...common, tauUs: proposal, ttlMs: TTL_MS } : { op, ...common, wakes: true };
-  const head = callHead({ marker, leastProposal: proposal }, terms, TTL_MS);
+  const head = callHead({ marker, floor: proposal, votesFromUs: 0 }, terms, TTL_MS);
   const [keys, ...args] = argumentsOf(voteCall([encodeRequest(request, TTL_MS)], head, proposal));
   return [Number(keys), ...args];
 }

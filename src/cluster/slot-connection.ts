@@ -3,7 +3,7 @@
  * which the guard has all rules. Refusals of a cluster are translated, since they say nothing about the lock: the server executed nothing.
  */
 import { type Clock, type Instant, nextMicrotask, type Timer } from "../clock/clock.ts";
-import { messageOf } from "../text.ts";
+import type { Wire } from "../node/wire.ts";
 import {
   type Answered,
   type Connection,
@@ -16,7 +16,7 @@ import {
   refusesEntry,
   type Script,
 } from "../redis/connection.ts";
-import type { Wire } from "../node/script-codec.ts";
+import { messageOf } from "../text.ts";
 import type { ServerLink } from "./server-link.ts";
 import type { SlotUser, Topology } from "./topology.ts";
 

@@ -4,11 +4,12 @@
  */
 import type { Clock, Instant } from "../clock/clock.ts";
 import type { Marker, Request, Vote } from "../node/lock-node.ts";
-import type { NodeTerms } from "../node/node-state.ts";
 import { knownNode, parseMarker } from "../node/marker-text.ts";
+import type { NodeTerms } from "../node/node-state.ts";
+import { callHead } from "../node/script-codec.ts";
+import type { Wire } from "../node/wire.ts";
 import type { FleetTerms } from "./fleet.ts";
 import { remedyFor, unsent, withRemedy } from "./remedies.ts";
-import { callHead, type Wire } from "../node/script-codec.ts";
 import type { ServerInfo } from "./server-info.ts";
 
 export type NodeStatus =
@@ -78,7 +79,7 @@ export class CurrentStatus {
     this.#clock = clock;
     this.#expired = expired;
     this.#strangersHead = callHead(
-      { marker: "", leastProposal: 0 },
+      { marker: "", floor: 0, votesFromUs: 0 },
       { ...terms, silenceMs: 0 },
       terms.usualTtlMs,
     );

@@ -17,11 +17,11 @@ import type {
 } from "../node/lock-node.ts";
 import type { Admission, AdmitRequest } from "../node/node-admission.ts";
 import { decodeAdmission, decodeSnapshot, decodeSpent } from "../node/replies.ts";
+import { decodeVotes, votesOn } from "../node/replies.ts";
 import {
   admissionWire,
   admitCall,
   callKeysOf,
-  decodeVotes,
   type EncodedRequest,
   encodeRequest,
   forgetCall,
@@ -31,10 +31,8 @@ import {
   mustOutlive,
   probeOf,
   voteCall,
-  votesOn,
-  type Wire,
-  wireOf,
 } from "../node/script-codec.ts";
+import { type Wire, wireOf } from "../node/wire.ts";
 import {
   type Connection,
   type Script,

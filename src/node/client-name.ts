@@ -1,4 +1,5 @@
-/** This client's names are for people who read CLIENT LIST, the lines of waiters, or channels. */
+/** Names that identify a client in CLIENT LIST, queues and channels. */
+import { KEEPABLE } from "./waiting-lines.ts";
 
 /** Redis has no limit of its own; this one keeps a list of clients readable. */
 const CLIENT_NAME_LENGTH_MAX = 100;
@@ -9,9 +10,6 @@ const WAITER_OWNER = /^.{1,48}/su;
 export function clientName(owner: string): string {
   return `holdfast:${owner}`.replaceAll(/[^!-~]/gu, "_").slice(0, CLIENT_NAME_LENGTH_MAX);
 }
-
-/** J7: ends the name of a waiter for which nodes may keep a key. A client of release 73e5bcb, whose waiters lack it, would take that key for held. */
-export const KEEPABLE = "+";
 
 /** `<owner>#<unique>+`: the unique part distinguishes waiters of one owner. */
 export function waiterName(owner: string, unique: string): string {

@@ -11,7 +11,7 @@ const SEPARATOR = "#";
 
 /** A time in µs as text. V8 takes a µs to write a number that is no small integer, and a time is new with every call: so it is written in two parts. */
 export function digitsOf(us: number): string {
-  if (!(us >= TIME_MIN)) return String(us);
+  if (us < TIME_MIN || !Number.isSafeInteger(us)) return String(us);
   const low = us % TIME_PART;
   return `${(us - low) / TIME_PART}${String(TIME_PART + low).slice(1)}`;
 }

@@ -4,6 +4,7 @@
  */
 import type { Instant } from "../clock/clock.ts";
 import type { KeySnapshot } from "./lock-record.ts";
+import type { EncodedRequest } from "./script-codec.ts";
 
 /** Keys are the names on the node, prefix included. Times with `Us` are microseconds of node time, and exact integers. */
 export type Request =
@@ -65,13 +66,7 @@ export interface Extended {
   readonly nodeKeys: readonly string[];
   readonly holder: string;
   /** Its names as they travel: written once, since they are sent again and again. */
-  wire: ExtendedWire | undefined;
-}
-
-export interface ExtendedWire {
-  readonly keys: string;
-  readonly line: string;
-  readonly holder: string;
+  wire: EncodedRequest | undefined;
 }
 
 export interface ReleaseRequest {
@@ -113,7 +108,7 @@ export interface Granted {
   /** @internal Of a request for several extensions of which not all were granted plainly: the vote on each. */
   readonly each?: readonly Vote[];
   /** From the sending of the request to the answer, in ms; undefined where nothing travelled. */
-  readonly tookMs?: number;
+  readonly tookMs?: number | undefined;
   /** Only of a release: a waiter was notified. */
   readonly woke?: true;
   /** Only of an extension: how many clients stand in the line of a key; undefined if none does (Q7). */
@@ -130,7 +125,7 @@ export type Refused = {
   readonly nowUs: number;
   /** @internal Of a request for several extensions of which not all were granted plainly: the vote on each. */
   readonly each?: readonly Vote[];
-  readonly tookMs?: number;
+  readonly tookMs?: number | undefined;
 } & Refusal;
 
 export type Refusal =

@@ -4,6 +4,7 @@
  */
 import { QUARANTINE_TTL_MS_MAX } from "../clock/validity.ts";
 import type { Declaration, Marker } from "./lock-node.ts";
+import { quarantineEndUs } from "./node-admission.ts";
 
 /** The version of everything that this library writes to a node. A client that meets another version says so, and asks for no vote. */
 export const MARKER_VERSION = 1;
@@ -32,37 +33,27 @@ export const MARKER_FIELDS: readonly ("version" | keyof Marker)[] = [
 ];
 
 export function markerText(marker: Marker): string {
-  if (marker === lastParsed?.marker) return lastParsed.text;
   const replicationId = REPLICATION_ID_PREFIX + marker.replicationId;
   const fields = { ...marker, version: MARKER_VERSION, replicationId };
   return MARKER_FIELDS.map((name) => fields[name] ?? "").join(SEPARATOR);
 }
 
-/** The knowledge of a client about a node, which each of its calls names. */
+/** What a call says about the marker. If the node has exactly this text, the script uses these values instead of parsing it. */
 export interface KnownNode {
-  /** The marker's text, where the usual ttl is noted in it (N3): the script may then take the short way. Otherwise only the incarnation. */
+  /** The marker's text, or only its incarnation if the script has yet to note the usual ttl (N3). */
   readonly marker: string;
-  /**
-   * The short way needs a larger proposal than this. A proposal is ahead of the node's clock by B at most (N8), so a larger one also proves that
-   * the memory is old enough for this client (N2).
-   */
-  readonly leastProposal: number;
+  readonly floor: number;
+  /** N2: the end of the quarantine; 0 if there is none. */
+  readonly votesFromUs: number;
 }
 
-export interface KnowledgeTerms {
-  readonly silenceMs: number;
-  readonly leadMs: number;
-  readonly usualTtlMs: number;
-}
-
-/** Only facts of the text itself count, and no time that a node has told: its clock may have been wrong then. */
-export function knownNode(marker: Marker, { silenceMs, leadMs, usualTtlMs }: KnowledgeTerms): KnownNode {
-  const { incarnation, declared, sinceUs, ttlMs, floor } = marker;
-  const isExempt = silenceMs === 0 || declared === "init";
-  const isTtlNoted = ttlMs >= Math.min(usualTtlMs, QUARANTINE_TTL_MS_MAX);
+/** Uses only the marker, and no time from a reply: the node's clock may have been wrong then. */
+export function knownNode(marker: Marker, terms: { silenceMs: number; usualTtlMs: number }): KnownNode {
+  const isTtlNoted = marker.ttlMs >= Math.min(terms.usualTtlMs, QUARANTINE_TTL_MS_MAX);
   return {
-    marker: isTtlNoted ? markerText(marker) : incarnation,
-    leastProposal: isExempt ? floor : Math.max(floor, sinceUs + (silenceMs + leadMs) * 1_000),
+    marker: isTtlNoted ? markerText(marker) : marker.incarnation,
+    floor: marker.floor,
+    votesFromUs: quarantineEndUs(marker, terms.silenceMs),
   };
 }
 
@@ -76,20 +67,9 @@ export function otherVersionDetail(version: string): string {
   return `its locks are of another version of holdfast (${version}; this client has ${MARKER_VERSION}): run the same version in all clients of a server`;
 }
 
-/** All clients of a process that come back after a restart read the same text. */
-let lastParsed: { readonly text: string; readonly marker: Marker } | undefined;
-
-/** Undefined where the marker is absent, foreign, or of another version. */
-export function parseMarker(value: unknown): Marker | undefined {
-  const text = textOf(value);
-  if (text === lastParsed?.text) return lastParsed.marker;
-  const marker = markerIn(text);
-  if (marker !== undefined) lastParsed = { text, marker };
-  return marker;
-}
-
-function markerIn(text: string): Marker | undefined {
-  const fields = text.split(SEPARATOR);
+/** Undefined if the marker is absent, foreign, or of another version. */
+export function parseMarker(text: unknown): Marker | undefined {
+  const fields = textOf(text).split(SEPARATOR);
   if (fields[0] !== String(MARKER_VERSION) || fields.length !== MARKER_FIELDS.length) return undefined;
   const field = (name: keyof Marker) => fields[MARKER_FIELDS.indexOf(name)] ?? "";
   // An absent field is not 0.

@@ -162,3 +162,8 @@ function begun(
 export function isOutside(tauUs: number, nowUs: number, windowMs: number): boolean {
   return windowMs > 0 && Math.abs(tauUs - nowUs) > windowMs * 1_000;
 }
+
+/** N2: the node time from which the incarnation may vote; 0 if it is exempt. */
+export function quarantineEndUs({ declared, sinceUs }: Marker, silenceMs: number): number {
+  return silenceMs > 0 && declared !== "init" ? sinceUs + silenceMs * 1_000 : 0;
+}

@@ -5,7 +5,6 @@
  */
 import { assert } from "../assert.ts";
 import { QUARANTINE_TTL_MS_MAX } from "../clock/validity.ts";
-import { KEEPABLE } from "./client-name.ts";
 import { failed } from "./faults.ts";
 import type {
   AcquireRequest,
@@ -26,11 +25,12 @@ import {
   type AdmitRequest,
   isOutside,
   isSameMemory,
+  quarantineEndUs,
   type ServerFacts,
 } from "./node-admission.ts";
 import { isShared, READERS } from "./readers.ts";
 import { type KeptTerms, StoredKey } from "./stored-keys.ts";
-import { KEPT_FOR_WRITER_MS, type Tell } from "./waiting-lines.ts";
+import { KEEPABLE, KEPT_FOR_WRITER_MS, type Tell } from "./waiting-lines.ts";
 
 /** The client's terms, which every script call carries besides its requests. */
 export interface NodeTerms extends KeptTerms {
@@ -350,10 +350,8 @@ export class NodeState {
       if (marker.replicationId !== replicationId && this.refuses === undefined)
         this.#marker = { ...marker, replicationId };
     }
-    const untilUs = marker.sinceUs + terms.silenceMs * 1_000;
-    if (terms.silenceMs > 0 && marker.declared !== "init" && nowUs < untilUs)
-      return { reason: "quarantined", untilUs };
-    return undefined;
+    const untilUs = quarantineEndUs(marker, terms.silenceMs);
+    return nowUs < untilUs ? { reason: "quarantined", untilUs } : undefined;
   }
 
   /** N3: the ttl is noted before the grant, so that other clients know how long to wait if another node forgets the lock. */

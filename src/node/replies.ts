@@ -1,7 +1,5 @@
-/**
- * Decodes what the scripts in scripts.ts answer where there is more to say than a grant. A reply of another shape is no vote: a proxy on the way may have
- * made it up.
- */
+/** Decodes the replies of the scripts. A malformed reply, which a proxy may have made up, never counts as a vote. */
+import { assert } from "../assert.ts";
 import { failed } from "./faults.ts";
 import type { Faulted, Granted, NodeSnapshot, Refusal, Vote } from "./lock-node.ts";
 import { keySnapshotOf } from "./lock-record.ts";
@@ -9,67 +7,80 @@ import { otherVersionDetail, otherVersionOf, parseMarker } from "./marker-text.t
 import type { Admission } from "./node-admission.ts";
 import { STATUS } from "./opcodes.ts";
 import { READERS } from "./readers.ts";
+import type { EncodedRequest } from "./script-codec.ts";
 
-interface When {
+export interface Votes {
   readonly nowUs: number;
-  readonly tookMs?: number;
+  readonly votes: readonly Vote[];
+  /** The marker's text, if it is new to the client. */
+  readonly marker: string | undefined;
 }
 
-/** A vote without its time. */
-type Word = Omit<Granted, "nowUs"> | ({ readonly kind: "refused" } & Refusal) | Faulted;
+export function decodeVotes(reply: unknown, requests: number, tookMs?: number): Votes | undefined {
+  if (typeof reply !== "number") return votesIn(listOf(reply), requests, tookMs);
+  const votes = Array<Vote>(requests).fill({ kind: "granted", nowUs: reply, tookMs });
+  return { nowUs: reply, votes, marker: undefined };
+}
 
-/** The statuses that say all. Each vote is an object of its own, which gets its time: V8 takes 10 µs to copy an object and add a field. */
-const PLAIN: ReadonlyMap<string, () => Word> = new Map<string, () => Word>([
-  [STATUS.granted, () => ({ kind: "granted" })],
-  [STATUS.grantedAndTold, () => ({ kind: "granted", woke: true })],
-  [STATUS.owing, () => ({ kind: "granted", owesTombstone: true })],
-  [STATUS.owingAndTold, () => ({ kind: "granted", woke: true, owesTombstone: true })],
-  [STATUS.clock, () => ({ kind: "refused", reason: "clock" })],
-  [STATUS.unadmitted, () => ({ kind: "refused", reason: "unadmitted" })],
-]);
+function votesIn(reply: unknown[], requests: number, tookMs?: number): Votes | undefined {
+  const [nowUs, statuses, marker, ...details] = reply;
+  if (!isInteger(nowUs) || typeof statuses !== "string" || statuses.length !== requests) return undefined;
+  const votes = Array.from(statuses, (status) => {
+    const detail = status in WITH_DETAIL ? details.shift() : undefined;
+    const vote = PLAIN[status]?.() ?? WITH_DETAIL[status]?.(detail);
+    if (!vote) return failed(`unexpected reply ${JSON.stringify([status, detail]).slice(0, 80)}`);
+    return vote.kind === "faulted" ? vote : Object.assign(vote, { nowUs, tookMs });
+  });
+  return { nowUs, votes, marker: typeof marker === "string" && marker !== "" ? marker : undefined };
+}
 
-/** The statuses that have a detail; undefined where the detail has another shape. */
-const DETAILED = new Map<string, (detail: unknown) => Word | undefined>([
-  [STATUS.awaited, (waiting) => (isInteger(waiting) ? { kind: "granted", waiting } : undefined)],
-  [STATUS.held, heldOf],
-  [STATUS.stale, (fence) => (isInteger(fence) ? { kind: "refused", reason: "stale", fence } : undefined)],
-  [
-    STATUS.quarantined,
-    (untilUs) => (isInteger(untilUs) ? { kind: "refused", reason: "quarantined", untilUs } : undefined),
-  ],
-  [STATUS.missing, missingOf],
-  [STATUS.error, (detail) => failed(String(detail))],
-]);
-
-export function votesOf(statuses: string, details: readonly unknown[], when: When): Vote[] {
-  let next = 0;
-  return Array.from(statuses, (status) => {
-    const read = DETAILED.get(status);
-    const detail = read && details[next++];
-    const word = read === undefined ? PLAIN.get(status)?.() : read(detail);
-    if (word === undefined)
-      return failed(`unexpected reply ${JSON.stringify([status, detail]).slice(0, 80)}`);
-    return word.kind === "faulted" ? word : Object.assign(word, when);
+/** Groups the votes by request: a batched extension (K3) has one per lock. */
+export function votesOn(requests: readonly EncodedRequest[], votes: readonly Vote[]): readonly Vote[] {
+  if (votes.length === requests.length) return votes;
+  let at = 0;
+  return requests.map(({ letter }) => {
+    const each = votes.slice(at, (at += letter.length));
+    assert(each[0] !== undefined, "a request has no vote");
+    return each.length === 1 ? each[0] : { ...each[0], each };
   });
 }
 
-function heldOf(detail: unknown): Word | undefined {
-  const [key, holder, remainingMs, fence, ahead] = Array.isArray(detail) ? (detail as unknown[]) : [];
+type Untimed = Omit<Granted, "nowUs"> | ({ readonly kind: "refused" } & Refusal) | Faulted;
+
+const PLAIN: Record<string, () => Untimed> = {
+  [STATUS.granted]: () => ({ kind: "granted" }),
+  [STATUS.notified]: () => ({ kind: "granted", woke: true }),
+  [STATUS.owing]: () => ({ kind: "granted", owesTombstone: true }),
+  [STATUS.owingNotified]: () => ({ kind: "granted", woke: true, owesTombstone: true }),
+  [STATUS.clock]: () => ({ kind: "refused", reason: "clock" }),
+  [STATUS.unadmitted]: () => ({ kind: "refused", reason: "unadmitted" }),
+};
+
+const WITH_DETAIL: Record<string, (detail: unknown) => Untimed | false> = {
+  [STATUS.awaited]: (waiting) => isInteger(waiting) && { kind: "granted", waiting },
+  [STATUS.held]: heldOf,
+  [STATUS.stale]: (fence) => isInteger(fence) && { kind: "refused", reason: "stale", fence },
+  [STATUS.quarantined]: (us) => isInteger(us) && { kind: "refused", reason: "quarantined", untilUs: us },
+  [STATUS.missing]: missingOf,
+  [STATUS.error]: (detail) => failed(String(detail)),
+};
+
+function heldOf(detail: unknown): Untimed | false {
+  const [key, holder, remainingMs, fence, ahead] = listOf(detail);
   if (!isInteger(key) || typeof holder !== "string" || !isInteger(remainingMs) || !isInteger(fence))
-    return undefined;
+    return false;
   const place = isInteger(ahead) && ahead >= 0 ? ahead : undefined;
   return { kind: "refused", reason: "held", key, holder, remainingMs, fence, ahead: place };
 }
 
-function missingOf(detail: unknown): Word | undefined {
-  const [key, value] = Array.isArray(detail) ? (detail as unknown[]) : [];
+function missingOf(detail: unknown): Untimed | false {
+  const [key, value] = listOf(detail);
   const holder = typeof value === "string" ? value : undefined;
-  return isInteger(key) ? { kind: "refused", reason: "missing", key, holder } : undefined;
+  return isInteger(key) && { kind: "refused", reason: "missing", key, holder };
 }
 
 export function decodeAdmission(reply: unknown): Admission | undefined {
-  if (!Array.isArray(reply)) return undefined;
-  const [nowUs, status, text] = reply as unknown[];
+  const [nowUs, status, text] = listOf(reply);
   if (!isInteger(nowUs)) return undefined;
   if (status === STATUS.unadmitted) return { kind: "other-incarnation", nowUs };
   if (status === STATUS.clock) return { kind: "clock", nowUs };
@@ -79,38 +90,37 @@ export function decodeAdmission(reply: unknown): Admission | undefined {
   return marker && { kind: "admitted", nowUs, marker };
 }
 
-/** A fault where another version of this library keeps its locks on the node: what they say is not known here. */
+/** A fault if the node has the data format of another version. */
 export function decodeSnapshot(reply: unknown): NodeSnapshot | Faulted | undefined {
-  if (!Array.isArray(reply)) return undefined;
-  const [nowUs, marker, ...keys] = reply as unknown[];
+  const [nowUs, marker, ...keys] = listOf(reply);
   if (!isInteger(nowUs)) return undefined;
   const version = otherVersionOf(marker);
   if (version !== undefined) return { ...failed(otherVersionDetail(version)), isLasting: true };
   return { nowUs, marker: parseMarker(marker), keys: keys.map((entry) => decodeKey(entry, nowUs)) };
 }
 
-/** N11: keys whose records can be forgotten, and when they were released; undefined for none. */
+/** N11: keys whose records can be deleted, and when they were released. */
 export function decodeSpent(reply: unknown): { atUs: number; keys: string[] } | undefined {
-  const [at, text] = Array.isArray(reply) ? (reply as unknown[]) : [];
+  const [at, text] = listOf(reply);
   if (typeof text !== "string" || !text.startsWith('["')) return undefined;
   return { atUs: Number(at), keys: JSON.parse(text) as string[] };
 }
 
 function decodeKey(entry: unknown, nowUs: number): NodeSnapshot["keys"][number] {
-  const [value, pttl, record, members] = Array.isArray(entry) ? (entry as unknown[]) : [];
+  const [value, pttl, record, members] = listOf(entry);
   const snapshot = keySnapshotOf(value, pttl, record, nowUs);
   if (snapshot.holder !== READERS) return snapshot;
-  return { ...snapshot, readers: readersIn(members, Math.floor(nowUs / 1_000)) };
-}
-
-/** The members of a sorted set, each with its score. */
-function readersIn(members: unknown, nowMs: number): { holder: string; remainingMs: number }[] {
-  const list = Array.isArray(members) ? members : [];
-  return list.flatMap((holder, index) =>
+  const nowMs = Math.floor(nowUs / 1_000);
+  const readers = listOf(members).flatMap((holder, index, list) =>
     index % 2 === 0 ? [{ holder: String(holder), remainingMs: Number(list[index + 1]) - nowMs }] : [],
   );
+  return { ...snapshot, readers };
 }
 
-export function isInteger(value: unknown): value is number {
+function listOf(reply: unknown): unknown[] {
+  return Array.isArray(reply) ? reply : [];
+}
+
+function isInteger(value: unknown): value is number {
   return Number.isSafeInteger(value);
 }

@@ -12,6 +12,8 @@ export const LINE_LENGTH_MAX = 10_000;
 export const DEAD_WAITERS_MAX = 8;
 /** J7: so long a key is kept for the writer that was notified when its last reader left. */
 export const KEPT_FOR_WRITER_MS = 100;
+/** J7: suffix of waiters for which a key may be reserved. Release 73e5bcb lacks it, and would see that key as held. */
+export const KEEPABLE = "+";
 
 /** Tells a waiter that a key was released; returns whether the waiter hears it. Without a key the waiter is told nothing. */
 export type Tell = (waiter: string, key?: string) => boolean;

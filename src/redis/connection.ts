@@ -5,7 +5,7 @@
 import type { RedisOptions } from "ioredis";
 
 import type { Instant } from "../clock/clock.ts";
-import type { Wire } from "../node/script-codec.ts";
+import type { Wire } from "../node/wire.ts";
 
 /**
  * A client of ioredis 5 or 6 as far as this library needs it. The client is duplicated for every connection, never used or changed. A change

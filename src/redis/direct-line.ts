@@ -7,7 +7,7 @@ import type { Socket } from "node:net";
 
 import { nextMicrotask } from "../clock/clock.ts";
 import { Fifo } from "../clock/fifo.ts";
-import { commandOf } from "../node/script-codec.ts";
+import { commandOf } from "../node/wire.ts";
 import { type Answered, ConnectionEndedError, type Failed } from "./connection.ts";
 
 export class DirectLine {

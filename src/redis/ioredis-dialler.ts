@@ -12,7 +12,7 @@ import { heeded } from "../callbacks.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import { patiently } from "../clock/patiently.ts";
 import { ConfigError } from "../errors.ts";
-import { argumentsOf, commandOf, scriptCommand, type Wire } from "../node/script-codec.ts";
+import { argumentsOf, commandOf, scriptCommand, type Wire } from "../node/wire.ts";
 import { messageOf } from "../text.ts";
 import { addressOf, profile } from "./client-options.ts";
 import {

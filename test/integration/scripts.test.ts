@@ -17,21 +17,19 @@ import { knownNode, markerText, parseMarker } from "../../src/node/marker-text.t
 import { type AdmitRequest, type ServerFacts } from "../../src/node/node-admission.ts";
 import { NodeState, type NodeTerms, type WriteRefusal } from "../../src/node/node-state.ts";
 import { decodeAdmission, decodeSnapshot } from "../../src/node/replies.ts";
+import { decodeVotes } from "../../src/node/replies.ts";
 import {
   admissionWire,
   admitCall,
-  argumentsOf,
   callHead,
-  decodeVotes,
   encodeRequest,
   forgetCall,
   inspectCall,
   loneReleaseCall,
   voteCall,
-  type Wire,
-  wireOf,
 } from "../../src/node/script-codec.ts";
 import { ADMIT_SCRIPT, FORGET_SCRIPT, INSPECT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
+import { argumentsOf, type Wire, wireOf } from "../../src/node/wire.ts";
 import { extent, isWhole } from "../harness/extent.ts";
 import { admissionOf, serverOf } from "../unit/support/admission.ts";
 
@@ -74,7 +72,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
   });
 
   const run = (script: string, call: Wire) =>
-    redis.call("EVAL", `${ONLY_DECLARED_KEYS}${script}`, ...argumentsOf(call));
+    redis.call("EVAL", `${ONLY_DECLARED_KEYS}${STRICT_MATH}${script}`, ...argumentsOf(call));
   /** The marker that the client read last: other clients may have changed it since. */
   let known: Marker | undefined;
   const vote = (requests: readonly Request[], terms: NodeTerms) => {
@@ -82,7 +80,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     const node =
       known?.incarnation === terms.incarnation
         ? knownNode(known, { ...terms, usualTtlMs: USUAL_TTL_MS })
-        : { marker: terms.incarnation, leastProposal: 0 };
+        : { marker: terms.incarnation, floor: 0, votesFromUs: 0 };
     return run(VOTE_SCRIPT, voteCall(encoded, callHead(node, terms, USUAL_TTL_MS), tauOf(requests)));
   };
   const clock = () => cluster.nodes[0]?.clock;
@@ -236,8 +234,8 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
       // What a node refuses by the rules, it refuses whether it can write or not.
       if (refuses !== undefined && each.kind === "refused") return [];
       const request = requests[index];
-      const letter = request && encodeRequest(request, USUAL_TTL_MS).letter;
-      const form = letter !== letter?.toLowerCase() ? "" : requests.length === 1 ? "lone " : "short ";
+      const isPlain = request && /^(a[24]|e1|r2|l1|s.)$/.test(encodeRequest(request, USUAL_TTL_MS).opcodes);
+      const form = isPlain !== true ? "" : requests.length === 1 ? "lone " : "short ";
       const isShared = request !== undefined && "shared" in request && request.shared !== undefined;
       const op = `${isShared ? "shared " : ""}${request?.op}`;
       return `${refuses === undefined ? form : `${refuses} refused, `}${op} ${wordFor(each)}`;
@@ -303,7 +301,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     const at = async (ms: number, tauMs = ms) => {
       clock()?.setMicros(BigInt(nowUs + 1_000 * ms));
       const request: Request = { op: "extend", ...lock, tauUs: nowUs + 1_000 * tauMs };
-      expect(encodeRequest(request, USUAL_TTL_MS).letter).toBe("e");
+      expect(encodeRequest(request, USUAL_TTL_MS).opcodes).toBe("e1");
       return (await votesOn([request], terms))?.map(wordFor);
     };
     const endOf = async () => Number((await redis.get("{kept}:fence"))?.split(" ")[1]) - nowUs / 1_000;
@@ -317,6 +315,41 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     expect(await at(100 + USUAL_TTL_MS)).toEqual(["granted"]);
     expect(await at(102 + 2 * USUAL_TTL_MS)).toEqual(["missing"]);
     expect(await endOf()).toBe(100 + 2 * USUAL_TTL_MS);
+  });
+
+  test("answer the same to batches that begin on the fast path and repeat their keys", async () => {
+    const request = fc.record({
+      op: fc.constantFrom("acquire", "acquire", "extend", "extend", "release"),
+      keys: fc.constantFrom(["a"], ["a"], ["b"], ["c"], ["a", "b"]),
+      holder: fc.constantFrom("x#1", "x#1", "y#1"),
+      aheadUs: fc.nat(2),
+    });
+    const pauseMs = fc.constantFrom(0, 1, 100, USUAL_TTL_MS, USUAL_TTL_MS + 1);
+    const batches = fc.array(fc.tuple(pauseMs, fc.array(request, { minLength: 1, maxLength: 5 })));
+    const property = fc.asyncProperty(batches, async (all) => {
+      const start = await startAnew();
+      const terms = { ...start.terms, lingerMs: 3_000 };
+      known = parseMarker(await redis.get(MARKER_KEY));
+      const state = new NodeState(server, known);
+      let { nowUs } = start;
+      for (const [ms, batch] of all) {
+        clock()?.setMicros(BigInt((nowUs += 1_000 * ms)));
+        const common = { tauUs: nowUs, ttlMs: USUAL_TTL_MS, wakes: true };
+        const requests = batch.map((each): Request => ({
+          ...each,
+          ...common,
+          proposal: nowUs + each.aheadUs,
+        }));
+        expect(await votesOn(requests, terms)).toEqual(
+          requests.map((each) => state.apply(each, terms, nowUs)),
+        );
+        const keys = ["a", "b", "c"];
+        expect(decodeSnapshot(await run(INSPECT_SCRIPT, inspectCall(keys)))).toEqual(
+          state.inspect(keys, nowUs),
+        );
+      }
+    });
+    await fc.assert(property, { numRuns: extent(100, 1_000) });
   });
 
   test("take a waiting client that has its lock out of the line (Q2)", async () => {
@@ -339,7 +372,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     const name = { keys: ["lone"], holder: "v#1" };
     const acquire = async (proposal: number, tauUs = nowUs) => {
       const request: Request = { op: "acquire", ...name, proposal, tauUs, ttlMs: USUAL_TTL_MS };
-      expect(encodeRequest(request, USUAL_TTL_MS).letter).toBe("a");
+      expect(encodeRequest(request, USUAL_TTL_MS).opcodes).toBe("a2");
       return (await votesOn([request], terms))?.map(wordFor);
     };
     const release = async (proposal: number, holder = name.holder) =>
@@ -528,6 +561,17 @@ local function checked(run)
   end
 end
 local redis = {call = checked(server.call), pcall = checked(server.pcall)}
+`;
+
+/** Lua 5.4, which Dragonfly runs, does not convert the arguments of these functions to numbers. */
+const STRICT_MATH = `
+local function strict(run)
+  return function(a, b)
+    if type(a) ~= 'number' or type(b) ~= 'number' then error('attempt to compare string with number') end
+    return run(a, b)
+  end
+end
+local math = {abs = math.abs, floor = math.floor, min = strict(math.min), max = strict(math.max)}
 `;
 
 /** Waiters that can be told, and two that have gone. */

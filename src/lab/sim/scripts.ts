@@ -9,15 +9,14 @@ import type { Admission, AdmitRequest } from "../../node/node-admission.ts";
 import type { ForgetRequest, NodeTerms } from "../../node/node-state.ts";
 import {
   ADMIT,
+  BID_FIELDS,
   CALL_HEAD,
   CALL_REST,
   type Fields,
-  REQUEST,
+  LETTER,
   STATUS,
   type ValuesOf,
-  WAITING_LETTER,
 } from "../../node/opcodes.ts";
-import { NO_WINDOW } from "../../node/script-codec.ts";
 import { markerText, parseMarker } from "../../node/marker-text.ts";
 import {
   ADMIT_SCRIPT,
@@ -86,12 +85,12 @@ export function parseCall(script: Script, args: Arguments): ScriptCall {
     case "admit":
       return admitCall(read(ADMIT, fields));
     case "vote": {
-      if (fields.length === REQUEST.release.usual) {
-        const request = releaseOf(keys.slice(1, 2), fields);
+      if (fields.length === BID_FIELDS) {
+        const request = releaseOf({ keys: keys.slice(1, 2) }, fields);
         return { kind: "lone release", request };
       }
       const call = read(CALL, fields);
-      const requests = requestsOf(keys.slice(2, call.keyCount), call, fields.slice(Object.keys(CALL).length));
+      const requests = requestsOf(keys.slice(2), call, fields.slice(Object.keys(CALL).length));
       return { kind: "vote", known: call.marker, terms: termsOf(call), requests };
     }
   }
@@ -100,7 +99,7 @@ export function parseCall(script: Script, args: Arguments): ScriptCall {
 function termsOf(call: ValuesOf<typeof CALL>): NodeTerms {
   return {
     incarnation: parseMarker(call.marker)?.incarnation ?? call.marker,
-    clockWindowMs: call.windowUs === NO_WINDOW ? 0 : call.windowUs / 1_000,
+    clockWindowMs: call.windowUs / 1_000,
     leadMs: call.leadUs / 1_000,
     fenceTtlMs: call.recordTtlMs - call.ttlMs,
     lingerMs: call.lockTtlMs - call.ttlMs,
@@ -125,91 +124,51 @@ function admitCall({ windowUs, leadUs, ...said }: ValuesOf<typeof ADMIT>): Scrip
   return { kind: "admit", request, terms };
 }
 
-/** `letters` has one for every request. */
-function requestsOf(
-  keys: readonly string[],
-  { letters, ttlMs, tauUs }: Pick<ValuesOf<typeof CALL>, "letters" | "tauUs" | "ttlMs">,
-  args: Arguments,
-): Request[] {
-  let [key, at] = [0, 0];
-  const requests = Array.from(letters, (letter) => {
-    const isWaiting = letter === WAITING_LETTER;
-    const op = isWaiting ? "acquire" : OPERATIONS.get(letter.toLowerCase());
-    if (op === undefined) throw new Error(`bug: no request has the letter ${letter}`);
-    const { fields } = REQUEST[op];
-    const usual = isWaiting ? REQUEST.acquire.waiting : REQUEST[op].usual;
-    const isFull = letter !== letter.toLowerCase();
-    const said = args.slice(at, (at += isFull ? Object.keys(fields).length : usual));
-    const names = keys.slice(key, (key += isFull ? 2 * Number(said.at(-1)) : 2));
-    return requestOf(
-      op,
-      names.filter((_, index) => index % 2 === 0),
-      said,
-      { tauUs, ttlMs },
-    );
+function requestsOf(names: readonly string[], call: ValuesOf<typeof CALL>, args: Arguments): Request[] {
+  let [name, at] = [0, 0];
+  const requests = (call.opcodes.match(/..(?:.0)*/g) ?? []).map((opcodes) => {
+    const keys = names.slice(name, (name += opcodes.length)).filter((_, index) => index % 2 === 0);
+    const letter = opcodes.charAt(0).toLowerCase();
+    const shared = keys.filter((_, index) => opcodes[2 * index] !== letter);
+    const fields = args.slice(at, (at += Number(opcodes[1]))).map(String);
+    return requestOf(letter, { keys, shared: shared.length > 0 ? shared : undefined }, fields, call);
   });
-  if (key !== keys.length || at !== args.length)
-    throw new Error(`bug: ${requests.length} requests leave keys or fields of their call unread`);
+  if (at !== args.length)
+    throw new Error(`bug: ${requests.length} requests leave fields of their call unread`);
   return requests;
 }
 
-/** By letter. */
-const OPERATIONS = new Map(
-  (Object.keys(REQUEST) as (keyof typeof REQUEST)[]).map((op) => [REQUEST[op].letter as string, op]),
-);
+type Keys = Pick<ReleaseRequest, "keys" | "shared">;
 
-/** What the requests of a call have in common. */
-type Usual = Pick<ValuesOf<typeof CALL>, "tauUs" | "ttlMs">;
-
-function requestOf(
-  op: keyof typeof REQUEST,
-  keys: readonly string[],
-  args: Arguments,
-  usual: Usual,
-): Request {
-  switch (op) {
-    case "acquire":
-      return acquireOf(keys, args, usual);
-    case "extend": {
-      const { holder, ttlMs, shared } = read(REQUEST.extend.fields, args);
-      const { tauUs } = usual;
-      return { op, keys, holder, tauUs, ttlMs: ttlMs || usual.ttlMs, shared: maskedOf(keys, shared) };
-    }
-    case "release":
-      return releaseOf(keys, args);
-    case "leave":
-      return { op, keys, waiter: read(REQUEST.leave.fields, args).waiter };
-    case "stay": {
-      const { waiter, sinceUs } = read(REQUEST.stay.fields, args);
-      return { op, keys, waiter, sinceUs: Number.isNaN(sinceUs) ? undefined : sinceUs };
-    }
+function requestOf(letter: string, of: Keys, fields: string[], call: ValuesOf<typeof CALL>): Request {
+  const [name = "", time] = fields;
+  switch (letter) {
+    case LETTER.acquire:
+      return acquireOf(of, fields, call);
+    case LETTER.extend:
+      return { op: "extend", ...of, holder: name, tauUs: call.tauUs, ttlMs: Number(time ?? call.ttlMs) };
+    case LETTER.release:
+      return releaseOf(of, fields);
+    case LETTER.leave:
+      return { op: "leave", keys: of.keys, waiter: name };
+    case LETTER.stay:
+      return { op: "stay", keys: of.keys, waiter: name, sinceUs: time ? Number(time) : undefined };
+    default:
+      throw new Error(`bug: no request has the letter ${letter}`);
   }
 }
 
-function acquireOf(keys: readonly string[], args: Arguments, usual: Usual): Request {
-  const said = read(REQUEST.acquire.fields, args);
-  const { holder, proposal, ttlMs, waiter, sinceUs, leavesOthers, from, shared } = said;
-  const bid = { keys, holder, proposal, tauUs: usual.tauUs, ttlMs: ttlMs || usual.ttlMs };
-  if (from !== "") return { op: "exchange", ...bid, from };
-  const isWaiting = waiter !== "";
-  return {
-    op: "acquire",
-    ...bid,
-    waiter: isWaiting ? { id: waiter, sinceUs, leavesOthers } : undefined,
-    isTopUp: !isWaiting && sinceUs === 0,
-    shared: maskedOf(keys, shared),
-  };
+function acquireOf({ keys, shared }: Keys, fields: string[], call: ValuesOf<typeof CALL>): Request {
+  const [holder = "", proposal, id, since, ttl, leavesOthers, from] = fields;
+  const ttlMs = Number(ttl || call.ttlMs);
+  const bid = { keys, holder, proposal: Number(proposal), tauUs: call.tauUs, ttlMs };
+  if (from !== undefined) return { op: "exchange", ...bid, from };
+  const waiter = id ? { id, sinceUs: Number(since), leavesOthers: leavesOthers === "1" } : undefined;
+  return { op: "acquire", ...bid, waiter, isTopUp: !id && since === "0", shared };
 }
 
-function releaseOf(keys: readonly string[], args: Arguments): ReleaseRequest {
-  const { holder, proposal, wakes, shared } = read(REQUEST.release.fields, args);
-  const isUsual = args.length === REQUEST.release.usual;
-  return { op: "release", keys, holder, proposal, wakes: isUsual || wakes, shared: maskedOf(keys, shared) };
-}
-
-/** The keys that a request shares, by its mask. */
-function maskedOf(keys: readonly string[], mask: string): readonly string[] | undefined {
-  return mask === "" ? undefined : keys.filter((_, index) => mask[index] === "1");
+function releaseOf(of: Keys, [holder, proposal, isQuiet]: Arguments): ReleaseRequest {
+  return { op: "release", ...of, holder: String(holder), proposal: Number(proposal), wakes: !isQuiet };
 }
 
 /** A reply of VOTE. `marker`: the text of the node's marker, where the client is admitted and does not know it. */
@@ -244,8 +203,8 @@ function wordsOf(vote: Vote): readonly [status: string, detail?: unknown] {
 }
 
 function grantOf({ woke, owesTombstone }: Granted): string {
-  if (owesTombstone === true) return woke === true ? STATUS.owingAndTold : STATUS.owing;
-  return woke === true ? STATUS.grantedAndTold : STATUS.granted;
+  if (owesTombstone === true) return woke === true ? STATUS.owingNotified : STATUS.owing;
+  return woke === true ? STATUS.notified : STATUS.granted;
 }
 
 export function admissionReply(admission: Admission): unknown {

@@ -1,70 +1,60 @@
-local function acquire()
-  local refusal = refused()
-  if refusal then return refusal end
-  local tau, v, proposal = ARGV[CALL.tauUs], ARGV[a + ACQUIRE.holder], ARGV[a + ACQUIRE.proposal]
-  local ttl, from = field(ACQUIRE.ttlMs) or ARGV[CALL.ttlMs], field(ACQUIRE.from)
-  local waiter, since = field(ACQUIRE.waiter), field(ACQUIRE.sinceUs)
-  local p, c, mine, same, held, holder = proposal + 0, floor + 0, 0, true, nil, nil -- N4
-  for i = k, last, 2 do
-    local lock, fence, ends = holder_of(i), record_of(i + 1)
-    if not fence then return fault('the fence key ' .. KEYS[i + 1] .. ' holds something else') end
-    if is_shared(i) then
-      local is_granted
-      lock, fence, is_granted = readers.found(i, v, p, since or tau, waiter)
-      if not fence then return fault('the key of the readers of ' .. KEYS[i] .. ' holds something else') end
-      if not is_granted then same = false end
-    else
-      if not lock and value(i) and ends * 1000 > c then c = ends * 1000 end
-      if fence ~= p then same = false end
+-- ACQUIRE and EXCHANGE (N3 to N9, X1): grants all keys or none.
+-- Returns  granted · held, {key, holder, remaining ms, fence, rank in the queue or -1} · stale, fence · clock · error, message
+local existed, usual_ttl, usual_lock_ttl, usual_record_ttl = {}, ARGV[CALL.ttlMs], ARGV[CALL.lockTtlMs], ARGV[CALL.recordTtlMs]
+function module(v, proposal, waiter, since, ttl, leaves_others, from)
+  if waiter then waiter, since, ttl = waiter ~= '' and waiter, since ~= '' and since, ttl ~= '' and ttl end
+  local p, c, is_mine, is_repeat, held, holder = proposal + 0, floor, false, true, nil, nil
+  for i = first, last, 2 do
+    local fence, lock, ends = fence_of(i), false, nil
+    if not fence then return STATUS.error, 'the fence key ' .. keys[i + 1] .. ' holds something else' end
+    local was_granted = fence == p
+    if shared[i] then
+      lock, fence, was_granted = readers.view(i, v, p, since or ARGV[CALL.tauUs], waiter)
+      if not fence then return STATUS.error, 'the key of the readers of ' .. keys[i] .. ' holds something else' end
+    elseif values[i] then
+      lock, ends = holder_of(i)
+      if not lock then fence = math.max(fence, ends * 1000) end
     end
-    if fence > c then c = fence end
-    if lock == v then mine = mine + 1
+    if fence > c then c = fence end -- N4
+    is_repeat = is_repeat and was_granted and lock == v
+    if lock == v then is_mine = true
     elseif lock and lock ~= from and lock ~= waiter and not held then held, holder = i, lock end -- X1, J7
   end
-  if mine > 0 then -- N5
-    if same and not held and mine * 2 == last - k + 2 then return STATUS.granted end
-    details[#details + 1] = c
-    return STATUS.stale
-  end
+  if is_repeat then return STATUS.granted end -- N5
+  if is_mine then return STATUS.stale, c end
   if held then -- N6
-    local ahead = -1
-    if waiter then
-      ahead = join(held, waiter, since)
-      if field(ACQUIRE.leavesOthers) == '1' then for i = k, last, 2 do if i ~= held then leave_line(i, waiter) end end end
-    end
-    local _, ends, recorded = record_of(held + 1)
-    local remaining = recorded == holder and ends - now_ms or redis.call('PTTL', KEYS[held])
-    details[#details + 1] = {math.floor((held - k) / 2), holder, remaining, c, ahead}
-    return STATUS.held
+    local rank = waiter and use('queue').join(held, waiter, since, leaves_others) or -1
+    local _, ends = holder_of(held)
+    local remaining = ends and ends - now_ms or redis.call('PTTL', keys[held])
+    return STATUS.held, {math.floor((held - first) / 2), holder, remaining, c, rank}
   end
-  if p <= c then -- N7
-    details[#details + 1] = c
-    return STATUS.stale
+  if p <= c then return STATUS.stale, c end -- N7
+  if not is_in_window or p > proposal_max then return STATUS.clock end -- N8
+
+  local ends, lock_ttl, record_ttl = usual_end, usual_lock_ttl, usual_record_ttl
+  if ttl then
+    ends = string.format(' %.0f ', now_ms + ttl)
+    lock_ttl, record_ttl = whole(lock_ttl - usual_ttl + ttl), whole(record_ttl - usual_ttl + ttl)
   end
-  if not is_in_time or p > now + lead then return STATUS.clock end -- N8
-  -- N9. Only a new key can be refused, since it may be of another type: nothing that was there has changed by then.
-  local record, is_new = proposal .. ' ' .. ends_in(ttl) .. ' ' .. v, {}
-  for i = k, last + 1 do is_new[i] = not value(i) end
-  local function write(first, text, kept, new)
-    for i = first, last + 1, 2 do
-      local wrong = is_new[i] == new and (new or not is_shared(i - first + k)) and set(i, text, kept)
-      if wrong then return wrong end
-    end
+  local record, failure = proposal .. ends .. v, readers and readers.each(readers.open)
+  -- N9. New keys first: only these can be of another type, and then no existing key has changed yet.
+  for i = first, last, 2 do
+    existed[i], existed[i + 1] = values[i], values[i + 1]
+    if not values[i] then failure = failure or set(i, v, lock_ttl) end
+    if not values[i + 1] then failure = failure or set(i + 1, record, record_ttl) end
   end
-  local function each_shared(act)
-    for i = k, last, 2 do
-      local wrong = is_shared(i) and act(i, v, p, ttl)
-      if wrong then return wrong end
+  for i = first, last, 2 do
+    if not shared[i] then
+      if existed[i + 1] then failure = failure or set(i + 1, record, record_ttl) end
+      if existed[i] then failure = failure or set(i, v, lock_ttl) end
     end
   end
-  local lock_ttl, record_ttl = ttl + linger, fence_ttl + ttl
-  local wrong = mask and each_shared(readers.open) or write(k, v, lock_ttl, true) or write(k + 1, record, record_ttl, true)
-    or write(k + 1, record, record_ttl, false) or write(k, v, lock_ttl, false) or mask and each_shared(readers.let_in)
-  if wrong then -- all or nothing
-    for i = k, last, 2 do if is_new[i] and changed[KEYS[i]] then changed[KEYS[i]], gone[KEYS[i]] = false, true end end
-    return fault(wrong)
+  failure = failure or readers and readers.each(readers.add, v, p, ttl or usual_ttl)
+  if failure then -- The fences stay, which is safe.
+    for i = first, last, 2 do if not existed[i] and values[i] then values[i], freed[#freed + 1] = false, keys[i] end end
+    return STATUS.error, failure
   end
-  if waiter then for i = k, last, 2 do redis.pcall('ZREM', line_of(i), waiter) end end -- Q2
-  note_ttl(ttl)
+  if waiter and values[2] then use('queue').remove(waiter) end -- Q2
+  if ttl or not is_ttl_noted then use('marker').note_ttl(ttl or usual_ttl) end -- N3
   return STATUS.granted
 end

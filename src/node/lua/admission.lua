@@ -1,39 +1,10 @@
--- N1 and N2, decided once per call: nothing else runs meanwhile. A marker that the client does not know is sent back.
-
--- include memory.lua
-local inc = string.match(ARGV[CALL.marker], '^[^|]*|[^|]*|([^|]*)') or ARGV[CALL.marker]
-local replid, marker_inc, history, since, declared, floor, noted_ttl = string.match(
-  marker_text or '', '^' .. MARKER_VERSION .. '|([^|]*)|([^|]*)|([^|]*)|(%d+)|([^|]*)|(%d+)|(%d+)|')
-local function write_field(field, text)
-  local fields = fields_of(marker_text)
-  fields[field] = text
-  local written = table.concat(fields, '|')
-  if redis.pcall('SET', KEYS[1], written).ok then marker_text = written end
-end
-local function compare_memory()
-  if marker_inc ~= inc then return false end
-  if is_known or is_proven then return true end
-  local replication = redis.call('INFO', 'replication')
-  if string.find(replication, replid, 1, true) then return true end
-  local server = redis.call('INFO', 'server')
-  if not is_same_memory(inc, history, server, replication, history_of(server)) then return false end
-  write_field(MARKER.replicationId, string.match(replication, REPLICATION_ID_PREFIX .. '%x+'))
-  return true
-end
-local function refused()
-  if is_admitted == nil then is_admitted = compare_memory() end
-  if not is_admitted then return STATUS.unadmitted end
-  local silence = ARGV[CALL.silenceUs] + 0
-  if silence > 0 and now < since + silence and declared ~= 'init' then
-    details[#details + 1] = since + silence
-    return STATUS.quarantined
+-- N1 to N4 for a marker that the client knows: the call has all that parsing it would give (`knownNode`).
+-- Otherwise is_admitted stays nil, and marker.lua decides.
+local is_admitted, floor, votes_from, is_ttl_noted, usual_end
+if opcodes == PLAIN_ACQUIRE or match(opcodes, LOCKING_OPS) then
+  usual_end = string.format(' %.0f ', now_ms + args[CALL.ttlMs])
+  if values[1] == args[CALL.marker] and (now <= args[CALL.provenUntilUs] + 0 -- G11, G1
+    or string.find(redis.call('INFO', 'replication'), string.sub(values[1], REPLID_FROM, REPLID_TO), 1, true)) then
+    is_admitted, floor, votes_from, is_ttl_noted = true, args[CALL.floor] + 0, args[CALL.votesFromUs] + 0, true
   end
-end
-
--- N3. Written after the locks, since Redis refuses for memory only the first write of a script: an extension succeeds where no memory is left.
-local function note_ttl(ttl)
-  ttl = math.min(ttl, QUARANTINE_TTL_MS_MAX)
-  if ttl <= noted_ttl + 0 then return end
-  noted_ttl = ttl
-  write_field(MARKER.ttlMs, whole(ttl))
 end

@@ -1,12 +1,15 @@
--- KEYS: marker. ARGV: ADMIT (see opcodes.ts).
--- Reply: now µs, then A and the marker · U other incarnation · C clock · V and the marker of another version.
+-- ADMIT continues the node's incarnation (A1) or begins a new one (A2). node-admission.ts has the same rules.
+--
+-- KEYS   marker
+-- ARGV   ADMIT (opcodes.ts)
+-- Reply  {now in µs, STATUS, marker}: admitted · otherVersion; without the marker: unadmitted · clock
 
--- include memory.lua
+-- include incarnation.lua
 -- include now.lua
 -- include effects.lua
 local inc, window, lead, declared, resets = ARGV[ADMIT.incarnation], ARGV[ADMIT.windowUs] + 0, now + ARGV[ADMIT.leadUs], ARGV[ADMIT.declared], ARGV[ADMIT.resetsFloor] == '1'
-local is_told, server, replication = ARGV[ADMIT.isTold] == '1', nil, nil
-if is_told then server, replication = 'run_id:' .. string.sub(inc, 1, 40), 'role:master master_replid:' .. string.sub(inc, 42)
+local skips_info, server, replication = ARGV[ADMIT.skipsInfo] == '1', nil, nil
+if skips_info then server, replication = 'run_id:' .. string.sub(inc, 1, 40), 'role:master master_replid:' .. string.sub(inc, 42)
 else server, replication = redis.call('INFO', 'server'), redis.call('INFO', 'replication') end
 local replid = string.match(replication, 'master_replid:(%x+)')
 if (string.match(server, 'run_id:(%x+)') or '') .. ':' .. replid ~= inc or not string.find(replication, 'role:master', 1, true) then return {now, STATUS.unadmitted} end
@@ -16,11 +19,11 @@ local m = fields_of(text)
 if text and m[MARKER.version] ~= MARKER_VERSION and string.find(text, '^%d+|' .. REPLICATION_ID_PREFIX) then return {now, STATUS.otherVersion, text} end
 local function number(field) return tonumber(m[field]) or 0 end
 local function whole(x) return string.format('%.0f', x) end
-local evicted = is_told and ARGV[ADMIT.evictedKeys] + 0 or tonumber(string.match(redis.call('INFO', 'stats'), 'evicted_keys:(%d+)')) or 0
+local evicted = skips_info and ARGV[ADMIT.evictedKeys] + 0 or tonumber(string.match(redis.call('INFO', 'stats'), 'evicted_keys:(%d+)')) or 0
 local history = ARGV[ADMIT.history] ~= '' and ARGV[ADMIT.history] or history_of(server)
 local since, floor, evicted_then = number(MARKER.sinceUs), number(MARKER.floor), number(MARKER.evictedKeys)
 local is_same = #m == MARKER.count and string.sub(m[MARKER.incarnation], 1, 40) == string.sub(inc, 1, 40)
-  and (m[MARKER.replicationId] == REPLICATION_ID_PREFIX .. replid or is_same_memory(m[MARKER.incarnation], m[MARKER.history], server, replication, history))
+  and (m[MARKER.replicationId] == REPLICATION_ID_PREFIX .. replid or is_same_incarnation(m[MARKER.incarnation], m[MARKER.history], server, replication, history))
   and since >= ARGV[ADMIT.notBeforeUs] + 0 and (ARGV[ADMIT.staleAfterUs] + 0 == 0 or now - number(MARKER.contactUs) <= ARGV[ADMIT.staleAfterUs] + 0)
   and (ARGV[ADMIT.allowEviction] == '1' or evicted <= evicted_then)
 if is_same then -- A1

@@ -1,5 +1,8 @@
--- N11: deletes the records of free keys whose fence the floor covers, and raises the floor if it has to. KEYS: marker, then lock and fence for each key. ARGV: a time
--- to which the floor may rise, unless the clock of the node is behind it. Reply: the number of records deleted.
+-- FORGET deletes the records of free keys, and raises the floor to cover their fences (N11).
+--
+-- KEYS   marker; lock and fence of every key
+-- ARGV   the time in µs to which the floor may rise
+-- Reply  the number of records deleted
 
 -- include fields.lua
 -- include now.lua
@@ -8,7 +11,7 @@ local found = redis.call('MGET', unpack(KEYS))
 local marker = fields_of(found[1])
 if #marker ~= MARKER.count or marker[MARKER.version] ~= MARKER_VERSION then return 0 end
 local floor = marker[MARKER.floor] + 0
-local risen, has_risen, spent = math.max(floor, math.min(ARGV[1], now)), false, {}
+local risen, has_risen, spent = math.max(floor, math.min(ARGV[1] + 0, now)), false, {}
 for i = 2, #KEYS, 2 do
   local fence, rest = string.match(found[i + 1] or '', '^(%d+)(.*)$')
   fence = (fence or 0) + 0
@@ -18,7 +21,7 @@ for i = 2, #KEYS, 2 do
   end
 end
 if #spent == 0 then return 0 end
--- First, since Redis refuses for memory only the first write of a script: otherwise a full server would keep what fills it.
+-- DEL comes first, so that this works at maxmemory.
 local deleted = redis.call('DEL', unpack(spent))
 if has_risen then
   marker[MARKER.floor] = string.format('%.0f', risen)

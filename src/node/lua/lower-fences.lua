@@ -1,10 +1,13 @@
--- Lowers fences that are further ahead of the clock than B to B. KEYS: fence keys. ARGV: B µs. Reply: their number.
+-- LOWER_FENCES caps fences at now + B, and keeps the rest of each record (N10).
+--
+-- KEYS   fence keys
+-- ARGV   B in µs
+-- Reply  the number of fences lowered
 
 -- include now.lua
 -- include effects.lua
 local most, lowered = now + ARGV[1], 0
 for i, text in ipairs(redis.call('MGET', unpack(KEYS))) do
-  -- The record goes on to name the lock that somebody may have (N10).
   local fence, lock = string.match(text or '', '^(%d+)(.*)$')
   if fence and (lock == '' or string.find(lock, '^ %d+ ')) and fence + 0 > most then
     local ttl = redis.call('PTTL', KEYS[i])

@@ -1,33 +1,30 @@
--- R1, R2
-local function raise(i, tombstone)
-  local text, ttl = tombstone, fence_ttl
-  local _, ends, holder = record_of(i + 1)
-  if holder and holder == value(i) then
-    text = tombstone .. ' ' .. ends_in(ends - now_ms) .. ' ' .. holder
-    ttl = math.max(fence_ttl + math.max(0, ends - now_ms), redis.call('PTTL', KEYS[i])) -- N10
-  end
-  if not set(i + 1, text, ttl) then return true end
-  make_room()
-  return not set(i + 1, text, ttl)
-end
-local function release()
-  local v, p, wakes = ARGV[a + RELEASE.holder], ARGV[a + RELEASE.proposal] + 0, field(RELEASE.wakes) ~= '0'
-  local woke, tombstone = false, math.min(p, now + lead)
-  local owes = tombstone < p
-  for i = k, last, 2 do -- R1
-    local was_writer = value(i) == v
-    if was_writer then changed[KEYS[i]], gone[KEYS[i]] = false, true end
-    if (was_writer or mask and readers.let_out(i, v)) and wakes and does_anybody_wait and not holder_of(i) then
-      local is_told, writer = wake(KEYS[i], line_of(i))
-      if is_told then woke = true end
+-- RELEASE (R1, R2): deletes the holder's locks, and raises the fences so that a late acquire is refused.
+-- Returns  granted · notified · owing · owingNotified
+function module(v, proposal, is_quiet)
+  local tombstone, owes, notified = proposal + 0, false, false
+  if tombstone > proposal_max then tombstone, owes = proposal_max, true end
+  for i = first, last, 2 do -- R1
+    local was_writer = values[i] == v
+    if was_writer then values[i], freed[#freed + 1] = false, keys[i] end
+    if (was_writer or shared[i] and readers.remove(i, v)) and values[2] and not is_quiet and not holder_of(i) then
+      local is_heard, writer = use('queue').wake(i)
+      notified = notified or is_heard
       if writer and not was_writer and string.sub(writer, -1) == KEEPABLE then set(i, writer, KEPT_FOR_WRITER_MS) end -- J7
     end
   end
-  for i = k, last, 2 do -- R2
-    local fence = record_of(i + 1)
-    if not fence or fence < tombstone and not raise(i, whole(tombstone)) then owes = true end
-    if is_shared(i) and not readers.note_over(i, v, tombstone) then owes = true end
+  for i = first, last, 2 do -- R2
+    local fence = string.sub(values[i + 1] or '', 1, FENCE_DIGITS) == proposal and tombstone or fence_of(i)
+    if not fence then owes = true
+    elseif fence < tombstone then
+      local record, ttl, _, ends = whole(tombstone), ARGV[CALL.recordTtlMs] - ARGV[CALL.ttlMs], holder_of(i)
+      if ends then -- N10: the record keeps naming another holder's lock, and outlives it.
+        record = record .. ' ' .. whole(ends) .. ' ' .. values[i]
+        ttl = math.max(ttl + math.max(0, ends - now_ms), redis.call('PTTL', keys[i]))
+      end
+      if set(i + 1, record, whole(ttl)) then owes = true end
+    end
+    if shared[i] and not readers.note_released(i, v, tombstone) then owes = true end
   end
-  if owes then return woke and STATUS.owingAndTold or STATUS.owing end
-  return woke and STATUS.grantedAndTold or STATUS.granted
+  if owes then return notified and STATUS.owingNotified or STATUS.owing end
+  return notified and STATUS.notified or STATUS.granted
 end

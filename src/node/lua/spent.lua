@@ -1,8 +1,11 @@
--- N11: the queue of keys that were released lately. KEYS: the queue. ARGV: names of keys released now, as one text, or nothing; how long names stay, in µs.
--- Reply: when the oldest names came, in µs, and these names, which leave the queue; or nothing, if they are younger.
+-- SPENT queues the names of released keys, and returns the oldest entry once it is due (N11).
+--
+-- KEYS   spent
+-- ARGV   the new names as one text, or empty; the age in µs at which an entry is due
+-- Reply  {time of the entry in µs, its names}, or {}
 
 -- include now.lua
--- First, since Redis refuses for memory only the first write of a script.
+-- ZPOPMIN comes first, so that this works at maxmemory.
 local names, at = unpack(redis.call('ZPOPMIN', KEYS[1]))
 if ARGV[1] ~= '' then redis.call('ZADD', KEYS[1], string.format('%.0f', now), ARGV[1]) end
 local is_due = names and (at + ARGV[2] <= now or redis.call('ZCARD', KEYS[1]) >= SPENT_MAX)

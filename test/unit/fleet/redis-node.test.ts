@@ -2,12 +2,12 @@
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { type Connection, ConnectionEndedError } from "../../../src/redis/connection.ts";
+import { RedisNode } from "../../../src/fleet/redis-node.ts";
 import type { ServerInfo } from "../../../src/fleet/server-info.ts";
 import type { Marker, Vote } from "../../../src/node/lock-node.ts";
-import { RedisNode } from "../../../src/fleet/redis-node.ts";
 import { CALL_HEAD, CALL_REST } from "../../../src/node/opcodes.ts";
-import { argumentsOf } from "../../../src/node/script-codec.ts";
+import { argumentsOf } from "../../../src/node/wire.ts";
+import { type Connection, ConnectionEndedError } from "../../../src/redis/connection.ts";
 import { admissionOf } from "../support/admission.ts";
 
 function nodeOver(

@@ -2,8 +2,9 @@
 import { expect, test } from "vitest";
 
 import { decodeSnapshot } from "../../../src/node/replies.ts";
-import { argumentsOf, inspectCall } from "../../../src/node/script-codec.ts";
+import { inspectCall } from "../../../src/node/script-codec.ts";
 import { INSPECT_SCRIPT } from "../../../src/node/scripts.ts";
+import { argumentsOf } from "../../../src/node/wire.ts";
 import { client, reasonOf, TTL_MS, type World, world } from "../support/sim-world.ts";
 
 const MINUTE_MS = 60_000;

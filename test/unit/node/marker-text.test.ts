@@ -44,21 +44,21 @@ test("the marker of another version is told by its version, and nothing else of 
   expect(parseMarker(later)).toBeUndefined();
 });
 
-describe("the short way of the scripts is open", () => {
-  const TERMS = { silenceMs: 2_000, leadMs: 100, usualTtlMs: 1_000 };
+describe("a call carries", () => {
+  const TERMS = { silenceMs: 2_000, usualTtlMs: 1_000 };
 
-  test("N3: only where the usual ttl is noted", () => {
+  test("N3: the marker only if it notes the usual ttl", () => {
     expect(knownNode(MARKER, TERMS).marker).toBe(markerText(MARKER));
     expect(knownNode(MARKER, { ...TERMS, usualTtlMs: 1_001 }).marker).toBe(MARKER.incarnation);
   });
 
-  test("N2: only to proposals that prove the memory to be old enough, since none is ahead of the node by more than B", () => {
-    expect(knownNode(MARKER, TERMS).leastProposal).toBe(5_000_000 + 2_000_000 + 100_000);
-    expect(knownNode(MARKER, { ...TERMS, silenceMs: 0 }).leastProposal).toBe(MARKER.floor);
-    expect(knownNode({ ...MARKER, declared: "init" }, TERMS).leastProposal).toBe(MARKER.floor);
+  test("N2: the end of the quarantine", () => {
+    expect(knownNode(MARKER, TERMS).votesFromUs).toBe(5_000_000 + 2_000_000);
+    expect(knownNode(MARKER, { ...TERMS, silenceMs: 0 }).votesFromUs).toBe(0);
+    expect(knownNode({ ...MARKER, declared: "init" }, TERMS).votesFromUs).toBe(0);
   });
 
-  test("N4: only to proposals above the floor", () => {
-    expect(knownNode({ ...MARKER, floor: 9_000_000 }, TERMS).leastProposal).toBe(9_000_000);
+  test("N4: the floor", () => {
+    expect(knownNode({ ...MARKER, floor: 9_000_000 }, TERMS).floor).toBe(9_000_000);
   });
 });

@@ -1,8 +1,9 @@
 /** Replies of another shape than the scripts give are nobody's vote. */
 import { expect, test } from "vitest";
 
-import { decodeVotes, encodeRequest } from "../../../src/node/script-codec.ts";
+import { decodeVotes } from "../../../src/node/replies.ts";
 import { decodeSnapshot } from "../../../src/node/replies.ts";
+import { encodeRequest } from "../../../src/node/script-codec.ts";
 
 test("a reply has one vote for every request", () => {
   expect(decodeVotes([5, "GG", ""], 2)?.votes).toEqual([

@@ -1,7 +1,8 @@
--- G1: whether the server still has the memory that a marker names. Read only where the marker has another replication id.
+-- G1: whether an incarnation survived a change of the server's replication id.
 
--- What made the server a replica or a master, and the resets of these counts; empty where they are not known. A cluster promotes by elections, in which the
--- replica asks for votes, or by command. Redis 6.2 counts all CONFIG commands as one, and all CLUSTER commands, but a reset leaves its count of messages alone.
+-- Counts of the commands that change the server's role, and of resets of these counts; empty if unknown.
+-- In a cluster, also the elections. Redis 6.2 counts all CONFIG subcommands as one, and all CLUSTER subcommands,
+-- but a reset leaves its count of election messages alone.
 local function history_of(server)
   local is_cluster = string.find(server, '_mode:cluster', 1, true)
   if not is_cluster and not string.find(server, '_mode:standalone', 1, true) then return '' end
@@ -18,7 +19,7 @@ local function history_of(server)
   end
   return table.concat(calls, '/')
 end
-local function is_same_memory(inc, history, server, replication, history_now)
+local function is_same_incarnation(inc, history, server, replication, history_now)
   return string.sub(inc, 1, 40) == string.match(server, 'run_id:(%x+)')
     and string.find(replication, 'role:master', 1, true)
     and string.find(replication, 'master_replid2:' .. NO_REPLID, 1, true)
