@@ -30,9 +30,9 @@ export class OwnAbort extends AsyncResource {
 }
 
 /** Passes a user function's exception or rejection to `failed`: an unhandled rejection would end the process. */
-export function callHeeded<T>(call: () => T, failed: (error: unknown) => void): T | undefined {
+export function callGuarded<T>(call: () => T, failed: (error: unknown) => void): T | undefined {
   try {
-    return heeded(call(), failed);
+    return syncResult(call(), failed);
   } catch (error) {
     failed(error);
     return undefined;
@@ -40,7 +40,7 @@ export function callHeeded<T>(call: () => T, failed: (error: unknown) => void): 
 }
 
 /** Returns a synchronous value. For a promise, returns undefined and passes its rejection to `failed`. */
-export function heeded<T>(value: T, failed: (error: unknown) => void = () => {}): T | undefined {
+export function syncResult<T>(value: T, failed: (error: unknown) => void = () => {}): T | undefined {
   if (!isThenable(value)) return value;
   void Promise.resolve(value).catch(failed);
   return undefined;

@@ -159,7 +159,7 @@ const WAYS_OUT =
   "using(key, { within: lease }, body) continues under that lease; with reentrant: true, a using continues under the lease of the using around it";
 
 const HELD_AROUND = `
-  A using around this call, by the async context, holds the lock: if that using waits for this call, the two are deadlocked.
+  A using around this call holds the lock: if it waits for this call, the two are deadlocked.
   A call that belongs to it can share its lease: ${WAYS_OUT}.`;
 
 /** A nested call (`within` or `reentrant`) needs keys that the outer lease holds only in part, or `computeOnce` waits for itself. */
@@ -323,9 +323,9 @@ export class LeaseLostError extends HoldfastError {
 const LOSSES: Record<LossCause, string> = {
   expired: "lost: its validity ends and it was not extended in time",
   gone: "lost: a quorum of nodes no longer holds it",
-  "max-hold": "lost: maxHoldMs is used up",
+  "max-hold": "lost: it was held for maxHoldMs",
   closed: "lost: the locker is closing, and no longer extends it",
-  released: "is over: its holder has released or detached it",
+  released: "has ended: its holder released or detached it",
 };
 
 /** The configuration cannot work, such as a value of the wrong type or one server listed twice. */
@@ -362,7 +362,9 @@ export class LockerClosedError extends HoldfastError {
   readonly help: string = helpOn(this.code);
 
   constructor() {
-    super(withCode("LOCKER_CLOSED", "the locker is closed"));
+    super(
+      withCode("LOCKER_CLOSED", "the locker is closed: create a new one, or close it after its last call"),
+    );
   }
 }
 

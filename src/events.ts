@@ -1,7 +1,7 @@
 /** Events, the only source of metrics, spans and logs. */
 import { channel } from "node:diagnostics_channel";
 
-import { callHeeded, outside, warn } from "./callbacks.ts";
+import { callGuarded, outside, warn } from "./callbacks.ts";
 import type { LossCause, NodeReport } from "./errors.ts";
 import { textOf } from "./text.ts";
 
@@ -124,7 +124,7 @@ export class Events {
 
   #send(event: HoldfastEvent): void {
     this.#channel.publish(event);
-    for (const observe of this.#observers) callHeeded(() => observe(event), this.#warn);
+    for (const observe of this.#observers) callGuarded(() => observe(event), this.#warn);
   }
 
   readonly #warn = (error: unknown): void => {

@@ -103,7 +103,7 @@ function latency({ latencyMs }: Answer): string {
 export function doesRedisRun(details: readonly string[]): string {
   const refused = details.filter((detail) => detail.includes("ECONNREFUSED")).length;
   if (refused === 0) return "";
-  return refused === 1 ? "Does Redis run at that address?" : "Does Redis run at those addresses?";
+  return refused === 1 ? "Is Redis running at that address?" : "Is Redis running at those addresses?";
 }
 
 export const QUARANTINE_ADVICE: string =

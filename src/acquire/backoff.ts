@@ -1,5 +1,5 @@
 /** Delays between attempts; pure. After a split vote the delay has full jitter, so that the same contenders do not meet again. */
-import { heeded } from "../callbacks.ts";
+import { syncResult } from "../callbacks.ts";
 import { OptionRangeError } from "../errors.ts";
 import type { Denial } from "../protocol/contract.ts";
 import type { RetryFunction, RetryState } from "../options/retry-strategies.ts";
@@ -134,7 +134,7 @@ function chosenMs(
 ): number | undefined {
   if (retry === undefined) return ownMs;
   const delay = retry({ failures, why, chance });
-  heeded(delay); // The promise of an async function is refused below, and its rejection must not end the process.
+  syncResult(delay); // The promise of an async function is refused below, and its rejection must not end the process.
   if (delay !== undefined && !(delay >= 0))
     throw new OptionRangeError("retry", "give delays of at least 0 ms", delay);
   return delay;

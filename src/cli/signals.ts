@@ -1,6 +1,6 @@
-/** Signal handling for `run` and `lead`. locker/decisions.ts recognises duplicates of one stop request. */
+/** Signal handling for `run` and `lead`. locker/stop-requests.ts recognises duplicates of one stop request. */
 import { codeOfSignal, ENDING } from "../lab/usage.ts";
-import { Decisions } from "../locker/decisions.ts";
+import { StopRequests } from "../locker/stop-requests.ts";
 
 const FORWARDED: readonly NodeJS.Signals[] = [...ENDING, "SIGUSR1"];
 /** These ask a program to stop. The meaning of other signals is up to the command. */
@@ -16,7 +16,7 @@ export function isStop(signal: NodeJS.Signals): boolean {
 export class Signals {
   handler: (signal: NodeJS.Signals) => void;
   /** Duplicates are dropped per signal, since the command may ignore one signal and obey another. */
-  readonly #decisions = new Map(FORWARDED.map((signal) => [signal, new Decisions()]));
+  readonly #decisions = new Map(FORWARDED.map((signal) => [signal, new StopRequests()]));
   readonly #listener = (signal: NodeJS.Signals): void => {
     if (!isStop(signal) || this.#decisions.get(signal)?.isNew(signal) === true) this.handler(signal);
   };

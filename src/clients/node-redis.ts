@@ -1,5 +1,5 @@
 /** `holdfast/node-redis`. Each connection is a duplicate of the user's client that never queues or reconnects. */
-import { heeded } from "../callbacks.ts";
+import { syncResult } from "../callbacks.ts";
 import { ConfigError } from "../errors.ts";
 import { messageOf } from "../text.ts";
 import type { ClientAdapter, ClientSession } from "../redis/connection.ts";
@@ -97,7 +97,7 @@ export function nodeRedisCluster(
   return rootNodes.map((root) => {
     const socket = { ...defaults?.socket, ...root.socket };
     const client = createClient({ ...defaults, ...root, keyPrefix, socket });
-    heeded(client);
+    syncResult(client);
     checkClient(client);
     return adapterTo(client, {}, (named) => mapped(named, nodeAddressMap, "nodeAddressMap"));
   });
@@ -136,7 +136,7 @@ function adapterTo(
           reconnectStrategy: false,
         },
       });
-      heeded(session);
+      syncResult(session);
       session.on("error", (error) => ended(messageOf(error)));
       session.on("end", () => ended("the connection ended"));
       // A client destroyed while connecting would keep its socket.

@@ -160,7 +160,7 @@ async function bindToConnection(session: GlideSession, { credentials }: GlideCon
   );
   if (acceptsAnyPassword)
     throw new Error(
-      `the user ${shown(username)} needs a password on the server, or GLIDE cannot be kept from connecting again`,
+      `the user ${shown(username)} needs a password on the server, or GLIDE could reconnect unnoticed`,
     );
 }
 

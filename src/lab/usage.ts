@@ -2,7 +2,7 @@
 import { constants } from "node:os";
 import { type ParseArgsConfig, parseArgs } from "node:util";
 
-import { Decisions } from "../locker/decisions.ts";
+import { StopRequests } from "../locker/stop-requests.ts";
 import { flagFault } from "../options/suggestion.ts";
 
 /** Where a command writes. */
@@ -87,7 +87,7 @@ export const ENDING: readonly NodeJS.Signals[] = ["SIGTERM", "SIGHUP", "SIGINT",
  * takes the listeners away.
  */
 export function whenStopped(stop: (signal: NodeJS.Signals) => void): () => void {
-  const decisions = new Decisions();
+  const decisions = new StopRequests();
   let isStopping = false;
   const heard = (signal: NodeJS.Signals): void => {
     if (!decisions.isNew(signal)) return;

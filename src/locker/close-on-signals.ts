@@ -6,7 +6,7 @@ import { shown } from "../text.ts";
 import { flag, namedOptions } from "../options/checks.ts";
 import { closeWithinMs } from "../options/call-options.ts";
 import type { CloseOptions } from "../options/options.ts";
-import { Decisions } from "./decisions.ts";
+import { StopRequests } from "./stop-requests.ts";
 
 /** Options of `closeOnSignals`. */
 export interface CloseOnSignalsOptions extends CloseOptions {
@@ -56,10 +56,10 @@ export function closeOnSignals(
   if (signals !== undefined) checkSignals(signals);
   const unused =
     exits && signals === undefined ? DEFAULT_IF_UNUSED.filter((signal) => signal in NUMBERS) : [];
-  const decisions = new Decisions();
+  const requests = new StopRequests();
   let isClosing = false;
   const stop = (signal: NodeJS.Signals): void => {
-    if ((unused.includes(signal) && isUsed(signal)) || !decisions.isNew(signal)) return;
+    if ((unused.includes(signal) && isUsed(signal)) || !requests.isNew(signal)) return;
     // Async, so that one `close` that throws does not skip the rest.
     const closed = closables.map(async (each) => each.close({ withinMs: isClosing ? 0 : withinMs }));
     const settled = Promise.allSettled(closed);

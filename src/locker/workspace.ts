@@ -8,12 +8,23 @@ import { WeakCache } from "./weak-cache.ts";
 /** One key, or several that are locked atomically. */
 export type Keys = string | readonly string[];
 
-const ACQUIRES = ["acquire", "tryAcquire", "attempt", "using"] as const;
-const KEYED = ["inspect", "semaphore", "lead", "leader", "watchLeader", "computeOnce", "whenFree"] as const;
-type Forwarded = (typeof ACQUIRES | typeof KEYED)[number];
+/** The calls whose first argument is a key. */
+const KEYED_CALLS = [
+  "acquire",
+  "tryAcquire",
+  "attempt",
+  "using",
+  "inspect",
+  "semaphore",
+  "lead",
+  "leader",
+  "watchLeader",
+  "computeOnce",
+  "whenFree",
+] as const;
 
 /** All calls that lockers and workspaces share. */
-export type Locks = Pick<Locker, Forwarded | "oncePer" | "lock" | "locks" | "workspace">;
+export type Locks = Pick<Locker, (typeof KEYED_CALLS)[number] | "oncePer" | "lock" | "locks" | "workspace">;
 
 /** The calls for a fake or a wrapper to implement. New calls are added only to `WorkspaceLocks`. */
 export type CommonLocks = Omit<Locks, "oncePer" | "computeOnce" | "whenFree" | "workspace"> & {
@@ -40,7 +51,7 @@ export function workspaceOf(locker: Locker, parent: string, name: string): Locks
     locks: () => named.all(),
     workspace: (inner) => workspaceOf(locker, `${path}%/`, inner),
   } as Locks;
-  for (const call of [...ACQUIRES, ...KEYED])
+  for (const call of KEYED_CALLS)
     workspace[call] = (keys: Keys, ...rest: unknown[]) =>
       Reflect.apply(locker[call], locker, [keysOf(keys), ...rest.map(optionsOf)]);
   return workspace;

@@ -16,7 +16,7 @@ export function namedOptions<Options>(
     if (Object.hasOwn(known, name)) continue;
     const names = Object.keys(known);
     throw new ConfigError(
-      `unknown option ${shown(name)}; known are ${names.join(", ")}${didYouMean(name, names)}`,
+      `unknown option ${shown(name)}; valid names are ${names.join(", ")}${didYouMean(name, names)}`,
     );
   }
   if (options["signal"] !== undefined) checkSignal(options["signal"]);

@@ -108,7 +108,7 @@ function faultOfOptions(options: object): string | undefined {
   }
   const { credentials } = options as Unchecked;
   if (credentials === undefined || typeof credentials === "function") return faultOfAddress(options);
-  return `options whose credentials are no function, but ${kindOf(credentials)}`;
+  return `options whose credentials are not a function but ${kindOf(credentials)}`;
 }
 
 function faultOfAddress(options: object): string | undefined {

@@ -99,7 +99,9 @@ const REDLOCK_NAMES = ["retryCount", "retryDelay", "retryJitter"];
 function fromRedlock(strategy: RedlockRetry): () => RetryFunction {
   const unknown = Object.keys(strategy).find((name) => !REDLOCK_NAMES.includes(name));
   if (unknown !== undefined)
-    throw new ConfigError(`retry has no ${shown(unknown)}; known are ${REDLOCK_NAMES.join(", ")}`);
+    throw new ConfigError(
+      `retry has no option ${shown(unknown)}; valid names are ${REDLOCK_NAMES.join(", ")}`,
+    );
   const { retryCount = 10, retryDelay = 200, retryJitter = 100 } = strategy;
   integer("retryCount", retryCount, NaN, { least: -1, most: Infinity });
   number("retryDelay", retryDelay, NaN);

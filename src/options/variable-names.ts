@@ -32,7 +32,7 @@ export function warnOfUnknown(env: Variables): void {
     warned.add(name);
     const meant = nearest(own, SETTINGS);
     const names = (meant === undefined ? SETTINGS : [meant]).map((each) => PREFIX + each).join(", ");
-    const advice = meant === undefined ? `known are ${names}` : `did you mean ${names}?`;
+    const advice = meant === undefined ? `valid names are ${names}` : `did you mean ${names}?`;
     warn(
       `the environment variable ${printable(name)} is unknown and has no effect; ${advice}`,
       "HOLDFAST_VARIABLE",

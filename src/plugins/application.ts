@@ -73,5 +73,5 @@ export async function started(locker: Locker, withinMs: number): Promise<string 
   const named = missing.map(({ node, state, detail }) => `${node} is ${state} (${detail})`);
   return missing.length === 0
     ? undefined
-    : `locks work without ${missing.length} of the servers: ${named.join(", ")}`;
+    : `locks work, but ${missing.length} of the servers cannot vote: ${named.join(", ")}`;
 }

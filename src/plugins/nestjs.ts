@@ -246,7 +246,7 @@ function wrap(target: object, name: string | symbol, descriptor: { value?: unkno
     const locker = lockers.get(this);
     if (locker === undefined)
       throw new ConfigError(
-        `${target.constructor.name}.${String(name)} needs an object that Nest has made, with HoldfastModule in its root module`,
+        `${target.constructor.name}.${String(name)} has no locker: let Nest create the object, and import HoldfastModule in the root module`,
       );
     const run = (lease: Lease): unknown => leases.run(lease, () => method.apply(this, args));
     return around({ locker, object: this, args, run });

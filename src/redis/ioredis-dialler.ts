@@ -8,7 +8,7 @@ import { Socket } from "node:net";
 
 import type { Redis, RedisOptions } from "ioredis";
 
-import { heeded } from "../callbacks.ts";
+import { syncResult } from "../callbacks.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import { patiently } from "../clock/patiently.ts";
 import { ConfigError } from "../errors.ts";
@@ -289,7 +289,7 @@ function createClient(input: Exclude<IoredisInput, string>, ours: OurOptions): R
     const { credentials: _, ...options } = input;
     return new (clientClass())({ ...options, ...ours });
   }
-  const duplicate = heeded(input.duplicate(ours));
+  const duplicate = syncResult(input.duplicate(ours));
   if (duplicate === undefined) throw new TypeError("duplicate must return a client, got a promise");
   return duplicate as Redis;
 }

@@ -1,5 +1,5 @@
 /** The same client options for another server: a cluster names its servers, and its users give the address of one. */
-import { callHeeded, warn } from "../callbacks.ts";
+import { callGuarded, warn } from "../callbacks.ts";
 import { messageOf } from "../text.ts";
 import { isAdapter, type NodeInput, type RedisClient, type RedisNodeOptions } from "./connection.ts";
 import { isClient, optionsIn } from "./ioredis-dialler.ts";
@@ -63,7 +63,7 @@ export function mapped(named: Address, map: unknown, option: string): Address {
     warn(`the function ${option} given to holdfast failed: ${messageOf(error)}`, "HOLDFAST_ADDRESS");
   const found: unknown =
     typeof map === "function"
-      ? callHeeded(() => map(name) as unknown, hasFailed)
+      ? callGuarded(() => map(name) as unknown, hasFailed)
       : (map as Record<string, unknown> | undefined)?.[name];
   return (found as Address | undefined) ?? named;
 }

@@ -1,7 +1,7 @@
 /** Calls redlock's callbacks and listeners. Their errors become warnings, because the process may hold other locks. */
 import type { EventEmitter } from "node:events";
 
-import { callHeeded, warn } from "../callbacks.ts";
+import { callGuarded, warn } from "../callbacks.ts";
 import { textOf } from "../text.ts";
 
 /** The callbacks of redlock 4. */
@@ -11,7 +11,7 @@ export type Callback<T> = (error: unknown, result?: T) => void;
 export function nodeified<T>(promise: Promise<T>, callback: unknown): Promise<T> {
   if (typeof callback !== "function") return promise;
   const report = (...outcome: Parameters<Callback<T>>): void =>
-    void callHeeded<unknown>(() => (callback as Callback<T>)(...outcome), hasFailed);
+    void callGuarded<unknown>(() => (callback as Callback<T>)(...outcome), hasFailed);
   promise.then((result) => report(null, result), report);
   return promise;
 }
@@ -19,7 +19,7 @@ export function nodeified<T>(promise: Promise<T>, callback: unknown): Promise<T>
 /** Like `emit`, but a listener that throws affects neither the others nor the caller. */
 export function emitTo(emitter: EventEmitter, event: string, ...values: readonly unknown[]): void {
   for (const listener of emitter.rawListeners(event))
-    callHeeded<unknown>(() => Reflect.apply(listener, emitter, values), hasFailed);
+    callGuarded<unknown>(() => Reflect.apply(listener, emitter, values), hasFailed);
 }
 
 function hasFailed(error: unknown): void {

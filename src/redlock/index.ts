@@ -331,7 +331,7 @@ function refuseScripts(settings: object, scripts: object): void {
   const names = [...Object.keys(scripts), ...Object.keys(settings).filter((name) => name.endsWith("Script"))];
   if (names.length > 0)
     throw new ConfigError(
-      `custom scripts (${names.join(", ")}) are not supported: the scripts of holdfast have the rules of the nodes`,
+      `custom scripts (${names.join(", ")}) are not supported: remove them, because exclusion depends on the scripts of holdfast`,
     );
 }
 

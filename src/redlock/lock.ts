@@ -30,7 +30,9 @@ export class Lock {
   /** @internal */
   constructor(redlock: LockOrigin, lease: Lease, expiration: number, attempts: Lock["attempts"]) {
     if (!(lease instanceof Lease))
-      throw new ConfigError("locks are made by acquire and extend; lease.detach() and adopt() move one");
+      throw new ConfigError(
+        "a Lock cannot be constructed: call acquire, or move a lock with lease.detach() and adopt()",
+      );
     this.redlock = redlock;
     this.resources = [...lease.keys];
     this.value = lease.holder;

@@ -153,7 +153,7 @@ const REPORTS: Readonly<Record<Refusal, NodeReport>> = {
     node: "memory",
     verdict: "refused",
     reason: "held",
-    detail: `held by ${RIVAL} for ${REMAINING_MS} ms more, says the test`,
+    detail: `held by ${RIVAL} for ${REMAINING_MS} ms more (refuseNext)`,
     latencyMs: undefined,
     holder: holderOf(RIVAL, 1, "refused"),
     remainingMs: REMAINING_MS,
@@ -162,7 +162,7 @@ const REPORTS: Readonly<Record<Refusal, NodeReport>> = {
     node: "memory",
     verdict: "faulted",
     reason: "unreachable",
-    detail: "not connected, says the test",
+    detail: "not connected (refuseNext)",
     latencyMs: undefined,
   },
 };

@@ -28,10 +28,10 @@ test("a warning asks whether Redis runs there while the call still waits", async
   const { code, warning, refusal } = JSON.parse(await runScript(program)) as Seen;
   expect(code).toBe("HOLDFAST_UNREACHABLE");
   expect(warning).toContain(`nothing answers at ${address}`);
-  expect(warning).toMatch(/Does Redis run at that address\?$/);
+  expect(warning).toMatch(/Is Redis running at that address\?$/);
   expect(refusal).toMatch(
     /^"invoice:42" could not be acquired: the server cannot be used now:\n {2}127\.0\.0\.1/,
   );
-  expect(refusal).toMatch(/\nDoes Redis run at that address\?\ncode: QUORUM_UNREACHABLE$/);
+  expect(refusal).toMatch(/\nIs Redis running at that address\?\ncode: QUORUM_UNREACHABLE$/);
   expect(refusal).not.toMatch(/vote/);
 });

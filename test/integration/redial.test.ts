@@ -528,7 +528,7 @@ describe("a password that is changed", () => {
 
   test("credentials that are no function: refused", () => {
     const node = { port: 1, credentials: { password: "x" } } as unknown as NodeInput;
-    expect(() => createLocker({ mode: "single", nodes: [node] })).toThrow(/credentials are no function/);
+    expect(() => createLocker({ mode: "single", nodes: [node] })).toThrow(/credentials are not a function/);
   });
 });
 

@@ -48,14 +48,14 @@ test("assertHeld says what became of the lease", async () => {
   );
   await released.release();
   expect(says(() => released.assertHeld())).toMatch(
-    /^lease on "a" \(fence \d+\) is over: its holder has released or detached it;/,
+    /^lease on "a" \(fence \d+\) has ended: its holder released or detached it;/,
   );
   const detached = await client.acquire("b");
   await detached.detach();
-  expect(says(() => detached.assertHeld())).toContain("is over: its holder has released or detached it");
+  expect(says(() => detached.assertHeld())).toContain("has ended: its holder released or detached it");
   const tooLong = await client.acquire("c", { maxHoldMs: 50 });
   await waitFor(() => !tooLong.isHeld(), { what: "its time is over" });
-  expect(says(() => tooLong.assertHeld())).toContain("lost: maxHoldMs is used up");
+  expect(says(() => tooLong.assertHeld())).toContain("lost: it was held for maxHoldMs");
   const left = await client.acquire("d");
   await waitFor(() => !left.isHeld(), { what: "its validity is over" });
   expect(says(() => left.assertHeld())).toContain("lost: its validity ends and it was not extended in time");

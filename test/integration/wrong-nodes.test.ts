@@ -354,7 +354,7 @@ describe("ready", () => {
   test.each([
     [{ timeoutMs: -1 }, "timeoutMs must be a number of at least 0, got -1"],
     [{ timeoutMs: "5" }, 'timeoutMs must be a number of at least 0, got "5"'],
-    [{ timeout: 5 }, 'unknown option "timeout"; known are timeoutMs, signal; did you mean timeoutMs?'],
+    [{ timeout: 5 }, 'unknown option "timeout"; valid names are timeoutMs, signal; did you mean timeoutMs?'],
     [{ signal: {} }, "signal must be an AbortSignal, got an object"],
   ])("%j is refused", async (options, message) => {
     await using memory = createLocker({ mode: "memory" });

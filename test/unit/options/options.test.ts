@@ -129,9 +129,9 @@ test.each([
   ],
   [{ ...QUORUM, retry: 50 }, /^CONFIG_INVALID: retry must be a function, .*got 50$/],
   [{ ...QUORUM, retry: { retryDelay: "1" } }, /^OPTION_RANGE: retryDelay must be a number .*got "1"$/],
-  [{ ...QUORUM, tllMs: 1 }, /^CONFIG_INVALID: unknown option "tllMs"; known are mode, nodes/],
-  [{ ...QUORUM, TTL: 1 }, /^CONFIG_INVALID: unknown option "TTL"; known are .*; did you mean ttlMs\?$/],
-  [{ ...QUORUM, xyzzy: 1 }, /^CONFIG_INVALID: unknown option "xyzzy"; known are [a-zA-Z, ]+$/],
+  [{ ...QUORUM, tllMs: 1 }, /^CONFIG_INVALID: unknown option "tllMs"; valid names are mode, nodes/],
+  [{ ...QUORUM, TTL: 1 }, /^CONFIG_INVALID: unknown option "TTL"; valid names are .*; did you mean ttlMs\?$/],
+  [{ ...QUORUM, xyzzy: 1 }, /^CONFIG_INVALID: unknown option "xyzzy"; valid names are [a-zA-Z, ]+$/],
   [
     { ...QUORUM, ttlMs: 600 },
     /^OPTION_RANGE: ttlMs must leave at least half of itself as validity with clockWindowMs 100 .*got 600$/,
@@ -190,7 +190,7 @@ test.each<[string, unknown, string | RegExp]>([
   [
     "a wrong name",
     { ttl: 5 },
-    /^CONFIG_INVALID: unknown option "ttl"; known are ttlMs, waitMs.*; did you mean ttlMs\?$/,
+    /^CONFIG_INVALID: unknown option "ttl"; valid names are ttlMs, waitMs.*; did you mean ttlMs\?$/,
   ],
   ["signal", { signal: {} }, "CONFIG_INVALID: signal must be an AbortSignal, got an object"],
   ["autoExtend", { autoExtend: "no" }, 'CONFIG_INVALID: autoExtend must be true or false, got "no"'],

@@ -81,7 +81,7 @@ describe("a strategy of the user's own", () => {
 
   test.each([
     [7, "retry must be a function"],
-    [{ retries: 3 }, 'retry has no "retries"'],
+    [{ retries: 3 }, 'retry has no option "retries"'],
     [{ retryCount: 1.5 }, "retryCount must be an integer of at least -1, got 1.5"],
     [{ retryDelay: -1 }, "retryDelay must be a number of at least 0, got -1"],
   ])("is none: %j", (strategy, message) => {

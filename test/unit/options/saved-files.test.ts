@@ -265,8 +265,8 @@ describe("one env file", () => {
 
 test("a misspelt variable is a warning with the right name, once; others of that name are none", async () => {
   const warnings: string[] = [];
-  const hear = ({ message }: Error) => warnings.push(message);
-  process.on("warning", hear);
+  const record = ({ message }: Error) => warnings.push(message);
+  process.on("warning", record);
   const misspelt = ["TTL", "PREFIX", "Mode", "NODE", "SHRADS"].map((name) => [`HOLDFAST_${name}`, "1"]);
   const others = "DEBUG KEY SERVICE_HOST PORT PORT_6379_TCP_ADDR REDIS_SERVICE_PORT".split(" ");
   const env = {
@@ -278,7 +278,7 @@ test("a misspelt variable is a warning with the right name, once; others of that
   loadConfig({ env });
   loadConfig({ env });
   await new Promise(setImmediate);
-  process.off("warning", hear);
+  process.off("warning", record);
   expect(
     warnings.map((text) => text.replace(/^the environment variable (\w+) .*(known|mean) /, "$1: ")),
   ).toEqual([

@@ -69,7 +69,7 @@ test("a scheduler finds the notes of other decorators", () => {
 
 test("an object that Nest has not made says what is missing", async () => {
   await expect(new Invoices().charge("42")).rejects.toThrow(
-    /Invoices.charge needs an object that Nest has made/,
+    /Invoices.charge has no locker: let Nest create the object/,
   );
 });
 

@@ -10,7 +10,7 @@ const ECHO_MS = 500;
 /** No parent translates another signal into one of these. */
 const FROM_KEYBOARD: ReadonlySet<string> = new Set(["SIGINT", "SIGQUIT"]);
 
-export class Decisions {
+export class StopRequests {
   #last: { readonly signal: string; readonly atMs: number } | undefined;
 
   isNew(signal: string): boolean {
