@@ -31,7 +31,8 @@ function repository() {
   // A copy without its own history may be inside another repository.
   if (!existsSync(join(root, ".git"))) return undefined;
   const { stdout } = spawnSync("git", ["remote", "get-url", "origin"], { cwd: root, encoding: "utf8" });
-  const address = URL.canParse(stdout ?? "") ? new URL(stdout) : undefined;
+  const remote = (stdout ?? "").replace(/^(?:ssh:\/\/)?git@([^:/]+)[:/]/, "https://$1/");
+  const address = URL.canParse(remote) ? new URL(remote) : undefined;
   if (address?.protocol !== "https:" || !PUBLIC_HOSTS.has(address.host)) return undefined;
   // Without a name and a password, which a remote may have.
   return {

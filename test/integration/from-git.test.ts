@@ -92,7 +92,8 @@ test("npm packs a package that takes locks, without what only its repository use
 test.each([
   ["https://name:secret@github.com/holdfast/holdfast", "git+https://github.com/holdfast/holdfast.git"],
   ["https://git.example.internal/holdfast.git", undefined],
-  ["git@github.com:holdfast/holdfast.git", undefined],
+  ["git@github.com:holdfast/holdfast.git", "git+https://github.com/holdfast/holdfast.git"],
+  ["git@git.example.internal:holdfast.git", undefined],
 ])("a package made in a clone of %s names the repository %s", async (remote, url) => {
   const place = clone("remote", undefined);
   await run("git", ["init", "--quiet"], { cwd: place });
