@@ -9,14 +9,14 @@ import { atCommand, lockerOptions, NODE_FLAGS, parsed, wholeCommand, withLocker 
 import { graceTerms } from "./grace.ts";
 import { Job, type JobEnd } from "./job.ts";
 import { printable } from "./layout.ts";
-import { Signals } from "./signals.ts";
+import { isQuit, Signals } from "./signals.ts";
 import type { Terminal } from "./terminal.ts";
 
 const HELP = `usage: holdfast lead --key KEY [options] -- COMMAND [ARGS]
 
 Leader election: start this on several machines. The leader runs your command,
 the others wait. If the leader crashes, another machine takes over within one
-ttl. If the leader loses its lock, it stops your command and stands again.
+ttl. If the leader loses its lock, it stops your command and waits again.
 
   --key KEY       the key of the election
   --value TEXT    what the leader publishes, such as its address (default: host
@@ -68,8 +68,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     const interrupted = new AbortController();
     const interrupt = (signal: NodeJS.Signals): void => interrupted.abort(signal);
     const onSignal = (signal: NodeJS.Signals, isEnding: boolean): void => {
-      const isHangUp = signal === "SIGHUP" && process.stdin.isTTY === true;
-      if (isEnding || isHangUp || ENDS_CANDIDATE.has(signal)) interrupt(signal);
+      if (isEnding || isQuit(signal)) interrupt(signal);
     };
     const signals = new Signals(interrupt);
     const { signal } = interrupted;
@@ -96,5 +95,3 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
 }
 
 const PAUSE_MS = 500;
-/** Other signals, such as SIGHUP for a reload, are only forwarded to the command. */
-const ENDS_CANDIDATE: ReadonlySet<NodeJS.Signals> = new Set(["SIGTERM", "SIGINT", "SIGQUIT"]);

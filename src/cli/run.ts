@@ -8,7 +8,7 @@ import { EXIT, UsageError } from "./exit.ts";
 import { atCommand, duration, lockerOptions, NODE_FLAGS, parsed, wholeCommand, withLocker } from "./flags.ts";
 import { graceTerms } from "./grace.ts";
 import { Job } from "./job.ts";
-import { Signals } from "./signals.ts";
+import { isQuit, Signals } from "./signals.ts";
 import type { Terminal } from "./terminal.ts";
 import { reportingWait } from "./waiting.ts";
 
@@ -31,10 +31,10 @@ was deleted, the command gets SIGKILL at once.
                   not fit into the rest, the ttl is longer
   --max 10m       stop the command after this time
   --hold-at-least 30s
-                  keep the lock for this time from its acquire, even if the
-                  command was quicker: a crontab on many machines then runs it
-                  once, though their clocks differ. holdfast ends when the ttl
-                  covers the rest
+                  keep the lock for this time after the acquire, even if the
+                  command ends sooner, so that a crontab on many machines runs
+                  it once. holdfast exits as soon as the ttl covers the rest,
+                  and the lock expires up to one ttl later than asked
   --owner NAME    the owner that other clients see (default: host name and
                   process id)
   --quiet         write nothing to stderr while waiting
@@ -103,7 +103,11 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       const wait = { locker, keys, waitMs, out };
       await using lease = await (values.quiet ? acquiring : reportingWait(acquiring, wait));
       const until = performance.now() + leastMs;
-      const terms = { ttlMs, graceMs, maxMs, remark, signals, interrupted: interrupted.signal };
+      // A request to stop also cancels the wait of --hold-at-least.
+      const onSignal = (signal: NodeJS.Signals): void => {
+        if (isQuit(signal)) interrupted.abort(signal);
+      };
+      const terms = { ttlMs, graceMs, maxMs, remark, signals, onSignal, interrupted: interrupted.signal };
       const { code } = await new Job(lease, terms).run(program, programArgs);
       signals.handler = (signal) => interrupted.abort(signal);
       await keep(lease, until, interrupted.signal);
@@ -123,6 +127,6 @@ async function keep(lease: Lease, until: number, interrupted: AbortSignal): Prom
   const leftMs = () => until - performance.now();
   const signal = AbortSignal.any([lease.signal, interrupted]);
   while (lease.isHeld() && !signal.aborted && leftMs() > lease.remainingMs())
-    await sleep(leftMs() - lease.remainingMs(), undefined, { signal }).catch(() => {});
+    await sleep(Math.min(leftMs() - lease.remainingMs(), TTL_MS), undefined, { signal }).catch(() => {});
   if (lease.isHeld() && leftMs() > 0) await lease.detach().catch(() => {});
 }

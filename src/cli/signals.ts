@@ -12,6 +12,11 @@ export function isStop(signal: NodeJS.Signals): boolean {
   return STOPS.has(signal);
 }
 
+/** Whether holdfast itself should exit after its command. Without a terminal, SIGHUP often means "reload". */
+export function isQuit(signal: NodeJS.Signals): boolean {
+  return isStop(signal) && (signal !== "SIGHUP" || process.stdin.isTTY === true);
+}
+
 /** Delivers this process's signals to a replaceable handler. */
 export class Signals {
   handler: (signal: NodeJS.Signals) => void;

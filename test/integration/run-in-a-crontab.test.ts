@@ -6,9 +6,12 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { CLI_MAIN, runCli } from "../harness/cli.ts";
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { CLI_MAIN, runCli, startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
 
+const cleanUp = afterEachTest();
 let cluster: Cluster;
 beforeAll(async () => {
   cluster = await startFleet(1);
@@ -27,12 +30,33 @@ test.each([
 ])("--hold-at-least keeps the lock after a short command, for %s", async (_, leastMs) => {
   const key = `job:${leastMs}`;
   const began = performance.now();
-  expect(await run(key, "--hold-at-least", `${leastMs}ms`)).toMatchObject({ code: 0, out: "ran\n" });
+  expect(await run(key, "--ttl", "10s", "--grace", "1s", "--hold-at-least", `${leastMs}ms`)).toMatchObject({
+    code: 0,
+    out: "ran\n",
+  });
   await using locker = createLocker({ mode: "single", nodes: cluster.urls });
   const attempt = await locker.attempt(key);
   const leftMs = attempt.outcome === "held" ? attempt.remainingMs : 0;
   expect(performance.now() - began + leftMs).toBeGreaterThanOrEqual(leastMs);
   expect(leftMs).toBeGreaterThan(0);
+});
+
+test("SIGTERM during the command also ends the wait of --hold-at-least", async () => {
+  const args = [
+    "run",
+    "--key",
+    "stopped",
+    "--hold-at-least",
+    "1h",
+    "--",
+    "sh",
+    "-c",
+    "echo ran; exec sleep 600",
+  ];
+  const cli = startCli(cleanUp, args, { HOLDFAST_NODES: cluster.urls[0] ?? "" });
+  await waitFor(() => cli.out === "ran\n", { what: "the command runs" });
+  cli.child.kill("SIGTERM");
+  expect(await cli.end()).toMatchObject({ code: 143 });
 });
 
 test("words and variables that are not UTF-8 reach the command as they are", async () => {
