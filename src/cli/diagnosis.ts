@@ -62,14 +62,15 @@ type Check = Omit<Finding, "node">;
 function findingsOf({ server, trial }: CheckedNode, medianOffsetMs: number, terms: Terms): Check[] {
   const { trouble, info } = server;
   if (trouble !== undefined) return [reachable(bestReason(trouble, trial))];
+  const weakness = weaknessIn(info) ?? trial.weakness;
   const checks: (Check | undefined)[] = [
-    { check: "reachable", verdict: "good", detail: `Redis ${version(info)}, up ${uptime(info)}` },
+    { check: "reachable", verdict: "good", detail: product(info) + uptime(info) },
     mode(info, terms),
     role(info),
-    identity(info),
+    identity(weakness),
     eviction(info, terms),
     memory(info),
-    persistence(info, terms),
+    persistence(info, terms, weakness === undefined),
     clock(server, medianOffsetMs, terms),
     admission(server, trial),
     lock(trial),
@@ -79,13 +80,18 @@ function findingsOf({ server, trial }: CheckedNode, medianOffsetMs: number, term
 }
 
 function lock({ state, votes, detail }: Trial): Check {
-  if (state === "admitted" || votes) return { check: "lock", verdict: "good", detail };
+  if (votes)
+    return {
+      check: "lock",
+      verdict: "good",
+      detail: state === "admitted" ? detail : "scripts and writes work",
+    };
   if (state === "unadmitted" || state === "quarantined")
     return {
       check: "lock",
       verdict: "warning",
       detail: `no vote yet (${state}); the scripts run`,
-      advice: "it votes once it is admitted and its quarantine is over",
+      advice: "wait: the node votes once it is admitted and its quarantine has ended",
     };
   return { check: "lock", verdict: "bad", detail, advice: lockAdvice(detail) };
 }
@@ -95,6 +101,7 @@ const ACL_ADVICE =
 
 const REFUSALS: readonly (readonly [sign: RegExp, advice: string])[] = [
   [/\bOOM\b/, "raise maxmemory, or move other data away; held locks are still extended and released"],
+  [/\bBUSY\b/, "another client's script blocks the server: wait for it, or stop it with SCRIPT KILL"],
   [
     /\bMISCONF\b/,
     "check its disk and its log: it takes no writes until a snapshot or its append-only file is saved",
@@ -105,13 +112,17 @@ const REFUSALS: readonly (readonly [sign: RegExp, advice: string])[] = [
   ],
 ];
 
+function adviceFor(detail: string): string | undefined {
+  return REFUSALS.find(([sign]) => sign.test(detail))?.[1] ?? remedyFor(detail);
+}
+
 function lockAdvice(detail: string): string {
   if (isAclError(detail)) return ACL_ADVICE;
-  const refusal = REFUSALS.find(([sign]) => sign.test(detail));
-  if (refusal !== undefined) return refusal[1];
-  if (/script|\bERR\b/i.test(detail))
-    return "it does not run the library's scripts: they need Redis 5 or later, or Valkey, with INFO, TIME and PUBLISH allowed in scripts";
-  return "its vote does not count until this is fixed; the line above has the reason";
+  const advice = adviceFor(detail);
+  if (advice !== undefined) return advice;
+  if (/\bERR\b/.test(detail))
+    return "the server does not run the library's scripts: they need Redis 5 or later, or Valkey, with INFO, TIME and PUBLISH allowed in scripts";
+  return "fix the cause named above; until then, this node does not vote";
 }
 
 function isAclError(detail: string): boolean {
@@ -150,7 +161,7 @@ function mode(info: ServerReport["info"], { mode: wanted }: Terms): Check | unde
 
 function reachable(trouble: string): Check {
   const advice =
-    remedyFor(trouble) ??
+    adviceFor(trouble) ??
     "check that the server runs and that this host can reach it; held locks survive while a majority of the nodes is reachable";
   return { check: "reachable", verdict: "bad", detail: trouble, advice };
 }
@@ -167,13 +178,14 @@ function role(info: ServerReport["info"]): Check {
   };
 }
 
-function identity(info: ServerReport["info"]): Check | undefined {
-  const detail = weaknessIn(info);
-  const advice = 'use it in mode "single" with restartGuard "trust" only; docs/servers.md has more';
+function identity(detail: string | undefined): Check | undefined {
+  const advice =
+    'keep restartGuard "trust", do not use this server in a quorum, and check fences; see docs/servers.md';
   return detail === undefined ? undefined : { check: "identity", verdict: "warning", detail, advice };
 }
 
-function eviction(info: ServerReport["info"], { allowEviction }: Terms): Check {
+function eviction(info: ServerReport["info"], { allowEviction }: Terms): Check | undefined {
+  if (!info.has("maxmemory")) return undefined;
   const policy = info.get("maxmemory_policy") ?? "noeviction";
   const limit = Number(info.get("maxmemory") ?? 0);
   if (limit === 0 || policy === "noeviction")
@@ -182,14 +194,15 @@ function eviction(info: ServerReport["info"], { allowEviction }: Terms): Check {
     check: "eviction",
     verdict: allowEviction ? "warning" : "bad",
     detail: `${policy} with maxmemory ${mebibytes(limit)}`,
-    advice: "it may evict held locks: CONFIG SET maxmemory-policy noeviction, and the same in redis.conf",
+    advice: `the server may evict held locks: CONFIG SET maxmemory-policy noeviction, and the same in redis.conf or the service's settings${allowEviction ? "" : "; allowEviction accepts the risk"}`,
   };
 }
 
-function memory(info: ServerReport["info"]): Check {
+function memory(info: ServerReport["info"]): Check | undefined {
+  if (!info.has("used_memory")) return undefined;
   const [used, limit] = [Number(info.get("used_memory") ?? 0), Number(info.get("maxmemory") ?? 0)];
   const most = limit > 0 ? limit : Number(info.get("total_system_memory") ?? 0);
-  const detail = `${mebibytes(used)} of ${mebibytes(most)} used`;
+  const detail = `${mebibytes(used)}${most > 0 ? ` of ${mebibytes(most)}` : ""} used`;
   if (most === 0 || used < 0.8 * most) return { check: "memory", verdict: "good", detail };
   return {
     check: "memory",
@@ -200,7 +213,7 @@ function memory(info: ServerReport["info"]): Check {
   };
 }
 
-function persistence(info: ServerReport["info"], { restartGuard, mode: wanted }: Terms): Check {
+function persistence(info: ServerReport["info"], terms: Terms, allowsStrict: boolean): Check {
   const [aof, saves] = [info.get("aof_enabled") === "1", info.get("rdb_last_bgsave_status") ?? "ok"];
   const failing =
     aof && info.get("aof_last_write_status") === "err" ? "AOF" : saves === "err" ? "RDB" : undefined;
@@ -212,15 +225,20 @@ function persistence(info: ServerReport["info"], { restartGuard, mode: wanted }:
       advice: "check its disk and its log",
     };
   if (aof) return { check: "persistence", verdict: "good", detail: "append-only file" };
-  const detail = "not every write is persisted: after a restart";
+  const lead = info.has("aof_enabled") ? "not every write is persisted" : "not reported";
+  return restartEffect(`${lead}: after a restart`, terms, allowsStrict);
+}
+
+function restartEffect(detail: string, { restartGuard, mode: wanted }: Terms, allowsStrict: boolean): Check {
   // `first-use` admits a new fleet at once, and cannot tell it from a restarted single server.
   if (restartGuard === "trust" || (restartGuard === "first-use" && wanted === "single"))
     return {
       check: "persistence",
       verdict: "warning",
       detail: `${detail} it votes at once, and may grant a held lock a second time (restartGuard: "${restartGuard}")`,
-      advice:
-        'set appendonly yes, or give restartGuard: "strict", which stops locks for a ttl after each restart',
+      advice: allowsStrict
+        ? 'set appendonly yes, or give restartGuard: "strict", which stops locks for a ttl after each restart'
+        : "turn on the persistence of this server, and check fences",
     };
   return {
     check: "persistence",
@@ -247,7 +265,10 @@ function clock(
   };
 }
 
-function admission({ marker }: ServerReport, { state, detail }: Trial): Check | undefined {
+function admission(
+  { marker }: ServerReport,
+  { state, votes: votesAtOnce, detail }: Trial,
+): Check | undefined {
   if (state === "admitted" && marker !== undefined) {
     const { sinceUs, declared, ttlMs, earlierTtlMs } = marker;
     const declaration = declared === undefined ? "" : `, declared new (${declared})`;
@@ -268,8 +289,10 @@ function admission({ marker }: ServerReport, { state, detail }: Trial): Check | 
     detail:
       marker === undefined
         ? "new: no client has locked on it yet, or all its data was deleted"
-        : "it lost its memory since it was admitted (restart, flush, failover, eviction)",
-    advice: `the first client admits it, and its quarantine for strict clients, one maxTtlMs, begins then; ${END_OF_QUARANTINE}`,
+        : "it may have lost data since its admission (restart, flush, failover, eviction)",
+    advice: votesAtOnce
+      ? "nothing to do: the first client admits the node, and with these options it votes at once"
+      : `start a client: it admits the node, which begins a quarantine of one maxTtlMs; ${END_OF_QUARANTINE}`,
   };
 }
 
@@ -334,22 +357,26 @@ function size(nodes: number): Check {
 /** Finds clients with a different node list, whose majorities may not overlap with ours. */
 function otherFleetSizes(reached: readonly ServerReport[], named: number): Check[] {
   const sizeOf = ({ marker }: ServerReport): number => fleetSizeIn(marker) ?? named;
-  const part = reached.find((each) => sizeOf(each) > named || mayBeDisjoint(sizeOf(each), named));
+  const part = reached
+    .toSorted((a, b) => sizeOf(b) - sizeOf(a))
+    .find((each) => sizeOf(each) > named || mayBeDisjoint(sizeOf(each), named));
   if (part === undefined) return [];
+  // The marker has the size at admission time. Growing since then, or removing one node, is no fault.
+  const isPart = sizeOf(part) > named && mayBeDisjoint(sizeOf(part), named);
   return [
     {
       check: "fleet",
-      // The marker has the size at admission time. The fleet may have grown since.
-      verdict: sizeOf(part) > named ? "bad" : "warning",
+      verdict: isPart ? "bad" : "warning",
       detail: `${part.node} ${sizeMismatch(sizeOf(part), named)}`,
-      advice: "name the same nodes in all clients, and here: otherwise two clients can hold the same lock",
+      advice:
+        "name the same nodes in all clients that share keys, or two of them can hold one lock; a node remembers an earlier size until it restarts",
     },
   ];
 }
 
 /** One server under two names would vote twice. */
 function duplicates(reached: readonly ServerReport[]): Check[] {
-  const byRunId = groupedBy(reached, ({ info }) => info.get("run_id") ?? "");
+  const byRunId = groupedBy(reached, ({ info, node }) => info.get("run_id") ?? node);
   return [...byRunId.values()]
     .filter((same) => same.length > 1)
     .map((same) => ({
@@ -373,7 +400,7 @@ function sharedHosts(servers: readonly ServerReport[]): Check[] {
 
 /** Nodes that started together are likely to restart together. */
 function recentRestarts(reached: readonly ServerReport[]): Check[] {
-  const starts = reached.map(({ info }) => Number(info.get("uptime_in_seconds") ?? 0));
+  const starts = reached.map(({ info }) => Number(info.get("uptime_in_seconds") ?? Infinity));
   if (reached.length < 2 || Math.min(...starts) > YOUNG_S) return [];
   const young = starts.filter((seconds) => seconds <= YOUNG_S).length;
   return 2 * young > reached.length
@@ -397,14 +424,19 @@ function groupedBy<T>(all: readonly T[], keyOf: (each: T) => string): Map<string
   return groups;
 }
 
-function version(info: ServerReport["info"]): string {
-  return info.get("valkey_version") ?? info.get("redis_version") ?? "?";
+function product(info: ServerReport["info"]): string {
+  const versionOf = (name: string) => info.get(`${name.toLowerCase()}_version`);
+  const name = ["Valkey", "Dragonfly", "Upstash", "Garnet"].find(versionOf) ?? "Redis";
+  return `${name} ${versionOf(name) ?? "?"}`;
 }
 
 function uptime(info: ServerReport["info"]): string {
-  const seconds = Number(info.get("uptime_in_seconds") ?? 0);
-  if (seconds < 3_600) return `${Math.floor(seconds / 60)} min`;
-  return seconds < 172_800 ? `${Math.floor(seconds / 3_600)} h` : `${Math.floor(seconds / 86_400)} days`;
+  const seconds = Number(info.get("uptime_in_seconds"));
+  if (Number.isNaN(seconds)) return "";
+  if (seconds < 3_600) return `, up ${Math.floor(seconds / 60)} min`;
+  return seconds < 172_800
+    ? `, up ${Math.floor(seconds / 3_600)} h`
+    : `, up ${Math.floor(seconds / 86_400)} days`;
 }
 
 function mebibytes(bytes: number): string {

@@ -1,6 +1,6 @@
 /** `holdfast list`: every lock on the fleet. */
 import { slotIn } from "../node/slot-names.ts";
-import { printableJson } from "../text.ts";
+import { counted, printableJson } from "../text.ts";
 import type { Command } from "./command.ts";
 import { argument, EXIT, UsageError } from "./exit.ts";
 import { NODE_FLAGS, parsed, withLocker } from "./flags.ts";
@@ -102,7 +102,7 @@ function print(view: FleetView, order: Order, out: Terminal): void {
   const shards = new Set(view.nodes.map(({ shard }) => shard)).size;
   const all = view.nodes.length;
   const scanned = view.nodes.filter(({ isScanned }) => isScanned).length;
-  const nodes = view.isComplete ? `${all} nodes` : `the ${scanned} of ${all} nodes that were scanned`;
+  const nodes = view.isComplete ? counted(all, "node") : `the ${scanned} of ${all} nodes that were scanned`;
   const where = `${nodes}${shards > 1 ? ` of ${shards} shards` : ""}`;
   out.line(
     paint.dim(`${length === 0 ? "no locks" : length === 1 ? "1 lock" : `${length} locks`} on ${where}`),

@@ -32,7 +32,12 @@ export function nameOf({ options: { host = "localhost", port = 6379, path } }: R
   return path ?? `${host}:${port}`;
 }
 
-/** Error messages may quote a URL with its password. */
-export function withoutCredentials(error: unknown): string {
+export function isTimeout(error: unknown): boolean {
+  return messageOf(error) === "Command timed out";
+}
+
+/** An ioredis error as text, without the password of any URL that it quotes. */
+export function reasonOf(error: unknown): string {
+  if (isTimeout(error)) return `no answer within ${TIMEOUT_MS} ms`;
   return messageOf(error).replaceAll(/:\/\/[^@\s]*@/g, "://***@");
 }

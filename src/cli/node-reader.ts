@@ -15,10 +15,9 @@ import {
 import { keySnapshotOf } from "../node/lock-record.ts";
 import { READERS } from "../node/readers.ts";
 import { keyPrefixOf } from "../redis/transport.ts";
-import { messageOf } from "../text.ts";
 import { FenceFeed } from "./fence-feed.ts";
 import type { KeyReading, NodeView } from "./fleet-view.ts";
-import { clientOf, nameOf, TIMEOUT_MS, withoutCredentials } from "./node-client.ts";
+import { clientOf, isTimeout, nameOf, TIMEOUT_MS, reasonOf } from "./node-client.ts";
 import { type NodeHealth, bestReason } from "./verdict.ts";
 
 /** COUNT of one SCAN: about 0.1 ms of server time. */
@@ -91,7 +90,7 @@ export class NodeReader {
     this.#isCluster = isCluster;
     this.#prefix = keyPrefixOf(input);
     this.name = nameOf(this.#client);
-    this.#client.on("error", (error: Error) => (this.#lastError = withoutCredentials(error)));
+    this.#client.on("error", (error: Error) => (this.#lastError = reasonOf(error)));
   }
 
   /** Resolves once the connection is ready, has failed or has timed out. */
@@ -138,7 +137,8 @@ export class NodeReader {
   view(shard: string, health: NodeHealth, skewMs: number | undefined): NodeView {
     const [trouble, latencyMs] = [this.#trouble && bestReason(this.#trouble, health), this.#latencyMs];
     const answered = trouble === undefined;
-    const votes = health.votes && answered;
+    // Only a failed TIME overrules the trial: a node that refuses SCAN still grants locks.
+    const votes = health.votes && latencyMs !== undefined;
     return { ...health, votes, shard, answered, trouble, latencyMs, skewMs, isScanned: this.isScanned };
   }
 
@@ -262,8 +262,9 @@ export class NodeReader {
       seen.map(async (each, index) => {
         if (each.holder !== READERS) return each;
         const key = readersKey(names[index] ?? "");
-        const readers = await this.#request(() => this.#client.zrange(key, nowMs, "+inf", "BYSCORE"));
-        return { ...each, readers: readers ?? [] };
+        // Filtered here: BYSCORE needs Redis 6.2, and the documented ACL has no ZRANGEBYSCORE.
+        const members = scored(await this.#request(() => this.#client.zrange(key, 0, "-1", "WITHSCORES")));
+        return { ...each, readers: members.filter(([, endMs]) => endMs >= nowMs).map(([id]) => id) };
       }),
     );
   }
@@ -299,13 +300,8 @@ export class NodeReader {
       this.#trouble = undefined;
       return answer;
     } catch (error) {
-      const message = messageOf(error);
-      this.#trouble =
-        message === "Command timed out"
-          ? `no answer within ${TIMEOUT_MS} ms`
-          : this.#client.status === "ready"
-            ? withoutCredentials(error)
-            : this.#lastError || "connect timed out";
+      const wasSent = this.#client.status === "ready" || isTimeout(error);
+      this.#trouble = wasSent ? reasonOf(error) : this.#lastError || "connect timed out";
       return undefined;
     }
   }
@@ -318,13 +314,18 @@ function readingOf(
   fence: unknown,
   [pttl, length, queue]: readonly unknown[],
 ): KeyReading {
-  const members = Array.isArray(queue) ? (queue as string[]) : [];
   return {
     nowUs,
     ...keySnapshotOf(holder, pttl, fence, nowUs),
     waiting: typeof length === "number" ? length : 0,
-    queue: members.flatMap((id, index) =>
-      index % 2 === 0 ? [[id, Number(members[index + 1])] as const] : [],
-    ),
+    queue: scored(queue),
   };
+}
+
+/** Pairs the members and scores of a WITHSCORES reply. */
+function scored(reply: unknown): (readonly [member: string, score: number])[] {
+  const flat = Array.isArray(reply) ? (reply as string[]) : [];
+  return flat.flatMap((member, index) =>
+    index % 2 === 0 ? [[member, Number(flat[index + 1])] as const] : [],
+  );
 }

@@ -3,7 +3,7 @@ import type { NodeInput } from "../index.ts";
 import { MARKER_KEY } from "../node/key-names.ts";
 import type { Marker } from "../node/lock-node.ts";
 import { parseMarker } from "../node/marker-text.ts";
-import { clientOf, nameOf, withoutCredentials } from "./node-client.ts";
+import { clientOf, nameOf, reasonOf } from "./node-client.ts";
 
 export interface ServerReport {
   /** Address without credentials. */
@@ -24,7 +24,7 @@ export async function readServer(input: NodeInput): Promise<ServerReport> {
   const { host = "localhost", path } = client.options;
   const place = { node: nameOf(client), host: path ?? host };
   let lastError = "";
-  client.on("error", (error: Error) => (lastError = withoutCredentials(error)));
+  client.on("error", (error: Error) => (lastError = reasonOf(error)));
   try {
     await client.connect();
     const asked = performance.now();
@@ -43,7 +43,7 @@ export async function readServer(input: NodeInput): Promise<ServerReport> {
       marker: parseMarker(marker),
     };
   } catch (error) {
-    const trouble = lastError || withoutCredentials(error);
+    const trouble = lastError || reasonOf(error);
     return { ...place, trouble, info: new Map(), offsetMs: 0, uncertaintyMs: 0, marker: undefined };
   } finally {
     client.disconnect();

@@ -13,7 +13,7 @@ import {
 import { type Column, padded, printable, shortened, tableLines } from "./layout.ts";
 import { lockCells, lockRemarks, ownerOf, troubleOf, waiterName } from "./lock-rows.ts";
 import type { Terminal } from "./terminal.ts";
-import { shardsOf, verdictOn } from "./verdict.ts";
+import { fleetVerdict } from "./verdict.ts";
 
 export interface TopState {
   readonly view: FleetView | undefined;
@@ -199,7 +199,7 @@ function headline(
 ): string {
   const able = nodes.filter(({ votes }) => votes).length;
   const waiting = locks.reduce((sum, lock) => sum + lock.waiting, 0);
-  const isQuorate = [...shardsOf(nodes).values()].every((own) => verdictOn(own).canLock);
+  const isQuorate = fleetVerdict(nodes).canLock;
   const parts = [
     strong("holdfast"),
     isQuorate
@@ -238,7 +238,7 @@ function nodeTable(
     node.state,
     node.latencyMs === undefined ? "-" : `${node.latencyMs.toFixed(1)} ms`,
     node.skewMs === undefined ? "-" : `${node.skewMs >= 0 ? "+" : ""}${node.skewMs.toFixed(1)} ms`,
-    isWell(node) ? "" : troubleOf(node),
+    isWell(node) ? printable(node.warning ?? "") : troubleOf(node),
   ]);
   const [head = "", ...lines] = tableLines(titles, cells, columns, "  ");
   return [

@@ -18,8 +18,8 @@ import { frame, pageOf, pressed, TOP_START, type TopState } from "./top-screen.t
 const HELP = `usage: holdfast top [--every 1s] [--nodes ...]
 
 Shows nodes and locks live on a terminal: state, latency and clock skew of each
-node; age and waiting clients of each lock. The key ? lists all keys. Only the
-key r changes anything: it releases a lock, after a confirmation.
+node; age and waiting clients of each lock. Takes a test lock on each node every
+3 s. Press ? for help, or r to release a lock after a confirmation.
 
   --every 1s   polling interval (default 1s, at least 100ms)
 

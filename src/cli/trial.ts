@@ -16,7 +16,7 @@ import type { LockerOptions } from "../index.ts";
 import { machine } from "../locker/environment.ts";
 import { Shard } from "../locker/shard.ts";
 import { noticeChannel, PROBE_PREFIX } from "../node/key-names.ts";
-import type { FleetNodeState, LockNode } from "../node/lock-node.ts";
+import type { Faulted, FleetNodeState, LockNode, NodeSnapshot } from "../node/lock-node.ts";
 import { NEUTRAL_ADMISSION } from "../node/node-admission.ts";
 import { resolveOptions, type Settings } from "../options/settings.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
@@ -41,11 +41,16 @@ const TIMEOUT_MS = 2_000;
 const POLL_MS = 10;
 /** The pause between two rounds of trials. */
 const ROUND_PAUSE_MS = 3_000;
+/** The pause if a node's state has changed. */
+const ROUND_PAUSE_MIN_MS = 250;
 /** A notice takes half a round trip. The rest allows for a busy host. */
 const NOTICE_MS = 1_000;
 /** Short, so that a trial leaves nothing behind. */
 const FENCE_TTL_MS = 1_000;
 const TRIAL_TTL_MS = 1_000;
+
+/** Has both ids but the wrong separator, so the script admits nothing, even on a server without INFO in scripts. */
+const NO_INCARNATION = `${"0".repeat(40)}-${"0".repeat(40)}`;
 
 const UNTRIED: NoticeTrial = { outcome: "untried", detail: "there was no lock to release" };
 const SWITCHED_OFF: NoticeTrial = { outcome: "untried", detail: "switched off (notify: false)" };
@@ -132,13 +137,14 @@ export class Trials implements AsyncDisposable {
     this.#clock.close();
   }
 
-  /** The result of the last round, unless a node's state has changed since. */
+  /** The result of the last round, unless a node has failed since. Only the next round can prove a recovery. */
   nodes(): readonly NodeHealth[] {
     return this.#shards.flatMap(({ fleet }) =>
       fleet.state().map((now, place) => {
         if (this.#last === undefined) return { ...now, state: "connecting", votes: false };
         const last = this.#last.get(fleet.nodes[place]);
-        return last?.was === now.state ? last.found : { ...now, votes: now.state === "admitted" };
+        const isCurrent = last?.was === now.state || now.state === "admitted" || now.state === "unadmitted";
+        return last !== undefined && isCurrent ? last.found : { ...now, votes: false };
       }),
     );
   }
@@ -156,8 +162,16 @@ export class Trials implements AsyncDisposable {
     await this.opened();
     while (!signal.aborted) {
       await this.round();
-      await sleep(ROUND_PAUSE_MS, undefined, { signal }).catch(() => {});
+      const dueAt = performance.now() + ROUND_PAUSE_MS;
+      do await sleep(ROUND_PAUSE_MIN_MS, undefined, { signal }).catch(() => {});
+      while (!signal.aborted && performance.now() < dueAt && !this.#hasChanged());
     }
+  }
+
+  #hasChanged(): boolean {
+    return this.#shards.some(({ fleet }) =>
+      fleet.state().some(({ state }, place) => this.#last?.get(fleet.nodes[place])?.was !== state),
+    );
   }
 
   /** Tries all nodes in parallel, so that the timeouts of dead nodes do not add up. */
@@ -172,8 +186,11 @@ export class Trials implements AsyncDisposable {
       const found = await Promise.all(tried);
       return found.map((each, place) => {
         const fault = each.votes ? this.#clockFault(shard, place) : undefined;
+        const weakness = redisNodeOf(nodes[place])?.weakness;
         const health =
-          fault === undefined ? { ...each, warning: this.#warningOf(shard, place) } : refusing(each, fault);
+          fault === undefined
+            ? { ...each, warning: this.#warningOf(shard, place), weakness }
+            : refusing(each, fault);
         return [nodes[place], { was: states[place]?.state ?? "", found: health }] as const;
       });
     });
@@ -187,7 +204,9 @@ export class Trials implements AsyncDisposable {
     // An admitted server that refused a request stays `excluded` until one succeeds, so try it too.
     if (node.identity !== undefined && state.state !== "quarantined") return this.#vote(shard, tried, key);
     if (state.state !== "unadmitted" && state.state !== "quarantined") return { ...state, votes: false };
-    const fault = await this.#obstacle(shard, tried, key);
+    // A server that has paused writes would block the round.
+    const late = sleep(TIMEOUT_MS, `no answer within ${TIMEOUT_MS} ms`, { ref: false });
+    const fault = await Promise.race([this.#obstacle(shard, tried, key), late]);
     if (fault !== undefined) return refusing(state, fault);
     return { ...state, votes: state.state === "unadmitted" && this.#votesOnceAdmitted(shard) };
   }
@@ -211,7 +230,7 @@ export class Trials implements AsyncDisposable {
     const tookMs = performance.now() - asked;
     if (first.kind === "denied") {
       const [report] = first.reports();
-      const refused = refusing(state, report?.detail ?? "it did not grant a lock");
+      const refused = refusing(state, report?.detail ?? "the node did not grant the test lock");
       return report?.reason === "timeout" ? { ...refused, state: "unreachable" } : refused;
     }
     if (subscriber?.isListening === true) {
@@ -245,13 +264,15 @@ export class Trials implements AsyncDisposable {
 
   /** Why a client could not admit the node or lock on it afterwards. */
   async #obstacle({ deciders }: Shard, { place, node }: Tried, key: string): Promise<string | undefined> {
-    const server = node instanceof Slot ? node.fleet.nodes[0] : node;
-    if (!(server instanceof RedisNode)) return undefined;
+    const server = redisNodeOf(node);
+    if (server === undefined) return undefined;
     const askedAt = this.#clock.now();
-    // No server has this incarnation, so the script runs its checks and admits nothing.
-    const answer = await server.admit({ ...NEUTRAL_ADMISSION, incarnation: "trial" });
+    const answer = await server.admit({ ...NEUTRAL_ADMISSION, incarnation: NO_INCARNATION });
     if (answer.kind === "faulted") return answer.detail;
     deciders.nodeTime?.observe(place, answer.nowUs, askedAt, this.#clock.now());
+    // Like a vote, an inspection names the marker and a lock, which a sharded service refuses with CROSSSLOT.
+    const snapshot = await new Promise<NodeSnapshot | Faulted>((resolve) => server.inspect([key], resolve));
+    if ("kind" in snapshot) return snapshot.detail;
     return (await server.writeFault(key, TRIAL_TTL_MS))?.detail;
   }
 
@@ -271,7 +292,7 @@ export class Trials implements AsyncDisposable {
     if (!(node instanceof RedisNode)) return undefined;
     const [named, size] = [fleet.nodes.length, fleetSizeIn(node.current.marker)];
     if (size === undefined || !mayBeDisjoint(size, named)) return undefined;
-    return `${node.name} ${sizeMismatch(size, named)}: two clients can hold the same lock`;
+    return `${node.name} ${sizeMismatch(size, named)}: if both lists are in use for one key, it can have two holders`;
   }
 
   /** Rules C4 and G3: votes whose clocks disagree do not count together. */
@@ -292,6 +313,11 @@ interface Tried {
   readonly subscriber: Subscription | undefined;
 }
 
+function redisNodeOf(node: LockNode | undefined): RedisNode | undefined {
+  const server = node instanceof Slot ? node.fleet.nodes[0] : node;
+  return server instanceof RedisNode ? server : undefined;
+}
+
 function refusing(state: FleetNodeState, detail: string): NodeHealth {
   return { node: state.node, state: "excluded", detail, votes: false };
 }
@@ -302,7 +328,7 @@ class Subscription {
   readonly waiter: string;
   readonly #client: ReturnType<typeof clientOf>;
   readonly #heard = new AbortController();
-  #fault: string | undefined = "could not subscribe to it";
+  #fault: string | undefined = "could not subscribe to release notices";
   #isDue = false;
 
   constructor(input: NodeInput, waiter: string) {

@@ -7,6 +7,8 @@ export interface NodeHealth extends FleetNodeState {
   readonly votes?: boolean | undefined;
   /** A risk to exclusion that does not stop the node from voting. */
   readonly warning?: string | undefined;
+  /** The server's weaker guarantee, if the trial found one. */
+  readonly weakness?: string | undefined;
 }
 
 export interface LockVerdict {

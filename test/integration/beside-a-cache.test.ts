@@ -1,4 +1,7 @@
 /** `holdfast serve` and `top` on a server that is also a cache: a few locks among many other keys; real processes, real servers. */
+import { once } from "node:events";
+
+import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
@@ -80,18 +83,25 @@ test("serve: nodes and locks are there while the first scan goes on, and all loc
   expect((await seen(({ complete }) => complete, "the scan ends")).locks).toHaveLength(400);
 });
 
-test("serve: after one scan a lock shows because the server tells of it; only read commands are sent", async () => {
+test("serve: after one scan a lock shows because the server reports it; only test locks are written", async () => {
   const { url, locker: first, lockerOf, node, called } = await cache(100_000);
   await (await first.acquire("before")).release();
   // Whatever is written now, serve writes.
   await first.close();
   await node?.cli("CONFIG", "RESETSTAT");
+  const monitor = new Redis(url, { monitor: true });
+  cleanUp(() => monitor.disconnect());
+  await once(monitor, "monitoring");
+  const written: string[] = [];
+  monitor.on("monitor", (_: string, [command = "", key = ""]: string[]) => {
+    if (/^(set|del|pexpire|zadd|zrem)$/i.test(command)) written.push(key);
+  });
   const { seen } = await serve(url);
-  await seen(({ complete }) => complete, "the scan ends");
+  await seen(({ complete }) => complete && written.length > 0, "the scan and a test lock end");
+  expect(written.filter((key) => !/^holdfast:(probe|node$)/.test(key))).toEqual([]);
   const commands = await called();
   expect(commands).toContain("client|tracking");
-  for (const write of ["set", "del", "pexpire", "zadd", "zrem", "publish", "keys"])
-    expect(commands).not.toContain(write);
+  for (const write of ["zadd", "zrem", "publish", "keys"]) expect(commands).not.toContain(write);
 
   await node?.cli("CONFIG", "RESETSTAT");
   const locker = lockerOf();

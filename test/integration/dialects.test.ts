@@ -49,6 +49,18 @@ describe.each(["Redis 6.0", "Redis 5.0", ...WEAK] as const)("%s", (dialect) => {
     expect(await mine.using(["a", "b"], ({ fence }) => fence)).toBeGreaterThan(0);
   });
 
+  test("doctor approves a new server without admitting it, and list shows readers", async () => {
+    const { node, url, locker } = await serverLike(dialect);
+    const env = { HOLDFAST_NODES: url };
+    expect(await runCli(["doctor"], env)).toMatchObject({ code: 0 });
+    expect(await node.cli("EXISTS", "holdfast:node")).toBe(0);
+    const mine = locker({ ttlMs: 300_000 });
+    const { holder } = await mine.acquire("k", { shared: true });
+    await locker().using("k", { shared: true }, () => {});
+    const { out } = await runCli(["list", "--json"], env);
+    expect(JSON.parse(out)).toMatchObject({ nodes: [{ answered: true }], locks: [{ readers: [holder] }] });
+  });
+
   test("a lost marker is a lost memory, and the fences go on", async () => {
     const { node, locker } = await serverLike(dialect);
     const [mine, theirs] = [locker(), locker()];
@@ -96,8 +108,7 @@ describe.each(WEAK)("%s", (dialect) => {
     expect(warned).toMatch(/^HOLDFAST_SERVER .* may go unnoticed/);
     const { code, out } = await runCli(["doctor"], { HOLDFAST_NODES: url, HOLDFAST_MODE: "single" });
     expect(code).toBe(0);
-    // Doctor reads INFO, which says nothing of scripts.
-    if (dialect !== "a service that reports all ids") expect(out).toContain("may go unnoticed");
+    expect(out).toContain("may go unnoticed");
   });
 });
 
@@ -110,6 +121,13 @@ describe.each(["Redis Cloud", "Azure Managed Redis", "ElastiCache Serverless"] a
       cleanUp(() => cluster.stop());
       const proxy = await startDialect(cluster.urls[0] ?? "", dialect);
       cleanUp(() => proxy.stop());
+      const doctor = (mode: string) =>
+        runCli(["doctor", "--mode", mode, "--nodes", proxy.url], { HOLDFAST_ALLOW_EVICTION: "true" });
+      expect(await doctor("cluster")).toMatchObject({ code: 0 });
+      expect(await doctor("single")).toMatchObject({
+        code: 1,
+        out: expect.stringContaining('give mode: "cluster"'),
+      });
       const [mine, theirs] = [1, 2].map(() => {
         const made = createLocker({ mode: "cluster", nodes: [proxy.url], ...options });
         cleanUp(() => made.close({ withinMs: 0 }));

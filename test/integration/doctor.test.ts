@@ -132,6 +132,12 @@ test("a quarantine that runs is told with its end, and one that is over is not",
   expect(JSON.stringify(after)).not.toContain("quarantine:");
 });
 
+test("a fleet from which one node was removed gets a warning, not a failure", async () => {
+  const report = await examined((await fleet(4)).urls.slice(1));
+  expect(report).toMatchObject({ code: 0, canLock: true });
+  expect(found(report, "fleet", "warning")[0]?.detail).toContain("fleet of 4 nodes");
+});
+
 test("a server in cluster mode", async () => {
   const cluster = await startServers(1, { args: ["--cluster-enabled", "yes"] });
   const report = await examined(cluster.urls);

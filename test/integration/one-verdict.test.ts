@@ -60,6 +60,7 @@ const address = Object.values(networkInterfaces())
 
 const strict = { HOLDFAST_RESTART_GUARD: "strict" };
 const firstUse = { HOLDFAST_RESTART_GUARD: "first-use" };
+const SILENCE = /no answer|no reply|does not answer|too few nodes answer/;
 const QUARANTINE = /quarantine/;
 
 const TROUBLES: Readonly<Record<string, Trouble>> = {
@@ -101,10 +102,11 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
     breaks: all((node) => node.cli("REPLICAOF", "127.0.0.1", 1)),
     words: /READONLY|role slave/,
   },
-  "a password since a moment ago": {
+  "a password that was just set": {
     breaks: all((node) =>
       node.connected(async (redis) => {
         await redis.config("SET", "requirepass", "sesame");
+        await redis.auth("sesame");
         await redis.call("CLIENT", "KILL", "TYPE", "normal");
       }),
     ),
@@ -119,12 +121,27 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
   },
   "a server that hangs": {
     breaks: all((node) => Promise.resolve(node.pause())),
-    words: /no answer|too few nodes answer/,
+    words: SILENCE,
   },
   "paused writes": {
     breaks: all((node) => node.cli("CLIENT", "PAUSE", 60_000, "WRITE")),
-    words: /no answer|too few nodes answer/,
+    words: SILENCE,
   },
+  "paused writes on a new server": {
+    isNew: true,
+    breaks: all((node) => node.cli("CLIENT", "PAUSE", 600_000, "WRITE")),
+    words: SILENCE,
+  },
+  "a script that never ends": {
+    servers: { args: ["--lua-time-limit", "1"] },
+    breaks: all(async (node) => {
+      node.cli("EVAL", "while true do end", 0).catch(() => {});
+      const isBusy = async () => String(await node.cli("PING").catch(String)).includes("BUSY");
+      await waitFor(isBusy, { what: "the server is busy" });
+    }),
+    words: /BUSY/,
+  },
+  "no right to scan": { breaks: all((node) => node.cli("ACL", "SETUSER", "default", "-scan")), works: true },
   "new, with trust": { isNew: true, works: true },
   "new, with strict": { isNew: true, env: strict, words: QUARANTINE },
   "new, with first-use": { isNew: true, size: 3, env: firstUse, works: true },
@@ -228,7 +245,10 @@ test.for(Object.entries(TROUBLES))("%s", async ([, trouble]) => {
   await using locker = createLocker(options);
   const tried = await locker.attempt("k").catch((error: unknown) => ({ outcome: "unknown", error }) as const);
   if (tried.outcome === "acquired") await tried.lease.release();
-  if (tried.outcome === "unknown" && !works) expect(tried.error).toBeInstanceOf(QuorumUnreachableError);
+  if (tried.outcome === "unknown" && !works) {
+    expect(tried.error).toBeInstanceOf(QuorumUnreachableError);
+    expect(String(tried.error)).toMatch(words);
+  }
 
   expect({ acquired: tried.outcome === "acquired", doctor: canLock, page: verdict?.text }).toEqual({
     acquired: works,

@@ -98,8 +98,8 @@ const WRONG: Readonly<Record<string, readonly [make: () => Promise<NodeInput>, s
     /it is a Sentinel, .*: give ioredis options with sentinels/,
   ],
   "an older server": [
-    async () => posingAs(await oneServer(), "6.0.2"),
-    /it is Redis 6\.0\.2\d*: Redis 6\.2 or later is needed, or Valkey/,
+    async () => posingAs(await oneServer(), "4.0.2"),
+    /it is Redis 4\.0\.2\d*: Redis 5 or later is needed, or Valkey/,
   ],
   "an HTTP server": [
     async () => listening(createHttpServer((_, response) => response.end("hello"))),
