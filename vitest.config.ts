@@ -24,7 +24,7 @@ const releases = "test/releases/servers/*.test.ts";
 const judge = "test/judge/**/*.test.ts";
 
 /**
- * `npm test` proves the promises of docs/safety.md and docs/algorithm.md on real servers by the contract and by these. The others try the command
+ * `npm test` proves the promises of docs/algorithm.md on real servers by the contract and by these. The others try the command
  * line, adapters and pages; they run with `npm run test:all`, where they are named, and where what they import has changed.
  */
 const PROMISES = ["faults", "guard", "lock-ends", "lock-records", "process", "scripts", "unwritable"];

@@ -6,7 +6,7 @@ import { Refusal } from "./search.mjs";
 
 /** @typedef {import("./leases.mjs").Lease} Lease */
 /** @typedef {import("./leases.mjs").Fact} Fact */
-/** @typedef {(promise: string) => boolean} Promised whether the run owes this promise of docs/safety.md */
+/** @typedef {(promise: string) => boolean} Promised whether the run owes this promise of docs/algorithm.md */
 
 /**
  * @typedef {object} LockState

@@ -1,5 +1,5 @@
 /**
- * The properties of every history, one pure function each, from a history to its violations. The names are those of docs/safety.md; a test
+ * The properties of every history, one pure function each, from a history to its violations. The names are those of docs/algorithm.md; a test
  * gives each checker a forged history that it must refuse.
  */
 import { type History, type HistoryEvent, type LeaseRecord, leasesOf, type VoteFact } from "./history.ts";

@@ -102,7 +102,7 @@ export type HistoryEvent =
     }
   /** From here on no fault is injected, and every earlier fault was healed. */
   | { readonly at: number; readonly type: "healed" }
-  /** The numbers of the promises of docs/safety.md that can be checked here: the run breaks nothing that they rely on. All, without this fact. */
+  /** The numbers of the promises of docs/algorithm.md that can be checked here: the run breaks nothing that they rely on. All, without this fact. */
   | { readonly at: number; readonly type: "promised"; readonly promises: readonly string[] };
 
 /**

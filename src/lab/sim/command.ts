@@ -16,7 +16,7 @@ import type { Share } from "./worker.ts";
 const HELP = `usage: holdfast sim [options]
 
 Runs the library with simulated servers and a simulated clock, while servers,
-network and processes fail, and checks every promise of docs/safety.md after
+network and processes fail, and checks every promise of docs/algorithm.md after
 every run. The seed of a run decides everything that happens in it.
 
   --seeds N      how many runs (default 1000)

@@ -121,7 +121,7 @@ export class Misfortunes {
     this.#by.later(() => (server.replicas = this.#by.target.plan.waitReplicas));
   }
 
-  /** Once for each server: a second swap would lose fences and keep the marker (docs/safety.md). */
+  /** Once for each server: a second swap would lose fences and keep the marker (docs/algorithm.md). */
   #swap(server: SimServer): void {
     if (this.#swapped.has(server)) return;
     this.#swapped.add(server);

@@ -64,7 +64,7 @@ export function isExtra(fault: Fault): fault is ExtraFault {
   return EXTRA_FAULTS.some((extra) => extra === fault);
 }
 
-/** The assumption of S1 and of the properties of time, in the words of docs/safety.md. */
+/** The assumption of S1 and of the properties of time, in the words of docs/algorithm.md. */
 export const RIGHT_CLOCKS = "clocks of a majority are right";
 /** The assumption of S2, S3 and S4. */
 export const FENCES = "fences of nodes do not go back";
@@ -78,7 +78,7 @@ export const MEMORY_LOSSES: readonly Fault[] = [
   "swap databases",
 ];
 
-/** A client that is slewed at the limit has no allowance left for them: docs/safety.md, "When an assumption breaks". */
+/** A client that is slewed at the limit has no allowance left for them: docs/algorithm.md, "When an assumption breaks". */
 const CLOCK_FAULTS: readonly Fault[] = ["step a clock", "clock there and back", "clock rate"];
 
 export function withoutClockFaults(faults: Plan["faults"]): Plan["faults"] {

@@ -160,7 +160,7 @@ function expectationsOf({ scenario }: PlayedScenario): Markup {
   const { breaks, outcomes = [] } = scenario.expect;
   const properties =
     breaks === undefined
-      ? "all properties of a lock (docs/safety.md)"
+      ? "all properties of a lock (docs/algorithm.md)"
       : `only what rests on no assumption, since this is broken on purpose: ${breaks}`;
   return tag(
     "ul",

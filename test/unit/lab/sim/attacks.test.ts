@@ -261,7 +261,7 @@ describe("S2: clocks that are ahead for longer than fences are kept, and set rig
       expect(await grownUs(`back by ${part}`, part * FENCE_TTL_MS)).toBeGreaterThan(0);
   });
 
-  it("by more: an idle key's next fence is smaller, as docs/safety.md says", async () => {
+  it("by more: an idle key's next fence is smaller, as docs/algorithm.md says", async () => {
     expect(await grownUs("back by an hour", HOUR_MS)).toBeLessThan(0);
   });
 });
