@@ -126,7 +126,8 @@ export class Trials implements AsyncDisposable {
       events: new Events(undefined),
       closing: this.#closing.signal,
       memory: machine.memory,
-      warnOfQuarantine: () => {},
+      servers: machine.servers,
+      warn: () => {},
     };
     this.#shards = settings.shards.map((shard) => new Shard(shard, context));
   }

@@ -1,7 +1,8 @@
 /** `holdfast/iovalkey`. Each connection is a duplicate of the user's client that never queues, resends or reconnects. */
 import { ConfigError } from "../errors.ts";
 import { messageOf } from "../text.ts";
-import type { ClientAdapter, ClientSession } from "../redis/connection.ts";
+import type { ClientAdapter, Dialler, Session } from "../redis/connection.ts";
+import { madeFrom } from "../redis/identity.ts";
 import { addressOf, profile, type ServerOptions } from "../redis/client-options.ts";
 import { SentinelTurns } from "../redis/sentinels.ts";
 import { isIovalkeyClient, kindOf } from "../options/node-input.ts";
@@ -22,6 +23,7 @@ interface IovalkeySession {
   connect(): Promise<void>;
   call(command: string, ...args: readonly string[]): Promise<unknown>;
   subscribe(channel: string): Promise<unknown>;
+  unsubscribe(channel: string): Promise<unknown>;
   disconnect(): void;
   readonly stream?: { destroy(): unknown; unref?(): unknown } | undefined;
 }
@@ -47,11 +49,11 @@ interface IovalkeyOptions extends ServerOptions {
 export function iovalkey(client: IovalkeyClient): ClientAdapter {
   if (!isIovalkeyClient(client))
     throw new ConfigError(`iovalkey must be given a client of iovalkey 0.4 or later, got ${kindOf(client)}`);
-  return adapterTo(client, {});
+  return madeFrom([client], adapterTo(client, {}));
 }
 
 /** `address` points to another server of a cluster. */
-function adapterTo(client: IovalkeyClient, address: object): ClientAdapter {
+function adapterTo(client: IovalkeyClient, address: object): ClientAdapter & Dialler {
   const options: IovalkeyOptions = { ...client.options, ...address };
   const { db } = options;
   const turns = new SentinelTurns();
@@ -59,11 +61,12 @@ function adapterTo(client: IovalkeyClient, address: object): ClientAdapter {
   return {
     name: addressOf(options),
     keyPrefix: options.keyPrefix,
+    sharesChannels: true,
     at: (host, port) => adapterTo(client, { host, port, path: undefined }),
     get connectionName() {
       return (client.options as IovalkeyOptions).connectionName || undefined;
     },
-    open: async ({ ended, signal, connectTimeoutMs, unref }): Promise<ClientSession> => {
+    open: async ({ ended, signal, connectTimeoutMs, unref }): Promise<Session> => {
       const given: IovalkeyOptions = client.options;
       const family = failed === undefined ? given.family : otherFamily(failed.options);
       const sentinels = await turns
@@ -88,12 +91,15 @@ function adapterTo(client: IovalkeyClient, address: object): ClientAdapter {
       await session.connect();
       if (unref === true) session.stream?.unref?.();
       failed = undefined;
+      const channels = new Map<string, (message: string) => void>();
+      session.on("message", (channel, message) => channels.get(channel)?.(message));
       return {
         send: ([command = "", ...args]) => session.call(command, ...args),
-        subscribe: async (channel, listener) => {
-          session.on("message", (from, message) => from === channel && listener(message));
+        subscribe: async (channel, heard) => {
+          channels.set(channel, heard);
           await session.subscribe(channel);
         },
+        unsubscribe: async (channel) => channels.delete(channel) && session.unsubscribe(channel),
       };
     },
   };

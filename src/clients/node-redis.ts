@@ -2,7 +2,8 @@
 import { syncResult } from "../callbacks.ts";
 import { ConfigError } from "../errors.ts";
 import { messageOf } from "../text.ts";
-import type { ClientAdapter, ClientSession } from "../redis/connection.ts";
+import type { ClientAdapter, Dialler, Session } from "../redis/connection.ts";
+import { madeFrom } from "../redis/identity.ts";
 import { resolvable } from "../redis/name-lookups.ts";
 import { type Address, mapped } from "../redis/other-address.ts";
 import { foreignKind, isNodeRedisClient, isNodeRedisCluster, kindOf } from "../options/node-input.ts";
@@ -31,6 +32,7 @@ interface NodeRedisSession {
   connect(): Promise<unknown>;
   sendCommand(args: readonly string[]): Promise<unknown>;
   subscribe(channel: string, listener: (message: string) => void): Promise<void>;
+  unsubscribe?(channel: string): Promise<void>;
   unref?(): void;
   destroy(): void;
 }
@@ -51,7 +53,7 @@ interface NodeRedisSession {
  */
 export function nodeRedis(client: NodeRedisClient): ClientAdapter {
   checkClient(client);
-  return adapterTo(client, {});
+  return madeFrom([client], adapterTo(client, {}));
 }
 
 /** The part of a node-redis cluster client that this adapter reads. */
@@ -99,7 +101,10 @@ export function nodeRedisCluster(
     const client = createClient({ ...defaults, ...root, keyPrefix, socket });
     syncResult(client);
     checkClient(client);
-    return adapterTo(client, {}, (named) => mapped(named, nodeAddressMap, "nodeAddressMap"));
+    return madeFrom(
+      [cluster],
+      adapterTo(client, {}, (named) => mapped(named, nodeAddressMap, "nodeAddressMap")),
+    );
   });
 }
 
@@ -108,18 +113,19 @@ function adapterTo(
   client: NodeRedisClient,
   address: Partial<Address>,
   reached: (named: Address) => Address = (named) => named,
-): ClientAdapter {
+): ClientAdapter & Dialler {
   const given = { ...client.options };
   // An explicit RESP 2 makes node-redis 5 send HELLO, which Redis 5 lacks.
   const RESP = defaultsToResp3(client) ? 2 : undefined;
   return {
     name: nameOf(given, socketAt(given.socket, address)),
     keyPrefix: given.keyPrefix?.toString(),
+    sharesChannels: true,
     at: (host, port) => adapterTo(client, reached({ host, port }), reached),
     get connectionName() {
       return client.options?.name || undefined;
     },
-    open: async ({ ended, signal, connectTimeoutMs, unref }): Promise<ClientSession> => {
+    open: async ({ ended, signal, connectTimeoutMs, unref }): Promise<Session> => {
       const socket: SocketOptions = socketAt(client.options?.socket, address);
       if (socket.path === undefined && socket.lookup === undefined)
         await resolvable({ host: hostIn(client.options?.url, socket), family: socket.family }, signal);
@@ -147,6 +153,7 @@ function adapterTo(
       return {
         send: (args) => session.sendCommand(args),
         subscribe: (channel, listener) => session.subscribe(channel, listener),
+        unsubscribe: async (channel) => session.unsubscribe?.(channel),
       };
     },
   };

@@ -3,6 +3,7 @@
  * that cannot log in twice.
  */
 import type { ClientAdapter, ClientSession, SessionTerms } from "../redis/connection.ts";
+import { madeFrom } from "../redis/identity.ts";
 import { ConfigError } from "../errors.ts";
 import { messageOf, shown } from "../text.ts";
 
@@ -62,7 +63,7 @@ export function valkeyGlide<Configuration extends GlideConfiguration>(
     throw new ConfigError(
       `valkeyGlide must be given one address, got ${configuration.addresses.length}: each independent server is a node of its own`,
     );
-  return adapterTo(glideClient, configuration, {});
+  return madeFrom([glideClient, configuration], adapterTo(glideClient, configuration, {}));
 }
 
 /** `other` points to another server of a cluster. */

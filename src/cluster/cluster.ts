@@ -1,12 +1,8 @@
-/**
- * Cluster mode: one Redis Cluster, whose masters share the hash slots. Each slot in use has the protocol of a single server (slot-node.ts); this
- * file finds the slot of a call, and speaks for the masters where the whole fleet is meant.
- */
+/** Cluster mode: routes each call to the node of its hash slot, and reports the masters as the fleet. */
 import type { Instant, Timer } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { ConfigError } from "../errors.ts";
 import { remedyFor, withRemedy } from "../fleet/remedies.ts";
-import { noticeChannel } from "../node/key-names.ts";
 import type { Fleet, FleetNodeState, LeaveRequest, LockNode, NoticeSource, Vote } from "../node/lock-node.ts";
 import type {
   Adoption,
@@ -17,15 +13,14 @@ import type {
   Grant,
   LockProtocol,
 } from "../protocol/contract.ts";
-import { type Listener, type NodeInput, NOT_CONNECTED_YET } from "../redis/connection.ts";
-import { keyPrefixOf } from "../redis/transport.ts";
-import type { ServerLink } from "./server-link.ts";
+import { type NodeInput, NOT_CONNECTED_YET } from "../redis/connection.ts";
+import { keyPrefixOf } from "../redis/ioredis-dialler.ts";
 import { declareSlots, type MetMaster, UnusedSlots } from "./slot-admissions.ts";
 import { type ClusterContext, Slot } from "./slot-node.ts";
 import { slotOf, tagOf } from "./slots.ts";
-import { Topology } from "./topology.ts";
+import { type Member, Topology } from "./topology.ts";
 
-/** A slot that was not used for so long is forgotten; to meet its server again takes one round trip. */
+/** An idle slot is dropped after this time; reopening it takes one round trip. */
 const IDLE_MS = 30_000;
 const CHANGE_MS_MAX = 1_000;
 const DECLARATION_TURNS = 3;
@@ -33,11 +28,10 @@ const DECLARATION_TURNS = 3;
 export class Cluster implements Fleet, LockProtocol, NoticeSource {
   readonly #context: ClusterContext;
   readonly #topology: Topology;
-  /** By master: where this client hears notices of releases, and how it listens there; undefined where nobody waits. */
-  readonly #listeners = new Map<ServerLink, Listener>();
-  #listenAt: ((link: ServerLink) => Listener) | undefined;
+  /** Set while a call waits. */
+  #listenAt: ((link: Member) => void) | undefined;
   readonly #slots = new Map<number, Slot>();
-  /** For each master, one of its slots, which speaks for it. */
+  /** One slot of each master, which reports that master's state. */
   #speakers: readonly Slot[] = [];
   /** Aborts at the next change. */
   #change = new AbortController();
@@ -51,10 +45,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     const masterChanged = () => this.#admitUnused();
     this.#unused = new UnusedSlots(context, () => this.#metMasters());
     this.#context = { ...context, keyPrefix: keyPrefixOf(first), masterChanged };
-    this.#topology = new Topology(seeds, terms, background, {
-      changed: () => this.#changed(),
-      lost: (link) => this.#listeners.get(link)?.renew(),
-    });
+    this.#topology = new Topology(seeds, terms, background, () => this.#changed());
     this.#topology.open();
     this.#planCleaning();
   }
@@ -76,7 +67,6 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     return slot.protocol.adopt(lock, ttlMs, minValidityMs);
   }
 
-  /** For checks of one of `nodes`. */
   protocolThrough(node: LockNode): LockProtocol {
     return this.#speaker(node).protocol;
   }
@@ -91,14 +81,12 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     return speaker;
   }
 
-  /** The servers that decide about the key, met. */
   async home(nodeKey: string): Promise<Fleet> {
     const slot = this.slotOf([nodeKey]);
     await this.#met(slot);
     return slot.fleet;
   }
 
-  /** The slot in which all of these keys are. */
   slotOf([nodeKey = ""]: readonly string[]): Slot {
     return this.#slot(slotOf(this.#context.keyPrefix + nodeKey));
   }
@@ -106,41 +94,19 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   /** True while notices arrive from every master that can be reached. */
   get isListening(): boolean {
     const reachable = this.#topology.masters.filter(({ isReady }) => isReady);
-    return reachable.length > 0 && reachable.every((link) => this.#listeners.get(link)?.isListening === true);
+    return reachable.length > 0 && reachable.every((link) => link.isListening);
   }
 
-  /**
-   * A script counts only the listeners of its own server (PUBLISH), so a waiting client listens at every master. Redis sends each message to all
-   * servers of a cluster: the client hears it from the master of the key alone.
-   */
+  /** PUBLISH counts only the subscribers of its own server, so a waiter subscribes at every master, and ignores forwarded copies. */
   listen(waiter: string, heard: (key: string) => void, ready: () => void): void {
-    const { length } = this.#context.keyPrefix;
-    this.#listenAt ??= (link) =>
-      link.transport.listen(noticeChannel(waiter), {
-        heard: (nodeKey) => {
-          if (this.#topology.ownerOf(slotOf(nodeKey)) === link) heard(nodeKey.slice(length));
-        },
-        ready,
-      });
-    this.#listenAtMasters();
+    const ownerOf = (key: string) => this.#topology.ownerOf(slotOf(this.#context.keyPrefix + key));
+    this.#listenAt ??= (link) => link.listen(waiter, (key) => ownerOf(key) === link && heard(key), ready);
+    this.#topology.masters.forEach(this.#listenAt);
   }
 
   deafen(): void {
     this.#listenAt = undefined;
-    this.#listenAtMasters();
-  }
-
-  /** The present ones, and nowhere else. */
-  #listenAtMasters(): void {
-    const listenAt = this.#listenAt;
-    const masters = listenAt === undefined ? [] : this.#topology.masters;
-    for (const [link, listener] of this.#listeners) {
-      if (masters.includes(link)) continue;
-      this.#listeners.delete(link);
-      void listener.close();
-    }
-    for (const link of masters)
-      if (listenAt !== undefined && !this.#listeners.has(link)) this.#listeners.set(link, listenAt(link));
+    for (const link of this.#topology.servers) link.stopListening();
   }
 
   ask(request: LeaveRequest, reply: (vote: Vote) => void): void {
@@ -177,7 +143,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     return this.state();
   }
 
-  /** A slot that moves meanwhile is refused, and found at its new master. One that is left out stays in quarantine, which is safe. */
+  /** Retries slots that move meanwhile. A slot that is missed stays in quarantine, which is safe. */
   async #declareAll(resetsFences: boolean): Promise<void> {
     for (let turns = 1; turns <= DECLARATION_TURNS; turns++) {
       const refused = await Promise.all(
@@ -193,7 +159,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     return this.#speakers.flatMap(({ number, server }) => {
       const link = this.#topology.ownerOf(number);
       if (server === undefined || link === undefined) return [];
-      return [{ connection: link.connection, server, slots: this.#topology.slotsOf(link) }];
+      return [{ connection: link, server, slots: this.#topology.slotsOf(link) }];
     });
   }
 
@@ -237,22 +203,17 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     return slot;
   }
 
-  /** Waits for the server of a slot that was not used before, but not longer than for a new connection: it is introduced, and then admitted. */
+  /** A new slot gets as much time for its admission as a new connection. */
   async #met(slot: Slot): Promise<void> {
     const { clock, terms } = this.#context;
     await within(clock, 2 * terms.times.connectTimeoutMs, slot.opened());
   }
 
   #isDecided(): boolean {
-    return (
-      this.#speakers.length > 0 ||
-      this.#topology.servers.every(({ isReady, objection, connection }) =>
-        isReady ? objection !== undefined : connection.lastError !== NOT_CONNECTED_YET,
-      )
-    );
+    return this.#speakers.length > 0 || this.state().every(({ state }) => state !== "connecting");
   }
 
-  /** Whether waiting will not help, since an operator must mend something first. */
+  /** Only an operator can help. */
   #isOutOfReach(): boolean {
     return this.#topology.servers.every((link) => stateOf(link).state === "excluded");
   }
@@ -260,7 +221,8 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   #changed(): void {
     if (!this.#isClosed) this.#chooseSpeakers();
     this.#admitUnused();
-    this.#listenAtMasters();
+    for (const link of this.#topology.masters) this.#listenAt?.(link);
+    this.#context.countAt(this.#topology.masters);
     this.#change.abort("changed");
     this.#change = new AbortController();
   }
@@ -294,10 +256,10 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   }
 }
 
-function stateOf({ name, isReady, objection, connection }: ServerLink): FleetNodeState {
+function stateOf({ name, isReady, refusal, mapFault, lastError }: Member): FleetNodeState {
+  const objection = refusal ?? mapFault;
   if (objection !== undefined) return { node: name, state: "excluded", detail: withRemedy(objection) };
   if (isReady) return { node: name, state: "connecting", detail: "connected, the slots are not known yet" };
-  const { lastError } = connection;
   if (lastError === NOT_CONNECTED_YET) return { node: name, state: "connecting", detail: "connecting" };
   const state = remedyFor(lastError) === undefined ? "unreachable" : "excluded";
   return { node: name, state, detail: withRemedy(lastError) };

@@ -1,8 +1,6 @@
 /**
- * Rule D3: a client with a guard also admits the memories of slots that it does not use. Every slot has a marker of its own, and a quarantine begins
- * with the admission: without this file, each slot would begin it only when somebody wants a lock there, hours after a failover. After a failover
- * many clients begin this together, and one of them is enough. So each takes the slots in an order of its own, and goes slowly as long as it finds
- * that others have been there.
+ * D3: with a guard, a client also admits the slots that it does not use. Otherwise a slot's quarantine would begin with its first lock,
+ * hours after a failover. Clients pick slots at random, and slow down where others have done the work.
  */
 import type { Timer } from "../clock/clock.ts";
 import { leadMs } from "../clock/validity.ts";
@@ -20,24 +18,23 @@ import type { Connection } from "../redis/connection.ts";
 import type { ClusterContext } from "./slot-node.ts";
 import { tagOf } from "./slots.ts";
 
-/** So many slots are asked for at a time: locks on the same connection wait for a few ms at most, and so does the process. */
+/** A larger batch would delay locks on the same connection by more than a few ms. */
 const SLOTS_AT_ONCE = 32;
-/** The pause after a turn in which nothing was left to do: twice as long each time. */
+/** The pause after a batch that needed no admission, doubled each time. */
 const PAUSE_MS = 50;
 const PAUSE_MS_MAX = 2_000;
 
 type SlotAdmissionTerms = GuardTerms & Pick<FleetTerms, "infoInScripts">;
 
-/** A master, its slots, and what it said of itself. */
 export interface MetMaster {
   readonly connection: Connection;
   readonly server: ServerInfo;
   readonly slots: readonly number[];
 }
 
-/** One walk through the slots of one master, as long as the master has this memory. */
+/** One pass over the slots of a master's incarnation. */
 interface Walk {
-  readonly memory: string;
+  readonly key: string;
   pauseMs: number;
   next: Timer | undefined;
 }
@@ -45,13 +42,11 @@ interface Walk {
 export class UnusedSlots {
   readonly #context: Pick<ClusterContext, "terms" | "background" | "entropy">;
   readonly #masters: () => readonly MetMaster[];
-  /** By slot: the memory for which this client has looked after it. */
+  /** By slot: the incarnation for which it was checked. */
   readonly #lookedAfter: (string | undefined)[] = [];
-  /** By memory. */
   readonly #walks = new Map<string, Walk>();
   #isClosed = false;
 
-  /** `masters`: the present ones that this client has met. */
   constructor(
     context: Pick<ClusterContext, "terms" | "background" | "entropy">,
     masters: () => readonly MetMaster[],
@@ -60,13 +55,12 @@ export class UnusedSlots {
     this.#masters = masters;
   }
 
-  /** Begins a walk at every master that has slots to look after, unless one is under way. */
   look(): void {
     for (const master of this.#masters()) {
-      const memory = memoryOf(master);
-      if (this.#walks.has(memory) || this.#left(master).length === 0) continue;
-      const walk: Walk = { memory, pauseMs: 0, next: undefined };
-      this.#walks.set(memory, walk);
+      const key = walkKeyOf(master);
+      if (this.#walks.has(key) || this.#left(master).length === 0) continue;
+      const walk: Walk = { key, pauseMs: 0, next: undefined };
+      this.#walks.set(key, walk);
       void this.#goOn(walk);
     }
   }
@@ -77,15 +71,15 @@ export class UnusedSlots {
   }
 
   #left(master: MetMaster): number[] {
-    const memory = memoryOf(master);
-    return master.slots.filter((slot) => this.#lookedAfter[slot] !== memory);
+    const key = walkKeyOf(master);
+    return master.slots.filter((slot) => this.#lookedAfter[slot] !== key);
   }
 
   async #goOn(walk: Walk): Promise<void> {
-    const master = this.#masters().find((each) => memoryOf(each) === walk.memory);
+    const master = this.#masters().find((each) => walkKeyOf(each) === walk.key);
     const left = master === undefined ? [] : this.#left(master);
     if (master === undefined || left.length === 0 || !master.connection.isReady || this.#isClosed) {
-      this.#walks.delete(walk.memory);
+      this.#walks.delete(walk.key);
       return;
     }
     const { terms, background } = this.#context;
@@ -97,14 +91,14 @@ export class UnusedSlots {
       await admit(slot, marker);
       admitted++;
     });
-    for (const slot of turn) if (!refused.includes(slot)) this.#lookedAfter[slot] = walk.memory;
+    for (const slot of turn) if (!refused.includes(slot)) this.#lookedAfter[slot] = walk.key;
     // Where the server refuses everything, the next change or the next cleaning begins another walk.
-    if (this.#isClosed || refused.length === turn.length) return void this.#walks.delete(walk.memory);
+    if (this.#isClosed || refused.length === turn.length) return void this.#walks.delete(walk.key);
     walk.pauseMs = admitted > 0 ? 0 : Math.min(Math.max(PAUSE_MS, 2 * walk.pauseMs), PAUSE_MS_MAX);
     walk.next = background.at(background.coarseNow() + walk.pauseMs, () => void this.#goOn(walk));
   }
 
-  /** Any of them, so that a turn shows how many of all slots others have looked after. */
+  /** A random sample, which also shows how far the other clients have got. */
   #someOf(slots: number[]): readonly number[] {
     for (let place = 0; place < Math.min(SLOTS_AT_ONCE, slots.length); place++) {
       const other = place + Math.floor(this.#context.entropy.random() * (slots.length - place));
@@ -115,11 +109,11 @@ export class UnusedSlots {
 }
 
 /** Once this client has noted the server's history in one marker (G1), the others may lack it. */
-function memoryOf({ server }: MetMaster): string {
+function walkKeyOf({ server }: MetMaster): string {
   return `${incarnationOf(server)} ${server.marker?.history === "" ? "unknown" : "known"}`;
 }
 
-/** G4: an operator says that no lock is outstanding in any slot of the master. Answers with the slots that the server refused. */
+/** G4: declares all slots of a master new. Returns those that it refused. */
 export function declareSlots(
   master: MetMaster,
   terms: SlotAdmissionTerms,
@@ -128,7 +122,7 @@ export function declareSlots(
   return inTurns(master.slots, master, admitting(master, terms, { declared: "init", resetsFloor }));
 }
 
-/** Calls `admit` for each slot with its marker, and answers with the slots for which that failed. */
+/** Returns the slots for which `admit` failed. */
 async function inTurns(
   slots: readonly number[],
   { connection }: MetMaster,
@@ -148,15 +142,12 @@ async function inTurns(
   return refused;
 }
 
-/**
- * Whether the marker names the server's present memory, and no earlier version of this library has written it (`lacksHistory`), unless the server
- * tells no history.
- */
+/** G1: markers of earlier releases lack the history, and are renewed if the server reports one. */
 function isPresent({ server }: MetMaster, marker: Marker | undefined): boolean {
-  return namesMemoryOf(server, marker) && (marker?.history !== "" || server.marker?.history === "");
+  return namesIncarnationOf(server, marker) && (marker?.history !== "" || server.marker?.history === "");
 }
 
-function namesMemoryOf({ runId, replicationId }: ServerInfo, marker: Marker | undefined): boolean {
+function namesIncarnationOf({ runId, replicationId }: ServerInfo, marker: Marker | undefined): boolean {
   return marker?.incarnation.startsWith(runId) === true && marker.replicationId === replicationId;
 }
 
@@ -176,15 +167,14 @@ function admitting(
     options: guardWords(terms, 1),
   };
   const node = { clockWindowMs: 0, leadMs: leadMs(terms.clockWindowMs) };
-  const history = namesMemoryOf(server, server.marker) ? (server.marker?.history ?? "") : "";
+  const history = namesIncarnationOf(server, server.marker) ? (server.marker?.history ?? "") : "";
   const asks = terms.infoInScripts !== false && server.lacks.length === 0;
   const asking = admissionWire(request, node, { history, isAll: !asks });
   const { evictedKeys } = server;
   const telling =
     history === "" ? asking : admissionWire(request, node, { history, isAll: true, evictedKeys });
   return (slot, marker) => {
-    // Where the marker names another process, or none, a new memory begins, and the script asks the server for nothing: INFO takes ten times as long as the
-    // rest. What has changed since the introduction shows with the first vote (G1).
+    // A new incarnation needs no INFO in the script, which would take ten times as long. The first vote checks the ids (G1).
     const isNew = marker?.incarnation.startsWith(server.runId) !== true;
     const call = admitCall(ownKeysOf(tagOf(slot)).marker, isNew ? telling : asking);
     return new Promise((resolve, reject) => connection.run(ADMIT, call, () => resolve(), reject));

@@ -1,9 +1,6 @@
-/**
- * The connection of one hash slot: to whichever server serves the slot now. A slot that moves is like a name that leads to another server, for
- * which the guard has all rules. Refusals of a cluster are translated, since they say nothing about the lock: the server executed nothing.
- */
-import { type Clock, type Instant, nextMicrotask, type Timer } from "../clock/clock.ts";
-import type { Wire } from "../node/wire.ts";
+/** Connects a hash slot to the master that serves it now. To the restart guard, a moved slot is a name that leads to another server. */
+import { type Clock, nextMicrotask, type Timer } from "../clock/clock.ts";
+import { messageOf } from "../text.ts";
 import {
   type Answered,
   type Connection,
@@ -13,14 +10,15 @@ import {
   lacksRight,
   NOT_CONNECTED_YET,
   NotServedError,
+  type Reading,
   refusesEntry,
   type Script,
 } from "../redis/connection.ts";
-import { messageOf } from "../text.ts";
-import type { ServerLink } from "./server-link.ts";
-import type { SlotUser, Topology } from "./topology.ts";
+import type { Wire } from "../node/wire.ts";
+import type { Server } from "../redis/server.ts";
+import type { Member, SlotUser, Topology } from "./topology.ts";
 
-/** The pause before a server that is of no use is asked again who it is. */
+/** The pause before a server that refused is examined again. */
 const AGAIN_MS = 500;
 
 export class SlotConnection implements Connection, SlotUser {
@@ -29,18 +27,17 @@ export class SlotConnection implements Connection, SlotUser {
   session = 0;
   readonly #topology: Topology;
   readonly #clock: Clock;
-  readonly #events: ConnectionEvents;
-  #link: ServerLink | undefined;
+  #events: ConnectionEvents | undefined;
+  #link: Member | undefined;
   #isUp = false;
   #lastError = NOT_CONNECTED_YET;
   #again: Timer | undefined;
 
-  constructor(slot: number, keyPrefix: string, topology: Topology, clock: Clock, events: ConnectionEvents) {
+  constructor(slot: number, keyPrefix: string, topology: Topology, clock: Clock) {
     this.slot = slot;
     this.keyPrefix = keyPrefix;
     this.#topology = topology;
     this.#clock = clock;
-    this.#events = events;
   }
 
   get name(): string {
@@ -48,15 +45,11 @@ export class SlotConnection implements Connection, SlotUser {
   }
 
   get isReady(): boolean {
-    return this.#isUp && this.#topology.hasMandate;
+    return this.#isUp && this.#link?.isReady === true && this.#topology.hasMandate;
   }
 
-  get isSilent(): boolean {
-    return this.#link?.connection.isSilent === true;
-  }
-
-  get heardAt(): Instant {
-    return this.#link?.connection.heardAt ?? -Infinity;
+  get server(): Server | undefined {
+    return this.#link?.server;
   }
 
   get lastError(): string {
@@ -65,16 +58,17 @@ export class SlotConnection implements Connection, SlotUser {
     return this.#lastError;
   }
 
-  open(): void {
+  open(events: ConnectionEvents): void {
+    this.#events = events;
     this.#topology.attach(this);
   }
 
-  servedBy(link: ServerLink | undefined): void {
+  servedBy(link: Member | undefined): void {
     if (this.#isUp) this.down(`slot ${this.slot} is served by ${link?.name ?? "no server"} now`);
     this.#link = link;
     if (link === undefined) this.#lastError = `no server of the cluster serves slot ${this.slot}`;
     else if (link.isReady) nextMicrotask(() => link === this.#link && link.isReady && this.up());
-    else this.#lastError = link.connection.lastError;
+    else this.#lastError = link.lastError;
   }
 
   up(): void {
@@ -85,19 +79,19 @@ export class SlotConnection implements Connection, SlotUser {
 
   mandateChanged(): void {
     if (!this.#isUp) return;
-    if (this.#topology.lacksMandate) this.#events.down(this.lastError);
-    else this.#events.up();
+    if (this.#topology.lacksMandate) this.#events?.down(this.lastError);
+    else this.#events?.up();
   }
 
   down(detail: string): void {
     this.#isUp = false;
     this.#lastError = detail;
-    this.#events.down(detail);
+    this.#events?.down(detail);
   }
 
-  /** The server is of no use: another one may serve the slot now, or the server may let a new session in. */
+  /** Another master may serve the slot by now, or a new session may pass the login. */
   redial(reason: string): void {
-    if (refusesEntry(reason) || lacksRight(reason)) this.#link?.connection.redial(reason);
+    if (refusesEntry(reason) || lacksRight(reason)) this.#link?.redial();
     this.#topology.noteMove();
     this.#again ??= this.#clock.at(this.#clock.coarseNow() + AGAIN_MS, () => {
       this.#again = undefined;
@@ -105,10 +99,18 @@ export class SlotConnection implements Connection, SlotUser {
     });
   }
 
-  async call(command: string, ...args: (string | number)[]): Promise<unknown> {
+  call(command: string, ...args: (string | number)[]): Promise<unknown> {
+    return this.#ask((link) => link.call(command, ...args));
+  }
+
+  read<T>(reading: Reading<T>, maxAgeMs?: number): Promise<T> {
+    return this.#ask((link) => link.read(reading, maxAgeMs));
+  }
+
+  async #ask<T>(ask: (link: Member) => Promise<T>): Promise<T> {
     if (this.#link === undefined || !this.#isUp) throw new ConnectionEndedError();
     try {
-      return await this.#link.call(command, ...args);
+      return await ask(this.#link);
     } catch (error) {
       throw this.#translated(error);
     }
@@ -117,10 +119,9 @@ export class SlotConnection implements Connection, SlotUser {
   run(script: Script, call: Wire, answered: Answered, failed: Failed): void {
     if (this.#link === undefined || !this.#isUp)
       return nextMicrotask(() => failed(new ConnectionEndedError()));
-    this.#link.connection.run(script, call, answered, (error) => failed(this.#translated(error)));
+    this.#link.run(script, call, answered, (error) => failed(this.#translated(error)));
   }
 
-  /** The server's connection stays: other slots use it. */
   close(): Promise<void> {
     this.#isUp = false;
     this.#again?.cancel();
@@ -137,7 +138,7 @@ export class SlotConnection implements Connection, SlotUser {
   }
 }
 
-/** By the first word of the server's error. */
+/** D2, by the first word of the error: the server has executed nothing. */
 const REFUSALS: Readonly<Record<string, string>> = {
   MOVED: "another server of the cluster serves the key now",
   ASK: "the key is being moved to another server of the cluster",

@@ -1,8 +1,7 @@
-/** What a server of a cluster says of it: which master serves which slots, and how many elections there were. Pure. */
+/** Parses CLUSTER INFO and CLUSTER SLOTS. */
 import type { Address } from "../redis/other-address.ts";
 import { SLOT_COUNT } from "./slots.ts";
 
-/** CLUSTER INFO. */
 export interface ClusterView {
   /** The number of the last election or other change of the slots that the server knows of. */
   readonly epoch: number;
@@ -11,7 +10,7 @@ export interface ClusterView {
   readonly isOk: boolean;
 }
 
-/** Some services tell no numbers: only a client that `needsEpochs` cannot do without. */
+/** Some services report no epochs, which only a guard needs. */
 export function viewIn(answer: unknown, needsEpochs: boolean): ClusterView | undefined {
   const text = typeof answer === "string" ? answer : "";
   const number = (name: string) => Number(new RegExp(`^${name}:(\\d+)`, "m").exec(text)?.[1] ?? NaN);
@@ -21,17 +20,12 @@ export function viewIn(answer: unknown, needsEpochs: boolean): ClusterView | und
   return isOk && !needsEpochs ? { epoch: 0, ownEpoch: 0, isOk } : undefined;
 }
 
-/** Slots that follow each other, and their master. */
 export interface SlotRange extends Address {
   readonly first: number;
   readonly last: number;
 }
 
-/**
- * CLUSTER SLOTS; empty where the answer has another shape. `asked` is the host of the server that answered: a server that does not know its own
- * address leaves it out, and so does one that is told to. `?` stands for a name that nobody has told the server: the address is in the metadata
- * then.
- */
+/** Empty if malformed. A missing host means `asked`, the server that replied; with `?`, the address is in the metadata. */
 export function rangesIn(answer: unknown, asked: string): readonly SlotRange[] {
   if (!Array.isArray(answer)) return [];
   const ranges = (answer as unknown[]).map((entry) => rangeIn(entry, asked));

@@ -1,7 +1,6 @@
 /**
- * One hash slot as a node, with the protocol, the guard and the marker of a single server, since at any time one server serves the slot. So a
- * cluster needs no rules of its own for a lock. A request that no server has executed, since the slot is on its way or its new server is being
- * met, is asked again for a moment: callers do not notice a slot that moves.
+ * A hash slot is a node whose server can change. It has the protocol, guard and marker of a single server.
+ * Requests that no server executed are retried briefly, so callers do not notice a resharding (D2).
  */
 import type { Clock, Instant } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
@@ -15,28 +14,27 @@ import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } f
 import type { ProtocolContext } from "../protocol/held-lock.ts";
 import { VotingProtocol } from "../protocol/lock-protocol.ts";
 import { Proposals } from "../protocol/proposals.ts";
-import type { Transport } from "../redis/transport.ts";
 import { Single } from "../single/single.ts";
 import { SlotConnection } from "./slot-connection.ts";
-import { tagOf } from "./slots.ts";
-import type { Topology } from "./topology.ts";
+import { SLOT_COUNT, tagOf } from "./slots.ts";
+import type { Member, Topology } from "./topology.ts";
 
 /** What the slots of a cluster share. */
 export interface ClusterContext extends Omit<ProtocolContext, "voters" | "rules" | "nodeTime" | "proposals"> {
   readonly terms: Omit<FleetTerms, "learnFloor" | "ownKeys"> & { readonly mandateMs: number };
-  /** For what goes on while nobody needs the cluster: see `ShardContext`. */
+  /** Its timers follow the option `unref`. */
   readonly background: Clock;
   readonly events: Events;
   readonly createNodeTime: () => NodeTime;
   /** The prefix of the user's client. */
   readonly keyPrefix: string;
-  /** Called when a master has another state, by the word of the slot that speaks for it. */
+  readonly countAt: (masters: readonly Member[]) => void;
   readonly masterChanged: () => void;
 }
 
-/** For this part of the node timeout a request is asked again: its answer must come before its caller gives up. */
+/** Retries end at this fraction of the node timeout, so that the last reply arrives in time. */
 const PATIENCE = 0.8;
-/** The pause before a request is asked again: longer each time. */
+/** The first pause between retries, doubled each time. */
 const AGAIN_MS = 5;
 
 export class Slot implements LockNode {
@@ -44,7 +42,6 @@ export class Slot implements LockNode {
   readonly fleet: RedisFleet;
   readonly protocol: VotingProtocol;
   readonly events: SlotEvents;
-  /** Whether the server was met, so that requests need not wait for it. */
   isOpen = false;
   readonly #node: RedisNode;
   readonly #clock: Clock;
@@ -60,15 +57,15 @@ export class Slot implements LockNode {
     this.#clock = clock;
     this.#terms = terms;
     this.events = new SlotEvents(context.events, context.masterChanged);
-    const transport: Transport = {
-      connect: (events) => new SlotConnection(number, keyPrefix, topology, background, events),
-      listen: () => {
-        throw new Error("bug: notices are heard from the masters, not from slots");
-      },
-    };
+    const connection = new SlotConnection(number, keyPrefix, topology, background);
     const learnFloor = (floor: number): void => proposals.learnFloor(floor);
-    const fleetTerms = { ...terms, ownKeys: ownKeysOf(tagOf(number)), learnFloor };
-    this.fleet = new RedisFleet([transport], fleetTerms, background, nodeTime, this.events);
+    const fleetTerms = {
+      ...terms,
+      ownKeys: ownKeysOf(tagOf(number)),
+      learnFloor,
+      beatShift: number / SLOT_COUNT,
+    };
+    this.fleet = new RedisFleet([connection], fleetTerms, background, nodeTime, this.events);
     const [node] = this.fleet.nodes;
     if (node === undefined) throw new Error("bug: a slot without a node");
     this.#node = node;
@@ -93,7 +90,7 @@ export class Slot implements LockNode {
     return this.#node.heardAt;
   }
 
-  /** What the slot's server said of itself; undefined while it is not admitted. */
+  /** Undefined until admitted. */
   get server(): ServerInfo | undefined {
     const { status } = this.#node;
     return status.kind === "admitted" ? status.server : undefined;
@@ -131,7 +128,6 @@ export class Slot implements LockNode {
     this.#repeat((answered: typeof reply) => this.#node.inspect(keys, answered), reply);
   }
 
-  /** Repeats a question that no server has executed. */
   #repeat<Answer extends Vote | NodeSnapshot>(
     ask: (answered: (answer: Answer) => void) => void,
     reply: (answer: Answer) => void,
@@ -148,7 +144,7 @@ export class Slot implements LockNode {
   }
 }
 
-/** Nothing was executed, now or later, and the next moment may change that. A full queue is no such case: more requests would not help it. */
+/** A backlog is left out: retries would make it worse. */
 function isUnexecuted(vote: Vote | NodeSnapshot): boolean {
   if (!("kind" in vote)) return false;
   if (vote.kind === "refused") return vote.reason === "unadmitted";
@@ -157,9 +153,8 @@ function isUnexecuted(vote: Vote | NodeSnapshot): boolean {
 
 const OF_A_SERVER: ReadonlySet<HoldfastEvent["type"]> = new Set(["node", "node-clock", "mixed-options"]);
 
-/** The events of one slot. All slots of a server would tell the same of it, so one of them speaks for the server. */
+/** All slots of a master would report the same node events, so only one does. */
 class SlotEvents extends Events {
-  /** Whether this slot speaks for its server. */
   speaks = false;
   readonly #events: Events;
   readonly #nodeChanged: () => void;

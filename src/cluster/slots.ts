@@ -1,7 +1,4 @@
-/**
- * Hash slots: in which of the 16,384 parts of a Redis Cluster a key lives, and a tag for each part. The tags are in the names of this library's
- * own keys, so all clients of all versions must agree on them; a test pins some.
- */
+/** Hash slots and their tags. The tags are part of stored key names, so they must never change; a test pins them. */
 import calculateSlot from "cluster-key-slot";
 
 import { OptionRangeError } from "../errors.ts";
@@ -10,7 +7,7 @@ import { shown } from "../text.ts";
 
 export const SLOT_COUNT = 16_384;
 
-/** The slot of a key that `checkSlots` lets pass. (The package takes `{}a{b}` for a key with the tag `b`, and Redis does not.) */
+/** Only for keys that pass `checkSlots`: the package and Redis disagree on `{}a{b}`. */
 export function slotOf(nodeKey: string): number {
   return calculateSlot(nodeKey);
 }
@@ -19,7 +16,7 @@ export function slotOf(nodeKey: string): number {
 const tags: (string | undefined)[] = Array<undefined>(SLOT_COUNT).fill(undefined);
 let tried = 0;
 
-/** The tag of a slot. The numbers are tried as far as they are needed: some 170,000 for all slots, in a few ms. */
+/** Searches lazily: all tags need about 170,000 hashes, a few ms. */
 export function tagOf(slot: number): string {
   if (!Number.isInteger(slot) || slot < 0 || slot >= SLOT_COUNT)
     throw new Error(`bug: there is no slot ${slot}`);
@@ -31,9 +28,7 @@ export function tagOf(slot: number): string {
   }
 }
 
-/**
- * Refuses keys of different slots: they may be on different servers, and no script runs on two. `prefix` is before every key on the nodes.
- */
+/** Refuses keys in different slots, since a script runs on one server. */
 export function checkSlots(keys: readonly string[], prefix: string): void {
   const odd = keys.find((key) => !canShareSlot(prefix + key));
   if (odd !== undefined)

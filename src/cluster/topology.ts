@@ -1,88 +1,84 @@
 /**
- * Which server of a cluster serves which slot, as the servers say. The map is read again after every sign of a change: a lost connection, a
- * refused request, a new election.
+ * Which master serves which slot. The map is read again after a lost connection, a refused request or an election.
  *
- * D1. A client with a guard asks a master only while a majority of the masters knew of no election that this client's map is without: a master
- * that was cut off or asleep does not know that another one has taken its place, and would go on granting.
+ * D1: with a guard, the map counts only while a majority of masters knows of no newer election. Otherwise a master that was cut off
+ * or paused would keep granting locks after its replica was promoted.
  */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { messageOf } from "../text.ts";
 import type { ConnectionTimes, NodeInput } from "../redis/connection.ts";
 import { atAddress } from "../redis/other-address.ts";
 import { isOfService } from "../fleet/server-info.ts";
-import { ServerLink } from "./server-link.ts";
-import { rangesIn, type SlotRange, viewIn } from "./slot-map.ts";
+import { Link } from "../redis/link.ts";
+import type { Servers } from "../redis/servers.ts";
+import { type ClusterView, rangesIn, type SlotRange, viewIn } from "./slot-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
 
-export interface TopologyEvents {
-  /** The map is another one, or a server can or cannot be asked any more. */
-  changed(): void;
-  /** The connection to a server ended. */
-  lost(link: ServerLink): void;
+/** A server of the cluster. */
+export class Member extends Link {
+  view: (ClusterView & { readonly askedAt: Instant }) | undefined;
+  /** Its error for CLUSTER INFO. */
+  refusal: string | undefined;
+  /** Why the servers that it names cannot be dialled. */
+  mapFault: string | undefined;
 }
 
 export interface TopologyTerms {
+  readonly servers: Servers;
   readonly times: ConnectionTimes;
   /** D1: how long an answer of the majority counts, in ms; 0 where the client has no guard. */
   readonly mandateMs: number;
 }
 
-/** A user of one slot, which is told where the slot is. */
 export interface SlotUser {
   readonly slot: number;
-  servedBy(link: ServerLink | undefined): void;
+  servedBy(link: Member | undefined): void;
   up(): void;
   down(detail: string): void;
-  /** D1: the masters have confirmed the map, for the first time or again; or they have not for so long that the users should know. */
+  /** D1: the mandate has begun, or has been missing for `ASKS_IN_VAIN` polls. */
   mandateChanged(): void;
 }
 
-/** How often the servers are asked for the number of the last election. */
+/** How often CLUSTER INFO is polled. */
 const ASK_MS = 5_000;
 const ASK_IN_TROUBLE_MS = 200;
 /** With a guard, an answer must come several times in `mandateMs`. */
 const ASKS_PER_MANDATE = 4;
-/** The winner of an election tells all servers at once; a map that was read so long after the election has it. */
+/** The winner of an election announces itself at once, so a map read this much later has it. */
 const SETTLE_MS = 500;
-/** D1: while an election may still be won, the map is read again after so long. */
+/** D1: how often the map is read while an election is undecided. */
 const OPEN_ELECTION_MS = 250;
-/**
- * So many questions in a row without a mandate are trouble. Counted in questions and not in time: a process that slept has no mandate when it
- * wakes up, and gets one with the first answers.
- */
+/** Polls without a mandate until the nodes are reported down. Not a time: a paused process regains its mandate with the first replies. */
 const ASKS_IN_VAIN = 8;
 
 export class Topology {
   readonly #seeds: readonly NodeInput[];
   readonly #terms: TopologyTerms;
   readonly #clock: Clock;
-  readonly #events: TopologyEvents;
-  readonly #links = new Map<string, ServerLink>();
-  /** By the place among the seeds: the name of the server there. */
+  readonly #changed: () => void;
+  readonly #links = new Map<string, Member>();
   readonly #seedNames: string[] = [];
   readonly #users = new Map<number, SlotUser>();
-  #owners: readonly (ServerLink | undefined)[] = [];
-  #slotsByOwner: ReadonlyMap<ServerLink, readonly number[]> = new Map();
-  /** The number of the last election that any server named, and since when this client knows of it. */
+  #owners: readonly (Member | undefined)[] = [];
+  #slotsByOwner: ReadonlyMap<Member, readonly number[]> = new Map();
+  /** The latest election that any server reported. */
   #epoch = 0;
   #epochSince: Instant = -Infinity;
-  /** Whether the map may be older than that election, or than a change that a server told of. */
   #isStale = true;
   #isReading = false;
-  /** D1: until then the map counts. */
   #mandateUntil: Instant = -Infinity;
-  /** D1: nobody whom the map lacks was promoted before then; infinite where the last election is settled. */
+  /** D1: the map has every promotion before this instant. Infinity once the last election is decided. */
   #mapCountsFrom: Instant = Infinity;
   #asksWithoutMandate = 0;
   #next: Timer | undefined;
   #nextAt: Instant = Infinity;
   #isClosed = false;
 
-  constructor(seeds: readonly NodeInput[], terms: TopologyTerms, clock: Clock, events: TopologyEvents) {
+  constructor(seeds: readonly NodeInput[], terms: TopologyTerms, clock: Clock, changed: () => void) {
     this.#seeds = seeds;
     this.#terms = terms;
     this.#clock = clock;
-    this.#events = events;
+    this.#changed = changed;
   }
 
   open(): void {
@@ -91,29 +87,28 @@ export class Topology {
   }
 
   /** The masters that serve slots; empty until the map was read. */
-  get masters(): readonly ServerLink[] {
+  get masters(): readonly Member[] {
     return [...this.#slotsByOwner.keys()];
   }
 
   /** All servers that this client is connected to, or wants to be. */
-  get servers(): readonly ServerLink[] {
+  get servers(): readonly Member[] {
     return [...this.#links.values()];
   }
 
-  ownerOf(slot: number): ServerLink | undefined {
+  ownerOf(slot: number): Member | undefined {
     return this.#owners[slot];
   }
 
-  slotsOf(link: ServerLink): readonly number[] {
+  slotsOf(link: Member): readonly number[] {
     return this.#slotsByOwner.get(link) ?? [];
   }
 
-  /** D1, for this client. */
   get hasMandate(): boolean {
     return this.#terms.mandateMs === 0 || this.#clock.now() <= this.#mandateUntil;
   }
 
-  /** D1: the client has had no mandate for a while, so that it is of no use to wait for the next answer. */
+  /** The mandate has been missing for too long to wait for it. */
   get lacksMandate(): boolean {
     return this.#asksWithoutMandate >= ASKS_IN_VAIN && !this.hasMandate;
   }
@@ -127,7 +122,6 @@ export class Topology {
     if (this.#users.get(user.slot) === user) this.#users.delete(user.slot);
   }
 
-  /** A server refused a request since its slot is elsewhere, or on its way. */
   noteMove(): void {
     this.#isStale = true;
     this.#planAsk(0);
@@ -136,7 +130,7 @@ export class Topology {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#next?.cancel();
-    await Promise.all(this.servers.map(({ connection }) => connection.close()));
+    await Promise.all(this.servers.map((link) => link.close()));
   }
 
   #dialSeeds(): void {
@@ -146,35 +140,30 @@ export class Topology {
     });
   }
 
-  #linkTo(input: NodeInput): ServerLink {
-    const { times } = this.#terms;
-    const link = new ServerLink(input, times, this.#clock, {
-      up: (each) => this.#up(each),
-      down: (each, detail) => this.#down(each, detail),
-    });
+  #linkTo(input: NodeInput): Member {
+    const link = new Member(this.#terms.servers, input, this.#terms.times);
     const known = this.#links.get(link.name);
     if (known !== undefined) return known;
     this.#links.set(link.name, link);
-    link.connection.open();
+    link.open({ up: () => this.#up(link), down: (detail) => this.#down(link, detail) });
     return link;
   }
 
-  #up(link: ServerLink): void {
+  #up(link: Member): void {
     link.view = undefined;
     void this.#ask(link);
-    this.#tell(link, (user) => user.up());
+    this.#notify(link, (user) => user.up());
   }
 
-  #down(link: ServerLink, detail: string): void {
+  #down(link: Member, detail: string): void {
     link.view = undefined;
-    this.#tell(link, (user) => user.down(detail));
-    this.#events.lost(link);
+    this.#notify(link, (user) => user.down(detail));
     this.#planAsk(0);
-    this.#events.changed();
+    this.#changed();
   }
 
-  #tell(link: ServerLink, tell: (user: SlotUser) => void): void {
-    for (const user of this.#users.values()) if (this.#owners[user.slot] === link) tell(user);
+  #notify(link: Member, notify: (user: SlotUser) => void): void {
+    for (const user of this.#users.values()) if (this.#owners[user.slot] === link) notify(user);
   }
 
   #planAsk(withinMs: number): void {
@@ -190,7 +179,7 @@ export class Topology {
 
   #askAll(): void {
     this.#asksWithoutMandate = this.hasMandate ? 0 : this.#asksWithoutMandate + 1;
-    if (this.#asksWithoutMandate === ASKS_IN_VAIN) this.#tellOfMandate();
+    if (this.#asksWithoutMandate === ASKS_IN_VAIN) this.#notifyOfMandate();
     const ready = this.servers.filter(({ isReady }) => isReady);
     // The servers may all have new addresses: the user's names lead there.
     if (ready.length === 0) this.#dialSeeds();
@@ -200,11 +189,10 @@ export class Topology {
     this.#planAsk(isInTrouble ? Math.min(ASK_IN_TROUBLE_MS, usualMs) : usualMs);
   }
 
-  /** Never rejects: a connection that ends tells it by itself. */
-  async #ask(link: ServerLink): Promise<void> {
+  async #ask(link: Member): Promise<void> {
     const askedAt = this.#clock.now();
     try {
-      const view = viewIn(await link.connection.call("CLUSTER", "INFO"), this.#terms.mandateMs > 0);
+      const view = viewIn(await link.call("CLUSTER", "INFO"), this.#terms.mandateMs > 0);
       if (view === undefined || this.#isClosed) return;
       link.refusal = undefined;
       link.view = { ...view, askedAt };
@@ -214,17 +202,17 @@ export class Topology {
       if (!link.isReady || this.#isClosed) return;
       if (isWhole) return this.#takeWhole(link);
       link.refusal = messageOf(error);
-      this.#events.changed();
+      this.#changed();
     }
   }
 
-  /** Whether a server that refuses CLUSTER is the one address of a service, behind which the slots are spread. Such a service tells of no elections (D1). */
-  async #isWhole({ connection }: ServerLink): Promise<boolean> {
+  /** A service that hides its shards behind one address refuses CLUSTER. It reports no elections, so no guard can use it (D1). */
+  async #isWhole(link: Member): Promise<boolean> {
     if (this.#terms.mandateMs > 0) return false;
-    return connection.call("INFO").then(isOfService, () => false);
+    return link.call("INFO").then(isOfService, () => false);
   }
 
-  #takeWhole(link: ServerLink): void {
+  #takeWhole(link: Member): void {
     this.#isStale = false;
     if (this.masters.length > 0) return;
     const [, port] = /:(\d+)$/.exec(link.name) ?? [];
@@ -242,10 +230,7 @@ export class Topology {
     else this.#renewMandate();
   }
 
-  /**
-   * D1: whether the last election may still be won. A replica may count its votes seconds after the masters gave them, and no new number tells
-   * of that.
-   */
+  /** D1: a replica may count its votes seconds after they were cast, and the epoch does not change then. */
   #isElectionOpen(): boolean {
     return this.#terms.mandateMs > 0 && !this.servers.some(({ view }) => view?.ownEpoch === this.#epoch);
   }
@@ -258,7 +243,7 @@ export class Topology {
     this.#isReading = true;
     this.#isStale = false;
     const [epoch, askedAt] = [this.#epoch, this.#clock.now()];
-    const answer = await link.connection.call("CLUSTER", "SLOTS").catch(() => undefined);
+    const answer = await link.call("CLUSTER", "SLOTS").catch(() => undefined);
     this.#isReading = false;
     if (this.#isClosed) return;
     const ranges = rangesIn(answer, hostOf(link));
@@ -270,8 +255,8 @@ export class Topology {
     else this.#renewMandate();
   }
 
-  #bestSource(): ServerLink | undefined {
-    const merit = ({ view }: ServerLink) =>
+  #bestSource(): Member | undefined {
+    const merit = ({ view }: Member) =>
       view === undefined || view.epoch < this.#epoch
         ? 0
         : 1 + Number(view.isOk) + 2 * Number(view.ownEpoch === view.epoch);
@@ -281,23 +266,23 @@ export class Topology {
     return best;
   }
 
-  /** The user's own code makes clients for the servers that the map names: what it throws must not end the process. */
-  #tryToTake(ranges: readonly SlotRange[], source: ServerLink): void {
+  /** Creating a client runs the user's code, which may throw. */
+  #tryToTake(ranges: readonly SlotRange[], source: Member): void {
     try {
       this.#take(ranges, source);
       source.mapFault = undefined;
     } catch (error) {
       source.mapFault = `its cluster names a server for which no client can be created: ${messageOf(error)}`;
       this.#isStale = true;
-      this.#events.changed();
+      this.#changed();
     }
   }
 
-  #take(ranges: readonly SlotRange[], source: ServerLink): void {
-    const owners = Array<ServerLink | undefined>(SLOT_COUNT).fill(undefined);
-    const slotsByOwner = new Map<ServerLink, number[]>();
-    const byAddress = new Map<string, ServerLink>();
-    // In the order of the slots, which all servers agree in.
+  #take(ranges: readonly SlotRange[], source: Member): void {
+    const owners = Array<Member | undefined>(SLOT_COUNT).fill(undefined);
+    const slotsByOwner = new Map<Member, number[]>();
+    const byAddress = new Map<string, Member>();
+    // Sorted, so that the masters have one order whichever server answered.
     for (const { first, last, host, port } of ranges.toSorted((a, b) => a.first - b.first)) {
       const address = `${host}:${port}`;
       const link =
@@ -317,16 +302,16 @@ export class Topology {
     for (const user of this.#users.values())
       if (former[user.slot] !== owners[user.slot]) user.servedBy(owners[user.slot]);
     this.#forgetOthers();
-    if (isNew) this.#events.changed();
+    if (isNew) this.#changed();
   }
 
-  /** Once a master can be asked, servers without slots are of no use. */
+  /** Drops servers without slots once a master is reachable. */
   #forgetOthers(): void {
     if (!this.masters.some(({ isReady }) => isReady)) return;
     for (const [address, link] of this.#links) {
       if (this.masters.includes(link)) continue;
       this.#links.delete(address);
-      void link.connection.close();
+      void link.close();
     }
   }
 
@@ -337,16 +322,16 @@ export class Topology {
     if (since === undefined || this.#terms.mandateMs === 0) return;
     const wasWithout = !this.hasMandate;
     this.#mandateUntil = Math.min(since, this.#mapCountsFrom) + this.#terms.mandateMs;
-    if (wasWithout && this.hasMandate) this.#tellOfMandate();
+    if (wasWithout && this.hasMandate) this.#notifyOfMandate();
   }
 
-  #tellOfMandate(): void {
+  #notifyOfMandate(): void {
     for (const user of this.#users.values()) user.mandateChanged();
   }
 }
 
 /** A server behind the path of a socket is on this machine. */
-function hostOf({ name }: ServerLink): string {
+function hostOf({ name }: Member): string {
   const [, host = "127.0.0.1"] = /^([^/]+):\d+(?:\/\d+)?$/.exec(name) ?? [];
   return host;
 }

@@ -1,21 +1,16 @@
-/**
- * When a fleet asks its servers how they are. While a node waits to be of use, its fleet asks more often, but ever less so, and not for all that a
- * server can tell: a thousand lockers would otherwise keep the other servers too busy to grant locks.
- */
+/** When a fleet checks its nodes. The timers run on the clock of the process, so that all lockers ask in one turn and share the readings. */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import type { FleetTerms } from "./fleet.ts";
 import { serverOf } from "./node-status.ts";
 import type { RedisNode } from "./redis-node.ts";
 
-/** Only an introduction shows a demotion or a new memory policy. */
-const INTRODUCTION_MS = 5_000;
-/** The first introduction comes earlier by up to this part of the time. */
-const SPREAD = 0.75;
-/** The time to the first look after a change, where a node waits for its admission or the end of its quarantine. Each later one takes twice as long. */
+/** Only INFO shows a demotion or a new eviction policy. */
+const FULL_CHECK_MS = 5_000;
+/** While a node is unadmitted or quarantined, time and marker are read after 250 ms, 500 ms, 1 s and so on. */
 const WAITING_MS_MIN = 250;
-/** The least time between them as a multiple of the time that the last answer took: a process that is too busy would only be late again. */
+/** At least three round trips apart: a busy process would only be late again. */
 const WAITING_FACTOR = 3;
-/** So often a node in quarantine is looked at: another client may declare the end (G4). */
+/** Another client may end a quarantine with `init` (G4). */
 const QUARANTINED_MS = 1_000;
 
 export class Checkups {
@@ -23,15 +18,15 @@ export class Checkups {
   readonly #clock: Clock;
   readonly #admits: boolean;
   readonly #usualMs: number;
+  readonly #nextBeat: () => Instant;
   /** Called at every check-up: a quarantine ends by itself. */
   readonly #looked: () => void;
   #timer: Timer | undefined;
   #timerAt: Instant = Infinity;
   /** Whether the next check-up is for all nodes, or only for those in quarantine. */
   #isForAll = false;
-  /** When all are to introduce themselves next. */
-  #introduceAt: Instant;
-  /** When all were looked at last, or a node changed its state; and how often since the last change. */
+  #fullCheckAt: Instant;
+  /** The last check of all nodes, or the last change of state. */
   #since: Instant;
   #looks = 0;
   #states: readonly string[] = [];
@@ -39,22 +34,20 @@ export class Checkups {
 
   constructor(
     nodes: readonly RedisNode[],
-    { admits, staleAfterMs, times }: Pick<FleetTerms, "admits" | "staleAfterMs" | "times">,
-    clock: Clock,
+    { admits, staleAfterMs, times, servers, beatShift }: FleetTerms,
     looked: () => void,
   ) {
     this.#nodes = nodes;
-    this.#clock = clock;
+    this.#clock = servers.clock(times.unref);
     this.#looked = looked;
     this.#admits = admits;
-    this.#usualMs = staleAfterMs > 0 ? Math.min(INTRODUCTION_MS, staleAfterMs / 3) : INTRODUCTION_MS;
-    this.#since = clock.coarseNow();
-    // The lockers of a process, which are often made together, must not ask all together for ever.
-    this.#introduceAt = this.#since + this.#usualMs * (1 - SPREAD * times.chance());
+    this.#usualMs = staleAfterMs > 0 ? Math.min(FULL_CHECK_MS, staleAfterMs / 3) : FULL_CHECK_MS;
+    this.#since = this.#clock.coarseNow();
+    this.#nextBeat = () => servers.nextBeat(this.#usualMs, beatShift);
+    this.#fullCheckAt = this.#nextBeat();
     this.#plan();
   }
 
-  /** A node has changed its state: these are the states of all. */
   changed(states: readonly string[]): void {
     this.#states = states;
     this.#since = this.#clock.coarseNow();
@@ -71,8 +64,8 @@ export class Checkups {
     const now = this.#clock.coarseNow();
     const forAllAt = this.#since + this.#pauseMs();
     const quarantinedAt = this.#isAny("quarantined") ? now + QUARANTINED_MS : Infinity;
-    const at = Math.min(forAllAt, quarantinedAt, this.#introduceAt);
-    // One that is planned stays planned, though nothing waits any more: it shows that a quarantine is over (G3).
+    const at = Math.min(forAllAt, quarantinedAt, this.#fullCheckAt);
+    // A planned check is never postponed: it may be the one that ends a quarantine (G3).
     if (this.#isClosed || at >= this.#timerAt) return;
     this.#timer?.cancel();
     this.#timerAt = at;
@@ -87,8 +80,8 @@ export class Checkups {
       this.#since = now;
       this.#looks++;
     }
-    if (now >= this.#introduceAt) {
-      this.#introduceAt = now + this.#usualMs;
+    if (now >= this.#fullCheckAt) {
+      this.#fullCheckAt = this.#nextBeat();
       for (const node of this.#nodes) node.meet();
     } else
       this.#nodes.forEach((node, index) => {
@@ -98,9 +91,8 @@ export class Checkups {
     this.#plan();
   }
 
-  /** Until all are looked at again. */
   #pauseMs(): number {
-    if (!this.#isAny("quarantined") && !this.#isAny("unadmitted")) return this.#usualMs;
+    if (!this.#isAny("quarantined") && !this.#isAny("unadmitted")) return Infinity;
     const pauseMs = Math.max(WAITING_MS_MIN * 2 ** this.#looks, WAITING_FACTOR * this.#quickestMs());
     return Math.min(this.#usualMs, pauseMs);
   }
@@ -109,7 +101,7 @@ export class Checkups {
     return this.#admits && this.#states.includes(state);
   }
 
-  /** How long the last answer of the quickest node took: a process that has no time is late for all of them. */
+  /** A busy process is late for every node, so the fastest one measures it. */
   #quickestMs(): number {
     const servers = this.#nodes.flatMap(({ status }) => serverOf(status) ?? []);
     return Math.min(Infinity, ...servers.map(({ askedAt, answeredAt }) => answeredAt - askedAt));

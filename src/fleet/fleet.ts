@@ -1,7 +1,4 @@
-/**
- * The Redis servers of one locker: their life from the first dial to the last close, and the events about their states. The admission
- * (admission.ts) decides which of them may vote.
- */
+/** The nodes of one locker: their states, the events about them, and the waits until enough of them may vote. */
 import type { Clock, Instant } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import type { NodeTime } from "../clock/node-time.ts";
@@ -11,8 +8,8 @@ import type { Events } from "../events.ts";
 import type { OwnKeys } from "../node/key-names.ts";
 import type { Fleet, FleetNodeState } from "../node/lock-node.ts";
 import type { KeptTerms } from "../node/stored-keys.ts";
-import type { ConnectionTimes } from "../redis/connection.ts";
-import type { Transport } from "../redis/transport.ts";
+import type { Connection, ConnectionTimes } from "../redis/connection.ts";
+import type { Servers } from "../redis/servers.ts";
 import { Admission, type AdmissionTerms } from "./admission.ts";
 import { type AdmissionReport, admissionReport } from "./admission-report.ts";
 import { Checkups } from "./checkups.ts";
@@ -24,17 +21,20 @@ import type { ServerInfo } from "./server-info.ts";
 export interface FleetTerms extends AdmissionTerms, KeptTerms, ReplicaTerms {
   readonly ttlMs: number;
   readonly times: ConnectionTimes;
-  /** The names of this library's own keys; default those of a server. */
+  readonly servers: Servers;
+  /** Moves the check-ups by this fraction of their period, so that thousands of slots are not checked at once. */
+  readonly beatShift?: number;
+  /** Differ for each slot of a cluster. */
   readonly ownKeys?: OwnKeys | undefined;
   /** N11: how long after its release the record of a key is forgotten; Infinity for `fenceTtlMs`. */
   readonly forgetAfterMs: number;
 }
 
-/** Who waits for a change looks at the nodes once in this time, whatever happens. */
+/** A wait rechecks the nodes this often, even without a change. */
 const CHANGE_MS = 5_000;
-/** How old a reading of a node's clock may be for a declaration, which also waits so long for a newer one: half of what a witness may be. */
+/** The maximum age of a clock reading for `init`, and its wait for a new one: half of what G3 allows. */
 const JUST_NOW_MS = 500;
-/** How long the first attempts wait for nodes slower than the first quorum: a lock on more nodes outlives more of their failures. */
+/** How long the first attempt waits for nodes beyond the quorum: a lock on more nodes survives more failures. */
 const LAGGARDS_MS = 50;
 
 export class RedisFleet implements Fleet {
@@ -45,14 +45,13 @@ export class RedisFleet implements Fleet {
   readonly #admission: Admission;
   readonly #report: AdmissionReport;
   readonly #checkups: Checkups;
-  /** Those who wait for the next change. */
   readonly #waiting = new Set<Latch>();
   #lastStates: readonly string[] = [];
   #openedAt: Instant | undefined;
   #closed = false;
 
   constructor(
-    transports: readonly Transport[],
+    connections: readonly Connection[],
     terms: FleetTerms,
     clock: Clock,
     nodeTime: NodeTime,
@@ -61,7 +60,7 @@ export class RedisFleet implements Fleet {
     this.#terms = terms;
     this.#clock = clock;
     this.#events = events;
-    const isOnly = transports.length === 1;
+    const isOnly = connections.length === 1;
     const nodeTerms = {
       ...terms,
       usualTtlMs: terms.ttlMs,
@@ -71,8 +70,8 @@ export class RedisFleet implements Fleet {
     };
     const changed = () => this.#changed();
     const met = (node: RedisNode, server: ServerInfo) => this.#admission.met(node, server);
-    this.nodes = transports.map(
-      (transport, index) => new RedisNode(transport, { ...nodeTerms, index }, clock, { met, changed }),
+    this.nodes = connections.map(
+      (connection, index) => new RedisNode(connection, { ...nodeTerms, index }, clock, { met, changed }),
     );
     const context = { nodes: this.nodes, terms, clock, nodeTime };
     this.#report = admissionReport(context, events, changed);
@@ -82,7 +81,7 @@ export class RedisFleet implements Fleet {
     const twin = names.find((name, index) => names.indexOf(name) !== index);
     if (twin !== undefined)
       throw new ConfigError(`nodes: ${twin} is named twice; a quorum needs independent servers`);
-    this.#checkups = new Checkups(this.nodes, terms, clock, changed);
+    this.#checkups = new Checkups(this.nodes, terms, changed);
     for (const node of this.nodes) node.open();
   }
 
@@ -172,18 +171,16 @@ export class RedisFleet implements Fleet {
     return isDecided || this.#isOutOfReach();
   }
 
-  /** Whether no quorum can vote, whatever the other nodes do, until an operator has mended something. */
+  /** No quorum is possible until an operator steps in. */
   #isOutOfReach(): boolean {
     const { length } = this.nodes.filter(({ current }) => current.isLastinglyOut);
     return length > this.nodes.length - this.#terms.quorum;
   }
 
-  /** Settles when every node's first contact and admission have settled, or after `withinMs`. */
   #allDecided(withinMs: number): Promise<void> {
     return this.#waitWhile((node) => this.#admission.isUndecided(node), withinMs);
   }
 
-  /** Settles when this is true of no node any more, or after `withinMs`. */
   async #waitWhile(isPending: (node: RedisNode) => boolean, withinMs: number): Promise<void> {
     const deadline = this.#clock.now() + withinMs;
     while (!this.#closed && this.nodes.some(isPending)) {
@@ -214,7 +211,6 @@ export class RedisFleet implements Fleet {
     if (changed.length > 0) this.#checkups.changed(this.#lastStates);
   }
 
-  /** Settles at the next change, after `withinMs`, or when the signal aborts. */
   async #nextChange(withinMs: number = CHANGE_MS, signal?: AbortSignal): Promise<void> {
     const change = new Latch(this.#clock, Math.min(withinMs, CHANGE_MS), [signal]);
     this.#waiting.add(change);

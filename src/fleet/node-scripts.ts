@@ -23,23 +23,23 @@ export const FORGET: Script = scriptOf(FORGET_SCRIPT);
 export const SPENT: Script = scriptOf(SPENT_SCRIPT);
 
 /**
- * Gives the server VOTE in advance if it does not have it, so that the first request needs one round trip and not two. The text has more than 20,000 bytes:
- * on a slow line, nothing else gets through behind it. Where the user may not load scripts, the first call sends the text.
+ * Loads VOTE once for each session, which saves the first request a round trip. Its 20 KB would block a slow link, hence SCRIPT EXISTS.
+ * If the user may not load scripts, the first call sends the text.
  */
 export function loadVote(connection: Connection): void {
-  const load = () => connection.call("SCRIPT", "LOAD", VOTE.lua);
-  connection
-    .call("SCRIPT", "EXISTS", VOTE.sha)
-    // Some clients make a boolean of the number.
-    .then((found) => (/^(1|true)$/.test(String(found)) ? undefined : load()), load)
-    .catch(() => {});
+  const ask = async (server: Pick<Connection, "call">): Promise<void> => {
+    const found = await server.call("SCRIPT", "EXISTS", VOTE.sha).catch(() => 0);
+    // Some clients turn the number into a boolean.
+    if (!/^(1|true)$/.test(String(found))) await server.call("SCRIPT", "LOAD", VOTE.lua);
+  };
+  connection.read({ name: VOTE.sha, ask }, Infinity).catch(() => {});
 }
 
 const KEYS_PER_SCAN = 1_000;
 
 /**
- * Lowers the fences of a node that lie further in the future than its clock allows (`init` with `resetsFences`), in pages. No client can raise one of them
- * meanwhile, since the node grants no larger proposal (N8). `together`: whether one call may have many keys, which a cluster allows only in one slot.
+ * For `init` with `resetsFences`. No client can raise such a fence during the scan (N8).
+ * `together`: one call may have keys of different slots.
  */
 export async function resetFences(connection: Connection, leadMs: number, together: boolean): Promise<void> {
   let cursor = "0";

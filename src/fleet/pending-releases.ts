@@ -1,8 +1,6 @@
 /**
- * The releases that one node has not yet confirmed (rules C5, K5). Each is asked again when the node is back, until the node has executed it
- * for good or the lock has expired. Without this, a partitioned node would hold an orphan for the rest of a ttl. A release without a whole
- * tombstone is not final, since it cannot stop a late acquire: its proposal was too far ahead of the node's time (a client whose clock had
- * just jumped; found by simulation, seed 7175), or the node could not write the tombstone (R2).
+ * Retries the releases that a node has not confirmed, until their locks expire (C5, K5).
+ * A release without a complete tombstone is retried too, since it cannot stop a late acquire (R2).
  */
 import { assert } from "../assert.ts";
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
@@ -18,7 +16,7 @@ type Ask = (request: ReleaseRequest, reply: (vote: Vote) => void) => void;
 /** Beyond this many, the oldest locks are left to expire. A process may hold 100,000, and lose its server. */
 const RELEASES_MAX = 100_000;
 const RETRY_MS = 250;
-/** At most so many are asked again at a time: at maxmemory every attempt leaves a pending release, and retries must not overload the node. */
+/** At maxmemory every attempt leaves a pending release; more retries at once would overload the node. */
 const RETRIES_MAX = 500;
 
 export class PendingReleases {
@@ -39,7 +37,7 @@ export class PendingReleases {
     return this.#releases.size;
   }
 
-  /** Asks now, and again whenever the node may be back. `reply` gets the first vote only. */
+  /** `reply` gets only the first vote. */
   ensureReleased(request: ReleaseRequest, until: Instant, reply: (vote: Vote) => void): void {
     this.#ask(request, (vote) => {
       if (!isFinal(vote)) this.#keep({ request, until });
@@ -47,7 +45,7 @@ export class PendingReleases {
     });
   }
 
-  /** The node is back: asks for the pending releases again, for the oldest `most` of them. */
+  /** Retries the oldest `most` releases. */
   collect(most: number = Infinity): void {
     const now = this.#clock.now();
     let asked = 0;
@@ -55,14 +53,13 @@ export class PendingReleases {
       if (asked >= most) break;
       this.#releases.delete(release);
       asked++;
-      // `until` may be over by a clock that was set forward, while the lock is still there: the release is asked once more, for the last time.
+      // One last try: the clock may have jumped past `until` while the lock still exists.
       if (now >= release.until) this.#ask(release.request, () => {});
       else this.ensureReleased(release.request, release.until, () => {});
     }
     if (this.#releases.size > 0) this.#planRetry();
   }
 
-  /** Leaves the locks to their ends. */
   close(): void {
     this.#isClosed = true;
     this.#releases.clear();
@@ -82,7 +79,7 @@ export class PendingReleases {
   #planRetry(): void {
     this.#timer ??= this.#clock.at(this.#clock.coarseNow() + RETRY_MS, () => {
       this.#timer = undefined;
-      // Without a connection asking is useless; the next connection collects all releases.
+      // The next session retries all of them.
       if (this.#isReachable()) this.collect(RETRIES_MAX);
     });
   }

@@ -1,10 +1,7 @@
-/**
- * A Redis server as a node: one request in, one vote out. A node owns its connection, its status and its introductions. The admission
- * (admission.ts) decides whether the server may vote, and the script decides again with every call.
- */
+/** One locker's view of a server: whether its incarnation may vote (admission.ts), and what its replies mean as votes. */
 import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
-import { noticeChannel, OWN_KEYS } from "../node/key-names.ts";
+import { OWN_KEYS } from "../node/key-names.ts";
 import type {
   Faulted,
   Granted,
@@ -33,14 +30,7 @@ import {
   voteCall,
 } from "../node/script-codec.ts";
 import { type Wire, wireOf } from "../node/wire.ts";
-import {
-  type Connection,
-  type Script,
-  ConnectionEndedError,
-  isMendedByRedial,
-  type Listener,
-} from "../redis/connection.ts";
-import type { Transport } from "../redis/transport.ts";
+import { type Connection, type Script, ConnectionEndedError, isMendedByRedial } from "../redis/connection.ts";
 import { messageOf } from "../text.ts";
 import type { FleetTerms } from "./fleet.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";
@@ -49,7 +39,8 @@ import { type NodeStatus, CurrentStatus, type StatusTerms } from "./node-status.
 import { PendingReleases } from "./pending-releases.ts";
 import { faultOf, oddReply, unsent, withRemedy } from "./remedies.ts";
 import { type Lack, lackOf, type ReplicaTerms, ReplicaWatch } from "./replica-wait.ts";
-import { type Answer, RequestBatcher } from "./request-batcher.ts";
+import type { Answer, Sender } from "../redis/request-queue.ts";
+import { Fifo } from "../clock/fifo.ts";
 import { readServerAgain, readServerInfo, type ServerInfo, weaknessOf } from "./server-info.ts";
 import { SpentRecords } from "./spent-records.ts";
 
@@ -83,12 +74,11 @@ export class RedisNode implements LockNode {
   readonly index: number;
   readonly watch: IncarnationWatch = new IncarnationWatch();
   readonly current: CurrentStatus;
-  readonly #transport: Transport;
   readonly #connection: Connection;
   readonly #clock: Clock;
   readonly #terms: RedisNodeTerms;
   readonly #events: RedisNodeEvents;
-  readonly #batcher: RequestBatcher;
+  readonly #sender: Sender;
   readonly #pendingReleases: PendingReleases;
   readonly #spent: SpentRecords;
   readonly #markerKey: string;
@@ -102,9 +92,8 @@ export class RedisNode implements LockNode {
   #refusal: Refusal | undefined;
   /** Whether the server refuses INFO in scripts. */
   #refusesInfo = false;
-  #listener: Listener | undefined;
 
-  constructor(transport: Transport, terms: RedisNodeTerms, clock: Clock, events: RedisNodeEvents) {
+  constructor(connection: Connection, terms: RedisNodeTerms, clock: Clock, events: RedisNodeEvents) {
     this.#clock = clock;
     this.#replicas = new ReplicaWatch(clock);
     this.#terms = terms;
@@ -115,16 +104,8 @@ export class RedisNode implements LockNode {
     this.#waitingKey = wireOf([ownKeys.waiting]);
     this.#events = events;
     this.current = new CurrentStatus(terms, clock, () => this.meet());
-    this.#transport = transport;
-    this.#connection = transport.connect({
-      up: () => this.meet(),
-      down: (detail) => {
-        // Where the server was not there before either, the listener's connection knows that by itself.
-        if ("server" in this.status) this.#listener?.renew();
-        this.become({ kind: "unreachable", detail });
-      },
-    });
-    this.#batcher = new RequestBatcher((requests, answer) => this.#send(requests, answer), terms.isOnly);
+    this.#connection = connection;
+    this.#sender = { unwritten: new Fifo(), isOnly: terms.isOnly, send: this.#send.bind(this) };
     this.#spent = new SpentRecords(clock, {
       forgetAfterMs: terms.forgetAfterMs,
       exchange: (keys, forgetAfterMs) =>
@@ -164,10 +145,8 @@ export class RedisNode implements LockNode {
   }
 
   get isHealthy(): boolean {
-    return this.status.kind === "admitted" && !this.#connection.isSilent;
+    return this.status.kind === "admitted" && this.#connection.server?.connection.health?.isSilent !== true;
   }
-
-  readonly knowsStay = true;
 
   /** In a cluster, each lock has the node of its slot. */
   get extendsTogether(): boolean {
@@ -175,42 +154,27 @@ export class RedisNode implements LockNode {
   }
 
   get heardAt(): Instant {
-    return this.#connection.heardAt;
+    return this.#clock.coarseNow() - (this.#connection.server?.connection.health?.quietForMs ?? Infinity);
   }
 
   open(): void {
-    this.#connection.open();
+    this.#connection.open({
+      up: () => this.meet(),
+      down: (detail) => this.become({ kind: "unreachable", detail }),
+    });
   }
 
   async close(): Promise<void> {
     this.#pendingReleases.close();
-    this.deafen();
     await this.#spent.close();
     await this.#connection.close();
-  }
-
-  get isListening(): boolean {
-    return this.#listener?.isListening === true;
-  }
-
-  listen(waiter: string, heard: (key: string) => void, ready: () => void): void {
-    const { keyPrefix } = this.#connection;
-    this.#listener ??= this.#transport.listen(noticeChannel(waiter), {
-      heard: (nodeKey) => heard(nodeKey.startsWith(keyPrefix) ? nodeKey.slice(keyPrefix.length) : nodeKey),
-      ready,
-    });
-  }
-
-  deafen(): void {
-    void this.#listener?.close();
-    this.#listener = undefined;
   }
 
   ask(request: Request, reply: (vote: Vote) => void): void {
     const answer = this.#connection.isReady ? this.current.answerBefore(request) : this.#unreachable();
     if (answer !== undefined) return nextMicrotask(() => reply(answer));
     if (request.op === "release") this.#spent.note(request);
-    this.#batcher.put(this.#encoded(request), reply);
+    this.#connection.server?.queue.put(this.#sender, this.#encoded(request), reply);
   }
 
   ensureReleased(request: ReleaseRequest, until: Instant, reply: (vote: Vote) => void): void {
@@ -303,7 +267,7 @@ export class RedisNode implements LockNode {
       return faultOf(error);
     }
     if (this.#terms.waitReplicas === 0) return undefined;
-    return replicaFault(this.#connection, this.#terms, session, this.#replicas);
+    return (await lackOf([], this.#connection, this.#terms, session, this.#replicas))?.fault;
   }
 
   /** Lowers fences that lie further in the future than the node's clock allows; rejects when the server refuses or the connection ends. */
@@ -317,14 +281,13 @@ export class RedisNode implements LockNode {
     // The marker must not differ from what this client sees: scripts without INFO see no evictions.
     const server = asks ? met : { ...met, evictedKeys: 0 };
     this.#introducing = undefined;
-    // The name leads to another server now, which sends notices on connections of its own.
     if (this.#runId !== undefined && this.#runId !== server.runId) {
-      this.#listener?.renew();
       this.#refusal = undefined;
       this.#replicas = new ReplicaWatch(this.#clock);
     }
     this.#replicas.see(server.replicas ?? 0);
     this.#runId = server.runId;
+    this.#connection.server?.identify(server.runId);
     this.#events.met(this, server);
     if (this.#refusal?.probe !== undefined) this.#send([this.#refusal.probe], () => {});
     this.#pendingReleases.collect();

@@ -1,6 +1,6 @@
 /** Reads a server's identity and marker (G1), and decides whether it may vote (G2). */
 import type { Clock, Instant } from "../clock/clock.ts";
-import type { Connection } from "../redis/connection.ts";
+import type { Connection, Reading } from "../redis/connection.ts";
 import { replicasIn } from "./replica-wait.ts";
 import type { Marker } from "../node/lock-node.ts";
 import { otherVersionDetail, otherVersionOf, parseMarker } from "../node/marker-text.ts";
@@ -42,6 +42,12 @@ const MAJOR_VERSION_MIN = 5;
 /** Redis-compatible servers, recognised by their `<name>_version` field. */
 const PRODUCTS = ["Dragonfly", "Upstash", "Garnet"] as const;
 
+/** All default sections: INFO takes several section names only since Redis 7.0. */
+const INFO: Reading<Fields> = { name: "INFO", ask: (server) => server.call("INFO").then(parseInfo) };
+const TIME: Reading<unknown> = { name: "TIME", ask: (server) => server.call("TIME") };
+/** Each new key of a cluster may open a slot, so slots reuse a recent INFO. If it misses a promotion, the scripts still notice (N1). */
+const SLOT_INFO_MS = 250;
+
 /** Rejects if the connection ends, or if a server in the expected mode refuses a command. */
 export async function readServerInfo(
   connection: Connection,
@@ -49,8 +55,7 @@ export async function readServerInfo(
   markerKey: string,
   serverMode: ServerMode = "standalone",
 ): Promise<ServerInfo> {
-  // INFO takes several section names only since Redis 7.0.
-  const told = connection.call("INFO").then(parseInfo);
+  const told = connection.read(INFO, serverMode === "cluster" ? SLOT_INFO_MS : 0);
   // For a Sentinel or a cluster node, the mode explains more than the refused command.
   const [info, moment] = await Promise.all([told, readMoment(connection, clock, markerKey)]).catch(
     async (error: unknown) => {
@@ -85,9 +90,10 @@ type Moment = Pick<ServerInfo, "nodeUs" | "askedAt" | "answeredAt" | "marker" | 
 
 async function readMoment(connection: Connection, clock: Clock, markerKey: string): Promise<Moment> {
   const askedAt = clock.coarseNow();
-  const time = connection.call("TIME").then((answer) => ({ answer, answeredAt: clock.coarseNow() }));
+  const time = connection.read(TIME).then((answer) => ({ answer, answeredAt: clock.coarseNow() }));
   // MGET treats a key of another type as absent, as the scripts do.
-  const [{ answer, answeredAt }, markers] = await Promise.all([time, connection.call("MGET", markerKey)]);
+  const stored = connection.read({ name: markerKey, ask: (server) => server.call("MGET", markerKey) });
+  const [{ answer, answeredAt }, markers] = await Promise.all([time, stored]);
   const marker = Array.isArray(markers) ? (markers as unknown[])[0] : undefined;
   const [seconds, micros] = Array.isArray(answer) ? (answer as unknown[]) : [];
   const nodeUs = Number(seconds) * 1_000_000 + Number(micros);
@@ -129,7 +135,7 @@ function idsLackingIn(info: Fields): string[] {
 }
 
 function productIn(info: Fields): string | undefined {
-  return PRODUCTS.find((name) => info.has(versionField(name)));
+  return PRODUCTS.find((name) => info.has(`${name.toLowerCase()}_version`));
 }
 
 /** Describes the server's weaker guarantee, if any. */
@@ -168,57 +174,14 @@ export function incarnationOf({ runId, replicationId }: ServerInfo): string {
   return `${runId}:${replicationId}`;
 }
 
-/** In INFO's order, so that one pass finds them all. */
-const FIELDS = [
-  "redis_version",
-  "redis_mode",
-  "run_id",
-  "maxmemory",
-  "maxmemory_policy",
-  "evicted_keys",
-  "role",
-  "master_replid",
-];
 /** Computed, not a field of INFO. */
 const REPLICAS = "replicas";
-/** Usually absent, so only the first section is searched. */
-const FIELDS_OF_SOME = ["server_mode", ...PRODUCTS.map(versionField)];
 
-function versionField(product: string): string {
-  return `${product.toLowerCase()}_version`;
-}
-
-/** The slots of a cluster master share one INFO reply, which is parsed once. */
-const PARSED_MAX = 16;
-const parsedTexts = new Map<string, ReadonlyMap<string, string>>();
-
-function parseInfo(answer: unknown): ReadonlyMap<string, string> {
-  const text = String(answer);
-  const known = parsedTexts.get(text);
-  if (known !== undefined) return known;
+function parseInfo(answer: unknown): Fields {
   const info = new Map<string, string>();
-  const lines = `\n${text}`;
-  let at = 0;
-  for (const name of FIELDS) at = readField(info, name, lines, at);
-  const firstEnds = lines.indexOf("\n#", 2);
-  info.set(REPLICAS, String(replicasIn(lines)));
-  const first = firstEnds < 0 ? lines : lines.slice(0, firstEnds);
-  for (const name of FIELDS_OF_SOME) readField(info, name, first, 0);
-  const [oldest] = parsedTexts.keys();
-  if (parsedTexts.size >= PARSED_MAX && oldest !== undefined) parsedTexts.delete(oldest);
-  parsedTexts.set(text, info);
-  return info;
-}
-
-/** Returns the position at which to search for the next field. */
-function readField(info: Map<string, string>, name: string, lines: string, from: number): number {
-  const begin = `\n${name}:`;
-  const behind = lines.indexOf(begin, from);
-  const at = behind < 0 ? lines.indexOf(begin) : behind;
-  if (at < 0) return from;
-  const end = lines.indexOf("\n", at + begin.length);
-  info.set(name, lines.slice(at + begin.length, end < 0 ? undefined : end).trim());
-  return at;
+  for (const [, name = "", value = ""] of String(answer).matchAll(/^(\w+):(.*)/gm))
+    info.set(name, value.trim());
+  return info.set(REPLICAS, String(replicasIn(String(answer))));
 }
 
 /** Why a server must not vote. `isLasting`: only an operator can fix it. */

@@ -1,27 +1,23 @@
-/**
- * N11: the records of released locks. A record would stay for a day, in case the clock of its server goes back. Clients note the keys that they have released in a
- * queue on the server. An hour later the floor of the server takes the place of the records, so a million locks a day, each on a key of its own, leave nothing.
- */
+/** N11: clients queue released keys on the server. An hour later the floor replaces their records, which would otherwise stay for a day. */
 import type { Clock, Instant } from "../clock/clock.ts";
 import { within } from "../clock/latch.ts";
 import type { ReleaseRequest } from "../node/lock-node.ts";
 import type { ForgetRequest } from "../node/node-state.ts";
 import type { decodeSpent } from "../node/replies.ts";
 
-/** The floor follows this far behind the clock of the server: a clock that goes back by less closes no key that was not used meanwhile. */
+/** A clock that steps back by less than this blocks only the keys used meanwhile. */
 export const FORGET_AFTER_MS = 3_600_000;
 const PERIOD_MS_MAX = 60_000;
-/** So many keys are noted before the period is over. */
+/** Flushes the noted keys early. */
 const KEYS_MAX = 10_000;
 /** The keys of one call, which keeps its server busy for a fraction of a ms. */
 const KEYS_PER_CALL = 200;
-/** How long a client that closes may take for it. */
 const CLOSE_MS_MAX = 250;
 
 interface SpentTerms {
   /** Infinity: the records stay for `fenceTtlMs`. */
   readonly forgetAfterMs: number;
-  /** Puts keys into the queue, and takes out the oldest that have been there for so long; undefined where there are none. */
+  /** Queues keys, and dequeues those older than `forgetAfterMs`, if any. */
   readonly exchange: (
     keys: readonly string[],
     forgetAfterMs: number,
@@ -52,7 +48,7 @@ export class SpentRecords {
     if (this.#keys.size >= KEYS_MAX) void this.#tidy();
   }
 
-  /** The server was met just now. */
+  /** Called at each check-up. */
   collect(): void {
     const now = this.#clock.coarseNow();
     if (this.#keys.size > 0) this.#watchedUntil = now + this.#terms.forgetAfterMs + 2 * this.#periodMs;
@@ -71,7 +67,7 @@ export class SpentRecords {
     this.#keys.clear();
     for (;;) {
       const spent = await this.#terms.exchange(keys.splice(0, KEYS_PER_CALL), this.#terms.forgetAfterMs);
-      // Further than needed, so that the marker changes once in a period.
+      // Overshoots, so that the marker changes only once a period.
       if (spent !== undefined)
         await this.#terms.forget({ keys: spent.keys, floor: spent.atUs + this.#periodMs * 1_000 });
       else if (keys.length === 0) break;

@@ -1,7 +1,4 @@
-/**
- * What a locker works with. Its environment, besides its nodes, is this machine or a simulated one (lab/sim): clocks, chance, and the memory of the
- * process. A locker cannot tell them apart.
- */
+/** The process around a locker: this machine, or a simulated one (lab/sim). */
 import { type CallKinds, callKindsOf } from "../acquire/call.ts";
 import { outside } from "../callbacks.ts";
 import { BackgroundClock, heldBy } from "../clock/background-clock.ts";
@@ -15,7 +12,7 @@ import type { LockerOptions } from "../options/options.ts";
 import { resolveOptions } from "../options/settings.ts";
 import { variable } from "../variables.ts";
 import type { ShardContext } from "./build.ts";
-import { type CommonLimits, commonLimits } from "./common-limits.ts";
+import { Servers } from "../redis/servers.ts";
 import { Shards } from "./shard.ts";
 
 export interface Environment {
@@ -24,18 +21,11 @@ export interface Environment {
   readonly entropy: Entropy;
   /** The store of the memory mode: the same object for all lockers that exclude each other. */
   readonly memory: (fenceTtlMs: number) => Memory;
-  /** Tells a person that a quarantine blocks all locks for a while. */
-  readonly warnOfQuarantine: (message: string) => void;
-  /** Tells a person that too few servers can be reached at the start: the most likely reason is that none runs there. */
-  readonly warnOfSilence?: (message: string) => void;
-  /** Tells a person that the options promise less on these servers than they seem to. */
-  readonly warnOfReplicas?: (message: string) => void;
+  /** The same registry for all lockers of the process. */
+  readonly servers: () => Servers;
+  readonly warn: (code: string, message: string) => void;
   /** N11: how long after its release the record of a key is forgotten, unless `fenceTtlMs` is given; default an hour. */
   readonly forgetAfterMs?: number;
-  /** Tells a person that a server promises less than Redis. */
-  readonly warnOfServer?: (message: string) => void;
-  /** What the locker shares with the others of its process that have the same servers; default nothing. */
-  readonly commonLimits?: (servers: string) => CommonLimits;
   /** Hears every event beside the locker's own observer. */
   readonly debugging?: () => Observer | undefined;
 }
@@ -44,13 +34,20 @@ export const machine: Environment = {
   clocks: () => new MachineClocks(),
   entropy: systemEntropy,
   memory: (fenceTtlMs) => sharedMemory(() => new MemoryNode(processMicros, fenceTtlMs)),
-  warnOfQuarantine: (message) => warnOnce("HOLDFAST_QUARANTINE", message),
-  warnOfSilence: (message) => warnOnce("HOLDFAST_UNREACHABLE", message),
-  warnOfReplicas: (message) => warnOnce("HOLDFAST_REPLICAS", message),
-  warnOfServer: (message) => warnOnce("HOLDFAST_SERVER", message),
-  commonLimits,
+  servers: () => (servers ??= machineServers()),
+  warn: warnOnce,
   debugging: () => debugObserver(variable("HOLDFAST_DEBUG")),
 };
+
+let servers: Servers | undefined;
+
+/** Their clock is never closed and times no validity, so it does without the file descriptor of the boot clock. */
+function machineServers(): Servers {
+  const source = new MachineClocks();
+  source.close();
+  const clock = new SystemClock(source);
+  return new Servers(clock, () => systemEntropy.random(), new BackgroundClock(clock, source));
+}
 
 const warned = new Set<string>();
 

@@ -274,8 +274,8 @@ export class Shard {
     this.isOpen = states.every(({ state }) => state !== "connecting");
     this.#tellOfQuarantine(states);
     this.#tellOfSilence(states);
-    if (this.fleet.warning !== undefined) this.#context.warnOfReplicas?.(this.fleet.warning);
-    if (this.fleet.weakness !== undefined) this.#context.warnOfServer?.(this.fleet.weakness);
+    if (this.fleet.warning !== undefined) this.#context.warn("HOLDFAST_REPLICAS", this.fleet.warning);
+    if (this.fleet.weakness !== undefined) this.#context.warn("HOLDFAST_SERVER", this.fleet.weakness);
   }
 
   /**
@@ -303,7 +303,8 @@ export class Shard {
     const [able, quarantined] = [count("admitted"), count("quarantined")];
     if (this.#context.settings.readOnly || able >= quorum || able + quarantined < quorum) return;
     const details = states.map(({ node, detail }) => printable(`${node} ${detail}`)).join(", ");
-    this.#context.warnOfQuarantine(
+    this.#context.warn(
+      "HOLDFAST_QUARANTINE",
       `no lock can be acquired yet, since ${quarantined} of ${states.length} nodes are in quarantine: ${details}. ${QUARANTINE_ADVICE}`,
     );
   }
@@ -315,7 +316,10 @@ export class Shard {
     const question = doesRedisRun(details);
     const where = details.join(", ");
     if (question !== "")
-      this.#context.warnOfSilence?.(`no lock can be acquired yet: nothing answers at ${where}. ${question}`);
+      this.#context.warn(
+        "HOLDFAST_UNREACHABLE",
+        `no lock can be acquired yet: nothing answers at ${where}. ${question}`,
+      );
   }
 
   /** See `Acquirer.close`. */

@@ -3,7 +3,7 @@ import { ConfigError, OptionRangeError } from "../errors.ts";
 import { shown } from "../text.ts";
 import { seedsOf } from "../redis/cluster-client.ts";
 import type { ClusterInput, NodeInput } from "../redis/connection.ts";
-import { keyPrefixOf } from "../redis/transport.ts";
+import { keyPrefixOf } from "../redis/ioredis-dialler.ts";
 import { text } from "./checks.ts";
 import { faultOfNode, faultOfSeed } from "./node-input.ts";
 import type { LockerOptions } from "./options.ts";

@@ -1,7 +1,6 @@
 /** What the options of ioredis and of its fork iovalkey have in common. */
 import type { RedisOptions } from "ioredis";
 
-/** Those of ioredis, any of which may be undefined. iovalkey has the same, and a few more. */
 export type ServerOptions = { readonly [Name in keyof RedisOptions]?: RedisOptions[Name] | undefined };
 export type SentinelAddress = NonNullable<RedisOptions["sentinels"]>[number];
 
@@ -11,7 +10,7 @@ export function addressOf({ sentinels, name, path, host, port, db }: ServerOptio
   return db ? `${address}/${db}` : address;
 }
 
-/** Replaces how a client retries, queues and decodes; the user's TLS, passwords and Sentinels stay. */
+/** Turns off retries and queues: by default, ioredis resends a timed-out SET after a reconnect. TLS, passwords and Sentinels stay. */
 export function profile(connectTimeout: number): RedisOptions {
   return {
     lazyConnect: true,

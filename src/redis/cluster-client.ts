@@ -2,6 +2,7 @@
 import type { RedisOptions } from "ioredis";
 
 import type { ClusterInput, NodeInput, RedisClient, RedisClusterClient } from "./connection.ts";
+import { madeFrom } from "./identity.ts";
 import { clientClass, optionsIn } from "./ioredis-dialler.ts";
 
 interface ClusterClientOptions {
@@ -14,10 +15,11 @@ export function isClusterClient(input: unknown): input is RedisClusterClient {
   return typeof input === "object" && input !== null && "isCluster" in input && input.isCluster === true;
 }
 
-/** The servers that the user's inputs name. */
 export function seedsOf(inputs: readonly ClusterInput[]): readonly NodeInput[] {
   return inputs.flatMap((input) =>
-    isClusterClient(input) ? startupNodes(input).map((node) => seedOf(input, node)) : [input],
+    isClusterClient(input)
+      ? startupNodes(input).map((node) => madeFrom([input], seedOf(input, node)))
+      : [input],
   );
 }
 

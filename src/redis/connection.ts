@@ -1,15 +1,12 @@
-/**
- * The contract of a connection to one Redis server: when the connection is dialled again, and when a silent one is given up. Every client
- * library behind it must send nothing twice, and queue nothing while there is no connection.
- */
+/** The types between lockers, connections and client libraries. */
 import type { RedisOptions } from "ioredis";
 
-import type { Instant } from "../clock/clock.ts";
 import type { Wire } from "../node/wire.ts";
+import type { Server } from "./server.ts";
 
 /**
- * A client of ioredis 5 or 6 as far as this library needs it. The client is duplicated for every connection, never used or changed. A change
- * of its `options` (`client.options.password = token`) counts from the next connection.
+ * An ioredis 5 or 6 client. holdfast duplicates it for every connection and never uses or changes the client itself.
+ * A change of its `options` (`client.options.password = token`) applies from the next connection.
  */
 export interface RedisClient {
   /** The options of the client, read again for every connection. */
@@ -19,8 +16,8 @@ export interface RedisClient {
 }
 
 /**
- * A node reached by another client library than ioredis. The adapter opens sessions and does nothing by itself: it queues nothing, sends
- * nothing twice and does not connect again, since an acquire that is executed long after its sender gave up is a lock that no client knows of.
+ * A node reached through a client library other than ioredis. An adapter must not queue, resend or reconnect:
+ * an acquire that executes after its sender gave up leaves an orphaned lock.
  */
 export interface ClientAdapter {
   /** Address without credentials, for operators; two nodes must have different names. */
@@ -69,26 +66,22 @@ export interface NodeCredentials {
   readonly sentinelPassword?: string | undefined;
 }
 
-/** Options of ioredis, read again for every connection: a change counts from the next one. This library's own retries replace ioredis's. */
+/** ioredis options, read again for every connection. holdfast's own retries replace those of ioredis. */
 export type RedisNodeOptions = RedisOptions & {
   /**
-   * Called before every connection, for passwords and tokens that change. If the function throws, rejects or returns something else, the node stays
-   * unconnected and reports why; the next attempt, after 1 s at the latest, calls the function again. Default none.
+   * Called before every connection, for rotating passwords and tokens. If it fails, the node reports why, and the next dial calls it
+   * again within 1 s. Default none.
    */
   readonly credentials?: (() => NodeCredentials | Promise<NodeCredentials>) | undefined;
 };
 
 /**
- * A node: a URL (`redis://`, `rediss://`), ioredis options with the address of the server, an ioredis client, of which duplicates are used, or an
- * adapter to another client library (`nodeRedis` of `holdfast/node-redis`, `iovalkey` of `holdfast/iovalkey`). Anything else is refused with a
- * `ConfigError` that says how to wrap it.
+ * A URL (`redis://`, `rediss://`), ioredis options with an address, an ioredis client, or an adapter such as `nodeRedis(client)` from
+ * `holdfast/node-redis`. Anything else throws a `ConfigError` that says how to wrap it.
  */
 export type NodeInput = string | RedisNodeOptions | RedisClient | ClientAdapter;
 
-/**
- * A cluster client of ioredis as far as this library needs it: the client's addresses and options are read, and the client is never used or
- * changed.
- */
+/** An ioredis cluster client. holdfast only reads its addresses and options. */
 export interface RedisClusterClient {
   /** True for the cluster clients of ioredis. */
   readonly isCluster: boolean;
@@ -99,33 +92,20 @@ export interface RedisClusterClient {
 /** An address of a cluster, in cluster mode. An adapter needs the method `at`. */
 export type ClusterInput = NodeInput | RedisClusterClient;
 
-/** What is called with the answer to a command, and with the error in its place. */
 export type Answered = (answer: unknown) => void;
 export type Failed = (error: unknown) => void;
 
 /** Opens the sessions of a connection: an adapter, or ioredis, which can do more. */
 export interface Dialler extends Omit<ClientAdapter, "at"> {
   open(terms: SessionTerms): Promise<Session>;
-  /** Runs `dial`, now or when the process has time for it. Without this, all begin at once. */
-  inTurn?(dial: () => void): void;
-  /** Why a dial would not reach the server now, where another one has just shown that. */
-  readonly loss?: string | undefined;
+  /** Whether one session can subscribe to several channels, and `unsubscribe` from each. */
+  readonly sharesChannels?: boolean;
 }
 
 export interface Session extends ClientSession {
-  /**
-   * Writes a script call now as it is encoded, without a promise: calls exactly one of `answered` and `failed`, never synchronously. Without this, the
-   * call is sent by its arguments.
-   */
-  sendScript?(
-    command: "EVAL" | "EVALSHA",
-    script: string,
-    call: Wire,
-    answered: Answered,
-    failed: Failed,
-  ): void;
-  /** Ends the subscription to one of several channels. Without this, a session has one channel for as long as it lives. */
-  unsubscribe?(channel: string): Promise<void>;
+  /** EVALSHA without a promise and an array of arguments: see direct-socket.ts. */
+  sendScript?(sha: string, call: Wire, answered: Answered, failed: Failed, mayWait: boolean): void;
+  unsubscribe?(channel: string): Promise<unknown>;
 }
 
 export function isAdapter(input: NodeInput): input is ClientAdapter {
@@ -135,17 +115,17 @@ export function isAdapter(input: NodeInput): input is ClientAdapter {
 export interface ConnectionEvents {
   /** The connection is authenticated, and the server has loaded its data. */
   up(): void;
-  /** The connection is not usable any more, or still not usable; `detail` says why. */
+  /** The session has ended, or a dial has failed. */
   down(detail: string): void;
 }
 
 export interface ConnectionTimes extends Pick<SessionTerms, "connectTimeoutMs" | "isBusy" | "unref"> {
-  /** A connection without any answer for so long is reset, so that the next one finds a healed network at once. */
+  /** After this time without a reply the connection is reset: a new one finds a healed network sooner than TCP does. */
   readonly silenceMs: number;
-  /** The name of connections on the server (CLIENT SETNAME), unless their client names them itself; default none. */
+  /** For CLIENT SETNAME, unless the client names its connections. */
   readonly clientName?: string;
-  /** Uniform in [0, 1): spreads the dials of clients that lost a server together. */
-  readonly chance: () => number;
+  /** Not shared with other lockers, since WAIT blocks its connection. */
+  readonly isExclusive?: boolean;
 }
 
 /** The connection ended after a request was sent: the server may have executed the request, or not. */
@@ -157,12 +137,12 @@ export class ConnectionEndedError extends Error {
   }
 }
 
-/** A server of a cluster refused a whole call, since the keys are not with it now: the server has executed nothing of the call. */
+/** A cluster server executed nothing of a call, because it does not serve the slot. */
 export class NotServedError extends Error {
   override readonly name = "NotServedError";
 }
 
-/** Why a session ended that nobody needs any more: commands that were written may still arrive. */
+/** The abort reason of an orderly end: written commands may still arrive. */
 export const SESSION_DONE: Error = new Error("the session is not needed any more");
 
 export interface Script {
@@ -173,66 +153,46 @@ export interface Script {
 /** The `lastError` of a connection before its first session. */
 export const NOT_CONNECTED_YET = "not connected yet";
 
-export interface Connection {
-  /** Address without credentials, for people. */
+/** A read-only question whose reply is the same for every locker. */
+export interface Reading<T> {
   readonly name: string;
-  /** The prefix of the client's keys, which the lock keys get, too. */
+  readonly ask: (connection: Pick<Connection, "call">) => Promise<T>;
+}
+
+/** A node's way to its server: a `Link`, or a hash slot, whose server can change. */
+export interface Connection {
+  /** The address without credentials. */
+  readonly name: string;
   readonly keyPrefix: string;
+  readonly server: Server | undefined;
   readonly isReady: boolean;
-  /** A hint: a question has had no answer for a suspiciously long time. */
-  readonly isSilent: boolean;
-  /** See `LockNode`. */
-  readonly heardAt: Instant;
   readonly lastError: string;
-  /** The number of the present session: another number is another session, maybe with another server. */
+  /** Changes with every session, which may reach another server. */
   readonly session: number;
-  /** Begins to connect, and tries until the connection is closed. */
-  open(): void;
-  /**
-   * Dials soon, with the name resolved anew, until a session is open: the server answers, but a new session may reach a better server, or be
-   * let in. The present session serves until then. A call while a dial is under way does nothing.
-   */
+  open(events: ConnectionEvents): void;
+  /** Asks for a new session, which may reach the new master or pass the login. */
   redial(reason: string): void;
-  /**
-   * Runs a script: by its digest, and by its text where the server does not have it (after a restart or SCRIPT FLUSH). Such a server has executed
-   * nothing, so the second call repeats nothing. Writes now, without a promise; calls exactly one of `answered` and `failed`, never synchronously.
-   */
+  /** Calls exactly one of `answered` and `failed`, never synchronously. */
   run(script: Script, call: Wire, answered: Answered, failed: Failed): void;
-  /** Writes one command now; rejects with the server's error, or with a `ConnectionEndedError`. */
+  /** Rejects with the server's error, or with a `ConnectionEndedError`. */
   call(command: string, ...args: (string | number)[]): Promise<unknown>;
-  /** Waits up to `CLOSE_GRACE_MS` for outstanding answers, then ends the connection for good. */
+  read<T>(reading: Reading<T>, maxAgeMs?: number): Promise<T>;
   close(): Promise<void>;
 }
 
-export interface ListenerEvents {
-  /** A message on the channel. */
-  readonly heard: (message: string) => void;
-  /** The subscription began, for the first time or again: earlier messages were missed. */
-  readonly ready: () => void;
-}
-
-/** The subscription to one channel, on a connection of its own. Opened at once; connects again by itself until it is closed. */
-export interface Listener {
-  readonly isListening: boolean;
-  /** Connects anew: another connection found the server silent, and a dead subscription never notices its own end. */
-  renew(): void;
-  close(): Promise<void>;
-}
-
-/** How long an ending connection may take, in ms: to get its outstanding answers, and to close its socket. */
+/** How long `close` waits for outstanding replies. */
 export const CLOSE_GRACE_MS = 100;
 
-/** Whether an error says that the server lets nobody in, or not this client. */
 export function refusesEntry(message: string): boolean {
   return /^(NOAUTH|WRONGPASS|DENIED)\b|^ERR max number of clients/.test(message);
 }
 
-/** Whether the client's user lacks a right. Scripts of Redis before 7.2, and those of later versions and of Valkey, have other words for it. */
+/** Scripts word this error differently before and after Redis 7.2. */
 export function lacksRight(message: string): boolean {
   return /\bNOPERM\b|user executing the script can't|ACL failure in script/.test(message);
 }
 
-/** Whether an error is about the server's role or the client's rights, so that another connection may be granted the same request. */
+/** Errors about the server's role or the user's rights. */
 export function isMendedByRedial(message: string): boolean {
   return (
     refusesEntry(message) ||

@@ -1,10 +1,6 @@
-/**
- * Connections that are dialled again until they are closed. A client library opens one session at a time (`Dialler`); this file does the
- * rest: the times of dials, timeouts, silence, the requests of a session that ends, and the replacement of a session whose server answers but
- * is of no use (a replica, a wrong password). The new session is opened before the old one ends.
- */
+/** A connection that dials until it is closed. A client library (`Dialler`) opens each session; this file decides when. */
 import { outside } from "../callbacks.ts";
-import { type Clock, deadline, type Instant, nextMicrotask, type Timer } from "../clock/clock.ts";
+import { type Clock, type Instant, nextMicrotask, type Timer } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import { argumentsOf, type Wire } from "../node/wire.ts";
@@ -12,51 +8,56 @@ import { messageOf } from "../text.ts";
 import {
   type Answered,
   CLOSE_GRACE_MS,
-  type Connection,
   ConnectionEndedError,
   type ConnectionEvents,
   type ConnectionTimes,
   type Dialler,
   type Failed,
-  NOT_CONNECTED_YET,
   refusesEntry,
   type Script,
   type Session,
   SESSION_DONE,
 } from "./connection.ts";
+import { Health } from "./health.ts";
 
-/** The pause before a server that loads its data is asked again. */
+/** How often a server that answers LOADING is polled. */
 const LOADING_MS = 100;
-/** Dials come after 50, 100, 150 … ms, and once a second in the end. */
+/** The backoff is 50, 100, 150 … ms, up to 1 s. */
 const REDIAL_STEP_MS = 50;
 const REDIAL_MS_MAX = 1_000;
-/** After so long without trouble the pause before a dial is the shortest again. Longer than the longest pause between two dials. */
+/** The backoff starts over after 5 s without a failure. Must exceed the longest backoff. */
 const QUIET_MS = 5_000;
 
-export class DialledConnection implements Connection {
-  readonly name: string;
-  readonly keyPrefix: string;
-  lastError: string = NOT_CONNECTED_YET;
+/** One session, from its dial to its end. */
+interface Dial {
+  readonly life: AbortController;
+  readonly health: Health;
+  session?: Session;
+}
+
+export class DialledConnection {
+  /** Counts the sessions. */
   session = 0;
   readonly #dialler: Dialler;
-  readonly #times: ConnectionTimes;
+  readonly #times: ConnectionTimes & { readonly chance: () => number };
   readonly #clock: Clock;
   readonly #events: ConnectionEvents;
-  /** The session that requests go to. */
-  #line: Line | undefined;
-  /** The session that is being opened, to take the place of `#line`. */
-  #dialling: Line | undefined;
-  /** The session before `#line`, which still owes answers. */
-  #retired: Line | undefined;
-  #nextDial: Timer | undefined;
-  #troubles = 0;
-  #troubledAt: Instant = -Infinity;
+  #current: Dial | undefined;
+  #next: Dial | undefined;
+  /** Replaced, but still owes replies. */
+  #former: Dial | undefined;
+  #backoff: Timer | undefined;
+  #failures = 0;
+  #failedAt: Instant = -Infinity;
   #isClosed = false;
   #mayNotName = false;
 
-  constructor(dialler: Dialler, times: ConnectionTimes, clock: Clock, events: ConnectionEvents) {
-    this.name = dialler.name;
-    this.keyPrefix = dialler.keyPrefix ?? "";
+  constructor(
+    dialler: Dialler,
+    times: ConnectionTimes & { readonly chance: () => number },
+    clock: Clock,
+    events: ConnectionEvents,
+  ) {
     this.#dialler = dialler;
     this.#times = times;
     this.#clock = clock;
@@ -64,120 +65,118 @@ export class DialledConnection implements Connection {
   }
 
   get isReady(): boolean {
-    return this.#line !== undefined && !this.#isClosed;
+    return this.#current !== undefined && !this.#isClosed;
   }
 
-  get isSilent(): boolean {
-    return this.#line?.isSuspected === true;
+  get health(): Health | undefined {
+    return this.#current?.health;
   }
 
-  get heardAt(): Instant {
-    return this.#line?.heardAt ?? -Infinity;
-  }
-
-  /** A call may need the first connection to a server. Its sockets serve all later calls, too. */
+  /** Dials now, unless a dial is under way. The socket must not keep the async context of the caller. */
   open(): void {
-    outside(() => this.#dial());
+    this.#backoff?.cancel();
+    this.#backoff = undefined;
+    if (!this.#isClosed && this.#next === undefined) outside(() => void this.#dial());
   }
 
-  redial(reason: string): void {
-    if (this.#isClosed || this.#dialling !== undefined || this.#nextDial !== undefined) return;
-    this.lastError = reason;
-    this.#planDial(2 * this.#troubles);
+  /** Replaces a session whose server refuses requests, without a gap. It will probably refuse again, so the backoff doubles. */
+  redial(): boolean {
+    return this.#planDial(2 * this.#failures);
+  }
+
+  /** Ends the session at once, and dials again. */
+  break(reason: string): void {
+    if (this.#current !== undefined) this.#failed(this.#current, reason);
   }
 
   call(command: string, ...args: (string | number)[]): Promise<unknown> {
-    return this.#ask((session) => session.send([command, ...args.map(String)]));
+    return ask(this.#current, (session) => session.send([command, ...args.map(String)]));
   }
 
-  run({ lua, sha }: Script, call: Wire, answered: Answered, failed: Failed): void {
-    const line = this.#line;
-    if (line === undefined) return nextMicrotask(() => failed(new ConnectionEndedError()));
-    line.send("EVALSHA", sha, call, answered, (error) => {
-      if (line !== this.#line || !messageOf(error).startsWith("NOSCRIPT")) failed(error);
-      else line.send("EVAL", lua, call, answered, failed);
-    });
+  /** After NOSCRIPT the server has executed nothing, so EVAL repeats nothing. `mayWait`: more calls follow in this turn. */
+  run(script: Script, call: Wire, answered: Answered, failed: Failed, mayWait = false): void {
+    const dial = this.#current;
+    const byArguments = (...head: string[]) =>
+      ask(dial, (session) => session.send([...head, ...argumentsOf(call)]));
+    const refused: Failed = (error) => {
+      if (dial !== this.#current || !messageOf(error).startsWith("NOSCRIPT")) failed(error);
+      else byArguments("EVAL", script.lua).then(answered, failed);
+    };
+    if (dial?.session?.sendScript === undefined)
+      return void byArguments("EVALSHA", script.sha).then(answered, refused);
+    dial.health.sent();
+    const heard: Answered = (answer) => {
+      dial.health.replied();
+      answered(answer);
+    };
+    const missed: Failed = (error) => {
+      dial.health.replied();
+      refused(errorOf(dial, error));
+    };
+    dial.session.sendScript(script.sha, call, heard, missed, mayWait || this.#times.isBusy === true);
   }
 
-  /** The messages of a channel, until the session ends. */
+  /** Lasts until the session ends. */
   subscribe(channel: string, heard: (message: string) => void): Promise<void> {
-    return this.#ask((session) => session.subscribe(channel, heard));
+    return ask(this.#current, (session) => session.subscribe(channel, heard));
   }
 
-  /** Ends the messages of one of several channels. */
-  async unsubscribe(channel: string): Promise<void> {
-    await this.#ask(async (session) => session.unsubscribe?.(channel)).catch(() => {});
+  unsubscribe(channel: string): void {
+    ask(this.#current, async (session) => session.unsubscribe?.(channel)).catch(() => {});
   }
 
-  async #ask<T>(question: (session: Session) => Promise<T>): Promise<T> {
-    const line = this.#line;
-    if (line?.session === undefined) throw new ConnectionEndedError();
-    line.asked();
-    try {
-      return await question(line.session);
-    } catch (error) {
-      throw line.blamed(error);
-    } finally {
-      line.answered();
-    }
-  }
-
-  /** Ends the session, and dials again. */
-  break(reason: string): void {
-    if (this.#line !== undefined) this.#ended(this.#line, reason);
+  /** Waits up to `CLOSE_GRACE_MS` for the replies to everything sent so far. */
+  async drained(): Promise<void> {
+    const replies = Promise.all([this.#current?.health.drained(), this.#former?.health.drained()]);
+    await within(this.#clock, CLOSE_GRACE_MS, replies);
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#nextDial?.cancel();
-    this.#dialling?.end(SESSION_DONE);
-    const lines = [this.#line, this.#retired].filter((line) => line !== undefined);
-    await Promise.all(lines.map((line) => this.#finish(line)));
+    this.#backoff?.cancel();
+    end(this.#next);
+    await this.drained();
+    end(this.#current);
+    end(this.#former);
+    this.#current = undefined;
   }
 
-  #dial(): void {
-    if (this.#isClosed) return;
-    const line = new Line(this.#clock, this.#times.silenceMs, (detail) => this.#ended(line, detail));
-    this.#dialling = line;
-    const begin = (): void => void this.#open(line);
-    if (this.#dialler.inTurn === undefined) begin();
-    else this.#dialler.inTurn(begin);
-  }
-
-  /** The session is ready when the server has loaded its data. */
-  async #open(line: Line): Promise<void> {
-    if (line.isOver) return;
-    const { connectTimeoutMs, isBusy, unref } = this.#times;
-    const { signal } = line;
-    const ended = (reason: string): void => this.#ended(line, reason);
-    line.patience = patiently(this.#clock, 2 * connectTimeoutMs, () => ended(line.waitsFor));
+  async #dial(): Promise<void> {
+    const { connectTimeoutMs, silenceMs, isBusy, unref } = this.#times;
+    const ended = (reason: string): void => this.#failed(dial, reason);
+    const dial: Dial = { life: new AbortController(), health: new Health(this.#clock, silenceMs, ended) };
+    const { signal } = dial.life;
+    this.#next = dial;
+    let stage = "connect timed out";
+    const timeout = patiently(this.#clock, 2 * connectTimeoutMs, () => ended(stage));
+    signal.addEventListener("abort", () => timeout.cancel());
     try {
-      line.session = await this.#dialler.open({ ended, signal, connectTimeoutMs, isBusy, unref });
-      while (!line.isOver && (await isLoading(line, line.session))) {
-        line.waitsFor = "it still loads its data";
+      dial.session = await this.#dialler.open({ ended, signal, connectTimeoutMs, isBusy, unref });
+      stage = "connected, but it does not answer";
+      while (!signal.aborted && (await isLoading(dial.session))) {
+        stage = "it still loads its data";
         await sleep(this.#clock, LOADING_MS, [signal]);
       }
     } catch (error) {
-      return ended(messageOf(error));
+      // An adapter may throw synchronously, before the locker is built.
+      return nextMicrotask(() => ended(messageOf(error)));
     }
-    if (!line.isOver) this.#take(line);
+    timeout.cancel();
+    if (!signal.aborted) this.#use(dial);
   }
 
-  /** From now on requests go to this session. */
-  #take(line: Line): void {
-    line.patience?.cancel();
-    if (line !== this.#dialling) throw new Error("bug: a session that is not being dialled takes over");
-    const former = this.#line;
-    void this.#nameSession(line);
-    this.#dialling = undefined;
-    this.#line = line;
+  #use(dial: Dial): void {
+    const former = this.#current;
+    void this.#setName(dial);
+    end(this.#former);
+    [this.#former, this.#current, this.#next] = [former, dial, undefined];
+    void former?.health.drained().then(() => end(former));
     this.session++;
-    if (former !== undefined) this.#retire(former);
     this.#events.up();
   }
 
-  /** Names the session for operators. Locks work without the name: a user who may not set names tries once, and goes on without. */
-  async #nameSession({ session }: Line): Promise<void> {
+  /** Locks need no name, so a user without the right to CLIENT SETNAME tries only once. */
+  async #setName({ session }: Dial): Promise<void> {
     const { clientName } = this.#times;
     if (clientName === undefined || this.#dialler.connectionName !== undefined || this.#mayNotName) return;
     try {
@@ -187,169 +186,57 @@ export class DialledConnection implements Connection {
     }
   }
 
-  /** Sends the former session no more requests; it may still answer the open ones, until its silence has lasted too long. */
-  #retire(former: Line): void {
-    this.#retired?.end(SESSION_DONE);
-    this.#retired = former;
-    former.whenIdle(() => former.end(SESSION_DONE));
+  #failed(dial: Dial, reason: string): void {
+    if (dial.life.signal.aborted) return;
+    end(dial, new ConnectionEndedError());
+    if (this.#isClosed || dial === this.#former) return;
+    if (dial === this.#current) this.#current = undefined;
+    else this.#next = undefined;
+    this.#planDial(this.#failures + 1);
+    if (this.#current === undefined) this.#events.down(reason);
   }
 
-  /** Ends a session once its requests are answered, or after `CLOSE_GRACE_MS`. */
-  async #finish(line: Line): Promise<void> {
-    await within(this.#clock, CLOSE_GRACE_MS, new Promise<void>((idle) => line.whenIdle(idle)));
-    line.end(SESSION_DONE);
-  }
-
-  #ended(line: Line, reason: string): void {
-    if (line.isOver) return;
-    line.end(new ConnectionEndedError());
-    if (this.#isClosed || (line !== this.#line && line !== this.#dialling)) return;
-    this.lastError = reason;
-    if (line === this.#line) this.#line = undefined;
-    else this.#dialling = undefined;
-    if (this.#dialling === undefined && this.#nextDial === undefined) this.#planDial(this.#troubles + 1);
-    if (this.#line === undefined) this.#events.down(reason);
-  }
-
-  /** As if this connection had dialled, too. */
-  #missed(reason: string): void {
-    const isNews = reason !== this.lastError;
-    this.lastError = reason;
-    this.#planDial(this.#troubles + 1);
-    if (isNews && this.#line === undefined) this.#events.down(reason);
-  }
-
-  /**
-   * `troubles`: the number of dials in a row, doubled for a server that refuses: it is likely to refuse again, and every dial costs it several commands.
-   * The pause is up to a half shorter by chance: all clients of a server lose their connections at once.
-   */
-  #planDial(troubles: number): void {
+  /** Jitter takes up to half off the backoff, since all processes lose a server at once. False if a dial is due anyway. */
+  #planDial(failures: number): boolean {
+    if (this.#isClosed || this.#next !== undefined || this.#backoff !== undefined) return false;
     const now = this.#clock.coarseNow();
-    this.#troubles = now - this.#troubledAt > QUIET_MS ? 1 : Math.max(1, troubles);
-    this.#troubledAt = now;
-    const longestMs = Math.min(this.#troubles * REDIAL_STEP_MS, REDIAL_MS_MAX);
-    this.#nextDial = this.#clock.at(now + longestMs * (1 - this.#times.chance() / 2), () => {
-      this.#nextDial = undefined;
-      const { loss } = this.#dialler;
-      if (loss === undefined) this.#dial();
-      else this.#missed(loss);
-    });
+    this.#failures = now - this.#failedAt > QUIET_MS ? 1 : Math.max(1, failures);
+    this.#failedAt = now;
+    const longestMs = Math.min(this.#failures * REDIAL_STEP_MS, REDIAL_MS_MAX);
+    this.#backoff = this.#clock.at(now + longestMs * (1 - this.#times.chance() / 2), () => this.open());
+    return true;
   }
 }
 
-/**
- * A server that loads its data refuses this question, which users with our ACL rules may ask. An INFO costs both sides twenty times as much.
- * One that refuses the login is of no use.
- */
-async function isLoading(line: Line, session: Session): Promise<boolean> {
-  line.waitsFor = "connected, but it does not answer";
+/** SCRIPT EXISTS is in the documented ACL, and costs a twentieth of INFO. Throws if the login is refused. */
+async function isLoading(session: Session): Promise<boolean> {
   try {
     await session.send(["SCRIPT", "EXISTS", "0"]);
     return false;
   } catch (error) {
-    const message = messageOf(error);
-    if (refusesEntry(message)) throw error;
-    return message.startsWith("LOADING");
+    if (refusesEntry(messageOf(error))) throw error;
+    return messageOf(error).startsWith("LOADING");
   }
 }
 
-/** One session, from its dial to its end. It is given up when questions have had no answers for too long. */
-class Line {
-  session: Session | undefined;
-  /** The error where opening the session takes too long. */
-  waitsFor = "connect timed out";
-  /** Ends a dial that takes too long. */
-  patience: Timer | undefined;
-  /** When the last answer came, or the first question after a rest was asked. */
-  heardAt: Instant = 0;
-  readonly #clock: Clock;
-  readonly #silenceMs: number;
-  readonly #gaveUp: (detail: string) => void;
-  readonly #life = new AbortController();
-  /** How many questions have no answer yet. */
-  #pending = 0;
-  #answers = 0;
-  #timer: Timer | undefined;
-  #idle: (() => void) | undefined;
-
-  constructor(clock: Clock, silenceMs: number, gaveUp: (detail: string) => void) {
-    this.#clock = clock;
-    this.#silenceMs = silenceMs;
-    this.#gaveUp = gaveUp;
-  }
-
-  get signal(): AbortSignal {
-    return this.#life.signal;
-  }
-
-  get isOver(): boolean {
-    return this.#life.signal.aborted;
-  }
-
-  get isSuspected(): boolean {
-    return this.#pending > 0 && this.#clock.coarseNow() - this.heardAt > this.#silenceMs / 4;
-  }
-
-  send(command: "EVAL" | "EVALSHA", script: string, call: Wire, answered: Answered, failed: Failed): void {
-    this.asked();
-    const { session } = this;
-    const heard: Answered = (answer) => {
-      this.answered();
-      answered(answer);
-    };
-    const missed: Failed = (error) => {
-      this.answered();
-      failed(this.blamed(error));
-    };
-    if (session?.sendScript === undefined)
-      sent(session, [command, script, ...argumentsOf(call)]).then(heard, missed);
-    else session.sendScript(command, script, call, heard, missed);
-  }
-
-  asked(): void {
-    if (this.#pending++ === 0) this.heardAt = this.#clock.coarseNow();
-    if (this.#timer === undefined && !this.isOver) this.#watch();
-  }
-
-  answered(): void {
-    if (this.#pending === 0) throw new Error("bug: more answers than questions on one session");
-    this.#pending--;
-    this.#answers++;
-    this.heardAt = this.#clock.coarseNow();
-    if (this.#idle !== undefined && this.#pending === 0) this.#idle();
-  }
-
-  /** Runs `run` once no request is without an answer, which may be now. */
-  whenIdle(run: () => void): void {
-    this.#idle = run;
-    if (this.#pending === 0) run();
-  }
-
-  /** One error for every request that a session left unanswered, whatever the client library throws. */
-  blamed(error: unknown): unknown {
-    return this.isOver ? new ConnectionEndedError() : error;
-  }
-
-  /** The open questions of a session that has ended say nothing about the next one. */
-  end(cause: Error): void {
-    this.patience?.cancel();
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    this.#life.abort(cause);
-  }
-
-  #watch(): void {
-    const before = this.#answers;
-    this.#timer = deadline(this.#clock, this.#clock.coarseNow() + this.#silenceMs, () => {
-      this.#timer = undefined;
-      if (this.#pending === 0) return;
-      if (this.#answers === before) this.#gaveUp(`no reply to any request for ${this.#silenceMs} ms`);
-      else this.#watch();
-    });
+async function ask<T>(dial: Dial | undefined, send: (session: Session) => Promise<T>): Promise<T> {
+  if (dial?.session === undefined) throw new ConnectionEndedError();
+  dial.health.sent();
+  try {
+    return await send(dial.session);
+  } catch (error) {
+    throw errorOf(dial, error);
+  } finally {
+    dial.health.replied();
   }
 }
 
-/** Async, so that an error thrown by an adapter is one of its answers. */
-async function sent(session: Session | undefined, args: readonly string[]): Promise<unknown> {
-  return session?.send(args);
+/** Client libraries differ in what they throw for the open requests of an ended session. */
+function errorOf({ life }: Dial, error: unknown): unknown {
+  return life.signal.aborted ? new ConnectionEndedError() : error;
+}
+
+function end(dial: Dial | undefined, cause: Error = SESSION_DONE): void {
+  dial?.health.close();
+  dial?.life.abort(cause);
 }

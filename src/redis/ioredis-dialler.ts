@@ -1,9 +1,4 @@
-/**
- * Sessions over ioredis, each with a client of its own, in a profile under which nothing is sent twice or late: no offline queue, no
- * resending, no retries inside the client. (With ioredis's defaults a SET that timed out is sent again after a reconnect, and
- * executes.) Every session reads the user's options again: a changed password counts from the next session. This file knows commands and
- * sockets, nothing of locks.
- */
+/** Sessions over ioredis: a new client for each, made from the user's present options. */
 import { Socket } from "node:net";
 
 import type { Redis, RedisOptions } from "ioredis";
@@ -22,6 +17,7 @@ import {
   ConnectionEndedError,
   type Dialler,
   type Failed,
+  isAdapter,
   type NodeCredentials,
   type NodeInput,
   type RedisClient,
@@ -30,22 +26,20 @@ import {
   SESSION_DONE,
   type SessionTerms,
 } from "./connection.ts";
-import { dialInTurn } from "./dial-turns.ts";
-import { DirectLine } from "./direct-line.ts";
+import { DirectSocket } from "./direct-socket.ts";
 import { ioredis } from "./ioredis.ts";
-import { lossOf, noteLost, noteReached } from "./lost-servers.ts";
 import { escapedUrl } from "./redis-url.ts";
 import { endingSentinels, SentinelTurns } from "./sentinels.ts";
 
-/** A node that is no adapter. */
-export type IoredisInput = Exclude<NodeInput, ClientAdapter>;
+type IoredisInput = Exclude<NodeInput, ClientAdapter>;
 
-/** A credentials function may be slower than a dial. Dials share one call of the function for so long; then it is called again. */
+/** A credentials function may outlast a dial, so later dials wait up to 30 s for the same call. */
 const CREDENTIALS_MS = 30_000;
 
 export class IoredisDialler implements Dialler {
   readonly name: string;
   readonly keyPrefix: string;
+  readonly sharesChannels = true;
   readonly #input: Exclude<IoredisInput, string>;
   readonly #clock: Clock;
   /** Kept from the start: a lock's database does not change with the options. */
@@ -60,34 +54,15 @@ export class IoredisDialler implements Dialler {
     const { options } = real(createClient(input, { ...profile(0), ...RESP_2 }));
     this.#db = options.db;
     this.name = addressOf(options);
-    this.keyPrefix = prefixOf(input);
+    this.keyPrefix = keyPrefixOf(input);
   }
 
   get connectionName(): string | undefined {
     return textIn(this.#input, "connectionName");
   }
 
-  inTurn(dial: () => void): void {
-    dialInTurn(this.#clock, dial);
-  }
-
-  get loss(): string | undefined {
-    const address = this.#plainAddress;
-    return address === undefined ? undefined : lossOf(address, this);
-  }
-
-  /** What a socket needs to know; undefined where something else than these options decides which server it reaches. */
-  get #plainAddress(): string | undefined {
-    const { host, port, path, family, sentinels, Connector } = optionsOf(this.#input);
-    // ioredis itself says null where there is none.
-    return (sentinels ?? Connector ?? undefined) === undefined
-      ? JSON.stringify([path ?? host, port, family])
-      : undefined;
-  }
-
   async open(terms: SessionTerms): Promise<Session> {
     const { signal, connectTimeoutMs, unref } = terms;
-    const address = this.#plainAddress;
     const credentials = await this.#credentials(signal);
     signal.throwIfAborted();
     const sentinels = await this.#turns.lookedUp(optionsOf(this.#input), signal);
@@ -95,7 +70,7 @@ export class IoredisDialler implements Dialler {
       ...credentials,
       ...(sentinels && { sentinels }),
       ...profile(connectTimeoutMs),
-      // It would count the time in which this process stood still. Sentinels are dialled by clients of their own.
+      // ioredis would count pauses of this process. Its Sentinel clients still need the timeout.
       ...(sentinels === undefined && { connectTimeout: 0 }),
       ...RESP_2,
       db: this.#db,
@@ -109,20 +84,9 @@ export class IoredisDialler implements Dialler {
     signal.addEventListener("abort", over, { once: true });
     const session = new IoredisSession(redis, terms);
     const patience = patiently(this.#clock, connectTimeoutMs, () => terms.ended("connect ETIMEDOUT"));
-    // Any other error may be about these options alone, a wrong certificate for example.
-    const missed = (error: unknown): void => {
-      if (
-        address !== undefined &&
-        (error as Partial<NodeJS.ErrnoException> | undefined)?.code === "ECONNREFUSED"
-      )
-        noteLost(address, this, messageOf(error));
-    };
-    redis.once("error", missed);
     // A Connector may deliver its socket after the session was given up.
     redis.on("connect", () => {
       patience.cancel();
-      redis.off("error", missed);
-      if (address !== undefined) noteReached(address);
       if (signal.aborted) over();
     });
     await redis.connect().finally(() => patience.cancel());
@@ -149,22 +113,18 @@ export class IoredisDialler implements Dialler {
 
 class IoredisSession implements Session {
   readonly #redis: Redis;
-  readonly #isBusy: boolean;
+  readonly #channels = new Map<string, (message: string) => void>();
   /** The first error of the client itself. */
   #refusal: string | undefined;
-  /** How many commands the client has to answer. */
-  #open = 0;
-  /** Whether the server has answered a command, and so the login before it. */
+  #openCommands = 0;
   #isLoggedIn = false;
-  #ownLine: DirectLine | undefined;
+  #ownSocket: DirectSocket | undefined;
+  readonly #notified = (channel: string, message: string): void => this.#channels.get(channel)?.(message);
 
-  /**
-   * The session ends at any error or end of its client. ioredis itself ignores some errors (after a failed SELECT it uses another database)
-   * and waits for the server after the others.
-   */
-  constructor(redis: Redis, { ended, isBusy = false }: SessionTerms) {
+  /** Any error ends the session: after a failed SELECT, ioredis would go on in another database. */
+  constructor(redis: Redis, { ended }: SessionTerms) {
     this.#redis = redis;
-    this.#isBusy = isBusy;
+    redis.on("message", this.#notified);
     redis.on("error", (error: unknown) => {
       this.#refusal ??= messageOf(error);
       ended(this.#refusal);
@@ -172,13 +132,13 @@ class IoredisSession implements Session {
     redis.on("end", () => ended("the connection was closed"));
   }
 
-  /** Takes the place of the client's queue once that is empty; undefined before. */
-  get #direct(): DirectLine | undefined {
-    if (this.#ownLine === undefined && this.#isLoggedIn && this.#open === 0) {
+  /** Takes the socket over once the client has no open command. */
+  get #direct(): DirectSocket | undefined {
+    if (this.#ownSocket === undefined && this.#isLoggedIn && this.#openCommands + this.#channels.size === 0) {
       const socket = socketOf(this.#redis);
-      if (socket instanceof Socket) this.#ownLine = new DirectLine(socket);
+      if (socket instanceof Socket) this.#ownSocket = new DirectSocket(socket);
     }
-    return this.#ownLine;
+    return this.#ownSocket;
   }
 
   async send([command = "", ...args]: readonly string[]): Promise<unknown> {
@@ -187,21 +147,18 @@ class IoredisSession implements Session {
       return new Promise((resolve, reject) =>
         direct.send(commandOf([command, ...args]), resolve, reject, true),
       );
-    this.#open++;
+    this.#openCommands++;
     try {
       return await this.#redis.call(command, ...args);
     } catch (error) {
       throw await this.#meaningOf(error);
     } finally {
-      this.#open--;
+      this.#openCommands--;
       this.#isLoggedIn = true;
     }
   }
 
-  /**
-   * A failed request ended with an error of the server or with its connection. The connection's state decides, not the error's class: a
-   * minified bundle renames ioredis's classes.
-   */
+  /** Goes by the connection's state, since minifiers rename ioredis's error classes. */
   async #meaningOf(error: unknown): Promise<unknown> {
     if (messageOf(error).startsWith("NOAUTH")) {
       // ioredis 5 reports a wrong password only after the next command was refused with NOAUTH.
@@ -212,39 +169,29 @@ class IoredisSession implements Session {
     return hasEnded ? new ConnectionEndedError() : error;
   }
 
-  sendScript(
-    command: "EVAL" | "EVALSHA",
-    script: string,
-    call: Wire,
-    answered: Answered,
-    failed: Failed,
-  ): void {
+  sendScript(sha: string, call: Wire, answered: Answered, failed: Failed, mayWait: boolean): void {
     const direct = this.#direct;
-    if (direct !== undefined)
-      return direct.send(scriptCommand(command, script, call), answered, failed, this.#isBusy);
-    this.send([command, script, ...argumentsOf(call)]).then(answered, failed);
+    if (direct === undefined) this.send(["EVALSHA", sha, ...argumentsOf(call)]).then(answered, failed);
+    else direct.send(scriptCommand("EVALSHA", sha, call), answered, failed, mayWait);
   }
 
   async subscribe(channel: string, heard: (message: string) => void): Promise<void> {
-    const direct = this.#direct;
-    if (direct !== undefined) return direct.subscribe(channel, heard);
-    this.#redis.on("message", (_channel, message: string) => heard(message));
-    await this.#redis.subscribe(channel);
+    if (this.#direct !== undefined) this.#direct.notified = this.#notified;
+    this.#channels.set(channel, heard);
+    await this.send(["subscribe", channel]); // ioredis recognizes it only in lower case.
   }
 
-  async unsubscribe(channel: string): Promise<void> {
-    await this.#direct?.unsubscribe(channel);
+  unsubscribe(channel: string): Promise<unknown> {
+    this.#channels.delete(channel);
+    return this.send(["unsubscribe", channel]);
   }
 }
 
-/**
- * Ends a client. The socket of one that was given up is reset: a close would leave unsent requests to the kernel, which delivers them when a
- * partition heals. The reset comes before `disconnect`: a socket that is shut down already cannot be reset, and would stay.
- */
+/** Resets a failed socket before `disconnect`: after a plain close, the kernel would deliver unsent requests when a partition heals. */
 function cut(redis: Redis, cause: unknown): void {
   const stream = socketOf(redis);
   try {
-    // Node cannot reset a socket that is about to be shut down: the socket would stay, and the process would never exit.
+    // Resetting a socket that is shutting down leaks it, and the process never exits.
     if (cause === SESSION_DONE || stream?.writableEnded === true) stream?.destroy();
     else stream?.resetAndDestroy();
   } catch {
@@ -257,13 +204,12 @@ function socketOf(redis: Redis): Socket | undefined {
   return (redis as unknown as { stream?: Socket }).stream;
 }
 
-/** The types of ioredis require a mapping; RESP 2 has one. */
 type OurOptions = RedisOptions & { replyMapping: "legacy" };
 
 /** Every server speaks RESP 2, whose strings and integers are all that scripts answer with. */
 const RESP_2 = { protocol: 2, replyMapping: "legacy", disableClientInfo: true } as const;
 
-/** Tests replace ioredis by a mock, with or without its classes. A lock over a mock would exclude nobody. */
+/** Refuses a mocked ioredis, which would exclude no other process. */
 function real(client: Redis): Redis {
   const isMock =
     /RedisMock/.test(client.constructor.name) || (client as Partial<Redis>).options === undefined;
@@ -271,7 +217,6 @@ function real(client: Redis): Redis {
   return client;
 }
 
-/** Throws a `ConfigError` for a mock. */
 export function clientClass(): typeof Redis {
   const { Redis: found } = ioredis();
   if (typeof found !== "function") throw mocked();
@@ -294,7 +239,7 @@ function createClient(input: Exclude<IoredisInput, string>, ours: OurOptions): R
   return duplicate as Redis;
 }
 
-/** The checked result of the user's function. Errors do not show its values, which are secrets. */
+/** Errors never show the values, which are secrets. */
 async function given(credentials: NonNullable<RedisNodeOptions["credentials"]>): Promise<NodeCredentials> {
   const found: unknown = await credentials();
   if (typeof found !== "object" || found === null)
@@ -324,11 +269,10 @@ function optionsOf(input: IoredisInput): RedisOptions {
 }
 
 /** The key prefix of the user's client, which the lock keys get, too. */
-export function prefixOf(input: IoredisInput): string {
-  return textIn(input, "keyPrefix") ?? "";
+export function keyPrefixOf(input: NodeInput): string {
+  return (isAdapter(input) ? input.keyPrefix : textIn(input, "keyPrefix")) ?? "";
 }
 
-/** What the user's options say there; a URL has such options in its query. */
 function textIn(input: IoredisInput, name: "keyPrefix" | "connectionName"): string | undefined {
   if (typeof input === "string" && !input.includes("?")) return undefined;
   const text: unknown = optionsOf(input)[name];

@@ -1,13 +1,11 @@
 /**
- * Looks the names of servers up before a client library does. Node has two threads for the look-ups of a whole process, and nobody can stop a
- * look-up: a resolver that is silent keeps a thread for ten seconds and more. A dial is given up earlier, and the next one would begin another
- * look-up, until no healthy name of the process can be looked up either. So a name has one look-up at a time, which all dials wait for.
+ * One DNS lookup at a time for each name. Node has two lookup threads, and a silent resolver blocks one for 10 s or more:
+ * if every dial started its own lookup, the process could soon resolve no name at all.
  */
 import dns from "node:dns";
 import { isIP } from "node:net";
 import { promisify } from "node:util";
 
-/** What a client library looks up. */
 export interface ServerName {
   readonly host?: string | undefined;
   /** 4 or 6; anything else for both. */
@@ -23,7 +21,7 @@ interface Lookup {
 }
 
 const underWay = new Map<string, Lookup>();
-/** Names whose last look-up outlived a dial. They are looked up one after the other, so that they keep one thread and not both. */
+/** Names whose last lookup outlived a dial. They take turns, to leave one thread free. */
 const lateNames = new Set<string>();
 let lastOfLate: Promise<unknown> = Promise.resolve();
 
@@ -46,7 +44,7 @@ export async function resolvable(name: ServerName, signal: AbortSignal): Promise
   }
 }
 
-/** Those of the servers whose names can be looked up now; all of them where none can. */
+/** Falls back to all servers if no name resolves. */
 export async function withResolvableNames<Server extends ServerName>(
   servers: readonly Server[],
   family: unknown,
@@ -54,7 +52,7 @@ export async function withResolvableNames<Server extends ServerName>(
 ): Promise<Server[]> {
   const isAnswered = await Promise.all(
     servers.map(async ({ host }) => {
-      // Nobody waits for a name that has just kept another dial waiting.
+      // Skips a name whose lookup has already outlived a dial.
       if ([0, 4, 6].some((each) => underWay.get(`${host} ${each}`)?.isLate === true)) return false;
       return resolvable({ host, family }, signal).then(
         () => true,

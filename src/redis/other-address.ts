@@ -1,7 +1,13 @@
+<<<<<<< HEAD
 /** The same client options for another server: a cluster names its servers, and its users give the address of one. */
 import { callGuarded, warn } from "../callbacks.ts";
+=======
+/** Derives the input for a server that a cluster names from the input that the user gave. */
+import { callHeeded, warn } from "../callbacks.ts";
+>>>>>>> bf407a5b (Share one Server among the lockers of a process)
 import { messageOf } from "../text.ts";
 import { isAdapter, type NodeInput, type RedisClient, type RedisNodeOptions } from "./connection.ts";
+import { madeFrom } from "./identity.ts";
 import { isClient, optionsIn } from "./ioredis-dialler.ts";
 import { escapedUrl } from "./redis-url.ts";
 
@@ -10,19 +16,15 @@ export interface Address {
   readonly port: number;
 }
 
-/**
- * The node at `address`, with everything else as in `input`; the option `natMap` of ioredis translates the address. An adapter without `at`
- * reaches its own server only.
- */
+/** Applies ioredis's `natMap`. An adapter without `at` reaches only its own server. */
 export function atAddress(input: NodeInput, named: Address): NodeInput {
   const address = translated(input, named);
   if (typeof input === "string") return urlAt(input, address);
-  if (isAdapter(input)) return input.at?.(address.host, address.port) ?? input;
-  if (isClient(input)) return clientAt(input, address);
-  return optionsAt(input, address);
+  if (isAdapter(input)) return madeFrom([input], input.at?.(address.host, address.port) ?? input);
+  return isClient(input) ? madeFrom([input], clientAt(input, address)) : optionsAt(input, address);
 }
 
-/** The path of a socket is no URL, and the URL of a socket has no place for a host. */
+/** A socket path has no place for a host. */
 function urlAt(url: string, { host, port }: Address): NodeInput {
   if (!/^rediss?:/i.test(url)) return optionsAt(optionsIn(url), { host, port });
   const other = new URL(escapedUrl(url));
@@ -31,10 +33,7 @@ function urlAt(url: string, { host, port }: Address): NodeInput {
   return other.href;
 }
 
-/**
- * The options are read again for every connection, as those of the client itself. `override` comes last: servers are also found from servers
- * that were found, and theirs is the address of the latter.
- */
+/** `override` wins: it has the address found last. */
 function clientAt(client: RedisClient, address: Address): RedisClient {
   return {
     get options() {
@@ -58,7 +57,7 @@ function translated(input: NodeInput, address: Address): Address {
 /** `map`: the option of a client that translates addresses, an object by address or a function. */
 export function mapped(named: Address, map: unknown, option: string): Address {
   const name = `${named.host}:${named.port}`;
-  // The address that the cluster names is as good as any: without one, the server could not be dialled at all.
+  // If the function fails, the untranslated address is dialled.
   const hasFailed = (error: unknown): void =>
     warn(`the function ${option} given to holdfast failed: ${messageOf(error)}`, "HOLDFAST_ADDRESS");
   const found: unknown =

@@ -1,7 +1,6 @@
 /**
- * URLs of Redis servers as people write them. Generated passwords contain `#`, `/`, `?`, `%`, `@` and commas, and most people paste them as they are.
- * A parser of URLs ends the host at such a character: it would take the user's name for the host, and the start of the password for the port.
- * So the credentials end here where a host, a port, a database and options follow, and nothing else does. Pure.
+ * Redis URLs with unescaped passwords. A standard parser ends the host at `#`, `/` or `?`, which generated passwords contain.
+ * Here the credentials end at the first `@` that is followed by a valid address and options.
  */
 
 interface Parts {
@@ -21,7 +20,6 @@ const TAILS = [
   new RegExp(String.raw`^${ADDRESS}\?(?:(?:${TEXTS}=[^&]*|\w+=[^&@#]*)(?:&|$))+$`),
 ];
 
-/** White space around an address, as that of a file's last line, is no part of it. */
 function partsOf(text: string): Parts | undefined {
   const [, scheme = "", rest] = /^(rediss?:\/\/)(.*)$/s.exec(text.trim()) ?? [];
   if (rest === undefined) return undefined;
@@ -31,10 +29,7 @@ function partsOf(text: string): Parts | undefined {
   return { scheme, credentials: at < 0 ? undefined : rest.slice(0, at), tail: rest.slice(at + 1) };
 }
 
-/**
- * The same address, written so that every parser reads the credentials that its author meant. A socket's URL becomes its path: parsers keep slashes,
- * and a path may have 107 characters. Any other text stays as it is.
- */
+/** Escapes the credentials for standard parsers. A socket URL becomes its path, since extra slashes count against its 107 characters. */
 export function escapedUrl(text: string): string {
   const [, path] = /^unix:\/\/(\/[^?]*)$/.exec(text) ?? [];
   if (path !== undefined) return path;
@@ -72,7 +67,7 @@ const MAYBE_MANY = new RegExp(
   String.raw`@(?:\[[^\]@]+\]|[^\s@:/?#,;[\]]+)(?::\d+)?(?:/\d*)?[\s,;]+[^@]*:|^[^:@]+:\d+[\s,;]+[^:@]*:`,
 );
 
-/** Why the text names no server, or none for sure; undefined where it does. It begins with `redis://` or `rediss://`. */
+/** What is wrong or ambiguous in a `redis://` or `rediss://` URL, if anything. */
 export function faultInUrl(text: string): string | undefined {
   if (MANY_URLS.test(text)) return "give each URL as a node of its own";
   const parts = partsOf(text);
@@ -92,10 +87,7 @@ function faultAfter(address: string): string {
   return "it is not a URL like redis://user:password@host:6379/0";
 }
 
-/**
- * The addresses in a text: commas, semicolons, spaces and new lines are between them, and maybe quotes around them. A password may contain any of
- * these, so a new address begins only where a scheme or a path does.
- */
+/** Splits a list of addresses. Passwords may contain separators, so only a scheme or a path starts a new address. */
 export function addressesIn(text: string): string[] {
   // Lists of YAML have a dash before each entry, or are written like arrays of JSON.
   const list = text.replaceAll(/^\s*-\s+/gm, "").trim();
@@ -106,7 +98,7 @@ export function addressesIn(text: string): string[] {
       .map((part) => part.replace(/^["']?[a-z]+:\/\//i, (scheme) => scheme.toLowerCase()))
       // A path after a separator is a socket, unless it belongs to a password.
       .flatMap((part) => (partsOf(part) === undefined ? part.split(/[\s,;]+(?=["']?\/)/) : [part]))
-      // Quotes are around the address, or around the list that it was the first or the last of.
+      // The quotes may be those of the whole list.
       .map((part) => part.replace(/^[\s,;]+|[\s,;]+$/g, "").replace(/^["']|["']$/g, ""))
       .filter((part) => part !== "")
   );

@@ -1,23 +1,19 @@
-/**
- * How a client that is new for every session asks Sentinels for the master. It knows nothing that the last client learnt, and would begin with the
- * same Sentinel every time, which may be cut off and name a former master.
- */
+/** Rotates the Sentinels between sessions. A new client always starts with the first one, which may be cut off and name an old master. */
 import type { Redis } from "ioredis";
 
 import type { SentinelAddress, ServerOptions } from "./client-options.ts";
 import { resolvable, withResolvableNames } from "./name-lookups.ts";
 
-/** The place where ioredis and iovalkey keep the Sentinels that Sentinels named; absent in a client of another shape. */
+/** Where ioredis and iovalkey keep the Sentinels that they discovered. */
 interface Inside {
   readonly connector?: { readonly sentinelIterator?: { readonly sentinels?: readonly SentinelAddress[] } };
 }
 
-/** Chooses the Sentinel that is asked first, dial by dial. */
 export class SentinelTurns {
   #dials = 0;
   #latest: Inside = {};
 
-  /** Waits until the names can be looked up that the client will look up; answers with the Sentinels to ask, if there are any. */
+  /** Resolves the names that the client will dial, and returns the Sentinels to ask, if any. */
   async lookedUp(
     { host, path, family, tls, Connector, sentinels }: ServerOptions,
     signal: AbortSignal,
@@ -33,7 +29,6 @@ export class SentinelTurns {
     this.#latest = client;
   }
 
-  /** The given Sentinels and those that they named, each time with another one first. */
   #next(given: readonly SentinelAddress[]): SentinelAddress[] {
     const isNew = ({ host, port }: SentinelAddress): boolean =>
       !given.some((each) => each.host === host && each.port === port);
@@ -49,9 +44,8 @@ interface SentinelConnector {
 }
 
 /**
- * ioredis asks Sentinels by clients of their own, and does not end them with the client they work for: a hung Sentinel keeps the process alive for ever,
- * and a failed one for two more seconds. ioredis has no option for these clients, so this wraps the method of the connector that makes them; a
- * connector of another shape stays as it is. Answers with a function that ends them. `graceMs`: how long each may take to close its connection.
+ * Returns a function that ends ioredis's internal Sentinel clients. ioredis leaves them open and has no option for them,
+ * so a hung Sentinel would keep the process alive.
  */
 export function endingSentinels(redis: Redis, graceMs: number): () => void {
   const open = new Set<Redis>();

@@ -27,8 +27,8 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     name: "a server in cluster mode votes",
     rule: "G2",
     file: "src/fleet/server-info.ts",
-    find: "if (serverMode !== wanted)",
-    replace: 'if (serverMode === "unknown")',
+    find: "if (serverMode !== wanted &&",
+    replace: 'if (serverMode === "unknown" &&',
   },
   {
     name: "a node renews its marker by a clock that nobody believes",
@@ -159,9 +159,9 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
   {
     name: "a request is answered with the vote of another one",
     rule: "batcher",
-    file: "src/fleet/request-batcher.ts",
-    find: "replies[index]?.(vote)",
-    replace: "replies[replies.length - 1 - index]?.(vote)",
+    file: "src/redis/request-queue.ts",
+    find: "call[index]?.reply(vote)",
+    replace: "call[call.length - 1 - index]?.reply(vote)",
   },
   {
     name: "a batch whose connection ended was never executed",
@@ -201,22 +201,22 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
   {
     name: "a node that does not answer is sent ever more",
     rule: "batcher",
-    file: "src/fleet/request-batcher.ts",
-    find: "this.#waiting > 0 && this.#calls < CALLS_MAX",
-    replace: "this.#waiting > 0",
+    file: "src/redis/request-queue.ts",
+    find: "if (this.#written >= WRITTEN_MAX) return;",
+    replace: "",
   },
   {
     name: "any number of requests waits for a node that does not answer",
     rule: "batcher",
-    file: "src/fleet/request-batcher.ts",
-    find: "if (this.#waiting >= WAITING_MAX) return",
-    replace: "if (this.#waiting < 0) return",
+    file: "src/redis/request-queue.ts",
+    find: "if (unwritten.size >= UNWRITTEN_MAX) return",
+    replace: "if (unwritten.size < 0) return",
   },
   {
     name: "the end of a call is not noted",
     rule: "batcher",
-    file: "src/fleet/request-batcher.ts",
-    find: "this.#calls--;",
+    file: "src/redis/request-queue.ts",
+    find: "this.#written -= call.length;",
     replace: "",
   },
   {
@@ -265,7 +265,7 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     name: "a session that was replaced stays for ever",
     rule: "redial",
     file: "src/redis/dialled-connection.ts",
-    find: "former.whenIdle(() => former.end(SESSION_DONE));",
+    find: "void former?.health.drained().then(() => end(former));",
     replace: "",
   },
   {

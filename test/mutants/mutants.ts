@@ -8,6 +8,7 @@ import { FLEET_MUTANTS } from "./fleet.ts";
 import { LEASE_MUTANTS } from "./lease.ts";
 import { NODE_MUTANTS } from "./node.ts";
 import { PROTOCOL_MUTANTS } from "./protocol.ts";
+import { REDIS_MUTANTS } from "./redis.ts";
 import { REST_MUTANTS } from "./rest.ts";
 
 export interface Mutant {
@@ -27,5 +28,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...ACQUIRE_MUTANTS,
   ...LEASE_MUTANTS,
   ...CLOCK_MUTANTS,
+  ...REDIS_MUTANTS,
   ...REST_MUTANTS,
 ];

@@ -222,9 +222,9 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: "new locks go before the extensions of those that there are",
     rule: "C8",
-    file: "src/protocol/attempt-limit.ts",
-    find: "this.#underWay >= this.#attemptsMax || this.#before?.isWaitedFor === true",
-    replace: "this.#underWay >= this.#attemptsMax",
+    file: "src/redis/limit.ts",
+    find: "if (share.#queue.size > 0)",
+    replace: "if (share.#queue.size < 0)",
   },
   {
     name: "a pause of this process counts as a round trip",

@@ -5,7 +5,7 @@ import { assert } from "../../src/assert.ts";
 import { type ClockSource, SystemClock } from "../../src/clock/system-clock.ts";
 import { VirtualClock } from "../../src/clock/virtual-clock.ts";
 import type { LockNode, Request, Vote } from "../../src/node/lock-node.ts";
-import { AttemptLimit } from "../../src/protocol/attempt-limit.ts";
+import { createShares } from "../../src/redis/limit.ts";
 import { NodeStandings } from "../../src/protocol/node-standings.ts";
 import { Quorum } from "../../src/quorum/quorum.ts";
 import { Single } from "../../src/single/single.ts";
@@ -34,7 +34,7 @@ test("an assertion throws what is wrong, and only then", () => {
 });
 
 test("an attempt that leaves without having entered would let too many in", () => {
-  const limit = new AttemptLimit(new VirtualClock(), 1);
+  const limit = createShares(new VirtualClock()).attemptLimit;
   limit.enter();
   limit.leave(0);
   expect(() => limit.leave(0)).toThrow("bug:");

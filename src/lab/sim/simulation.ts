@@ -2,10 +2,12 @@
  * A cluster on a virtual clock: simulated servers, a simulated network and any number of processes that run this library and your
  * code, all decided by one seed. An hour of faults takes about a second, and the same seed gives the same hour again.
  */
+import { SystemClock } from "../../clock/system-clock.ts";
 import { VirtualClock } from "../../clock/virtual-clock.ts";
 import { Locker } from "../../locker/locker.ts";
 import { MemoryNode } from "../../node/memory-node.ts";
 import type { LockerOptions, QuorumOptions } from "../../options/options.ts";
+import { Servers } from "../../redis/servers.ts";
 import { SimAdapter } from "./adapter.ts";
 import { Network } from "./network.ts";
 import { entropyFrom, Prng } from "./prng.ts";
@@ -89,11 +91,13 @@ export class Simulation {
               Object.entries(shards).map(([shard, servers]) => [shard, servers.map(nodeOf)]),
             ),
           };
+    const servers = new Servers(new SystemClock(process.clocks()), () => prng.next());
     const locker = new Locker(optionsOf(mode, { owner: name, ...options }, fleet), {
       clocks: () => process.clocks(),
       entropy: entropyFrom(prng),
       memory: (fenceTtlMs) => new MemoryNode(() => process.micros(), fenceTtlMs),
-      warnOfQuarantine: () => {},
+      servers: () => servers,
+      warn: () => {},
       // So that it happens in runs of some seconds.
       forgetAfterMs: 3 * (options.ttlMs ?? 10_000),
     });

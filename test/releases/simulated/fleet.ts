@@ -2,6 +2,8 @@
 import type { HoldfastEvent, LockerOptions } from "../../../src/index.ts";
 import { MemoryNode } from "../../../src/node/memory-node.ts";
 import { Locker } from "../../../src/locker/locker.ts";
+import { SystemClock } from "../../../src/clock/system-clock.ts";
+import { Servers } from "../../../src/redis/servers.ts";
 import { SimAdapter } from "../../../src/lab/sim/adapter.ts";
 import { entropyFrom, Prng } from "../../../src/lab/sim/prng.ts";
 import { SimProcess } from "../../../src/lab/sim/process.ts";
@@ -46,10 +48,14 @@ export async function fleetOf(release: Release, seed: string, nodes: number): Pr
       observer: (event: HoldfastEvent) => void events.push(event),
       ...more,
     } as LockerOptions;
+    const registry = new Servers(new SystemClock(process.clocks()), () => place.prng.next());
     const environment = {
       clocks: () => process.clocks(),
       entropy: entropyFrom(prng.fork(`chance of ${name}`)),
       memory: (fenceTtlMs: number) => new MemoryNode(() => process.micros(), fenceTtlMs),
+      servers: () => registry,
+      warn: () => {},
+      // The name of `warn` in the releases.
       warnOfQuarantine: () => {},
     };
     const Build = name.startsWith("released") ? released.Locker : Locker;

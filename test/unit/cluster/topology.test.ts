@@ -5,11 +5,12 @@ import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { SLOT_COUNT } from "../../../src/cluster/slots.ts";
 import { Topology } from "../../../src/cluster/topology.ts";
 import type { ClientAdapter, SessionTerms } from "../../../src/redis/connection.ts";
+import { Servers } from "../../../src/redis/servers.ts";
 
 const MANDATE_MS = 2_000;
 
 /** What the servers know of each other, and what becomes of a question to them. */
-class Servers {
+class FakeCluster {
   readonly clock = new VirtualClock();
   /** By server: the last election it knows of, its own, and who serves all slots in its eyes. */
   readonly views = new Map<string, { epoch: number; own: number; owner: string }>();
@@ -46,11 +47,9 @@ class Servers {
 
   /** A client that knows the first server. */
   async client(mandateMs: number): Promise<Topology> {
-    const times = { connectTimeoutMs: 500, silenceMs: 60_000, chance: () => 0 };
-    const topology = new Topology([this.adapter("a")], { times, mandateMs }, this.clock, {
-      changed: () => {},
-      lost: () => {},
-    });
+    const times = { connectTimeoutMs: 500, silenceMs: 60_000 };
+    const servers = new Servers(this.clock, () => 0);
+    const topology = new Topology([this.adapter("a")], { servers, times, mandateMs }, this.clock, () => {});
     topology.open();
     await this.clock.advance(1_000);
     return topology;
@@ -60,7 +59,7 @@ class Servers {
 const ownerOf = (topology: Topology): string | undefined => topology.ownerOf(5)?.name;
 
 test("the masters are found through one server, and an election is followed", async () => {
-  const servers = new Servers("a", "b", "c", "d");
+  const servers = new FakeCluster("a", "b", "c", "d");
   const topology = await servers.client(0);
   expect(topology.masters.map(({ name }) => name).toSorted()).toEqual(["a:1", "b:1", "c:1"]);
   expect(ownerOf(topology)).toBe("a:1");
@@ -71,7 +70,7 @@ test("the masters are found through one server, and an election is followed", as
 });
 
 test("D1: a master that alone answers is asked for a while, and then for nothing", async () => {
-  const servers = new Servers("a", "b", "c");
+  const servers = new FakeCluster("a", "b", "c");
   const topology = await servers.client(MANDATE_MS);
   expect(topology.hasMandate).toBe(true);
   await servers.clock.advance(10_000);
@@ -87,14 +86,14 @@ test("D1: a master that alone answers is asked for a while, and then for nothing
 });
 
 test("D1: a client that slept has no mandate when it wakes up", async () => {
-  const servers = new Servers("a", "b", "c");
+  const servers = new FakeCluster("a", "b", "c");
   const topology = await servers.client(MANDATE_MS);
   servers.clock.skip(MANDATE_MS + 1);
   expect(topology.hasMandate).toBe(false);
 });
 
 test("D1: an election that the map may lack ends the mandate until the map was read again, later", async () => {
-  const servers = new Servers("a", "b", "c");
+  const servers = new FakeCluster("a", "b", "c");
   const topology = await servers.client(MANDATE_MS);
   // b and c have voted for d, and have not heard that d has won.
   for (const name of ["b", "c"]) servers.views.set(name, { epoch: 4, own: 2, owner: "a" });
@@ -107,7 +106,7 @@ test("D1: an election that the map may lack ends the mandate until the map was r
 });
 
 test("D1: an election that is won long after its votes is seen", async () => {
-  const servers = new Servers("a", "b", "c");
+  const servers = new FakeCluster("a", "b", "c");
   const topology = await servers.client(MANDATE_MS);
   // b and c have voted for d, which counts the votes seconds later. a is alone, and does not know.
   for (const name of ["b", "c"]) servers.views.set(name, { epoch: 4, own: 2, owner: "a" });

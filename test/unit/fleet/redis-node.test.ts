@@ -8,6 +8,7 @@ import type { Marker, Vote } from "../../../src/node/lock-node.ts";
 import { CALL_HEAD, CALL_REST } from "../../../src/node/opcodes.ts";
 import { argumentsOf } from "../../../src/node/wire.ts";
 import { type Connection, ConnectionEndedError } from "../../../src/redis/connection.ts";
+import { RequestQueue } from "../../../src/redis/request-queue.ts";
 import { admissionOf } from "../support/admission.ts";
 
 function nodeOver(
@@ -20,8 +21,8 @@ function nodeOver(
     name: "n1",
     keyPrefix: "",
     isReady: true,
-    isSilent: false,
-    heardAt: -Infinity,
+    server: { queue: new RequestQueue(), identify: () => {} } as never,
+    read: ({ ask }) => ask(whole),
     lastError: "",
     session: 1,
     open: () => {},
@@ -30,13 +31,9 @@ function nodeOver(
     run: () => {},
     close: () => Promise.resolve(),
   };
-  const listener = { isListening: false, renew: () => {}, close: () => Promise.resolve() };
   return new RedisNode(
     // Accessors stay what they are.
-    {
-      connect: () => Object.defineProperties(whole, Object.getOwnPropertyDescriptors(connection)),
-      listen: () => listener,
-    },
+    Object.defineProperties(whole, Object.getOwnPropertyDescriptors(connection)),
     {
       index: 0,
       usualTtlMs: 1_000,

@@ -43,22 +43,17 @@ class Server {
 function setUp(chance = 0) {
   const clock = new VirtualClock();
   const server = new Server();
-  /** What others know of the server. */
-  const others: { loss?: string | undefined } = {};
   const heard: string[] = [];
   const connection = new DialledConnection(
     {
       name: "n1",
       open: (terms) => server.open(clock, terms),
-      get loss() {
-        return others.loss;
-      },
     },
     { connectTimeoutMs: CONNECT_TIMEOUT_MS, silenceMs: 1_000, chance: () => chance },
     clock,
     { up: () => heard.push("up"), down: (detail) => heard.push(`down: ${detail}`) },
   );
-  return { clock, server, heard, connection, others };
+  return { clock, server, heard, connection };
 }
 
 const gaps = ({ dials }: Server): number[] => dials.slice(1).map((at, index) => at - (dials[index] ?? 0));
@@ -67,7 +62,7 @@ test.each([
   [0, [50, 100, 150, 200], 1_000],
   [0.5, [37.5, 75, 112.5, 150], 750],
 ])("dials that fail come less and less often, and never end; chance %d", async (chance, first, last) => {
-  const { clock, server, connection } = setUp(chance);
+  const { clock, server, heard, connection } = setUp(chance);
   server.refuses = "no";
   connection.open();
   await clock.advance(60_000);
@@ -75,7 +70,7 @@ test.each([
   expect(found.slice(0, 4)).toEqual(first);
   expect(found.at(-1)).toBe(last);
   expect(Math.max(...found)).toBe(last);
-  expect(connection.lastError).toBe("no");
+  expect(heard.at(-1)).toBe("down: no");
 });
 
 test("redialled for as long as it is asked for: less and less often; soon again after a quiet time", async () => {
@@ -84,7 +79,7 @@ test("redialled for as long as it is asked for: less and less often; soon again 
   await clock.advance(10_000);
   const again = async (ms: number) => {
     for (let at = 0; at < ms; at += 10) {
-      connection.redial("a replica");
+      connection.redial();
       await clock.advance(10);
     }
   };
@@ -95,7 +90,7 @@ test("redialled for as long as it is asked for: less and less often; soon again 
   expect(server.live).toBe(1);
   await clock.advance(10_000);
   const last = server.dials.length;
-  connection.redial("a replica");
+  connection.redial();
   await clock.advance(51);
   expect(server.dials).toHaveLength(last + 1);
 });
@@ -106,7 +101,7 @@ test("the new session first: what there is serves until then, and answers what i
   await clock.advance(0);
   const asked = connection.call("GET", "a");
   server.refuses = "no route";
-  connection.redial("a replica");
+  connection.redial();
   await clock.advance(400);
   expect([connection.isReady, connection.session, heard]).toEqual([true, 1, ["up"]]);
   server.refuses = undefined;
@@ -122,7 +117,7 @@ test("a session that was replaced and never answers: given up after the time of 
   connection.open();
   await clock.advance(0);
   const asked = connection.call("GET", "a").catch((error: unknown) => error);
-  connection.redial("a replica");
+  connection.redial();
   await clock.advance(60);
   expect(server.live).toBe(2);
   await clock.advance(1_000);
@@ -135,7 +130,7 @@ test("the session ends while its successor is dialled: down, and up with that on
   const { clock, server, heard, connection } = setUp();
   connection.open();
   await clock.advance(0);
-  connection.redial("a replica");
+  connection.redial();
   server.sessions[0]?.terms.ended("it hung up");
   expect([connection.isReady, heard]).toEqual([false, ["up", "down: it hung up"]]);
   await clock.advance(50);
@@ -158,30 +153,14 @@ test("closed: no dial, no session, whatever was under way", async () => {
     const { clock, server, connection } = setUp();
     connection.open();
     await clock.advance(0);
-    connection.redial("a replica");
+    connection.redial();
     await clock.advance(ms);
     const closed = connection.close();
     const { length } = server.dials;
     await clock.advance(5_000);
     await closed;
-    connection.redial("too late");
+    connection.redial();
     await clock.advance(5_000);
     expect([server.live, server.dials.length], `${ms} ms`).toEqual([0, length]);
   }
-});
-
-test("where others have just found the server gone, the dial counts as made, and its reason is told once", async () => {
-  const { clock, server, heard, connection, others } = setUp();
-  server.refuses = "no";
-  connection.open();
-  await clock.advance(10);
-  others.loss = "gone";
-  await clock.advance(10_000);
-  expect(server.dials).toEqual([0]);
-  expect(connection.lastError).toBe("gone");
-  expect(heard).toEqual(["down: no", "down: gone"]);
-  others.loss = undefined;
-  server.refuses = undefined;
-  await clock.advance(1_000);
-  expect(connection.isReady).toBe(true);
 });

@@ -4,7 +4,7 @@ import { NodeTime } from "../../../src/clock/node-time.ts";
 import type { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { VotingProtocol } from "../../../src/protocol/lock-protocol.ts";
 import { Proposals } from "../../../src/protocol/proposals.ts";
-import { AttemptLimit } from "../../../src/protocol/attempt-limit.ts";
+import { createShares } from "../../../src/redis/limit.ts";
 import type {
   Faulted,
   LockNode,
@@ -112,7 +112,6 @@ export function testProtocol(
     entropy: { random: () => 0.5, unique: () => `${name}-${names++}` },
     nodeTime,
     proposals: new Proposals(1_000),
-    attemptLimit: new AttemptLimit(clock),
-    extensionLimit: new AttemptLimit(clock),
+    ...createShares(clock),
   });
 }

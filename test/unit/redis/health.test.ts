@@ -71,3 +71,17 @@ test("a new session begins anew", async () => {
   await clock.advance(3 * SILENCE_MS);
   expect(gaveUp).toEqual(["ended by the test"]);
 });
+
+test("the round trip is the fastest of the last 10 to 20 s", async () => {
+  const { clock, connection, ask, answer } = await setUp();
+  expect(connection.health?.roundTripMs).toBeUndefined();
+  const found = [];
+  for (const ms of [30, 5, 900, 40, 50, 60]) {
+    ask();
+    await clock.advance(ms);
+    answer();
+    await clock.advance(6_000);
+    found.push(connection.health?.roundTripMs);
+  }
+  expect(found).toEqual([30, 5, 5, 5, 40, 40]);
+});

@@ -1,24 +1,22 @@
 /**
- * Writes commands to the socket of a client that has dialled and logged in, and reads their replies, past the client's own queue: a command through
- * ioredis costs this process about 11 µs more, twice for each lock, which is a sixth of a lock on an idle server. The client goes on to watch the
- * socket, and reports its errors and its end.
+ * Sends commands on the socket of a logged-in ioredis client, bypassing its queue. This saves 11 µs a command, a sixth of an
+ * acquire and release (`npm run bench:profile`). The client still reports the socket's errors.
  */
 import type { Socket } from "node:net";
 
 import { nextMicrotask } from "../clock/clock.ts";
 import { Fifo } from "../clock/fifo.ts";
-import { commandOf } from "../node/wire.ts";
 import { type Answered, ConnectionEndedError, type Failed } from "./connection.ts";
 
-export class DirectLine {
+export class DirectSocket {
   readonly #socket: Socket;
   /** The callbacks of the open commands, two for each. */
   readonly #open = new Fifo<Answered | Failed>();
   #unwritten = "";
-  /** Who gets the messages of each channel; undefined before the first subscription. */
-  #channels: Map<string, (message: string) => void> | undefined;
+  /** Set on a socket that subscribes. */
+  notified: ((channel: string, message: string) => void) | undefined;
 
-  /** Takes the socket over. No command of the client may be without its reply. */
+  /** The client must have no open command. */
   constructor(socket: Socket) {
     this.#socket = socket;
     const reader = new ReplyReader((reply) => this.#settle(reply));
@@ -26,7 +24,7 @@ export class DirectLine {
     let isFirst = true;
     socket.on("data", (piece: Buffer) => {
       try {
-        // The client may have reported its last reply before the last byte of that had come.
+        // ioredis may report its last reply before the final line feed has arrived.
         reader.read(isFirst && piece[0] === LINE_FEED ? piece.subarray(1) : piece);
         isFirst = false;
       } catch (error) {
@@ -39,10 +37,7 @@ export class DirectLine {
     });
   }
 
-  /**
-   * Calls exactly one of `answered` and `failed`, never synchronously. `mayWait`: others are likely to follow in this turn, and all are written together, since a
-   * write to a socket costs more than a small command.
-   */
+  /** `mayWait`: joins the commands of this turn in one write, which costs more than a small command. */
   send(command: string, answered: Answered, failed: Failed, mayWait = false): void {
     if (!this.#socket.writable) return nextMicrotask(() => failed(new ConnectionEndedError()));
     this.#open.push(answered);
@@ -59,42 +54,17 @@ export class DirectLine {
     if (text !== "") this.#socket.write(text);
   }
 
-  /** Settles when the server has confirmed the subscription. */
-  subscribe(channel: string, heard: (message: string) => void): Promise<void> {
-    (this.#channels ??= new Map()).set(channel, heard);
-    return this.#confirmed("SUBSCRIBE", channel);
-  }
-
-  unsubscribe(channel: string): Promise<void> {
-    this.#channels?.delete(channel);
-    return this.#confirmed("UNSUBSCRIBE", channel);
-  }
-
-  #confirmed(command: string, channel: string): Promise<void> {
-    return new Promise((resolve, reject) =>
-      this.send(commandOf([command, channel]), () => resolve(), reject, true),
-    );
-  }
-
   #settle(reply: unknown): void {
-    if (this.#channels !== undefined && Array.isArray(reply) && reply[0] === "message")
-      return ownFaultsAside(() => this.#channels?.get(String(reply[1]))?.(String(reply[2])));
-    const [answered, failed] = [this.#open.shift(), this.#open.shift()];
-    if (answered === undefined || failed === undefined)
+    const isNotice = this.notified !== undefined && Array.isArray(reply) && reply[0] === "message";
+    if (!isNotice && this.#open.size === 0)
       throw new Error("the server has answered more commands than it was sent");
-    ownFaultsAside(() => {
-      if (reply instanceof ReplyError || reply instanceof ConnectionEndedError) failed(reply);
-      else answered(reply);
-    });
-  }
-}
-
-/** A bug of this library is no fault of the connection. */
-function ownFaultsAside(run: () => void): void {
-  try {
-    run();
-  } catch (error) {
-    void Promise.reject(error);
+    try {
+      if (isNotice) return this.notified?.(String(reply[1]), String(reply[2]));
+      const [answered, failed] = [this.#open.shift(), this.#open.shift()];
+      (reply instanceof Error ? failed : answered)?.(reply);
+    } catch (error) {
+      void Promise.reject(error); // A bug in a callback must not look like a broken connection.
+    }
   }
 }
 
@@ -108,17 +78,14 @@ const [LINE_FEED, CARRIAGE_RETURN, PLUS, MINUS, COLON, DOLLAR, STAR] = [
 ];
 const EMPTY = Buffer.alloc(0);
 
-/** Stands for a reply of which a part has not arrived. */
 const INCOMPLETE = Symbol("incomplete");
 
-/**
- * Reads the replies of a server (RESP 2) from the pieces in which they arrive. The replies to locks are short lines that come whole.
- */
+/** An incremental RESP 2 parser. */
 export class ReplyReader {
   readonly #heard: (reply: unknown) => void;
   #data: Buffer = EMPTY;
   #at = 0;
-  /** Pieces that wait until so many bytes are there: a long reply is not read anew with each of its pieces. */
+  /** Buffered until `#missing` bytes have arrived, so that a long reply is parsed once. */
   #pieces: Buffer[] = [];
   #missing = 0;
 
@@ -127,7 +94,6 @@ export class ReplyReader {
     this.#heard = heard;
   }
 
-  /** Throws where this is no RESP 2. */
   read(piece: Buffer): void {
     this.#missing -= piece.length;
     if (this.#pieces.length > 0 || this.#data.length > 0) {

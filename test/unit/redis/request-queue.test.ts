@@ -2,11 +2,31 @@
 import { describe, expect, test } from "vitest";
 
 import type { Vote } from "../../../src/node/lock-node.ts";
-import { RequestBatcher } from "../../../src/fleet/request-batcher.ts";
+import { Fifo } from "../../../src/clock/fifo.ts";
+import { RequestQueue, type Sender } from "../../../src/redis/request-queue.ts";
 import { encodeRequest, type EncodedRequest } from "../../../src/node/script-codec.ts";
 
-/** Lua passes at most so many values to one function. */
+/** Lua's limit for the arguments of a function. */
 const LUA_VALUES_MAX = 8_000;
+
+function nodeWith(send: Sender["send"], isOnly = false, queue = new RequestQueue()) {
+  const sender: Sender = { unwritten: new Fifo(), isOnly, send };
+  return { put: queue.put.bind(queue, sender) };
+}
+
+test("nodes take turns, and a call has the requests of one node only", async () => {
+  const queue = new RequestQueue();
+  const calls: string[] = [];
+  for (const [name, count] of [
+    ["a", 130],
+    ["b", 1],
+  ] as const) {
+    const node = nodeWith(({ length }) => calls.push(`${name} ${length}`), false, queue);
+    for (let each = 0; each < count; each++) node.put(request(name, 1), () => {});
+  }
+  await nextTurn();
+  expect(calls).toEqual(["a 64", "b 1", "a 64", "a 2"]);
+});
 
 function request(name: string, keys: number): EncodedRequest {
   const names = Array.from({ length: keys }, (_, index) => `${name}:${index}`);
@@ -18,7 +38,7 @@ test.each([
   [200, 64],
 ])("%i requests of %i keys in one turn are sent in calls that a script can take", async (count, keys) => {
   const calls: (readonly EncodedRequest[])[] = [];
-  const batcher = new RequestBatcher((requests, answer) => {
+  const node = nodeWith((requests, answer) => {
     calls.push(requests);
     queueMicrotask(() =>
       answer(
@@ -32,9 +52,7 @@ test.each([
     );
   });
   const all = Array.from({ length: count }, (_, index) => request(`r${index}`, keys));
-  const votes = await Promise.all(
-    all.map((each) => new Promise<Vote>((resolve) => batcher.put(each, resolve))),
-  );
+  const votes = await Promise.all(all.map((each) => new Promise<Vote>((resolve) => node.put(each, resolve))));
   expect(votes.map((vote) => "detail" in vote && vote.detail)).toEqual(all.map(({ fields }) => fields));
   expect(calls.flat()).toEqual(all);
   for (const call of calls)
@@ -42,7 +60,7 @@ test.each([
 });
 
 const WAITING_MAX = 250_000;
-/** As request-batcher.ts bounds them: 32 calls of 64 requests under way, and 250,000 that wait. */
+/** The bound of limit.ts. */
 const UNDER_WAY_MAX = 32 * 64;
 
 describe("a node that does not answer", () => {
@@ -57,12 +75,12 @@ describe("a node that does not answer", () => {
     put: (more: number) => void;
   } {
     const calls: Call[] = [];
-    const batcher = new RequestBatcher((requests, answer) => calls.push({ requests, answer }));
+    const node = nodeWith((requests, answer) => calls.push({ requests, answer }));
     const votes: (Vote | undefined)[] = [];
     const put = (more: number) => {
       for (const end = votes.length + more; votes.length < end;) {
         const index = votes.push(undefined) - 1;
-        batcher.put(request(`r${index}`, 1), (vote) => {
+        node.put(request(`r${index}`, 1), (vote) => {
           if (votes[index] !== undefined) throw new Error(`request ${index} was answered twice`);
           votes[index] = vote;
         });
@@ -111,8 +129,8 @@ describe("a node that does not answer", () => {
 describe("the only node", () => {
   const sizesFor = async (count: number): Promise<number[]> => {
     const calls: number[] = [];
-    const batcher = new RequestBatcher((requests) => calls.push(requests.length), true);
-    for (let index = 0; index < count; index++) batcher.put(request(`r${index}`, 1), () => {});
+    const node = nodeWith((requests) => calls.push(requests.length), true);
+    for (let index = 0; index < count; index++) node.put(request(`r${index}`, 1), () => {});
     await nextTurn();
     return calls;
   };
@@ -128,7 +146,7 @@ describe("the only node", () => {
 
   test("is sent larger calls the more requests are on their way, and never too large ones", async () => {
     const sizes = await sizesFor(3_000);
-    expect(sizes.length).toBeLessThanOrEqual(32);
+    expect(sizes.reduce((sum, size) => sum + size)).toBe(UNDER_WAY_MAX);
     expect(Math.max(...sizes)).toBe(64);
     expect(sizes.slice(0, -1)).toEqual(sizes.slice(0, -1).sort((a, b) => a - b));
   });
@@ -137,7 +155,7 @@ describe("the only node", () => {
 test("a call is answered once, with one vote for every request: anything else is a bug and throws", async () => {
   let answer: (votes: readonly Vote[]) => void = () => {};
   const heard: Vote[] = [];
-  const outbox = new RequestBatcher((_, answered) => (answer = answered));
+  const outbox = nodeWith((_, answered) => (answer = answered));
   for (const name of ["a", "b"]) outbox.put(request(name, 1), (vote) => heard.push(vote));
   await nextTurn();
   const granted: Vote = { kind: "granted", nowUs: 1 };

@@ -1,6 +1,11 @@
-/** The lockers of a process that wait hear of releases on one connection to each server (Q3). */
+/** Lockers of one process share two connections to each server. */
+import { Redis } from "ioredis";
+import { Valkey } from "iovalkey";
+import { createClient } from "redis";
 import { expect, test } from "vitest";
 
+import { iovalkey } from "../../src/clients/iovalkey.ts";
+import { nodeRedis } from "../../src/clients/node-redis.ts";
 import { createLocker, type Locker, type LockerOptions, type NodeInput } from "../../src/index.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
@@ -44,7 +49,7 @@ async function heard(node: ServerNode, count: number): Promise<void> {
   });
 }
 
-/** A call that has nobody to wait for it, and ends with its locker. */
+/** A call that never rejects. */
 function waits(locker: Locker, key = "k"): Promise<string> {
   return locker.acquire(key, { waitMs: 30_000 }).then(
     async (lease) => (await lease.release()).outcome,
@@ -90,14 +95,59 @@ test("the others go on when the one closes that connected first, or the connecti
   expect(await published(cluster)).toBe(2);
 });
 
-test("lockers with another URL, with options or another owner have their own", async () => {
+test("lockers with another URL, other options or another owner have their own", async () => {
   const { cluster, node, url, locker } = await place();
   const options = { host: "127.0.0.1", port: Number(new URL(url).port) };
   await locker().acquire("k");
   await locker({}, `${url}/1`).acquire("k");
-  const inputs: readonly NodeInput[] = [url, url, `${url}/1`, options, options];
+  const inputs: readonly NodeInput[] = [url, url, `${url}/1`, options, { ...options }];
   for (const each of [...inputs.map((input) => locker({}, input)), locker({ owner: "another" })])
     void waits(each);
   await heard(node, 6);
-  expect(await listeners(cluster)).toEqual([5]);
+  expect(await listeners(cluster)).toEqual([4]);
+});
+
+async function connections(node: ServerNode): Promise<number> {
+  return String(await node.cli("CLIENT", "LIST")).split("name=holdfast:").length - 1;
+}
+
+const INPUTS: Record<string, (url: string) => () => NodeInput> = {
+  "a URL": (url) => () => url,
+  "equal options": (url) => () => ({ host: "127.0.0.1", port: Number(new URL(url).port) }),
+  "an ioredis client":
+    (url, client = new Redis(url, { lazyConnect: true })) =>
+    () =>
+      client,
+  "a node-redis client":
+    (url, client = createClient({ url })) =>
+    () =>
+      nodeRedis(client),
+  "an iovalkey client":
+    (url, client = new Valkey(url, { lazyConnect: true })) =>
+    () =>
+      iovalkey(client),
+};
+
+test.each(Object.entries(INPUTS))("100 lockers with %s have two connections", async (_, inputFor) => {
+  const { node, url, locker } = await place();
+  const input = inputFor(url);
+  const lease = await locker({}, input()).acquire("k");
+  const lockers = Array.from({ length: 99 }, (_each, index) => locker({ ttlMs: 30_000 + index }, input()));
+  const turns = lockers.map((each) => waits(each));
+  await heard(node, 99);
+  expect(await connections(node)).toBe(2);
+  await lockers[0]?.close();
+  await heard(node, 98);
+  await lease.release();
+  expect(await Promise.all(turns)).toEqual(["LOCKER_CLOSED", ...Array<string>(98).fill("released")]);
+});
+
+test("a locker that waits for replicas, or has a wrong password, does not touch the others' connection", async () => {
+  const { node, url, locker } = await place();
+  const [usual, prefixed] = [locker(), locker({ keyPrefix: "other:" })];
+  const failing = [locker({ waitReplicas: 1 }), locker({}, url.replace("//", "//eve:wrong@"))];
+  for (const each of failing)
+    await expect(each.tryAcquire("x")).rejects.toMatchObject({ code: "QUORUM_UNREACHABLE" });
+  for (const each of [usual, prefixed]) expect((await each.acquire("k")).isHeld()).toBe(true);
+  expect(await connections(node)).toBe(2);
 });

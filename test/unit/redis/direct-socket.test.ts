@@ -6,7 +6,7 @@ import fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 
 import { ConnectionEndedError } from "../../../src/redis/connection.ts";
-import { DirectLine, ReplyError, ReplyReader } from "../../../src/redis/direct-line.ts";
+import { DirectSocket, ReplyError, ReplyReader } from "../../../src/redis/direct-socket.ts";
 
 type Reply = string | number | null | readonly Reply[];
 
@@ -54,7 +54,7 @@ test("a status, an error, and what is no RESP 2", () => {
   expect(() => reader.read(Buffer.from("HTTP/1.1 400\r\n"))).toThrow("does not speak RESP 2");
 });
 
-async function lineTo(serve: (socket: Socket) => void): Promise<{ line: DirectLine; socket: Socket }> {
+async function lineTo(serve: (socket: Socket) => void): Promise<{ line: DirectSocket; socket: Socket }> {
   const server = createServer(serve).listen(0, "127.0.0.1");
   await once(server, "listening");
   const address = server.address();
@@ -64,10 +64,10 @@ async function lineTo(serve: (socket: Socket) => void): Promise<{ line: DirectLi
     server.close();
   });
   await once(socket, "connect");
-  return { line: new DirectLine(socket), socket };
+  return { line: new DirectSocket(socket), socket };
 }
 
-function asked(line: DirectLine): Promise<unknown> {
+function asked(line: DirectSocket): Promise<unknown> {
   return new Promise((resolve) => line.send("PING\r\n", resolve, resolve));
 }
 
@@ -91,7 +91,12 @@ test("a line that subscribes hears the channel's messages, whatever else a messa
   });
   const heard: string[] = [];
   const all = new Promise<void>((resolve) => {
-    void line.subscribe("wake", (message) => heard.push(message) === 2 && resolve());
+    line.notified = (channel, message) => channel === "wake" && heard.push(message) === 2 && resolve();
+    line.send(
+      "*2\r\n$9\r\nSUBSCRIBE\r\n$4\r\nwake\r\n",
+      () => {},
+      () => {},
+    );
   });
   await all;
   expect(heard).toEqual(["message", "k 2"]);

@@ -1,12 +1,19 @@
-/** Back-pressure: so many at once, the others in the order in which they came, however many there are. */
+/** Back-pressure (C8): who gets the next place at a server. */
 import { expect, test, vi } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { AttemptLimit, CommonLimit } from "../../../src/protocol/attempt-limit.ts";
+import { createLimit, createShares } from "../../../src/redis/limit.ts";
 import { testProtocol, testNodes } from "../support/test-nodes.ts";
 
+/** The attempts of a locker with room for `room` more. */
+function withRoom(room: number) {
+  const { attemptLimit } = createShares(new VirtualClock());
+  for (let each = room; each < 1_024; each++) attemptLimit.enter();
+  return attemptLimit;
+}
+
 test("a slot that is given back goes to the first that waits", async () => {
-  const attemptLimit = new AttemptLimit(new VirtualClock(), 2);
+  const attemptLimit = withRoom(2);
   attemptLimit.enter();
   attemptLimit.enter();
   expect(attemptLimit.hasRoom).toBe(false);
@@ -25,23 +32,34 @@ test("a slot that is given back goes to the first that waits", async () => {
   expect(attemptLimit.hasRoom).toBe(true);
 });
 
-test("nobody enters while somebody waits for a place that goes before", async () => {
-  const clock = new VirtualClock();
-  const extensions = new AttemptLimit(clock, 1);
-  const attempts = new AttemptLimit(clock, 2, extensions);
-  extensions.enter();
-  expect(attempts.hasRoom).toBe(true);
+test("extensions go first, then releases, then attempts", async () => {
+  const { extensionLimit, releaseLimit, attemptLimit } = createShares(new VirtualClock());
+  while (extensionLimit.hasRoom) extensionLimit.enter();
+  expect(attemptLimit.hasRoom).toBe(true);
   const served: string[] = [];
-  const extension = extensions.entered().then(() => served.push("extension"));
-  expect(attempts.hasRoom).toBe(false);
-  const attempt = attempts.entered().then(() => served.push("attempt"));
-  extensions.leave(0);
-  await Promise.all([extension, attempt]);
-  expect(served).toEqual(["extension", "attempt"]);
+  const extension = extensionLimit.entered().then(() => served.push("extension"));
+  expect([releaseLimit.hasRoom, attemptLimit.hasRoom]).toEqual([false, false]);
+  const attempt = attemptLimit.entered().then(() => served.push("attempt"));
+  const release = releaseLimit.entered().then(() => served.push("release"));
+  extensionLimit.leave(0);
+  await Promise.all([extension, attempt, release]);
+  expect(served).toEqual(["extension", "release", "attempt"]);
+});
+
+test("another locker's extensions hold attempts back only if the server is overloaded", () => {
+  const clock = new VirtualClock();
+  const server = { limit: createLimit(clock) };
+  const [holder, other] = [createShares(clock), createShares(clock)];
+  for (const each of [holder, other]) each.countAt([{ server }]);
+  while (holder.extensionLimit.hasRoom) holder.extensionLimit.enter();
+  void holder.extensionLimit.entered();
+  expect(other.attemptLimit.hasRoom).toBe(true);
+  holder.extensionLimit.narrow(0);
+  expect(other.attemptLimit.hasRoom).toBe(false);
 });
 
 test("what must not wait makes the others wait longer", async () => {
-  const attemptLimit = new AttemptLimit(new VirtualClock(), 1);
+  const attemptLimit = withRoom(1);
   attemptLimit.enter();
   attemptLimit.enter();
   let isServed = false;
@@ -56,7 +74,7 @@ test("what must not wait makes the others wait longer", async () => {
 
 test("what comes too late narrows the limit once a burst, and what comes in time widens it again", async () => {
   const clock = new VirtualClock();
-  const attemptLimit = new AttemptLimit(clock, 64);
+  const attemptLimit = createShares(clock).attemptLimit;
   for (let each = 0; each < 64; each++) attemptLimit.enter();
   await clock.advance(200);
   for (let each = 0; each < 64; each++) {
@@ -74,13 +92,15 @@ test("what comes too late narrows the limit once a burst, and what comes in time
   expect(roomOf()).toBe(64);
 });
 
-/** Two lockers of one process, whose clocks have nothing in common, with so many attempts of each under way since before the limit was narrowed. */
+/** Two lockers with unrelated clocks on one server. Both had `each` attempts under way when the limit was narrowed. */
 async function crowd(each: number) {
   const [here, there] = [new VirtualClock(), new VirtualClock()];
   await there.advance(1_000_000);
-  const common = new CommonLimit();
-  const first = new AttemptLimit(here, undefined, undefined, undefined, common);
-  const second = new AttemptLimit(there, undefined, undefined, undefined, common);
+  const server = { limit: createLimit(here) };
+  const closing = new AbortController();
+  const lockers = [createShares(here, closing.signal), createShares(there)] as const;
+  for (const locker of lockers) locker.countAt([{ server }]);
+  const [{ attemptLimit: first }, { attemptLimit: second }] = lockers;
   for (let one = 0; one < each; one++) {
     first.enter();
     second.enter();
@@ -89,7 +109,7 @@ async function crowd(each: number) {
   await here.advance(200);
   await there.advance(200);
   first.narrow(began);
-  return { first, second, began, beganThere };
+  return { closing, first, second, began, beganThere };
 }
 
 test("lockers with the same servers narrow their limit together, once for each burst", async () => {
@@ -116,8 +136,8 @@ test("a locker with one call does not wait for all calls of another one", async 
 });
 
 test("where no attempt ends for a second, a few more may begin: those under way may wait for a silent node", async () => {
-  const [clock, common] = [new VirtualClock(), new CommonLimit()];
-  const limit = new AttemptLimit(clock, undefined, undefined, undefined, common);
+  const clock = new VirtualClock();
+  const limit = createShares(clock).attemptLimit;
   await clock.advance(10);
   for (let one = 0; one < 8; one++) limit.enter();
   limit.narrow(clock.now() + 1);
@@ -145,7 +165,7 @@ test("a node with a wrong clock costs nothing where the others extend a lock", a
   if (wrong === undefined) throw new Error("there are three nodes");
   wrong.ask = (_, reply) =>
     void clock.at(clock.now(), () => reply({ kind: "refused", reason: "clock", nowUs: 0, tookMs: 0 }));
-  const narrow = vi.spyOn(AttemptLimit.prototype, "narrow");
+  const narrow = vi.spyOn(Object.getPrototypeOf(createShares(clock).extensionLimit), "narrow");
   const extended = grant.lock.extend(10_000);
   await clock.advance(10);
   expect((await extended).kind).toBe("renewed");
@@ -154,11 +174,11 @@ test("a node with a wrong clock costs nothing where the others extend a lock", a
 });
 
 test("a locker that closes gives its places to the others, and its own calls wait for nobody", async () => {
-  const { first, second, began } = await crowd(4);
+  const { closing, first, second, began } = await crowd(4);
   const served: string[] = [];
   void first.entered().then(() => served.push("first"));
   void second.entered().then(() => served.push("second"));
-  first.close();
+  closing.abort();
   await Promise.resolve();
   expect(served.sort()).toEqual(["first"]);
   second.leave(0);

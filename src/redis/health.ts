@@ -1,0 +1,92 @@
+/**
+ * Is the server busy or dead? A server that replies to any request of this process is busy, however late its replies are (C3).
+ * Only the time since its last reply counts against it.
+ */
+import { assert } from "../assert.ts";
+import { type Clock, deadline, type Instant, type Timer } from "../clock/clock.ts";
+
+/** Spans two check-ups, so even an idle server is measured in each period. */
+const PERIOD_MS = 10_000;
+
+/** The requests and replies of one session, as counts and times. */
+export class Health {
+  readonly #clock: Clock;
+  readonly #silenceMs: number;
+  readonly #dead: (detail: string) => void;
+  readonly #drains: { readonly requests: number; readonly done: () => void }[] = [];
+  #requests = 0;
+  #replies = 0;
+  /** The last reply, or the first request after an idle time. */
+  #heardAt: Instant = 0;
+  #wasIdle = false;
+  #fastestMs = Infinity;
+  #formerFastestMs = Infinity;
+  #periodEnd: Instant = -Infinity;
+  #timer: Timer | undefined;
+
+  /** Calls `dead` after `silenceMs` with open requests and no reply. */
+  constructor(clock: Clock, silenceMs: number, dead: (detail: string) => void) {
+    this.#clock = clock;
+    this.#silenceMs = silenceMs;
+    this.#dead = dead;
+  }
+
+  get quietForMs(): number {
+    return this.#clock.coarseNow() - this.#heardAt;
+  }
+
+  /** Suspected, but not yet dead. */
+  get isSilent(): boolean {
+    return this.#replies < this.#requests && this.quietForMs > this.#silenceMs / 4;
+  }
+
+  /** The minimum of the last two periods. A mean would include the times when the server hung. */
+  get roundTripMs(): number | undefined {
+    return this.#replies === 0 ? undefined : Math.min(this.#fastestMs, this.#formerFastestMs);
+  }
+
+  sent(): void {
+    if (this.#requests++ === this.#replies) {
+      this.#heardAt = this.#clock.coarseNow();
+      this.#wasIdle = true;
+    }
+    this.#timer ??= this.#watch();
+  }
+
+  replied(): void {
+    assert(this.#replies++ < this.#requests, "more replies than requests on one session");
+    const now = this.#clock.coarseNow();
+    if (this.#wasIdle) {
+      if (now > this.#periodEnd)
+        [this.#formerFastestMs, this.#fastestMs, this.#periodEnd] = [
+          this.#fastestMs,
+          Infinity,
+          now + PERIOD_MS,
+        ];
+      this.#fastestMs = Math.min(this.#fastestMs, now - this.#heardAt);
+    }
+    this.#wasIdle = false;
+    this.#heardAt = now;
+    while (this.#drains.length > 0 && this.#drains[0]?.requests === this.#replies)
+      this.#drains.shift()?.done();
+  }
+
+  /** Resolves when every request sent so far has its reply. */
+  drained(): Promise<void> {
+    const requests = this.#requests;
+    return new Promise((done) => (this.#replies < requests ? this.#drains.push({ requests, done }) : done()));
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+  }
+
+  #watch(): Timer {
+    const before = this.#replies;
+    return deadline(this.#clock, this.#clock.coarseNow() + this.#silenceMs, () => {
+      if (this.#replies === this.#requests) this.#timer = undefined;
+      else if (this.#replies > before) this.#timer = this.#watch();
+      else this.#dead(`no reply to any request for ${this.#silenceMs} ms`);
+    });
+  }
+}

@@ -1,0 +1,122 @@
+/** One locker's use of a shared `Server`. A closed link sends and reports nothing, whatever the other lockers do. */
+import { nextMicrotask } from "../clock/clock.ts";
+import { noticeChannel } from "../node/key-names.ts";
+import type { Wire } from "../node/wire.ts";
+import {
+  type Answered,
+  type Connection,
+  ConnectionEndedError,
+  type ConnectionEvents,
+  type ConnectionTimes,
+  type Dialler,
+  type Failed,
+  isAdapter,
+  type NodeInput,
+  NOT_CONNECTED_YET,
+  type Reading,
+  type Script,
+} from "./connection.ts";
+import { identityOf } from "./identity.ts";
+import { IoredisDialler } from "./ioredis-dialler.ts";
+import type { Channel } from "./notices.ts";
+import type { Server, ServerUser } from "./server.ts";
+import type { Servers } from "./servers.ts";
+
+export class Link implements Connection, ServerUser {
+  readonly name: string;
+  readonly keyPrefix: string;
+  readonly input: NodeInput;
+  readonly dialler: Dialler;
+  readonly times: ConnectionTimes;
+  readonly identity: () => string;
+  /** Undefined before `open` and after `close`. */
+  server: Server | undefined;
+  isReady = false;
+  lastError: string = NOT_CONNECTED_YET;
+  session = 0;
+  readonly #servers: Servers;
+  #events: ConnectionEvents | undefined;
+  #channel: Channel | undefined;
+
+  constructor(servers: Servers, input: NodeInput, times: ConnectionTimes) {
+    this.#servers = servers;
+    this.input = input;
+    this.times = times;
+    this.dialler = isAdapter(input) ? input : new IoredisDialler(input, servers.clock(times.unref));
+    this.name = this.dialler.name;
+    this.keyPrefix = this.dialler.keyPrefix ?? "";
+    const fixed = identityOf([this.name, times, times.isExclusive === true && this]);
+    this.identity = () => fixed + identityOf(input);
+  }
+
+  get isListening(): boolean {
+    return this.#channel?.isListening === true;
+  }
+
+  open(events: ConnectionEvents): void {
+    this.#events = events;
+    this.server = this.#servers.join(this);
+  }
+
+  up(): void {
+    if (this.server === undefined) return;
+    this.isReady = true;
+    this.session++;
+    this.#events?.up();
+  }
+
+  down(detail: string): void {
+    if (this.server === undefined) return;
+    this.isReady = false;
+    this.lastError = detail;
+    this.#events?.down(detail);
+  }
+
+  rejoin(): void {
+    const wasReady = this.isReady;
+    void this.close();
+    this.server = this.#servers.join(this);
+    if (this.#channel !== undefined) this.server.notices.add(this.#channel);
+    if (wasReady) this.down("its options have changed, connecting again");
+  }
+
+  redial(): void {
+    if (this.server?.connection.redial() === true) nextMicrotask(() => this.server?.regroup());
+  }
+
+  run(script: Script, call: Wire, answered: Answered, failed: Failed): void {
+    if (this.server === undefined) nextMicrotask(() => failed(new ConnectionEndedError()));
+    else this.server.connection.run(script, call, answered, failed, this.server.queue.hasMore);
+  }
+
+  call(command: string, ...args: (string | number)[]): Promise<unknown> {
+    return this.server?.connection.call(command, ...args) ?? Promise.reject(new ConnectionEndedError());
+  }
+
+  read<T>(reading: Reading<T>, maxAgeMs?: number): Promise<T> {
+    return this.server?.read(reading, maxAgeMs) ?? Promise.reject(new ConnectionEndedError());
+  }
+
+  /** `heard` gets released keys, without the client's prefix. Does nothing if the link listens already. */
+  listen(waiter: string, heard: (key: string) => void, ready: () => void): void {
+    if (this.#channel !== undefined) return;
+    const { keyPrefix } = this;
+    const unprefixed = (key: string) => heard(key.startsWith(keyPrefix) ? key.slice(keyPrefix.length) : key);
+    this.#channel = { name: noticeChannel(waiter), heard: unprefixed, ready };
+    this.server?.notices.add(this.#channel);
+  }
+
+  stopListening(): void {
+    this.server?.notices.remove(this.#channel);
+    this.#channel = undefined;
+  }
+
+  async close(): Promise<void> {
+    const { server } = this;
+    this.server = undefined;
+    this.isReady = false;
+    this.session++;
+    server?.notices.remove(this.#channel);
+    if (server !== undefined) await this.#servers.leave(server, this);
+  }
+}

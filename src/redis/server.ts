@@ -1,0 +1,94 @@
+/**
+ * One Redis server, as all lockers of a process with equal inputs share it: a connection for requests, one for notices while a call
+ * waits, one queue, one limit and one reading of each fact. Lockers use it through a `Link`; it closes with the last one.
+ */
+import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
+import type { ConnectionEvents, ConnectionTimes, Dialler, Reading } from "./connection.ts";
+import { DialledConnection } from "./dialled-connection.ts";
+import { createLimit, type Limit } from "./limit.ts";
+import { Notices } from "./notices.ts";
+import { RequestQueue } from "./request-queue.ts";
+
+export interface ServerUser extends ConnectionEvents {
+  readonly dialler: Dialler;
+  readonly times: ConnectionTimes;
+  /** Equal for users that may share a server; changes when the program edits its options. */
+  readonly identity: () => string;
+  /** Leaves this server for the one with the user's present identity. */
+  rejoin(): void;
+}
+
+export class Server {
+  readonly connection: DialledConnection;
+  readonly notices: Notices;
+  readonly queue: RequestQueue = new RequestQueue();
+  readonly limit: Limit;
+  readonly users: Set<ServerUser> = new Set();
+  identity: string;
+  /** Of the first user, whose input every dial reads. */
+  readonly #dialledIdentity: () => string;
+  readonly #clock: Clock;
+  readonly #readings = new Map<string, { sentAt: Instant; readonly result: Promise<unknown> }>();
+  #runId: string | undefined;
+
+  constructor({ dialler, times, identity }: ServerUser, clock: Clock, chance: () => number) {
+    this.identity = identity();
+    this.#dialledIdentity = identity;
+    this.#clock = clock;
+    this.limit = createLimit(clock);
+    const connect = (events: ConnectionEvents) =>
+      new DialledConnection(dialler, { ...times, chance }, clock, events);
+    this.notices = new Notices(connect, dialler.sharesChannels === true);
+    this.connection = connect({
+      up: () => {
+        this.#readings.clear();
+        for (const user of this.regroup()) user.up();
+      },
+      down: (detail) => {
+        this.identify(undefined);
+        for (const user of this.regroup()) user.down(detail);
+      },
+    });
+  }
+
+  /** A new locker never waits for the backoff that earlier ones have built up. */
+  join(user: ServerUser): void {
+    const { connection, users } = this;
+    users.add(user);
+    if (connection.isReady) nextMicrotask(() => users.has(user) && connection.isReady && user.up());
+    else connection.open();
+  }
+
+  /** Sends away the users whose options no longer equal those that are dialled, and returns the others. */
+  regroup(): ServerUser[] {
+    this.identity = this.#dialledIdentity();
+    for (const user of this.users)
+      if (user.identity !== this.#dialledIdentity && user.identity() !== this.identity) user.rejoin();
+    return [...this.users];
+  }
+
+  /** A subscriber sends nothing, so it cannot notice that its server died or that the name leads to another one. */
+  identify(runId: string | undefined): void {
+    if (this.#runId !== undefined && this.#runId !== runId) this.notices.reconnect();
+    this.#runId = runId;
+  }
+
+  /**
+   * Callers of one turn share a reading. It is sent after all of them have asked, so each can time it by its own clock (C2, G8).
+   * With `maxAgeMs`, an earlier reading of this session will do.
+   */
+  read<T>({ name, ask }: Reading<T>, maxAgeMs = 0): Promise<T> {
+    const known = this.#readings.get(name);
+    if (known !== undefined && this.#clock.coarseNow() - known.sentAt < maxAgeMs)
+      return known.result as Promise<T>;
+    const result = Promise.resolve().then(() => {
+      reading.sentAt = this.#clock.coarseNow();
+      if (maxAgeMs === 0) this.#readings.delete(name);
+      return ask(this.connection);
+    });
+    const reading = { sentAt: Infinity, result };
+    this.#readings.set(name, reading);
+    result.catch(() => this.#readings.delete(name));
+    return result;
+  }
+}

@@ -1,0 +1,48 @@
+/** The registry of a process: one `Server` for all lockers with equal inputs. */
+import type { Clock, Instant } from "../clock/clock.ts";
+import { Server, type ServerUser } from "./server.ts";
+
+export class Servers {
+  readonly #open = new Set<Server>();
+  readonly #clock: Clock;
+  readonly #unrefed: Clock;
+  readonly #chance: () => number;
+  #openedAt: Instant = 0;
+  #phase = 0;
+
+  /** `clock` outlives every locker. It times connections and check-ups, never a validity. */
+  constructor(clock: Clock, chance: () => number, unrefed: Clock = clock) {
+    this.#unrefed = unrefed;
+    this.#clock = clock;
+    this.#chance = chance;
+  }
+
+  clock(unref = false): Clock {
+    return unref ? this.#unrefed : this.#clock;
+  }
+
+  /** The next beat of the process. Lockers that check their servers on it share the readings; processes differ at random. */
+  nextBeat(periodMs: number, shift = 0): Instant {
+    const origin = this.#openedAt - (this.#phase + shift) * periodMs;
+    return origin + periodMs * Math.ceil((this.#clock.coarseNow() + 1 - origin) / periodMs);
+  }
+
+  join(user: ServerUser): Server {
+    if (this.#open.size === 0)
+      [this.#openedAt, this.#phase] = [this.#clock.coarseNow(), 0.75 * this.#chance()];
+    const identity = user.identity();
+    const known = [...this.#open].find((each) => each.identity === identity);
+    const server = known ?? new Server(user, this.clock(user.times.unref), this.#chance);
+    this.#open.add(server);
+    server.join(user);
+    return server;
+  }
+
+  /** Waits briefly for the replies to what the user has sent. */
+  leave(server: Server, user: ServerUser): Promise<void> {
+    server.users.delete(user);
+    if (server.users.size > 0) return server.connection.drained();
+    this.#open.delete(server);
+    return server.connection.close();
+  }
+}

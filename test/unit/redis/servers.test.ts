@@ -1,0 +1,214 @@
+/** What the lockers of a process share of a server, and what they keep to themselves. */
+import { expect, test } from "vitest";
+
+import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import {
+  ConnectionEndedError,
+  type ConnectionTimes,
+  type Dialler,
+  type Reading,
+  type SessionTerms,
+} from "../../../src/redis/connection.ts";
+import { identityOf, madeFrom } from "../../../src/redis/identity.ts";
+import { Link } from "../../../src/redis/link.ts";
+import { Servers } from "../../../src/redis/servers.ts";
+
+const TIME: Reading<unknown> = { name: "TIME", ask: (server) => server.call("TIME") };
+
+/** A process, and a server that answers TIME after 10 ms with the instant at which it was asked. */
+function setUp(sharesChannels = true) {
+  const clock = new VirtualClock();
+  const servers = new Servers(clock, () => 0);
+  const redis = { isDown: false, dials: 0, sessions: [] as SessionTerms[], asked: [] as string[] };
+  const dialler: Dialler = {
+    name: "n1",
+    sharesChannels,
+    open: async (terms) => {
+      redis.dials++;
+      if (redis.isDown) throw new Error("refused");
+      redis.sessions.push(terms);
+      return {
+        send: async ([command = ""]) => {
+          if (command === "SCRIPT") return [0];
+          redis.asked.push(command);
+          const at = clock.now();
+          return new Promise((resolve) => clock.at(at + 10, () => resolve(at)));
+        },
+        subscribe: async () => {},
+        unsubscribe: async (channel) => redis.asked.push(`unsubscribe ${channel}`),
+      };
+    },
+  };
+  const link = (times: Partial<ConnectionTimes> = {}, input = dialler) => {
+    const made = new Link(servers, input, { connectTimeoutMs: 100, silenceMs: 1_000, ...times });
+    const events: string[] = [];
+    made.open({ up: () => events.push("up"), down: (detail) => events.push(detail) });
+    return Object.assign(made, { events });
+  };
+  const live = () => redis.sessions.filter(({ signal }) => !signal.aborted).length;
+  return { clock, servers, redis, dialler, link, live };
+}
+
+test("100 lockers have one connection, which ends with the last of them", async () => {
+  const { clock, link, live } = setUp();
+  const early = Array.from({ length: 99 }, () => link());
+  await clock.advance(1);
+  const late = link();
+  await Promise.all(early.map((each) => each.close()));
+  expect([live(), late.isReady, late.events]).toEqual([1, true, ["up"]]);
+  await late.close();
+  expect([live(), clock.pending]).toEqual([0, 0]);
+  const next = link();
+  await clock.advance(1);
+  expect(next.isReady).toBe(true);
+});
+
+test.each([
+  [{ isExclusive: true }, 3],
+  [{ clientName: "other" }, 2],
+  [{ silenceMs: 2_000 }, 2],
+])("two lockers with %o beside a usual one have %i connections", async (times, connections) => {
+  const { clock, link, live } = setUp();
+  for (const each of [{}, times, times]) link(each);
+  await clock.advance(1);
+  expect(live()).toBe(connections);
+});
+
+test("a closed locker gets its open replies, then sends and hears nothing", async () => {
+  const { clock, redis, link } = setUp();
+  const [closing, staying] = [link(), link()];
+  await clock.advance(1);
+  void closing.call("TIME");
+  const closedAt = closing.close().then(() => clock.now());
+  await clock.advance(50);
+  expect(await closedAt).toBe(11);
+  await expect(closing.call("TIME")).rejects.toBeInstanceOf(ConnectionEndedError);
+  redis.sessions[0]?.ended("reset");
+  expect([closing.events, staying.events]).toEqual([["up"], ["up", "reset"]]);
+});
+
+test("30 lockers dial a dead server as often as one, and a new locker skips their backoff", async () => {
+  const [one, many] = [setUp(), setUp()];
+  one.redis.isDown = many.redis.isDown = true;
+  one.link();
+  const links = Array.from({ length: 30 }, () => many.link());
+  await one.clock.advance(20_000);
+  await many.clock.advance(20_000);
+  expect(many.redis.dials).toBe(one.redis.dials);
+  expect(new Set(links.map(({ lastError }) => lastError))).toEqual(new Set(["refused"]));
+  many.redis.isDown = false;
+  links.push(many.link());
+  await many.clock.advance(0);
+  expect(links.every(({ isReady }) => isReady)).toBe(true);
+});
+
+test("lockers of one turn share a reading, and none gets a reading from before its question", async () => {
+  const { clock, redis, link } = setUp();
+  const [first, second, third] = [link(), link(), link()];
+  await clock.advance(1);
+  const readings = [first.read(TIME, 250), second.read(TIME)];
+  await clock.advance(5);
+  readings.push(second.read(TIME, 250), third.read(TIME));
+  await clock.advance(20);
+  expect(await Promise.all(readings)).toEqual([1, 1, 1, 6]);
+  expect(redis.asked).toHaveLength(2);
+});
+
+test("no reading outlives its session", async () => {
+  const { clock, redis, link } = setUp();
+  const only = link();
+  await clock.advance(1);
+  void only.read(TIME, Infinity);
+  await clock.advance(20);
+  redis.sessions[0]?.ended("reset");
+  await clock.advance(79);
+  const again = only.read(TIME, Infinity);
+  await clock.advance(20);
+  expect(await again).toBe(100);
+});
+
+test("lockers that start at different times check their servers on one beat", async () => {
+  const { clock, servers, link } = setUp();
+  link();
+  const beat = servers.nextBeat(5_000);
+  await clock.advance(1_234);
+  link();
+  expect(servers.nextBeat(5_000)).toBe(beat);
+  await clock.advance(beat - clock.now());
+  expect(servers.nextBeat(5_000)).toBe(beat + 5_000);
+});
+
+test.each([0, 1])(
+  "once the options of locker %i have changed, the next session is not shared",
+  async (index) => {
+    const { clock, redis, dialler, link, live } = setUp();
+    const options = [{ password: "old" }, { password: "old" }];
+    const links = options.map((each) => link({}, madeFrom([each], { ...dialler })));
+    await clock.advance(1);
+    expect(live()).toBe(1);
+    Object.assign(options[index] ?? {}, { password: "new" });
+    redis.sessions[0]?.ended("reset");
+    await clock.advance(100);
+    expect([live(), ...links.map(({ isReady }) => isReady)]).toEqual([2, true, true]);
+  },
+);
+
+test("data is equal by value, functions and instances by reference", () => {
+  const credentials = () => ({});
+  const options = (ca: string) => ({ host: "a", credentials, tls: { ca: [Buffer.from(ca)] } });
+  expect(identityOf(options("x"))).toBe(identityOf(options("x")));
+  expect(identityOf({ host: "a", db: 1 })).toBe(identityOf({ db: 1, host: "a" }));
+  const different = [
+    options("x"),
+    options("y"),
+    { ...options("x"), credentials: () => ({}) },
+    new Map(),
+    new Map(),
+  ];
+  expect(new Set(different.map((each) => identityOf(each))).size).toBe(different.length);
+});
+
+test.each([
+  [true, 1],
+  [false, 20],
+])("sharesChannels %s: 20 waiting lockers add %i connections", async (shares, added) => {
+  const { clock, redis, link, live } = setUp(shares);
+  const links = Array.from({ length: 20 }, () => link());
+  links.forEach((each, index) =>
+    each.listen(
+      `w${index}`,
+      () => {},
+      () => {},
+    ),
+  );
+  await clock.advance(1);
+  expect(live()).toBe(1 + added);
+  await links.shift()?.close();
+  expect(redis.asked).toEqual(shares ? ["unsubscribe holdfast:wake:w0"] : []);
+  expect(links.every(({ isListening }) => isListening)).toBe(true);
+  for (const each of links) each.stopListening();
+  await clock.advance(1);
+  expect(live()).toBe(1);
+});
+
+test("notices reconnect once for 20 lockers: when the name leads to another server, and when it dies", async () => {
+  const { clock, redis, link } = setUp();
+  const links = Array.from({ length: 20 }, () => link());
+  links.forEach((each, index) =>
+    each.listen(
+      `w${index}`,
+      () => {},
+      () => {},
+    ),
+  );
+  for (const runId of ["a", "b"])
+    for (const each of links) {
+      await clock.advance(60);
+      each.server?.identify(runId);
+    }
+  expect(redis.dials).toBe(3);
+  redis.sessions[0]?.ended("reset");
+  await clock.advance(1_000);
+  expect(redis.dials).toBe(5);
+  expect(links.every(({ isListening }) => isListening)).toBe(true);
+});
