@@ -140,7 +140,8 @@ export class RedisNode implements LockNode {
   /** What the server promises less than Redis, unless the options say it already. */
   get weakness(): string | undefined {
     const { status } = this;
-    if (status.kind !== "admitted" || this.#terms.infoInScripts === false) return undefined;
+    const mayVote = status.kind === "admitted" || status.kind === "unadmitted";
+    if (!mayVote || this.#terms.infoInScripts === false) return undefined;
     return weaknessOf(status.server, this.#refusesInfo);
   }
 
@@ -262,7 +263,9 @@ export class RedisNode implements LockNode {
   async writeFault(key: string, ttlMs: number): Promise<Faulted | undefined> {
     const { session, keyPrefix } = this.#connection;
     try {
-      await this.#connection.call("SET", keyPrefix + key, "", "PX", ttlMs);
+      // By script, as locks are: before Redis 6.2, min-replicas-to-write does not stop scripts.
+      const script = "return redis.pcall('SET', KEYS[1], '', 'PX', ARGV[1])";
+      await this.#connection.call("EVAL", script, 1, keyPrefix + key, ttlMs);
     } catch (error) {
       return faultOf(error);
     }
