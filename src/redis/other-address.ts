@@ -1,10 +1,5 @@
-<<<<<<< HEAD
-/** The same client options for another server: a cluster names its servers, and its users give the address of one. */
-import { callGuarded, warn } from "../callbacks.ts";
-=======
 /** Derives the input for a server that a cluster names from the input that the user gave. */
-import { callHeeded, warn } from "../callbacks.ts";
->>>>>>> bf407a5b (Share one Server among the lockers of a process)
+import { callGuarded, warn } from "../callbacks.ts";
 import { messageOf } from "../text.ts";
 import { isAdapter, type NodeInput, type RedisClient, type RedisNodeOptions } from "./connection.ts";
 import { madeFrom } from "./identity.ts";
