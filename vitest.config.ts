@@ -8,10 +8,7 @@ import { defineConfig } from "vitest/config";
 
 import WaitingFirst from "./scripts/waiting-first.mjs";
 
-/**
- * Node reads the certificates that this variable names at every start, which takes longer than all the rest, and tests start thousands of processes. None of
- * them speaks TLS with another machine.
- */
+/** Loading these certificates dominates Node's startup, and tests start thousands of processes. None uses TLS to another machine. */
 delete process.env["NODE_EXTRA_CA_CERTS"];
 
 /** Tests that start real servers and processes; everything else under test/ is a unit test, so none is forgotten. */
@@ -20,7 +17,7 @@ const integration = "test/integration/**/*.test.ts";
 const chaos = "test/chaos/**/*.test.ts";
 /** Released clients beside the present ones. */
 const releases = "test/releases/servers/*.test.ts";
-/** The second judge of histories: of the laboratory, and no promise. */
+/** The second history checker belongs to the laboratory, so `npm test` skips it. */
 const judge = "test/judge/**/*.test.ts";
 
 /**
@@ -32,16 +29,13 @@ const isQuick =
   process.env["HOLDFAST_TESTS"] !== "all" &&
   !process.argv.slice(2).some((argument) => /test\/|\.test\.ts|^--changed|^--project/.test(argument));
 
-/**
- * `npm test -- --changed` takes seconds: the unit tests of what an edit touches, and of the tests with real servers those that were edited themselves. Nearly
- * all of these touch every file.
- */
+/** `--changed` runs the affected unit tests, but only those server tests that were edited: nearly all of them import every file. */
 const isChanged = process.argv.some((argument) => argument.startsWith("--changed"));
 const EDITED = isChanged
   ? execFileSync("git", ["status", "--porcelain"], { encoding: "utf8" }).match(/test\/\S+\.test\.ts$/gm)
   : null;
 
-/** The test files of a project with real servers, which are in these folders. */
+/** With `--changed`, keeps only the edited test files in these folders. */
 function chosen(files: readonly string[], ...folders: readonly string[]): string[] {
   if (!isChanged) return [...files];
   return (EDITED ?? []).filter((file) => folders.some((folder) => file.startsWith(`test/${folder}/`)));
@@ -53,7 +47,7 @@ const leavesNothing = "test/harness/leave-nothing.ts";
 const common = {
   // What tests import, and the processes that they start, run from build/.
   globalSetup: [leavesNothing, "scripts/build-before-tests.mjs"],
-  // They leave nothing in their process that another one would meet; loading the library anew for each costs more than most of them.
+  // Tests leave no state in their process, and reloading the library would take longer than most of them.
   isolate: false,
 };
 
@@ -63,12 +57,12 @@ const alias: Record<string, string> =
 
 const root = fileURLToPath(new URL(".", import.meta.url));
 const SOURCES = join(root, "src");
-/** These load the library again and again, or beside other packages than ours; the last one runs before anything is compiled. */
+/** These reload the library or mock its dependencies. The last one runs before anything is compiled. */
 const NEEDS_SOURCES = /\/(?:(?:errors|fake-timers|memory-mode|mocked-client)\.test|leave-nothing)\.ts/;
 
 /**
- * Tests get the modules of src/ as Node runs them, out of build/tested/ (scripts/build-tested.mjs). With `--changed`, vitest has to see the sources; a test
- * that is watched, and another major of ioredis, need them, too.
+ * Resolves imports of src/ to build/tested/ (scripts/build-tested.mjs). `--changed`, watch mode and the ioredis alias need the
+ * sources instead.
  */
 const compiled: Plugin = {
   name: "compiled-sources",
@@ -88,15 +82,15 @@ export default defineConfig({
   test: {
     server: { deps: { external: [/\/build\//] } },
     pool: "forks",
-    // A rejection nobody handled fails the run; the library promises there is none.
+    // The library promises no unhandled rejections, so one fails the run.
     dangerouslyIgnoreUnhandledErrors: false,
     reporters: ["default", "./scripts/summary-reporter.mjs"],
-    // What hangs ends; how long the others take is the machine's affair.
+    // Only catches hangs: a slow machine must not fail a test.
     testTimeout: 300_000,
     hookTimeout: 180_000,
-    // Where nobody watches, a test that a stalled machine failed has another try. The last lines of the run name it: it is a bug report.
+    // CI retries once, in case the machine stalled. The summary names each retried test as a bug to fix.
     retry: process.env["CI"] === "true" ? 1 : 0,
-    // Most tests wait, for a lock to expire or a server to come back: more workers than processors, and what computes fills the pauses.
+    // Most tests wait for an expiry or a restart, so there are more workers than processors.
     maxWorkers: isQuick ? 6 : 4,
     sequence: { sequencer: WaitingFirst },
     projects: [

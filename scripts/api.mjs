@@ -1,5 +1,5 @@
-// `npm run docs:api`: docs/api.md from the declarations and docstrings of the package. With --check it only says whether that page is up to
-// date. What has @internal is left out. Fails where a docstring is missing, or does not say what an editor should show (see `flawOf`).
+// `npm run docs:api`: generates docs/api.md from the package's declarations, without @internal members. With --check it only
+// reports an outdated page. Fails on a missing or incomplete docstring (see `flawOf`).
 
 import { readFileSync, writeFileSync } from "node:fs";
 import process from "node:process";
@@ -21,7 +21,7 @@ const ENTRIES = Object.entries(BUILT).map(([file, source]) => {
   ]);
 });
 
-/** What a reader of the page looks for first; everything else is in the order of the alphabet. */
+/** These come first on the page; the rest is alphabetical. */
 const FIRST = [
   "createLocker",
   "Locker",
@@ -37,12 +37,12 @@ const program = ts.createProgram(
   { module: ts.ModuleKind.NodeNext, target: ts.ScriptTarget.ES2022, types: ["node"], skipLibCheck: true },
 );
 const checker = program.getTypeChecker();
-/** What is behind an entry is described behind the first one. */
+/** A symbol that several entries export is described under the first one. */
 const toldBefore = new Set();
-/** What is exported by any entry is described there. */
+/** Exported types are described under their own entry, not where they are used. */
 const everyExport = new Set(ENTRIES.flatMap(([, file]) => exportsOf(file)));
 
-/** What is wrong with the docstrings of the entries that programs use; the tools `sim` and `chaos` have docs/testing.md. */
+/** Docstring defects. `sim` and `chaos` are exempt, since docs/testing.md describes them. */
 const flaws = ENTRIES.filter(([name]) => !/sim|chaos/.test(name)).flatMap(([name, file]) =>
   exportsOf(file).flatMap((symbol) => flawsOf(symbol).map((flaw) => `${name}: ${flaw}`)),
 );
@@ -65,7 +65,7 @@ else if (readFileSync(PAGE, "utf8") !== page) {
 }
 
 /**
- * Functions and classes with a heading each, then everything else in lists. A thing that several entries export is described behind the first.
+ * Functions and classes get a heading each; the other exports are listed.
  *
  * @param {string} name
  * @param {string} file
@@ -128,7 +128,7 @@ function resolved(symbol) {
 }
 
 /**
- * Types of this package that are named where these are written down, their bases, and so on.
+ * The package's own types that these declarations refer to, transitively.
  *
  * @param {readonly ts.Symbol[]} symbols
  */
@@ -173,7 +173,7 @@ function shownOf(symbol) {
 }
 
 /**
- * Not what this package adds a member to, as `app.locker` to the application of Fastify.
+ * Excludes foreign types that we only augment, such as Fastify's application.
  *
  * @param {ts.Symbol} symbol
  */
@@ -216,7 +216,7 @@ function cutsOf(symbol) {
 }
 
 /**
- * Each public member says what it means; an option also says its default, and a number its range.
+ * Every public member needs a docstring. An option must state its default, and a number its range.
  *
  * @param {ts.ClassElement | ts.TypeElement} node
  */
@@ -269,7 +269,7 @@ function parametersOf(symbol) {
 }
 
 /**
- * What stands behind the name, on its line, and what has lines of its own.
+ * The text after the name, and the lines below it.
  *
  * @param {ts.Symbol} symbol
  * @returns {{ readonly definition: string, readonly list: string }}
@@ -294,7 +294,7 @@ function bodyOf(symbol) {
 }
 
 /**
- * Objects have a line each, and so has everything with a docstring.
+ * Object types and documented variants get their own line.
  *
  * @param {ts.TypeNode} type
  */
@@ -314,7 +314,7 @@ function typeBody(type) {
 }
 
 /**
- * Their docstrings stand before the bars, and belong to no node.
+ * A variant's docstring precedes its `|`, so the compiler attaches it to no node.
  *
  * @param {ts.UnionTypeNode} union
  */
@@ -346,7 +346,7 @@ function holdsObject(node) {
 }
 
 /**
- * The docstrings of the members inside a type. That of a member with one possible value, such as `type`, is about the whole.
+ * The docstrings of a type's members. That of a discriminant, such as `type`, describes the whole type.
  *
  * @param {ts.Node} node
  * @returns {readonly string[]}
@@ -374,7 +374,7 @@ function codeOf(symbol) {
 }
 
 /**
- * Where the other members are described.
+ * Names the bases that describe the inherited members.
  *
  * @param {ts.Symbol} symbol
  */
@@ -428,7 +428,7 @@ function implementedNames(symbol) {
 }
 
 /**
- * Those that its entry shows: of a subclass, not the members that its base describes; of an error, not what all errors have.
+ * Omits the members that a base class or the common error type already describes.
  *
  * @param {ts.Symbol} symbol
  */
@@ -451,7 +451,7 @@ function ownMembersOf(symbol) {
 }
 
 /**
- * Its own members, then those of its bases that are of this package: what the language's own have, everybody knows.
+ * Own members, then those inherited within this package. Built-in members are omitted.
  *
  * @param {ts.Symbol} symbol
  * @returns {readonly (ts.ClassElement | ts.TypeElement)[]}
@@ -481,7 +481,7 @@ function basesOf(declaration, keyword = ts.SyntaxKind.ExtendsKeyword) {
 }
 
 /**
- * By the compiler's own list of what an interface has: a base that was written in another way must not go missing again.
+ * Compares with the compiler's member list, so that no form of inheritance is missed.
  *
  * @param {ts.Symbol} symbol
  * @param {readonly (ts.ClassElement | ts.TypeElement)[]} members
@@ -511,7 +511,7 @@ function isPublic(node) {
 }
 
 /**
- * Errors are made by the library.
+ * Only the library constructs errors.
  *
  * @param {ts.ConstructorDeclaration} node
  */
@@ -532,7 +532,7 @@ function memberText(node) {
 }
 
 /**
- * The code on one line, without comments, and without what the head of the page says of all members.
+ * The code on one line, without comments and without the modifiers that the page header states once.
  *
  * @param {ts.Node} node
  */
@@ -554,7 +554,7 @@ function indented(text) {
 }
 
 /**
- * Not "ts": a test runs every program of docs/ that says so, and test/integration/readme.test.ts runs these from their docstrings.
+ * Not fenced as "ts", which the tests of docs/ would run as whole programs. docstrings.test.ts runs these.
  *
  * @param {ts.Symbol} symbol
  */
@@ -571,7 +571,7 @@ function docOf(symbol) {
 }
 
 /**
- * Its own docstring, on one line, and never that of a base.
+ * The node's own docstring on one line; never an inherited one.
  *
  * @param {ts.Node} node
  */

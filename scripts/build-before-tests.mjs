@@ -1,5 +1,5 @@
-// A vitest global setup: brings build/ up to date, because the tests' modules, and the processes that they start, run from there.
-// Each project that needs it names this file and vitest loads it once for each; one build serves them all.
+// A vitest global setup that updates build/, from which tests and their child processes load the library. vitest loads this file
+// once per project, and one build serves all.
 
 /** Global, because every load of this file has its own variables. */
 const DONE = Symbol.for("holdfast.build-before-tests");

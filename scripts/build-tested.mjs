@@ -1,5 +1,4 @@
-// The modules of src/ for tests, each compiled into a file of its own in build/tested/, in a second. Otherwise vitest would compile them one by one while the
-// tests wait for their imports.
+// Compiles each module of src/ into build/tested/, in about a second. vitest would otherwise compile them on demand, while tests wait.
 
 import { readdirSync } from "node:fs";
 import { join } from "node:path";

@@ -1,5 +1,5 @@
-// `npm run build:tools`: the programs of the repository, and of the package, in build/. Node 20 cannot run TypeScript, so the demo, the benchmarks
-// and every process that a test starts run from there, under the paths that their sources have. Types are checked by `npm run typecheck`.
+// `npm run build:tools`: compiles the demo, the benchmarks and the programs that tests start into build/, under their source
+// paths. Node 20 cannot run TypeScript. `npm run typecheck` checks the types.
 //
 // vitest runs this before tests that start processes.
 
@@ -29,7 +29,7 @@ const BENCHMARKS = [
   ...["chaos", "growth", "hand-over", "profile", "soak", "speed"].map((name) => `benchmarks/${name}/main`),
   ...["chaos", "growth", "hand-over", "speed"].map((name) => `benchmarks/${name}/worker`),
 ];
-/** For programs that tests write. */
+/** Imported by programs that tests generate. */
 const MODULES = [...Object.values(ENTRIES).map((file) => `src/${file}`), "src/lab/chaos/machine/processes"];
 
 /**
@@ -51,5 +51,5 @@ const build = (files, shared, packages = []) =>
   });
 
 await build([...BENCHMARKS, ...MODULES], "modules");
-// Half the time of a start is the search for the hundred files of ioredis.
+// Bundles ioredis too: resolving its hundred files takes half of the startup time.
 await build(PROGRAMS, "programs", ["ioredis", "uuid", "cluster-key-slot"]);

@@ -1,11 +1,10 @@
 // `npm run build`: makes the package, src/ → dist/.
 //
-// The code is there once, in dist/commonjs, for `require`; what `import` finds in dist/ passes it on. So a process that loads the package both ways
-// has one copy, and the compiler sees one set of types. A few files instead of one for each module load several times as fast. They have no
-// comments, and keep all names, for stack traces.
+// The code is in dist/commonjs, and the ESM files re-export it, so a process that loads both has one copy and one set of types.
+// Modules are bundled into a few files, which load several times faster. Comments are dropped; names stay for stack traces.
 //
-// With --if-needed it builds nothing that is up to date. npm runs that before it packs, and where the package is installed from git or from a clone, which
-// have no dist/. It also runs after `npm ci` in a clone, where it builds nothing.
+// --if-needed skips an up-to-date build. npm runs it before packing, and when installing from git or from a clone.
+// After `npm ci` in a clone it builds nothing.
 
 import { spawnSync } from "node:child_process";
 import {
@@ -30,27 +29,26 @@ import { orSay, withPackages } from "./packages.mjs";
 const root = fileURLToPath(new URL("..", import.meta.url));
 const TSC = join(root, "node_modules", "typescript", "bin", "tsc");
 const SOURCES = join(root, "src");
-/** The declarations of src/, in a folder that git does not see. */
+/** The declarations of src/, in a git-ignored folder. */
 const TYPES = join(root, "build", "types");
 const BUILT = join(root, "dist", "commonjs");
-/** The last step of a build writes it. */
+/** Written last, so its presence proves a complete build. */
 const LAST = join(root, "dist", "cli", "main.js");
 
-/** Programs that other modules start, where those look for them. */
+/** Programs that other modules spawn by path. */
 const STARTED = ["cli/watchdog-process", "lab/chaos/client/main", "lab/demo/client", "lab/sim/worker"];
-/** The command: dist/cli/main.js imports the rest of it. */
+/** Imported by dist/cli/main.js. */
 const COMMAND = "cli/holdfast";
-/** A package that ours contains, in a file of its own, with its licence. */
+/** This dependency is bundled in its own file, with its licence. */
 const BUNDLED = "strip-json-comments";
 const CLOCK_SHIM = "lab/chaos/servers/clockshim.c";
 
-/** This file is loaded when another one first uses it: with the first locker that has nodes, as ioredis is. */
+/** This chunk loads lazily, like ioredis, with the first locker that has nodes. */
 const LATE = "servers";
 
 /**
- * What goes into one file, by the modules' paths in src/; the first that fits counts. All others share files as their users do. A program loads a
- * whole file, so each has what is needed together: errors and time; what talks to servers; the lock; what the tools for people have in common; the
- * commands that read servers; simulated servers; real ones.
+ * Chunks by path in src/; the first match wins, and the bundler places the rest. A chunk loads as a whole, so each groups modules
+ * that are needed together.
  */
 const SHARED = {
   ground:
@@ -69,12 +67,12 @@ const SHARED = {
 const EXPORTED =
   /^Object\.defineProperty\(exports, "([\w$]+)", \{\s*enumerable: true,\s*get: function\(\) \{\s*return ([\w$.]+);\s*\}\s*\}\);\n/gm;
 
-/** In the types of an entry. */
+/** Matches the export list in an entry's declarations. */
 const EXPORT_LIST = /(?<=^export \{ ).*(?= \})/gm;
 /** The bundler's comment before each module. */
 const MODULE_NAME = /^\/\/ (?:src|node_modules)\/.*\n/gm;
 
-/** A directive counts at the head of a file only; the bundler leaves it where it was. */
+/** A directive only works at the top of a file, and the bundler does not move it there. */
 const DIRECTIVE = /^\/\/\/ <reference .*\n/gm;
 
 const isNeeded =
@@ -115,7 +113,7 @@ async function writeCode() {
     output: { dir: BUILT, format: "cjs", exports: "named", comments, codeSplitting: splitting() },
   });
   const { parseAst } = await import("rolldown/parseAst");
-  // The bundler's names for the other files are long, and everywhere.
+  // Shortens the bundler's long and frequent names for other chunks.
   const short = (/** @type {string} */ code) =>
     code.replaceAll(MODULE_NAME, "").replaceAll(/\brequire_(\w+)\b/g, "$1_");
   edit(BUILT, ".js", (code) => unindented(late(short(code)), parseAst));
@@ -123,8 +121,8 @@ async function writeCode() {
 }
 
 /**
- * At the end of a file, the bundler writes a statement of six lines for each name that others use. One statement for all makes the package 20 KB smaller. The
- * entries keep theirs, which tools can read.
+ * Merges the bundler's six-line export statements into one, which saves 20 KB. Entries keep theirs, so that tools can detect the
+ * exports.
  *
  * @param {string} code
  */
@@ -149,7 +147,7 @@ function late(code) {
 }
 
 /**
- * Indentation is a twentieth of the package. Lines and names stay, so stack traces read as before.
+ * Indentation is 5 % of the package. Line numbers and names are kept for stack traces.
  *
  * @param {string} code
  * @param {(code: string) => unknown} parse
@@ -191,7 +189,7 @@ function declare() {
     stdio: "inherit",
   });
   if (status !== 0) process.exit(status ?? 1);
-  // The first comment of a file is about the file. In a bundle, without the imports below it, editors would show it for the first type.
+  // Drops each file's header comment: in a bundle, editors would attach it to the first type.
   edit(TYPES, ".d.ts", (text) => text.replace(/^((?:\/\/\/.*\n)*)\/\*\*[^]*?\*\/\s*(?=import )/, "$1"));
 }
 
@@ -212,7 +210,7 @@ async function writeTypes() {
   const input = Object.fromEntries(
     Object.entries(ENTRIES).map(([entry, source]) => [entry, join(TYPES, `${source}.d.ts`)]),
   );
-  // It warns of types that an entry uses and does not export: those stay private.
+  // Ignores warnings about types that an entry uses without exporting: they are private on purpose.
   const bundle = await rollup({ input, external: /^[^./]/, plugins: [dts()], logLevel: "silent" });
   await bundle.write({
     dir: BUILT,
@@ -222,13 +220,13 @@ async function writeTypes() {
   });
   edit(BUILT, ".d.ts", (text) => {
     const code = [...new Set(text.match(DIRECTIVE))].join("") + text.replace(DIRECTIVE, "");
-    // Smaller than spaces.
+    // Tabs take fewer bytes than spaces.
     return code.replaceAll(/^(?: {4})+/gm, (spaces) => "\t".repeat(spaces.length / 4));
   });
 }
 
 /**
- * The bundler of the types forgets which classes were exported as types only. A program that uses one as a value must not compile.
+ * Restores type-only exports, which the bundler drops. Using such a class as a value must not compile.
  *
  * @param {string} list
  * @param {readonly string[]} values the names that the entry has at run time
@@ -242,7 +240,7 @@ function typed(list, values) {
 }
 
 /**
- * The entry for `import`, by the names that the one for `require` has. Node gives `import` the default export of a CommonJS module as a property.
+ * Writes the ESM entry, which re-exports the CommonJS one. Node exposes a CommonJS default export as a property.
  *
  * @param {string} entry
  */

@@ -1,4 +1,4 @@
-// Puts the modules behind some entries into a few files, without types. A program that loads one file instead of hundreds starts in half the time.
+// Bundles entries into a few JavaScript files, which halves the startup time.
 
 import { isBuiltin } from "node:module";
 import { join, posix, relative, sep } from "node:path";
@@ -20,11 +20,11 @@ export async function bundle({ root, entries, output, packages = [] }) {
   );
   const made = await rolldown({
     input,
-    // No module of an entry is in a shared file, so entries export their own names only.
+    // Keeps entry modules out of shared chunks, so that entries export only their own names.
     ...(output.codeSplitting && { preserveEntrySignatures: "allow-extension" }),
     platform: "node",
     external: (id, importer = "") => {
-      // What the compiler itself adds goes into the bundle.
+      // The compiler's runtime helpers are bundled.
       if (/^(?:\.|\/|@oxc-project\/runtime)/.test(id) || id.startsWith(root)) return false;
       return isBuiltin(id) || !(packages.includes(id) || importer.includes("/node_modules/"));
     },
@@ -38,7 +38,7 @@ export async function bundle({ root, entries, output, packages = [] }) {
 }
 
 /**
- * Loads packages when they are needed, and not with ours: ioredis (see src/redis/ioredis.ts), and the twenty files of uuid.
+ * Loads ioredis (see src/redis/ioredis.ts) and the twenty files of uuid on first use.
  *
  * @type {Plugin}
  */
@@ -57,8 +57,7 @@ const requiredLate = {
 const UUID_IMPORT = 'import { v4 as uuid } from "uuid";';
 
 /**
- * Modules start programs and read files beside them. In a bundle, `import.meta.url` would be the address of the bundle; this makes it what it would
- * be if the module had a file of its own.
+ * Rewrites `import.meta.url` to the module's unbundled location, since modules find programs and files relative to it.
  *
  * @param {string} root
  * @param {boolean} isCommonJs
@@ -72,7 +71,7 @@ function ownUrls(root, isCommonJs) {
     transform(code, id) {
       const path = JSON.stringify(relative(root, id).split(sep).join("/"));
       if (!id.endsWith(".ts") || !code.includes("import.meta.url")) return null;
-      // No line moves, so the map of the lines stays right.
+      // No line moves, so the source map stays valid.
       return { code: code.replaceAll("import.meta.url", `${mark}(${path})`), map: null };
     },
     renderChunk(code, { fileName }) {

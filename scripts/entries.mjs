@@ -1,4 +1,4 @@
-/** What programs import: the file in dist/ that package.json names, and the module of src/ behind it. Moves inside src/ change the right side only. */
+/** Maps each public entry in dist/ to its module in src/. A move within src/ changes only the values. */
 export const ENTRIES = /** @type {const} */ ({
   index: "index",
   "testing/index": "testing/index",

@@ -1,5 +1,5 @@
-// package.json as it is published: without what only this repository uses, and with the address of the repository, where git knows a public one. npm packs the
-// file that it finds, so this one takes its place before (`prepack`), and leaves it after (`postpack`).
+// Writes the published package.json: no development fields, plus `repository` if the git remote is on a public host. `prepack`
+// swaps it in, and `postpack` restores the original.
 //
 //   node scripts/manifest.mjs [--back]
 
@@ -22,19 +22,19 @@ if (process.argv.includes("--back")) {
   const manifest = { repository: repository(), ...JSON.parse(readFileSync(file, "utf8")) };
   for (const own of ["scripts", "devDependencies", "workspaces"]) delete manifest[own];
   mkdirSync(join(root, "build"), { recursive: true });
-  // With its time: a newer one would ask for another build.
+  // A newer timestamp would trigger another build.
   cpSync(file, original, { preserveTimestamps: true });
   writeFileSync(file, `${JSON.stringify(manifest, undefined, 2)}\n`);
 }
 
 function repository() {
-  // A copy without its own history may be inside another repository.
+  // Without its own .git, git would report the remote of an enclosing repository.
   if (!existsSync(join(root, ".git"))) return undefined;
   const { stdout } = spawnSync("git", ["remote", "get-url", "origin"], { cwd: root, encoding: "utf8" });
   const remote = (stdout ?? "").replace(/^(?:ssh:\/\/)?git@([^:/]+)[:/]/, "https://$1/");
   const address = URL.canParse(remote) ? new URL(remote) : undefined;
   if (address?.protocol !== "https:" || !PUBLIC_HOSTS.has(address.host)) return undefined;
-  // Without a name and a password, which a remote may have.
+  // Drops any credentials in the remote's URL.
   return {
     type: "git",
     url: `git+https://${address.host}${address.pathname.replace(/(?:\.git)?\/*$/, ".git")}`,

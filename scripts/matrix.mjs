@@ -1,6 +1,6 @@
-// `npm run matrix`: the tests on several versions of Node, ioredis and the server, and a table of what passed: the unit tests on every Node,
-// the contract suite on every combination, and the tests of other client libraries (node-redis 5 and 6, iovalkey) on every Node and server. A version of Node comes from the npm registry (`npx node@22`); a server is run where its binary is
-// at hand. Nothing is installed for good.
+// `npm run matrix`: runs the unit tests on each Node version, the contract suite on each combination of Node, ioredis and server,
+// and the client adapter tests on each Node and server. Node comes from `npx node@22`; missing servers are skipped. Nothing is
+// installed permanently.
 //
 //   --node 20,22,24     --ioredis 5,6     --server redis-server,valkey-server (names on PATH, paths, or folders of servers)
 //   --all               every test on every combination instead
@@ -45,7 +45,7 @@ function main() {
             : outcomeOf(node, values.all ? [] : ["contract"], env);
         outcomes.push(print([node, ioredis, version ?? name, values.all ? "all" : "contract", outcome]));
       }
-    // Nodes that are reached by the other client libraries, all versions of them in one run.
+    // One run covers all versions of the other client libraries.
     for (const { name, version } of values.all ? [] : servers) {
       const outcome =
         version === undefined
@@ -61,7 +61,7 @@ function main() {
 }
 
 /**
- * The servers in a folder and below, without their tools; anything else is a server by itself.
+ * Expands a folder to the server binaries below it. Any other name is taken as a binary.
  *
  * @param {string} name
  * @returns {string[]}

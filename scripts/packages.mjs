@@ -1,5 +1,5 @@
-// The packages of this repository, installed where they are missing. package.json has what the build and the demo need, and test/package.json the rest: for
-// tests, checks, benchmarks and examples. Both are in one lockfile and one node_modules; .npmrc keeps npm from the second part unless it is asked for.
+// Installs missing dependencies. package.json has those of the build and the demo, test/package.json the rest. They share one
+// lockfile and one node_modules, and .npmrc makes npm skip the second part by default.
 //
 //   node scripts/packages.mjs [--build]     --build: the first part only
 
@@ -11,18 +11,18 @@ import { fileURLToPath } from "node:url";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-/** Their folders, as package-lock.json names them. */
+/** Workspace folders, as named in package-lock.json. */
 const PARTS = { build: [""], all: ["", "test"] };
 
-/** A registry that does not answer is known after seconds, and not minutes. */
+/** Detects an unreachable registry in seconds rather than minutes. */
 const PATIENCE = ["--fetch-retry-mintimeout=1000", "--fetch-retry-maxtimeout=5000", "--fetch-timeout=60000"];
-/** Of the npm command that started this, such as `npm pack --dry-run --json`: they are not for the installation. */
+/** Flags of the calling npm command, such as `npm pack --dry-run --json`, must not affect the install. */
 const NOT_PASSED_ON =
   /^npm_config_(?:dry_run|force|global|ignore_scripts|include|install_links|json|location|omit|only|pack_destination|package_lock_only|production|save.*|workspaces?)$/i;
 
 const NO_ANSWER =
   /\b(?:ECONNREFUSED|ECONNRESET|ENOTFOUND|EAI_AGAIN|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|ERR_SOCKET_TIMEOUT|FETCH_ERROR)\b/;
-/** What npm said last is where the reason stands. */
+/** npm prints the reason for a failure last. */
 const REASON_LINES = 8;
 
 /** Its message says the one thing that is missing. */
@@ -63,7 +63,7 @@ export function checkNode() {
 }
 
 /**
- * npm writes its list at the end of an installation, so a broken one counts as none.
+ * npm writes .package-lock.json last, so an interrupted install counts as missing.
  *
  * @param {readonly string[]} parts
  */

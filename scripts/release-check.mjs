@@ -1,10 +1,9 @@
-// `npm run release:check`: everything that can be checked before a release, one after the other, and a table at the end. CONTRIBUTING.md says
-// what each command shows. `-- sim model` runs these only.
+// `npm run release:check`: runs every pre-release check in turn, and prints a summary. `-- sim model` runs only those two.
 
 import { spawnSync } from "node:child_process";
 import process from "node:process";
 
-/** The quick ones first: what is broken shows early. */
+/** Fastest first, so that failures show early. */
 const COMMANDS = [
   "check",
   "docs",

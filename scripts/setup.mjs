@@ -1,7 +1,7 @@
-// Sees to it that this machine has what the demo and the tests need, or says what is missing: Node, the packages of this repository, and a Redis server to
-// start. On Debian and its kin it installs the server where it is missing and we may; it never starts, stops or configures a service.
+// Prepares this machine for the demo and the tests, or names what is missing: Node, npm packages or a Redis binary. On
+// Debian-based systems with root rights it installs Redis. It never starts, stops or configures a service.
 //
-//   node scripts/setup.mjs [--quiet] [--demo]     --quiet: no word where a server is found; --demo: without the packages of the tests
+//   node scripts/setup.mjs [--quiet] [--demo]     --quiet: silent if a server is found; --demo: without the packages of the tests
 //
 // The order: HOLDFAST_REDIS_SERVER (a path), then redis-server, then valkey-server on PATH.
 
@@ -17,7 +17,7 @@ const PACKAGE = "redis-server";
 const POLICY = "/usr/sbin/policy-rc.d";
 /** A fresh machine may still be running its own upgrades: wait for them rather than fail. */
 const APT = ["apt-get", "-o", "DPkg::Lock::Timeout=120"];
-/** What apt said last is where the reason stands. */
+/** apt prints the reason for a failure last. */
 const REASON_LINES = 8;
 
 const ADVICE =
@@ -25,7 +25,7 @@ const ADVICE =
   "or set HOLDFAST_REDIS_SERVER to the path of one, or run everything in a container " +
   `(docker run --rm -v "$PWD":/src node:20 sh -c "cp -r /src /app && cd /app && npm ci && npm test").`;
 
-// A handler, even an empty one, lets Ctrl-C end apt and us still take away the policy file.
+// With an empty handler, Ctrl-C ends apt while this script survives to remove the policy file.
 process.on("SIGINT", () => {});
 process.on("SIGTERM", () => {});
 
@@ -52,7 +52,7 @@ function withServer() {
   const asRoot = onPath("apt-get") === undefined ? undefined : waysToBeRoot();
   if (asRoot === undefined) throw new Stop(`found neither redis-server nor valkey-server: ${ADVICE}`);
 
-  say(`found no Redis server; installing Debian's package "${PACKAGE}" (this takes a moment) ...`);
+  say(`found no Redis server; installing Debian's package "${PACKAGE}" ...`);
   const failure = withoutServiceStarts(asRoot, () => install(asRoot));
   const installed = findServer();
   if (installed === undefined) {
@@ -115,8 +115,7 @@ function install(asRoot) {
 }
 
 /**
- * Runs `work` while Debian is told not to start services. A policy that is there already is somebody's
- * decision and stays as it is.
+ * Runs `work` with Debian's service starts disabled. An existing policy file belongs to the administrator, and is left alone.
  *
  * @template T
  * @param {string[]} asRoot
@@ -125,7 +124,7 @@ function install(asRoot) {
  */
 function withoutServiceStarts(asRoot, work) {
   if (existsSync(POLICY)) return work();
-  // set -C: should the file have appeared in between, it is not ours to write, and not ours to remove.
+  // set -C: never overwrite, or later remove, a file that another process has just created.
   const script = `set -eC; printf '#!/bin/sh\\nexit 101\\n' > ${POLICY}; chmod 755 ${POLICY}`;
   const ours = run([...asRoot, "sh", "-c", script]).ok;
   if (!ours && !existsSync(POLICY))

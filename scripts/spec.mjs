@@ -28,7 +28,7 @@ function main() {
     );
     return 0;
   }
-  // Not in the system's temporary folder, where it would stay if this were killed.
+  // Not in the system's temporary folder, where a killed run would leave it behind.
   mkdirSync(BUILD, { recursive: true });
   const folder = mkdtempSync(join(BUILD, "spec-"));
   try {
@@ -47,7 +47,7 @@ function isAsExpected({ name, define, mustHold }, folder) {
   const began = performance.now();
   run("spin", [define, "-a", SPEC], folder);
   run("gcc", ["-w", "-O2", "-DSAFETY", `-DMEMLIM=${MEMORY_MB}`, "-o", "pan", "pan.c"], folder);
-  // -E: to have nothing left to do is the end of all, not a deadlock.
+  // -E: a state without further steps is a normal end, not a deadlock.
   const output = run(join(folder, "pan"), ["-m10000", "-w25", "-E"], folder);
   const states = /(\d+) states, stored/.exec(output)?.[1] ?? "?";
   const transitions = /([\d.e+]+) transitions/.exec(output)?.[1] ?? "?";
@@ -70,7 +70,7 @@ function run(program, args, cwd) {
   const options = /** @type {const} */ ({ cwd, encoding: "utf8", maxBuffer: 2 ** 26 });
   const { stdout, stderr, error, status } = spawnSync(program, args, options);
   if (error !== undefined) throw error;
-  // Otherwise the verifier of the variant before would run again, and be taken for this one's.
+  // Otherwise the previous variant's verifier would run in place of this one.
   if (status !== 0) throw new Error(`${program} ${args.join(" ")} failed:\n${stdout}${stderr}`);
   return stdout + stderr;
 }

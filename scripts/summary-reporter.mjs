@@ -1,7 +1,6 @@
-// A vitest reporter that ends the run with one line of counts, for whoever reads only the last line. Before that line
-// it names the slowest files, what this machine could not run (names of tests say why), what passed only when it was
-// repeated, and each failed test with its first error: the default reporter writes errors to standard error, which a log may not keep.
-// HOLDFAST_FAILED names a file that gets the paths of the test files that failed: .ci/run tries them again, alone.
+// A vitest reporter that ends with the slowest files, the skipped, flaky and failed tests, and one line of counts. It repeats
+// each first error on stdout, since a log may drop stderr. It writes the paths of failed files to HOLDFAST_FAILED, so that
+// .ci/run can retry them.
 
 import { writeFileSync } from "node:fs";
 import process from "node:process";

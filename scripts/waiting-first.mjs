@@ -1,5 +1,5 @@
-// A vitest sequencer: files that mostly wait begin first, so that whatever computes fills their pauses, and none of them
-// is the last to run alone. A chaos file starts dozens of processes, so these files are spread over the run.
+// A vitest sequencer. Files that mostly wait start first, so that CPU-bound ones fill their pauses. Chaos files start dozens of
+// processes each, and are spread over the run.
 
 import { BaseSequencer } from "vitest/node";
 

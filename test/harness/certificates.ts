@@ -1,6 +1,4 @@
-/**
- * The certificates of tls/, as servers and clients want them. See the README there for why they are files and not made on the spot.
- */
+/** The certificates of tls/, as server and client options. The README there explains why they are checked in. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
@@ -8,7 +6,7 @@ import process from "node:process";
 /** From the checkout, not from beside this file: the build folder has no certificates. */
 const FOLDER = join(process.cwd(), "test", "harness", "tls");
 
-/** For a redis-server: it then speaks TLS on `port` too, and lets in only clients with a certificate of ours. */
+/** Makes a redis-server also listen for TLS on `port`, and require our client certificate. */
 export function tlsArguments(port: number): string[] {
   const options = {
     "tls-port": String(port),

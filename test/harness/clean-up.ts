@@ -1,11 +1,11 @@
-/** What a test starts ends with it, the last thing first, whatever became of the test. */
+/** Cleans up after each test, in reverse order, whether it passed or failed. */
 import { afterEach } from "vitest";
 
 import { type Cluster, type ClusterOptions, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 
 export type CleanUp = (end: () => unknown) => void;
 
-/** For the file that calls this. */
+/** Registers an `afterEach` hook in the calling file. */
 export function afterEachTest(): CleanUp {
   const ends: (() => unknown)[] = [];
   afterEach(async () => {
@@ -14,7 +14,7 @@ export function afterEachTest(): CleanUp {
   return (end) => void ends.push(end);
 }
 
-/** Servers of one test. */
+/** The servers are stopped after the test. */
 export function serversFor(cleanUp: CleanUp): (size: number, options?: ClusterOptions) => Promise<Cluster> {
   return async (size, options) => {
     const cluster = await startCluster(size, options);

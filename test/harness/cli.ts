@@ -1,4 +1,4 @@
-/** `holdfast` as a user runs it: from the build, in a process of its own. */
+/** Runs the built `holdfast` command in a child process. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
@@ -15,7 +15,6 @@ export interface Ended {
 
 type Env = Readonly<Record<string, string>>;
 
-/** One that runs; `stdin` is a pipe where that is said, and nothing otherwise. */
 export class RunningCli {
   readonly child: ChildProcess;
   readonly #closed: Promise<unknown[]>;

@@ -1,18 +1,18 @@
 /**
- * Clients of one process that want the same keys all the time, and a check at every grant: is an older lease of the key still valid? All clocks
- * are the same here, so the check is exact.
+ * Clients in one process compete for the same keys. Each grant checks that no older lease is still valid, which is exact since
+ * they share one clock.
  */
 import { type Lease, type Locker, LockerClosedError } from "../../src/index.ts";
 
 export interface Contest {
   /** Grants by key so far. */
   readonly turns: ReadonlyMap<string, number>;
-  /** Ends the contest, and answers with every breach of exclusion (S1) and of the order of fences (S2). */
+  /** Ends the contest, and returns each violation of exclusion (S1) or fence order (S2). */
   stop(): Promise<readonly string[]>;
 }
 
 const HOLD_MS_MAX = 60;
-/** One holder of so many dies: nobody releases its lock. */
+/** One holder in 12 abandons its lock without a release. */
 const DEATHS = 12;
 
 export function startContest(lockers: readonly Locker[], keys: readonly string[]): Contest {
@@ -37,9 +37,9 @@ export function startContest(lockers: readonly Locker[], keys: readonly string[]
 
   const work = async (locker: Locker, key: string): Promise<void> => {
     while (!isOver) {
-      // A key may be out of reach for a while: that is what the tests are about.
+      // Failures are expected: the tests make keys unavailable on purpose.
       const lease = await locker.acquire(key, { waitMs: 500 }).catch((error: unknown) => {
-        // A test that failed closes its lockers and stops no contest: to ask on and on would hang the process.
+        // A failed test closes its lockers without calling `stop`. Retrying forever would hang the process.
         isOver ||= error instanceof LockerClosedError;
         return undefined;
       });

@@ -1,20 +1,20 @@
 /**
- * Servers with another dialect of Redis, by what their documentation or source says that they lack: a proxy before a real server refuses it, and tells
- * another INFO, also to scripts.
+ * Imitates other Redis-compatible servers from their documentation or source. A proxy in front of a real server refuses the
+ * commands they lack and rewrites INFO, also inside scripts.
  */
 import { createHash } from "node:crypto";
 
 import { type Rewrite, startRewritingProxy } from "./rewriting-proxy.ts";
 
 interface Dialect {
-  /** Fields of INFO and their values there; undefined for a field that is missing. */
+  /** Overrides of INFO fields; undefined removes a field. */
   readonly info: Readonly<Record<string, string | undefined>>;
   /** Commands that clients and scripts may not use, and options that commands lack. */
   readonly refuses: readonly string[];
   /** Commands that only clients may use. */
   readonly refusesInScripts?: readonly string[];
   readonly undeclaredKeys?: boolean;
-  /** Whether CLUSTER SLOTS names this address alone, and CLUSTER INFO tells of no elections. */
+  /** CLUSTER SLOTS names only this address, and CLUSTER INFO has no election counters. */
   readonly isOneShard?: boolean;
 }
 
@@ -53,7 +53,7 @@ export const DIALECTS = {
     refuses: OF_OPERATORS,
     refusesInScripts: ["INFO"],
   },
-  /** Redis Enterprise is the same. Before a server in cluster mode: a database with clustering, or the policy Enterprise of Azure Managed Redis. */
+  /** Also Redis Enterprise. In front of a cluster node, it imitates a clustered database or Azure's Enterprise policy. */
   "Redis Cloud": { ...ENTERPRISE, refuses: [...OF_OPERATORS, "CLUSTER"] },
   /** With the OSS Cluster API. */
   "Azure Managed Redis": {
@@ -76,7 +76,7 @@ export const DIALECTS = {
   Garnet: { info: { garnet_version: "1.0.48" }, refuses: [] },
 } satisfies Readonly<Record<string, Dialect>>;
 
-/** The server at `target` as one of this dialect. */
+/** Starts a proxy that makes `target` behave like the named dialect. */
 export async function startDialect(
   target: string,
   name: keyof typeof DIALECTS,
@@ -85,7 +85,7 @@ export async function startDialect(
   const frame = luaOf(dialect);
   let port = "";
   const shaOf = (lua: string) => createHash("sha1").update(lua).digest("hex");
-  /** By the digest that clients know: the one of the script that runs. */
+  /** Maps the digest of each original script to that of its wrapped version. */
   const framed = new Map<string, string>();
   const inFrame = (lua: string): string => {
     const script = `${frame}\n${lua}`;
@@ -128,7 +128,7 @@ function refusalOf({ refuses }: Dialect, words: readonly string[]): readonly str
   return isRefused ? ["EVAL", "return redis.error_reply(ARGV[1])", "0", error] : undefined;
 }
 
-/** Stands before every script, and replaces `redis`. */
+/** A prelude for every script, which shadows `redis`. */
 function luaOf({ info, refuses, refusesInScripts = [], undeclaredKeys = true }: Dialect): string {
   const fields = Object.entries(info);
   return `

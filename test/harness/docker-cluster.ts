@@ -1,6 +1,6 @@
 /**
- * Servers in containers, by testcontainers: the same faults as processes, as far as an engine can make them. They keep no files, so that
- * every restart is an empty one, and they share the clock of their machine.
+ * Servers in containers, with the faults that a container engine can inject. They keep no files, so every restart is empty, and
+ * they share the host's clock.
  */
 import type { Redis } from "ioredis";
 import { GenericContainer, getContainerRuntimeClient, type StartedTestContainer, Wait } from "testcontainers";
@@ -33,7 +33,7 @@ export function startDockerCluster(size: number, options: ClusterOptions = {}): 
   return together(Array.from({ length: size }, () => DockerNode.start(options.args ?? [])));
 }
 
-/** In words why there can be no containers here; undefined where there can. */
+/** Why containers are unavailable; undefined if they work. */
 export async function dockerUnavailable(): Promise<string | undefined> {
   try {
     await getContainerRuntimeClient();
@@ -64,7 +64,7 @@ class DockerNode implements ChaosNode {
     this.url = `redis://${this.host}:${port}`;
   }
 
-  /** On a port that we choose: one that the engine chooses changes with every restart. */
+  /** Uses a fixed port, since one that the engine assigns changes with every restart. */
   static async start(args: readonly string[]): Promise<DockerNode> {
     const port = await freePort();
     const started = await new GenericContainer(IMAGE)
@@ -103,7 +103,7 @@ class DockerNode implements ChaosNode {
 
   async kill(): Promise<void> {
     if (this.#state === "dead") return;
-    // A paused one takes no signals.
+    // A paused container receives no signals.
     if (this.#state === "paused") await this.resume();
     await this.#container.kill({ signal: "SIGKILL" });
     await this.#container.wait();

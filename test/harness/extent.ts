@@ -1,4 +1,4 @@
-/** How much a run covers: `npm test` every promise, `npm run test:all` everything there is. What finds more with more of the same asks here. */
+/** Scales seeds and repetitions: `npm test` runs enough to cover every promise, `npm run test:all` runs all. */
 export const isWhole = process.env["HOLDFAST_TESTS"] === "all";
 
 export function extent<T>(quick: T, whole: T): T {

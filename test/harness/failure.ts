@@ -1,9 +1,9 @@
-/** The errors that tests expect, and their words. */
+/** Helpers for expected errors. */
 import { expect } from "vitest";
 
 import type { NodeReport } from "../../src/index.ts";
 
-/** What the promise rejects with; the test fails where the promise resolves. */
+/** Resolves to the rejection, and fails the test if the promise resolves. */
 export function failure(promise: Promise<unknown>): Promise<Error & { nodes?: readonly NodeReport[] }> {
   return promise.then(
     () => Promise.reject(new Error("expected a rejection")),
@@ -19,7 +19,7 @@ export function wordsOf(error: unknown): string {
   return words;
 }
 
-/** Also where the signal was aborted before anybody could listen, as on a busy machine. */
+/** Also resolves if the signal has already aborted. */
 export function aborted(signal: AbortSignal): Promise<unknown> {
   if (signal.aborted) return Promise.resolve();
   return new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));

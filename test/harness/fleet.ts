@@ -1,4 +1,8 @@
-/** What the servers of a test are for. */
+/** Starts servers for each locker mode. */
+import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import { createLocker } from "../../src/index.ts";
+
 type ServerMode = "memory" | "single" | "quorum" | "cluster";
 
 export type TestServers = Pick<Cluster, "nodes" | "urls" | "stop">;
@@ -8,16 +12,12 @@ export async function startServers(mode: ServerMode, size: number): Promise<Test
   return mode === "cluster" ? startRedisCluster({ masters: size }) : startCluster(size);
 }
 
-/** A name for a test's keys: whatever follows it, in cluster mode the keys stay together. */
+/** A key prefix. In cluster mode it has a hash tag, so all keys that start with it share a slot. */
 export function keyFor(mode: ServerMode, name: string): string {
   return mode === "cluster" ? `{${name}}` : name;
 }
 
-/** Servers that vote for anybody at once: their operator has declared them new. */
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
-import { createLocker } from "../../src/index.ts";
-
+/** Servers that have been through `init`, and vote at once. */
 export async function startFleet(size: number): Promise<Cluster> {
   const cluster = await startCluster(size);
   await using operator = createLocker({ mode: "quorum", nodes: cluster.urls });

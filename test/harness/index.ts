@@ -1,4 +1,4 @@
-/** Everything a test needs to do harm to real servers, networks, clocks and processes, from one place. */
+/** Re-exports the fault injection for real servers, networks, clocks and processes. */
 export * from "../../src/lab/chaos/servers/cluster.ts";
 export * from "../../src/lab/chaos/servers/commands.ts";
 export * from "../../src/lab/chaos/servers/node-clock.ts";

@@ -1,7 +1,4 @@
-/**
- * A vitest global setup: whatever tests put into the system's temporary folder, and vitest itself, is in a folder of this run, which goes with it,
- * also where the run is killed.
- */
+/** A vitest global setup that redirects temporary files into one folder per run. The folder is removed even if the run is killed. */
 import { makeScratch, removeWhenWeDie, type Scratch } from "../../src/lab/chaos/machine/scratch.ts";
 
 /** Global, because every load of this file has its own variables. */
@@ -11,7 +8,7 @@ interface Runs {
   [RUN]?: { readonly scratch: Scratch; projects: number };
 }
 
-/** Workers are made later, and have the environment of this process. */
+/** Workers start later, and inherit this environment. */
 export function setup(project: { readonly tmpDir: string }): () => void {
   const runs = globalThis as Runs;
   runs[RUN] ??= { scratch: makeScratch("tests"), projects: 0 };

@@ -1,6 +1,6 @@
 /**
- * A process with one locker and at most one lease, told by its parent what to do: for faults that hit a whole process, such as a
- * wrong wall clock, a stop or a kill. Options arrive as JSON in the first argument.
+ * A child process with one locker and at most one lease, for process-wide faults: a wrong clock, SIGSTOP, SIGKILL. Its parent
+ * sends commands, and passes the options as JSON in the first argument.
  */
 import { createLocker, type Lease, LeaseLostError, type LockerOptions } from "../../src/index.ts";
 import { serveClient } from "../../src/lab/chaos/machine/processes.ts";
@@ -8,7 +8,7 @@ import { serveClient } from "../../src/lab/chaos/machine/processes.ts";
 export interface LeaseState {
   readonly isHeld: boolean;
   readonly remainingMs: number;
-  /** What the signal aborted with, and what was left of the validity then. */
+  /** The abort reason of the lease's signal, and the validity left at that time. */
   readonly loss: { readonly cause: string; readonly marginMs: number } | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** The modes in which the contract of lockers holds, and tests of one mode that run side by side: what they wait for passes once for all. */
+/** Runs contract tests in each mode. The tests of one mode run concurrently, so their waits overlap. */
 import { afterAll, beforeAll, test } from "vitest";
 
 import { createLocker, type Locker, type LockerOptions } from "../../src/index.ts";
@@ -11,7 +11,7 @@ export const MODES = [
   { name: "cluster of 3", servers: 3, mode: "cluster" },
 ] as const;
 
-/** What a test has for itself; the servers it shares. */
+/** Per-test fixtures. The servers are shared. */
 export interface Own {
   /** A locker that is ready, and is closed after the test. Each stands for a process. */
   readonly client: (more?: Partial<LockerOptions>) => Promise<Locker>;
@@ -20,10 +20,7 @@ export interface Own {
 
 let tests = 0;
 
-/**
- * For a `describe.concurrent`. The servers are those of all its tests, and an operator has declared them new: a test that stops one of them is
- * `test.sequential`, and gets them by `nodes`.
- */
+/** For `describe.concurrent`. All tests share initialised servers, so a test that stops one (see `nodes`) must be `test.sequential`. */
 export function testsOf(
   { name, mode, servers }: (typeof MODES)[number],
   times: { readonly ttlMs: number; readonly nodeTimeoutMs: number },
@@ -31,7 +28,7 @@ export function testsOf(
   let cluster: TestServers;
   const create = (more: Partial<LockerOptions> = {}): Locker => {
     const nodes = mode === "memory" ? {} : { nodes: cluster.urls };
-    // Requests are late where the machine is busy.
+    // A busy machine delays requests.
     const window = mode === "quorum" ? { clockWindowMs: Math.max(100, times.ttlMs / 20) } : {};
     return createLocker({ mode, ...times, ...window, ...nodes, ...more } as LockerOptions);
   };
@@ -47,7 +44,7 @@ export function testsOf(
     .extend("nodes", () => cluster.nodes);
 }
 
-/** Lockers of one test. */
+/** The lockers are closed after the test. */
 export function clientsOf(
   create: (more?: Partial<LockerOptions>) => Locker,
   onCleanup: (end: () => Promise<void>) => void,

@@ -3,9 +3,9 @@ import dns from "node:dns";
 
 export interface MovingName {
   readonly host: string;
-  /** From now on it leads there; connections that exist live on. */
+  /** Affects new connections only. */
   moveTo(address: string): void;
-  /** As before for everybody. */
+  /** Restores normal name resolution. */
   forget(): void;
 }
 
@@ -15,7 +15,7 @@ interface LookupOptions {
 
 type Found = (error: Error | null, address: unknown, family?: number) => void;
 
-/** `lookupMs`: how long it takes to find out. */
+/** `lookupMs` delays each lookup. */
 export function movingName(host: string, address: string, lookupMs = 0): MovingName {
   const real = dns.lookup;
   let present = address;

@@ -1,9 +1,8 @@
-/** What each call that asks for a key once says in one word, and what it must say where the key is held, or where nobody can know. */
+/** Reduces each single-attempt call to a one-word outcome, with the expected words for a held and an unknown key. */
 import type { Locker } from "../../src/index.ts";
 
 const ONCE = { waitMs: 0 };
 
-/** Each call that asks for the key, and what it says in one word. */
 export const CALLS: readonly ((locker: Locker) => Promise<string>)[] = [
   async (locker) => (await locker.attempt("key")).outcome,
   (locker) => locker.tryAcquire("key").then((lease) => (lease ? "acquired" : "held"), codeOf),

@@ -1,4 +1,4 @@
-/** Programs as users have them, which import this package by its name: run against the build, on real servers in place of those they name. */
+/** Runs user programs, which import "holdfast" by name, against the build. Test servers replace the addresses in them. */
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ import { ENTRIES } from "../../scripts/entries.mjs";
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const run = promisify(execFile);
 
-/** By the name that programs import: the module of src/, without its ending. */
+/** Maps import names to modules of src/, without the extension. */
 const MODULES: Readonly<Record<string, string>> = Object.fromEntries(
   Object.entries(ENTRIES).map(([file, source]) => [
     `holdfast/${file.replace(/^observe\//, "").replace(/\/?index$/, "")}`.replace(/\/$/, ""),
@@ -20,9 +20,7 @@ const MODULES: Readonly<Record<string, string>> = Object.fromEntries(
   ]),
 );
 
-/**
- * Compiles a program in TypeScript and runs it; rejects where it fails. Resolves to what it wrote. It imports `modules` by their names: "./db.mjs".
- */
+/** Compiles and runs a TypeScript program, and resolves to its output. The program can import `modules` by name, such as "./db.mjs". */
 export async function runProgram(
   code: string,
   env: Readonly<Record<string, string>> = {},
@@ -34,7 +32,7 @@ export async function runProgram(
   });
 }
 
-/** Checks the types of many small modules, and runs them one after the other, in one process. Rejects with what the compiler or Node says. */
+/** Type-checks many small modules, and runs them in turn in one process. Rejects with the output of the compiler or Node. */
 export async function runModules(modules: Readonly<Record<string, string>>): Promise<void> {
   await inFolder(async (folder) => {
     const paths = Object.entries(MODULES).map(([name, source]) => [
@@ -56,7 +54,7 @@ export async function runModules(modules: Readonly<Record<string, string>>): Pro
 
 const TSC = join(root, "node_modules", "typescript", "bin", "tsc");
 
-/** Takes the types away; only the compiler checks them. */
+/** Strips the types without checking them. */
 async function compile(folder: string, modules: Readonly<Record<string, string>>): Promise<void> {
   for (const [name, text] of Object.entries(modules)) {
     const { code, errors } = await transform(`${name}.mts`, onThisBuild(text), {
@@ -95,7 +93,7 @@ function onThisBuild(code: string): string {
 
 async function outputOf(folder: string, env: Readonly<Record<string, string>>): Promise<string> {
   const { stdout } = await run(process.execPath, [join(folder, "program.mjs")], {
-    // Long, for a busy machine; a program that never ends is found all the same.
+    // Generous for a busy machine, but still catches a program that hangs.
     timeout: 120_000,
     env: { ...process.env, ...env },
   });

@@ -1,4 +1,4 @@
-/** Requests as a server has them: each runs in an async context of its own, and shall be forgotten after its end. */
+/** Imitates the requests of a web server: each has its own async context, which must be collectable afterwards. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
@@ -16,14 +16,14 @@ export function requestAround(): string | undefined {
   return storage.getStore()?.name;
 }
 
-/** Answers with a reference that does not keep the request in memory. */
+/** Returns a weak reference to the request. */
 export async function inRequest(name: string, work: () => Promise<unknown>): Promise<WeakRef<Request>> {
   const request = { name };
   await storage.run(request, work);
   return new WeakRef(request);
 }
 
-/** Settles when nothing refers to the request any more. */
+/** Resolves once the request has been garbage-collected. */
 export async function forgotten(request: WeakRef<Request>): Promise<void> {
   setFlagsFromString("--expose_gc");
   const collect = runInNewContext("gc") as () => void;

@@ -1,10 +1,10 @@
-/** A server that differs from the one behind it in what it makes of some commands, or in what it says of itself. */
+/** A proxy that rewrites commands and replies, to imitate another server. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 
 export type Rewrite = (command: readonly string[]) => readonly string[];
 
-/** Each command is passed on as `rewrite` has it. `says` are texts in answers and what stands there instead, of the same length. */
+/** `says` maps texts in replies to replacements of the same length. */
 export async function startRewritingProxy(
   target: string,
   rewrite: Rewrite,
@@ -50,7 +50,7 @@ function retold(answer: Buffer, says: Readonly<Record<string, string>>): Buffer 
   return Buffer.from(text, "latin1");
 }
 
-/** Whole commands, and what is left of one that is on its way. */
+/** Splits the bytes into complete commands and an incomplete rest. */
 function parsed(bytes: Buffer): { commands: string[][]; rest: Buffer<ArrayBuffer> } {
   const commands: string[][] = [];
   let done = 0;

@@ -1,4 +1,4 @@
-/** A program that has a server, a client with a clock of its own would have the same kind of folder, and says so; it ends when it is told to. */
+/** A program for scratch.test.ts: starts a server, which uses a temporary folder, and runs until it is stopped. */
 import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 

@@ -1,4 +1,4 @@
-/** A terminal as a person has it: tmux shows what stands there, at any size. */
+/** A real terminal of any size, read through tmux. */
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 
@@ -9,7 +9,7 @@ import { CLI_MAIN } from "./cli.ts";
 export const hasTmux: boolean = ["/usr/bin/tmux", "/usr/local/bin/tmux", "/opt/homebrew/bin/tmux"].some(
   existsSync,
 );
-/** Nothing is decided by it: a busy machine starts a process in seconds. */
+/** Only catches a hang: a busy machine takes seconds to start a process. */
 const PATIENCE_MS = 60_000;
 let sessions = 0;
 
@@ -46,18 +46,18 @@ class Screen {
     return this.#tmux("capture-pane", "-p");
   }
 
-  /** Without line ends, which are where the terminal is narrow. */
+  /** The text without line breaks, which depend on the terminal's width. */
   get inked(): string {
     return this.text.replaceAll(/\s/g, "");
   }
 
-  /** Until this stands on it. */
+  /** Waits until the screen contains the text. */
   async reads(what: string | RegExp): Promise<void> {
     const isThere = () => (typeof what === "string" ? this.text.includes(what) : what.test(this.text));
     await this.shows(isThere, `it reads ${String(what)}`);
   }
 
-  /** Until it looks so. */
+  /** Waits until the predicate holds. */
   async shows(isIt: (screen: Screen) => boolean, what: string): Promise<void> {
     await waitFor(() => isIt(this), { what, timeoutMs: PATIENCE_MS }).catch((error: unknown) => {
       throw new Error(`${String(error)}, on\n${this.text}`);
@@ -65,7 +65,7 @@ class Screen {
   }
 }
 
-/** A terminal of its own, with a shell in it that is ready for a command, until the end of the test. */
+/** Opens a terminal with a shell at its prompt, and closes it after the test. */
 export async function openScreen(
   columns: number,
   rows: number,

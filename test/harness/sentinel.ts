@@ -1,6 +1,4 @@
-/**
- * A real Redis Sentinel: the process that says where the master of a name is, and moves the name to a replica when the master is gone.
- */
+/** Starts a real Redis Sentinel. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
@@ -20,7 +18,7 @@ export interface Sentinel {
   stop(): Promise<void>;
 }
 
-/** Watches `master` under `name`; alone, so its own word is enough for a failover. */
+/** Monitors `master` with a quorum of one. */
 export async function startSentinel(name: string, master: ServerNode, downAfterMs = 500): Promise<Sentinel> {
   const port = await freePort();
   const { folder, remove } = makeScratch("sentinel");
@@ -71,10 +69,7 @@ async function knows(port: number, name: string): Promise<boolean> {
   }
 }
 
-/**
- * Whether the server says this of its replication. A Sentinel that promotes a server ends all its connections, the one of this question
- * too: then it says nothing.
- */
+/** Whether INFO replication matches. False if the connection ends, as it does when Sentinel promotes the server. */
 export async function replicates(node: ServerNode, words: string): Promise<boolean> {
   const info = await node.cli("INFO", "replication").catch(() => "");
   return String(info).includes(words);

@@ -1,7 +1,4 @@
-/**
- * A vitest setup: tests that compute take the time that the others leave. What waits for servers and clocks runs beside them, and is served as
- * soon as it wants a processor.
- */
+/** A vitest setup that lowers the priority of CPU-bound tests, so that they do not delay tests with real servers. */
 import { constants, setPriority } from "node:os";
 
 setPriority(constants.priority.PRIORITY_BELOW_NORMAL);

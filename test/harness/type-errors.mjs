@@ -1,5 +1,5 @@
-// What TypeScript 5.9 finds in some projects, in one process: it reads the declarations that they share only once, and most of a run of its own is its start.
-// `node type-errors.mjs CONFIG…` prints a JSON object: the errors by config.
+// `node type-errors.mjs CONFIG…` prints the errors of TypeScript 5.9 per config, as JSON. One process checks all projects, so
+// startup and shared declarations are paid once.
 
 import ts from "typescript59";
 

@@ -1,4 +1,4 @@
-/** Who waits for a lock listens for notices of releases, on a channel of its locker's own. */
+/** Observes the channels on which waiting lockers receive release notices. */
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
@@ -7,14 +7,14 @@ export async function waiterChannels(node: ServerNode): Promise<string[]> {
   return (await node.cli("PUBSUB", "CHANNELS", "holdfast:wake:*")) as string[];
 }
 
-/** Resolves when a waiter would hear every node. */
-export async function somebodyWaits({ nodes }: Cluster): Promise<void> {
+/** Resolves once every node has a subscriber. */
+export async function untilSubscribed({ nodes }: Cluster): Promise<void> {
   const isHeard = async () =>
     (await Promise.all(nodes.map(waiterChannels))).every(({ length }) => length > 0);
-  await waitFor(isHeard, { what: "somebody waits" });
+  await waitFor(isHeard, { what: "a client waits" });
 }
 
-/** How many connections hear something, on each node. */
+/** The number of subscribers on each node. */
 export async function listeners(cluster: Cluster): Promise<number[]> {
   const lists = await Promise.all(cluster.nodes.map((node) => node.cli("CLIENT", "LIST", "TYPE", "pubsub")));
   return lists.map(

@@ -1,4 +1,4 @@
-/** Adopting a lease over a slow network: what is asked for of it holds there as in an acquire (S6), and a token that was too late is good again. */
+/** Adoption over a slow network: it gives the requested validity like an acquire (S6), and a token can be retried after a late reply. */
 import { expect, test } from "vitest";
 
 import { proxied } from "../../src/lab/chaos/network/proxy.ts";

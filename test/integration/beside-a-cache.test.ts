@@ -38,7 +38,7 @@ async function proxied(url: string, rewrite: Rewrite): Promise<string> {
   return proxy.url;
 }
 
-/** A scan that begins anew with every page, and so does not end before it is told to. */
+/** Resets every SCAN cursor to 0, so that the scan cannot finish before `end` is called. */
 function endlessScan() {
   let isEndless = true;
   const rewrite: Rewrite = (command) =>
@@ -86,7 +86,7 @@ test("serve: nodes and locks are there while the first scan goes on, and all loc
 test("serve: after one scan a lock shows because the server reports it; only test locks are written", async () => {
   const { url, locker: first, lockerOf, node, called } = await cache(100_000);
   await (await first.acquire("before")).release();
-  // Whatever is written now, serve writes.
+  // From here on, only serve writes.
   await first.close();
   await node?.cli("CONFIG", "RESETSTAT");
   const monitor = new Redis(url, { monitor: true });

@@ -7,7 +7,7 @@ import { createLocker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { type RunningCli, startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
-import { somebodyWaits } from "../harness/waiters.ts";
+import { untilSubscribed } from "../harness/waiters.ts";
 
 const cleanUp = afterEachTest();
 
@@ -28,7 +28,7 @@ async function isFree(urls: readonly string[], key: string): Promise<boolean> {
 
 const holds = (cli: RunningCli) => waitFor(() => cli.out.includes("\n"), { what: "it holds the lock" });
 
-/** Whatever else the machine does: one attempt of a process that has just begun may come too late. */
+/** On a busy machine, the first attempt of a new process may time out. */
 const PATIENTLY = ["--wait", "20s"];
 
 describe("holdfast hold", () => {
@@ -95,7 +95,7 @@ describe("holdfast hold", () => {
     const refused = await start(cluster.urls, ["hold", "b"]).end();
     expect([refused.code, refused.out, refused.err]).toEqual([75, "", expect.stringContaining("first#")]);
     const waiting = start(cluster.urls, ["hold", "a", "--wait", "60s"]);
-    await somebodyWaits(cluster);
+    await untilSubscribed(cluster);
     waiting.child.kill("SIGINT");
     expect(await waiting.end()).toMatchObject({ code: 130, out: "" });
     first.child.kill("SIGINT");

@@ -24,7 +24,7 @@ test("holdfast lead: one leads, is known by its value, and is followed when it d
   const name = "abc"[all.findIndex((each) => each === first)] ?? "";
   expect(await locker.leader("job")).toMatchObject({ value: `at-${name}`, term: Number(first?.out) });
 
-  // The command dies with its leader's group, so that the machine runs nothing that does not lead.
+  // The command ends with its leader's group, so it never runs on a machine that does not lead.
   first?.child.kill("SIGTERM");
   expect((await first?.end())?.code).toBe(128 + 15);
   await waitFor(() => leading().length === 2, { what: "the next one leads" });

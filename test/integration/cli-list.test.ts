@@ -6,7 +6,7 @@ import { createLocker, type Locker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { type Ended, startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
-import { somebodyWaits } from "../harness/waiters.ts";
+import { untilSubscribed } from "../harness/waiters.ts";
 
 const cleanUp = afterEachTest();
 
@@ -60,7 +60,7 @@ describe("holdfast list", () => {
     const waiter = await lockerOf(cluster.urls, "web-4:99");
     const waiting = waiter.acquire("plain", { waitMs: 60_000 });
     waiting.catch(() => {});
-    await somebodyWaits(cluster);
+    await untilSubscribed(cluster);
     await waitFor(async () => (await listed(cluster.urls)).locks.some((lock) => lock.waiting === 1), {
       what: "the waiter is in line",
     });
@@ -150,7 +150,7 @@ describe("holdfast list", () => {
     expect([none.code, none.err.match(/was not scanned/g)?.length]).toEqual([69, 3]);
   });
 
-  test("nodes that disagree are named; what a minority has is nobody's", async () => {
+  test("nodes that disagree are named; what a minority has is not held", async () => {
     const cluster = await fleet();
     const locker = await lockerOf(cluster.urls, "web");
     await Promise.all([locker.acquire("two"), locker.acquire("one")]);
@@ -191,7 +191,7 @@ describe("holdfast list", () => {
     );
     const locker = createLocker({ mode: "single", nodes: cluster.urls, ttlMs: 300_000 });
     await Promise.all(Array.from({ length: 300 }, (_, index) => locker.acquire(`job:${index}`)));
-    await locker.close({ withinMs: 0 }); // The locks stay, and nobody renews the marker while the commands are counted.
+    await locker.close({ withinMs: 0 }); // The locks stay, and no client renews the marker while commands are counted.
     await node?.cli("CONFIG", "RESETSTAT");
     expect((await listed(cluster.urls)).locks).toHaveLength(300);
     const stats = String(await node?.cli("INFO", "commandstats"));

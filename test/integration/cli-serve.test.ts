@@ -1,4 +1,4 @@
-/** `holdfast serve`: a page that is only read, by those who may, in a real browser; real processes, real servers. */
+/** `holdfast serve` and its access control, with real processes, servers and a browser. */
 import { request } from "node:http";
 
 import { type Browser, chromium } from "playwright-core";
@@ -73,7 +73,7 @@ test("locks as JSON, the fleet as metrics; Ctrl-C ends it", async () => {
   expect(body).toMatch(/^holdfast_fleet_locks\{state="held"\} 1$/m);
   expect(body).toMatch(/^holdfast_fleet_quorum 1$/m);
   expect(body.match(/^holdfast_fleet_node_up\{node="127\.0\.0\.1:\d+"\} 1$/gm)).toHaveLength(3);
-  // Every line is one of the format, and no key is in it.
+  // Every line is valid Prometheus text, and none names a key.
   for (const line of body.trimEnd().split("\n"))
     expect(line).toMatch(/^(# (HELP|TYPE) \w+ .+|\w+(\{(\w+="[^"]*",?)+\})? [\d.e+-]+)$/);
   expect(body).not.toContain("odd");

@@ -1,4 +1,4 @@
-/** `holdfast top` in a real terminal, where tmux can be one; and without a terminal. */
+/** `holdfast top` in a real terminal (if tmux is installed), and without one. */
 import { describe, expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";

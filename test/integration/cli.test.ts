@@ -1,4 +1,4 @@
-/** The command line as a user meets it: real processes, real nodes, real signals. */
+/** The command line, with real processes, nodes and signals. */
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { createLocker } from "../../src/index.ts";
 import { RunningCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
-import { somebodyWaits } from "../harness/waiters.ts";
+import { untilSubscribed } from "../harness/waiters.ts";
 
 let cluster: Cluster;
 const running: RunningCli[] = [];
@@ -43,7 +43,6 @@ async function elsewhere(env: Record<string, string>, ...args: string[]): Return
   return cli.end();
 }
 
-/** Without nodes that answer. */
 const NOWHERE = { HOLDFAST_NODES: "redis://127.0.0.1:1,redis://127.0.0.1:2,redis://127.0.0.1:3" };
 
 describe("holdfast", () => {
@@ -132,7 +131,7 @@ describe("holdfast run", () => {
     expect([refused.code, refused.out]).toEqual([75, ""]);
     expect(refused.err).toMatch(/held by .*#/);
     const second = holdfast("run", "--key", "wait", "--wait", "20s", "--quiet", "--", "echo", "turn");
-    await somebodyWaits(cluster);
+    await untilSubscribed(cluster);
     first.child.kill("SIGTERM");
     expect(await second).toEqual({ code: 0, out: "turn\n", err: "" });
   });
@@ -165,7 +164,7 @@ describe("holdfast run", () => {
     const first = start("run", "--key", "patience", "--", "sleep", "30");
     await waitFor(() => first.err.includes("holds patience"), { what: "the first has it" });
     const second = start("run", "--key", "patience", "--wait", "60s", "--", "echo", "never");
-    await somebodyWaits(cluster);
+    await untilSubscribed(cluster);
     second.child.kill("SIGINT");
     expect(await second.end()).toMatchObject({ code: 130, out: "" });
     first.child.kill("SIGTERM");
@@ -176,7 +175,7 @@ describe("holdfast run", () => {
     const mine = await startFleet(3);
     try {
       const mark = join(folder, "grandchild");
-      // Neither it nor what it started heeds SIGTERM.
+      // The command and its child both ignore SIGTERM.
       const script = `trap "" TERM; (trap "" TERM; while true; do date > ${mark}; sleep 0.05; done) & echo up; while true; do sleep 0.05; done`;
       const nodes = mine.urls.join(",");
       const args = ["--ttl", "2s", "--grace", "300ms", "--", "sh", "-c", script];
@@ -229,7 +228,7 @@ describe("holdfast inspect, watch, release", () => {
     const bothSay = (word: string, json: string) => cli.out.includes(word) && plain.out.includes(json);
     await waitFor(() => bothSay(`held by ${lease.holder}`, lease.holder), { what: "it was taken" });
     await lease.release();
-    // Whole lines, and the key's holder: that of a node that was slower than the others may be null while it is held.
+    // Reads complete lines and the top-level holder: a slow node may still report null for a held key.
     const lines = () =>
       plain.out
         .split("\n")

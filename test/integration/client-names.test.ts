@@ -1,4 +1,4 @@
-/** Whose a connection and a place in a line is: to be read on the servers. */
+/** Connections and queue entries name their owner on the server. */
 import { Redis } from "ioredis";
 import { Redis as Valkey } from "iovalkey";
 import { createClient } from "redis";
@@ -10,7 +10,7 @@ import { createLocker, type Locker, type LockerOptions, type NodeInput } from ".
 import { iovalkey } from "../../src/clients/iovalkey.ts";
 import { nodeRedis } from "../../src/clients/node-redis.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
-import { somebodyWaits } from "../harness/waiters.ts";
+import { untilSubscribed } from "../harness/waiters.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -21,7 +21,7 @@ function locker(options: LockerOptions): Locker {
   return made;
 }
 
-/** Of all connections but the one that asks. */
+/** Excludes the connection that asks. */
 async function namesOn(node: ServerNode): Promise<readonly string[]> {
   const list = String(await node.cli("CLIENT", "LIST"));
   const lines = list.split("\n").filter((line) => line !== "" && !line.includes("cmd=client|list"));
@@ -35,7 +35,7 @@ async function oneNode(): Promise<{ readonly node: ServerNode; readonly url: str
   return { node, url };
 }
 
-/** Somebody who waits, so that there is a connection for notices, too. */
+/** Starts a waiter, which opens the connection for notices too. */
 async function waitingOn(node: ServerNode, input: NodeInput, owner: string): Promise<Locker> {
   await node.cli("SET", "held", "x#y", "PX", 60_000);
   const waiter = locker({ mode: "single", nodes: [input], owner });
@@ -105,7 +105,7 @@ test("a notice reaches a waiter whose owner has a name out of the ordinary", asy
     retry: () => 20_000,
   });
   const waiting = waiter.acquire("k", { waitMs: 30_000 });
-  await somebodyWaits(cluster);
+  await untilSubscribed(cluster);
   await lease.release();
   expect((await waiting).owner).toBe("Müller * ? [a-z] \\ 🔒");
 });

@@ -1,4 +1,4 @@
-/** The contract of a node's client: every client library that nodes can be reached by, on real servers that die, hang and come back. */
+/** The adapter contract for every supported client library, on real servers that die, hang and return. */
 import { once } from "node:events";
 import { readdirSync, rmSync } from "node:fs";
 import { type AddressInfo, createServer, type Socket } from "node:net";
@@ -28,7 +28,7 @@ import { nodeRedis } from "../../src/clients/node-redis.ts";
 import { VOTE_SCRIPT } from "../../src/node/scripts.ts";
 import { valkeyGlide } from "../../src/clients/valkey-glide.ts";
 import { failure } from "../harness/failure.ts";
-import { somebodyWaits } from "../harness/waiters.ts";
+import { untilSubscribed } from "../harness/waiters.ts";
 
 const TTL_MS = 1_500;
 
@@ -94,7 +94,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     const keys = Array.from({ length: 300 }, (_, index) => `k${index}`);
     const leases = await Promise.all(keys.map((key) => locker.acquire(key, { autoExtend: true })));
     const holders = async () => (await cluster.nodes[0]?.cli("MGET", ...keys)) as (string | null)[];
-    // A lease is there as soon as a quorum has it, of which this node need not be one.
+    // An acquire returns once a quorum has the lock, which may not include this node yet.
     await waitFor(async () => !(await holders()).includes(null), { what: "the first node has them all" });
     expect(await holders()).toEqual(leases.map(({ holder }) => holder));
     await Promise.all(leases.map((lease) => lease.release()));
@@ -105,7 +105,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     const [mine, theirs] = [await client(nodesOf(cluster)), await client(nodesOf(cluster))];
     const lease = await mine.acquire("a", { autoExtend: true });
     const waiting = theirs.acquire("a", { waitMs: 10_000 });
-    await somebodyWaits(cluster);
+    await untilSubscribed(cluster);
     await lease.release();
     expect((await waiting).isHeld()).toBe(true);
   });
@@ -140,7 +140,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     expect((await received()) - before).toBeLessThan(VOTE_SCRIPT.length);
   });
 
-  test("a server that comes back with an older memory casts no vote, although nobody asked it meanwhile", async () => {
+  test("a server that comes back with older data casts no vote, although it got no request meanwhile", async () => {
     const cluster = await servers(1, { aof: true });
     const [server] = cluster.nodes;
     const [mine, theirs] = await Promise.all([nodesOf(cluster), cluster.urls].map((nodes) => client(nodes)));

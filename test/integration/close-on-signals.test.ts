@@ -1,4 +1,4 @@
-/** A process that is told to stop gives its locks back first, and then ends as the signal says: real processes, real signals, a real server. */
+/** A signalled process releases its locks, then exits with the signal's code. Uses real processes and a real server. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
@@ -17,7 +17,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-/** Runs a program that sends signals to itself; `stop` sends one. Its locks would outlive this test by far. */
+/** Runs a program in which `stop` signals the process itself. Its locks have a ttl far longer than the test. */
 async function run(code: string): Promise<{ readonly code: number; readonly stdout: string }> {
   const before = `
     import { closeOnSignals, createLocker } from "holdfast";

@@ -1,4 +1,4 @@
-/** A cluster that is found through the path of a socket: the servers that it names are reached by host and port. */
+/** A cluster seeded by a Unix socket: the discovered servers are reached by host and port. */
 import { join } from "node:path";
 
 import { Redis as Valkey } from "iovalkey";
@@ -20,7 +20,7 @@ let cluster: RedisCluster;
 let path: string;
 
 beforeAll(async () => {
-  // Each server has a folder of its own, where it runs.
+  // Each server runs in its own working directory.
   cluster = await startRedisCluster({ masters: 2, replicas: 0, args: ["--unixsocket", "s"] });
   path = join(cluster.nodes[0]?.dataFolder ?? "", "s");
 });

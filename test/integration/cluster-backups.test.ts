@@ -12,7 +12,7 @@ import { parseMarker } from "../../src/node/marker-text.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { replicates } from "../harness/sentinel.ts";
 
-/** Long enough that no lock ends because the machine is busy: what is lost is lost by a refusal. */
+/** Long enough that only a refusal, never a busy machine, can end a lock. */
 const TIMES = { ttlMs: 20_000, nodeTimeoutMs: 5_000, connectTimeoutMs: 10_000, waitMs: 120_000 };
 const KEY = "held";
 const MARKER = ownKeysOf(tagOf(slotOf(KEY))).marker;
@@ -44,7 +44,7 @@ async function changesId(node: ServerNode, act: () => Promise<unknown>): Promise
   await waitFor(async () => (await idOf()) !== before, { what: "another replication id", timeoutMs: 30_000 });
 }
 
-/** Holds a lock, and asks for others, while something happens that loses no memory. */
+/** Holds one lock and acquires others during an event that loses no data. */
 async function heldThroughout(cluster: RedisCluster, happens: () => Promise<void>): Promise<void> {
   const [mine, theirs] = [strict(cluster), strict(cluster)];
   await mine.init();
@@ -95,12 +95,12 @@ test("the first replica of a master joins the cluster, and no lock is lost", asy
 test("a master that was a replica in between is in quarantine, also when its backlog was freed since", async () => {
   const cluster = await clusterOf(3, 1);
   const owner = await cluster.ownerOf(slotOf(KEY));
-  if (owner === undefined) throw new Error("nobody serves the key");
+  if (owner === undefined) throw new Error("no master serves the key");
   const before = strict(cluster);
   await before.init();
   await before.ready({ timeoutMs: Infinity });
   await before.using(KEY, () => {});
-  // Nobody with a guard sees the other master: the marker goes on naming this one.
+  // No guarded client sees the other master, so the marker keeps naming this one.
   await before.close();
   const marker = await owner.cli("GET", MARKER);
   const replica = await cluster.replicaOf(owner);
@@ -114,7 +114,7 @@ test("a master that was a replica in between is in quarantine, also when its bac
   expect(parseMarker(await owner.cli("GET", MARKER))?.incarnation).not.toBe(parseMarker(marker)?.incarnation);
 });
 
-/** As clients left them that knew no history in a cluster. */
+/** Rewrites the markers as older clients left them, without a cluster history. */
 const FORGET_HISTORIES = `
 for _, key in ipairs(redis.call('KEYS', 'holdfast:node:*')) do
   local head, tail = string.match(redis.call('GET', key), '^([^|]*|[^|]*|[^|]*|)[^|]*(|.*)$')

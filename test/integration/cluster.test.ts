@@ -1,4 +1,4 @@
-/** A real Redis Cluster whose masters die, sleep and are replaced, and whose slots move, while clients hold and want locks. */
+/** A real Redis Cluster under contention, while masters die, hang and fail over, and slots move. */
 import { Cluster, Redis } from "ioredis";
 import { Redis as Valkey } from "iovalkey";
 import { createClient, createCluster } from "redis";
@@ -50,7 +50,7 @@ async function client(options: Partial<ClusterOptions> = {}): Promise<Locker> {
 
 async function ownerOf(key: string): Promise<ServerNode> {
   const owner = await cluster.ownerOf(slotOf(key));
-  if (owner === undefined) throw new Error(`nobody serves ${key}`);
+  if (owner === undefined) throw new Error(`no master serves ${key}`);
   return owner;
 }
 

@@ -1,4 +1,4 @@
-/** `computeOnce` while the servers of the locks are away. */
+/** `computeOnce` while the lock servers are unreachable. */
 import { expect, test } from "vitest";
 
 import { createLocker, type Locker } from "../../src/index.ts";

@@ -1,4 +1,4 @@
-/** Servers that speak another dialect of Redis give locks in `single` mode, and say where they promise less. */
+/** Other Redis-compatible servers grant locks, and holdfast reports their weaker guarantees. */
 import { describe, expect, test } from "vitest";
 
 import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
@@ -61,7 +61,7 @@ describe.each(["Redis 6.0", "Redis 5.0", ...WEAK] as const)("%s", (dialect) => {
     expect(JSON.parse(out)).toMatchObject({ nodes: [{ answered: true }], locks: [{ readers: [holder] }] });
   });
 
-  test("a lost marker is a lost memory, and the fences go on", async () => {
+  test("a lost marker starts a new incarnation, and fences keep increasing", async () => {
     const { node, locker } = await serverLike(dialect);
     const [mine, theirs] = [locker(), locker()];
     const lease = await mine.acquire("k");
@@ -76,7 +76,7 @@ describe.each(["Redis 6.0", "Redis 5.0", ...WEAK] as const)("%s", (dialect) => {
 });
 
 describe.each(["Redis 6.0", "Redis 5.0"] as const)("%s with a guard", (dialect) => {
-  test("has a quarantine after a lost memory", async () => {
+  test("has a quarantine after a data loss", async () => {
     const { node, locker } = await serverLike(dialect);
     const strict = locker({ restartGuard: "strict", ttlMs: 60_000 });
     await strict.init();
@@ -88,7 +88,7 @@ describe.each(["Redis 6.0", "Redis 5.0"] as const)("%s with a guard", (dialect) 
 });
 
 describe.each(WEAK)("%s", (dialect) => {
-  test("strict is refused with the reason, and nobody waits", async () => {
+  test("strict is refused with the reason, without waiting", async () => {
     const { locker } = await serverLike(dialect);
     const error = await failure(locker({ restartGuard: "strict" }).acquire("k", { waitMs: Infinity }));
     expect(error.message).toMatch(/INFO has no (run_id|master_replid)|refuses INFO in scripts/);

@@ -1,4 +1,4 @@
-/** The same faults and scenarios on servers in containers; `npm run test:docker` runs this alone, and says so where no engine answers. */
+/** Faults and scenarios on servers in containers. `npm run test:docker` runs this file, or reports that no engine is available. */
 import { afterEach, describe, expect, test } from "vitest";
 
 import { RealWorld } from "../../src/lab/chaos/real/real-world.ts";

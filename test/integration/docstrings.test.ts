@@ -1,4 +1,4 @@
-/** Every `@example` of a docstring has the right types, and runs as an editor shows it. */
+/** Every `@example` in a docstring type-checks and runs. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -10,7 +10,7 @@ import { runModules } from "../harness/program.ts";
 
 const src = fileURLToPath(new URL("../../src", import.meta.url));
 
-/** By file and number. */
+/** Keyed by file and index. */
 function examples(): Readonly<Record<string, string>> {
   const files = readdirSync(src, { recursive: true, encoding: "utf8" }).filter((file) =>
     file.endsWith(".ts"),
@@ -25,7 +25,7 @@ function examples(): Readonly<Record<string, string>> {
   );
 }
 
-/** An example of a method has a `locker` and a `lease` already; what it declares itself comes first. */
+/** Examples of methods get a `locker` and a `lease`, unless they declare their own. */
 function moduleOf(example: string): string {
   const lines = example.split("\n");
   const isImport = (line: string) => line.startsWith("import ");

@@ -1,4 +1,4 @@
-/** `holdfast doctor` on fleets that can lock and on fleets that cannot: what it says is what a client meets. */
+/** The verdict of `holdfast doctor` matches what a client gets, on healthy and broken fleets. */
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
@@ -33,7 +33,7 @@ async function examined(urls: readonly string[], ...flags: string[]): Promise<Re
   const { shards } = JSON.parse(out) as { shards: Omit<Report, "code">[] };
   const [report] = shards;
   if (report === undefined) throw new Error(out);
-  // Whatever is not good says what to do.
+  // Every warning and failure has advice.
   for (const { verdict, advice, check } of report.findings)
     if (verdict !== "good") expect(advice, check).toMatch(/\w{3}/);
   return { ...report, code };
@@ -51,7 +51,7 @@ async function fleet(size: number): Promise<Cluster> {
   return cluster;
 }
 
-/** Whether a client with the same options has a lock at once. */
+/** Whether a client with the same options gets a lock on its first attempt. */
 async function clientHasLock(urls: readonly string[]): Promise<boolean> {
   await using locker = createLocker({ mode: "quorum", nodes: urls });
   return (await locker.attempt("proof")).outcome === "acquired";
@@ -76,7 +76,7 @@ test("healthy: a lock was taken through each node, and a waiter told; nothing of
   );
   expect(found(report, "notices", "good")).toHaveLength(3);
   expect(found(report, "votes", "good")[0]?.detail).toBe("3 of 3 nodes vote now, 2 needed");
-  // The fence of its key outlives it by a second or two, and the note that somebody waited by a minute.
+  // The test lock's fence lasts up to 2 s, and the waiting flag a minute.
   for (const node of cluster.nodes) {
     const left = ((await node.cli("KEYS", "*")) as string[]).filter((key) => key !== "holdfast:node");
     for (const key of left) {
@@ -184,7 +184,7 @@ test.for([
   { missing: ["+set"] },
   { missing: ["+mget"] },
   { missing: ["+del"] },
-])("a user without $missing cannot lock, whoever admitted the nodes", async ({ missing }) => {
+])("a user without $missing cannot lock, even on admitted nodes", async ({ missing }) => {
   const cluster = await fleet(3);
   const urls = await withoutRights(cluster, ...missing);
   const report = await examined(urls);
@@ -193,7 +193,7 @@ test.for([
   expect(found(report, "lock", "bad")[0]?.advice).toContain("docs/operations.md");
 });
 
-test("on nodes that nobody admitted, missing rights show too", async () => {
+test("on unadmitted nodes, missing rights show too", async () => {
   const cluster = await startServers(3);
   const report = await examined(await withoutRights(cluster, "+evalsha"));
   expect(report).toMatchObject({ code: 1, canLock: false, voters: 0 });
@@ -201,7 +201,7 @@ test("on nodes that nobody admitted, missing rights show too", async () => {
 });
 
 test.for([{ missing: "+subscribe" }, { missing: "+publish" }])(
-  "a user without $missing: locks, and notices that nobody hears",
+  "a user without $missing: locks work, notices do not",
   async ({ missing }) => {
     const cluster = await fleet(3);
     const report = await examined(await withoutRights(cluster, missing));

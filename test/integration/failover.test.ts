@@ -1,4 +1,4 @@
-/** A master behind a real Sentinel dies before its replica has the lock: what single mode loses without a guard, and what keeps it. */
+/** A master under Sentinel dies before its replica has the lock: single mode loses it without a guard, and keeps it with one. */
 import { describe, expect, test } from "vitest";
 
 import { afterEachTest } from "../harness/clean-up.ts";
@@ -24,7 +24,7 @@ interface Site {
   readonly cluster: Cluster;
   readonly master: ServerNode;
   readonly replica: ServerNode;
-  /** The way of the replication. */
+  /** The replication link. */
   readonly way: Proxy;
   readonly client: (options?: Partial<SingleOptions>) => Promise<Locker>;
   /** The master dies, and the Sentinel promotes the replica. */
@@ -97,7 +97,7 @@ describe("a failover that loses the lock", () => {
     expect(second?.fence).toBeGreaterThan(lease.fence);
   });
 
-  test("strict: the new master is in quarantine, and nobody gets in while the first holder may work", async () => {
+  test("strict: the new master is in quarantine, and grants nothing while the first holder may work", async () => {
     const { way, client, failOver } = await site();
     const [mine, theirs] = [
       await client({ restartGuard: "strict" }),
@@ -162,7 +162,7 @@ describe("waitReplicas: 1", () => {
       const keys = Array.from({ length: 12 }, (_each, index) => `account:${index}`);
       await Promise.all(keys.map((key) => locker.acquire(key, { autoExtend: true })));
       await replica.cli("REPLICAOF", "NO", "ONE");
-      // Every second one, so that the first lock of a request is among them.
+      // Every second key, including the first one of a request.
       const gone = keys.filter((_key, index) => index % 2 === 0);
       await master.cli("DEL", ...gone);
       for (const key of gone) await master.cli(command, key, ...args);

@@ -1,6 +1,6 @@
 /**
- * Faults on real servers, and what a lock must do about each: not grant twice, not hang, say in time what is lost, and leave nothing
- * behind. Rule numbers are those of docs/algorithm.md.
+ * Under each fault of a real server, a lock is never granted twice, never hangs, reports its loss in time and leaves nothing
+ * behind. Rule numbers refer to docs/algorithm.md.
  */
 import { execFile } from "node:child_process";
 import { stat } from "node:fs";
@@ -57,7 +57,7 @@ function client(nodes: QuorumOptions["nodes"], more: Partial<QuorumOptions> = {}
   return locker;
 }
 
-/** A client that has declared the fleet new, so that it may vote at once. */
+/** A client that has run `init`, so the nodes vote at once. */
 async function pioneer(nodes: QuorumOptions["nodes"], more: Partial<QuorumOptions> = {}): Promise<Locker> {
   const locker = client(nodes, more);
   await locker.init();
@@ -81,7 +81,7 @@ function locksOn(cluster: Cluster, key = KEY): Promise<unknown[]> {
   return Promise.all(cluster.nodes.filter(({ state }) => state === "up").map((node) => node.cli("GET", key)));
 }
 
-/** Of every node, sorted, without fences. */
+/** The sorted lock keys of each node, without fences. */
 function locksUnder(cluster: Cluster, pattern: string): Promise<string[][]> {
   return Promise.all(
     cluster.nodes.map(async (node) => {
@@ -119,7 +119,7 @@ describe("nodes that die or hang", () => {
 
   test("many thousand acquires of one turn while a node hangs: its queue is bounded, the others grant them all, nothing is left", async () => {
     const cluster = await servers(3);
-    // Long times: how fast the machine is decides nothing here.
+    // Long timeouts keep the result independent of the machine's speed.
     const locker = await pioneer(cluster.urls, {
       nodeTimeoutMs: 100_000,
       ttlMs: 280_000,
@@ -197,7 +197,7 @@ describe("nodes that die or hang", () => {
     expect(error.message).toContain("ECONNREFUSED");
   });
 
-  test("a killed quorum comes back empty: nobody acquires until the quarantine is over (G3)", async () => {
+  test("a killed quorum comes back empty: no lock is granted until the quarantine ends (G3)", async () => {
     const cluster = await servers(3);
     const locker = await pioneer(cluster.urls);
     const lease = await locker.acquire(KEY);
@@ -217,7 +217,7 @@ describe("nodes that lose their memory", () => {
       const cluster = await servers(3);
       const [mine, theirs] = [await pioneer(cluster.urls), await settler(cluster.urls)];
       const lease = await mine.acquire(KEY, { autoExtend: true });
-      // Two hold it. A third that forgot, and one of the two taken away, would make a second quorum.
+      // Two nodes hold the lock. If one of them and the third forget it, they could form a second quorum.
       await cluster.nodes[0]?.kill();
       const victim = nth(cluster, 1);
       if (fault === "restartEmpty") await victim.restartEmpty();
@@ -238,7 +238,7 @@ describe("nodes that lose their memory", () => {
 
   test("a lock outlives one node after another, by being put back on them (K4)", async () => {
     const cluster = await servers(3);
-    // A busy machine must not end it.
+    // Long enough to survive a busy machine.
     const ttlMs = 4 * TTL_MS;
     const locker = await pioneer(cluster.urls, { ttlMs });
     const lease = await locker.acquire(KEY, { autoExtend: true });
@@ -324,7 +324,7 @@ describe("servers that cannot or must not vote", () => {
     const cluster = await servers(2);
     const [proxy] = await proxies(cluster);
     const locker = client([...cluster.urls, proxy?.url ?? ""]);
-    // Two servers are a quorum, and a busy machine may meet the third address later.
+    // Two servers are a quorum, and a busy machine may connect to the third one later.
     const attempt = () => locker.using(KEY, () => {}).catch((error: unknown) => error);
     await waitFor(async () => (await attempt()) instanceof ConfigError, { what: "the third address is met" });
     expect((await failure(locker.acquire(KEY))).message).toContain("the same server");
@@ -370,7 +370,7 @@ describe("clients handed in", () => {
       const locker = await pioneer(clients);
       const lease = await locker.acquire(KEY);
       expect(await clients[0]?.get(KEY)).toBe(lease.holder);
-      // Redis's own way to take the lock is excluded, and excludes.
+      // A plain SET NX lock and ours exclude each other.
       expect(await clients[1]?.set(KEY, "redlock", "PX", 1_000, "NX")).toBeNull();
       await lease.release();
       for (const each of clients) await each.set(KEY, "redlock", "PX", 1_000, "NX");
@@ -390,7 +390,7 @@ describe("clients handed in", () => {
 });
 
 describe("networks that lose, delay and cut", () => {
-  test("replies dropped: a grant nobody heard of does not count, and is undone", async () => {
+  test("replies dropped: an unconfirmed grant does not count, and is undone", async () => {
     const cluster = await servers(3);
     const net = await proxies(cluster);
     const locker = await pioneer(net.map(({ url }) => url));
@@ -423,12 +423,12 @@ describe("networks that lose, delay and cut", () => {
   test("cut between execution and reply: not counted, not resent, undone when the nodes are back", async () => {
     const cluster = await servers(3);
     const net = await proxies(cluster);
-    // A ttl that cannot be what takes the orphans away.
+    // The ttl is too long for expiry to remove the orphans.
     const locker = await pioneer(
       net.map(({ url }) => url),
       { ttlMs: 20_000 },
     );
-    // The script is known to the servers from here on: the reply that is cut off is that of its execution.
+    // Loads the script, so that the dropped reply is that of a real execution.
     await (await locker.acquire("warm-up")).release();
     for (const proxy of net.slice(0, 2)) proxy.cutBeforeReply(KEY);
     expect(await failure(locker.tryAcquire(KEY))).toBeInstanceOf(QuorumUnreachableError);
@@ -528,11 +528,11 @@ describe.skipIf(clockShimUnavailable())("nodes with wrong clocks", () => {
 });
 
 describe("processes", () => {
-  test("a process can exit after close, with work under a lock and a lease that nobody gives back", async () => {
+  test("a process can exit after close, with work under a lock and a lease that is never released", async () => {
     const cluster = await servers(3);
     await pioneer(cluster.urls);
     const library = fileURLToPath(new URL("../../build/src/index.js", import.meta.url));
-    // Far beyond the time this program has: neither a timer nor a connection may wait for the end of the validity.
+    // Far longer than the program's timeout: no timer or connection may keep it alive until the lease expires.
     const program = `
       import { createLocker } from ${JSON.stringify(library)};
       const locker = createLocker({ mode: "quorum", nodes: ${JSON.stringify(cluster.urls)}, ttlMs: ${TTL_MS}, maxTtlMs: 600_000 });
@@ -576,11 +576,11 @@ describe("processes", () => {
   });
 });
 
-/** From a callback of the file system, after which an event loop comes to its timers before it comes to its sockets. */
+/** Blocks in a file system callback, after which the event loop runs timers before it reads sockets. */
 async function askAndBlock<T>(ask: () => Promise<T>, ms: number): Promise<T> {
   await new Promise((resolve) => stat(".", resolve));
   const asked = ask();
-  await new Promise((resolve) => process.nextTick(resolve)); // It is sent.
+  await new Promise((resolve) => process.nextTick(resolve)); // The request has been sent.
   block(ms);
   return asked;
 }
@@ -614,8 +614,7 @@ describe("clients that stand still", () => {
     const lease = await askAndBlock(() => locker.acquire(KEY, { waitMs: 0 }), TTL_MS / 5);
     expect(lease.isHeld()).toBe(true);
     expect((await askAndBlock(() => lease.release(), TTL_MS / 5)).outcome).toBe("released");
-    await sleep(1_100); // Until nothing is watched for an answer any more.
-    // Too late for the first try.
+    await sleep(1_100); // No reply timer is pending by now. The block makes the first attempt late.
     expect((await askAndBlock(() => locker.tryAcquire(KEY), 1_300))?.isHeld()).toBe(true);
     expect(lost).toEqual([]);
   });

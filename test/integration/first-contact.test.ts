@@ -1,4 +1,4 @@
-/** A call that waits for no holder waits for the first connection all the same: over a slow link, or on a busy machine, it would never get a lock. */
+/** A call with `waitMs: 0` still waits for the first connection, or it could never succeed over a slow link. */
 import { expect, test } from "vitest";
 
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
@@ -12,10 +12,10 @@ const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
 const NODE_TIMEOUT_MS = 1_000;
-/** No dial is given up, however slow this machine is. */
+/** Long enough that connecting never times out on a slow machine. */
 const CONNECT_TIMEOUT_MS = 30_000;
 
-/** A server whose answers are held back for twice the node timeout after the first client has come. */
+/** Delays the server's first replies by twice the node timeout. */
 async function slowAtFirst(port: number) {
   const proxy = await startProxy(port);
   cleanUp(() => proxy.close());
@@ -47,7 +47,7 @@ test("one server: acquire with waitMs 0", async () => {
   await acquiresAtOnce({ mode: "single", nodes: [proxy.url] }, isOver);
 });
 
-/** Timers come first when such a process gets to its events, whatever the server has said. */
+/** After a stall, timers fire before pending replies are read. */
 test("a process that is too busy to read what its server says", async () => {
   const { url } = await oneServer();
   const locker = createLocker({ mode: "single", nodes: [url], nodeTimeoutMs: 100, connectTimeoutMs: 100 });

@@ -1,4 +1,4 @@
-/** Applications of Fastify and Nest beside servers that are new, dead or wrong, and what clients are told of them. */
+/** Fastify and Nest applications with new, dead or misconfigured servers, and the responses that their visitors get. */
 import "reflect-metadata";
 
 import { Module } from "@nestjs/common";
@@ -25,7 +25,7 @@ async function application(
   return [app, log];
 }
 
-/** An application itself has a method `then`. */
+/** A Fastify instance is itself a thenable. */
 async function startOf(app: FastifyInstance): Promise<void> {
   await app.ready();
 }

@@ -1,4 +1,4 @@
-/** The package as npm makes it of a clone, which has no build: it works. */
+/** npm makes a working package from a clone that has no build. */
 import { execFile } from "node:child_process";
 import {
   cpSync,
@@ -35,7 +35,7 @@ const IN_GIT = [
   "test/package.json",
 ];
 
-/** Of the work tree: what is not committed yet counts, too. */
+/** Copies the work tree, including uncommitted changes. */
 function clone(name: string, modules: string | undefined): string {
   const place = join(folder, name);
   for (const each of IN_GIT) cpSync(join(root, each), join(place, each), { recursive: true });
@@ -43,7 +43,7 @@ function clone(name: string, modules: string | undefined): string {
   return place;
 }
 
-/** As npm runs it, by the name of the command that somebody typed. */
+/** Runs `prepare` as npm does for the given npm command. */
 function prepare(
   cwd: string,
   command: string,

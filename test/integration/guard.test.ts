@@ -1,6 +1,6 @@
 /**
- * The restart guard on real servers: whose guard counts, which memory it is, and whose vote (rules N2, N3 and G1 to G8). A lease that was granted
- * before the trouble must never be joined by a second one; and what lost nothing must cost nothing.
+ * The restart guard on real servers (N2, N3, G1 to G8). A lease granted before a data loss never gets a second holder, and an
+ * event that loses no data costs no lock.
  */
 import { describe, expect, test } from "vitest";
 
@@ -24,7 +24,7 @@ import { failure } from "../harness/failure.ts";
 import { markerOf } from "../harness/marker.ts";
 import { replicates } from "../harness/sentinel.ts";
 
-/** Long enough for everything here to happen within one. */
+/** Each test finishes within one ttl. */
 const TTL_MS = 20_000;
 const KEY = "account";
 const MARKER = "holdfast:node";
@@ -103,23 +103,23 @@ describe("N2: whose guard counts", () => {
       await first.kill();
       await first.restart();
       await waitFor(() => first.cli("EXISTS", MARKER).then((found) => found === 1), {
-        what: "somebody admits it",
+        what: "a client admits it",
       });
       await reaches(contender, "quarantined");
       await isShutOut(contender, lease);
-      // The one with the weaker guard has its own way, as it was asked for.
+      // The client with the weaker guard behaves as configured.
       await reaches(weak, restartGuard === "trust" ? "admitted" : "quarantined");
       expect((await weak.attempt("other")).outcome).toBe(restartGuard === "trust" ? "acquired" : "unknown");
     },
   );
 
-  test("a fleet that lost everything is no new one to strict clients, whoever takes it for one", async () => {
+  test("a fleet that lost everything is not new to strict clients, even if others treat it as new", async () => {
     const cluster = await servers(3);
     const names = await Promise.all(cluster.nodes.map(proxyTo));
     const mine = quorum(names.map(({ url }) => url));
     await mine.init();
     const lease = await mine.acquire(KEY);
-    // It would admit the empty nodes, and the others would not take them for new ones.
+    // Otherwise it would admit the empty nodes, and the other clients would not see them as new.
     for (const name of names) name.blackhole(true);
     for (const node of cluster.nodes) await node.cli("FLUSHALL");
     const facade = quorum(cluster.urls, { restartGuard: "first-use" });
@@ -129,7 +129,7 @@ describe("N2: whose guard counts", () => {
     await isShutOut(contender, lease);
   });
 
-  test("whoever only looks admits nobody", async () => {
+  test("a read-only client admits no node", async () => {
     const cluster = await servers(1);
     const watcher = single(nth(cluster, 0).url, { readOnly: true });
     const seen = await watcher.inspect(KEY);
@@ -165,9 +165,9 @@ describe("N2: whose guard counts", () => {
 });
 
 describe("N3: which ttls there may have been", () => {
-  test("after everything was forgotten, a client with a longer ttl than whoever came first is not refused", async () => {
+  test("after everything was forgotten, a client with a longer ttl than the first client is not refused", async () => {
     const cluster = await servers(1);
-    // The first ttl counts for as long as it lasts (N3), which a busy machine must not outlast.
+    // The marker records the first ttl only until it expires (N3), so it must outlast a busy machine.
     const [short, long] = [
       single(nth(cluster, 0).url, { restartGuard: "trust", ttlMs: 10_000 }),
       single(nth(cluster, 0).url, { restartGuard: "trust", ttlMs: 60_000 }),
@@ -175,7 +175,7 @@ describe("N3: which ttls there may have been", () => {
     await Promise.all([short.ready(), long.ready()]);
     await nth(cluster, 0).cli("FLUSHALL");
     await short.using("short", () => {});
-    // A check-up of either client may turn the note into the earlier one at any time.
+    // Either client's check-up may rotate the recorded ttl into `earlierTtlMs` at any time.
     const noted = async () => {
       const { ttlMs, earlierTtlMs } = await markerOf(nth(cluster, 0));
       return Math.max(ttlMs, earlierTtlMs);
@@ -224,7 +224,7 @@ describe("G1: what lost nothing", () => {
     await other.using("free", () => {});
     await lease.extend();
     await lease.extend();
-    let answer = "unknown"; // For as long as a busy machine answers too late.
+    let answer = "unknown"; // Retries, since replies may be late on a busy machine.
     await waitFor(async () => (answer = await lease.verify()) !== "unknown", { what: "the nodes answer" });
     expect(answer).toBe("held");
     expect(lease.isHeld()).toBe(true);
@@ -352,14 +352,14 @@ describe("G6: there and back behind one name", () => {
     name.leadTo(b.port);
     await reaches(mine, "quarantined");
     await reaches(theirs, "quarantined");
-    // As if the quarantine were over; what matters is what the other server knows nothing of.
+    // Skips the quarantine. The test is about the lock that the other server never saw.
     await mine.init();
     const lease = await mine.acquire(KEY);
     await theirs.ready();
     name.leadTo(a.port);
     await reaches(theirs, "quarantined");
     await isShutOut(theirs, lease);
-    // Who comes now finds a memory that began after that.
+    // A new client sees an incarnation that began after that.
     const late = single(name.url);
     await reaches(late, "quarantined");
   });
@@ -380,7 +380,7 @@ describe("G6: there and back behind one name", () => {
     const fresh = single(name.url, more);
     await reaches(fresh, "quarantined");
     await fresh.ready();
-    // Looked after, it stays what it is for others who come.
+    // Check-ups keep the incarnation valid for later clients.
     const next = single(name.url, more);
     await waitFor(() => ["admitted", "quarantined"].includes(stateOf(next) ?? ""), { what: "it is met" });
     expect(stateOf(next)).toBe("admitted");
@@ -414,7 +414,7 @@ describe.skipIf(clockShimUnavailable())("clocks that are set right", () => {
     await reaches(theirs, "quarantined");
     node.clock?.step(HOUR_MS);
     await isShutOut(theirs, lease);
-    // Nor for who comes after that: those who know have told the node.
+    // Later clients see the same, since the running ones have recorded it on the node.
     await waitFor(async () => Date.now() * 1_000 - (await markerOf(node)).sinceUs < 60_000_000, {
       what: "the node knows better",
     });
@@ -442,7 +442,7 @@ describe.skipIf(clockShimUnavailable())("clocks that are set right", () => {
     // The client learns of the step from the first answer.
     while (ahead < (Date.now() + HOUR_MS / 2) * 1_000) ahead = await mine.using(KEY, ({ fence }) => fence);
     node.clock?.step(-HOUR_MS);
-    // Valkey 9 reads the clock now and then, and counts on from there.
+    // Valkey 9 caches the wall clock, so a step shows with a delay.
     await waitFor(async () => Number(((await node.cli("TIME")) as string[])[0]) < Date.now() / 1_000 + 60, {
       what: "the server sees the right time",
     });

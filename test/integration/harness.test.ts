@@ -1,7 +1,4 @@
-/**
- * The harness does what it says: a fault test proves nothing if its fault did not happen. Everything here runs on real servers, and
- * none of it knows the library.
- */
+/** Tests the harness on real servers, without the library: a fault test proves nothing if its fault did not happen. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -41,7 +38,6 @@ async function cleanUp(): Promise<void> {
 }
 afterEach(cleanUp);
 
-/** The first of a list that is never empty here. */
 function first<T>(list: readonly T[]): T {
   const [one] = list;
   if (one === undefined) throw new Error("expected at least one");
@@ -150,7 +146,7 @@ test("an append-only file survives a kill, but not all of it a power loss", asyn
   await using cluster = await startCluster(1, { aof: true });
   const node = first(cluster.nodes);
   for (let i = 0; i < 20; i++) await node.cli("SET", `key:${i}`, "x".repeat(30));
-  // While a sync is under way, Redis keeps the next writes in its own memory, for up to two seconds, and answers all the same.
+  // During an fsync, Redis acknowledges writes but buffers them for up to 2 s.
   const isWritten = async () => /aof_buffer_length:0\r/.test(String(await node.cli("INFO", "persistence")));
   await waitFor(isWritten, { what: "all that was answered is in the file" });
   await node.restart();

@@ -1,4 +1,4 @@
-/** What is known of a key that was not acquired: the same by every call that asks for it, on the same votes. */
+/** Given the same votes, every call reports the same outcome for a key that it did not acquire. */
 import { expect, test } from "vitest";
 
 import { createLocker, type Locker } from "../../src/index.ts";
@@ -14,7 +14,7 @@ async function words(locker: Locker): Promise<readonly string[]> {
   return said;
 }
 
-/** Three nodes that somebody holds the key on. */
+/** Three nodes on which another client holds the key. */
 async function heldFleet() {
   const cluster = await servers(3);
   const [, second, third] = cluster.nodes;

@@ -1,4 +1,4 @@
-/** Input meant to hurt: keys, owners, foreign values where ours should be, forged and flooded notices. Typed errors, or nothing at all. */
+/** Hostile keys, owners, foreign values and forged or flooding notices cause a typed error or have no effect. */
 import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
@@ -7,7 +7,7 @@ import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { failure } from "../harness/failure.ts";
-import { somebodyWaits, waiterChannels } from "../harness/waiters.ts";
+import { untilSubscribed, waiterChannels } from "../harness/waiters.ts";
 
 const TTL_MS = 1_500;
 let cluster: Cluster;
@@ -128,7 +128,7 @@ describe("foreign values where ours should be", () => {
     ["a list", ["RPUSH", "x"]],
     ["a hash", ["HSET", "f", "v"]],
     ["text that is no holder", ["SET", "\u0000\n"]],
-  ])("%s under the lock's key: nobody acquires, and it stays", async (_, [command = "", ...args]) => {
+  ])("%s under the lock's key: no lock is granted, and it stays", async (_, [command = "", ...args]) => {
     const locker = await client();
     const key = `foreign:${command}`;
     await onAll(command, key, ...args);
@@ -188,7 +188,7 @@ test("forged and flooded notices cost attempts, and grant nothing", async () => 
   const waiting = theirs.acquire("noisy", { waitMs: 20_000 });
   const [node] = cluster.nodes;
   if (node === undefined) throw new Error("there is no node");
-  await somebodyWaits(cluster);
+  await untilSubscribed(cluster);
   const [channel = ""] = await waiterChannels(node);
   const forger = new Redis(cluster.urls[0] ?? "");
   let isGranted = false;

@@ -1,4 +1,4 @@
-/** Commands that are given one node of several, which itself knows better. */
+/** Commands that are given only part of a fleet, whose markers record the full size. */
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";

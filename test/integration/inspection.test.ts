@@ -1,4 +1,4 @@
-/** Who has a key, as the nodes tell: held, free or unknown, and whose fence is which. By the API and by the command line alike. */
+/** The API and the command line report the same state, holder and fences of a key. */
 import { describe, expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
@@ -25,7 +25,7 @@ async function fleet(size = 3): Promise<{ readonly cluster: Cluster; readonly ho
   return { cluster, holder };
 }
 
-/** What somebody else sees, by the API and in JSON. */
+/** Another client's view, through the API and through --json. */
 async function seen(urls: readonly string[]): Promise<Inspection & { readonly code: number | null }> {
   await using watcher = createLocker({ mode: "quorum", nodes: urls, readOnly: true });
   const { nodes, remainingMs, ...inspection } = await watcher.inspect(KEY);
@@ -48,7 +48,7 @@ describe("the holder's fence", () => {
       ttlMs: 30_000,
     });
     await contender.ready();
-    // No answer arrives in time, so its attempts are undone everywhere, with a tombstone each.
+    // No reply arrives in time, so each attempt is released everywhere and leaves a tombstone.
     const allRaised = async (): Promise<boolean> => {
       for (const proxy of proxies) proxy.hold("down");
       await expect(contender.acquire(KEY, { waitMs: 0 })).rejects.toMatchObject({
@@ -72,7 +72,7 @@ describe("the holder's fence", () => {
     const lease = await holder.acquire(KEY);
     await third?.cli("DEL", KEY);
     const isWhole = async (): Promise<boolean> => {
-      // A busy machine may be late for one.
+      // An extension may time out on a busy machine.
       await lease.extend().catch(() => {});
       return (await holder.inspect(KEY)).nodes.every((node) => node.holder === lease.holder);
     };
@@ -90,7 +90,7 @@ describe("the holder's fence", () => {
     expect(await seen(cluster.urls)).toMatchObject({ fence: next.fence });
   });
 
-  test("of another library nobody knows: none is shown", async () => {
+  test("unknown for another library's lock: none is shown", async () => {
     const { cluster } = await fleet();
     for (const value of ["1b5a97", "web#a7864fb6-b535-4d10-86fa-a6239376530f", "x#99999999999999999.a"]) {
       for (const node of cluster.nodes) {
@@ -103,7 +103,7 @@ describe("the holder's fence", () => {
     }
   });
 
-  test("nobody has it: there is none, and the largest one is remembered", async () => {
+  test("a free key: there is none, and the largest one is remembered", async () => {
     const { cluster, holder } = await fleet();
     const lease = await holder.acquire(KEY);
     await lease.release();

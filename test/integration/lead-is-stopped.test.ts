@@ -1,4 +1,4 @@
-/** `holdfast lead` that is told to stop: it stops, at whatever moment it is told. */
+/** `holdfast lead` exits on a stop signal, whenever the signal arrives. */
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";

@@ -1,6 +1,6 @@
 /**
- * Locks end by their own record on real servers (rule N10): a node's clock that leaps ahead and is set right ends no lock, and clients of other
- * Redlock libraries are excluded and exclude, as the option `redlockClients` says.
+ * N10 on real servers: a clock that jumps ahead and back ends no lock. Other Redlock clients and ours exclude each other as
+ * `redlockClients` specifies.
  */
 import { describe, expect, test } from "vitest";
 
@@ -16,7 +16,7 @@ const MINUTE_MS = 60_000;
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
-/** A client that takes the servers for new ones. */
+/** A client that treats the servers as new. */
 function client(cluster: Cluster, more: Partial<QuorumOptions> = {}): Locker {
   const nodes = cluster.urls;
   const made = createLocker({ mode: "quorum", nodes, restartGuard: "first-use", ttlMs: 50_000, ...more });
@@ -24,7 +24,7 @@ function client(cluster: Cluster, more: Partial<QuorumOptions> = {}): Locker {
   return made;
 }
 
-/** A lease whose lock is on every node: where a busy machine is late, a quorum may be without one of them. */
+/** Waits until every node has the lock: an acquire only guarantees a quorum. */
 async function heldEverywhere(locker: Locker): Promise<Lease> {
   for (;;) {
     const lease = await locker.acquire(KEY);
@@ -34,7 +34,7 @@ async function heldEverywhere(locker: Locker): Promise<Lease> {
   }
 }
 
-/** Makes Redis delete what has expired by its clock now, as its own cycle does after a while. */
+/** Triggers Redis's lazy expiry, instead of waiting for its background cycle. */
 async function touch(cluster: Cluster): Promise<void> {
   for (const node of cluster.nodes) await node.cli("GET", KEY).catch(() => {});
 }
@@ -49,7 +49,7 @@ describe.skipIf(clockShimUnavailable())("a clock that leaps a minute ahead and i
     await theirs.ready();
     const spare = cluster.nodes.slice(Math.floor(nodes / 2) + 1);
     const lease = await heldEverywhere(mine);
-    // The other nodes have forgotten the lock: the leaping clocks are all that a contender needs.
+    // The other nodes lose the lock, so only those with the clock jump can still deny a contender.
     for (const node of spare) await node.cli("DEL", KEY);
     for (const direction of [1, -1, 1, -1]) {
       for (const index of wrong) cluster.nodes[index]?.clock?.step(direction * MINUTE_MS);
@@ -90,7 +90,7 @@ describe("clients of other Redlock libraries on the same keys", () => {
     expect(await takenBySetNx(cluster)).toEqual([null, null, null]);
     await waitFor(async () => (await mine.inspect(KEY)).state === "free", { what: "the lock ends" });
     expect(lease.isHeld()).toBe(false);
-    await sleep(50); // The inspection reads the end of the record; Redis deletes keys after that.
+    await sleep(50); // `inspect` reads the expiry in the record. Redis deletes the key later.
     expect(await takenBySetNx(cluster)).toEqual([afterwards, afterwards, afterwards]);
   });
 

@@ -1,6 +1,4 @@
-/**
- * How locks end (rule N10) where something else happened to the key or to its record. Time passes by the servers' clocks, which are stepped.
- */
+/** N10: how a lock expires after its key or record was changed from outside. The tests step the servers' clocks. */
 import { describe, expect, test } from "vitest";
 
 import { forceRelease } from "../../src/cli/force-release.ts";
@@ -94,7 +92,7 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
   ])("a request that fails for %s leaves a lock that has ended free", async (_, name, keys) => {
     const cluster = await servers(1, { clockShim: true });
     const locker = await client(cluster);
-    // Nobody releases it: its holder has died.
+    // Never released, as if its holder had died.
     await locker.acquire(KEY, { autoExtend: false });
     pass(cluster, 2 * TTL_MS);
     await onAll(cluster, "HSET", name, "field", "value");

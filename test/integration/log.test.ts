@@ -53,7 +53,7 @@ test("a line for what is worth one: a loss, nodes, failures; none for what goes 
   expect(lines.every((line) => !line.includes("\n"))).toBe(true);
 });
 
-/** It runs itself once more, to see what that writes to stderr. */
+/** The program spawns itself to capture its stderr. */
 const PROGRAM = `
 import { spawnSync } from "node:child_process";
 import { createLocker } from "holdfast";

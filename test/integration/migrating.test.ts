@@ -1,4 +1,4 @@
-/** What docs/migrating.md says of libraries whose calls have other names here: on the same servers each keeps the other out, and lets it in. */
+/** Checks docs/migrating.md: holdfast and each other library exclude each other, and take turns, on the same servers. */
 import { Redis } from "ioredis5";
 import { Mutex, RedlockMutex } from "redis-semaphore";
 import { createLock, createRedlock, IoredisAdapter } from "redlock-universal";
@@ -13,10 +13,10 @@ import { failure } from "../harness/failure.ts";
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
-/** A lock of another library in the hand. */
+/** A lock of another library. */
 interface Theirs {
   take(): Promise<unknown>;
-  /** True where it was taken. */
+  /** Resolves to true if the lock was acquired. */
   try(): Promise<boolean>;
   give(): Promise<unknown>;
 }
@@ -76,7 +76,7 @@ describe.each([
     await lease.release();
     await theirs.take();
     expect(await failure(locker.acquire("k", { waitMs: 0 }))).toMatchObject({ code: "ACQUIRE_TIMEOUT" });
-    // Nobody tells of its release: the nodes are asked again and again.
+    // The other library sends no release notice, so the waiter must poll.
     const waiting = locker.acquire("k", { waitMs: 8_000 });
     await theirs.give();
     await (await waiting).release();

@@ -1,4 +1,4 @@
-/** What locks are called on a server, whatever stands before their keys: never as something of the library's own. */
+/** No combination of prefix and key can collide with the library's own keys. */
 import { Redis } from "ioredis";
 import { createClient } from "redis";
 import { expect, test } from "vitest";

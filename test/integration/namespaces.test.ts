@@ -1,4 +1,4 @@
-/** Servers on hosts of their own: reached by address, losing packets on demand, and gone without a trace. */
+/** Servers in network namespaces: reachable by address, with packet loss on demand, and fully removed afterwards. */
 import { spawnSync } from "node:child_process";
 
 import { describe, expect, test } from "vitest";
@@ -33,7 +33,7 @@ describe.skipIf(why !== undefined)(
   },
 );
 
-/** Of this machine, by the prefix of ours; another run may have some too. */
+/** The namespaces with our prefix, including those of concurrent runs. */
 function spaces(): string[] {
   const { stdout } = spawnSync("ip", ["netns", "list"], { encoding: "utf8" });
   return stdout.split("\n").flatMap((line) => /^(hf\d+n\d+)/.exec(line)?.[1] ?? []);

@@ -1,4 +1,4 @@
-/** The first minute of a newcomer who has started no Redis yet: a question comes at once, and the error speaks of a server and not of votes. */
+/** Without a running Redis, a new user gets a hint at once, and an error about the server rather than about votes. */
 import { expect, test } from "vitest";
 
 import { freePort } from "../../src/lab/chaos/machine/ports.ts";
@@ -12,7 +12,7 @@ interface Seen {
 
 test("a warning asks whether Redis runs there while the call still waits", async () => {
   const address = `127.0.0.1:${await freePort()}`;
-  // In a process of its own: it warns once.
+  // The warning appears once per process, so this needs a new one.
   const program = `
     import { once } from "node:events";
     import { createLocker } from "holdfast";

@@ -50,7 +50,7 @@ test.each(CLIENTS)("%s: a session that is ended in any state leaves no connectio
     () => waitFor(isReached, { what: "it is connected" }),
   ];
   for (const reached of states) {
-    // Where the login has no answer, the client stays between its connection and its first command.
+    // Without a reply to its handshake, the client stays connected but not ready.
     proxy.hold("down");
     const life = new AbortController();
     const terms = { ended: () => {}, signal: life.signal, connectTimeoutMs: 30_000 };

@@ -49,7 +49,7 @@ async function everything(observer: Observer): Promise<void> {
   await failure(locker.acquire("a", { waitMs: 50 }));
   await theirs.release();
   const lost = await locker.acquire("a", { autoExtend: true });
-  // An extension between two deletions gives the lock back to the node that misses it (K4).
+  // An extension between two deletions restores the lock on the node that lacks it (K4).
   const isGone = async (): Promise<boolean> => {
     for (const node of cluster.nodes) await node.cli("DEL", "a");
     return lost.signal.aborted;

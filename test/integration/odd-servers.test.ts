@@ -1,4 +1,4 @@
-/** Servers that are too old, forbid commands or refuse INFO in scripts. Those that tell another INFO are in dialects.test.ts. */
+/** Servers that are too old, forbid commands or refuse INFO in scripts. dialects.test.ts covers those with a different INFO. */
 import { Redis } from "ioredis";
 import { expect, test } from "vitest";
 
@@ -65,7 +65,7 @@ test.each<["single" | "cluster", () => Promise<{ urls: string[]; stop(): Promise
   expect([code, out]).toEqual([0, expect.not.stringContaining("FAIL")]);
 });
 
-/** Scripts run with the rights of their user, who may not run INFO; the client itself asks for INFO as somebody else. */
+/** Scripts run as a user without INFO, while the client's own INFO runs as another user. */
 async function withoutInfoInScripts(node: ServerNode): Promise<ClientAdapter> {
   await node.cli("ACL", "SETUSER", "scripts", "on", ">secret", "~*", "&*", "+@all", "-info");
   const open = (username: string, password: string | undefined): Redis => {

@@ -187,7 +187,7 @@ let last = 0;
 
 const others = new Map<string, Worker>();
 
-/** One process does the work, and the fault hits it; another one does the same work meanwhile or afterwards, and a day later. */
+/** One process does the work under the fault. Another repeats it during or after the fault, and again a day later. */
 async function runWithFault(
   program: Program,
   [kind, call]: readonly [Fault["kind"], number],
@@ -300,7 +300,7 @@ describe("an e-mail", () => {
 
   test.concurrent.for(casesOf(MAIL))("%s call %i: at most one", async (fault, { expect }) => {
     const { id } = await runWithFault(MAIL, fault);
-    // A mail whose sender stopped between two records may have left or not; the others are sent.
+    // If a sender stopped between its two records, the mail may or may not have been sent. All others are sent.
     const outcomes = [
       [0, "sending"],
       [1, "sending"],

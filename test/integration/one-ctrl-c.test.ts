@@ -1,4 +1,4 @@
-/** One Ctrl-C that arrives twice, as under npm: the commands of `holdfast` end as with one. */
+/** npm delivers one Ctrl-C twice. The commands must treat it as one. */
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
@@ -31,11 +31,11 @@ test("bench gives its locks back, run tells its command once, hold and watch end
   });
   for (const { child } of [bench, watch, hold, run]) {
     child.kill("SIGINT");
-    // Not merged with the first: the process has been told of that one.
+    // Lets the first signal be delivered, so that the kernel does not merge the two.
     await new Promise((resolve) => setTimeout(resolve, 10));
     child.kill("SIGINT");
   }
-  // The second may come while Node.js ends, when no program hears signals any more.
+  // The second signal may arrive while Node exits, after the handlers are gone.
   for (const ended of [bench, watch]) expect([130, null]).toContain((await ended.end()).code);
   expect([0, null]).toContain((await hold.end()).code);
   await waitFor(() => run.out.includes("told"), { what: "the command was told" });

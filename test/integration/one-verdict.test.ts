@@ -1,7 +1,4 @@
-/**
- * Whether a lock can be acquired now: `doctor`, the page of `serve` and its metric say what a real `acquire` meets, on servers that are broken in many
- * ways, and in the words of the server.
- */
+/** On broken servers, `doctor`, the page of `serve` and its metric agree with a real `acquire`, and quote the server's error. */
 import { mkdir } from "node:fs/promises";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
@@ -23,16 +20,16 @@ interface Trouble {
   readonly size?: number;
   readonly servers?: ClusterOptions;
   readonly env?: Readonly<Record<string, string>>;
-  /** Whether the servers are new: no client has declared them so, or had a lock on them. */
+  /** No client has run `init` or taken a lock on the servers. */
   readonly isNew?: boolean;
-  /** The addresses that are named; default all. */
+  /** The node list of the tools and the client; default all. */
   readonly names?: (cluster: Cluster) => readonly string[];
-  /** Those that were declared new, by a client that names no others; default all. */
+  /** The node list of the client that ran `init`; default all. */
   readonly declares?: (cluster: Cluster) => readonly string[];
   readonly breaks?: (cluster: Cluster) => Promise<unknown>;
   /** Whether a lock can be acquired nevertheless. */
   readonly works?: true;
-  /** What the server says, or what else explains it: in the page's verdict and in a finding of `doctor`. */
+  /** The explanation expected on the page, in the findings of `doctor` and in the error. */
   readonly words?: RegExp;
 }
 
@@ -43,7 +40,7 @@ const all =
 
 const set = (name: string, value: string | number) => all((node) => node.cli("CONFIG", "SET", name, value));
 
-/** A directory in its place is what a snapshot cannot be renamed to. */
+/** Redis cannot rename its snapshot onto a directory. */
 async function failSnapshot(node: ServerNode): Promise<void> {
   const [, dir] = (await node.cli("CONFIG", "GET", "dir")) as [string, string];
   const [, name] = (await node.cli("CONFIG", "GET", "dbfilename")) as [string, string];

@@ -1,4 +1,4 @@
-/** Output that nobody reads any more, and the help of the repository's own commands: real processes. */
+/** Closed output pipes, and the help of the repository's own commands, with real processes. */
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
 
@@ -25,12 +25,12 @@ test("a command that only shows ends with its reader, and says nothing of it", a
   cli.child.stdout?.destroy();
   let isOver = false;
   const ended = cli.end().finally(() => (isOver = true));
-  // Each change is a line that nobody reads.
+  // Each change writes a line to the closed pipe.
   while (!isOver) await locker.using("k", () => new Promise((resolve) => setTimeout(resolve, 50)));
   expect((await ended).err).toBe("");
 });
 
-test("a command that holds a lock goes on where nobody reads its remarks", async () => {
+test("a command that holds a lock goes on if its stderr is closed", async () => {
   const { locker, env } = await oneNode();
   const cli = startCli(
     cleanUp,

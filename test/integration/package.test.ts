@@ -1,4 +1,4 @@
-/** The package as it is published, in the projects of those who install it: ESM and CommonJS, two majors of TypeScript, with and without Node's types. */
+/** The published package in user projects: ESM and CommonJS, two TypeScript majors, with and without Node's types. */
 import { execFile } from "node:child_process";
 import {
   existsSync,
@@ -32,7 +32,7 @@ interface Packed {
 }
 let packed: Packed;
 
-/** What its users have beside it. */
+/** Packages that users install alongside. */
 const NEIGHBOURS = [
   "ioredis",
   "cluster-key-slot",
@@ -252,13 +252,13 @@ describe("types", () => {
     }
     export const errors: unknown[] = [LeaseLostError, ExecutionError, Redlock, Simulation];
   `;
-  /** What a program reads of an error is as before. */
+  /** Errors keep the properties that programs read. */
   const everything = `
     ${ENTRIES.map((entry, index) => `export * as e${index} from "holdfast${entry}";`).join("\n")}
     import { QuorumUnreachableError } from "holdfast";
     export const said = (error: QuorumUnreachableError): string => error.errors[0].message + error.nodes.length;
   `;
-  /** What compiles as a value must be one. */
+  /** Whatever compiles as a value must exist at run time. */
   const plugins = `
     export * as fastify from "holdfast/fastify";
     export * as nestjs from "holdfast/nestjs";
@@ -290,7 +290,7 @@ describe("types", () => {
       { module: "nodenext", types: [], lib: [...common.lib, "dom"], skipLibCheck: true },
     ],
   ];
-  /** TypeScript 7 does not have it any more. */
+  /** TypeScript 7 has dropped this module resolution. */
   const older = [
     ["node", "consumer.ts", { module: "commonjs", moduleResolution: "node", types: ["node"] }],
   ] as const;
@@ -316,7 +316,7 @@ describe("types", () => {
   });
 
   test("all of them, and node, by TypeScript 5.9", async () => {
-    // It takes ten seconds for all declarations: it checks them in two of the ways, and in the others the programs that use them.
+    // Checking all declarations takes 10 s, so only two configurations do it. The others check just the programs.
     const configs = [...settings, ...older].map(([name, file, options], index) =>
       configOf(`${name} 5.9`, file, { skipLibCheck: index > 1, ...options }),
     );

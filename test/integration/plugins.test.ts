@@ -1,6 +1,6 @@
 /**
- * The programs that docs/integrations.md shows for jobs and calculations, on three machines: one has a clock that is five seconds late, and one is killed in
- * the middle of its work.
+ * Runs the job and calculation examples of docs/integrations.md on three machines. One has a clock 5 s behind, and one is killed
+ * during its work.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -30,7 +30,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-/** What a user copies from an example, and what the machines do with it. The first one only watches. */
+/** Combines an example with the code that drives it. The first machine only observes. */
 function programOf(example: string, machines: string): string {
   const file = new URL(`../../examples/${example}`, import.meta.url);
   const [shown = ""] = readFileSync(file, "utf8").split("// From here on");
@@ -56,7 +56,7 @@ async function outputOf(program: string): Promise<unknown> {
   return JSON.parse(await runProgram(program, env));
 }
 
-/** Each machine tells of every run as it begins. The machine of the third run is killed in the middle of it. */
+/** Each machine reports the start of every run. The one with the third run is killed during it. */
 const JOBS = `
 async function makeReport(run: { date?: Date; fence?: number }) {
   if (machine === undefined) return;
@@ -88,7 +88,7 @@ interface Jobs {
 
 test("node-cron: each occurrence runs once", async ({ skip }) => {
   skip(withoutClocks !== undefined, withoutClocks);
-  // The machine that watches has no part in it.
+  // The observing machine runs no job.
   const program = programOf("node-cron.ts", JOBS).replace(
     "cron.schedule(",
     'if (process.env["MACHINE"]) cron.schedule(',
@@ -106,9 +106,10 @@ test("croner and oncePer: once in each period", async ({ skip }) => {
     .replace("*/2 * * *", "*/6 * * *")
     .replace("2_000", "6_000");
   const { runs, killed } = (await outputOf(program)) as Jobs;
-  // A fence is the time of the server in µs, whatever a machine believes.
+  // A fence is the server's time in µs, independent of the machines' clocks.
   const fences = runs.map(([, , fence]) => Number(fence)).toSorted((one, other) => one - other);
-  // Twice in a period would be at most 1 s apart, as the clocks are. The clock that is 5 s late begins its next period 5 s after a machine that was killed.
+  // Two runs in one period would be at most 1 s apart. The machine with the slow clock starts its next period 5 s after the
+  // killed one.
   for (const [index, fence] of fences.slice(1).entries())
     expect(fence - (fences[index] ?? Infinity)).toBeGreaterThan(3_000_000);
   expect(runs.slice(3).filter(([machine]) => machine === killed)).toEqual([]);

@@ -1,4 +1,4 @@
-/** The process a locker runs in: its clock is slewed, its /proc fails, its code is minified, its nodes are down when it ends. */
+/** Faults of the client process: a slewed clock, a failing /proc, minified code, and nodes that are down at exit. */
 import { createRequire } from "node:module";
 import { createServer, type Socket } from "node:net";
 
@@ -29,7 +29,7 @@ async function client(options: LockerOptions): Promise<Locker> {
   return locker;
 }
 
-/** chrony slows this process's clocks at its default limit: to it, all nodes' clocks are as much faster. */
+/** chrony's default maximum slew. To the slowed process, all node clocks run faster by this factor. */
 const SLEWED = 1 / (1 - 0.083333);
 
 async function fastServers(size: number): Promise<Cluster> {
@@ -41,7 +41,7 @@ async function fastServers(size: number): Promise<Cluster> {
 describe.skipIf(clockShimUnavailable())("a client whose clock is slewed", () => {
   const modes: readonly [string, number, (nodes: readonly string[]) => LockerOptions][] = [
     ["single", 1, (nodes) => ({ mode: "single", nodes, ttlMs: 2_000 })],
-    // So small a window that its margin alone would not do.
+    // The window is too small for its margin to cover the slew.
     ["quorum", 3, (nodes) => ({ mode: "quorum", nodes, ttlMs: 2_000, clockWindowMs: 20 })],
   ];
 
@@ -57,7 +57,7 @@ describe.skipIf(clockShimUnavailable())("a client whose clock is slewed", () => 
     const cluster = await fastServers(3);
     const rates: number[] = [];
     const heard = (event: HoldfastEvent) => void (event.type === "clock-rate" && rates.push(event.rate));
-    // Nothing but what is measured: neither the margin nor the allowance would do.
+    // Only the measured rate can cover the slew here; margin and allowance are too small.
     const terms = { mode: "quorum", nodes: cluster.urls, ttlMs: 3_000, waitMs: 60_000 } as const;
     const options = { ...terms, clockWindowMs: 10, driftFactor: 0.01 };
     const [holder, other] = [await client({ ...options, observer: heard }), await client(options)];
@@ -143,8 +143,8 @@ describe("a process whose nodes are down or hung ends when its locker is closed"
   const sentinel = (port: number) => `{ sentinels: [{ host: "127.0.0.1", port: ${port} }], name: "none" }`;
 
   test.each<[string, () => Promise<string> | string]>([
-    ["nobody listens", () => `"redis://127.0.0.1:1"`],
-    ["a name nobody knows", () => `"redis://nobody.invalid:6379"`],
+    ["a closed port", () => `"redis://127.0.0.1:1"`],
+    ["an unknown host name", () => `"redis://nobody.invalid:6379"`],
     ["a server that hangs", async () => `"redis://127.0.0.1:${await hungPort()}"`],
     ["no Sentinel listens", () => sentinel(1)],
     ["a Sentinel that hangs", async () => sentinel(await hungPort())],

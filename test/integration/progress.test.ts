@@ -1,4 +1,4 @@
-/** What a command that waits says meanwhile: a line where nobody looks on, a live one on a terminal. */
+/** A waiting command reports progress: one line in a pipe, a live line on a terminal. */
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
@@ -45,7 +45,7 @@ test("run --wait on a busy lock says once who has it, and nothing with --quiet",
     /^holdfast: waits for job \(.* of 20\.0 s\): held by billing-7#\d+\.\S+ for [12]\d\.\d s more\n$/,
   );
   const quiet = start(urls, ...RUN, "--quiet", "--", "true");
-  // Long enough for it to speak, and for the first to speak again.
+  // Long enough for this command to report, and for the first one to report again.
   await new Promise((resolve) => setTimeout(resolve, 2_000));
   expect([loud.err.trim().split("\n").length, quiet.err]).toEqual([1, ""]);
   await lease.release();
@@ -75,7 +75,7 @@ test("nodes that hang are no reason for silence", async () => {
 });
 
 test("bench says what it measures", async () => {
-  // Of several nodes, one may not have answered yet when the measuring begins; the line then says that, too.
+  // One node only: with several, the line might also mention one that is still connecting.
   const { urls } = await servers(1);
   const { code, out, err } = await start(urls, "bench", "--at", "1,2", "--for", "300ms", "--json").end();
   expect([code, (JSON.parse(out) as { runs: unknown[] }).runs.length]).toEqual([0, 2]);

@@ -1,7 +1,4 @@
-/**
- * The metrics as a real Prometheus server sees them: every alert and every panel of the dashboard is evaluated there. Not run where there is
- * no Prometheus (Debian: `apt-get install prometheus`).
- */
+/** Evaluates every alert and dashboard panel on a real Prometheus. Skipped if it is not installed (`apt-get install prometheus`). */
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -37,12 +34,12 @@ interface Panel {
 const { panels } = JSON.parse(readFileSync(DASHBOARD, "utf8")) as { panels: readonly Panel[] };
 const drawn = panels.filter(({ type }) => type !== "row");
 
-/** What Grafana puts in the place of its variables. */
+/** Substitutes Grafana's variables. */
 function queryOf(expr: string): string {
   return expr.replaceAll("$__rate_interval", "1m").replaceAll("$job", "locks|others");
 }
 
-/** The unit that a query has by the names of its metrics and the functions around them. */
+/** Infers a query's unit from its metric names and functions. */
 function unitOf(expr: string): string {
   if (expr.includes("histogram_quantile(")) return "s";
   if (/\brate\(.* \/ .*\brate\(/.test(expr)) return "none";
@@ -109,7 +106,7 @@ scrape_configs: [{job_name: locks, static_configs: [{targets: ["127.0.0.1:${targ
       return response?.ok === true ? ((await response.json()) as { data: T }).data : undefined;
     }
 
-    /** The values of all series; undefined where Prometheus does not take the query. */
+    /** The values of all series; undefined if Prometheus rejects the query. */
     async function valuesOf(query: string): Promise<number[] | undefined> {
       type Found = { result: { value: [number, string] }[] };
       const found = await ask<Found>(`query?query=${encodeURIComponent(query)}`);

@@ -1,6 +1,6 @@
 /**
- * Failovers and refusals that a connection lives through: the server answers, and is of no use until somebody dials again. On real servers,
- * real demotions, names that move, and every client library.
+ * Failovers and refusals that leave the connection open, so the client must reconnect by itself. Uses real demotions, moving host
+ * names and every client library.
  */
 import { connect, createServer, type Socket } from "node:net";
 
@@ -30,11 +30,11 @@ import { movingName } from "../harness/moving-name.ts";
 import { replicates, startSentinel } from "../harness/sentinel.ts";
 import { waiterChannels } from "../harness/waiters.ts";
 
-/** Much longer than any test: what is free again before was released. */
+/** Longer than any test, so a free key was released rather than expired. */
 const TTL_MS = 60_000;
-/** What a user is promised after a name has moved. */
+/** The promised recovery time after a host name has moved. */
 const SOON_MS = 2_000;
-/** The longest pause between two dials, and the dial. */
+/** The longest reconnect delay, plus the time to connect. */
 const A_DIAL_MS = 2_000;
 
 const cleanUp = afterEachTest();
@@ -55,26 +55,26 @@ async function server(...args: string[]): Promise<ServerNode> {
 
 const usable = (made: Locker, waitMs: number) => made.using("k", { waitMs }, () => "used");
 
-/** Calls fail at once where only an operator can help, and go on failing until the next dial. */
+/** Calls fail fast on a lasting fault, and keep failing until the next reconnect. */
 async function usableSoon(made: Locker): Promise<void> {
   const isUsed = async () => (await usable(made, 0).catch(() => "refused")) === "used";
   await waitFor(isUsed, { what: "it is used", timeoutMs: A_DIAL_MS });
 }
 
-/** Gives it back where it was. */
+/** Releases the lease if one was acquired. */
 async function acquired(waiting: Promise<Lease | undefined>): Promise<boolean> {
   const lease = await waiting;
   await lease?.release();
   return lease !== undefined;
 }
 
-/** Of a demotion as managed servers do it: two servers behind one name, on the same port. */
+/** A managed service's failover: two servers behind one name, on the same port. */
 interface Site {
   readonly host: string;
   readonly port: number;
   readonly before: ServerNode;
   readonly after: ServerNode;
-  /** The old one lives on as a replica, with all its connections. */
+  /** The old master becomes a replica and keeps its connections. */
   readonly demote: () => Promise<void>;
   readonly moveName: () => void;
 }
@@ -138,18 +138,18 @@ describe.each(Object.entries(CLIENTS))("%s, whose name moves", (_, reached) => {
     expect(await usable(made, SOON_MS)).toBe("used");
   });
 
-  test("whoever waits hears of releases there", async () => {
+  test("a waiter is notified of releases there", async () => {
     const { host, port, before, after, demote, moveName } = await site();
     const [mine, theirs] = [locker(reached(host, port)), locker(reached(host, port))];
     const lease = await mine.acquire("k", { autoExtend: true });
     const waiting = theirs.acquire("k", { waitMs: 30_000 }).catch(() => undefined);
-    await waitFor(async () => (await waiterChannels(before)).length > 0, { what: "somebody waits" });
+    await waitFor(async () => (await waiterChannels(before)).length > 0, { what: "a client waits" });
     await demote();
     moveName();
-    await waitFor(async () => (await waiterChannels(after)).length > 0, { what: "somebody waits there" });
+    await waitFor(async () => (await waiterChannels(after)).length > 0, { what: "a client waits there" });
     await lease.release();
     expect(await acquired(waiting)).toBe(true);
-    await waitFor(async () => (await waiterChannels(before)).length === 0, { what: "nobody waits here" });
+    await waitFor(async () => (await waiterChannels(before)).length === 0, { what: "no client waits here" });
   });
 });
 
@@ -165,7 +165,7 @@ describe("a demoted server", () => {
     expect(made.nodes()).toMatchObject([{ state: "quarantined" }]);
   });
 
-  test("nobody asks for locks, and it is found all the same", async () => {
+  test("an idle client finds it too", async () => {
     const { host, port, demote, moveName } = await site();
     const made = locker(`redis://${host}:${port}`);
     await usable(made, SOON_MS);
@@ -193,7 +193,7 @@ describe("a demoted server", () => {
       most = Math.max(most, sockets() - idle);
       await sleep(50);
     }
-    // The first dials come after 50, 100, 150 … ms, and this counts with a connection of its own.
+    // Reconnects come after 50, 100, 150 … ms, and counting them takes one more connection.
     expect((await connections(node)) - dialled).toBeLessThan(16);
     expect((await connections(node)) - dialled).toBeGreaterThan(3);
     expect(most).toBeLessThan(4);
@@ -208,7 +208,7 @@ describe("a demoted server", () => {
     const lease = await mine.acquire("k");
     await node.cli("REPLICAOF", "127.0.0.1", 1);
     await lease.release();
-    // Asked for four times a second, and when it is met; dialled and met less and less often.
+    // The node is asked every 250 ms and on each connect, and reconnects back off.
     expect(await commandsWithin(node, 1_000)).toBeLessThan(250);
     expect(await node.cli("EXISTS", "k")).toBe(1);
     await node.cli("REPLICAOF", "NO", "ONE");
@@ -241,7 +241,7 @@ test.each([
   expect(await quorum.using("k", () => "used")).toBe("used");
 });
 
-describe("a server that lets nobody in, or not us", () => {
+describe("a server that refuses all clients, or only ours", () => {
   const USER = ["on", ">token1", "~*", "&*", "+@all"];
 
   test("a wrong password, put right in the client's options", async () => {
@@ -328,7 +328,7 @@ describe("a server that lets nobody in, or not us", () => {
 });
 
 describe("a client that ends for good", () => {
-  /** Both connections are back: requests, and the one on which notices are heard. */
+  /** Whether both the request and the notice connections are back. */
   async function isBack(made: Locker, node: ServerNode): Promise<void> {
     expect(await usable(made, 2 * A_DIAL_MS)).toBe("used");
     const lease = await locker(node.url).acquire("k", { autoExtend: true });
@@ -401,7 +401,7 @@ describe("a client that ends for good", () => {
     await expect(usable(made, 500)).rejects.toThrow(/not connected: (no way today|connect ETIMEDOUT)/);
     isFine = true;
     await isBack(made, node);
-    // And again, in the middle of its life.
+    // The same fault again, now on an established connection.
     isFine = false;
     await node.cli("CLIENT", "KILL", "TYPE", "normal");
     await node.cli("CLIENT", "KILL", "TYPE", "pubsub");
@@ -432,7 +432,7 @@ describe("a password that is changed", () => {
     await node.cli("CLIENT", "KILL", "USER", "app").catch(() => {});
   }
 
-  /** Who is let in, with which node, and how the new token is told. */
+  /** A way to give a node its credentials, and to rotate the token. */
   type Told = (port: number, token: () => string) => { node: NodeInput; renew: (token: string) => void };
   const own = { host: "127.0.0.1", username: "app" };
   const WAYS: Readonly<Record<string, Told>> = {
@@ -550,7 +550,7 @@ async function commandsWithin(node: ServerNode, ms: number): Promise<number> {
   return (await statistic(node, "total_commands_processed")) - before;
 }
 
-/** Somebody who takes up room. */
+/** A connection that uses up one of the server's client slots. */
 async function crowding(node: ServerNode): Promise<Socket> {
   const socket = connect(node.port, "127.0.0.1").on("error", () => {});
   cleanUp(() => socket.destroy());
@@ -566,7 +566,7 @@ async function replies(node: ServerNode, command: string, words: RegExp): Promis
   return words.test(String(answer));
 }
 
-/** A way to what listens elsewhere, at a port that nothing listened on so far. */
+/** Starts a proxy on a port that has refused connections so far. */
 async function startProxyAt(port: number, target: number): Promise<{ close(): void }> {
   const server = createServer((from) => {
     const to = connect(target, "127.0.0.1");

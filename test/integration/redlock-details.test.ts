@@ -1,6 +1,6 @@
 /**
- * `holdfast/redlock` in the details that programs rest on: what each try came to, how settings count, what a routine is told, and what
- * becomes of clients that end. The shape itself, and redlock beside it, are in redlock.test.ts.
+ * Details of `holdfast/redlock` that programs rely on: attempt results, settings, a routine's signal, and closed clients.
+ * redlock.test.ts compares the API with redlock itself.
  */
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";

@@ -36,7 +36,7 @@ const Theirs = (require("redlock") as { default: TheirRedlock }).default;
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
-/** In the major version of ioredis that redlock was written for, unless told otherwise. */
+/** Defaults to the ioredis major that redlock was written for. */
 function clientsOf<C extends { disconnect(): void; on(event: "error", heard: () => void): unknown }>(
   cluster: Cluster,
   Client: new (url: string) => C,
@@ -199,7 +199,7 @@ describe("the shape of redlock 5", () => {
       [...(stats?.votesAgainst.values() ?? [])].every((vote) => vote instanceof ResourceLockedError),
     ).toBe(true);
     expect(foreign.message).toContain(`held by ${lock.value}`);
-    // That somebody holds it is no error event.
+    // A held lock emits no error event.
     expect(errors).toEqual([]);
   });
 
@@ -295,7 +295,7 @@ describe("the names of redlock 4", () => {
 describe.each([1, 3])("side by side with redlock 5 on %i nodes", (size) => {
   test("each keeps the other out, and lets it in after the release", async () => {
     const cluster = await servers(size);
-    // Where a lock is to be had, one slow answer decides nothing.
+    // Clients that must get the lock tolerate a slow reply.
     const [mine, hasty, other] = [ours(cluster), ours(cluster, { retryCount: 0 }), theirs(cluster)];
     const lock = await mine.acquire(["a"], 5_000);
     await expect(other.acquire(["a"], 5_000)).rejects.toThrow("unable to achieve a quorum");
@@ -333,7 +333,7 @@ describe.each([1, 3])("side by side with redlock 5 on %i nodes", (size) => {
 });
 
 describe("where redlock fails", () => {
-  test("a node that restarts empty mid-hold lets nobody in", async () => {
+  test("a node that restarts empty mid-hold allows no second holder", async () => {
     const cluster = await servers(3);
     const [mine, other] = [ours(cluster), ours(cluster, { retryCount: 3 })];
     const lock = await mine.acquire(["a"], 5_000);

@@ -1,4 +1,4 @@
-/** `holdfast release` and whoever takes the lock after a person was shown its holder: that one keeps it. */
+/** `holdfast release` leaves a lock alone if it changed hands after it was shown to the operator. */
 import { describe, expect, test } from "vitest";
 
 import { forceRelease } from "../../src/cli/force-release.ts";
@@ -11,7 +11,7 @@ import { startFleet } from "../harness/fleet.ts";
 import { hasTmux, openScreen } from "../harness/screen.ts";
 
 const cleanUp = afterEachTest();
-/** What a busy machine takes to answer decides nothing here. */
+/** Long enough for a busy machine. */
 const PATIENCE_MS = 5_000;
 
 async function start() {
@@ -60,7 +60,7 @@ test("a lock of another library that was taken anew with the same value stays", 
   await lock();
   const { remainingMs } = await operator.inspect("job");
   const seen = { key: "job", holder: "locked", largestFence: 0, ttlMs: 10_000 };
-  // Shown when half of its time was over.
+  // The lock was shown halfway through its ttl.
   const taking = { ...seen, endsAtMs: performance.now() + remainingMs / 2 };
   expect(await forceRelease(operator, taking)).toMatchObject({ isDone: false });
   expect(await operator.inspect("job")).toMatchObject({ holder: "locked" });

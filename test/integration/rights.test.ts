@@ -1,4 +1,4 @@
-/** The rights of the library's user: the list of docs/operations.md is whole, and a right that is taken away sends the client to log in again. */
+/** The ACL in docs/operations.md is complete, and a revoked permission makes the client log in again. */
 import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";
@@ -46,7 +46,7 @@ test.each([
   expect(isMendedByRedial(message)).toBe(true);
 });
 
-/** The words of Redis before 7.2, and as many characters of those that came after them. */
+/** The error before Redis 7.2, and the newer one padded to the same length. */
 const OLD_WORDS = "The user executing the script can't run this command or subcommand";
 const NEW_WORDS = "ACL failure in script: User old has no permissions to run the 'set'".padEnd(
   OLD_WORDS.length,

@@ -1,6 +1,6 @@
 /**
- * Redis 7.2.0 to 7.2.4 give a round number of a script to a command as `1e+9`, and SET and PEXPIRE refuse that. Where the server at hand is another
- * one, a proxy puts lines before each script that do the same.
+ * Redis 7.2.0 to 7.2.4 pass a script's round numbers to commands as `1e+9`, which SET and PEXPIRE refuse. On other versions, a
+ * proxy adds a prelude that does the same.
  */
 import { createHash } from "node:crypto";
 
@@ -13,7 +13,7 @@ import { startRewritingProxy } from "../harness/rewriting-proxy.ts";
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
-/** An exponent takes the place of seven zeros and more. */
+/** Numbers that end in seven or more zeros get an exponent. */
 const WITH_EXPONENTS = `
 local real = redis
 local function written(x)
@@ -35,7 +35,7 @@ local redis = {call = through(real.call), pcall = through(real.pcall)}
 
 const shaOf = (lua: string) => createHash("sha1").update(lua).digest("hex");
 
-/** Every script runs with the lines before it, whether it is sent by its text or by its digest. */
+/** Adds the prelude to every script, whether it is sent by text or by digest. */
 function withExponents(): (command: readonly string[]) => readonly string[] {
   const digests = new Map<string, string>();
   const changed = (lua = ""): string => {

@@ -1,6 +1,6 @@
 /**
- * `holdfast run` and the next holder: nothing of a command works beside it, whatever becomes of holdfast, of its way to the servers, and of the
- * command. Each command writes its fence into one file, again and again. The order of the fences tells whether two of them worked at once.
+ * The command of `holdfast run` never overlaps with the next holder, whatever happens to holdfast, its network or the command.
+ * Each command keeps appending its fence to one file, so interleaved fences reveal an overlap.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -21,7 +21,7 @@ const WRITES_TWENTY = `for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 
 
 interface Scene {
   readonly first: RunningCli;
-  /** Of the first one to its server. */
+  /** Cuts the first command off from its server. */
   readonly cutOff: () => void;
   /** The fences in the file, in the order in which they were written. */
   readonly fences: () => readonly number[];
@@ -56,7 +56,7 @@ async function start(
   return { first, fences, cutOff: () => proxy.blackhole(true), next };
 }
 
-/** All of the first one stand before all of the second one. */
+/** Every write of the first command precedes every write of the second. */
 function expectOneAfterTheOther(fences: readonly number[]): void {
   expect(fences).toEqual(fences.toSorted((one, other) => one - other));
   expect(new Set(fences).size).toBe(2);
@@ -90,7 +90,7 @@ test("with the defaults, a command outlives a server that is silent for ten seco
   await sleep(10_000);
   node?.resume();
   cli.child.kill("SIGTERM");
-  // 74 if it had been told to stop before.
+  // The code would be 74 if the command had been stopped earlier.
   expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "begins\n" });
 });
 
@@ -124,8 +124,7 @@ test("SIGTERM while the lock is extended for a command that is about to begin: i
     HOLDFAST_NODE_TIMEOUT_MS: "1500",
   });
   await waitFor(async () => (await node?.cli("GET", "late")) !== null, { what: "it has the lock" });
-  await sleep(30); // Its watchdog is being started.
-  // Until little is left of the lock.
+  await sleep(30); // Suspends holdfast while its watchdog starts, until the lock has almost expired.
   cli.child.kill("SIGSTOP");
   node?.pause();
   await sleep(2_450);

@@ -1,4 +1,4 @@
-/** `holdfast run` as crontabs and old scripts use it: started on many machines, and with words that are not UTF-8. */
+/** `holdfast run` in crontabs and old scripts: started on many machines, and with arguments that are not UTF-8. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 

@@ -1,4 +1,4 @@
-/** `holdfast run` in a terminal, where its command has the same process group: what a person does with keys, and what the command has started. */
+/** `holdfast run` in a terminal, where the command shares its process group: control keys and child processes. */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -15,7 +15,7 @@ import { afterEachTest } from "../harness/clean-up.ts";
 const cleanUp = afterEachTest();
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
-/** In a temporary folder of its own, and a group of its own. */
+/** Starts a process with its own temporary folder and process group. */
 function started(args: readonly string[]): {
   readonly child: ChildProcess;
   readonly folder: string;
@@ -42,7 +42,7 @@ const isEmpty = (folder: string) => (): boolean => readdirSync(folder).length ==
 
 test.for([
   ["its own end", ({ stdin }: ChildProcess): unknown => stdin?.write("end\n")],
-  ["an error nobody caught", ({ stdin }: ChildProcess): unknown => stdin?.write("throw\n")],
+  ["an uncaught error", ({ stdin }: ChildProcess): unknown => stdin?.write("throw\n")],
   ["SIGINT", (child: ChildProcess): unknown => child.kill("SIGINT")],
   ["SIGTERM", (child: ChildProcess): unknown => child.kill("SIGTERM")],
   ["SIGKILL", (child: ChildProcess): unknown => child.kill("SIGKILL")],
@@ -67,7 +67,7 @@ test("where its watcher was killed, too, the next run removes it; what belongs t
   dead.child.kill("SIGKILL");
   await gone;
   await waitFor(isEmpty(dead.folder), { what: "its watcher has done its work" });
-  // As if it had not.
+  // Recreates what would be left if the watcher had died too.
   const system = mkdtempSync(join(tmpdir(), "system-"));
   for (const name of [left, kept]) mkdirSync(join(system, name, "redis-x"), { recursive: true });
   writeFileSync(join(system, left, "redis-x", "data"), "x");
@@ -98,9 +98,9 @@ test.for(["SIGKILL", "SIGTERM", undefined] as const)("a run of the tests that en
   const vitest = join(root, "node_modules", "vitest", "vitest.mjs");
   const run = started([vitest, "run", "--project", "unit", "test/unit/clock/system-clock.test.ts"]);
   const gone = once(run.child, "exit");
-  // The one of the run, and the one that vitest has for itself.
+  // One folder belongs to the run, the other to vitest.
   const isUnderWay = (): boolean => readdirSync(run.folder).length > 1;
-  // A short run may be over before this process looks.
+  // A short run may finish before the first poll.
   const isOver = (): boolean => signal === undefined && run.child.exitCode !== null;
   await waitFor(() => isUnderWay() || isOver(), { what: "it has begun" });
   if (signal !== undefined) run.child.kill(signal);

@@ -1,4 +1,4 @@
-/** `watch` on a terminal as a person has it: tmux shows what stands there, at any size, while it changes. */
+/** `watch` in a real terminal (tmux), at several sizes and while it is resized. */
 import { describe, expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
@@ -24,7 +24,7 @@ describe.skipIf(!hasTmux)("holdfast watch", () => {
       const lease = await locker.acquire("account");
       const held = `heldby${lease.holder}for`;
       await screen.shows(({ inked }) => inked.includes(held), "it is held");
-      // One picture: what was there before is gone.
+      // Exactly one frame: the previous one was erased.
       expect(screen.inked.split("heldby")).toHaveLength(2);
       for (const node of rows > 20 ? cluster.nodes : [])
         expect(screen.inked).toContain(`127.0.0.1:${node.port}`);
@@ -33,7 +33,7 @@ describe.skipIf(!hasTmux)("holdfast watch", () => {
     }
     screen.type("C-c");
     await screen.shows(({ text }) => text.trimEnd().endsWith("ready$"), "the shell is back");
-    // The last picture stays, once, below what was typed.
+    // The last frame is printed once, below the command line.
     expect(screen.inked.split("accountfree")).toHaveLength(2);
   });
 
@@ -43,7 +43,7 @@ describe.skipIf(!hasTmux)("holdfast watch", () => {
     await locker.init();
     await using lease = await locker.acquire("account", { owner: "a-rather-long-owner-name-of-a-process" });
     const screen = await openScreen(200, 50, { HOLDFAST_NODES: cluster.urls.join(",") }, cleanUp);
-    // So seldom that a new picture comes of the new size alone.
+    // With this interval, only the resize can cause a redraw.
     screen.holdfast("watch", "account", "--every", "10m");
     for (const [columns, rows] of [
       [200, 50],
@@ -69,7 +69,7 @@ describe.skipIf(!hasTmux)("holdfast watch", () => {
     await using locker = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: 30_000 });
     await locker.init();
     const screen = await openScreen(80, 24, { HOLDFAST_NODES: cluster.urls.join(",") }, cleanUp);
-    // So seldom that a new picture comes of its return alone.
+    // With this interval, only resuming can cause a redraw.
     screen.holdfast("watch", "account", "--every", "10m");
     await screen.shows(({ inked }) => inked.startsWith("accountfree"), "it is there");
     const before = screen.text;

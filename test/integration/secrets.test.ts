@@ -1,4 +1,4 @@
-/** Passwords on real servers: as typed into a URL they open the server, and a server that refuses them puts them into no message. */
+/** Passwords work as typed into a URL, and appear in no message if a real server refuses them. */
 import { inspect } from "node:util";
 
 import { expect, test } from "vitest";

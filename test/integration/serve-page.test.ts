@@ -1,4 +1,4 @@
-/** The page of `holdfast serve` as people come to it and depend on it: by links, through proxies, beside other consoles, in an incident. */
+/** The page of `holdfast serve` in practice: through links and proxies, next to other instances, and during an incident. */
 import { createServer, request, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 
@@ -66,7 +66,7 @@ describe.skipIf(executable === undefined)("in a browser", () => {
       const link = `<a id="first" href="${one.url}?token=${tokens[0]}">locks</a><a id="later" href="${one.url}">locks</a>`;
       answer.writeHead(200, { "content-type": "text/html" }).end(link);
     });
-    // Another site than 127.0.0.1.
+    // To the browser, localhost and 127.0.0.1 are different sites.
     const address = `http://localhost:${await listening(wiki)}/`;
     const page = await tab();
     for (const link of ["#first", "#later"]) {
@@ -128,7 +128,7 @@ describe.skipIf(executable === undefined)("in a browser", () => {
   test("the filter and the order are of all locks, not of the 500 oldest", async () => {
     const { cluster, locker } = await fleet();
     const jobs = await Promise.all(Array.from({ length: 510 }, (_, index) => locker.acquire(`job:${index}`)));
-    // The first fences of a new node are all ahead of its clock, and of one age.
+    // A new node's first fences are all ahead of its clock, so they show the same age.
     const newest = Math.max(...jobs.map(({ fence }) => fence));
     for (
       let needle = await locker.acquire("a-needle");
@@ -180,7 +180,7 @@ describe.skipIf(executable === undefined)("in a browser", () => {
       all.map((each) => each.getClientRects()[0]?.height ?? 0),
     );
     expect(Math.max(...heights)).toBeLessThan(40);
-    // The page may draw its rows anew just now.
+    // The page may be redrawing its rows.
     const long = page.locator("#locks tr", { hasText: "report:" }).first();
     await expect.poll(async () => (await long.boundingBox())?.height).toBeLessThan(120);
     const text = (await page.locator("body").textContent()) ?? "";

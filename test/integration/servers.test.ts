@@ -1,7 +1,4 @@
-/**
- * Servers as they are found in the wild, and clients with wrong clocks: TLS, Sentinel, access rules that change, servers that load, and
- * a wall clock that is stepped under a holder.
- */
+/** Production setups: TLS, Sentinel, changing ACLs, servers that are loading, and a holder whose wall clock is stepped. */
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -131,7 +128,7 @@ describe("access rules that change mid-hold", () => {
   });
 });
 
-/** All that the servers are asked meanwhile, our own two questions each included. */
+/** Counts all commands in the interval, including our own two per server. */
 async function commandsWithin(cluster: Cluster, ms: number): Promise<number> {
   const count = async () => {
     const infos = await Promise.all(cluster.nodes.map((node) => node.cli("INFO", "stats")));
@@ -152,7 +149,7 @@ describe("servers that load their data", () => {
     await Promise.all(cluster.nodes.map((node) => node.cli("DEBUG", "POPULATE", 600, "filler", 2_000)));
     for (const node of cluster.nodes) {
       await configure(node, { "key-load-delay": 2_000, rdbcompression: "no" });
-      // Between two events a loading server answers nobody: let every key be one.
+      // A loading server replies only when it processes events, so make it do that after every key.
       await node.cli("CONFIG", "SET", "loading-process-events-interval-bytes", 1_024);
     }
     const [first, ...others] = cluster.nodes;

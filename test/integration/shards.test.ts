@@ -1,4 +1,4 @@
-/** Keys on several quorums: each on its own, none in the way of another, and what it takes to change the set (docs/performance.md). */
+/** Shards are independent quorums. Also covers changing the set of shards (docs/performance.md). */
 import { describe, expect, test } from "vitest";
 
 import { afterEachTest } from "../harness/clean-up.ts";
@@ -23,7 +23,7 @@ async function client(shards: Readonly<Record<string, Cluster>>): Promise<Locker
   return locker;
 }
 
-/** Keys, and where they live: some of every shard. */
+/** Some keys for every shard. */
 function keysOf(locker: Locker, count = 40): { key: string; home: string }[] {
   return Array.from({ length: count }, (_, index) => {
     const key = `invoice:${index}`;
@@ -92,7 +92,7 @@ describe("a change of the set", () => {
     const [before, after] = [await client({ a }), await client({ a, b })];
     const moved = keysOf(after).find(({ home }) => home === "b")?.key ?? "";
     const [old, young] = [await before.acquire(moved), await after.acquire(moved)];
-    // Two holders at once: why docs/performance.md says not to.
+    // Two holders at once, which is why docs/performance.md forbids this.
     expect([old.isHeld(), young.isHeld()]).toEqual([true, true]);
   });
 

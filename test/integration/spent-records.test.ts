@@ -1,4 +1,4 @@
-/** N11 on real servers, for programs that use each key once: what they leave behind. */
+/** N11 on real servers: records do not pile up if each key is used once. */
 import { expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
@@ -14,7 +14,7 @@ test.each([
   [", also on full servers", ({ nodes }: Cluster) => each(nodes, "CONFIG", "SET", "maxmemory", "1")],
 ] as const)("an hour after 300 locks, each on a key of its own, their records go%s", async (_, harm) => {
   const cluster = await servers(3, { clockShim: true });
-  /** A short program. */
+  /** Stands for a short-lived program. */
   const use = async (name: string, count: number, before = async () => {}) => {
     await using locker = createLocker({ mode: "quorum", nodes: cluster.urls, restartGuard: "first-use" });
     await locker.ready();

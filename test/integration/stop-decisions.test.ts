@@ -22,7 +22,7 @@ interface Ended {
   readonly stdout: string;
 }
 
-/** A program whose lock would outlive this test by far; `stop` sends it a signal, `section` works until it is told, and then tidies up. */
+/** Runs a program whose lock outlasts the test. `stop` signals it; `section` works until it is aborted, then cleans up. */
 async function run(key: string, code: string): Promise<Ended> {
   const before = `
     import { closeOnSignals, createLocker } from "holdfast";
@@ -51,7 +51,7 @@ async function isFree(key: string): Promise<boolean> {
 test.each([
   ["SIGINT", "SIGINT", 130], // npm passes the terminal's signal on
   ["SIGINT", "SIGTERM", 130], // a supervisor answers Ctrl-C with SIGTERM
-  ["SIGTERM", "SIGTERM", 143], // a service manager tells all processes, and the parent its child
+  ["SIGTERM", "SIGTERM", 143], // systemd signals all processes, and the parent forwards it
 ])("%s and its echo %s are one decision: the section ends by itself", async (first, echo, code) => {
   const key = `echo:${first}:${echo}`;
   const ended = await run(
@@ -112,7 +112,7 @@ test("a program that shuts down at SIGUSR2 and sends it again is not cut short",
   expect(await isFree("again")).toBe(true);
 });
 
-test("beside signal-exit, which ends a process only where nobody else listens", async () => {
+test("beside signal-exit, which ends a process only if it is the only listener", async () => {
   const ended = await run(
     "courteous",
     `globalThis[Symbol.for("signal-exit emitter")] = { count: 1 };

@@ -39,7 +39,7 @@ test("a replica leaves: the old master gives no new lock, and its holders lose n
 
 test("a warning says so before", async () => {
   const { master } = await masterWithTwo();
-  // In a process of its own: it warns once.
+  // The warning appears once per process, so this needs a new one.
   const program = `
     import { once } from "node:events";
     import { createLocker } from "holdfast";

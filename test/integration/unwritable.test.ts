@@ -1,6 +1,6 @@
 /**
- * Servers that cannot write (R2): a release whose tombstone they could not keep is asked again, so that the acquire it is for, arriving
- * late, leaves nothing behind (S9). The acquire's bytes are kept back in the network until the server can write again.
+ * R2: if a server cannot write a tombstone, the release is retried, so that a late acquire leaves nothing behind (S9). The
+ * network holds the acquire back until the server can write again.
  */
 import { once } from "node:events";
 import { mkdir, rmdir } from "node:fs/promises";
@@ -18,7 +18,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
-/** A network that keeps what clients wrote after their connections have ended, and delivers it later. */
+/** A network that buffers requests, and delivers them after their connection has closed. */
 class SlowNetwork {
   isRefusing = false;
   readonly #server: Server;
@@ -51,7 +51,7 @@ class SlowNetwork {
     for (const link of this.#links) link.kept ??= [];
   }
 
-  /** Of the connections whose bytes are kept; their server does not learn of it. */
+  /** Closes only the client side of the buffering connections. */
   breakConnections(): void {
     for (const { client, kept } of this.#links) if (kept !== undefined) client.destroy();
   }
@@ -103,7 +103,7 @@ const TROUBLES: Record<string, Trouble> = {
   },
 };
 
-/** A directory in its place is what a snapshot cannot be renamed to. */
+/** Redis cannot rename its snapshot onto a directory. */
 async function snapshotOf(node: ServerNode): Promise<string> {
   const [, dir] = (await node.cli("CONFIG", "GET", "dir")) as [string, string];
   const [, name] = (await node.cli("CONFIG", "GET", "dbfilename")) as [string, string];
@@ -137,7 +137,7 @@ describe.each(Object.entries(TROUBLES))("trouble: %s", (name, { begin, end }) =>
       await begin(node);
       expect(await attempt).toBeInstanceOf(Error);
       network.isRefusing = false;
-      // Once it is met again its release is on its way, before everything else.
+      // After the reconnect, the pending release is sent before any other request.
       await waitFor(() => locker.nodes().every(({ state }) => state !== "unreachable"), {
         what: "it is back",
       });
@@ -166,7 +166,7 @@ test("at maxmemory a lease is released with its tombstone, since its lock made r
   const calls = async () =>
     Number(/cmdstat_evalsha:calls=(\d+)/.exec(String(await node.cli("INFO", "commandstats")))?.[1]);
   const before = await calls();
-  await sleep(1_100); // A pending release is asked again every 250 ms. One call may be a check-up's.
+  await sleep(1_100); // A pending release is retried every 250 ms. One call may come from a check-up.
   expect((await calls()) - before).toBeLessThanOrEqual(1);
   await freeMemory(node);
 });

@@ -1,6 +1,6 @@
 /**
- * Functions that users give may be async, and fail. A rejection that nobody handles ends the process, with all of its locks: so no function may do that,
- * whatever it is for. Each program here ends by itself, with the code 0, after its locks have worked.
+ * A user callback that rejects must never cause an unhandled rejection, which would end the process and its locks. Each program
+ * here must exit by itself with code 0.
  */
 import { expect, test } from "vitest";
 

@@ -1,4 +1,4 @@
-/** Waiting on real servers: what the nodes keep of those who wait, who is told of a release, and waiting for those who tell nobody. */
+/** Waiting on real servers: the queues on the nodes, release notices, and holders that send no notice. */
 import { Redis } from "ioredis";
 import { expect, test } from "vitest";
 
@@ -31,7 +31,7 @@ function redisOf(cluster: Cluster, options: object = {}): Redis[] {
   return clients;
 }
 
-test("whoever waits listens on one connection a node and is told; afterwards nothing is left of it", async () => {
+test("a waiter listens on one connection per node and is notified; afterwards nothing is left of it", async () => {
   const cluster = await servers(3);
   const holder = await client(cluster.urls);
   const events: HoldfastEvent[] = [];
@@ -49,7 +49,7 @@ test("whoever waits listens on one connection a node and is told; afterwards not
   expect(next.fence).toBeGreaterThan(lease.fence);
   expect(await published(cluster)).toBe(3);
   await next.release();
-  // The second call of its process had it by a hand-over, without asking the nodes for it.
+  // The second call in that process got the lock by a local hand-over.
   const last = await another;
   expect(
     events.filter(({ type }) => type === "acquired").map((event) => "attempts" in event && event.attempts)[1],
@@ -57,7 +57,7 @@ test("whoever waits listens on one connection a node and is told; afterwards not
   await last.release();
   await waiter.close();
   await waitFor(async () => (await listeners(cluster)).every((count) => count === 0), {
-    what: "nobody listens",
+    what: "no subscriber is left",
   });
   expect(await cluster.nodes[0]?.cli("KEYS", "*")).toEqual(expect.not.arrayContaining(["{k}:line", "k"]));
 });
@@ -76,7 +76,7 @@ test("a client whose keys are prefixed is told all the same", async () => {
   expect(await published(cluster)).toBe(1);
 });
 
-test("a lock of another library, of whose release nobody tells, is asked for as the retry strategy says", async () => {
+test("a lock of another library, which sends no release notice, is polled as the retry strategy says", async () => {
   const cluster = await servers(3);
   const locker = await client(cluster.urls, { retry: fixedRetry(30) });
   const redis = redisOf(cluster);
@@ -87,11 +87,11 @@ test("a lock of another library, of whose release nobody tells, is asked for as 
   await Promise.all(redis.map((node) => node.del("k")));
   const lease = await waiting;
   expect(lease.isHeld()).toBe(true);
-  // Not by a timer for those who wait to be told, which would take up to 0.75 s; a slow machine may take that long all the same.
+  // The fallback timer of notified waiters would take up to 0.75 s, but so may a slow machine.
   expect(performance.now() - began).toBeLessThan(5_000);
 });
 
-test("nodes that let nobody listen make waiting slower, and nothing else", async () => {
+test("nodes that refuse SUBSCRIBE make waiting slower, and nothing else", async () => {
   const cluster = await servers(3);
   await Promise.all(cluster.nodes.map((node) => node.cli("ACL", "SETUSER", "default", "resetchannels")));
   const events: HoldfastEvent[] = [];
@@ -112,7 +112,7 @@ test("nodes that let nobody listen make waiting slower, and nothing else", async
   ).toBe(true);
 });
 
-test("notices for somebody who does not wait change nothing", async () => {
+test("notices for a client that does not wait change nothing", async () => {
   const cluster = await servers(3);
   const [holder, waiter] = [await client(cluster.urls), await client(cluster.urls)];
   const lease = await holder.acquire("k", { autoExtend: true });
@@ -147,7 +147,7 @@ test("notices that are forged without end make a waiter ask no more than some fi
   const error = await waiting;
   expect(error).toMatchObject({ code: "ACQUIRE_TIMEOUT" });
   const { attempts } = error as { attempts: number };
-  expect(attempts).toBeGreaterThan(20); // They were heard, or the story says nothing.
+  expect(attempts).toBeGreaterThan(20); // Without delivered notices, this test would prove nothing.
   expect(attempts).toBeLessThan((waitMs / 1_000) * 50 + 30);
   expect(lease.isHeld()).toBe(true);
 });

@@ -1,4 +1,4 @@
-/** What errors and tables say where something is wrong: what it is, and not what it looks like. */
+/** Errors and tables name the cause of a fault, not its symptom. */
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
@@ -61,7 +61,7 @@ test("assertHeld says what became of the lease", async () => {
   expect(says(() => left.assertHeld())).toContain("lost: its validity ends and it was not extended in time");
 });
 
-test("what could not be confirmed is named, and nothing is counted that nobody said", async () => {
+test("what could not be confirmed is named, and only real replies are counted", async () => {
   const cluster = await servers(3);
   const client = locker({ mode: "quorum", nodes: cluster.urls, ttlMs: 30_000, nodeTimeoutMs: 200 });
   await client.init();

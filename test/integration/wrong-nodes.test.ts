@@ -1,7 +1,4 @@
-/**
- * Nodes that can never vote until an operator has mended something: told apart in words, and no call waits for them. Those that may come
- * back by themselves are waited for. Real servers; where something must not be Redis, it is not.
- */
+/** Calls fail fast, with a specific message, on nodes that need an operator. They wait for nodes that may recover by themselves. */
 import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 
@@ -46,7 +43,7 @@ async function oneServer(...args: string[]): Promise<ServerNode> {
   return node;
 }
 
-/** Speaks for as long as the test lasts; answers with its URL. */
+/** Listens until the test ends, and resolves to the URL. */
 async function listening(server: Server): Promise<string> {
   const sockets = new Set<Socket>();
   server.on("connection", (socket: Socket) => {
@@ -61,7 +58,7 @@ async function listening(server: Server): Promise<string> {
   return `redis://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** A server as its INFO would be if it were another version: only these bytes differ. */
+/** A proxy that changes only the version in INFO. */
 function posingAs(node: ServerNode, version: string): Promise<string> {
   return listening(
     createServer((client) => {
@@ -133,7 +130,7 @@ const WRONG: Readonly<Record<string, readonly [make: () => Promise<NodeInput>, s
     },
     /NOPERM.*; grant this user the permissions/,
   ],
-  "a certificate nobody vouches for": [
+  "an untrusted certificate": [
     async () => {
       const port = await freePort();
       await oneServer(...tlsArguments(port));
@@ -165,7 +162,7 @@ const WRONG: Readonly<Record<string, readonly [make: () => Promise<NodeInput>, s
 };
 
 describe.each(Object.entries(WRONG))("%s", (_, [make, said]) => {
-  // Infinity: who waits at all, waits until the test is over.
+  // With Infinity, a call that waits at all times the test out.
   test("every call fails at once, and says what it is and what to do", async () => {
     const wrong = locker([await make()]);
     for (const error of [
@@ -182,7 +179,7 @@ describe.each(Object.entries(WRONG))("%s", (_, [make, said]) => {
     expect(wrong.nodes()[0]?.state).not.toBe("admitted");
   });
 
-  test("as one of three it keeps nobody from a lock", async () => {
+  test("as one of three it does not prevent locks", async () => {
     const { urls } = await servers(2);
     const wrong = locker([...urls, await make()]);
     await wrong.init();
@@ -226,7 +223,7 @@ describe("reached by other clients", () => {
 });
 
 describe("what may pass by itself is waited for", () => {
-  test("two that only an operator can mend, of five, keep nobody from waiting for a third", async () => {
+  test("two that only an operator can mend, of five, do not stop a call from waiting for a third", async () => {
     const cluster = await servers(3);
     const wrong = await Promise.all([0, 1].map(async () => passwordOn(await oneServer())));
     const nodes = [...cluster.urls, ...wrong.map(({ url }) => url)];
@@ -381,7 +378,7 @@ test("an admitted node that answers no request for a vote is not called able, in
   ]);
   expect((await failure(made.ready({ timeoutMs: 300 }))).message).toContain("NOPERM");
   await node.cli("ACL", "SETUSER", "lock", "+@scripting");
-  // Nobody asks for a lock: the next introduction shows it.
+  // No lock is requested: the next handshake detects it.
   await made.ready();
   expect(made.nodes()).toMatchObject([{ state: "admitted" }]);
   await (await made.acquire("k")).release();

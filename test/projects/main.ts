@@ -1,7 +1,7 @@
 /**
- * `npm run projects`: the package in new projects of the tools that people use it with. Each project is a folder beside this file. It is copied to a
- * temporary folder, gets the packed package and the tools from npm, and takes locks: in memory, on one server and on three; programs also take
- * one in a cluster. Prints a table with the versions that npm installed. `-- jest next` runs these projects only.
+ * `npm run projects`: tests the packed package in new projects of popular tools. Each folder next to this file is copied to a
+ * temporary folder and installed from npm. It then takes locks in memory, on one server and on three; plain programs also use a
+ * cluster. `-- jest next` runs only those projects.
  */
 import { spawnSync } from "node:child_process";
 import { cpSync, readFileSync } from "node:fs";
@@ -17,7 +17,7 @@ import { createLocker } from "../../src/index.ts";
 interface Project {
   /** The folder beside this file; default the project's name. */
   readonly folder?: string;
-  /** Makes the project in the empty folder, where its tool does that. */
+  /** The tool's own scaffolding command, if it has one. */
   readonly create?: string;
   readonly packages: readonly string[];
   readonly run: readonly string[];
@@ -38,7 +38,7 @@ const PROJECTS: Readonly<Record<string, Project>> = {
     run: [
       "npx esbuild main.cjs --bundle --platform=node --outfile=out/main.cjs",
       "node out/main.cjs",
-      // ioredis is CommonJS and requires modules of Node, which a bundle in the form of an ES module cannot do by itself.
+      // ioredis calls `require` for Node's modules, which an ESM bundle does not provide.
       `npx esbuild main.mjs --bundle --platform=node --format=esm --outfile=out/main.mjs --banner:js='import { createRequire } from "node:module"; const require = createRequire(import.meta.url);'`,
       "node out/main.mjs",
     ],
@@ -127,7 +127,7 @@ function report(
   }
 }
 
-/** Answers with the versions of the tools. */
+/** Resolves to the versions of the tools. */
 function runProject(
   { folder, create, packages, run }: Project & { readonly folder: string },
   tarball: string,
@@ -141,7 +141,7 @@ function runProject(
   return toolsIn(place, packages).join(", ");
 }
 
-/** Where a tool has made the project, its first package stands for it. */
+/** A scaffolded project is represented by its first package. */
 function toolsIn(place: string, packages: readonly string[]): readonly string[] {
   const tools = packages.length > 0 ? packages : ["@nestjs/core", "typescript", "jest", "vitest"];
   return tools.flatMap((tool) => {
@@ -154,7 +154,7 @@ function toolsIn(place: string, packages: readonly string[]): readonly string[] 
   });
 }
 
-/** What it wrote; throws with its last lines where it fails. */
+/** Returns the output, or throws with its last lines. */
 function shell(command: string, cwd: string, env: Readonly<Record<string, string>> = {}): string {
   const { status, stdout, stderr } = spawnSync("sh", ["-c", command], {
     cwd,

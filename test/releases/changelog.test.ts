@@ -1,4 +1,4 @@
-/** Whoever upgrades reads the changelog, and nothing in this folder. */
+/** Every intended difference must be in the changelog, since users do not read this folder. */
 import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** The files of a release are good for today's code: a config file, and the history of a run. */
+/** Today's code reads a release's config file and history. */
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";

@@ -1,6 +1,6 @@
 /**
- * Clients of a release and of today's code read each other's markers (A3 in docs/algorithm.md). A client that cannot read the marker of a node
- * takes its memory for a new one, or refuses to ask for votes: then its leases end, and it gets no more locks.
+ * A3: released and current clients read each other's markers. A client that could not would assume a new incarnation or exclude
+ * the node, and lose its leases.
  */
 import { expect, test } from "vitest";
 

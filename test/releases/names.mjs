@@ -1,5 +1,5 @@
-// `node test/releases/names.mjs COMMIT`: writes down what the declarations of a packed build (see pack.mjs) offer to programs, by their names:
-// COMMIT/names.json. The test of the types makes a program of them.
+// `node test/releases/names.mjs COMMIT`: writes the names that a packed build (pack.mjs) declares to COMMIT/names.json, from
+// which types.test.ts generates a program.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { execFileSync } from "node:child_process";
@@ -84,7 +84,7 @@ function namesIn(root) {
   }
 
   /**
-   * Programs make no objects of a class that has no constructor in its declaration: it was internal.
+   * A class without a declared constructor had an internal one, so programs do not instantiate it.
    *
    * @param {ts.Symbol} symbol
    */
@@ -106,7 +106,7 @@ function namesIn(root) {
   }
 
   /**
-   * One text of names; of a union whose kinds a property tells apart, one for each kind: `type=acquired`.
+   * The property names as one string. A discriminated union has one per variant, such as `type=acquired`.
    *
    * @param {ts.Type} type
    * @returns {string | Record<string, string>}

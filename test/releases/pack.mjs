@@ -1,5 +1,5 @@
-// `node test/releases/pack.mjs COMMIT`: packs the build of a released commit into test/releases/COMMIT/. It uses git and npm alone, in a work
-// tree of its own. `--check` packs nothing, and says whether the files that are there are those of the commit.
+// `node test/releases/pack.mjs COMMIT`: builds a released commit in a separate work tree, and packs it into
+// test/releases/COMMIT/. `--check` only compares the stored package with that build.
 
 import { execFileSync } from "node:child_process";
 import {
@@ -19,7 +19,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 
 const here = fileURLToPath(new URL(".", import.meta.url));
-/** Of the laboratory only the declarations are kept, and of the command line nothing: its surface is data (cli.json). */
+/** Only the declarations of the laboratory are kept. The command line is recorded in cli.json instead. */
 const LABORATORY = /^\.\/(sim|chaos)$/;
 
 const { values, positionals } = parseArgs({
@@ -66,7 +66,7 @@ async function pack(released, folder) {
 }
 
 /**
- * The compiler leaves modules where their sources are, which tests need. Entries that the package has elsewhere lead there.
+ * Tests need the modules at their source paths, so entries at other paths become re-exports.
  *
  * @param {string} tree
  * @param {string} dist
@@ -118,7 +118,7 @@ function reachedFrom(entries, ending) {
 }
 
 /**
- * By their files: another version of npm may compress them in another way.
+ * Compares the unpacked files, since npm versions compress differently.
  *
  * @param {string} packed
  * @param {string} kept

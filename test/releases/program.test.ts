@@ -1,4 +1,4 @@
-/** A program of a release does the same on today's code: it runs on both builds, and what it says is compared. */
+/** Runs one program on a released build and on today's code, and compares its observations. */
 import { expect, test } from "vitest";
 
 import { fileURLToPath } from "node:url";

@@ -11,7 +11,7 @@ const scratch = fileURLToPath(new URL("../../build/releases/", import.meta.url))
 interface About {
   /** The module that reads and writes the marker, by its path in `dist/`. */
   readonly marker: string;
-  /** A fault of its own clients that today's code cannot mend; tests leave out what it spoils. */
+  /** Known bugs in the release's own clients. Tests skip the affected steps. */
   readonly faults: readonly (
     | "takes other lists for changes"
     | "closes all keys after a wrong clock"
@@ -19,7 +19,7 @@ interface About {
   )[];
 }
 
-/** The releases whose programs and locks go on with today's code. */
+/** The releases that today's code must stay compatible with. */
 export const ABOUT = {
   "73e5bcb": { marker: "redis/marker-text.js", faults: [] },
   af0970db: {
@@ -38,10 +38,7 @@ export function hasFault(release: Release, fault: About["faults"][number]): bool
   return (ABOUT[release].faults as About["faults"]).includes(fault);
 }
 
-/**
- * Folder of the package. It lies in the repository, so that the build finds ioredis and the others there, and in a folder of packages, so that
- * vitest leaves its modules as they are.
- */
+/** The package's folder: inside the repository so that ioredis resolves, and under node_modules so that vitest does not transform it. */
 export function unpacked(release: Release): string {
   const packed = join(here, release, "build.tgz");
   const id = createHash("sha256").update(readFileSync(packed)).digest("hex").slice(0, 12);
@@ -50,7 +47,7 @@ export function unpacked(release: Release): string {
   return join(folder, "package");
 }
 
-/** Tests that run at the same time may all do this: the first one to be ready wins. */
+/** Concurrent tests may race here; the first to finish wins. */
 function unpackInto(folder: string, packed: string): void {
   const own = scratchFolder("unpacking");
   mkdirSync(dirname(folder), { recursive: true });
@@ -63,7 +60,7 @@ function unpackInto(folder: string, packed: string): void {
   }
 }
 
-/** A folder in the repository that git does not see; whoever asks for it removes it. */
+/** A git-ignored folder in the repository, which the caller must remove. */
 export function scratchFolder(name: string): string {
   mkdirSync(scratch, { recursive: true });
   return mkdtempSync(join(scratch, `${name}-`));

@@ -1,4 +1,4 @@
-/** What programs of 22a097e used, what was gone in 73e5bcb, and what is there again. */
+/** Features of 22a097e that 73e5bcb dropped, and that have been restored. */
 import { expect, test } from "vitest";
 
 import { type AcquireOptions, AcquireTimeoutError, createLocker, type NodeReport } from "../../src/index.ts";

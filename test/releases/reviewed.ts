@@ -1,7 +1,4 @@
-/**
- * Differences between a release and today's code that were meant. Each one is an upgrade step in CHANGELOG.md, in the same words: a test looks for
- * the reason there. Whoever upgrades reads only the changelog.
- */
+/** Intended differences between a release and today's code. A test checks that CHANGELOG.md has each reason as an upgrade step. */
 import { differences, type Reviewed, type Said } from "./program/differences.ts";
 import type { Release } from "./released.ts";
 
@@ -21,7 +18,6 @@ export const REVIEWED: Readonly<Record<Release, readonly Reviewed[]>> = {
   af0970db: [],
 };
 
-/** What is different and was not meant to be. */
 export function unexpected(release: Release, released: Said, today: Said): readonly string[] {
   return notReviewed(release, differences(released, today));
 }

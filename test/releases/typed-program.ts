@@ -1,9 +1,9 @@
 /**
- * A program that names every type, option and property that a release declared. Each line holds today's declarations to one promise, in the
- * direction in which programs use it: what they give must still be accepted, and what they get must still be what it was.
+ * Generates a program that uses every type, option and property of a release. Each line checks one of them against today's
+ * declarations: inputs must still be accepted, and outputs must keep their types.
  */
 
-/** What names.mjs has written down: by entry, then by type. The names of properties stand in one text. */
+/** The output of names.mjs: by entry, then by type, with the property names in one string. */
 export type Names = Readonly<Record<string, EntryNames>>;
 
 interface EntryNames {
@@ -17,12 +17,12 @@ interface Line {
   readonly code: string;
 }
 
-/** What a simulation hands out has a name like one of these. */
+/** The simulation returns this type, although its name matches `GIVEN`. */
 const GOT = /^Client$/;
-/** Types whose values programs make. All others come from the library. */
+/** Input types, which programs construct. All others are outputs. */
 const GIVEN =
   /(Options|Sources|Input|Adapter|Session|Client|Cluster|Credentials|Strategy|Retry|Function|Observer|Settings|Configuration|ClientClass|Callback|Token|Refusal|Weather|Disk|Plan|Scenario|Work|Step|Cue|Fault|Expectation|Outcome|ReportAbout|CommandOutput)$/;
-/** Programs get these, too. */
+/** Types that are both input and output. */
 const ALSO_GOT = /(Token|Client|Scenario)$/;
 
 const HELPERS = `declare function it<T>(): T;
@@ -53,7 +53,7 @@ export function linesOf(entry: string, { values, types }: EntryNames, classes: R
   ];
 }
 
-/** A program may have an implementation of its own, as in its tests: it has the members that the release asked for. */
+/** A program's own implementation, such as a test double, has only the members that the release required. */
 function ofItsOwn(name: string): Line {
   return {
     promise: `${name} of a program's own`,
@@ -90,7 +90,7 @@ function isGivenType(name: string): boolean {
   return GIVEN.test(bare(name)) && !GOT.test(name);
 }
 
-/** Without the parameters of a generic type. */
+/** Strips type parameters. */
 function bare(name: string): string {
   return name.replace(/<.*/, "");
 }
@@ -100,5 +100,5 @@ export function programOf(lines: readonly Line[], released: string, today: strin
   return imports + HELPERS + lines.map(({ code }) => code).join("\n");
 }
 
-/** How many lines of the program stand before the first promise. */
+/** The number of lines before the first check. */
 export const LINES_BEFORE: number = HELPERS.split("\n").length;

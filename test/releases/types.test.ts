@@ -1,4 +1,4 @@
-/** A program in strict TypeScript that was written for a release still compiles, with the declarations as they are shipped, and with two compilers. */
+/** A strict TypeScript program written for a release still compiles against the shipped declarations, with two compilers. */
 import { execFile } from "node:child_process";
 import { cpSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -14,7 +14,7 @@ import { LINES_BEFORE, linesOf, type Names, programOf } from "./typed-program.ts
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const folder = scratchFolder("types");
-/** By the file of a program: the release that it was written for, and the promise of each line. */
+/** For each program file: its release, and the promise that each line checks. */
 const programs = new Map<string, { readonly release: Release; readonly promises: readonly string[] }>();
 
 beforeAll(async () => {
@@ -37,7 +37,7 @@ test.each(extent(["typescript"], ["typescript", "typescript59"]))("with the pack
   expect(unexpected).toEqual(RELEASES.map((release) => [release, []]));
 });
 
-/** In a copy of the sources, since other tests may build the package at the same time. */
+/** Builds in a copy of the sources, since other tests may build at the same time. */
 async function buildInto(today: string): Promise<void> {
   const copy = join(folder, "copy");
   for (const name of ["src", "scripts", "package.json", "tsconfig.json", "tsconfig.build.json"])
@@ -66,8 +66,8 @@ function writeProgramsOf(release: Release): void {
 }
 
 /**
- * A class with private members is compatible with no other class; without them, what counts is what programs see. Answers with the names of these
- * classes, which no program can implement.
+ * Removes private members, which make a class incompatible with every other. Returns the names of those classes, which programs
+ * cannot implement.
  */
 function forgetPrivates(declarations: string): ReadonlySet<string> {
   const names = new Set<string>();
@@ -78,7 +78,7 @@ function forgetPrivates(declarations: string): ReadonlySet<string> {
   return names;
 }
 
-/** Events of new types and errors with new codes are no break: programs were told to expect others. */
+/** New event types and error codes are not breaking: the docs tell programs to expect them. */
 function allowMore(released: string): void {
   const more = (text: string, name: string, added: string) =>
     text.replace(
@@ -122,7 +122,7 @@ async function compilerErrors(compiler: string): Promise<readonly string[]> {
 interface Broken {
   readonly release: Release;
   readonly promise: string;
-  /** What the compiler says, from the line of the program down to the cause. */
+  /** The compiler's message chain, from the program's line down to the cause. */
   readonly why: readonly string[];
 }
 
@@ -135,7 +135,7 @@ function broken(error: string): Broken {
   return { release: program.release, promise, why: message.trim().split(/\n\s*/) };
 }
 
-/** One change breaks each type that contains it: the promise that is next to the cause stands for all of them. */
+/** One change breaks every type that contains it, so only the promise closest to the cause is reported. */
 function causesOf(all: readonly Broken[]): readonly string[] {
   const nearest = new Map<string, Broken>();
   for (const each of all) {

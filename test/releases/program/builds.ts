@@ -1,7 +1,7 @@
 /** The modules of today's code, and the same modules of a released build. */
 import { type Release, releasedModule } from "../released.ts";
 
-/** By their paths: `dist/` of the package has the folders of `src/`. The rooms behind the entries are here for the defaults alone. */
+/** Paths are the same in `dist/` and `src/`. Internal modules are loaded only to read the defaults. */
 const MODULES = {
   index: () => import("../../../src/index.ts"),
   "redlock/index": () => import("../../../src/redlock/index.ts"),
@@ -15,7 +15,7 @@ const MODULES = {
 
 type Loaded = { readonly [file in keyof typeof MODULES]: Awaited<ReturnType<(typeof MODULES)[file]>> };
 
-/** One build, as programs of its time see it. `name` makes its keys its own. */
+/** `name` keeps the keys of the two builds apart. */
 export interface Build extends Loaded {
   readonly name: string;
 }

@@ -1,4 +1,4 @@
-/** The value of each option that a program leaves out, and what the variables and the keys of a config file mean. */
+/** The default of each option, and the meaning of each variable and config key. */
 import type { LockerOptions } from "../../../src/index.ts";
 import type { Build } from "./builds.ts";
 import type { Said } from "./differences.ts";

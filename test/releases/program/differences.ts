@@ -1,16 +1,16 @@
-/** What one program said on two builds, compared line by line: each line is a promise and what became of it. */
+/** Compares one program's observations on two builds, promise by promise. */
 
-/** By promise: what the program saw there. Plain values only. */
+/** Observations by promise, as plain values. */
 export type Said = Readonly<Record<string, unknown>>;
 
-/** A difference that was meant, by its promise. */
+/** An intended difference. */
 export interface Reviewed {
   readonly promise: string;
-  /** Why; the changelog says the same to those who upgrade. */
+  /** Must appear verbatim in the changelog. */
   readonly reason: string;
 }
 
-/** What is missing, or not the same any more. What today's code says beyond that is new, and breaks nothing. */
+/** Lists missing and changed values. Additions break nothing, and are ignored. */
 export function differences(released: Said, today: Said): string[] {
   const [before, now] = [flat(released), flat(today)];
   return [...before].flatMap(([promise, value]) => {
@@ -32,7 +32,7 @@ function textOf(value: unknown): string {
   return typeof value === "string" ? JSON.stringify(value) : String(value);
 }
 
-/** The same value without what differs from run to run: a number by its sign, a text without the digits of fences and processes. */
+/** Removes run-to-run noise: a number becomes its sign, and a text loses the digits of fences and pids. */
 export function plain(value: unknown): unknown {
   if (typeof value === "number") return value > 0 ? "above 0" : value;
   if (typeof value === "string") return value.replace(/#\d.*/, "#…");

@@ -1,4 +1,4 @@
-/** Every error that a program can catch: its class, code and fields. The words of a message may become better. */
+/** The class, code and fields of every error that a program can catch. Messages may change. */
 import type { Locker, LockerOptions } from "../../../src/index.ts";
 import type { Build } from "./builds.ts";
 import { plain, type Said } from "./differences.ts";
@@ -41,7 +41,7 @@ export async function failures(build: Build): Promise<Said> {
   );
 }
 
-/** As the tests of programs make them. */
+/** Errors as users construct them in their tests. */
 function made({ index, "redlock/index": redlock }: Build): Readonly<Record<string, unknown>> {
   const report = { node: "a", verdict: "refused", reason: "held", detail: "held", latencyMs: 1 } as const;
   return {

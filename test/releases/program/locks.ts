@@ -1,4 +1,4 @@
-/** A program that takes locks in the memory of its process, in every way that there is. It tells what it got, and what its observer heard. */
+/** Uses every kind of lock in memory mode, and records the results and events. */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 
 import { waitFor } from "../../../src/lab/chaos/machine/wait-for.ts";
@@ -26,7 +26,7 @@ export async function locks(build: Build): Promise<Said> {
   };
   await Promise.all([observed.close(), other.close()]);
   unsubscribe("holdfast", hear);
-  // The first of each type: how often one comes depends on the machine.
+  // Keeps the first event of each type, since their number depends on the machine.
   const types = new Map(heard.toReversed().map((event) => [`event ${event.type}`, plain(event)]));
   const channel = heard.every((event) => published.includes(event)) ? "every event" : "not every event";
   return { ...said, ...Object.fromEntries(types), "diagnostics channel holdfast": channel };
@@ -37,7 +37,7 @@ async function leases(locker: Locker, other: Locker): Promise<Said> {
   const { key, keys, shared, holder, owner, waiters, fence, signal } = lease;
   const attempt = await other.attempt("job");
   const waiting = other.acquire("job", { waitMs: PATIENT_MS });
-  // Not in a loop without a pause: in memory mode, that would keep everything else from running.
+  // In memory mode, a loop without a pause would starve the event loop.
   await waitFor(() => lease.extend().then(() => lease.waiters > 0), {
     what: "the holder is told of a waiter",
   });
@@ -93,7 +93,7 @@ async function firstOf<T>(values: AsyncIterable<T>): Promise<T | undefined> {
   return undefined;
 }
 
-/** Which calls extend their leases unless they are told otherwise: seen by what becomes of a short lease. */
+/** Finds which calls extend by default, by watching a short lease. */
 export async function extension({ name, index }: Build): Promise<Said> {
   const fate = async (
     ttlMs: number,
@@ -111,7 +111,7 @@ export async function extension({ name, index }: Build): Promise<Said> {
     await locker.close({ withinMs: 0 });
     return event;
   };
-  /** On a busy machine, an extension can come too late for a short lease; a longer one then shows whether any comes. */
+  /** On a busy machine a short lease may expire before its extension, so retry with a longer one. */
   const ofUsing = async (ttlMs = 500): Promise<HoldfastEvent> => {
     const event = await fate(ttlMs, (locker, isSettled) => locker.using("c", () => isSettled));
     return event.type === "extended" || ttlMs > 10_000 ? event : ofUsing(2 * ttlMs);
@@ -125,7 +125,7 @@ export async function extension({ name, index }: Build): Promise<Said> {
     "lease of acquire": acquire.type,
     "lease of tryAcquire": tryAcquire.type,
     "lease of using": using.type,
-    // How much was left of a lease depends on the machine; that the event says it does not.
+    // The remaining validity depends on the machine, so only the field's type is compared.
     "event lost": kinds(acquire),
     "event extended": kinds(using),
   };

@@ -1,4 +1,4 @@
-/** What dashboards, alerts and log searches are made of: the names and labels of metrics, the names of spans, and the lines of the log. */
+/** The metric names, labels, span names and log lines that dashboards and alerts depend on. */
 import type { Meter, MeterProvider, Tracer, TracerProvider } from "@opentelemetry/api";
 import { Registry } from "prom-client";
 
@@ -65,7 +65,7 @@ export async function observers(build: Build): Promise<Said> {
   };
 }
 
-/** Notes what is made, by name. */
+/** Records each instrument and span by name. */
 function openTelemetry(notes: Record<string, unknown>): {
   meterProvider: MeterProvider;
   tracerProvider: TracerProvider;

@@ -1,4 +1,4 @@
-/** How programs find the package, and what they find on its classes. */
+/** The entry points of the package, and the members of its classes. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 

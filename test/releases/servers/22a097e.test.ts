@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { startCluster } from "../../../src/lab/chaos/servers/cluster.ts";
 import { createLocker } from "../../../src/index.ts";
 
-/** A version before the first release. Its clients cannot run beside today's: they kept their marker as a hash, and knew no record. */
+/** A pre-release version. It kept the marker as a hash and had no records, so its clients cannot run alongside today's. */
 test("servers that 22a097e used are good for today's clients, once its processes have stopped", async () => {
   const servers = await startCluster(3);
   onTestFinished(() => servers.stop());
@@ -11,7 +11,7 @@ test("servers that 22a097e used are good for today's clients, once its processes
   for (const node of servers.nodes) {
     await node.cli("HSET", "holdfast:node", "inc", "a", "until", 0, "floor", fence, "maxttl", 10_000);
     await node.cli("SET", "{job}:fence", fence, "PX", 86_400_000);
-    // Of a process that was killed: its lock ends with its ttl.
+    // The lock of a killed process, which expires with its ttl.
     await node.cli("SET", "job", `old:1#${fence}.x`, "PX", 1_000);
   }
   const options = { mode: "quorum", nodes: servers.urls, ttlMs: 2_000, nodeTimeoutMs: 1_500 } as const;

@@ -27,7 +27,7 @@ const CASES = RELEASES.flatMap((release, index) =>
   MODES.map((mode, other) => [release, mode.mode, mode, index + other] as const),
 );
 
-/** Each release has servers of its own: what af0970db writes about lists of nodes, 73e5bcb reports as other options. */
+/** Each release gets its own servers: 73e5bcb reports the node lists that af0970db writes as `mixed-options`. */
 describe.concurrent.each(CASES)("%s and today's code in %s mode", (release, _, mode, turn) => {
   let servers: TestServers;
   let notices: Notices;
@@ -40,7 +40,7 @@ describe.concurrent.each(CASES)("%s and today's code in %s mode", (release, _, m
     await servers.stop();
   });
   const test = base
-    /** Events of clients that take others' options for different ones. All have the same. */
+    /** All clients have the same options, so any `mixed-options` event is false. */
     .extend("mixed", (): HoldfastEvent[] => [])
     .extend("start", ({ mixed }, { onCleanup }) => {
       const ends: (() => Promise<void>)[] = [];
@@ -62,7 +62,7 @@ describe.concurrent.each(CASES)("%s and today's code in %s mode", (release, _, m
     expect(mixed).toEqual([]);
   });
 
-  /** The quick form tells each story once for each release: in another mode than the one before, and with another build as the first. */
+  /** `npm test` runs each scenario once per release, and rotates the mode and the build that goes first. */
   const tests = Object.entries(SCENARIOS).flatMap(([name, tell], index) =>
     ORDERS.filter(
       (_order, first) =>

@@ -1,4 +1,4 @@
-/** A script that was written for a release goes on: commands, flags and their defaults, exit codes, and the fields of `--json`. */
+/** Scripts written for a release keep working: commands, flags, defaults, exit codes and `--json` fields. */
 import { readFileSync } from "node:fs";
 
 import { expect, onTestFinished, test } from "vitest";
@@ -8,7 +8,7 @@ import { RELEASES } from "../released.ts";
 import { unexpected } from "../reviewed.ts";
 import { commandLineNow } from "./command-line.ts";
 
-/** A field whose value is not known on this machine at this moment, such as the time of a lock that took too long. */
+/** Fields that may be null on a busy machine, such as the latency of a lock that timed out. */
 const UNKNOWN_HERE = /\.fields\..* (was "null", and is "\w+"|was "\w+", and is "null")$/;
 
 test("the command line keeps what scripts use", async () => {

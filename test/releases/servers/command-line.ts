@@ -17,10 +17,10 @@ const TELLS_VARIABLES = `process.exit(["KEY", "FENCE", "HOLDER"].every((name) =>
 const LOSES_LOCK = `const { hostname, port } = new URL(process.env.HOLDFAST_NODES);
 require("node:net").connect(port, hostname).write("DEL lost\\r\\n"); setInterval(() => {}, 1_000)`;
 
-/** On a busy machine, extensions come late; how long a lock lasts is not what is compared. */
+/** A long ttl, since extensions are late on a busy machine. */
 const LONG = ["--ttl", "60s"];
 
-/** Calls of a script, by what they show. `held` is a key that somebody else holds. */
+/** Command lines by test name. Another client holds the key `held`. */
 const CALLS: Readonly<Record<string, readonly string[]>> = {
   "--version": ["--version"],
   "help run": ["help", "run"],
@@ -55,7 +55,7 @@ const COMMANDS = "run lead hold list top serve inspect watch release init doctor
   " ",
 );
 
-/** `main`: the command's main module. `url`: a server on which somebody holds the key `held`. */
+/** `main` is the command's entry module. On the server at `url`, another client holds the key `held`. */
 async function commandLineOf(main: string, url: string): Promise<Said> {
   const [flags, answers] = await Promise.all([
     driven(
@@ -75,7 +75,7 @@ async function commandLineOf(main: string, url: string): Promise<Said> {
   return Object.fromEntries([...commands, ...calls]) as Said;
 }
 
-/** Of today's code, on a server of its own. */
+/** Records today's command line on a new server. */
 export async function commandLineNow(cleanUp: (end: () => Promise<void>) => void): Promise<Said> {
   const servers = await startCluster(1);
   cleanUp(() => servers.stop());
@@ -92,13 +92,13 @@ async function driven(main: string, calls: readonly (readonly string[])[], url: 
   return JSON.parse(stdout) as readonly unknown[];
 }
 
-/** One that may be spread over lines, or one on each line. */
+/** Parses one multi-line JSON document, or one per line. */
 function documentsIn(out: string): readonly unknown[] {
   const isSpread = /^[[{]\n/.test(out);
   return (isSpread ? [out] : out.trim().split("\n")).map((text) => JSON.parse(text) as unknown);
 }
 
-/** The names and kinds of the fields. All parts of a list are alike, so the first one stands for them. */
+/** The names and types of the fields. The first element represents an array. */
 function fieldsOf(value: unknown): unknown {
   if (Array.isArray(value)) return value.slice(0, 1).map(fieldsOf);
   if (typeof value !== "object" || value === null) return value === null ? "null" : typeof value;

@@ -1,6 +1,6 @@
-// Runs the command line again and again in this one process, since starting Node takes longer than most commands. Arguments: the path of its
-// main module, and a JSON list of calls, each a list of arguments. Answers on stdout with a JSON list: what each call wrote, and its exit code;
-// or, with `--flags`, the flags that each call would have understood.
+// Runs many command lines in one process, since starting Node takes longer than most of them. Takes the path of the entry module
+// and a JSON array of argument lists. Prints the output and exit code of each call as JSON, or with `--flags` the flags that it
+// accepts.
 
 import { createRequire, syncBuiltinESMExports } from "node:module";
 import process from "node:process";
@@ -34,7 +34,7 @@ for (const [index, args] of calls.entries()) {
     out += String(text);
     return true;
   };
-  // A module with another query is another module, so its top level runs again.
+  // A different query string makes Node evaluate the module again.
   await import(`${pathToFileURL(main).href}?call=${index}`);
   answers.push(mode === "--flags" ? flags : { code: process.exitCode, out });
 }

@@ -1,4 +1,4 @@
-/** Lockers of a release and of today's code beside each other, as processes are during a rolling upgrade: on the same servers, and the same keys. */
+/** Released and current lockers on the same servers and keys, as in a rolling upgrade. */
 import { Redis } from "ioredis";
 
 import { waitFor } from "../../../src/lab/chaos/machine/wait-for.ts";
@@ -10,7 +10,6 @@ import { type Release, releasedModule } from "../released.ts";
 
 type Holdfast = typeof today;
 
-/** Both builds, by what people call them. */
 export interface Builds {
   readonly released: Holdfast;
   readonly today: Holdfast;
@@ -25,7 +24,7 @@ export async function buildsOf(release: Release): Promise<Builds> {
 export interface Mode {
   readonly mode: "single" | "quorum" | "cluster";
   readonly servers: number;
-  /** The servers that each program names; the first list is that of most tests. */
+  /** The node list of each program. Most tests use the first. */
   readonly lists: readonly (readonly number[])[];
 }
 
@@ -47,15 +46,14 @@ export async function serversOf({ mode, servers }: Mode): Promise<TestServers> {
   return mode === "cluster" ? startRedisCluster({ masters: servers, replicas: 0 }) : startCluster(servers);
 }
 
-/** Servers that have just begun, without anything of any release. */
+/** Resets the servers, so that they have no data of any release. */
 export async function emptied({ nodes }: TestServers): Promise<void> {
   await Promise.all(nodes.map((node) => node.cli("FLUSHALL")));
 }
 
-/** On a busy machine, a request may be seconds on its way. */
+/** On a busy machine, a request may take seconds. */
 const PATIENT = { ttlMs: 40_000, maxTtlMs: 3_600_000, nodeTimeoutMs: 10_000, clockWindowMs: 5_000 };
 
-/** Of a locker that has met the servers as they are now. */
 export function optionsFor(
   { mode, lists: [list = []] }: Mode,
   { urls }: TestServers,
@@ -65,7 +63,7 @@ export function optionsFor(
   return { mode, nodes, ...PATIENT, restartGuard: "trust", ...more } as today.LockerOptions;
 }
 
-/** What the servers tell clients that wait. */
+/** The release notices that the servers publish. */
 export interface Notices {
   readonly heard: readonly string[];
   stop(): void;
@@ -80,7 +78,7 @@ export async function noticesOf({ nodes }: TestServers): Promise<Notices> {
   return { heard, stop: () => clients.forEach((client) => client.disconnect()) };
 }
 
-/** Resolves when the holder has been told that somebody waits: extensions bring the news (Q7). */
+/** Resolves once an extension has reported a waiter to the holder (Q7). */
 export async function isWanted(lease: today.Lease): Promise<void> {
   await waitFor(
     async () => {

@@ -1,4 +1,4 @@
-/** A process of either build, for signals. */
+/** A child process of either build, for tests with signals. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
@@ -14,7 +14,7 @@ export class Program {
   readonly #child: ChildProcess;
   readonly #lines: AsyncIterator<string>;
 
-  /** `code` runs with a locker of these options, and goes on until it is ended. */
+  /** Runs `code` with a locker of these options. The process stays alive until it is signalled. */
   constructor(release: Release | undefined, options: LockerOptions, key: string, code: string) {
     const index = release === undefined ? TODAY : join(unpacked(release), "dist", "index.js");
     const program = `import { closeOnSignals, createLocker } from ${JSON.stringify(index)};
@@ -31,7 +31,7 @@ export class Program {
     ]();
   }
 
-  /** What it says next. */
+  /** The next value that the program passes to `say`. */
   async said(): Promise<unknown> {
     const { value, done } = await this.#lines.next();
     if (done === true) throw new Error("the program has ended");

@@ -1,4 +1,4 @@
-/** Not a test: on the commit of a release, it writes down what that release does (README.md). Runs only where HOLDFAST_RECORD_RELEASE names it. */
+/** Not a test: records a release's behaviour (see README.md). Runs only if HOLDFAST_RECORD_RELEASE names the commit. */
 import { writeFileSync } from "node:fs";
 
 import { onTestFinished, test } from "vitest";

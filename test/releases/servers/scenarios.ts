@@ -1,4 +1,4 @@
-/** What processes of two builds do with the same servers. Each story is told with either build as the first. */
+/** Scenarios for two builds on the same servers. Each runs with either build going first. */
 import { expect } from "vitest";
 
 import { waitFor } from "../../../src/lab/chaos/machine/wait-for.ts";
@@ -13,7 +13,7 @@ export interface World {
   readonly release: Release;
   readonly mode: Mode;
   readonly servers: TestServers;
-  /** Of this story alone. In a cluster, all keys that begin with it are in one slot. */
+  /** Unique to the scenario. In a cluster, all keys with this prefix share a slot. */
   readonly key: string;
   readonly one: Locker;
   readonly other: Locker;
@@ -25,7 +25,7 @@ export interface World {
   readonly options: () => LockerOptions;
 }
 
-/** Long enough for a busy machine, and shorter than the locks: whoever gets one of these was given it. */
+/** Long enough for a busy machine, but shorter than `LONG_MS`: success proves a release, not an expiry. */
 const PATIENT = { waitMs: 60_000 };
 const LONG_MS = 300_000;
 

@@ -24,7 +24,7 @@ const STORIES: readonly Story[] = [
   { restartGuard: "trust", order: UPGRADE },
   { restartGuard: "trust", order: DOWNGRADE },
 ];
-/** A strict client of a cluster admits 16,384 slots, which takes seconds of computing: two of them have to do. */
+/** A strict cluster client takes seconds to admit 16,384 slots, so these use only two. */
 const STORIES_OF_CLUSTER: readonly Story[] = [
   { restartGuard: "strict", order: ["released", "today"] },
   { restartGuard: "trust", order: DOWNGRADE },
@@ -47,9 +47,9 @@ export async function told(
   let fence = 0;
   for (const build of order) {
     const locker = await start(build);
-    // The first one declares the servers, as an operator does once. All others have to read what it wrote.
+    // The first client runs `init`. All others must be able to read its marker.
     if (running.length === 0 && restartGuard === "strict") await locker.init();
-    // Two processes may be the first at the same time.
+    // Two processes may start on new servers at the same time.
     const twin = running.length === 0 ? await start(build) : undefined;
     await Promise.all([locker.ready(), twin?.ready()]);
     await twin?.close();
@@ -64,7 +64,7 @@ export async function told(
   await Promise.all(running.map((locker) => locker.close({ withinMs: 0 })));
 }
 
-/** Two processes share a key in every way that there is; each fence is above all before. Answers with the last. */
+/** Passes a key between two lockers in every possible way, checks that fences increase, and returns the last one. */
 async function takeTurns(
   one: Locker,
   other: Locker,

@@ -24,7 +24,7 @@ const redis = startRedis();
 export interface Fleet {
   readonly simulation: Simulation;
   readonly servers: readonly SimServer[];
-  /** Starts a process; one whose name begins with `released` is of the release. */
+  /** Starts a simulated process. A name that begins with `released` selects the released build. */
   readonly start: (name: string, options: Partial<LockerOptions>) => Client;
 }
 

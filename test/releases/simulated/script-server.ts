@@ -1,7 +1,4 @@
-/**
- * A simulated server that runs the scripts themselves, where `SimServer` runs node-state.ts in their place. So clients of several releases can share
- * it: each sends its own Lua.
- */
+/** A simulated server that executes real Lua, unlike `SimServer`, so that clients of several releases can each send their own scripts. */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 
@@ -14,7 +11,7 @@ import { type Disk, type Reply, SimServer } from "../../../src/lab/sim/server.ts
 
 /** The functions of redis.lua. */
 interface Redis {
-  /** Compiles a script once: to hand over its text takes longer than to run it. */
+  /** Compiles a script once: passing its text to Lua takes longer than running it. */
   learn(sha: string, text: string): void;
   run(server: string, timeUs: number, program: string, ...lists: string[]): string;
   copy(from: string, to: string): void;
@@ -31,7 +28,7 @@ const NO_REPLICATION_ID = "0".repeat(40);
 
 export class ScriptServer extends SimServer {
   readonly #redis: Redis;
-  /** Its keys are apart from those of other simulations. */
+  /** Separates this server's keys from those of other simulations. */
   readonly #id: string;
   readonly #scripts = new Set<string>();
   readonly #subscribers = new Map<string, Subscriber[]>();
@@ -127,7 +124,7 @@ export class ScriptServer extends SimServer {
     return (this.#subscribers.get(channel) ?? []).filter(({ isConnected }) => isConnected());
   }
 
-  /** By section. */
+  /** INFO by section. */
   #facts(): Record<string, string> {
     const { runId, replicationId, history, evictedKeys } = this.facts;
     const text = (lines: Record<string, string | number>) =>

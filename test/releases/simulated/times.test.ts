@@ -1,4 +1,4 @@
-/** Promises about time between a release and today's code, on a virtual clock: how quick the machine is does not count. */
+/** Timing promises between a release and today's code, on a virtual clock. */
 import { expect, test } from "vitest";
 
 import type { Simulation } from "../../../src/lab/sim/simulation.ts";
@@ -10,7 +10,7 @@ const BUILDS = ["released", "today"] as const;
 const PATIENT = { waitMs: 60_000 };
 const CASES = RELEASES.flatMap((release) => extent([3], [1, 3]).map((nodes) => [release, nodes] as const));
 
-/** Half of the time after which a waiter asks again that no notice has reached. */
+/** Half the polling interval of a waiter that gets no notice. */
 const NOTIFIED_MS = 125;
 const ROUNDS = 5;
 
@@ -40,7 +40,7 @@ async function handOverMs(simulation: Simulation, holder: Client, waiter: Client
   return took;
 }
 
-/** Clients of af0970db forget what is left of a lock after one or two minutes, and close the other keys then. */
+/** Clients of af0970db delete spent records after one or two minutes, which blocks all other keys. */
 const WORK_MS = 150_000;
 const AHEAD_MS = 600_000;
 
@@ -51,7 +51,7 @@ test.each(CASES)("%s beside today's code after clocks were ahead on %i servers",
   const builds = hasFault(release, "closes all keys after a wrong clock") ? (["today"] as const) : BUILDS;
   const workers = builds.map((build) => start(`${build} worker`, PATIENT));
   for (const worker of workers) await using(worker, "first");
-  // In its first minute, a client takes the leap for a younger memory, and raises all fences (G8).
+  // G8: in its first minute, a client would take the jump for a new incarnation and raise all fences.
   await simulation.pass(60_000);
   for (const server of servers) server.stepClock(AHEAD_MS);
   for (const ends = simulation.clock.now() + WORK_MS; simulation.clock.now() < ends;) {

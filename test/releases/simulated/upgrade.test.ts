@@ -17,7 +17,7 @@ import { type Client, fleetOf } from "./fleet.ts";
 const KEYS = ["red", "green"];
 const CLIENTS = ["released 1", "today 1", "released 2", "today 2"];
 const FAULTY_MS = 5_000;
-/** Longer than any ttl, quarantine and pause between two dials. */
+/** Longer than any ttl, quarantine or reconnect delay. */
 const HEALING_MS = 30_000;
 
 const FRESH = randomInt(1, 2 ** 40);
@@ -25,7 +25,7 @@ const SEEDS = Array.from({ length: extent(2, 8) }, (_, index) =>
   String(index % 2 === 0 ? index : FRESH + index),
 );
 
-/** By client: how many leases it had while servers and network failed. */
+/** Leases per client during the faults. */
 const grants = new Map<string, number>();
 
 interface Held {
@@ -35,7 +35,7 @@ interface Held {
   readonly autoExtend?: boolean;
 }
 
-/** What every key protects: it sees who believes to hold the key at the same time, and the fences of those who come. */
+/** The protected resource, which detects overlapping holders and fences out of order. */
 class Resource {
   readonly wrong: string[] = [];
   #held: Held[] = [];
@@ -111,7 +111,7 @@ test.each(RELEASES.flatMap((release) => SEEDS.map((seed) => [release, seed] as c
   },
 );
 
-// Runs in which one side gets nothing would show nothing.
+// A run in which one build gets no lock would prove nothing.
 test("the clients of each build had locks", () => {
   const had = (build: string) =>
     CLIENTS.reduce((sum, name) => sum + (name.startsWith(build) ? (grants.get(name) ?? 0) : 0), 0);

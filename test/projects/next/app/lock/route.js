@@ -1,6 +1,6 @@
 import { locker } from "../../lib/locks.js";
 
-// The check sees that the module was loaded again, and whether the locker is the same.
+// Lets the check detect a reload, and then compare the locker.
 const loaded = Date.now();
 globalThis.lockers = (globalThis.lockers ?? new Set()).add(locker);
 
