@@ -37,7 +37,7 @@ const LAB = [
 ];
 
 /** Contracts: files of types, in which nothing runs. */
-const TYPES_ONLY = ["protocol/contract.ts", "protocol/voters.ts"];
+const TYPES_ONLY = ["protocol/contract.ts", "protocol/context.ts"];
 
 main();
 

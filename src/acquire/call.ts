@@ -1,9 +1,9 @@
-/** The request of one call, checked: a fault in it is reported here, before any node is asked. */
+/** Checks the keys and options of one call, before any node is asked. */
 import type { Clock, Instant } from "../clock/clock.ts";
 import { ttlForValidityMs, validityMs } from "../clock/validity.ts";
 import { checkSlots } from "../cluster/slots.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
-import type { LeaseToken, LeaseWish } from "../lease/terms.ts";
+import type { LeaseRequest, LeaseToken } from "../lease/terms.ts";
 import { isReserved, LOCK_NAME_RULE } from "../node/key-names.ts";
 import type { SharedKeys } from "../node/lock-node.ts";
 import { checkCallOptions, KEYS_MAX } from "../options/call-options.ts";
@@ -14,46 +14,41 @@ import { checkTtl, type Settings, TTL_MS_MIN } from "../options/settings.ts";
 import type { AttemptRequest } from "../protocol/contract.ts";
 import { shown } from "../text.ts";
 
-/** One call of acquire, checked. Its `ttlMs` and `minValidityMs` are those of the lock on the nodes, with `lockDelayMs` and `reserveMs` in them. */
-export interface AcquireCall extends AttemptRequest, LeaseWish {
+/** `ttlMs` and `minValidityMs` apply to the lock, and include `lockDelayMs` and `reserveMs`. */
+export interface AcquireCall extends AttemptRequest, LeaseRequest {
   readonly began: Instant;
   readonly waitMs: number;
-  /** The lock stays at least so long, also when its lease was released before. */
   readonly holdAtLeastMs: number;
-  /** The call makes one attempt and joins no line. */
+  /** One try, without joining a queue. */
   readonly once: boolean;
   readonly signal: AbortSignal | undefined;
-  /** The user's delays between attempts; a new function for each call. */
   readonly retry: RetryFunction | undefined;
-  /** Sends the event of the lease in the async context of the call that will get it, where this call stands for others; default at once. */
+  /** For a call made on behalf of another: emits `acquired` in that call's async context. */
   readonly tell?: ((send: () => void) => void) | undefined;
 }
 
-/** A call that makes a single attempt goes past the calls that wait in the local queue. */
+/** A single try bypasses the local queue. */
 export function isSingleTry({ once, waitMs }: AcquireCall): boolean {
   return once || waitMs === 0;
 }
 
-/** The options of a call without options; never checked. */
 export const NO_OPTIONS: AcquireOptions = {};
 
-/** The differences between acquire, attempt and using. */
 interface CallTerms {
   readonly once: boolean;
-  /** The call runs a body under the lease, which is extended meanwhile. A lock with little validity left would be useless. */
+  /** A body needs automatic extension, and more initial validity. */
   readonly runsBody: boolean;
 }
 
-/** Checks the keys and the options of one call, and makes its request. */
 export type CallKind = (keys: unknown, options?: unknown) => AcquireCall;
 
 function callKind(settings: Settings, clock: Clock, terms: CallTerms): CallKind {
-  /** The call without options, which lacks only its keys: most calls are made of it. */
+  /** The template for calls without options. */
   let usual: AcquireCall | undefined;
   try {
     usual = withoutKeys(NO_OPTIONS, terms, settings);
   } catch {
-    // A call without options says so: `minValidityMs` may be for calls with a longer ttl.
+    // The locker's `minValidityMs` may need a longer ttl. Only calls that lack one get the error.
   }
   return (keys, given = NO_OPTIONS) => {
     if (settings.readOnly) throw new ConfigError("a locker with the option readOnly acquires nothing");
@@ -83,7 +78,7 @@ export function callKindsOf(settings: Settings, clock: Clock): CallKinds {
 
 const NO_KEYS: readonly string[] = [];
 
-/** Has all fields of a call: to copy an object takes 0.1 µs, and 15 µs where the copy gets a field that the object has not (Node 20). */
+/** Lists every field: a spread takes 0.1 µs, but 15 µs if it adds one (Node 20). */
 function withoutKeys(options: AcquireOptions, terms: CallTerms, settings: Settings): AcquireCall {
   const askedTtlMs = options.ttlMs ?? settings.ttlMs;
   checkTtl(settings, askedTtlMs);
@@ -131,7 +126,7 @@ export function checkKeys(keys: unknown, prefixes: readonly string[]): readonly 
   return [...new Set(list as readonly string[])];
 }
 
-/** Checks a key under each of its names on the nodes. A lock on a key of this library's own records would exclude nobody. */
+/** Checks the key with each prefix. A lock on one of the library's own keys would exclude no client. */
 export function checkKey(key: unknown, prefixes: readonly string[]): asserts key is string {
   if (typeof key !== "string" || key === "") throw new OptionRangeError("key", "be a non-empty string", key);
   if (!key.isWellFormed()) throw new OptionRangeError("key", "be well-formed Unicode", key);
@@ -186,10 +181,9 @@ function leastHoldOf({ holdAtLeastMs = 0 }: AcquireOptions, { maxTtlMs }: Settin
   throw new OptionRangeError("holdAtLeastMs", `be a number from 0 to maxTtlMs (${maxTtlMs})`, holdAtLeastMs);
 }
 
-/** What a caller wants of the lease: the ttl, and the end of all extensions. */
 type Wanted = Pick<AcquireCall, "ttlMs" | "maxHoldMs">;
 
-/** K9: a lock that is to be held for a shorter time than its ttl gives gets a shorter ttl, so that it ends soon after a holder that hangs or crashes. */
+/** K9: a short `maxHoldMs` shortens the ttl, so the lock ends soon after a crashed holder. */
 function heldTtlOf({ ttlMs, maxHoldMs }: Wanted, minValidityMs: number, settings: Settings): number {
   if (maxHoldMs === Infinity) return ttlMs;
   const neededMs = Math.max(maxHoldMs, minValidityMs + votingMs(settings));
@@ -201,10 +195,7 @@ function votingMs({ nodeTimeoutMs }: Settings): number {
   return 2 * nodeTimeoutMs;
 }
 
-/**
- * A long call needs half of the ttl as validity, or 90 % of the largest possible validity if that is less. A lease that `maxHoldMs` ends before needs
- * what is left of its time after a slow attempt.
- */
+/** A body needs half the ttl, at most 90 % of the possible validity. A short `maxHoldMs` lowers that. */
 function minValidityOf(
   { minValidityMs }: AcquireOptions,
   { ttlMs, maxHoldMs }: Wanted,
@@ -223,7 +214,6 @@ function minValidityOf(
   throw new OptionRangeError("minValidityMs", rule, asked);
 }
 
-/** The token of a detached lease; throws an `OptionRangeError` for anything else. */
 export function checkToken(token: LeaseToken): LeaseToken {
   const { holder, fence, proposal } = token ?? {};
   const isFine =

@@ -1,8 +1,4 @@
-/**
- * Errors and events of calls that failed, with the report of each node. One place decides whether a denial was contention or an unreachable
- * quorum, from all reports that have arrived by then. A try has three answers: acquired, held by somebody else, or unknown. None of them is ever
- * turned into another.
- */
+/** Errors and events of failed calls. Only this file decides whether a denial means "held" or "unknown". */
 import { within } from "../clock/latch.ts";
 import {
   ableToVote,
@@ -12,7 +8,7 @@ import {
   QueueFullError,
   QuorumUnreachableError,
 } from "../errors.ts";
-import type { Lease } from "../lease/lease.ts";
+import { controlOf, type Lease } from "../lease/lease.ts";
 import { ownerIn } from "../node/holder.ts";
 import { isShared } from "../node/readers.ts";
 import type { Denial } from "../protocol/contract.ts";
@@ -37,18 +33,12 @@ export type Attempt =
 /** Why a call has no lease. */
 export type AcquireFailure =
   | { readonly kind: "denied"; readonly denial: Denial; readonly attempts: number }
-  | QueuedCall
+  /** The deadline came before the call's turn. */
+  | { readonly kind: "queued"; readonly before: readonly Acquisition[]; readonly attempts: 0 }
   /** The caller's signal aborted (`error` is its reason), the locker closed, or the local queue was full. */
   | { readonly kind: "given-up"; readonly error: unknown };
 
-/** The deadline came before the call's turn; `before` are the calls that it waited for. */
-export interface QueuedCall {
-  readonly kind: "queued";
-  readonly before: readonly Acquisition[];
-  readonly attempts: 0;
-}
-
-/** How long an error waits for nodes that have not answered yet, on top of two round trips. */
+/** How long an error waits for late votes, on top of two round trips. */
 const STRAGGLERS_MS = 5;
 
 interface FailuresContext extends Pick<AcquirerContext, "quorum" | "clock" | "events" | "closing"> {
@@ -68,16 +58,16 @@ export class Failures {
     if (failure.kind === "given-up") {
       const { error } = failure;
       const isOurs = error instanceof LockerClosedError || error instanceof QueueFullError;
-      this.#tell(call, isOurs ? error.code : "ABORTED", 0, []);
+      this.#emit(call, isOurs ? error.code : "ABORTED", 0, []);
       return error;
     }
     if (failure.kind === "denied") await this.#awaitStragglers(failure.denial);
     const error = this.#context.closing.aborted ? new LockerClosedError() : this.#errorOf(failure, call);
-    this.#tell(call, error.code, failure.attempts, "nodes" in error ? error.nodes : []);
+    this.#emit(call, error.code, failure.attempts, "nodes" in error ? error.nodes : []);
     return error;
   }
 
-  /** The answer of a single try that got no lease: held by somebody else, or unknown. All other failures are thrown. */
+  /** The result of a single try without a lease. Failures other than "held" and "unknown" are thrown. */
   async attempt(
     failure: AcquireFailure,
     call: AcquireCall,
@@ -85,7 +75,7 @@ export class Failures {
     const isHeld = failure.kind === "denied" && (await this.meaningOf(failure.denial)) === "held";
     if (isHeld && !this.#context.closing.aborted) {
       const nodes = failure.denial.reports();
-      this.#tell(call, "CONTENDED", failure.attempts, nodes);
+      this.#emit(call, "CONTENDED", failure.attempts, nodes);
       return { outcome: "held", ...holderIn(nodes) };
     }
     const error = await this.error(failure, call);
@@ -93,25 +83,22 @@ export class Failures {
     throw error;
   }
 
-  /**
-   * The meaning of a denial. Reports that come after the decision may show that too few nodes can vote: where such reports
-   * could change the meaning, late nodes get the same moment as for an error.
-   */
+  /** Waits briefly for late votes if they could show that too few nodes can vote. */
   async meaningOf(denial: Denial): Promise<"held" | "unknown"> {
     const { quorum } = this.#context;
     if (mayChange(denial, denial.reports(), quorum)) await this.#awaitStragglers(denial);
     return meaningOf(denial, denial.reports(), quorum);
   }
 
-  #tell({ keys, began }: AcquireCall, code: string, attempts: number, nodes: readonly NodeReport[]): void {
+  #emit({ keys, began }: AcquireCall, code: string, attempts: number, nodes: readonly NodeReport[]): void {
     const { clock, events } = this.#context;
     const waitedMs = clock.coarseNow() - began;
     events.emit(() => ({ type: "acquire-failed", keys, code, attempts, waitedMs, nodes }));
   }
 
-  /** Gives late nodes a moment to answer after the decision, since a person will want to read all reports. */
-  async #awaitStragglers(denial: Denial): Promise<void> {
-    await within(this.#context.clock, 2 * denial.roundTripMs + STRAGGLERS_MS, denial.complete());
+  /** Lets the error report the nodes that reply just after the verdict. */
+  async #awaitStragglers({ roundTripMs, tally }: Denial): Promise<void> {
+    if (tally) await within(this.#context.clock, 2 * roundTripMs + STRAGGLERS_MS, tally.complete());
   }
 
   #errorOf(
@@ -120,45 +107,32 @@ export class Failures {
   ): AcquireTimeoutError | QuorumUnreachableError {
     const around = this.#context.around();
     const waitedMs = this.#context.clock.coarseNow() - began;
-    // A call that is still queued has asked no node: only the calls before it know something.
+    // A queued call has asked no node, so its error draws on the calls before it.
     const before = failure.kind === "queued" ? failure.before : [];
-    const told = { keys, attempts: failure.attempts, waitedMs, ahead: before.length };
+    const facts = { keys, attempts: failure.attempts, waitedMs, ahead: before.length };
     const holder = before.find(({ lease }) => lease?.isHeld() === true)?.lease;
     const earlier = before.find((each) => each.denial !== undefined)?.denial;
     const denial = failure.kind === "denied" ? failure.denial : earlier;
     if (holder !== undefined || denial === undefined) {
       const isHeldAround = before.some(({ lease }) => lease !== undefined && around.includes(lease));
-      return new AcquireTimeoutError({ ...told, nodes: [], holder, isHeldAround });
+      return new AcquireTimeoutError({ ...facts, nodes: [], holder, isHeldAround });
     }
     const nodes = denial.reports();
-    if (meaningOf(denial, nodes, this.#context.quorum) === "unknown")
-      return this.#unreachable(denial, keys, nodes);
+    if (meaningOf(denial, nodes, this.#context.quorum) === "unknown") {
+      const failed = `could not be acquired${denial.isLasting ? ", and waiting will not help" : ""}`;
+      const what = denial.why === "slow" ? "was granted with too little validity left" : failed;
+      return new QuorumUnreachableError(`${quoted(keys)} ${what}`, this.#context.quorum, nodes);
+    }
     const isHeldAround = around.some(
       (lease) =>
-        nodeKeys.some((key) => isShared(lease.lock.sharedKeys, key)) ||
+        nodeKeys.some((key) => isShared(controlOf(lease).lock.sharedKeys, key)) ||
         nodes.some((report) => report.holder === lease.holder),
     );
-    return new AcquireTimeoutError({ ...told, nodes, isHeldAround });
-  }
-
-  #unreachable(
-    denial: Denial,
-    keys: readonly string[],
-    nodes: readonly NodeReport[],
-  ): QuorumUnreachableError {
-    const what =
-      denial.why === "slow"
-        ? "was granted with too little validity left"
-        : `could not be acquired${denial.isLasting ? ", and waiting will not help" : ""}`;
-    return new QuorumUnreachableError(`${quoted(keys)} ${what}`, this.#context.quorum, nodes);
+    return new AcquireTimeoutError({ ...facts, nodes, isHeldAround });
   }
 }
 
-/**
- * The meaning of a denial for the key, the same for `attempt`, `tryAcquire`, `acquire` and `using`. `held`: other holders or contenders caused
- * the denial, and a quorum of nodes can vote; a node that has not answered counts as able. `unknown` is everything else: a holder on a
- * minority of nodes may be the rest of a failed lock, while nobody can acquire.
- */
+/** `held` needs a quorum that can vote, silent nodes included: a holder on a minority may be a leftover. */
 export function meaningOf(
   { why }: Pick<Denial, "why">,
   nodes: readonly NodeReport[],
@@ -168,7 +142,7 @@ export function meaningOf(
   return isOthers && ableToVote(nodes) >= quorum ? "held" : "unknown";
 }
 
-/** Whether a late answer may change the meaning: such an answer can only show that its node cannot vote. */
+/** A late vote can only show that its node cannot vote. */
 export function mayChange(
   denial: Pick<Denial, "why">,
   nodes: readonly NodeReport[],

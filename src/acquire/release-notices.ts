@@ -1,84 +1,57 @@
 /**
- * Notices of releases: a node tells the locker that has waited longest that a key is free (rules Q1–Q4). The locker hears notices on one
- * extra connection per node, opened when a call has to wait and closed after a while without waiting calls. Safety never depends on a
- * notice: a lost, late, doubled or forged one costs time or an attempt, and a timer always runs beside it.
+ * Release notices: a node notifies the longest waiting locker that a key is free (Q1–Q4). A lost, late,
+ * repeated or forged notice only costs time or an attempt, because a timer always runs beside it.
  */
 import type { Instant, Timer } from "../clock/clock.ts";
 import { Fifo } from "../clock/fifo.ts";
 import { Latch, sleep } from "../clock/latch.ts";
 import type { NoticeSource, SharedKeys } from "../node/lock-node.ts";
-import type { LinePlace } from "../protocol/contract.ts";
+import type { Denial, QueuePlace } from "../protocol/contract.ts";
 import type { AcquirerContext } from "./acquirer.ts";
-import { LineWatch, type WatchedCall, WATCHED_CALLS_MIN } from "./line-watch.ts";
-import { addTo, removeFrom } from "./local-queue.ts";
+import type { Situation } from "./backoff.ts";
+import { QueueWatch } from "./queue-watch.ts";
+import { addTo, removeFrom } from "./rows.ts";
 
-/** `background`: for the end of the connections. */
-interface NoticeTerms extends Pick<
-  AcquirerContext,
-  "noticeSources" | "quorum" | "clock" | "background" | "nodeTime" | "closing"
-> {
-  /** The name of this locker in the nodes' lines. */
+type Shared = "noticeSources" | "quorum" | "clock" | "background" | "nodeTime" | "closing";
+
+interface NoticeTerms extends Pick<AcquirerContext, Shared> {
+  /** The name of this locker in the nodes' queues. */
   readonly waiter: string;
-  /** How long the connections stay open after the last waiting call. */
+  /** How long the locker keeps listening after its last waiting call. */
   readonly idleMs: number;
-  /** Whether a call of this locker has the key or wants it: a notice of the key then keeps no other locker waiting. */
+  /** Whether a call of this locker holds or wants the key. */
   readonly isInUse: (key: string) => boolean;
 }
 
-const HELD_IN_A_ROW_MIN = 16;
-/**
- * So many calls ask for their locks at a time after they were told. Where thousands are told at once, the others sleep on: awake, each would keep its objects
- * alive until its turn, and cost the garbage collector as much as all the rest.
- */
+/** C8: notified calls that ask at once. More would only wait awake, which doubled the garbage collector's work. */
 const AWAKE_MAX = 256;
 
 export class ReleaseNotices {
   readonly terms: NoticeTerms;
-  /** By key. Nearly always one subscription: that of the first ticket in the local queue. */
-  readonly #subscriptions = new Map<string, NoticeSubscription[]>();
+  readonly watch: QueueWatch = new QueueWatch(this);
+  readonly #byKey = new Map<string, NoticeSubscription[]>();
   readonly #open = new Set<NoticeSubscription>();
-  readonly #watch: LineWatch;
-  #idle: Timer | undefined;
-  /** The calls that were told, and have not rested or ended since. */
   readonly #awake = new Set<NoticeSubscription>();
-  /** Those that were told when too many were awake. */
-  readonly #told = new Fifo<NoticeSubscription>();
-  /** How many calls in a row found their key held when they asked first. */
-  #heldInARow = 0;
+  readonly #toWake = new Fifo<NoticeSubscription>();
+  #idle: Timer | undefined;
 
   constructor(terms: NoticeTerms) {
     this.terms = terms;
-    this.#watch = new LineWatch(terms, {
-      isListening: () => this.isListening,
-      foundFree: () => (this.#heldInARow = 0),
+    // One listener for all calls.
+    void sleep(terms.clock, Infinity, [terms.closing]).then(() => {
+      for (const { latch } of this.#open) latch?.settle();
     });
-    void sleep(terms.clock, Infinity, [terms.closing]).then(() => this.#open.forEach((each) => each.wake()));
   }
 
   get isListening(): boolean {
-    const { noticeSources, quorum } = this.terms;
-    return noticeSources.filter(({ isListening }) => isListening).length >= quorum;
+    return this.terms.noticeSources.filter(({ isListening }) => isListening).length >= this.terms.quorum;
   }
 
   get calls(): number {
     return this.#open.size;
   }
 
-  noteFirstAttempt(isGranted: boolean): void {
-    this.#heldInARow = isGranted ? 0 : this.#heldInARow + 1;
-  }
-
-  /** Whether a call had better begin with a place in the line: hundreds wait, and none of the last ones found its key free. */
-  get expectsToWait(): boolean {
-    return this.#heldInARow >= HELD_IN_A_ROW_MIN && this.calls >= WATCHED_CALLS_MIN;
-  }
-
-  /** False where the nodes cannot be asked for it. */
-  beginInLine(subscription: NoticeSubscription, leftMs: number, entered: () => void): boolean {
-    return subscription.keys.length === 1 && this.#watch.enter(subscription, leftMs, entered);
-  }
-
-  /** Makes the subscription of one call; nothing is heard before `open`. */
+  /** The subscription gets no notices before `open`. */
   subscribe(keys: readonly string[], sharedKeys?: SharedKeys): NoticeSubscription {
     return new NoticeSubscription(keys, this, sharedKeys !== undefined);
   }
@@ -91,170 +64,141 @@ export class ReleaseNotices {
   add(subscription: NoticeSubscription): void {
     this.#idle?.cancel();
     this.#open.add(subscription);
-    for (const key of subscription.keys) addTo(this.#subscriptions, key, subscription);
-    const ready = (): void => {
-      if (this.isListening) for (const each of this.#open) each.listeningBegan();
+    for (const key of subscription.keys) addTo(this.#byKey, key, subscription);
+    const onListening = (): void => {
+      if (this.isListening) for (const { hasJoined, latch } of this.#open) if (!hasJoined) latch?.settle();
     };
     for (const source of this.terms.noticeSources)
-      source.listen(this.terms.waiter, (key) => this.#onNotice(source, key), ready);
+      source.listen(this.terms.waiter, (key) => this.#onNotice(source, key), onListening);
   }
 
-  /** `leavesLines`: whether this locker leaves the nodes' lines of those keys for which no other call of it waits. */
-  remove(subscription: NoticeSubscription, leavesLines: boolean): void {
+  /** Q4: the locker stays in the nodes' queue of a key for which another call waits. */
+  remove(subscription: NoticeSubscription, leavesQueues: boolean): void {
+    const { clock, background, idleMs, noticeSources } = this.terms;
     this.#open.delete(subscription);
-    this.#watch.delete(subscription);
-    for (const key of subscription.keys) removeFrom(this.#subscriptions, key, subscription);
-    const left = leavesLines ? subscription.keys.filter((key) => !this.#subscriptions.has(key)) : [];
-    if (left.length > 0) for (const source of this.terms.noticeSources) this.#leaveAt(source, left);
-    if (this.#open.size > 0) return;
-    const { clock, background, idleMs } = this.terms;
-    this.#idle = background.at(clock.coarseNow() + idleMs, () => this.close());
+    this.watch.delete(subscription);
+    for (const key of subscription.keys) removeFrom(this.#byKey, key, subscription);
+    const left = leavesQueues ? subscription.keys.filter((key) => !this.#byKey.has(key)) : [];
+    if (left.length > 0) for (const source of noticeSources) this.#leave(source, left);
+    if (this.#open.size === 0) this.#idle = background.at(clock.coarseNow() + idleMs, () => this.close());
   }
 
-  /** Q5: whether the call need not ask whether it still has to wait, since that is asked for all calls together. */
-  watches(subscription: NoticeSubscription): boolean {
-    if (this.#watch.has(subscription)) return true;
-    return this.calls >= WATCHED_CALLS_MIN && subscription.keys.length === 1 && this.#watch.add(subscription);
-  }
-
-  /** Whether another call of this locker waits for one of these keys. */
+  /** Whether several calls wait for one of these keys. */
   isShared(keys: readonly string[]): boolean {
-    return keys.some((key) => (this.#subscriptions.get(key)?.length ?? 0) > 1);
+    return keys.some((key) => (this.#byKey.get(key)?.length ?? 0) > 1);
   }
 
-  /** The call was told, and wakes up as soon as fewer others are awake. */
   wake(subscription: NoticeSubscription): void {
-    if (this.#awake.has(subscription)) return;
-    this.#told.push(subscription);
+    if (!this.#awake.has(subscription)) this.#toWake.push(subscription);
     this.#wakeNext();
   }
 
-  /** The call rests again, or is over. */
+  /** The call's attempt has ended, so another call may wake. */
   rest(subscription: NoticeSubscription): void {
     if (this.#awake.delete(subscription)) this.#wakeNext();
   }
 
   #wakeNext(): void {
-    while (this.#awake.size < AWAKE_MAX) {
-      const next = this.#told.shift();
-      if (next === undefined) return;
-      if (!next.isTold || this.#awake.has(next)) continue;
+    while (this.#awake.size < AWAKE_MAX && this.#toWake.size > 0) {
+      const next = this.#toWake.shift();
+      if (next?.isNotified !== true || this.#awake.has(next)) continue;
       this.#awake.add(next);
-      next.wake();
+      next.latch?.settle();
     }
   }
 
-  #leaveAt(source: NoticeSource, keys: readonly string[]): void {
+  #leave(source: NoticeSource, keys: readonly string[]): void {
     source.ask({ op: "leave", keys, waiter: this.terms.waiter }, () => {});
   }
 
   #onNotice(source: NoticeSource, key: string): void {
-    const subscriptions = this.#subscriptions.get(key);
+    const subscriptions = this.#byKey.get(key);
     if (subscriptions !== undefined) for (const subscription of subscriptions) subscription.notify();
-    // No call of this locker wants the key: leaving the line wakes the next locker, which would otherwise wait for its timer.
-    else if (!this.terms.isInUse(key)) this.#leaveAt(source, [key]);
+    else if (!this.terms.isInUse(key)) this.#leave(source, [key]); // Q4: passes the notice on.
   }
 }
 
-/** The subscription of one call, which hears notices while the call sleeps and while an attempt runs. */
-export class NoticeSubscription implements WatchedCall {
+/** Receives the notices for one call, while it sleeps and during its attempts. */
+export class NoticeSubscription {
   readonly keys: readonly string[];
+  readonly isReader: boolean;
+  /** Undefined unless the subscription is open. */
+  since: Instant | undefined;
+  /** Undefined during an attempt. */
+  latch: Latch | undefined;
+  /** Whether a notice has arrived since the last attempt began. */
+  isNotified = false;
+  /** Whether any attempt asked for a place in the nodes' queues. */
+  hasJoined = false;
+  #lastAttemptJoined = false;
   readonly #notices: ReleaseNotices;
-  readonly #isReader: boolean;
-  #since: Instant | undefined;
-  #hasJoined = false;
-  #latch: Latch | undefined;
-  /** Whether a node has said that one of the keys is free, since the last attempt began. */
-  isTold = false;
 
   constructor(keys: readonly string[], notices: ReleaseNotices, isReader: boolean) {
     this.keys = keys;
+    this.isReader = isReader;
     this.#notices = notices;
-    this.#isReader = isReader;
   }
 
-  /** No place while an attempt is under way: if it is granted, nobody waits. A reader may join others that have the key, so only an attempt finds its place. */
-  get place(): Instant | undefined {
-    return this.#isReader || this.#latch === undefined ? undefined : this.#since;
-  }
-
-  /** Whether the locker would hear notices: the subscription is open, and a quorum of nodes is listened to. */
+  /** Whether a notice would arrive. */
   get canJoin(): boolean {
-    return this.#since !== undefined && this.#notices.isListening;
+    return this.since !== undefined && this.#notices.isListening;
   }
 
-  /** Q5. The call stands in a line. */
-  get isWatched(): boolean {
-    return this.#notices.watches(this);
-  }
-
-  /** The place that the next attempt asks for; undefined while a notice would not be heard. */
-  join(): LinePlace | undefined {
-    if (this.#since === undefined || !this.canJoin) return undefined;
-    this.#hasJoined = true;
-    // A locker has one place in each line: if another call waits for one of these keys, the places must stay.
+  /** The place that the next attempt asks for. */
+  join(): QueuePlace | undefined {
+    this.#lastAttemptJoined = this.canJoin;
+    if (this.since === undefined || !this.#lastAttemptJoined) return undefined;
+    this.hasJoined = true;
+    // Q4: a locker has one place per key, which another of its calls may still need.
     const leavesOthers = this.keys.length > 1 && !this.#notices.isShared(this.keys);
-    return { id: this.#notices.terms.waiter, since: this.#since, leavesOthers };
+    return { id: this.#notices.terms.waiter, since: this.since, leavesOthers };
   }
 
-  /** Q5: the call gets its place together with others, before it asks for the lock. */
-  beginInLine(leftMs: number, entered: () => void): boolean {
+  /** Q5: joins without an attempt, if the watch takes the call. */
+  startInQueue(leftMs: number, onJoined: () => void): boolean {
     this.open();
-    if (!this.#isReader && this.#notices.beginInLine(this, leftMs, entered)) this.#hasJoined = true;
-    return this.#hasJoined;
+    this.hasJoined = this.#lastAttemptJoined = this.#notices.watch.enter(this, leftMs, onJoined);
+    return this.hasJoined;
   }
 
-  /** Begins to listen; idempotent. */
+  placeAfter({ ahead }: Denial): Situation["place"] {
+    if (!this.#lastAttemptJoined) return this.canJoin ? "can join" : "not listening";
+    return ahead !== undefined && this.#notices.watch.add(this) ? "watched" : "asked";
+  }
+
   open(): void {
-    if (this.#since !== undefined) return;
-    this.#since = this.#notices.terms.clock.coarseNow();
+    if (this.since !== undefined) return;
+    this.since = this.#notices.terms.clock.coarseNow();
     this.#notices.add(this);
   }
 
-  /** Ends the subscription, and leaves the nodes' lines unless a grant has done so: a node removes the locker it grants to. */
+  /** Q2: a grant has already removed the locker from the nodes' queues. */
   close({ isGranted }: { readonly isGranted: boolean }): void {
     this.forget();
-    this.rest();
-    if (this.#since === undefined) return;
-    this.#since = undefined;
-    this.#notices.remove(this, this.#hasJoined && !isGranted);
-  }
-
-  /** The call was refused, and lets others ask that were told, too. */
-  rest(): void {
     this.#notices.rest(this);
+    if (this.since !== undefined) this.#notices.remove(this, this.hasJoined && !isGranted);
+    this.since = undefined;
   }
 
-  /** Forgets earlier notices, because a new attempt begins. */
+  /** A new attempt begins. */
   forget(): void {
-    this.isTold = false;
-    this.#latch = undefined;
+    this.isNotified = false;
+    this.latch = undefined;
   }
 
-  /**
-   * Sleeps until a notice, until listening begins, for `ms`, or until the signal aborts or the locker closes. A notice of one node is enough: the holder released
-   * on all nodes at once, so that an attempt made now arrives at the other nodes after the release.
-   */
+  /** Ends early on a notice, on an abort, when the locker closes, or when the call can first join a queue. */
   sleep(ms: number, signal?: AbortSignal): Promise<unknown> {
     const { clock, closing } = this.#notices.terms;
-    this.open(); // The end of the locker wakes all open subscriptions: 100,000 calls need no place of their own at its signal.
-    this.#latch = new Latch(clock, closing.aborted ? 0 : ms, signal && [signal]);
-    this.rest();
-    if (this.isTold) this.#notices.wake(this);
-    return this.#latch.settled;
+    this.open();
+    this.latch = new Latch(clock, closing.aborted ? 0 : ms, signal && [signal]);
+    this.#notices.rest(this);
+    if (this.isNotified) this.#notices.wake(this);
+    return this.latch.settled;
   }
 
-  /** A node says that one of the keys is free. */
+  /** One node's notice is enough: the release went to all nodes at once, ahead of any attempt made now. */
   notify(): void {
-    this.isTold = true;
-    if (this.#latch !== undefined) this.#notices.wake(this);
-  }
-
-  wake(): void {
-    this.#latch?.settle();
-  }
-
-  listeningBegan(): void {
-    if (!this.#hasJoined) this.#latch?.settle();
+    this.isNotified = true;
+    if (this.latch !== undefined) this.#notices.wake(this);
   }
 }

@@ -235,8 +235,8 @@ export class Trials implements AsyncDisposable {
       return report?.reason === "timeout" ? { ...refused, state: "unreachable" } : refused;
     }
     if (subscriber?.isListening === true) {
-      const linePlace = { id: subscriber.waiter, since: this.#clock.now(), leavesOthers: false };
-      const second = await protocol.attempt(request, { linePlace: () => linePlace });
+      const queuePlace = { id: subscriber.waiter, since: this.#clock.now(), leavesOthers: false };
+      const second = await protocol.attempt(request, { queuePlace: () => queuePlace });
       if (second.kind === "granted") await second.lock.release();
     }
     const { outcome } = await first.lock.release();

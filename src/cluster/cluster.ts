@@ -11,6 +11,8 @@ import type {
   Denial,
   DetachedLock,
   Grant,
+  HandOver,
+  HeldLock,
   LockProtocol,
 } from "../protocol/contract.ts";
 import { type NodeInput, NOT_CONNECTED_YET } from "../redis/connection.ts";
@@ -65,6 +67,10 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     const slot = this.slotOf(lock.nodeKeys);
     await this.#met(slot);
     return slot.protocol.adopt(lock, ttlMs, minValidityMs);
+  }
+
+  handOver(from: HeldLock, request: AttemptRequest): Promise<HandOver> {
+    return this.slotOf(from.nodeKeys).protocol.handOver(from, request);
   }
 
   protocolThrough(node: LockNode): LockProtocol {

@@ -1,26 +1,17 @@
-/**
- * When leases are extended (K3): those of one process in step, so that one timer serves them all, and one request for dozens of plain ones.
- */
+/** For thousands of leases: extensions that are due together share one timer, and plain ones one request (K3). */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { LOCKS_PER_CALL_MAX } from "../node/script-codec.ts";
 import type { LockProtocol } from "../protocol/contract.ts";
 import type { Extender } from "./extender.ts";
 
-/** Two beats are at most so far apart. A lease is due with the last beat before its time. */
+/** A longer beat makes larger batches, and extends leases earlier than they need. */
 const BEAT_MS_MAX = 50;
 
-/** That of an extender which waits for a beat. */
-export interface Place {
-  readonly beat: Beat;
-  readonly index: number;
-}
-
-interface Beat {
+export interface Beat {
   readonly instant: Instant;
-  readonly dues: (Extender | undefined)[];
-  /** How many of them wait still. */
-  waiting: number;
-  timer: Timer | undefined;
+  readonly extenders: (Extender | undefined)[];
+  readonly timer: Timer;
+  size: number;
 }
 
 export class Beats {
@@ -35,57 +26,64 @@ export class Beats {
     this.#usualTtlMs = usualTtlMs;
   }
 
-  /** Early, never late. */
-  wait(due: Extender, until: Instant, ttlMs: number): void {
+  /** Schedules the extension for the last beat before `dueAt`. */
+  add(extender: Extender, dueAt: Instant, ttlMs: number): void {
     const beatMs = Math.min(BEAT_MS_MAX, ttlMs / 200);
-    const instant = Math.floor(until / beatMs) * beatMs;
-    const beat = this.#beats.get(instant) ?? this.#begin(instant);
-    beat.waiting++;
-    due.place = { beat, index: beat.dues.push(due) - 1 };
+    const instant = Math.floor(dueAt / beatMs) * beatMs;
+    extender.beat = this.#beats.get(instant) ?? this.#create(instant);
+    extender.beat.size++;
+    extender.index = extender.beat.extenders.push(extender) - 1;
   }
 
-  leave(due: Extender): void {
-    if (due.place === undefined) return;
-    const { beat, index } = due.place;
-    due.place = undefined;
-    beat.dues[index] = undefined;
-    if (--beat.waiting > 0) return;
-    beat.timer?.cancel();
+  remove(extender: Extender): void {
+    const { beat, index } = extender;
+    if (beat === undefined) return;
+    extender.beat = beat.extenders[index] = undefined;
+    if (--beat.size > 0) return;
+    beat.timer.cancel();
     this.#beats.delete(beat.instant);
   }
 
-  #begin(instant: Instant): Beat {
-    const beat: Beat = { instant, dues: [], waiting: 0, timer: undefined };
-    beat.timer = this.#clock.at(instant, () => this.#extendAll(beat));
+  #create(instant: Instant): Beat {
+    const timer = this.#clock.at(instant, () => this.#extendAll(beat));
+    const beat: Beat = { instant, extenders: [], timer, size: 0 };
     this.#beats.set(instant, beat);
     return beat;
   }
 
-  #extendAll({ instant, dues }: Beat): void {
-    this.#beats.delete(instant);
+  #extendAll({ extenders }: Beat): void {
     const [together, alone]: [Extender[], Extender[]] = [[], []];
-    const isPossible = this.#protocol.extendTogether !== undefined;
-    for (const due of dues) {
-      if (due === undefined) continue;
-      due.place = undefined;
-      const isPlain = isPossible && due.ttlMs === this.#usualTtlMs && due.lock.isPlain && due.isUsual();
-      (isPlain ? together : alone).push(due);
+    const isSupported = this.#protocol.extendTogether !== undefined;
+    for (const each of extenders) {
+      if (each === undefined) continue;
+      this.remove(each);
+      (isSupported && this.#isPlain(each) ? together : alone).push(each);
     }
-    for (let from = 0; from < together.length; from += LOCKS_PER_CALL_MAX)
-      this.#extendTogether(together.slice(from, from + LOCKS_PER_CALL_MAX));
-    for (const due of alone) due.extend();
+    while (together.length > 1) this.#extendTogether(together.splice(0, LOCKS_PER_CALL_MAX));
+    for (const each of [...together, ...alone]) each.extendAlone();
   }
 
-  #extendTogether(dues: readonly Extender[]): void {
-    const [first, another] = dues;
-    if (another === undefined) return first?.extend();
-    const beganAt = this.#clock.coarseNow();
-    const wanted = () => dues.flatMap(({ lock, isStopped }) => (isStopped ? [] : [lock]));
-    // Only when all have joined: functions of users may run then, and extend or release one of them.
-    const underWay = Promise.resolve().then(() => this.#protocol.extendTogether?.(wanted, this.#usualTtlMs));
-    for (const due of dues) due.underWay = underWay;
-    void underWay.then(() => {
-      for (const due of dues) due.extendedTogether(beganAt);
-    });
+  #isPlain({ control: { lock, terms }, inFlight, ttlMs }: Extender): boolean {
+    const hasLimit = terms.call.maxHoldMs < Infinity || terms.call.lockDelayMs > 0;
+    return lock.isPlain && ttlMs === this.#usualTtlMs && !hasLimit && inFlight === undefined;
   }
+
+  #extendTogether(extenders: readonly Extender[]): void {
+    const beganAt = this.#clock.coarseNow();
+    const due = () => extenders.flatMap(({ control, isStopped }) => (isStopped ? [] : [control.lock]));
+    // Starts after all are marked, since user code may run then and extend or release one of them.
+    const inFlight = Promise.resolve().then(() => this.#protocol.extendTogether?.(due, this.#usualTtlMs));
+    for (const each of extenders) each.inFlight = inFlight;
+    void inFlight.then(() => extenders.forEach((each) => afterCommonExtension(each, beganAt)));
+  }
+}
+
+function afterCommonExtension(extender: Extender, beganAt: Instant): void {
+  const { grant, isOpen, lock } = extender.control;
+  extender.inFlight = undefined;
+  if (!isOpen) return;
+  if (lock.extendedAt < beganAt) return extender.extendAlone();
+  grant.compact();
+  extender.noteExtended(beganAt);
+  extender.schedule();
 }

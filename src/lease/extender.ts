@@ -1,211 +1,148 @@
-/**
- * The extensions of one lease, one at a time: when its holder asks, and in time by itself (rule K3), which is when a third of the ttl has gone, and
- * again soon after an extension that failed, until the validity ends. A lease that nobody extends has no extender.
- */
+/** Runs the extensions of one lease, one at a time: on request, and automatically after a third of the ttl (K3). */
 import { assert } from "../assert.ts";
-import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import type { Instant, Timer } from "../clock/clock.ts";
 import { sleep } from "../clock/latch.ts";
-import { type NodeReport, QuorumUnreachableError } from "../errors.ts";
-import type { LockKeeper, NodeAnswers, Renewal } from "../protocol/contract.ts";
+import { QuorumUnreachableError } from "../errors.ts";
+import type { Renewal } from "../protocol/extend.ts";
+import { reportsOfTally } from "../protocol/report.ts";
 import { quoted } from "../text.ts";
-import type { Place } from "./beats.ts";
-import type { Lease } from "./lease.ts";
-import type { ExtendableLock, LeaseTerms } from "./terms.ts";
+import type { Beat } from "./beats.ts";
+import type { LeaseControl } from "./lease-control.ts";
+import type { LeaseTerms } from "./terms.ts";
 
-/** A retry comes after this part of the remaining validity: soon enough for several retries, late enough for an overloaded node. */
+/** The retry delay, as a part of the remaining validity: larger allows fewer retries, smaller adds load. */
 const RETRY_FRACTION = 1 / 8;
 const RETRY_MS_MIN = 10;
-/** `refresh` extends at most once in this time. */
-const REFRESH_MS_MIN = 1_000;
-/** Between two attempts to become a reader. */
-const DOWNGRADE_PAUSE_MS = 100;
-const NO_REPORTS = (): NodeReport[] => [];
-const NOT_RENEWED: Renewal = { kind: "unknown", reports: NO_REPORTS };
+const REFRESH_INTERVAL_MS_MIN = 1_000;
+const DOWNGRADE_RETRY_MS = 100;
 
-export class Extender implements LockKeeper {
-  /** The ttl that extensions ask for. An extension by a shorter ttl leaves it alone, since later ones have to last as long as before. */
+export class Extender {
+  readonly control: LeaseControl;
+  /** The ttl of automatic extensions; `extend` can only raise it. */
   ttlMs: number;
   count = 0;
-  /**
-   * The nodes' answers to the last extension that the holder asked for, and to the last one that failed. Those to automatic extensions are not kept: where a
-   * process holds thousands of leases, they would live just long enough to make most work for the garbage collector.
-   */
-  answers: NodeAnswers | undefined;
-  lastFailure: () => readonly NodeReport[] = NO_REPORTS;
-  underWay: Promise<unknown> | undefined;
-  /** Whether its lease is over. */
+  inFlight: Promise<unknown> | undefined;
   isStopped = false;
-  readonly lock: ExtendableLock;
-  /** While it waits for a beat. */
-  place: Place | undefined;
-  readonly #lease: Lease;
-  readonly #terms: LeaseTerms;
-  readonly #clock: Clock;
-  readonly #acquiredAt: Instant;
-  /** For the next try after one that failed. */
-  #timer: Timer | undefined;
+  /** The beat that it waits for, and its index there. */
+  beat: Beat | undefined;
+  index = 0;
+  readonly #home: LeaseTerms["home"];
+  #retry: Timer | undefined;
 
-  constructor(lease: Lease, terms: LeaseTerms) {
-    this.#lease = lease;
-    this.lock = lease.lock;
-    this.#terms = terms;
-    this.#clock = terms.home.clock;
-    this.#acquiredAt = lease.lock.extendedAt;
-    this.ttlMs = terms.call.askedTtlMs ?? lease.lock.ttlMs;
-    this.lock.keeper = this;
+  constructor(control: LeaseControl) {
+    this.control = control;
+    this.#home = control.terms.home;
+    this.ttlMs = control.terms.call.askedTtlMs ?? control.lock.ttlMs;
   }
 
-  confirmedLate(askedAt: Instant, count: () => void): void {
-    if (this.#lease.loss() !== undefined || !this.#lease.isOpen) return;
-    count();
-    this.#noteExtended(askedAt);
-  }
-
-  /** See `Lease.extend`. */
   async extendBy(ttlMs: number = this.ttlMs): Promise<void> {
-    this.#terms.home.checkTtl(ttlMs);
-    const renewal = await this.#renew(ttlMs);
-    if (renewal.kind !== "renewed") {
-      this.#lease.refuseEnded();
-      throw this.#unreachable(`extension of ${quoted(this.#lease.keys)} not confirmed`, renewal.reports());
+    const { control } = this;
+    this.#home.checkTtl(ttlMs);
+    const { kind, tally } = await this.#renew(ttlMs);
+    if (kind !== "renewed") {
+      control.refuseEnded();
+      const what = `extension of ${quoted(control.lease.keys)} not confirmed`;
+      throw new QuorumUnreachableError(what, this.#home.quorum, reportsOfTally(tally, control.lock.nodeKeys));
     }
-    const loss = this.#lease.loss();
+    // A release in the meantime is no error: programs call both without awaiting either.
+    const loss = control.loss();
     if (loss !== undefined) throw loss;
-    // Also where its holder lets go of it meanwhile: programs extend and release without waiting for either.
-    this.answers = renewal;
+    control.grant.tally = tally;
     this.ttlMs = Math.max(this.ttlMs, ttlMs);
   }
 
-  /** See `Lease.downgrade`. */
   async downgrade(): Promise<void> {
-    while (this.underWay !== undefined) await this.underWay;
-    this.#lease.assertHeld();
-    this.lock.share();
-    this.#terms.home.share(this.#terms);
+    const { lease, lock, terms } = this.control;
+    while (this.inFlight !== undefined) await this.inFlight;
+    lease.assertHeld();
+    lock.share();
+    this.#home.queue.share(terms);
     for (;;) {
       const { kind } = await this.#renew(this.ttlMs);
-      this.#lease.assertHeld();
+      lease.assertHeld();
       if (kind === "renewed") return;
-      await sleep(this.#clock, DOWNGRADE_PAUSE_MS, [this.#lease.signal]);
+      await sleep(this.#home.clock, DOWNGRADE_RETRY_MS, [lease.signal]);
     }
   }
 
-  /** See `Lease.refresh`. */
   async refresh(): Promise<"extended" | "verified"> {
-    const lease = this.#lease;
-    if (this.#clock.now() - this.lock.extendedAt >= Math.max(this.ttlMs / 10, REFRESH_MS_MIN)) {
-      await this.extendBy();
-      return "extended";
-    }
-    const state = await lease.verify();
-    if (state === "lost" && lease.isHeld()) lease.lose("gone");
-    lease.refuseEnded();
-    if (state === "unknown") throw this.#unreachable(`${quoted(lease.keys)} not verified`, []);
-    return "verified";
+    const { lease, lock } = this.control;
+    if (this.#home.clock.now() - lock.extendedAt >= Math.max(this.ttlMs / 10, REFRESH_INTERVAL_MS_MIN))
+      return this.extendBy().then(() => "extended");
+    const finding = await lease.verify();
+    if (finding === "lost" && lease.isHeld()) this.control.lose("gone");
+    this.control.refuseEnded();
+    if (finding !== "unknown") return "verified";
+    throw new QuorumUnreachableError(`${quoted(lease.keys)} not verified`, this.#home.quorum, []);
   }
 
-  /** From now on, the lease is extended in time by itself. */
-  start(): void {
-    const ttlMs = this.lock.ttlMs - this.#terms.call.lockDelayMs;
-    if (!this.isStopped) this.#terms.home.beats.wait(this, this.lock.extendedAt + ttlMs / 3, ttlMs);
+  schedule(): void {
+    const { lock, terms } = this.control;
+    const ttlMs = lock.ttlMs - terms.call.lockDelayMs;
+    if (!this.isStopped) this.#home.beats.add(this, lock.extendedAt + ttlMs / 3, ttlMs);
   }
 
   stop(): void {
     this.isStopped = true;
-    this.#timer?.cancel();
-    this.#terms.home.beats.leave(this);
+    this.#retry?.cancel();
+    this.#home.beats.remove(this);
   }
 
-  /** No limit, and nothing under way: the extension of the lock is one like many others. */
-  isUsual(): boolean {
-    const { maxHoldMs, lockDelayMs } = this.#terms.call;
-    return maxHoldMs === Infinity && lockDelayMs === 0 && this.underWay === undefined && this.#lease.isOpen;
-  }
-
-  /** An extension together with others, which began at `beganAt`, is over. */
-  extendedTogether(beganAt: Instant): void {
-    this.underWay = undefined;
-    if (!this.#lease.isOpen) return this.stop();
-    if (this.lock.extendedAt < beganAt) return this.extend();
-    this.#lease.settle();
-    this.#noteExtended(beganAt);
-    this.start();
-  }
-
-  /** In time, and again until it succeeds. */
-  extend(): void {
-    const before = this.lock.extendedAt;
+  /** An automatic extension, retried until it succeeds or the lease ends. */
+  extendAlone(): void {
+    const { lock, terms } = this.control;
+    const before = lock.extendedAt;
     void this.#renew(this.ttlMs).then(() => {
-      if (!this.#lease.isOpen) return this.stop();
-      if (this.lock.extendedAt > before) return this.start();
-      const now = this.#clock.now();
-      const retryMs = Math.max(RETRY_MS_MIN, (this.#validUntil() - now) * RETRY_FRACTION);
-      if (!this.isStopped) this.#timer = this.#clock.at(now + retryMs, () => this.extend());
+      if (this.isStopped) return;
+      if (lock.extendedAt > before) return this.schedule();
+      const now = this.#home.clock.now();
+      const retryMs = Math.max(RETRY_MS_MIN, (lock.validUntil - terms.call.reserveMs - now) * RETRY_FRACTION);
+      this.#retry = this.#home.clock.at(now + retryMs, () => this.extendAlone());
     });
   }
 
-  /** A process may hold thousands of leases, so this creates as few promises as possible. */
-  #renew(ttlMs: number): Promise<Renewal> {
-    if (this.underWay !== undefined) return this.underWay.then(() => this.#renew(ttlMs));
-    const lease = this.#lease;
-    if (lease.loss() !== undefined || !lease.isOpen) return Promise.resolve(NOT_RENEWED);
-    const { maxHoldMs, lockDelayMs, reserveMs } = this.#terms.call;
-    const beganAt = this.#clock.coarseNow();
-    const formerlyUntil = this.#validUntil();
-    const asked = this.lock.extend(ttlMs + lockDelayMs, this.#acquiredAt + maxHoldMs + reserveMs);
-    this.underWay = asked;
-    return asked.then((answered) => {
-      this.underWay = undefined;
-      assert(this.#validUntil() >= formerlyUntil, "an extension shortened a lease");
-      // K3: with a delay the nodes have the lock still, but its holder had to stop.
-      const isLate = lockDelayMs > 0 && this.#clock.now() >= formerlyUntil;
-      const renewal: Renewal = isLate
-        ? { kind: "lost", cause: "expired", reports: answered.reports }
-        : answered;
-      if (renewal.kind === "renewed") lease.loss(); // K8: the lock is extended, and `maxHoldMs` may be over.
-      if (!lease.isOpen) return renewal;
-      if (renewal.kind === "renewed") this.#noteExtended(beganAt);
-      else this.#noteFailed(renewal);
-      return renewal;
-    });
-  }
-
-  #noteFailed(renewal: Exclude<Renewal, { kind: "renewed" }>): void {
-    const { keys, fence } = this.#lease;
-    const { kind: outcome, reports } = renewal;
-    this.lastFailure = reports;
-    this.#terms.home.events.emit(() => ({
-      type: "extension-failed",
-      keys,
-      fence,
-      outcome,
-      remainingMs: this.#lease.remainingMs(),
-      nodes: reports(),
-    }));
-    if (renewal.kind === "lost") this.#lease.lose(renewal.cause);
-  }
-
-  #noteExtended(beganAt: Instant): void {
-    const { events } = this.#terms.home;
+  noteExtended(beganAt: Instant): void {
+    const { clock, events } = this.#home;
     this.count++;
     if (!events.isHeard) return;
-    const { keys, fence } = this.#lease;
+    const { keys, fence } = this.control.lease;
+    const durationMs = clock.coarseNow() - beganAt;
     events.emit(() => ({
       type: "extended",
       keys,
       fence,
-      durationMs: this.#clock.coarseNow() - beganAt,
-      remainingMs: this.#lease.remainingMs(),
+      durationMs,
+      remainingMs: this.control.remainingMs(),
     }));
-    this.#lease.noteWaiters();
+    this.control.noteWaiters();
   }
 
-  /** The end of what the nodes have promised. */
-  #validUntil(): Instant {
-    return this.lock.validUntil - this.#terms.call.reserveMs;
+  #renew(ttlMs: number): Promise<Renewal> {
+    if (this.inFlight !== undefined) return this.inFlight.then(() => this.#renew(ttlMs));
+    const { control } = this;
+    const beganAt = this.#home.clock.now();
+    if (!control.isOpenAt(beganAt)) return Promise.resolve({ kind: "unknown" });
+    const { maxHoldMs, lockDelayMs, reserveMs } = control.terms.call;
+    const { grantedUntil } = control;
+    const asked = control.lock.extend(ttlMs + lockDelayMs, control.acquiredAt + maxHoldMs + reserveMs);
+    this.inFlight = asked;
+    return asked.then((renewal) => {
+      this.inFlight = undefined;
+      assert(control.grantedUntil >= grantedUntil, "an extension shortened a lease");
+      if (!control.isOpen) return renewal;
+      if (renewal.kind === "renewed") this.noteExtended(beganAt);
+      else this.#emitFailure(renewal.kind);
+      if (renewal.kind === "lost") control.lose(renewal.cause);
+      return renewal;
+    });
   }
 
-  #unreachable(what: string, nodes: readonly NodeReport[]): QuorumUnreachableError {
-    return new QuorumUnreachableError(what, this.#terms.home.quorum, nodes);
+  #emitFailure(outcome: "lost" | "unknown"): void {
+    const { lease, lock } = this.control;
+    const { keys, fence } = lease;
+    this.#home.events.emit(() => {
+      const nodes = reportsOfTally(lock.failure, lock.nodeKeys);
+      return { type: "extension-failed", keys, fence, outcome, remainingMs: lease.remainingMs(), nodes };
+    });
   }
 }

@@ -1,57 +1,40 @@
-/** What a lease needs of the rest of the library, and what it tells: types only. */
+/** What a lease needs from the rest of the library, and its public types. */
 import type { Clock } from "../clock/clock.ts";
 import type { Events } from "../events.ts";
-import type { HeldLock, ReleaseReport } from "../protocol/contract.ts";
+import type { ReleaseReport } from "../protocol/held-lock.ts";
 import type { Beats } from "./beats.ts";
+import type { LeaseControl } from "./lease-control.ts";
+import type { LeaseLimits } from "./lease-state.ts";
 
-/** The lock under a lease, without the ways to give it back: those are in `LeaseHome`. */
-export type ExtendableLock = Omit<HeldLock, "release" | "abandon" | "handOver" | "hasToldWaiter">;
-
-/** What a call wants of its lease. */
-export interface LeaseWish {
-  /** The keys as the user wrote them, without prefix. */
+export interface LeaseRequest extends LeaseLimits {
+  /** Without prefix, in the order of `nodeKeys`. */
   readonly keys: readonly string[];
-  /** The names on the nodes, in the same order. */
-  readonly nodeKeys: readonly string[];
   readonly owner: string;
   readonly autoExtend: boolean;
-  /** The ttl of the lease, as the caller asked for it: `maxHoldMs` may have made that of the lock shorter. Default that of the lock. */
+  /** The caller's ttl, before `maxHoldMs` and `lockDelayMs` changed it. */
   readonly askedTtlMs?: number | undefined;
-  /** Infinity where there is no limit. */
-  readonly maxHoldMs: number;
-  /**
-   * How much longer the nodes keep the lock than its holder may work under it: after a holder that died or was cut off, its last writes have so
-   * much time to arrive before the next holder begins. A lock that is released is free at once.
-   */
-  readonly lockDelayMs: number;
-  /** By how much the validity of the lock on the nodes is longer than that of its lease. */
-  readonly reserveMs: number;
 }
 
-/** The call that acquired a lease, and the locker that takes the lock back. */
+/** K10: what became of the work under a lease. `unused`: no caller ever got the lease. */
+export type Work = "done" | "undone" | "unused";
+
+/** The call that acquired a lease, and its locker. */
 export interface LeaseTerms {
-  readonly call: LeaseWish;
+  readonly call: LeaseRequest;
   readonly home: LeaseHome<this>;
 }
 
-export interface LeaseHome<Held> {
+export interface LeaseHome<Call> {
   readonly clock: Clock;
   readonly events: Events;
   readonly beats: Beats;
-  /** How many nodes confirm an extension. */
   readonly quorum: number;
-  /** Throws an OptionRangeError for a wrong ttl. */
+  readonly queue: { waitingFor(call: Call): number; share(call: Call): void; leave(call: Call): void };
   checkTtl(ttlMs: number): void;
-  /** Gives the lock back, behind an extension that is under way; never rejects. */
-  giveBack(held: Held, extending: Promise<unknown> | undefined): Promise<ReleaseReport>;
-  /** How many calls of this locker wait for a key of the lease. */
-  waitingFor(held: Held): number;
-  /** All keys are shared from now on. */
-  share(held: Held): void;
-  /** Called once, when the lease is lost before its release. */
-  leaveQueue(held: Held): void;
-  /** Called once, when the lease is lost or its release begins. */
-  ended(held: Held): void;
+  /** Never rejects. */
+  giveBack(call: Call, control: LeaseControl, work: Work): Promise<ReleaseReport>;
+  /** Removes the lease from `locker.leases()`; idempotent. */
+  unlist(call: Call): void;
 }
 
 /**

@@ -13,7 +13,7 @@ import { memoryFleet } from "../node/memory-node.ts";
 import type { LockProtocol } from "../protocol/contract.ts";
 import { VotingProtocol } from "../protocol/lock-protocol.ts";
 import { Proposals } from "../protocol/proposals.ts";
-import type { Voters } from "../protocol/voters.ts";
+import type { Voters } from "../protocol/context.ts";
 import { Quorum } from "../quorum/quorum.ts";
 import { quorumOf } from "../quorum/tally.ts";
 import type { NodeInput } from "../redis/connection.ts";
@@ -62,7 +62,7 @@ function votersOf(nodes: readonly NodeInput[], context: ShardContext): Deciders 
   const [only] = fleet.nodes;
   const voters =
     rules.mode === "quorum" || only === undefined
-      ? new Quorum(fleet.nodes, clock, { roundTripMs }, rules.clockWindowMs)
+      ? new Quorum(fleet.nodes, clock, { roundTripMs })
       : new Single(only, clock);
   return {
     fleet,

@@ -9,7 +9,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { type AcquireCall, NO_OPTIONS } from "../acquire/call.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
 import { ConfigError, DeadlockError, LeaseLostError, OptionRangeError, UpgradeError } from "../errors.ts";
-import { Lease } from "../lease/lease.ts";
+import { controlOf, Lease } from "../lease/lease.ts";
 import type { ReleaseOptions } from "../lease/terms.ts";
 import { isShared } from "../node/readers.ts";
 import { checkFunction } from "../options/checks.ts";
@@ -51,13 +51,13 @@ export async function workUnder<T>(
   nodeKeys: readonly string[],
   body: () => T | Promise<T>,
 ): Promise<T> {
-  const lossBefore = lease.lossSinceGrant();
+  const lossBefore = controlOf(lease).lossSinceGrant();
   const outcome = lossBefore === undefined ? await outcomeOf(lease, nodeKeys, body) : { error: lossBefore };
   const others = nestedBodies.get(lease);
   if (others !== undefined) await others.allEnded();
-  const loss = lease.lossOfWork();
+  const loss = controlOf(lease).lossOfWork();
   // K10: a body that fails while its locker closes was interrupted.
-  await lease.release("error" in outcome && !lease.isOpen ? STOPPED : undefined);
+  await lease.release("error" in outcome && !controlOf(lease).isOpen ? STOPPED : undefined);
   return resultOf(outcome, loss);
 }
 
@@ -71,7 +71,9 @@ export async function workWithin<T>(
   nestedBodies.set(lease, others);
   others.begin();
   const outcome = await outcomeOf(lease, nodeKeys, body);
-  const loss = lease.lossOfWork() ?? (lease.isOver ? new LeaseLostError(lease, "released") : undefined);
+  const loss =
+    controlOf(lease).lossOfWork() ??
+    (controlOf(lease).isReleased ? new LeaseLostError(lease, "released") : undefined);
   others.end();
   return resultOf(outcome, loss);
 }
@@ -117,8 +119,8 @@ export function outerLeaseOf(
     if (within === undefined) return undefined;
     throw new OptionRangeError("within", `hold ${keys.map((key) => shown(key)).join(", ")}`, within.key);
   }
-  outer.refuseEnded();
-  const { sharedKeys } = outer.lock;
+  controlOf(outer).refuseEnded();
+  const { sharedKeys } = controlOf(outer).lock;
   const shared = nodeKeys.filter((key) => isShared(sharedKeys, key) && !isShared(call.sharedKeys, key));
   if (shared.length > 0) throw new UpgradeError(keys, namesOf(shared));
   call.signal?.throwIfAborted();
@@ -128,7 +130,7 @@ export function outerLeaseOf(
 function scopeOf(lease: Lease, shards: Shards): Scope {
   if (!(lease instanceof Lease && shards.haveMade(lease)))
     throw new ConfigError(`within must be a lease of this locker, got ${shown(lease)}`);
-  return { nodeKeys: lease.lock.nodeKeys, lease, outer: undefined };
+  return { nodeKeys: controlOf(lease).lock.nodeKeys, lease, outer: undefined };
 }
 
 /** This locker's enclosing `using` calls, innermost first. */
@@ -153,5 +155,5 @@ function liveScope(scope: Scope | undefined): Scope | undefined {
   if (scope === undefined) return undefined;
   scope.outer = liveScope(scope.outer);
   const { lease, outer } = scope;
-  return lease === undefined || lease.isOver ? outer : scope;
+  return lease === undefined || controlOf(lease).isReleased ? outer : scope;
 }

@@ -159,7 +159,7 @@ export class FreeWaits {
       });
     });
     await latch.settled;
-    const ballot = { won: false, votes, asked: votes.map(() => true), complete: () => Promise.resolve() };
+    const ballot = { won: false, votes, asked: votes.map(() => true) };
     const reports = reportsOf(nodes, ballot, { nodeKeys: keys, tauUs: 0, clockWindowMs: 0 });
     return {
       isFree: free >= quorum,

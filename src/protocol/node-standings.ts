@@ -1,74 +1,56 @@
-/** What this client knows of one holder value on each node, as votes come in (E2, C5, K4). */
+/** Where one lock stands on each node: which count in an extension (E2), need a top-up (K4) or a release (C5). */
 import { assert } from "../assert.ts";
 import type { Vote } from "../node/lock-node.ts";
 
-/**
- * `holds`: the node said that it holds the value. `unsure`: the node was asked, and may hold the value or execute the request later.
- * `ended`: the node said that it does not hold the lock. It may hold another one of several keys, and where its clock was ahead for a moment, it
- * holds the lock again (N10). `absent`: the node is surely without the value.
- */
-export type Standing = "holds" | "unsure" | "ended" | "absent";
+export type Standing =
+  | "holds" // The node confirmed the lock.
+  | "unsure" // It was asked, and may have the lock now or later.
+  | "ended" // It reported the lock missing, but may keep other keys, or regain it if its clock steps back (N10).
+  | "absent"; // It certainly has nothing.
 
-/**
- * The state of one holder value on each node, as votes come in (E2, C5, K4): which nodes count in an extension, which need a release, which need a
- * top-up.
- */
 export class NodeStandings {
-  /** Shared where all are the same, as they are for each of thousands of leases. */
-  #nodes: readonly Standing[];
-  /**
-   * The nodes that were without the value at some time since the last extension that succeeded, or since the acquire (E2). Undefined for none, since a process
-   * may hold thousands of locks.
-   */
+  readonly #size: number;
+  /** One value while all nodes agree, which saves an array per lease. */
+  #nodes: Standing | Standing[] = "absent";
+  /** E2: nodes that lacked the lock at any time since the last successful acquire or extension. */
   #lacking: Set<number> | undefined;
 
-  constructor(nodes: number) {
-    this.#nodes = alike("absent", nodes);
-  }
-
-  of(index: number): Standing {
-    const standing = this.#nodes[index];
-    assert(standing !== undefined, "no node has this index");
-    return standing;
-  }
-
-  /** By node: whether it said that it holds the value. */
-  holders(): boolean[] {
-    return this.#nodes.map((standing) => standing === "holds");
-  }
-
-  /** The node is given the value again, by a top-up. */
-  restore(index: number): void {
-    (this.#lacking ??= new Set()).add(index);
-  }
-
-  /** An extension has succeeded: nobody else can have had a quorum until now, whatever some nodes were without. */
-  renew(): void {
-    this.#lacking = undefined;
-  }
-
-  /** The indices of the nodes on which the value may be, or may still arrive. */
-  possible(): number[] {
-    return this.#nodes.flatMap((standing, index) => (standing === "absent" ? [] : [index]));
+  constructor(size: number) {
+    this.#size = size;
   }
 
   get isOnAllNodes(): boolean {
-    return this.#lacking === undefined && this.#nodes.every((standing) => standing === "holds");
+    return this.#lacking === undefined && this.#nodes === "holds";
   }
 
-  /** All nodes are surely without the value. */
-  get isOnNoNode(): boolean {
-    return this.#nodes.every((standing) => standing === "absent");
+  of(index: number): Standing {
+    assert(Number.isInteger(index) && index >= 0 && index < this.#size, "no node has this index");
+    return typeof this.#nodes === "string" ? this.#nodes : (this.#nodes[index] as Standing);
   }
 
-  /** At least a quorum of nodes is or was without the value, or without one of its keys: another holder can have, or have had, a quorum. */
+  mayHold(index: number): boolean {
+    return this.of(index) === "holds" || this.of(index) === "unsure";
+  }
+
+  /** By node: whether it confirmed the lock. */
+  holders(): boolean[] {
+    return this.#all().map((standing) => standing === "holds");
+  }
+
+  /** The nodes that need a release. */
+  possible(): number[] {
+    const indices = [];
+    for (let index = 0; index < this.#size; index++) if (this.of(index) !== "absent") indices.push(index);
+    return indices;
+  }
+
+  /** Whether a quorum lacks or lacked the lock, so that another client may have acquired it. */
   isGoneFrom(quorum: number): boolean {
-    const isWithout = (standing: Standing, index: number) =>
-      standing === "absent" || standing === "ended" || this.#lacking?.has(index) === true;
-    return this.#nodes.filter(isWithout).length >= quorum;
+    const lacking = this.#all().filter((_, index) => !this.mayHold(index) || this.#lacking?.has(index));
+    return lacking.length >= quorum;
   }
 
-  /** Records one vote on an acquire or an extension, in time or late. */
+  /** Records a vote on an acquire or extension. Refusals that are not listed changed nothing on the node. */
   recordVote(index: number, vote: Vote): void {
     if (vote.kind === "granted") {
       this.#set(index, "holds");
@@ -76,45 +58,46 @@ export class NodeStandings {
       if (vote.sent) this.doubt(index);
     } else if (vote.reason === "missing") {
       this.#set(index, "ended");
-      this.restore(index);
+      this.noteLacking(index);
     } else if (vote.reason === "stale" && this.of(index) === "ended") {
-      // A top-up (K4) meets the value itself, or a larger fence: only an extension can tell.
+      // A top-up met either this lock or a larger fence. The next extension shows which.
       this.#set(index, "unsure");
     } else if (vote.reason === "unadmitted" || vote.reason === "quarantined") {
-      // The node's memory may be gone: the node counts again only after another answer that it holds the value (E1, E2).
+      // E1, E2: the node may have lost its data, and must confirm the lock again before it counts.
       if (this.of(index) === "holds") this.#set(index, "unsure");
     }
-    // All other refusals changed nothing on the node.
   }
 
-  /** An inspection found the value on the node. */
+  noteLacking(index: number): void {
+    (this.#lacking ??= new Set()).add(index);
+  }
+
+  /** A successful extension proves that no other client has had a quorum. */
+  renew(): void {
+    this.#lacking = undefined;
+  }
+
   hold(index: number): void {
     this.#set(index, "holds");
   }
 
-  /** The node has executed our release, or handed the lock over. */
   clear(index: number): void {
     this.#set(index, "absent");
   }
 
-  /** The node was asked and did not answer: a node that holds the value still does, any other may hold it. */
+  /** The node was asked and has not replied. */
   doubt(index: number): void {
     if (this.of(index) !== "holds") this.#set(index, "unsure");
   }
 
-  #set(index: number, standing: Standing): void {
-    assert(index >= 0 && index < this.#nodes.length, "no node has this index");
-    if (this.#nodes[index] === standing) return;
-    const isUniform = this.#nodes.every((each, at) => at === index || each === standing);
-    this.#nodes = isUniform
-      ? alike(standing, this.#nodes.length)
-      : this.#nodes.map((each, at) => (at === index ? standing : each));
+  #all(): Standing[] {
+    return typeof this.#nodes === "string" ? Array<Standing>(this.#size).fill(this.#nodes) : this.#nodes;
   }
-}
 
-/** By the standing, then by the number of nodes. */
-const uniform: Partial<Record<Standing, (readonly Standing[])[]>> = {};
-
-function alike(standing: Standing, nodes: number): readonly Standing[] {
-  return ((uniform[standing] ??= [])[nodes] ??= Array<Standing>(nodes).fill(standing));
+  #set(index: number, standing: Standing): void {
+    if (this.of(index) === standing) return;
+    const nodes = this.#all();
+    nodes[index] = standing;
+    this.#nodes = nodes.every((each) => each === standing) ? standing : nodes;
+  }
 }

@@ -1,15 +1,14 @@
 /**
- * Chooses the fence that an attempt proposes (rules C2, C6): the nodes' time in µs, or more where the key's last fence is ahead of that
- * time. Two proposals of one client for one key are never equal. A proposal that is too small costs a round trip and no more: safety comes
- * from the nodes.
+ * Chooses the fence that an attempt proposes (C2, C6): the nodes' time in µs, or more if the key's last fence
+ * is ahead of it. The nodes check each proposal, so one that is too small only costs a round trip.
  */
 import { assert } from "../assert.ts";
 
-/** Fences ahead of the nodes' time are rare and at most B ahead, so only extreme load comes near this limit. */
+/** Bounds memory. Fences are rarely ahead of the nodes' time, so only extreme load reaches it. */
 const REMEMBERED_KEYS_MAX = 10_000;
 
 export class Proposals {
-  /** By key, only where ahead of the nodes' time: fences that nodes reported, and proposals that this client made. */
+  /** Reported fences and own proposals by key, while they are ahead of the nodes' time. */
   readonly #learnt = new Map<string, number>();
   readonly #made = new Map<string, number>();
   readonly #leadUs: number;
@@ -21,10 +20,9 @@ export class Proposals {
     this.#leadUs = 1_000 * leadMs;
   }
 
-  /** The proposal for an attempt on all of `keys`, made at `tauUs`. */
   next(keys: readonly string[], tauUs: number): number {
     const most = tauUs + this.#leadUs;
-    // An earlier estimate was too far ahead: the client's clock had jumped, and no node had answered since.
+    // The client's clock had jumped, so an earlier τ was too far ahead.
     if (this.#tick >= most) this.#tick = 0;
     this.#tick = Math.max(this.#tick + 1, tauUs);
     // One node with a wild clock must not push proposals beyond the limit of all other nodes.
@@ -43,18 +41,18 @@ export class Proposals {
     return proposal;
   }
 
-  /** A node reported `fence` for these keys. */
   learn(keys: readonly string[], fence: number): void {
     if (fence >= this.#tick) remember(this.#learnt, keys, fence);
   }
 
-  /** A node was admitted with this floor: the node grants no smaller fence for any key. */
+  /** A node grants no fence below its floor, for any key. */
   learnFloor(floor: number): void {
     this.#floor = Math.max(this.#floor, floor);
   }
 
   #last(ahead: Map<string, number>, key: string): number {
-    const last = (ahead.size > 0 ? ahead.get(key) : undefined) ?? 0;
+    if (ahead.size === 0) return 0;
+    const last = ahead.get(key) ?? 0;
     if (last < this.#tick) ahead.delete(key);
     return last;
   }

@@ -1,12 +1,51 @@
-/** How long a poll waits for a node that has not answered it. */
+/** How long to wait for a node that has not replied (C3, C7, K5). No vote is counted or dropped here. */
 import type { Instant } from "../clock/clock.ts";
-import type { Poll } from "./voters.ts";
+import type { Poll } from "./context.ts";
 
-/**
- * C3: the silence of a node counts from its last answer to anybody, since a busy node, or a busy client, answers late and is not dead. The poll that
- * began at `beganAt` waits no longer than its result is of use.
- */
+/** More would be useless: a connection is dropped after four node timeouts of silence. */
+const DOUBLINGS_MAX = 2;
+/** With three, a node that takes twice its best time still counts. */
+const ROUND_TRIPS = 3;
+/** What schedulers and timers add to a round trip. */
+const JITTER_MS = 1;
+
+/** Silence counts from the node's last reply to any request: a busy node is late, not dead. */
 export function silenceEnds(heardAt: Instant | undefined = -Infinity, poll: Poll, beganAt: Instant): Instant {
   const { timeoutMs, patienceMs = timeoutMs } = poll;
   return Math.min(Math.max(beganAt, heardAt) + timeoutMs, beganAt + Math.max(patienceMs, timeoutMs));
+}
+
+/** Doubles with each attempt that got no reply at all: more requests would only slow a busy server down. */
+export function attemptTimeoutMs(roundTripsoutMs: number, silences: number): number {
+  return roundTripsoutMs * 2 ** Math.min(silences, DOUBLINGS_MAX);
+}
+
+/** The first request after an idle period also sets `heardAt`, so only the last half timeout proves a reply. */
+export function isBusy(heardAt: Instant | undefined, now: Instant, roundTripsoutMs: number): boolean {
+  return heardAt !== undefined && heardAt > now - roundTripsoutMs / 2;
+}
+
+/** A timer this late means that the process was paused, and may only just have sent its request. */
+export function wasPaused(timerLateMs: number, roundTripsoutMs: number): boolean {
+  return timerLateMs > roundTripsoutMs / 4;
+}
+
+export type RoundTrips = { roundTripMs(index: number): number | undefined };
+
+/** The wait for a node in a contested round. A node that missed it is not waited for until it replies again. */
+export class NodePatience {
+  readonly late: Set<number> = new Set();
+  /** How long a quorum took in the last contested round. */
+  quorumTookMs: number = Infinity;
+  readonly #roundTrips: RoundTrips;
+
+  constructor(roundTrips: RoundTrips) {
+    this.#roundTrips = roundTrips;
+  }
+
+  /** Counts from the request. The node's usual round trip is included, so a distant node is waited for. */
+  patienceMs(index: number, tookMs: number = this.quorumTookMs): number {
+    if (this.late.has(index)) return 0;
+    return ROUND_TRIPS * Math.max(tookMs, this.#roundTrips.roundTripMs(index) ?? 0) + JITTER_MS;
+  }
 }

@@ -3,7 +3,7 @@ import { EventEmitter } from "node:events";
 
 import { pause, systemEntropy, wallMs } from "../clock/machine-clocks.ts";
 import { ConfigError, LockerClosedError, OptionRangeError, QuorumUnreachableError } from "../errors.ts";
-import type { Lease } from "../lease/lease.ts";
+import { controlOf, type Lease } from "../lease/lease.ts";
 import { createLocker } from "../locker/locker.ts";
 import type { Keys } from "../locker/workspace.ts";
 import type { RedisClient } from "../redis/connection.ts";
@@ -206,7 +206,7 @@ export class Redlock extends EventEmitter {
     const { lease, resources } = checkedLock(lock);
     const start = wallMs();
     lock.expiration = 0;
-    if (lease.isOver) throw new ExecutionError(`${NOT_RELEASED}: it was released before.`, []);
+    if (controlOf(lease).isReleased) throw new ExecutionError(`${NOT_RELEASED}: it was released before.`, []);
     const names = this.#shared.names;
     const report = await this.#shared.during(() => lease.release());
     const attempts = [Promise.resolve(statsOf(this.clients, votesOnRelease(report, names, resources)))];
@@ -289,8 +289,8 @@ export class Redlock extends EventEmitter {
   }
 
   #lockOf(lease: Lease, duration: number, { driftFactor }: Settings, failed: Lock["attempts"] = []): Lock {
-    const { answers, keys } = lease;
-    const votes = answers.complete().then(() => statsOf(this.clients, votesIn(answers.reports(), keys)));
+    const reports = controlOf(lease).allReports();
+    const votes = reports.then((all) => statsOf(this.clients, votesIn(all, lease.keys)));
     void votes.then((stats) => this.#emitFaults(stats));
     const drift = Math.round(driftFactor * duration) + GRID_MS;
     const expiration = wallMs() + Math.min(lease.remainingMs(), duration - drift);
@@ -317,11 +317,11 @@ function contextOf(lease: Lease, make: () => Lock): RedlockUsingContext {
   return {
     fence: lease.fence,
     get extensions() {
-      return lease.extensions;
+      return controlOf(lease).extensions;
     },
     get lock() {
-      if (madeAt !== lease.extensions) lock = make();
-      madeAt = lease.extensions;
+      if (madeAt !== controlOf(lease).extensions) lock = make();
+      madeAt = controlOf(lease).extensions;
       return lock;
     },
   };

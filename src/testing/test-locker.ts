@@ -9,7 +9,7 @@ import {
   type NodeReport,
   QuorumUnreachableError,
 } from "../errors.ts";
-import type { Lease } from "../lease/lease.ts";
+import { controlOf, type Lease } from "../lease/lease.ts";
 import { type Environment, machine } from "../locker/environment.ts";
 import { Locker } from "../locker/locker.ts";
 import type { OncePer, OncePerOptions } from "../locker/once-per.ts";
@@ -83,7 +83,7 @@ export class TestLocker extends Locker {
     const lease = this.leases().find((each) => each.keys.some(isNamed));
     if (lease === undefined)
       throw new ConfigError(`key must be held by a lease of this locker to be lost, got ${shown(key)}`);
-    const { nodeKeys: keys, holder, fence: proposal } = lease.lock;
+    const { nodeKeys: keys, holder, fence: proposal } = controlOf(lease).lock;
     await new Promise((resolve) =>
       this.#memory.ask({ op: "release", keys, holder, proposal, wakes: true }, resolve),
     );

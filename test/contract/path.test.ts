@@ -1,10 +1,16 @@
-/** The path of an uncontended acquire and of its release: whoever reads the lock reads these files. */
+/** How much code an uncontended acquire runs: the least that a reader of the lock must follow. */
+import { readFileSync } from "node:fs";
+import type { Profiler } from "node:inspector";
 import { Session } from "node:inspector/promises";
 
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
-import { createLocker, type Lease } from "../../src/index.ts";
+import { createLocker } from "../../src/index.ts";
+import { controlOf } from "../../src/lease/lease.ts";
 import { startServers } from "../harness/fleet.ts";
+
+const LINES_MAX = 1_350;
+const FUNCTIONS_MAX = 180;
 
 const session = new Session();
 
@@ -15,47 +21,43 @@ beforeAll(async () => {
 });
 afterAll(() => session.disconnect());
 
-/** The files of src/ of which a function runs during the work. */
-async function filesOf(work: () => Promise<unknown>): Promise<string[]> {
-  await session.post("Profiler.takePreciseCoverage");
-  await work();
-  const { result } = await session.post("Profiler.takePreciseCoverage");
-  return result
-    .filter(({ functions }) =>
-      functions.some(({ functionName, ranges }) => functionName !== "" && (ranges[0]?.count ?? 0) > 0),
-    )
-    .flatMap(({ url }) => /\/src\/(.+)\.[jt]s/.exec(url)?.[1] ?? [])
-    .filter((file) => !file.startsWith("lab/"))
-    .sort();
+/** The named functions of one module that ran, each with all its lines of code, whichever branch was taken. */
+function functionsIn({ url, functions }: Profiler.ScriptCoverage): [string, string[]][] {
+  const file = /\/src\/(?!lab\/)(.+)\.js/.exec(url)?.[1];
+  if (file === undefined || url.includes("node_modules")) return [];
+  const source = readFileSync(new URL(url), "utf8");
+  return functions.flatMap(({ functionName, ranges: [range] }) => {
+    // V8 reports the fields of a class as a function "<instance_members_initializer>".
+    if (!range?.count || !/^[\w#]/.test(functionName)) return [];
+    const first = source.slice(0, range.startOffset).split("\n").length;
+    const lines = source.slice(range.startOffset, range.endOffset).split("\n");
+    const code = lines.flatMap((line, at) =>
+      /^\s*(\/?\*|\/\/|$)/.test(line) ? [] : `${file}:${first + at}`,
+    );
+    return [[`${file}:${first} ${functionName}`, code]];
+  });
 }
 
-/** A quorum has its own files: the round, its count, and the nodes' clocks. */
 test.for([
-  ["single", 1, 28],
-  ["quorum", 3, 31],
-] as const)(
-  "in mode %s it passes through few files, and its release through three more",
-  async ([mode, servers, most]) => {
-    const fleet = await startServers(mode, servers);
-    onTestFinished(() => fleet.stop());
-    await using locker = createLocker({ mode, nodes: fleet.urls, restartGuard: "trust" });
-    // What all nodes have answered is over: a release that goes on in the background would be counted.
-    const warm = await locker.acquire("warm");
-    await warm.answers.complete();
-    let lease: Lease | undefined;
-    // A check-up may come between; it does not come every time.
-    const rounds: [string[], string[]][] = [];
-    for (const key of "abcdefgh") {
-      const acquired = await filesOf(async () => (lease = await locker.acquire(key)));
-      rounds.push([acquired, await filesOf(async () => lease?.release())]);
-    }
-    const inAll = (files: readonly string[][]) =>
-      (files[0] ?? []).filter((file) => files.every((each) => each.includes(file)));
-    const acquired = inAll(rounds.map(([first]) => first));
-    const released = inAll(rounds.map(([, second]) => second));
-    expect(acquired.length, acquired.join("\n")).toBeLessThanOrEqual(most);
-    await warm.release();
-    const both = [...new Set([...acquired, ...released])];
-    expect(both.length, both.join("\n")).toBeLessThanOrEqual(most + 3);
-  },
-);
+  ["single", 1],
+  ["quorum", 3],
+] as const)("an acquire in mode %s runs a bounded amount of code", async ([mode, servers]) => {
+  const fleet = await startServers(mode, servers);
+  onTestFinished(() => fleet.stop());
+  await using locker = createLocker({ mode, nodes: fleet.urls, restartGuard: "trust" });
+  await using warm = await locker.acquire("warm");
+  await controlOf(warm).allReports();
+  const rounds: Map<string, string[]>[] = [];
+  for (const key of "abcdefgh") {
+    await session.post("Profiler.takePreciseCoverage");
+    await using _lease = await locker.acquire(key);
+    const { result } = await session.post("Profiler.takePreciseCoverage");
+    rounds.push(new Map(result.flatMap(functionsIn)));
+  }
+  // Only what runs in every round counts: check-ups and late replies come in between.
+  const path = [...(rounds[0] ?? [])].filter(([name]) => rounds.every((round) => round.has(name)));
+  const listing = path.map(([name, lines]) => `${name} ${lines.length}`).join("\n");
+  expect(listing).toMatch(/^protocol\/attempt:\d+ attempt /m);
+  expect(new Set(path.flatMap(([, lines]) => lines)).size, listing).toBeLessThanOrEqual(LINES_MAX);
+  expect(path.length, listing).toBeLessThanOrEqual(FUNCTIONS_MAX);
+});

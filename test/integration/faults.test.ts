@@ -38,6 +38,7 @@ import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts"
 import { type Proxy, proxied } from "../../src/lab/chaos/network/proxy.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { controlOf } from "../../src/lease/lease.ts";
 
 const TTL_MS = 1_500;
 const KEY = "fault";
@@ -131,9 +132,14 @@ describe("nodes that die or hang", () => {
       Array.from({ length: extent(3_000, 20_000) }, (_, index) => locker.acquire(`flood:${index}`)),
     );
     const ended = leases.filter((lease) => !lease.isHeld());
-    expect(ended.map((lease) => [lease.key, lease.loss()?.message, lease.isOver, lease.lock.ttlMs])).toEqual(
-      [],
-    );
+    expect(
+      ended.map((lease) => [
+        lease.key,
+        controlOf(lease).loss()?.message,
+        controlOf(lease).isReleased,
+        controlOf(lease).lock.ttlMs,
+      ]),
+    ).toEqual([]);
     cluster.nodes[0]?.resume();
     const reports = await Promise.all(leases.map((lease) => lease.release()));
     expect(reports.filter(({ outcome }) => outcome !== "released").slice(0, 3)).toEqual([]);

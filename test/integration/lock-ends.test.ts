@@ -8,6 +8,7 @@ import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
 import { createLocker, type Lease, type Locker, type QuorumOptions } from "../../src/index.ts";
+import { controlOf } from "../../src/lease/lease.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 
 const KEY = "account";
@@ -28,8 +29,8 @@ function client(cluster: Cluster, more: Partial<QuorumOptions> = {}): Locker {
 async function heldEverywhere(locker: Locker): Promise<Lease> {
   for (;;) {
     const lease = await locker.acquire(KEY);
-    await lease.answers.complete();
-    if (lease.answers.reports().every(({ verdict }) => verdict === "granted")) return lease;
+    const reports = await controlOf(lease).allReports();
+    if (reports.every(({ verdict }) => verdict === "granted")) return lease;
     await lease.release();
   }
 }

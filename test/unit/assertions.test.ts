@@ -9,15 +9,11 @@ import { createShares } from "../../src/redis/limit.ts";
 import { NodeStandings } from "../../src/protocol/node-standings.ts";
 import { Quorum } from "../../src/quorum/quorum.ts";
 import { Single } from "../../src/single/single.ts";
+import { pollOf } from "./support/votes.ts";
 
 /** No round trip is known. */
 const UNKNOWN = { roundTripMs: () => undefined };
 
-const POLL = {
-  request: (): Request => ({ op: "leave", keys: ["k"], waiter: "w" }),
-  timeoutMs: 100,
-  late: () => {},
-};
 const GRANT: Vote = { kind: "granted", nowUs: 0 };
 
 /** A node whose every request is answered when the test says so, as often as it says so. */
@@ -47,7 +43,7 @@ test.each([-1, 3])("no value stands on node %i of three", (index) => {
   expect(() => standings.clear(index)).toThrow("bug:");
   expect(() => standings.of(index)).toThrow("bug:");
   expect(() => standings.recordVote(index, GRANT)).toThrow("bug:");
-  expect(standings.isOnNoNode).toBe(true);
+  expect(standings.possible()).toEqual([]);
 });
 
 test.each([
@@ -70,8 +66,8 @@ test.each([
 test("a node that answers twice has one vote in a round", async () => {
   const { node, answer } = answeredNode();
   const other = answeredNode();
-  const quorum = new Quorum([node, other.node, answeredNode().node], new VirtualClock(), UNKNOWN, 0);
-  const polled = quorum.poll(POLL);
+  const quorum = new Quorum([node, other.node, answeredNode().node], new VirtualClock(), UNKNOWN);
+  const polled = pollOf(quorum);
   answer();
   expect(answer).toThrow("bug:");
   other.answer();
@@ -80,7 +76,7 @@ test("a node that answers twice has one vote in a round", async () => {
 
 test("a single node answers a request once", async () => {
   const { node, answer } = answeredNode();
-  const polled = new Single(node, new VirtualClock()).poll(POLL);
+  const polled = pollOf(new Single(node, new VirtualClock()));
   answer();
   expect(answer).toThrow("bug:");
   expect((await polled).won).toBe(true);

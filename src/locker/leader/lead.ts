@@ -1,7 +1,7 @@
 /** Leader election: the leader holds a lock, and its term is the lock's fence, so terms are unique and increasing. */
 import { OwnAbort } from "../../callbacks.ts";
 import { type Ends, hasAborted, sleep } from "../../clock/latch.ts";
-import type { Lease } from "../../lease/lease.ts";
+import { controlOf, type Lease } from "../../lease/lease.ts";
 import { checkFunction, checkOwner, namedOptions } from "../../options/checks.ts";
 import type { LeadOptions } from "../../options/options.ts";
 import type { LockerParts } from "../environment.ts";
@@ -45,7 +45,7 @@ export async function lead<T>(
     const outcome = await serve(lease, body, ends);
     if (outcome !== undefined) return outcome.value;
     // A term that lasted through an extension resets the backoff.
-    lost = lease.extensions > 0 ? 1 : lost + 1;
+    lost = controlOf(lease).extensions > 0 ? 1 : lost + 1;
     const pauseMs = Math.min(PAUSE_MS_MIN * 2 ** (lost - 1), PAUSE_MS_MAX) * entropy.random();
     await sleep(clock, pauseMs, ends);
   }
@@ -65,12 +65,12 @@ async function serve<T>(
   if (hasAborted(sources)) resign();
   const { signal } = resignation;
   try {
-    if (lease.loss() !== undefined) return undefined;
+    if (controlOf(lease).loss() !== undefined) return undefined;
     const value = await body({ term: lease.fence, value: lease.owner, signal, lease });
-    return lease.lossOfWork() === undefined ? { value } : undefined;
+    return controlOf(lease).lossOfWork() === undefined ? { value } : undefined;
   } catch (error) {
     // Most bodies throw when their signal aborts.
-    if (lease.lossOfWork() === undefined && !signal.aborted) throw error;
+    if (controlOf(lease).lossOfWork() === undefined && !signal.aborted) throw error;
     return undefined;
   } finally {
     for (const source of sources) source?.removeEventListener("abort", resign);

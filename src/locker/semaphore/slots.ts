@@ -1,4 +1,4 @@
-import type { Lease } from "../../lease/lease.ts";
+import { controlOf, type Lease } from "../../lease/lease.ts";
 
 /** The slots of one semaphore that this process holds or is requesting. */
 export class Slots {
@@ -28,7 +28,7 @@ export class Slots {
 
   isHeld(slot: number): boolean {
     const lease = this.#leases.get(slot);
-    return lease !== undefined && !lease.isOver && lease.isHeld();
+    return lease !== undefined && !controlOf(lease).isReleased && lease.isHeld();
   }
 
   noteLease(slot: number, lease: Lease): void {

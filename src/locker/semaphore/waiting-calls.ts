@@ -10,7 +10,7 @@ import { outside } from "../../callbacks.ts";
 import { Latch, sleep } from "../../clock/latch.ts";
 import { OpenCalls } from "../../clock/open-calls.ts";
 import { LockerClosedError, QueueFullError } from "../../errors.ts";
-import { Lease } from "../../lease/lease.ts";
+import { controlOf, Lease } from "../../lease/lease.ts";
 import type { LockerParts } from "../environment.ts";
 import { rotated, type Slots } from "./slots.ts";
 
@@ -168,7 +168,7 @@ export class WaitingCalls {
     const [first] = this.#waiters;
     const isLease = outcome instanceof Lease;
     if (first === undefined || (isLease && !hasSameTerms(first.call, wanted))) {
-      if (isLease) outcome.discard();
+      if (isLease) void controlOf(outcome).release("unused");
       return;
     }
     this.#waiters.delete(first);

@@ -5,6 +5,8 @@ import {
   delayMs,
   ignoresNoticesMs,
   isContested,
+  type Next,
+  nextAttempt,
   type Situation,
   waitsForHolder,
 } from "../../../src/acquire/backoff.ts";
@@ -24,14 +26,50 @@ function denied(why: RefusalKind, said: Said = {}): Denial {
     roundTripMs: 1,
     ahead: undefined,
     reports: () => [],
-    complete: () => Promise.resolve(),
     ...said,
   };
 }
 
 function situation(more: Partial<Situation> = {}): Situation {
-  return { failures: 1, chance: 0.5, retry: undefined, ...more };
+  const call = { attempts: 1, futileNotices: 0, once: false, leftMs: Infinity, paceMs: 0 };
+  return { ...call, failures: 1, chance: 0.5, retry: undefined, ...more };
 }
+
+describe("the next attempt", () => {
+  const [held, queued, split, out] = [
+    denied("held"),
+    denied("held", { ahead: 0 }),
+    denied("split"),
+    denied("unreachable"),
+  ];
+
+  test.each<[string, Denial, Partial<Situation>]>([
+    ["the nodes need an operator", { ...out, isLasting: true }, {}],
+    ["a single try met a holder", held, { once: true }],
+    ["a single try met four split votes", split, { once: true, attempts: 4 }],
+    ["the strategy gives up", held, { retry: () => undefined }],
+  ])("never comes if %s", (_, denial, more) => {
+    expect(nextAttempt(denial, situation(more))).toEqual({ on: "never" });
+  });
+
+  test.each<[string, Denial, Partial<Situation>, Next["on"], number, number]>([
+    ["without notices", held, {}, "timer", 37.5, 0],
+    ["to join the queue", held, { place: "can join" }, "now", 0, 0],
+    ["rate-limited", held, { place: "can join", paceMs: 40 }, "notice or timer", 40, 40],
+    ["queued", queued, { place: "asked" }, "notice or timer", 500, 0],
+    ["behind a full queue", held, { place: "asked" }, "notice or timer", 500, 0],
+    ["watched", queued, { place: "watched" }, "notice or timer", 300_000, 0],
+    ["after futile notices", queued, { place: "asked", futileNotices: 5 }, "notice or timer", 500, 1.5],
+    ["four round trips before the deadline", held, { leftMs: 10 }, "timer", 6, 0],
+    ["too late for a timer", held, { leftMs: 4 }, "deadline", 4, 0],
+    ["too late for a timer, but queued", queued, { place: "asked", leftMs: 4 }, "notice", 4, 0],
+    ["a single try after a split vote", split, { once: true, leftMs: 0 }, "timer", 1, 0],
+    ["in an outage", out, { isOut: true }, "recovery", 7_500, 0],
+    ["in an outage, with a strategy", out, { isOut: true, retry: () => 7 }, "timer", 7, 0],
+  ])("%s", (_, denial, more, on, afterMs, notBeforeMs) => {
+    expect(nextAttempt(denial, situation(more))).toEqual({ on, afterMs, notBeforeMs });
+  });
+});
 
 describe("an attempt that was denied waits for a holder", () => {
   test.each<[RefusalKind, number, boolean, string]>([
@@ -96,7 +134,7 @@ describe("in line, where a notice is to come first", () => {
 
   test("a client that lost at the probed node looks after 16 round trips: nobody tells it if the winner fails", () => {
     const at = (roundTripMs: number) =>
-      delayMs(denied("held", { ahead: 0, roundTripMs }), situation({ chance: 0.5, isProbed: true }));
+      delayMs(denied("held", { ahead: 0, roundTripMs }), situation({ chance: 0.5, wasProbe: true }));
     expect(at(1)).toBe(20);
     expect(at(2)).toBe(32);
     expect(at(100)).toBe(500);
@@ -106,7 +144,7 @@ describe("in line, where a notice is to come first", () => {
     const at = (ahead: number) =>
       delayMs(
         denied("held", { ahead, freeInMs: undefined, roundTripMs: 1 }),
-        situation({ chance: 0.5, isProbed: true }),
+        situation({ chance: 0.5, wasProbe: true }),
       );
     expect(at(2)).toBe(20);
     expect(at(10)).toBe(100);
@@ -166,7 +204,7 @@ describe("the user's own delays", () => {
   ])("%s", (_, denial, failures, expected) => {
     const heard: RetryState[] = [];
     const retry = (state: RetryState) => (heard.push(state), 7);
-    expect(delayMs(denial, { failures, chance: 0.25, retry })).toBe(7);
+    expect(delayMs(denial, situation({ failures, chance: 0.25, retry }))).toBe(7);
     expect(heard).toEqual([expected]);
   });
 

@@ -4,20 +4,19 @@
  */
 import { describe, expect, test } from "vitest";
 
-import { Acquisition } from "../../../src/acquire/acquirer.ts";
+import { type AcquireParts, Acquisition } from "../../../src/acquire/acquirer.ts";
 import { HandOver } from "../../../src/acquire/hand-over.ts";
 import { LocalQueue, type Turn } from "../../../src/acquire/local-queue.ts";
 import { AttemptPace } from "../../../src/acquire/pace.ts";
 import { OpenCalls } from "../../../src/clock/open-calls.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { Events } from "../../../src/events.ts";
-import { Beats } from "../../../src/lease/beats.ts";
-import type { LeaseHome } from "../../../src/lease/terms.ts";
 import type {
   AttemptRequest,
   Denial,
+  Grant,
   HandOver as HandedOver,
   HeldLock,
+  LockProtocol,
   ReleaseReport,
 } from "../../../src/protocol/contract.ts";
 
@@ -26,20 +25,6 @@ const HAND_OVERS_MAX = 32;
 
 const RELEASED: ReleaseReport = { outcome: "released", uncertain: [] };
 const HANDED: ReleaseReport = { outcome: "released", uncertain: ["n2"] };
-const ANSWERS = { reports: () => [], complete: () => Promise.resolve(), settle: () => {} };
-
-const HOME: LeaseHome<Acquisition> = {
-  clock: new VirtualClock(),
-  events: new Events(),
-  beats: new Beats(new VirtualClock(), {}, 10_000),
-  quorum: 2,
-  checkTtl: () => {},
-  giveBack: () => Promise.resolve(RELEASED),
-  leaveQueue: () => {},
-  share: () => {},
-  waitingFor: () => 0,
-  ended: () => {},
-};
 
 function callFor(keys: readonly string[], began: number): Acquisition {
   const call = {
@@ -60,23 +45,14 @@ function callFor(keys: readonly string[], began: number): Acquisition {
     retry: undefined,
     began,
   };
-  return new Acquisition(call, HOME);
+  return new Acquisition(call, {} as AcquireParts);
 }
 
 /** Writes down what is asked of it. */
-class TestLock implements HeldLock {
-  readonly isPlain = false;
-  readonly sharedKeys = undefined;
-  readonly waiting = 0;
-  readonly share = (): void => {};
+class TestLock {
   readonly nodeKeys: readonly string[];
-  readonly holder = "test#1";
   readonly fence: number;
-  readonly ttlMs = 10_000;
-  readonly extendedAt = 0;
-  readonly validUntil = Infinity;
-  readonly largestProposal = 1;
-  hasToldWaiter = false;
+  hasNotifiedWaiter = false;
   readonly asked: string[] = [];
   request: AttemptRequest | undefined;
   /** What the nodes say to a hand-over. */
@@ -92,12 +68,12 @@ class TestLock implements HeldLock {
   #next: TestLock | undefined;
 
   granted(): HandedOver {
-    return { outcome: { ...ANSWERS, kind: "granted", lock: this.next() }, report: HANDED };
+    return { outcome: { kind: "granted", lock: this.next().held } as Grant, report: HANDED };
   }
 
   denied(): HandedOver {
     const denial: Denial = {
-      ...ANSWERS,
+      reports: () => [],
       kind: "denied",
       why: "held",
       heldNodeKeys: [],
@@ -120,16 +96,8 @@ class TestLock implements HeldLock {
     return Promise.resolve(RELEASED);
   }
 
-  extend(): never {
-    throw new Error("nobody extends here");
-  }
-
-  abandon(): never {
-    throw new Error("nobody abandons here");
-  }
-
-  verify(): never {
-    throw new Error("nobody verifies here");
+  get held(): HeldLock {
+    return this as unknown as HeldLock;
   }
 }
 
@@ -146,14 +114,14 @@ function setUp(first: readonly string[], ...others: readonly (readonly string[])
       settled.push(clock.now());
     }
   }
-  const parts = { queue, pace, open: new Open(), clock, background: clock, closing: closing.signal };
+  const protocol = { handOver: (_, request) => lock.handOver(request) } as LockProtocol;
+  const parts = { queue, pace, open: new Open(), clock, protocol, closing: closing.signal };
   const handOver = new HandOver(parts);
   const holder = callFor(first, clock.now());
   queue.join(holder);
   queue.noteLocked(holder);
   holder.heldSince = clock.now();
   const lock = new TestLock(first);
-  holder.grant = { ...ANSWERS, kind: "granted", lock };
   const waiters = others.map((keys) => callFor(keys, clock.now()));
   for (const waiter of waiters) queue.join(waiter);
   const turns: (Turn | undefined)[] = waiters.map(() => undefined);
@@ -194,7 +162,7 @@ describe("a lock is handed on", () => {
     const here = setUp(["k"], ["k"]);
     here.holder.handOvers = handOvers;
     here.clock.skip(heldMs);
-    await here.handOver.giveBack(here.holder, undefined);
+    await here.handOver.giveBack(here.holder, here.lock.held);
     expect(here.lock.asked).toEqual([asked]);
     await here.clock.advance(0);
     expect(here.turns).toEqual([asked === "release" ? "first" : "handed"]);
@@ -208,14 +176,14 @@ describe("a lock is handed on", () => {
     ["the second one wants the same keys, the first one fewer", ["a", "b"], [["a"], ["a", "b"]], "release"],
   ])("where %s: %s %j %s", async (_, keys, others, asked) => {
     const here = setUp(keys, ...others);
-    await here.handOver.giveBack(here.holder, undefined);
+    await here.handOver.giveBack(here.holder, here.lock.held);
     expect(here.lock.asked).toEqual([asked]);
   });
 
   test("not in a locker that closes: those who wait are to give up", async () => {
     const here = setUp(["k"], ["k"]);
     here.closing.abort();
-    await here.handOver.giveBack(here.holder, undefined);
+    await here.handOver.giveBack(here.holder, here.lock.held);
     expect(here.lock.asked).toEqual(["release"]);
   });
 });
@@ -226,7 +194,7 @@ describe("whoever is handed the lock", () => {
     const since = clock.now();
     holder.handOvers = 4;
     clock.skip(30);
-    const report = await handOver.giveBack(holder, undefined);
+    const report = await handOver.giveBack(holder, lock.held);
     await clock.advance(0);
     expect(turns).toEqual(["handed"]);
     expect(report).toBe(HANDED);
@@ -238,13 +206,13 @@ describe("whoever is handed the lock", () => {
 
   test("is asked for as it asks for itself", async () => {
     const here = setUp(["a", "b"], ["b", "a"]);
-    await here.handOver.giveBack(here.holder, undefined);
+    await here.handOver.giveBack(here.holder, here.lock.held);
     expect(here.lock.request).toMatchObject({ nodeKeys: ["b", "a"], owner: "test", ttlMs: 10_000 });
   });
 
   test("is the longest waiting", async () => {
     const here = setUp(["k"], ["k"], ["k"]);
-    await here.handOver.giveBack(here.holder, undefined);
+    await here.handOver.giveBack(here.holder, here.lock.held);
     await here.clock.advance(0);
     expect(here.turns).toEqual(["handed", undefined]);
   });
@@ -256,7 +224,7 @@ describe("a hand-over that the nodes deny", () => {
     here.lock.answer = () => Promise.resolve(here.lock.denied());
     const noted: (readonly string[])[] = [];
     here.pace.noteFailure = (nodeKeys) => noted.push(nodeKeys);
-    const report = await here.handOver.giveBack(here.holder, undefined);
+    const report = await here.handOver.giveBack(here.holder, here.lock.held);
     await here.clock.advance(0);
     expect([report, here.turns, here.next.grant]).toEqual([RELEASED, ["first"], undefined]);
     expect(noted).toEqual([["k"]]);
@@ -270,7 +238,7 @@ test("a grant for somebody who gave up meanwhile is released before the next one
   let answer: () => void = () => {};
   const asked = new Promise<void>((resolve) => (answer = resolve));
   lock.answer = () => asked.then(() => lock.granted());
-  const given = handOver.giveBack(holder, undefined);
+  const given = handOver.giveBack(holder, lock.held);
   giveUps[0]?.abort();
   await clock.advance(0);
   expect([next.isInQueue, turns]).toEqual([false, [undefined, undefined]]);
@@ -295,7 +263,7 @@ test("a grant for somebody who gives up in the same moment has an owner or is re
       await microtasks(steps);
       return lock.granted();
     };
-    await handOver.giveBack(holder, undefined);
+    await handOver.giveBack(holder, lock.held);
     await clock.advance(0);
     const end = `${turns[0] ?? "gave up"}, lock ${lock.next().asked.join()}`;
     expect(["handed, lock ", "gave up, lock release"], `after ${steps} steps`).toContain(end);
@@ -320,8 +288,7 @@ describe("of the locks that are given back at once (K5)", () => {
       lock.release = (_beganAt?: number, endsAt?: number) =>
         new Promise((answer) => asked.push({ answer, endsAt }));
       queue.join(holder);
-      holder.grant = { ...ANSWERS, kind: "granted", lock };
-      void handOver.giveBack(holder, undefined).then((report) => reports.push(report));
+      void handOver.giveBack(holder, lock.held).then((report) => reports.push(report));
     }
     const answer = async (from: number, to: number, report: ReleaseReport): Promise<void> => {
       for (const each of asked.slice(from, to)) each.answer(report);
@@ -365,14 +332,14 @@ describe("courtesy after a release that was told to another process (Q6)", () =>
     [true, 4, 13, "three times what it took, and one ms"],
     [true, 0, 1, "one ms at least"],
     [false, 4, 0, "none where nobody waits elsewhere"],
-  ])("told: %s in %d ms: %d ms, %s", async (hasToldWaiter, tookMs, delayMs) => {
+  ])("told: %s in %d ms: %d ms, %s", async (hasNotifiedWaiter, tookMs, delayMs) => {
     const { clock, handOver, holder, lock, pace } = setUp(["k"]);
     lock.release = async () => {
       clock.skip(tookMs);
-      lock.hasToldWaiter = hasToldWaiter;
+      lock.hasNotifiedWaiter = hasNotifiedWaiter;
       return RELEASED;
     };
-    await handOver.giveBack(holder, undefined);
+    await handOver.giveBack(holder, lock.held);
     expect(pace.holdBackMs(["k"])).toBe(delayMs);
   });
 });
@@ -382,7 +349,7 @@ test("its place is free only when the nodes were told: the next call neither ask
   holder.handOvers = HAND_OVERS_MAX;
   let answer: (report: ReleaseReport) => void = () => {};
   lock.release = () => new Promise((resolve) => (answer = resolve));
-  const given = handOver.giveBack(holder, undefined);
+  const given = handOver.giveBack(holder, lock.held);
   await clock.advance(10);
   expect([turns, holder.isInQueue, settled]).toEqual([[undefined], true, []]);
   answer(RELEASED);

@@ -4,7 +4,9 @@ import { setMaxListeners } from "node:events";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { addTo, LocalQueue, removeFrom, Ticket, type Turn } from "../../../src/acquire/local-queue.ts";
+import { LocalQueue, type Turn } from "../../../src/acquire/local-queue.ts";
+import { addTo, removeFrom } from "../../../src/acquire/rows.ts";
+import { Ticket } from "../../../src/acquire/ticket.ts";
 import { OpenCalls } from "../../../src/clock/open-calls.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 
@@ -317,12 +319,12 @@ describe("a broken invariant is a bug, and throws", () => {
     expect(row.size).toBe(0);
   });
 
-  test("no more tickets leave the lines than joined them", () => {
+  test("no more tickets leave the queue than joined it", () => {
     const queue = new LocalQueue<Ticket>(new VirtualClock());
     const ticket = new Ticket(["a"]);
     queue.join(ticket);
     ticket.isCalled = false;
-    expect(() => queue.leave(ticket)).toThrow("bug: more tickets left the lines than joined them");
+    expect(() => queue.leave(ticket)).toThrow("bug: more tickets left the queue than joined it");
   });
 
   test("no more calls end than began", async () => {

@@ -5,7 +5,9 @@
  */
 import { describe, expect, test } from "vitest";
 
-import { addTo, mayGo, type Rows, Ticket } from "../../../src/acquire/local-queue.ts";
+import { mayGo, type Rows } from "../../../src/acquire/overtaking.ts";
+import { addTo } from "../../../src/acquire/rows.ts";
+import { Ticket } from "../../../src/acquire/ticket.ts";
 
 const CLOSED_UNTIL = 100;
 
@@ -22,9 +24,9 @@ function ticketOf(word: string): Ticket {
 }
 
 function rowsOf(tickets: readonly Ticket[]): Rows<Ticket> {
-  const rows: Rows<Ticket> = { lines: new Map(), called: new Map() };
+  const rows: Rows<Ticket> = { waiting: new Map(), called: new Map() };
   for (const ticket of tickets)
-    for (const key of ticket.nodeKeys) addTo(ticket.isCalled ? rows.called : rows.lines, key, ticket);
+    for (const key of ticket.nodeKeys) addTo(ticket.isCalled ? rows.called : rows.waiting, key, ticket);
   return rows;
 }
 

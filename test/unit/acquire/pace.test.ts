@@ -15,7 +15,6 @@ function denied(heldNodeKeys: readonly string[] = [], why: Denial["why"] = "held
     roundTripMs: 1,
     ahead: undefined,
     reports: () => [],
-    complete: () => Promise.resolve(),
   };
 }
 

@@ -18,7 +18,7 @@ test.each<[number, number, number, string]>([
   [1_000, 0, 51, "a release that hung for a second keeps nobody waiting for three"],
 ])("after a release of %d ms, %d ms ago: %d ms, %s", (tookMs, agoMs, delayMs) => {
   const { clock, pace } = setUp();
-  pace.noteTold(["k"], tookMs);
+  pace.noteNotified(["k"], tookMs);
   clock.skip(agoMs);
   expect(pace.holdBackMs(["k"])).toBe(delayMs);
 });
@@ -29,21 +29,21 @@ test("nobody is owed anything before a release that was told", () => {
 
 test("others' keys are not held back", () => {
   const { pace } = setUp();
-  pace.noteTold(["a"], 2);
+  pace.noteNotified(["a"], 2);
   expect([pace.holdBackMs(["b"]), pace.holdBackMs(["a"])]).toEqual([0, 7]);
 });
 
 test("once for each release: the next call goes at once", () => {
   const { pace } = setUp();
-  pace.noteTold(["k"], 2);
+  pace.noteNotified(["k"], 2);
   expect([pace.holdBackMs(["k"]), pace.holdBackMs(["k"])]).toEqual([7, 0]);
 });
 
 test("the latest release counts", () => {
   const { clock, pace } = setUp();
-  pace.noteTold(["k"], 10);
+  pace.noteNotified(["k"], 10);
   clock.skip(5);
-  pace.noteTold(["k"], 1);
+  pace.noteNotified(["k"], 1);
   expect(pace.holdBackMs(["k"])).toBe(4);
 });
 
@@ -51,8 +51,8 @@ test.each([[["a", "b", "c"]], [["c", "b", "a"]]])(
   "of the keys %j the one that is owed the longest decides, and all are paid",
   (keys) => {
     const { pace } = setUp();
-    pace.noteTold(["a", "b"], 1);
-    pace.noteTold(["b"], 5);
+    pace.noteNotified(["a", "b"], 1);
+    pace.noteNotified(["b"], 5);
     expect(pace.holdBackMs(keys)).toBe(16);
     expect([pace.holdBackMs(["a"]), pace.holdBackMs(["b"])]).toEqual([0, 0]);
   },
@@ -60,8 +60,8 @@ test.each([[["a", "b", "c"]], [["c", "b", "a"]]])(
 
 test("more keys than are contended are forgotten, so that memory is bounded", () => {
   const { pace } = setUp();
-  for (let key = 0; key < 10_000; key++) pace.noteTold([`${key}`], 5);
+  for (let key = 0; key < 10_000; key++) pace.noteNotified([`${key}`], 5);
   expect(pace.holdBackMs(["0", "9999"])).toBe(16);
-  for (let key = 0; key < 3; key++) pace.noteTold([`new ${key}`], 5);
+  for (let key = 0; key < 3; key++) pace.noteNotified([`new ${key}`], 5);
   expect([pace.holdBackMs(["5"]), pace.holdBackMs(["new 2"])]).toEqual([0, 16]);
 });

@@ -5,21 +5,20 @@ import type { Instant } from "../../../src/clock/clock.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { LeaseLostError } from "../../../src/errors.ts";
 import { Events } from "../../../src/events.ts";
-import type { ReleaseReport, Renewal } from "../../../src/protocol/contract.ts";
+import type { Grant, ReleaseReport } from "../../../src/protocol/contract.ts";
+import type { Renewal } from "../../../src/protocol/extend.ts";
 import { Beats } from "../../../src/lease/beats.ts";
-import { Lease } from "../../../src/lease/lease.ts";
-import type { ExtendableLock } from "../../../src/lease/terms.ts";
+import { controlOf, type Lease } from "../../../src/lease/lease.ts";
+import { LeaseControl } from "../../../src/lease/lease-control.ts";
 
 const TTL_MS = 10_000;
 /** As extender.ts has it for this ttl: the beat of extensions. */
 const BEAT_MS = 50;
 /** 5 % of the ttl. */
 const GUARD_MS = 500;
-const NO_REPORTS = () => [];
-const NOTHING_SAID = { reports: NO_REPORTS, complete: () => Promise.resolve(), settle: () => {} };
 
 /** A held lock whose nodes answer as the test says, after a delay. Valid for its whole ttl. */
-class TestLock implements ExtendableLock {
+class TestLock {
   readonly isPlain = false;
   sharedKeys: readonly string[] | undefined;
   readonly waiting = 0;
@@ -35,6 +34,8 @@ class TestLock implements ExtendableLock {
   extensions = 0;
   releases = 0;
   extending = 0;
+
+  attach(): void {}
 
   share(): void {
     this.sharedKeys = this.nodeKeys;
@@ -55,12 +56,10 @@ class TestLock implements ExtendableLock {
     this.extending++;
     await new Promise<void>((resolve) => this.clock.at(t0 + this.delayMs, resolve));
     this.extending--;
-    if (this.clock.now() >= this.validUntil) return { kind: "lost", cause: "expired", reports: NO_REPORTS };
-    if (this.answer === "gone") return { kind: "lost", cause: "gone", reports: NO_REPORTS };
+    if (this.clock.now() >= this.validUntil) return { kind: "lost", cause: "expired" };
+    if (this.answer === "gone") return { kind: "lost", cause: "gone" };
     if (this.answer === "renewed") this.extendedAt = t0;
-    return this.answer === "renewed"
-      ? { kind: "renewed", ...NOTHING_SAID }
-      : { kind: "unknown", reports: NO_REPORTS };
+    return this.answer === "renewed" ? { kind: "renewed" } : { kind: "unknown" };
   }
 
   release(): Promise<ReleaseReport> {
@@ -102,16 +101,14 @@ function leasedAt(
     beats: new Beats(clock, {}, 10_000),
     quorum: 1,
     checkTtl: () => {},
-    giveBack: async (_: unknown, extending: Promise<unknown> | undefined) => {
-      await extending;
+    giveBack: async (_: unknown, { extension }: LeaseControl) => {
+      await extension;
       return lock.release();
     },
-    leaveQueue: () => {},
-    share: () => {},
-    waitingFor: () => 0,
-    ended: () => {},
+    queue: { leave: () => {}, share: () => {}, waitingFor: () => 0 },
+    unlist: () => {},
   };
-  return { clock, lock, lease: new Lease({ ...NOTHING_SAID, lock }, { call, home }) };
+  return { clock, lock, lease: new LeaseControl({ lock } as unknown as Grant, { call, home }).lease };
 }
 
 describe("a lease nobody extends", () => {
@@ -133,7 +130,7 @@ describe("a lease nobody extends", () => {
     clock.skip(TTL_MS);
     expect(lease.isHeld()).toBe(false);
     expect(() => lease.assertHeld()).toThrow(LeaseLostError);
-    expect(lease.loss()).toMatchObject({ lossCause: "expired" });
+    expect(controlOf(lease).loss()).toMatchObject({ lossCause: "expired" });
   });
 
   test("assertHeld wants the time it is asked for", async () => {
@@ -278,24 +275,26 @@ describe("a lease whose locker closes", () => {
     const extended = lock.extensions;
     const leftMs = lease.remainingMs();
     let isOver = false;
-    void lease.close().then(() => (isOver = true));
+    void controlOf(lease)
+      .close()
+      .then(() => (isOver = true));
     expect(lease.signal.reason).toMatchObject({ lossCause: "closed" });
     await clock.advance(leftMs - 1);
     expect([lease.isHeld(), lock.releases, lock.extensions, isOver]).toEqual([true, 0, extended, false]);
-    expect(lease.lossOfWork()).toBeUndefined();
+    expect(controlOf(lease).lossOfWork()).toBeUndefined();
     await clock.advance(1);
     expect([lease.isHeld(), lock.releases, lock.extensions, isOver]).toEqual([false, 1, extended, true]);
-    expect(lease.lossOfWork()).toMatchObject({ lossCause: "closed" });
+    expect(controlOf(lease).lossOfWork()).toMatchObject({ lossCause: "closed" });
     expect(clock.pending).toBe(0);
   });
 
   test("is given back by its holder before, and the work under it counts", async () => {
     const { lease, lock, clock } = leased(true);
-    const closed = lease.close();
+    const closed = controlOf(lease).close();
     await clock.advance(TTL_MS / 2);
     expect(await lease.release()).toMatchObject({ outcome: "released" });
     await closed;
-    expect([lock.releases, lease.lossOfWork(), clock.pending]).toEqual([1, undefined, 0]);
+    expect([lock.releases, controlOf(lease).lossOfWork(), clock.pending]).toEqual([1, undefined, 0]);
   });
 
   test("does not get longer by an extension that was under way", async () => {
@@ -303,7 +302,7 @@ describe("a lease whose locker closes", () => {
     await clock.advance(TTL_MS / 2);
     lock.delayMs = 10;
     const extension = lease.extend().catch((error: unknown) => error);
-    const closed = lease.close();
+    const closed = controlOf(lease).close();
     await clock.advance(TTL_MS / 2);
     await closed;
     expect(await extension).toMatchObject({ lossCause: "closed" });

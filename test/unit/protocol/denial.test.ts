@@ -1,26 +1,19 @@
 /** Why an attempt failed, by tables of votes (pictures: support/votes.ts). What is read here decides on the next attempt and on the error. */
 import { describe, expect, test } from "vitest";
 
-import {
-  classify,
-  type ClassifyTerms,
-  heldNodeKeysOf,
-  outOfReachMs,
-  termsOf,
-} from "../../../src/protocol/report.ts";
-import type { RefusalKind } from "../../../src/protocol/contract.ts";
+import { denialOf, heldNodeKeysOf } from "../../../src/protocol/denial.ts";
+import { type Ballot, outOfReachMs, termsOf } from "../../../src/protocol/report.ts";
+import type { Denial, RefusalKind } from "../../../src/protocol/contract.ts";
 import type { Vote } from "../../../src/node/lock-node.ts";
-import { quorumOf } from "../../../src/quorum/tally.ts";
+import type { Tally } from "../../../src/protocol/tally.ts";
 import { ballotOf, NODE_US, voteOf, votesOf, WINDOW_MS } from "../support/votes.ts";
 
-function termsFor(votes: readonly unknown[], more: Partial<ClassifyTerms> = {}): ClassifyTerms {
-  const quorum = quorumOf(votes.length);
-  return { quorum, nodeTimeoutMs: 50, clockWindowMs: WINDOW_MS, isRepeat: false, ...more };
+function classify(ballot: Ballot, isRepeat = false): Denial {
+  return denialOf(ballot as Tally, ["k"], { nodeTimeoutMs: 50, clockWindowMs: WINDOW_MS }, isRepeat);
 }
 
-function read(picture: string, more: Partial<ClassifyTerms> = {}): ReturnType<typeof classify> {
-  const votes = votesOf(picture);
-  return classify(ballotOf(votes), termsFor(votes, more));
+function read(picture: string, { isRepeat = false } = {}): Denial {
+  return classify(ballotOf(votesOf(picture)), isRepeat);
 }
 
 describe("why a first attempt failed", () => {
@@ -77,7 +70,7 @@ describe("why a first attempt failed", () => {
 
   test.each(["g g g", "g g -", "g g f"])("%s won: slow, its validity was spent on the way", (picture) => {
     const votes = votesOf(picture);
-    expect(classify(ballotOf(votes, { won: true }), termsFor(votes)).why).toBe("slow");
+    expect(classify(ballotOf(votes, { won: true })).why).toBe("slow");
   });
 });
 
@@ -158,7 +151,7 @@ describe("a typical round trip of the attempt", () => {
     ["at most the node timeout: beyond it this process stood still", [took(80), took(90), took(100)], 50],
     ["1 ms where nobody answered", [voteOf("f"), undefined, voteOf("n")], 1],
   ])("is %s", (_, votes, roundTripMs) => {
-    expect(classify(ballotOf(votes), termsFor(votes)).roundTripMs).toBe(roundTripMs);
+    expect(classify(ballotOf(votes)).roundTripMs).toBe(roundTripMs);
   });
 });
 

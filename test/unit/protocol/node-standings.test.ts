@@ -98,7 +98,7 @@ describe("of all nodes", () => {
     const standings = standingsOf(picture);
     expect(standings.holders()).toEqual(holders);
     expect(standings.possible()).toEqual(possible);
-    expect(standings.isOnNoNode).toBe(isOnNoNode);
+    expect(standings.possible().length === 0).toBe(isOnNoNode);
   });
 
   test.each<[string, number, boolean, string]>([

@@ -228,7 +228,7 @@ test("where all nodes hang, those that wait for a slot are denied too, with the 
   );
   await clock.advance(900); // Three portions, each for one node timeout.
   const outcomes = await Promise.all(attempts);
-  const reasons = outcomes.map((outcome) => outcome.reports()[0]?.reason);
+  const reasons = outcomes.map((outcome) => outcome.kind === "denied" && outcome.reports()[0]?.reason);
   expect(outcomes.every((outcome) => outcome.kind === "denied" && outcome.why === "unreachable")).toBe(true);
   expect(new Set(reasons)).toEqual(new Set(["timeout"]));
 });
@@ -237,10 +237,10 @@ test("an attempt that nobody waits for any more is not asked, and holds up nobod
   const clock = new VirtualClock();
   const nodes = testNodes(3, clock);
   const protocol = testProtocol(nodes, clock);
-  const attempt = (key: string, way?: { isOver: boolean }) =>
+  const attempt = (key: string, way?: { hasEnded: boolean }) =>
     protocol.attempt({ nodeKeys: [key], owner: "o", ttlMs: 10_000, minValidityMs: 0 }, way);
   const first = Array.from({ length: 1_024 }, (_, index) => attempt(`k${index}`));
-  for (let each = 0; each < 3_000; each++) void attempt(`given up ${each}`, { isOver: true });
+  for (let each = 0; each < 3_000; each++) void attempt(`given up ${each}`, { hasEnded: true });
   const last = attempt("last");
   await clock.advance(10);
   for (const outcome of await Promise.all([...first, last])) expect(outcome.kind).toBe("granted");

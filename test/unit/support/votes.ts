@@ -1,5 +1,7 @@
 /** Votes as pictures: one word for each node, so that a ballot is read at a glance. */
-import type { Ballot } from "../../../src/protocol/voters.ts";
+import type { Poll, Voters } from "../../../src/protocol/context.ts";
+import { Tally } from "../../../src/protocol/tally.ts";
+import type { Ballot } from "../../../src/protocol/report.ts";
 import type { Vote } from "../../../src/node/lock-node.ts";
 
 /** The time of every node. */
@@ -48,5 +50,16 @@ export function votesOf(picture: string): (Vote | undefined)[] {
 
 /** A ballot in which every node was asked. */
 export function ballotOf(votes: readonly (Vote | undefined)[], more: Partial<Ballot> = {}): Ballot {
-  return { won: false, votes, asked: votes.map(() => true), complete: () => Promise.resolve(), ...more };
+  return { won: false, votes, asked: votes.map(() => true), ...more };
+}
+
+/** Sends the nodes a request, with a timeout of 100 ms. */
+export async function pollOf(voters: Voters, poll: Partial<Poll> = {}, clockWindowMs = 0): Promise<Tally> {
+  const tally = new Tally({ voters, rules: { clockWindowMs } }, 0, 0, {
+    op: "leave",
+    keys: ["k"],
+    waiter: "w",
+  });
+  await voters.poll(tally, { timeoutMs: 100, ...poll });
+  return tally;
 }

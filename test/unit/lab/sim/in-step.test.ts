@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 
 import type { Lease } from "../../../../src/index.ts";
+import { controlOf } from "../../../../src/lease/lease.ts";
 import { client, reasonOf, timed, TTL_MS, type World, world } from "../../support/sim-world.ts";
 
 const LEASES = 50;
@@ -32,7 +33,7 @@ test.each([1, 3])("they are extended by one request to each of %i nodes", async 
   }
   await here.simulation.pass(3 * TTL_MS);
   expect(lostOf(leases)).toEqual([]);
-  expect(Math.min(...leases.map(({ extensions }) => extensions))).toBeGreaterThanOrEqual(8);
+  expect(Math.min(...leases.map(controlOf).map(({ extensions }) => extensions))).toBeGreaterThanOrEqual(8);
   // Nine extensions, and not 50 times as many.
   expect(calls).toBeLessThan(nodes * 12);
 });
@@ -56,7 +57,12 @@ test("a lock that is gone everywhere ends one lease", async () => {
   await here.simulation.pass(TTL_MS);
   const lost = lostOf(leases);
   expect(lost).toHaveLength(1);
-  expect(leases.find(({ key }) => key === lost[0])?.loss()).toMatchObject({ lossCause: "gone" });
+  expect(
+    leases
+      .map(controlOf)
+      .find(({ lease }) => lease.key === lost[0])
+      ?.loss(),
+  ).toMatchObject({ lossCause: "gone" });
   await here.simulation.pass(2 * TTL_MS);
   expect(lostOf(leases)).toEqual(lost);
 });
@@ -85,7 +91,7 @@ test("a release waits for the extension that is under way, and leaves nothing", 
   const leases = await manyOf(here);
   // The answers of the nodes are on their way.
   while (!here.votes.has("extend granted")) await here.simulation.pass(0.05);
-  expect(leases.map(({ extensions }) => extensions)).toEqual(leases.map(() => 0));
+  expect(leases.map(controlOf).map(({ extensions }) => extensions)).toEqual(leases.map(() => 0));
   const { value } = await timed(here, Promise.all(leases.map((lease) => lease.release())));
   expect(value.map(({ outcome }) => outcome)).toEqual(leases.map(() => "released"));
   await here.simulation.pass(10);
@@ -102,7 +108,7 @@ test("answers that are read when the old validities are over extend nothing (K3)
   client(here, 0).process.stop(0.8 * TTL_MS);
   await here.simulation.pass(0.8 * TTL_MS + 10);
   expect(lostOf(leases)).toHaveLength(LEASES);
-  expect(leases.map((lease) => lease.loss()?.lossCause)).toEqual(leases.map(() => "expired"));
+  expect(leases.map((lease) => controlOf(lease).loss()?.lossCause)).toEqual(leases.map(() => "expired"));
 });
 
 test("one lost lock costs the others nothing, also where the nodes are far away", async () => {

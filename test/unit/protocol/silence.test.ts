@@ -1,10 +1,10 @@
 /** For how long a node is waited for (C3, C7): three round trips and a ms, by what is usual and what this round took. */
 import { describe, expect, test } from "vitest";
 
-import { NodePatience } from "../../../src/quorum/tally.ts";
+import { NodePatience } from "../../../src/protocol/silence.ts";
 
 function patienceWith(...usualMs: (number | undefined)[]): NodePatience {
-  return new NodePatience(usualMs.length, { roundTripMs: (index) => usualMs[index] });
+  return new NodePatience({ roundTripMs: (index) => usualMs[index] });
 }
 
 describe("patience with a node", () => {
@@ -18,7 +18,7 @@ describe("patience with a node", () => {
     const asked = patienceWith(usualMs);
     expect(asked.patienceMs(0, tookMs)).toBe(expected);
     const remembered = patienceWith(usualMs);
-    remembered.recordQuorum(tookMs);
+    remembered.quorumTookMs = tookMs;
     expect(remembered.patienceMs(0)).toBe(expected);
   });
 
@@ -28,14 +28,14 @@ describe("patience with a node", () => {
 
   test("goes by the last round where it is not told of this one", () => {
     const patience = patienceWith(1);
-    patience.recordQuorum(100);
-    patience.recordQuorum(4);
+    patience.quorumTookMs = 100;
+    patience.quorumTookMs = 4;
     expect([patience.patienceMs(0), patience.patienceMs(0, 6)]).toEqual([13, 19]);
   });
 
   test("asks anew every time how long its node usually takes", () => {
     let usualMs = 10;
-    const patience = new NodePatience(1, { roundTripMs: () => usualMs });
+    const patience = new NodePatience({ roundTripMs: () => usualMs });
     const before = patience.patienceMs(0, 1);
     usualMs = 20;
     expect([before, patience.patienceMs(0, 1)]).toEqual([31, 61]);
@@ -54,10 +54,16 @@ test.each<[string, boolean, string]>([
 ])("after %j a node is late: %s, %s", (story, isLate) => {
   const patience = patienceWith(2, 2);
   for (const event of story) {
-    if (event === "m") patience.recordSilence(0);
-    else patience.recordAnswer(0);
+    if (event === "m") patience.late.add(0);
+    else patience.late.delete(0);
   }
-  expect([patience.isLate(0), patience.isLate(1)]).toEqual([isLate, false]);
+  expect([patience.late.has(0), patience.late.has(1)]).toEqual([isLate, false]);
   // Nobody waits twice for a node that hangs, and nobody is less patient with the others.
   expect([patience.patienceMs(0, 4), patience.patienceMs(1, 4)]).toEqual([isLate ? 0 : 13, 13]);
+});
+
+test("a node has three round trips, its own or those of the others, and a ms", () => {
+  expect(patienceWith(0).patienceMs(0, 0.4)).toBeCloseTo(2.2);
+  expect(patienceWith(40).patienceMs(0, 3)).toBe(121);
+  expect(patienceWith(2).patienceMs(0, 50)).toBe(151);
 });

@@ -3,13 +3,11 @@ import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import type { LockNode, Request, Vote } from "../../../src/node/lock-node.ts";
-import { NodePatience } from "../../../src/quorum/tally.ts";
-import { Quorum, Round } from "../../../src/quorum/quorum.ts";
+import { Quorum } from "../../../src/quorum/quorum.ts";
+import { pollOf } from "../support/votes.ts";
 
 /** No round trip is known. */
 const UNKNOWN = { roundTripMs: () => undefined };
-
-const REQUEST: Request = { op: "leave", keys: ["k"], waiter: "w" };
 
 /** A name, the server it leads to, and whoever waits for its vote. */
 function nodes(...servers: string[]): {
@@ -36,14 +34,14 @@ function nodes(...servers: string[]): {
 
 test("G2: a name that comes to lead to the server that was met gives it no second vote in the same round", async () => {
   const { list, leads, answer } = nodes("a", "b", "c");
-  const quorum = new Quorum(list, new VirtualClock(), UNKNOWN, 0);
-  const polled = quorum.poll({ request: () => REQUEST, timeoutMs: 100, probeFirst: true, late: () => {} });
+  const quorum = new Quorum(list, new VirtualClock(), UNKNOWN);
+  const polled = pollOf(quorum, { probeFirst: true });
   leads[1] = "a"; // while the vote of "a" is under way
   answer(0);
   answer(1);
   let isSettled = false;
   void polled.then(() => (isSettled = true));
-  await Promise.resolve();
+  await new VirtualClock().advance(0);
   expect(isSettled).toBe(false);
   answer(2);
   const ballot = await polled;
@@ -54,19 +52,18 @@ test("G2: a name that comes to lead to the server that was met gives it no secon
 test("G2: a node that is left out as a second name of the probed server is counted once, however often all are asked", async () => {
   const { list, leads, answer } = nodes("a", "b", "c");
   const clock = new VirtualClock();
-  const patience = new NodePatience(3, { roundTripMs: () => 1 });
-  patience.recordQuorum(1);
-  const poll = { request: () => REQUEST, timeoutMs: 100, late: () => {} };
+  const quorum = new Quorum(list, clock, { roundTripMs: () => 1 });
+  quorum.patience.quorumTookMs = 1;
+  quorum.patience.late.add(1).add(2); // Only the first node is probed.
   let ballot: { readonly won: boolean } | undefined;
-  const context = { nodes: list, clock, quorum: 2, clockWindowMs: Infinity, patience };
-  const round = new Round(context, poll, (settled) => (ballot = settled));
-  const askAll = () => round.askAll();
-  round.probe(0, askAll, askAll);
+  void pollOf(quorum, { probeFirst: true }).then((tally) => (ballot = tally));
   leads[1] = "a";
   await clock.advance(10); // The probed node is late: all are asked. Its grant then asks all again.
   answer(0);
+  await clock.advance(0);
   expect(ballot).toBeUndefined();
   answer(2);
+  await clock.advance(0);
   expect(ballot?.won).toBe(true);
 });
 
@@ -76,12 +73,10 @@ test.each([
 ])("C3: %s", async (_, isAttempt) => {
   const { list, answer } = nodes("a", "b", "c");
   const clock = new VirtualClock();
-  const patience = new NodePatience(3, { roundTripMs: () => 1 });
   let isSettled = false;
-  const poll = { request: () => REQUEST, timeoutMs: 100, isAttempt, late: () => {} };
-  const context = { nodes: list, clock, quorum: 2, clockWindowMs: 0, patience };
-  const round = new Round(context, poll, () => (isSettled = true));
-  round.askAll();
+  void pollOf(new Quorum(list, clock, { roundTripMs: () => 1 }), { isAttempt }).then(
+    () => (isSettled = true),
+  );
   answer(0);
   answer(1, { kind: "refused", reason: "stale", fence: 1, nowUs: 0 });
   await clock.advance(50);
@@ -99,8 +94,8 @@ test.each<[string, Vote, boolean]>([
   ["ends at a node that refuses the key", { kind: "refused", reason: "stale", fence: 1, nowUs: 0 }, false],
 ])("C7: the meeting of contenders %s", async (_, vote, won) => {
   const { list, answer } = nodes("a", "b", "c");
-  const quorum = new Quorum(list, new VirtualClock(), UNKNOWN, 0);
-  const polled = quorum.poll({ request: () => REQUEST, timeoutMs: 100, probeFirst: true, late: () => {} });
+  const quorum = new Quorum(list, new VirtualClock(), UNKNOWN);
+  const polled = pollOf(quorum, { probeFirst: true });
   answer(0, vote);
   answer(1);
   answer(2);
@@ -117,9 +112,23 @@ test.each<[string, number[], boolean]>([
 ])("C4: %s", async (_, times, won) => {
   const { list, answer } = nodes("a", "b", "c");
   const clock = new VirtualClock();
-  const quorum = new Quorum(list, clock, UNKNOWN, WINDOW_US / 1_000);
-  const polled = quorum.poll({ request: () => REQUEST, timeoutMs: 100, late: () => {} });
+  const quorum = new Quorum(list, clock, UNKNOWN);
+  const polled = pollOf(quorum, {}, WINDOW_US / 1_000);
   times.forEach((nowUs, index) => answer(index, { kind: "granted", nowUs }));
   await clock.advance(101);
   expect((await polled).won).toBe(won);
+});
+
+test("G2: the second probe does not ask the server of the first under another name", async () => {
+  const { list, leads, answer } = nodes("a", "b", "c");
+  const clock = new VirtualClock();
+  const quorum = new Quorum(list, clock, { roundTripMs: () => 1 });
+  quorum.patience.quorumTookMs = 1;
+  const polled = pollOf(quorum, { probeFirst: true });
+  leads[1] = "a";
+  await clock.advance(6); // The first probe is late.
+  answer(0);
+  answer(1);
+  await clock.advance(200);
+  expect((await polled).won).toBe(false);
 });

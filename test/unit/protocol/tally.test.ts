@@ -2,14 +2,8 @@
 import { expect, test } from "vitest";
 
 import type { Vote } from "../../../src/node/lock-node.ts";
-import {
-  canDecideWithoutTheSilent,
-  isAboutTheAttempt,
-  patienceMs,
-  quorumOf,
-  type Verdict,
-  verdict,
-} from "../../../src/quorum/tally.ts";
+import { quorumOf, type Verdict, verdict } from "../../../src/protocol/tally.ts";
+import { canDecideWithoutTheSilent, isAboutTheAttempt } from "../../../src/quorum/quorum.ts";
 
 /** A node's vote as far as counting needs it; `-` has not voted. */
 type Voice = "granted" | "refused" | "faulted" | "-";
@@ -96,10 +90,4 @@ test("refusals that lie with the key or the proposal may be grants the next time
   expect(["unadmitted", "quarantined", "missing"].map(refused)).toEqual([false, false, false]);
   expect(isAboutTheAttempt({ kind: "granted", nowUs: 0 })).toBe(false);
   expect(isAboutTheAttempt({ kind: "faulted", reason: "timeout", detail: "", sent: true })).toBe(false);
-});
-
-test("a node has three round trips, its own or those of the others, and a ms", () => {
-  expect(patienceMs(0.4, 0)).toBeCloseTo(2.2);
-  expect(patienceMs(3, 40)).toBe(121);
-  expect(patienceMs(50, 2)).toBe(151);
 });

@@ -1,0 +1,163 @@
+/** The library's side of a lease: errors, events and the release. lease-state.ts decides whether it is valid. */
+import type { Instant } from "../clock/clock.ts";
+import { LeaseLostError, type NodeReport } from "../errors.ts";
+import type { Grant, ReleaseReport } from "../protocol/held-lock.ts";
+import { reportsForAll, reportsOfTally } from "../protocol/report.ts";
+import { Extender } from "./extender.ts";
+import { type Cause, LeaseState } from "./lease-state.ts";
+import { Lease } from "./lease.ts";
+import type { LeaseTerms, LeaseToken, Work } from "./terms.ts";
+
+const GRANTED = { verdict: "granted", reason: "granted", detail: "granted" } as const;
+
+export class LeaseControl extends LeaseState<LeaseLostError> {
+  readonly lease: Lease = new Lease(this);
+  readonly terms: LeaseTerms;
+  readonly grant: Grant;
+  /** Released or detached; not set by the automatic release at the end of `maxHoldMs`. */
+  isReleased = false;
+  /** Q7: whether the observer knows of the present waiters. */
+  isWanted = false;
+  #extender: Extender | undefined;
+  #report: Promise<ReleaseReport> | undefined;
+  #onRelease: ((report: Promise<ReleaseReport>) => void) | undefined;
+
+  constructor(grant: Grant, terms: LeaseTerms) {
+    super(grant, terms.call, terms.home.clock);
+    this.terms = terms;
+    this.grant = grant;
+    if (terms.call.autoExtend) this.extender.schedule();
+  }
+
+  get extender(): Extender {
+    return (this.#extender ??= new Extender(this));
+  }
+
+  /** The extension in flight. */
+  get extension(): Promise<unknown> | undefined {
+    return this.#extender?.inFlight;
+  }
+
+  get extensions(): number {
+    return this.#extender?.count ?? 0;
+  }
+
+  /** The votes on the acquire, or on the holder's last `extend`. */
+  reports(): NodeReport[] {
+    const { tally } = this.grant;
+    return tally ? reportsOfTally(tally, this.lock.nodeKeys) : reportsForAll(this.lock.nodes, GRANTED);
+  }
+
+  /** The same, once all nodes have voted. */
+  async allReports(): Promise<NodeReport[]> {
+    const { tally } = this.grant;
+    if (tally === undefined) return this.reports();
+    await tally.complete();
+    return reportsOfTally(tally, this.lock.nodeKeys);
+  }
+
+  /** Throws if the lease is lost or released. */
+  refuseEnded(): void {
+    const loss = this.loss();
+    if (loss !== undefined) throw loss;
+    if (this.isReleased) throw new LeaseLostError(this.lease, "released");
+  }
+
+  /** K10: the loss that invalidates work ending now. A closing locker does not while validity is left. */
+  lossOfWork(): LeaseLostError | undefined {
+    const loss = this.loss();
+    return loss?.lossCause === "closed" && this.isHeld() ? undefined : loss;
+  }
+
+  /** K8, before the work starts. The coarse clock is enough, since `lossOfWork` checks again afterwards. */
+  lossSinceGrant(): LeaseLostError | undefined {
+    return this.isOpen && this.terms.home.clock.coarseNow() < this.validUntil ? undefined : this.lossOfWork();
+  }
+
+  noteWaiters(): void {
+    const { keys, fence, waiters } = this.lease;
+    if (waiters > 0 && !this.isWanted)
+      this.terms.home.events.emit(() => ({ type: "wanted", keys, fence, waiters }));
+    this.isWanted = waiters > 0;
+  }
+
+  release(work: Work): Promise<ReleaseReport> {
+    if (this.#report === undefined) this.isReleased = true;
+    return (this.#report ??= this.#giveBack(work));
+  }
+
+  async detach(): Promise<LeaseToken> {
+    const { extender, terms } = this;
+    extender.stop();
+    while (extender.inFlight !== undefined) await extender.inFlight; // H1
+    this.refuseEnded();
+    this.end();
+    this.lock.end("detached");
+    this.isReleased = true;
+    this.#report = Promise.resolve({ outcome: "detached", uncertain: [] });
+    this.#emitReleased("detached", terms.home.clock.coarseNow(), this.validUntil);
+    this.onAborted();
+    const { keys, holder, fence, shared } = this.lease;
+    const token = { keys, holder, fence, proposal: this.lock.largestProposal, ttlMs: extender.ttlMs };
+    return shared.length > 0 ? { ...token, shared } : token;
+  }
+
+  /** K7: aborts the signal, and leaves the holder the rest of the validity. Resolves after the release. */
+  close(): Promise<unknown> {
+    this.lose("closed");
+    if (this.#report !== undefined) return this.#report; // A listener of the signal has released it.
+    this.atExpiry(() => void this.release("undone"));
+    return new Promise((resolve) => (this.#onRelease = resolve));
+  }
+
+  onLateExtension(askedAt: Instant): void {
+    this.extender.noteExtended(askedAt);
+  }
+
+  protected reasonFor(cause: Cause): LeaseLostError {
+    return new LeaseLostError(this.lease, cause, reportsOfTally(this.lock.failure, this.lock.nodeKeys));
+  }
+
+  protected onLost(cause: Cause): void {
+    const { keys, fence } = this.lease;
+    this.#extender?.stop();
+    // K9: a hung holder would otherwise block the key for the rest of the ttl.
+    if (cause === "max-hold") this.atExpiry(() => void (this.#report ??= this.#giveBack("undone")));
+    this.terms.home.events.emit(() => ({ type: "lost", keys, fence, cause, marginMs: this.remainingMs() }));
+  }
+
+  protected onAborted(): void {
+    this.terms.home.queue.leave(this.terms);
+    this.terms.home.unlist(this.terms);
+  }
+
+  #giveBack(work: Work): Promise<ReleaseReport> {
+    const { terms, validUntil } = this;
+    const { clock, events } = terms.home;
+    const beganAt = clock.coarseNow();
+    // K8: the lock reports by its own validity, which may be longer than that of the lease.
+    const mayEndFirst = terms.call.maxHoldMs < Infinity || !this.isOpen;
+    const hasExpired = mayEndFirst && validUntil > -Infinity && clock.now() >= validUntil;
+    this.end();
+    this.#extender?.stop();
+    terms.home.unlist(terms);
+    const reply = terms.home.giveBack(terms, this, work);
+    const given = hasExpired ? reply.then(asExpired) : reply;
+    this.#onRelease?.(given);
+    if (events.isHeard) void given.then(({ outcome }) => this.#emitReleased(outcome, beganAt, validUntil));
+    return given;
+  }
+
+  #emitReleased(outcome: ReleaseReport["outcome"], beganAt: Instant, validUntil: Instant): void {
+    const { clock, events } = this.terms.home;
+    const { keys, fence } = this.lease;
+    const heldMs = beganAt - this.acquiredAt;
+    const durationMs = clock.coarseNow() - beganAt;
+    const remainingMs = Math.max(0, validUntil - beganAt);
+    events.emit(() => ({ type: "released", keys, fence, outcome, heldMs, durationMs, remainingMs }));
+  }
+}
+
+function asExpired(report: ReleaseReport): ReleaseReport {
+  return report.outcome === "released" ? { ...report, outcome: "expired" } : report;
+}

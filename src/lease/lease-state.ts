@@ -1,0 +1,129 @@
+/**
+ * Whether a lease is valid. It reads the clock each time it is asked (K1), aborts the signal by a local timer
+ * before the validity ends (K2), and never revives a lease that is lost or released.
+ */
+import { assert } from "../assert.ts";
+import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import { guardMs } from "../clock/validity.ts";
+import type { AttemptRequest } from "../protocol/attempt.ts";
+import type { Grant, HeldLock, LockLease } from "../protocol/held-lock.ts";
+
+export type Cause = "expired" | "gone" | "max-hold" | "closed";
+
+/** The keys that the caller asked for, and the limits that end a lease before its lock. */
+export interface LeaseLimits extends Pick<AttemptRequest, "nodeKeys" | "sharedKeys"> {
+  /** Infinity for no limit. */
+  readonly maxHoldMs: number;
+  /** The part of the ttl that is reserved for the last writes of a lost holder. */
+  readonly lockDelayMs: number;
+  /** The same, as a part of the validity. */
+  readonly reserveMs: number;
+}
+
+export abstract class LeaseState<Reason> implements LockLease {
+  readonly lock: HeldLock;
+  readonly acquiredAt: Instant;
+  readonly #limits: LeaseLimits;
+  readonly #clock: Clock;
+  /** `until` freezes the validity, so that a later extension cannot restore the lease (K3). */
+  #loss: { readonly cause: Cause; readonly reason: Reason; readonly until: Instant } | undefined;
+  #hasEnded = false;
+  #abort: AbortController | undefined;
+  #timer: Timer;
+
+  constructor({ lock }: Grant, limits: LeaseLimits, clock: Clock) {
+    const { nodeKeys, sharedKeys, reserveMs } = limits;
+    const hasKeys = nodeKeys === lock.nodeKeys || nodeKeys.every((key) => lock.nodeKeys.includes(key));
+    assert(hasKeys && sharedKeys === lock.sharedKeys && reserveMs >= 0, "a lease would exceed its grant");
+    lock.attach(this);
+    this.lock = lock;
+    this.acquiredAt = lock.extendedAt;
+    this.#limits = limits;
+    this.#clock = clock;
+    this.#timer = this.#setGuardTimer();
+  }
+
+  abstract onLateExtension(askedAt: Instant): void;
+  protected abstract reasonFor(cause: Cause): Reason;
+  /** Called before and after the signal aborts. */
+  protected abstract onLost(cause: Cause): void;
+  protected abstract onAborted(): void;
+
+  /** Neither released nor lost, as far as was noticed: `loss` also reads the clock. */
+  get isOpen(): boolean {
+    return this.#loss === undefined && !this.#hasEnded;
+  }
+
+  get validUntil(): Instant {
+    return this.#loss?.until ?? this.grantedUntil;
+  }
+
+  /** The end of the validity, ignoring a loss. */
+  get grantedUntil(): Instant {
+    const { maxHoldMs, reserveMs } = this.#limits;
+    return Math.min(this.lock.validUntil - reserveMs, this.acquiredAt + maxHoldMs);
+  }
+
+  remainingMs(): number {
+    return this.#hasEnded ? 0 : Math.max(0, this.validUntil - this.#clock.now());
+  }
+
+  isHeld(): boolean {
+    return this.remainingMs() > 0;
+  }
+
+  isOpenAt(now: Instant): boolean {
+    if (now >= this.grantedUntil) this.#expire();
+    return this.isOpen;
+  }
+
+  /** K8: detects an expiry even if a blocked event loop has delayed the timer. */
+  loss(): Reason | undefined {
+    if (this.isOpen) this.isOpenAt(this.#clock.now());
+    return this.#loss?.reason;
+  }
+
+  /** The controller is made on demand, since most holders never read the signal. */
+  signal(Controller: new () => AbortController): AbortSignal {
+    this.#abort ??= new Controller();
+    if (this.#loss !== undefined) this.#abort.abort(this.#loss.reason);
+    return this.#abort.signal;
+  }
+
+  lose(cause: Cause): void {
+    if (!this.isOpen) return;
+    const reason = this.reasonFor(cause);
+    this.#loss = { cause, reason, until: cause === "gone" ? -Infinity : this.grantedUntil };
+    this.#timer.cancel();
+    this.onLost(cause);
+    this.#abort?.abort(reason);
+    this.onAborted();
+  }
+
+  /** Ends the validity, as a release or detach must do first. K10: a closing locker is no loss if this is in time. */
+  protected end(): void {
+    if (this.#loss?.cause === "closed" && this.isHeld()) this.#loss = undefined;
+    this.#hasEnded = true;
+    this.#timer.cancel();
+  }
+
+  /** For a lost lease: runs `run` when its validity ends, unless it is released first. */
+  protected atExpiry(run: () => void): void {
+    this.#timer = this.#clock.at(this.validUntil, run);
+  }
+
+  #expire(): void {
+    this.lose(this.lock.validUntil - this.#limits.reserveMs > this.grantedUntil ? "max-hold" : "expired");
+  }
+
+  /** K2. Set again when it fires, so that an extension costs no timer. */
+  #setGuardTimer(): Timer {
+    const { maxHoldMs, lockDelayMs } = this.#limits;
+    const guard = Math.min(guardMs(this.lock.ttlMs - lockDelayMs), maxHoldMs / 4);
+    const end = this.grantedUntil;
+    return this.#clock.at(end - guard, () => {
+      if (this.grantedUntil > end) this.#timer = this.#setGuardTimer();
+      else this.#expire();
+    });
+  }
+}

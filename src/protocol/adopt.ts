@@ -1,0 +1,45 @@
+/**
+ * Takes over a lock that another process detached (H1). That process sends no more top-ups, so a quorum that
+ * has the lock now has had it all along.
+ */
+import { validityMs } from "../clock/validity.ts";
+import type { KernelContext } from "./context.ts";
+import { extendRequest } from "./extend.ts";
+import { Grant, type HeldLock, VotedLock } from "./held-lock.ts";
+import { Tally } from "./tally.ts";
+import { verify } from "./verify.ts";
+
+export type DetachedLock = Pick<HeldLock, "nodeKeys" | "holder" | "fence" | "largestProposal" | "sharedKeys">;
+
+/** `slow`: extended with too little validity left (S6). After `slow` and `unknown` the token is still usable. */
+export type Adoption = Grant | { readonly kind: "slow" | "lost" | "unknown"; readonly tally: Tally };
+
+export async function adopt(
+  context: KernelContext,
+  detached: DetachedLock,
+  ttlMs: number,
+  minValidityMs: number,
+): Promise<Adoption> {
+  const { clock, proposals, rules, voters } = context;
+  const lock = new VotedLock(context, detached, detached.holder, detached.fence);
+  lock.largestProposal = detached.largestProposal;
+  proposals.learn(lock.nodeKeys, lock.largestProposal);
+  // A top-up may still be on its way to any node (K4), so all of them will need the release.
+  voters.nodes.forEach((_, index) => lock.standings.doubt(index));
+  const finding = await verify(lock, (index, isHeld) => isHeld && lock.standings.hold(index));
+
+  // E2: only the nodes that had the lock are asked.
+  const heldBefore = lock.standings.holders();
+  const t0 = clock.now();
+  const request = extendRequest(lock, ttlMs, t0);
+  const tally = new Tally(context, t0, request.tauUs, (index) => (heldBefore[index] ? request : undefined));
+  await voters.poll(tally, { timeoutMs: Math.min(rules.nodeTimeoutMs, validityMs(ttlMs, rules)) });
+  lock.follow(tally, ttlMs);
+
+  const validUntil = t0 + validityMs(ttlMs, rules);
+  const leftMs = validUntil - clock.now();
+  if (tally.won && leftMs > 0 && leftMs >= minValidityMs) return new Grant(lock, tally, ttlMs, validUntil);
+  if (tally.won || finding !== "lost") return { kind: tally.won ? "slow" : "unknown", tally };
+  lock.releaseEverywhere(true); // The remains on a minority of nodes would block other clients.
+  return { kind: "lost", tally };
+}

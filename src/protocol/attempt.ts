@@ -1,0 +1,92 @@
+/** The algorithm: one attempt to acquire a lock, in every mode (rules C1–C6 of docs/algorithm.md). */
+import type { Instant } from "../clock/clock.ts";
+import { validityMs } from "../clock/validity.ts";
+import { holderOf } from "../node/holder.ts";
+import type { AcquireRequest, SharedKeys, Waiter } from "../node/lock-node.ts";
+import type { KernelContext, Poll } from "./context.ts";
+import { Grant, VotedLock } from "./held-lock.ts";
+import { Tally } from "./tally.ts";
+
+/** Never rejects. `from`: this client's own lock on the same keys, which the new one replaces (X1). */
+export async function attempt<Denial extends { readonly why: RefusalKind }>(
+  context: KernelContext,
+  call: AttemptRequest,
+  plan: AttemptPlan<Denial>,
+  from?: VotedLock,
+  isRepeat = false,
+): Promise<Grant | Denial> {
+  const { clock, entropy, nodeTime, proposals, rules, voters } = context;
+
+  // C1, C2: propose. Holder and fence are fresh, so votes on an earlier attempt can never count.
+  const t0 = clock.now();
+  const tauUs = nodeTime.estimateUs(t0);
+  const fence = proposals.next(call.nodeKeys, tauUs);
+  const lock = new VotedLock(context, call, holderOf(call.owner, fence, entropy.unique(), call.note), fence);
+  const request = new Acquire(lock, tauUs, call.ttlMs, plan.waiter(t0, tauUs));
+
+  // C3: ask, until a quorum has granted or no longer can. Late votes do not change that verdict:
+  // they only update the record of which nodes have the lock.
+  const tally = new Tally(context, t0, tauUs, from?.exchangeFor(request) ?? request);
+  await voters.poll(tally, plan);
+  lock.follow(tally, call.ttlMs);
+  from?.followExchange(tally);
+
+  // C4: read the clock again. The validity counts from t0, so the round trip is already spent.
+  const validUntil = t0 + validityMs(call.ttlMs, rules);
+  if (tally.won && validUntil - clock.now() >= call.minValidityMs)
+    return new Grant(lock, tally, call.ttlMs, validUntil);
+
+  // C5: undo, also on silent nodes, which may still grant. Waiters are notified if a quorum may have granted.
+  const denial = plan.deny(tally, isRepeat);
+  lock.releaseEverywhere(denial.why === "slow" || denial.why === "unreachable");
+
+  // C6: the refusals carried the right fence or time, so try once more.
+  return denial.why === "stale" && !isRepeat ? attempt(context, call, plan, from, true) : denial;
+}
+
+export interface AttemptRequest {
+  /** The names on the nodes, prefix included. */
+  readonly nodeKeys: readonly string[];
+  /** Those of `nodeKeys` that other readers may hold too. */
+  readonly sharedKeys?: SharedKeys;
+  readonly owner: string;
+  readonly note?: string | undefined;
+  readonly ttlMs: number;
+  /** A grant with less validity left is undone. */
+  readonly minValidityMs: number;
+}
+
+/** The parts of an attempt that cannot affect safety: timeouts, queueing, and the diagnosis of a failure. */
+export interface AttemptPlan<Denial> extends Poll {
+  waiter(t0: Instant, tauUs: number): Waiter | undefined;
+  deny(tally: Tally, isRepeat: boolean): Denial;
+}
+
+export type RefusalKind =
+  | "held" // Another holder has the key.
+  | "split" // Several contenders got votes, and none a quorum.
+  | "stale" // The fence was too small, or τ was wrong.
+  | "unreachable" // Too few nodes can vote.
+  | "slow"; // A quorum granted, but too little validity is left.
+
+/** A class, because V8 pretenures object literals after a burst, which cost a third of the client's time. */
+class Acquire implements AcquireRequest {
+  readonly op = "acquire";
+  readonly keys: readonly string[];
+  readonly holder: string;
+  readonly proposal: number;
+  readonly tauUs: number;
+  readonly ttlMs: number;
+  readonly waiter: Waiter | undefined;
+  readonly shared: SharedKeys;
+
+  constructor(lock: VotedLock, tauUs: number, ttlMs: number, waiter: Waiter | undefined) {
+    this.keys = lock.nodeKeys;
+    this.holder = lock.holder;
+    this.proposal = lock.fence;
+    this.tauUs = tauUs;
+    this.ttlMs = ttlMs;
+    this.waiter = waiter;
+    this.shared = lock.sharedKeys;
+  }
+}

@@ -1,0 +1,51 @@
+/** Everything that the kernel takes from outside. Types only. */
+import type { Clock, Entropy, Instant } from "../clock/clock.ts";
+import type { ValidityRules } from "../clock/validity.ts";
+import type { Faulted, LockNode, NodeSnapshot } from "../node/lock-node.ts";
+import type { HeldLock, ReleaseReport } from "./held-lock.ts";
+import type { Tally } from "./tally.ts";
+
+/** How long a poll waits, and in which order it asks. */
+export interface Poll {
+  /** The longest silence of a node. */
+  readonly timeoutMs: number;
+  /** The longest wait for a busy node, which replies to other requests meanwhile. Default `timeoutMs`. */
+  readonly patienceMs?: number;
+  /** C3: an attempt gives up on slow nodes early, because it can be repeated. An extension does not. */
+  readonly isAttempt?: boolean;
+  /** C7: one node must grant before the others are asked. */
+  readonly probeFirst?: boolean;
+}
+
+/** A mode (quorum/, single/) decides when each node is asked and when to give up. It cannot add a vote. */
+export interface Voters {
+  readonly nodes: readonly LockNode[];
+  readonly quorum: number;
+  /** Resolves when the tally is closed; never rejects. */
+  poll(tally: Tally, poll: Poll): Promise<void>;
+}
+
+export interface ClientContext {
+  readonly voters: Voters;
+  readonly rules: ValidityRules & { readonly nodeTimeoutMs: number; readonly maxTtlMs: number };
+  readonly clock: Clock;
+  readonly entropy: Entropy;
+  /** C2. The nodes check τ and the proposal (N7, N8), so a wrong one only costs a round trip. */
+  readonly nodeTime: { estimateUs(now: Instant): number };
+  readonly proposals: {
+    next(keys: readonly string[], tauUs: number): number;
+    learn(keys: readonly string[], fence: number): void;
+  };
+}
+
+/** Adds the waiting that the kernel leaves to lock-protocol.ts. */
+export interface KernelContext extends ClientContext {
+  /** C8: runs the extension when the limit has room. */
+  limitExtension<T extends { readonly tally?: Tally | undefined }>(extend: () => Promise<T>): Promise<T>;
+  release(lock: HeldLock, beganAt?: Instant, endsAt?: Instant): Promise<ReleaseReport>;
+  /** Reads the keys on all nodes, until `onReply` returns true or the node timeout expires. */
+  readAll(
+    nodeKeys: readonly string[],
+    onReply: (reply: NodeSnapshot | Faulted, index: number) => boolean,
+  ): Promise<void>;
+}

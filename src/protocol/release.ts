@@ -1,0 +1,44 @@
+/** Releases a lock and waits for the confirmations (K5). Nodes that miss it are retried in the background. */
+import { assert } from "../assert.ts";
+import { deadline, type Instant } from "../clock/clock.ts";
+import type { ClientContext } from "./context.ts";
+import type { HeldLock, ReleaseReport } from "./held-lock.ts";
+import { isBusy, wasPaused } from "./silence.ts";
+
+/** `beganAt`: when the lease ended. Waits for silent nodes until `endsAt`, and longer for busy ones. */
+export function release(
+  { clock, rules: { nodeTimeoutMs }, voters: { nodes, quorum } }: ClientContext,
+  lock: HeldLock,
+  beganAt: Instant = clock.coarseNow(),
+  endsAt: Instant = clock.coarseNow() + nodeTimeoutMs,
+): Promise<ReleaseReport> {
+  return new Promise((resolve) => {
+    let confirmed = 0;
+    let hasEnded = false;
+    const pending = lock.releaseEverywhere(true, (vote, index) => {
+      assert(pending.includes(index), "a node replied twice to one release");
+      pending.splice(pending.indexOf(index), 1);
+      if (vote.kind === "granted") confirmed++;
+      if (!hasEnded && (confirmed >= needed || pending.length === 0)) end();
+    });
+    // Nodes that never had the lock may be dead: they count for the outcome, but do not shorten the wait.
+    const neverHeld = nodes.length - pending.length;
+    const needed = Math.min(quorum, pending.length);
+    let timer = deadline(clock, endsAt, () => timeOut(wasPaused(clock.coarseNow() - endsAt, nodeTimeoutMs)));
+    if (needed === 0) end();
+
+    function timeOut(afterPause = false): void {
+      const now = clock.coarseNow();
+      const busy = pending.filter((index) => isBusy(nodes[index]?.heardAt, now, nodeTimeoutMs));
+      if (afterPause || confirmed + busy.length >= needed)
+        timer = deadline(clock, now + nodeTimeoutMs, timeOut);
+      else end();
+    }
+
+    function end(): void {
+      hasEnded = true;
+      timer.cancel();
+      resolve(lock.report(beganAt, confirmed + neverHeld >= quorum));
+    }
+  });
+}

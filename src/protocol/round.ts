@@ -1,0 +1,57 @@
+/** The timer of one poll: ends it at the verdict, or when the remaining nodes have timed out (C3). */
+import { type Clock, deadline, type Instant, type Timer } from "../clock/clock.ts";
+import { timedOut } from "../node/faults.ts";
+import type { Faulted } from "../node/lock-node.ts";
+import type { Poll } from "./context.ts";
+import { silenceEnds } from "./silence.ts";
+import type { Tally } from "./tally.ts";
+
+export class Round {
+  protected readonly clock: Clock;
+  protected readonly tally: Tally;
+  protected readonly poll: Poll;
+  protected readonly beganAt: Instant;
+  readonly #resolve: () => void;
+  protected hasEnded = false;
+  #timer: Timer;
+  #endsAt: Instant;
+
+  constructor(clock: Clock, tally: Tally, poll: Poll, resolve: () => void) {
+    this.clock = clock;
+    this.tally = tally;
+    this.poll = poll;
+    this.beganAt = clock.coarseNow();
+    this.#resolve = resolve;
+    this.#endsAt = this.beganAt + poll.timeoutMs;
+    this.#timer = deadline(clock, this.#endsAt, () => this.#timeOut());
+  }
+
+  end(timeout?: Faulted): void {
+    if (this.hasEnded) return;
+    this.hasEnded = true;
+    this.#timer.cancel();
+    this.tally.close(timeout);
+    this.#resolve();
+  }
+
+  protected giveUp(timeout?: Faulted): void {
+    this.end(timeout);
+  }
+
+  /** Can only bring the end forward. */
+  protected giveUpAt(instant: Instant): void {
+    if (instant >= this.#endsAt) return;
+    this.#endsAt = instant;
+    this.#timer.cancel();
+    this.#timer = deadline(this.clock, instant, () => this.giveUp());
+  }
+
+  #timeOut(): void {
+    const { clock, tally, poll } = this;
+    const { nodes } = tally.context.voters;
+    const ends = tally.silentNodes().map((index) => silenceEnds(nodes[index]?.heardAt, poll, this.beganAt));
+    this.#endsAt = Math.max(...ends);
+    if (this.#endsAt > clock.coarseNow()) this.#timer = deadline(clock, this.#endsAt, () => this.#timeOut());
+    else this.giveUp(timedOut(poll.timeoutMs));
+  }
+}

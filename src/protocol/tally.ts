@@ -1,0 +1,161 @@
+/** Sends one request to the nodes and counts their votes (C3, C4). Each server votes at most once. */
+import { assert } from "../assert.ts";
+import type { Instant } from "../clock/clock.ts";
+import { agreeing } from "../clock/validity.ts";
+import { notAsked } from "../node/faults.ts";
+import type { Faulted, LockNode, Request, Vote } from "../node/lock-node.ts";
+
+export type Verdict = "open" | "won" | "lost";
+
+/** ⌊N/2⌋+1: any two quorums share a node. */
+export function quorumOf(nodes: number): number {
+  return Math.floor(nodes / 2) + 1;
+}
+
+/** Won at the q-th grant, lost as soon as q grants are out of reach. */
+export function verdict(granted: number, failed: number, nodes: number, quorum: number): Verdict {
+  if (granted >= quorum) return "won";
+  return failed > nodes - quorum ? "lost" : "open";
+}
+
+interface TallyContext {
+  readonly voters: { readonly nodes: readonly LockNode[] };
+  readonly rules: { readonly clockWindowMs: number };
+}
+
+/** One request for all nodes, or one for each; undefined leaves a node out. */
+type Requests = Request | ((index: number) => Request | undefined);
+type VoteListener = (vote: Vote, index: number) => void;
+
+const NOT_ASKED = notAsked("excluded", "not asked in this round");
+const SAME_SERVER = notAsked("excluded", "its server was asked under another name in this round");
+
+export class Tally {
+  readonly context: TallyContext;
+  /** The client's clock before the first request was sent, and τ at that instant. */
+  readonly t0: Instant;
+  readonly tauUs: number;
+  /** By node. Late votes are added, but never change `won`. */
+  readonly votes: readonly (Vote | undefined)[];
+  readonly asked: readonly boolean[];
+  /** Set if the poll timed out. */
+  timeout: Faulted | undefined;
+  readonly #counted: readonly boolean[] | undefined;
+  /** Undefined once the tally is closed. */
+  #requests: Requests | undefined;
+  #won = false;
+  #voted = 0;
+  #pending = 0;
+  #probedServers: string[] | undefined;
+  #lateListeners: VoteListener[] | undefined;
+
+  /** `counted`: the nodes whose grants count (E2); default all. */
+  constructor(context: TallyContext, t0: Instant, tauUs: number, requests?: Requests, counted?: boolean[]) {
+    const { length } = context.voters.nodes;
+    this.context = context;
+    this.t0 = t0;
+    this.tauUs = tauUs;
+    this.votes = Array<undefined>(length).fill(undefined);
+    this.asked = Array<boolean>(length).fill(false);
+    this.#requests = requests;
+    this.#counted = counted;
+  }
+
+  get won(): boolean {
+    return this.#won;
+  }
+
+  get isClosed(): boolean {
+    return this.#requests === undefined;
+  }
+
+  /** C4: the number of grants, late ones included, whose node clocks lie within one window. */
+  grants(): number {
+    const { clockWindowMs } = this.context.rules;
+    const timesUs: number[] = [];
+    for (let index = 0; index < this.votes.length; index++) {
+      const vote = this.votes[index];
+      if (vote?.kind === "granted" && this.#counted?.[index] !== false) timesUs.push(vote.nowUs);
+    }
+    const allAgree =
+      timesUs.length < 2 || Math.max(...timesUs) - Math.min(...timesUs) <= clockWindowMs * 1_000;
+    return allAgree ? timesUs.length : agreeing(timesUs, clockWindowMs);
+  }
+
+  /** Asks every node that was not asked yet. `onVote` also gets late votes. */
+  askAll(onVote: VoteListener): void {
+    for (let index = 0; index < this.votes.length; index++) this.#ask(index, onVote);
+  }
+
+  /** C7: asks one node ahead of the others. */
+  probe(index: number, onVote: VoteListener): void {
+    const server = this.context.voters.nodes[index]?.identity;
+    this.#ask(index, onVote);
+    if (server !== undefined) (this.#probedServers ??= []).push(server);
+  }
+
+  /** Ends the count: an undecided tally is lost. `timeout` becomes the vote of each silent node. */
+  close(timeout?: Faulted): void {
+    this.#requests = undefined;
+    if (timeout === undefined) return;
+    this.timeout = timeout;
+    for (const index of this.silentNodes()) (this.votes as Vote[])[index] = timeout;
+  }
+
+  silentNodes(): number[] {
+    return this.asked.flatMap((asked, index) => (asked && this.votes[index] === undefined ? [index] : []));
+  }
+
+  onLateVote(listener: VoteListener): void {
+    if (this.#pending > 0) (this.#lateListeners ??= []).push(listener);
+  }
+
+  /** Resolves when every node that was asked has voted or timed out; a hung node may never vote. */
+  complete(): Promise<void> {
+    if (this.#pending === 0 || this.timeout !== undefined) return Promise.resolve();
+    return new Promise((resolve) => this.onLateVote(() => this.#pending === 0 && resolve()));
+  }
+
+  /** K3: the votes so far on one of several locks that a request extends. */
+  part(place: number): Tally {
+    const votes = this.votes.map((vote) => vote?.each?.[place] ?? vote);
+    const part = Object.assign(new Tally(this.context, this.t0, this.tauUs), { votes, asked: this.asked });
+    part.#won = part.grants() >= quorumOf(votes.length);
+    return part;
+  }
+
+  #ask(index: number, onVote: VoteListener): void {
+    const node = this.context.voters.nodes[index];
+    const isCounted = this.votes[index] !== undefined;
+    if (node === undefined || this.asked[index] === true || isCounted || this.isClosed) return;
+    const request = typeof this.#requests === "function" ? this.#requests(index) : this.#requests;
+    if (request === undefined) return this.#count(NOT_ASKED, index, onVote);
+    // G2: since the probe, this node's address may have moved to the probed server.
+    if (this.#probedServers?.includes(node.identity ?? "")) return this.#count(SAME_SERVER, index, onVote);
+    (this.asked as boolean[])[index] = true;
+    this.#pending++;
+    let hasReplied = false;
+    node.ask(request, (vote) => {
+      assert(!hasReplied, "a node replied twice to one request");
+      hasReplied = true;
+      this.#pending--;
+      this.#count(vote, index, onVote);
+    });
+  }
+
+  #count(vote: Vote, index: number, onVote: VoteListener): void {
+    assert(this.isClosed || this.votes[index] === undefined, "a node would vote twice in a round");
+    (this.votes as Vote[])[index] = vote;
+    if (!this.isClosed) {
+      const { length } = this.votes;
+      const granted = this.grants();
+      const outcome = verdict(granted, ++this.#voted - granted, length, quorumOf(length));
+      this.#won = outcome === "won";
+      if (outcome !== "open") this.close();
+    } else if (this.#lateListeners !== undefined) {
+      for (const listener of this.#lateListeners) listener(vote, index);
+      if (this.#pending === 0) this.#lateListeners = undefined;
+    }
+    onVote(vote, index);
+  }
+}

@@ -1,0 +1,105 @@
+/** One attempt (C1–C7). */
+import { describe, expect, test } from "vitest";
+
+import { NodeState } from "../../../src/node/node-state.ts";
+import { serverOf } from "../support/admission.ts";
+import { granted, holders, REQUEST, settle, setUp, TTL_MS } from "../support/attempts.ts";
+import { testProtocol } from "../support/test-nodes.ts";
+
+describe("an attempt", () => {
+  test("is won at the third of five grants, in one round trip, whatever the others do", async () => {
+    const { clock, nodes } = setUp(5);
+    for (const node of nodes.slice(0, 2)) node.isMute = true;
+    const began = clock.now();
+    const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
+    expect(clock.now() - began).toBe(2);
+    expect(lock.validUntil).toBe(began + TTL_MS - 0.01 * TTL_MS - 2);
+  });
+
+  test("that fails leaves nothing, on silent nodes neither (C5)", async () => {
+    const { clock, nodes } = setUp(5);
+    for (const node of nodes.slice(0, 3)) node.isMute = true;
+    const denial = await settle(testProtocol(nodes, clock).attempt(REQUEST), clock);
+    expect(denial).toMatchObject({ kind: "denied", why: "unreachable" });
+    await clock.advance(10);
+    expect(holders(nodes)).toEqual(nodes.map(() => undefined));
+  });
+
+  test("whose acquire arrives after its release leaves nothing (R2)", async () => {
+    const { clock, nodes } = setUp(3);
+    const [late] = nodes;
+    for (const node of nodes.slice(1)) node.isMute = true;
+    if (late) late.delayMs = 2_000;
+    const attempt = testProtocol(nodes, clock).attempt(REQUEST);
+    await clock.advance(100);
+    if (late) late.delayMs = 1; // The release, sent at the timeout, overtakes the acquire.
+    await settle(attempt, clock);
+    await clock.advance(5_000);
+    expect(late?.asked).toEqual(["acquire", "release"]);
+    expect(holders(nodes)).toEqual([undefined, undefined, undefined]);
+  });
+
+  test("reads the clock again after the answers (C4): what came too late is given back", async () => {
+    const { clock, nodes } = setUp(3);
+    const outcome = testProtocol(nodes, clock).attempt(REQUEST);
+    await clock.advance(1);
+    clock.skip(TTL_MS - 1_000); // The grants are on their way, and less than minValidity will be left.
+    const denial = await settle(outcome, clock);
+    expect(denial).toMatchObject({ kind: "denied", why: "slow" });
+    await clock.advance(10);
+    expect(holders(nodes)).toEqual([undefined, undefined, undefined]);
+  });
+
+  test("is not adopted where less validity is left than was asked for, and is left as it was (H1, S6)", async () => {
+    const { clock, nodes } = setUp(3);
+    const mine = await granted(testProtocol(nodes, clock, "mine").attempt(REQUEST), clock);
+    const { nodeKeys, sharedKeys, holder, fence, largestProposal } = mine;
+    const there = testProtocol(nodes, clock, "there");
+    const adopt = (minValidityMs: number) =>
+      there.adopt({ nodeKeys, sharedKeys, holder, fence, largestProposal }, TTL_MS, minValidityMs);
+    for (const node of nodes) node.delayMs = 50;
+    const late = await settle(adopt(TTL_MS - 150), clock);
+    expect(late.kind).toBe("slow");
+    expect(late).not.toHaveProperty("lock");
+    expect(holders(nodes)).toEqual([holder, holder, holder]);
+    expect((await settle(adopt(TTL_MS - 250), clock)).kind).toBe("granted");
+  });
+
+  test("asks one node first where it probes first, and leaves the others alone when that one refuses (C7)", async () => {
+    const { clock, nodes } = setUp(5);
+    const other = await granted(testProtocol(nodes.slice(0, 1), clock, "other").attempt(REQUEST), clock);
+    const denial = await settle(testProtocol(nodes, clock).attempt(REQUEST, { probeFirst: true }), clock);
+    expect(denial).toMatchObject({ kind: "denied", why: "held" });
+    expect(nodes.slice(1).map(({ asked }) => asked)).toEqual([[], [], [], []]);
+    await settle(other.release(), clock);
+    await granted(testProtocol(nodes, clock).attempt(REQUEST, { probeFirst: true }), clock);
+  });
+
+  test("goes on from the node they meet at when that one is silent or cannot vote (C7)", async () => {
+    const { clock, nodes } = setUp(5);
+    const [gate, next] = nodes;
+    const protocol = testProtocol(nodes, clock);
+    // A contested attempt: how long a round trip takes is known then.
+    const other = await granted(testProtocol(nodes, clock, "other").attempt(REQUEST), clock);
+    await settle(protocol.attempt(REQUEST), clock);
+    await settle(other.release(), clock);
+    await clock.advance(10);
+    if (gate) gate.isMute = true;
+    if (next) next.state = new NodeState(serverOf("another:memory"));
+    const began = clock.now();
+    const lock = await granted(protocol.attempt(REQUEST, { probeFirst: true }), clock);
+    expect(clock.now() - began).toBe(3 * 2 + 2 + 3 * 2); // The silent one has three round trips of 2 ms, a ms and a turn; then one each.
+    expect(holders(nodes).slice(2)).toEqual([lock.holder, lock.holder, lock.holder]);
+  });
+
+  test("learns a fence that is ahead, and wins with a larger one at once (C6)", async () => {
+    const { clock, nodes } = setUp(3);
+    for (const node of nodes) {
+      const proposal = node.nowUs + 900_000;
+      node.ask({ op: "release", keys: ["k"], holder: "other#1", proposal, wakes: true }, () => {});
+    }
+    await clock.advance(1);
+    const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
+    expect(lock.fence).toBeGreaterThan((nodes[0]?.nowUs ?? 0) + 890_000);
+  });
+});

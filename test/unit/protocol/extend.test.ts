@@ -1,0 +1,205 @@
+/** Extensions, alone and together (E2, K3, K4). */
+import { describe, expect, test } from "vitest";
+
+import { granted, holders, REQUEST, settle, setUp, TTL_MS } from "../support/attempts.ts";
+import { testProtocol } from "../support/test-nodes.ts";
+
+describe("an extension", () => {
+  test("does not count a node that has lost the lock, though it takes it back in the same round (E2, K4)", async () => {
+    const { clock, nodes } = setUp(3);
+    const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
+    await clock.advance(10);
+    nodes[0]?.forget();
+    if (nodes[1]) nodes[1].isMute = true;
+    // One node that held it all along has answered: not a quorum.
+    expect(await settle(lock.extend(TTL_MS), clock)).toMatchObject({ kind: "unknown" });
+    // The empty one is given it back, which again counts for nothing in that round.
+    expect(await settle(lock.extend(TTL_MS), clock)).toMatchObject({ kind: "unknown" });
+    expect(holders(nodes)).toEqual([lock.holder, lock.holder, lock.holder]);
+    // From the next round on it counts.
+    expect(await settle(lock.extend(TTL_MS), clock)).toMatchObject({ kind: "renewed" });
+  });
+
+  test("counts a node that never had the lock from the next round on: no other has lost it (K4)", async () => {
+    const { clock, nodes } = setUp(3);
+    const [late, , dead] = nodes;
+    if (late) late.isMute = true;
+    const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
+    await clock.advance(10);
+    late?.forget();
+    if (late) late.isMute = false;
+    if (dead) dead.isMute = true;
+    const kinds: string[] = [];
+    for (let round = 0; round < 4; round++) kinds.push((await settle(lock.extend(TTL_MS), clock)).kind);
+    expect(kinds.slice(-2)).toEqual(["renewed", "renewed"]);
+  });
+
+  test.each([
+    ["when both are asked again", 1],
+    ["though one of them was given it back before the other one answered", 400],
+  ])("proves the loss by a vote that comes late, %s (E2)", async (_, delayMs) => {
+    const { clock, nodes } = setUp(3);
+    const [first, second, third] = nodes;
+    const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
+    await clock.advance(10);
+    first?.forget();
+    second?.forget();
+    if (third) third.isMute = true;
+    if (second) second.delayMs = delayMs;
+    const kinds: string[] = [];
+    for (let round = 0; round < 4 && kinds.at(-1) !== "lost"; round++) {
+      kinds.push((await settle(lock.extend(TTL_MS), clock)).kind);
+      await clock.advance(100);
+    }
+    expect(kinds).not.toContain("renewed");
+    expect(await settle(lock.extend(TTL_MS), clock)).toMatchObject({ kind: "lost", cause: "gone" });
+  });
+
+  test("gives several keys back to nodes that lost them one after the other (K4)", async () => {
+    const { clock, nodes } = setUp(3);
+    const request = { ...REQUEST, nodeKeys: ["k", "l"] };
+    const lock = await granted(testProtocol(nodes, clock).attempt(request), clock);
+    for (const node of nodes) {
+      node.forget();
+      // Asked for in vain; given back, which does not count (E2); and counted.
+      for (let round = 0; round < 3; round++)
+        expect((await settle(lock.extend(TTL_MS), clock)).kind).toBe("renewed");
+      expect([node.holder("k"), node.holder("l")]).toEqual([lock.holder, lock.holder]);
+    }
+  });
+
+  test("gives them back to a node that lost one of them when what is left there has expired (N5)", async () => {
+    const { clock, nodes } = setUp(3);
+    const request = { ...REQUEST, nodeKeys: ["k", "l"] };
+    const lock = await granted(testProtocol(nodes, clock).attempt(request), clock);
+    const [node] = nodes;
+    node?.ask({ op: "release", keys: ["l"], holder: lock.holder, proposal: 1, wakes: false }, () => {});
+    const seen: (string | undefined)[] = [];
+    // After a refusal the client asks for an extension again: the node's clock may have been wrong, and the lock be there.
+    for (let round = 0; round < 5; round++) {
+      await clock.advance(0.4 * TTL_MS);
+      expect((await settle(lock.extend(TTL_MS), clock)).kind).toBe("renewed");
+      seen.push(node?.holder("l"));
+    }
+    expect(seen).toEqual([undefined, undefined, undefined, lock.holder, lock.holder]);
+    await settle(lock.release(), clock);
+    await clock.advance(10);
+    expect(nodes.map((each) => [each.holder("k"), each.holder("l")])).toEqual(
+      nodes.map(() => [undefined, undefined]),
+    );
+  });
+
+  test("proves the loss when a quorum of nodes is without it", async () => {
+    const { clock, nodes } = setUp(3);
+    const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
+    await clock.advance(10);
+    for (const node of nodes.slice(0, 2)) node.forget();
+    expect(await settle(lock.extend(TTL_MS), clock)).toMatchObject({ kind: "lost", cause: "gone" });
+  });
+
+  test("waits for a slow node though a quorum has spoken: its result must not be left unknown (C3)", async () => {
+    const { clock, nodes } = setUp(3);
+    const [foreign, , slow] = nodes;
+    foreign?.ask(
+      { op: "acquire", keys: ["k"], holder: "other#1", proposal: foreign.nowUs, tauUs: 0, ttlMs: TTL_MS },
+      () => {},
+    );
+    await clock.advance(2);
+    const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
+    await clock.advance(10);
+    if (slow) slow.delayMs = 60;
+    expect(await settle(lock.extend(TTL_MS), clock)).toMatchObject({ kind: "renewed" });
+  });
+
+  test("that completes after the old validity counts for nothing (K3)", async () => {
+    const { clock, nodes } = setUp(3);
+    const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
+    const { validUntil } = lock;
+    const extension = lock.extend(TTL_MS);
+    await clock.advance(1);
+    clock.skip(TTL_MS);
+    expect(await settle(extension, clock)).toMatchObject({ kind: "lost", cause: "expired" });
+    expect(lock.validUntil).toBe(validUntil);
+  });
+
+  test("of many leases counts for none whose old validity was over (K3)", async () => {
+    const { clock, nodes } = setUp(1);
+    for (const node of nodes) Object.assign(node, { extendsTogether: true });
+    const protocol = testProtocol(nodes, clock);
+    const lock = await granted(protocol.attempt(REQUEST), clock);
+    const { validUntil } = lock;
+    const extension = protocol.extendTogether?.(() => [lock], TTL_MS);
+    await clock.advance(1);
+    clock.skip(TTL_MS);
+    await settle(Promise.resolve(extension), clock);
+    expect(lock.validUntil).toBe(validUntil);
+  });
+
+  test("of many leases leaves out those that are released before it is sent (K3, K5)", async () => {
+    const { clock, nodes } = setUp(1);
+    for (const node of nodes) Object.assign(node, { extendsTogether: true });
+    const protocol = testProtocol(nodes, clock);
+    const lock = await granted(protocol.attempt(REQUEST), clock);
+    const [node] = nodes;
+    await settle(Promise.resolve(protocol.extendTogether?.(() => [], TTL_MS)), clock);
+    expect(node?.asked).toEqual(["acquire"]);
+    await settle(Promise.resolve(protocol.extendTogether?.(() => [lock], TTL_MS)), clock);
+    expect(node?.asked).toEqual(["acquire", "extend"]);
+  });
+
+  test.each([1, 3])(
+    "whose answers come after the node timeout counts all the same (K3): %i nodes",
+    async (size) => {
+      const { clock, nodes } = setUp(size);
+      const protocol = testProtocol(nodes, clock);
+      const lock = await granted(protocol.attempt(REQUEST), clock);
+      const askedAt = clock.now();
+      for (const node of nodes) node.delayMs = 400;
+      expect(await settle(lock.extend(TTL_MS), clock)).toMatchObject({ kind: "unknown" });
+      await clock.advance(1_000);
+      expect(lock.validUntil).toBeGreaterThan(askedAt + 0.98 * TTL_MS);
+    },
+  );
+
+  test("whose answers come after the old validity counts for nothing, though nobody looked meanwhile (K3)", async () => {
+    const { clock, nodes } = setUp(3);
+    const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
+    const { validUntil } = lock;
+    for (const node of nodes) node.delayMs = 400;
+    const extension = lock.extend(TTL_MS);
+    await settle(extension, clock);
+    await clock.advance(200); // The nodes have executed it, and their answers are on their way.
+    clock.skip(TTL_MS);
+    await clock.advance(1_000);
+    expect(lock.validUntil).toBe(validUntil);
+  });
+
+  test("does not count late where a quorum was without the lock meanwhile (E2)", async () => {
+    const { clock, nodes } = setUp(3);
+    const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
+    const { validUntil } = lock;
+    await clock.advance(10);
+    for (const node of nodes) node.delayMs = 400;
+    const extension = lock.extend(TTL_MS);
+    await clock.advance(420); // The nodes have executed it, and their answers are on their way.
+    for (const node of nodes.slice(0, 2)) {
+      node.forget();
+      node.delayMs = 1;
+    }
+    await settle(extension, clock);
+    await settle(lock.extend(TTL_MS), clock);
+    await clock.advance(1_000);
+    expect(lock.validUntil).toBe(validUntil);
+  });
+
+  test("never shortens, and keeps the fence", async () => {
+    const { clock, nodes } = setUp(3);
+    const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
+    const { validUntil, fence } = lock;
+    expect(await settle(lock.extend(500), clock)).toMatchObject({ kind: "renewed" });
+    expect(lock.validUntil).toBeGreaterThanOrEqual(validUntil);
+    await clock.advance(lock.validUntil - clock.now());
+    expect(holders(nodes)).toEqual([lock.holder, lock.holder, lock.holder]);
+    expect(lock.fence).toBe(fence);
+  });
+});
