@@ -14,7 +14,7 @@ export type { Leader } from "./locker/leader/leader-of.ts";
 export type { Permit, PermitAttempt, Semaphore, SemaphoreInspection } from "./locker/semaphore/semaphore.ts";
 export type { ReleaseReport } from "./protocol/contract.ts";
 export type { Inspection, NodeInspection, Reader } from "./node/inspection.ts";
-export type { FleetNodeState } from "./node/lock-node.ts";
+export type { FleetNodeState } from "./node/fleet.ts";
 
 // Configuration
 export type * from "./options/options.ts";

@@ -11,7 +11,7 @@ import { LeaseControl } from "../lease/lease-control.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import type { LeaseHome, LeaseTerms, Work } from "../lease/terms.ts";
 import { waiterName } from "../node/client-name.ts";
-import type { Fleet, NoticeSource } from "../node/lock-node.ts";
+import type { Fleet, NoticeSource } from "../node/fleet.ts";
 import { checkTtl, type Settings } from "../options/settings.ts";
 import type { AttemptRequest, Denial, DetachedLock, LockProtocol } from "../protocol/contract.ts";
 import type { Grant, ReleaseReport } from "../protocol/held-lock.ts";

@@ -5,7 +5,8 @@
 import type { Instant, Timer } from "../clock/clock.ts";
 import { Fifo } from "../clock/fifo.ts";
 import { Latch, sleep } from "../clock/latch.ts";
-import type { NoticeSource, SharedKeys } from "../node/lock-node.ts";
+import type { NoticeSource } from "../node/fleet.ts";
+import type { SharedKeys } from "../node/lock-node.ts";
 import type { Denial, QueuePlace } from "../protocol/contract.ts";
 import type { AcquirerContext } from "./acquirer.ts";
 import type { Situation } from "./backoff.ts";

@@ -7,7 +7,7 @@ import type { NodeInput } from "../index.ts";
 import {
   FENCE_KEY_PATTERN,
   fenceKey,
-  lineKey,
+  queueKey,
   lockOfFence,
   PROBE_PREFIX,
   readersKey,
@@ -279,7 +279,7 @@ export class NodeReader {
   async #answersOf(names: readonly string[]): Promise<unknown[]> {
     const batch = this.#client.pipeline();
     for (const name of names) {
-      const queue = lineKey(name);
+      const queue = queueKey(name);
       batch
         .pttl(name)
         .zcard(queue)

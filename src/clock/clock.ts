@@ -1,6 +1,6 @@
 /** Time and randomness as parameters, so that the same code runs on the machine and in a simulation. */
 
-/** Milliseconds on a client's elapsed clock, with fractions. Only differences between instants of one clock mean anything. */
+/** Fractional ms on a client's elapsed clock. Only differences are meaningful. */
 export type Instant = number;
 
 export interface Timer {
@@ -9,41 +9,55 @@ export interface Timer {
 }
 
 export interface Clock {
-  /** Reads the elapsed clock of rule K6, with every check for steps and suspends. All decisions on validity use this reading. */
+  /** The elapsed time, including clock steps and suspends (K6). Use it for all decisions on validity. */
   now(): Instant;
-  /** A cheaper reading without the checks, never ahead of `now()`: for measurements and timers, never for decisions on validity. */
+  /** Cheaper, and may lag behind `now()`. Only for measurements and timers. */
   coarseNow(): Instant;
-  /** Runs `run` once, not before `instant`. */
-  at(instant: Instant, run: () => void): Timer;
+  /** Runs `run` once, not before `instant`. With `unref`, the timer does not keep the process alive. */
+  at(instant: Instant, run: () => void, unref?: boolean): Timer;
   /** @internal Runs `run` once all data that has arrived has been read. */
   whenRead(run: () => void): void;
 }
 
-/** An elapsed clock that can be told to run faster than the machine's. */
+/** The clocks of a machine, in ms, and its timers. */
+export interface ClockSource {
+  monotonicMs(): number;
+  wallMs(): number;
+  /** Keeps counting during a suspend; undefined if the platform has no such clock. May throw or return nonsense. */
+  bootMs(): number | undefined;
+  alarm(delayMs: number, ring: () => void): Alarm;
+  /** See `Clock.whenRead`. */
+  whenRead?(run: () => void): void;
+  close(): void;
+}
+
+export interface Alarm {
+  cancel(): void;
+  /** Whether this alarm keeps the process alive. */
+  hold(isNeeded: boolean): void;
+}
+
+/** A clock that can run faster than the machine's. */
 export interface Paced {
-  /** How many ms of its time pass in one ms of the machine's monotonic clock; at least 1. */
+  /** Its rate relative to the monotonic clock; at least 1. */
   readonly pace: number;
-  /** Sets the pace from now on, and puts the clock forward by `lostMs`. */
+  /** Sets the pace, and advances the clock by `lostMs`. */
   follow(pace: number, lostMs: number): void;
 }
 
-/** Chance: all jitter and all unique names come from here, so that a simulation can seed both. */
+/** The source of all jitter and unique names, so that a simulation can seed both. */
 export interface Entropy {
   /** Uniform in [0, 1). */
   random(): number;
-  /** A name that no other call ever returns; part of every holder value (rule C1: fresh for every attempt). */
+  /** Never repeats, so that every attempt has its own holder value (C1). */
   unique(): string;
 }
 
-/**
- * Runs `run` when the instant has passed and all data that had arrived by then has been read. A process that was paused runs its timers
- * before it reads its sockets: without the extra turn it would mistake its own pause for the silence of a node.
- */
+/** A timeout that first reads pending socket data. Otherwise a paused process would mistake its own pause for a silent node. */
 export function deadline(clock: Clock, instant: Instant, run: () => void): Timer {
   return new Deadline(clock, instant, run);
 }
 
-/** One object and one closure: every request has a deadline, and nearly none comes to it. */
 class Deadline implements Timer {
   readonly #timer: Timer;
   #run: (() => void) | undefined;
@@ -61,10 +75,7 @@ class Deadline implements Timer {
 
 const SETTLED = Promise.resolve();
 
-/**
- * Runs `run` as the next microtask. A promise cannot be faked: fake timers replace `queueMicrotask` (Jest's by default), and callbacks that
- * are queued under them never run. `run` must not throw.
- */
+/** Like `queueMicrotask`, which fake timers replace. `run` must not throw. */
 export function nextMicrotask(run: () => void): void {
   void SETTLED.then(run);
 }

@@ -1,10 +1,7 @@
-/** So many empty places stay before the list is made shorter. */
+/** Fewer empty slots are not worth copying the array. */
 const EMPTY_MIN = 1_024;
 
-/**
- * Callbacks, requests and calls that wait for their turn, by the thousand. A list that kept for a while what was taken from it would keep all those calls alive: the
- * garbage collector then copies each of them, which took a quarter of a busy client's time.
- */
+/** Clears each slot on `shift`: keeping finished items alive cost a busy client a quarter of its time in garbage collection. */
 export class Fifo<T extends object> {
   #items: (T | undefined)[] = [];
   #first = 0;
@@ -21,7 +18,6 @@ export class Fifo<T extends object> {
     this.#items.push(item);
   }
 
-  /** Takes the first one; undefined where there is none. */
   shift(): T | undefined {
     const item = this.#items[this.#first];
     if (item === undefined) return undefined;

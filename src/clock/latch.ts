@@ -1,7 +1,7 @@
+/** Waiting for a time, an event or an abort. */
 import type { Clock, Timer } from "./clock.ts";
-import { patiently } from "./patiently.ts";
 
-/** What ends a wait early. The signal of a call may be missing. */
+/** Signals that end a wait early. */
 export type Ends = readonly (AbortSignal | undefined)[];
 
 const NO_ENDS: Ends = [];
@@ -10,94 +10,56 @@ export function hasAborted(ends: Ends): boolean {
   return ends.some((signal) => signal?.aborted === true);
 }
 
-/**
- * Calls `over` on `settle()`, after `timeoutMs` (may be Infinity), or as soon as one of the signals aborts, and leaves no listener behind. One object and no
- * async function: a process may wait for 100,000 of them.
- */
-class Patience {
+/** One listener per signal: Node scans all listeners when one is added, and thousands of calls may share a signal. */
+class AbortListener extends Set<Latch> {
+  readonly wake = (): void => this.forEach((latch) => latch.settle());
+}
+
+const listeners = new WeakMap<AbortSignal, AbortListener>();
+
+function after(clock: Clock, ms: number, run: () => void): Timer {
+  return clock.at(clock.coarseNow() + ms, run);
+}
+
+/** Resolves on `settle()`, after `timeoutMs` (may be Infinity), or on an abort. To wait for replies, pass `patiently` as the timer. */
+export class Latch {
+  readonly settled: Promise<undefined>;
   readonly #timer: Timer | undefined;
   readonly #ends: Ends;
-  readonly #over: (value: undefined) => void;
+  #resolve: ((value: undefined) => void) | undefined;
 
-  constructor(clock: Clock, timeoutMs: number, over: (value: undefined) => void, ends: Ends = NO_ENDS) {
-    this.#over = over;
+  constructor(clock: Clock, timeoutMs: number, ends: Ends = NO_ENDS, timer: typeof after = after) {
+    this.settled = new Promise((resolve) => (this.#resolve = resolve));
     this.#ends = ends;
-    if (timeoutMs < Infinity) this.#timer = clock.at(clock.coarseNow() + timeoutMs, () => this.settle());
-    for (const signal of ends) if (signal !== undefined) settleAtAbort(signal, this);
+    if (timeoutMs < Infinity) this.#timer = timer(clock, timeoutMs, () => this.settle());
+    for (const signal of ends) {
+      if (signal === undefined) continue;
+      const listener = listeners.get(signal) ?? new AbortListener();
+      if (listener.size === 0) signal.addEventListener("abort", listener.wake);
+      listeners.set(signal, listener.add(this));
+    }
     if (hasAborted(ends)) this.settle();
   }
 
-  /** Calls `over` again where it was called before, which has to bear that. */
   settle(): void {
     this.#timer?.cancel();
-    for (const signal of this.#ends) if (signal !== undefined) forget(signal, this);
-    this.#over(undefined);
+    for (const signal of this.#ends) {
+      const listener = signal && listeners.get(signal);
+      if (listener?.delete(this) && listener.size === 0) signal?.removeEventListener("abort", listener.wake);
+    }
+    this.#resolve?.(undefined);
   }
 }
 
-/** The same as a promise, which never rejects. */
-export class Latch extends Patience {
-  readonly settled: Promise<undefined>;
-
-  constructor(clock: Clock, timeoutMs: number, ends?: Ends) {
-    let settle: (value: undefined) => void = () => {};
-    const settled = new Promise<undefined>((resolve) => (settle = resolve));
-    super(clock, timeoutMs, settle, ends);
-    this.settled = settled;
-  }
-}
-
-/** The same for answers: see `patiently`. */
-export function latchForAnswers(clock: Clock, timeoutMs: number, ends?: Ends): Latch {
-  const latch = new Latch(clock, Infinity, ends);
-  if (timeoutMs === Infinity) return latch;
-  const patience = patiently(clock, timeoutMs, () => latch.settle());
-  void latch.settled.then(() => patience.cancel());
-  return latch;
-}
-
-/** Resolves `delayMs` later, or as soon as one of the signals aborts. */
 export function sleep(clock: Clock, delayMs: number, ends?: Ends): Promise<void> {
   return new Latch(clock, delayMs, ends).settled;
 }
 
-/** Settles as the work does; with undefined after `timeoutMs`, or as soon as one of the signals aborts. The work goes on then. */
-export function within<T>(
-  clock: Clock,
-  timeoutMs: number,
-  work: Promise<T>,
-  ends?: Ends,
-): Promise<T | undefined> {
-  return new Promise((resolve, reject) => {
-    const patience = new Patience(clock, timeoutMs, resolve, ends);
-    void work.then(resolve, reject).then(() => patience.settle());
-  });
-}
-
-/**
- * All latches that a signal settles, behind one listener: Node walks through all listeners of a signal whenever one is added, and thousands of calls
- * may wait for the same signal.
- */
-interface Sleepers {
-  readonly latches: Set<Patience>;
-  readonly wake: () => void;
-}
-
-const sleepers = new WeakMap<AbortSignal, Sleepers>();
-
-function settleAtAbort(signal: AbortSignal, latch: Patience): void {
-  let known = sleepers.get(signal);
-  if (known === undefined) {
-    const latches = new Set<Patience>();
-    known = { latches, wake: () => latches.forEach((each) => each.settle()) };
-    sleepers.set(signal, known);
-  }
-  if (known.latches.size === 0) signal.addEventListener("abort", known.wake);
-  known.latches.add(latch);
-}
-
-function forget(signal: AbortSignal, latch: Patience): void {
-  const known = sleepers.get(signal);
-  if (known?.latches.delete(latch) === true && known.latches.size === 0)
-    signal.removeEventListener("abort", known.wake);
+/** Races the work against a latch. Resolves to undefined if the latch wins; the work is not cancelled. */
+export function within<T>(clock: Clock, ms: number, work: Promise<T>, ends?: Ends): Promise<T | undefined> {
+  const latch = new Latch(clock, ms, ends);
+  const first = Promise.race([latch.settled, work]);
+  const settle = (): void => latch.settle();
+  first.then(settle, settle);
+  return first;
 }

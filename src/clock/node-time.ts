@@ -1,17 +1,15 @@
 /**
- * Estimates the nodes' wall clocks from the time in every reply (rule C2). A reply bounds its node's offset: the node read its clock
- * between the sending of the request and the arrival of the reply. The narrowest interval of each node is kept; a fresh interval that does
- * not fit the kept one shows that a clock was stepped. The estimate is the median of the nodes, which a minority of wrong clocks cannot
- * move. The same replies measure the round trips, and show whether the client's clock is as fast as the nodes' (`RateWatch`).
+ * C2: estimates the nodes' clocks. A node reads its clock between request and reply, which bounds its offset. The narrowest bound is kept
+ * until a new one contradicts it, which means a clock step. The estimate is the median, so a minority of wrong clocks cannot move it.
  */
 import type { Instant } from "./clock.ts";
 import type { Forward, Offset, RateWatch } from "./rate-watch.ts";
 
-/** Two clocks may drift apart this much while a sample ages: 200 ppm, twice the error that NTP lets a clock have. */
+/** How fast a sample loses precision: 200 ppm, twice the error that NTP allows. */
 const AGEING_US_PER_MS = 0.2;
 /** Long enough for a check-up or two: a healthy node answers at least once in each period. */
 const ROUND_TRIP_PERIOD_MS = 10_000;
-/** A clock can have been wrong some seconds ago, and right now: only nodes that answered so recently are witnesses of another node's time. */
+/** Older replies do not vouch for another node's time: the clock may have been corrected since. */
 const WITNESS_MS = 1_000;
 
 export class NodeTime {
@@ -19,13 +17,11 @@ export class NodeTime {
   readonly #rate: RateWatch | undefined;
   #median: number | undefined;
 
-  /** `rate` gets every reply, and may put the client's clock forward. */
   constructor(nodes: number, rate?: RateWatch) {
     this.#rate = rate;
     this.#nodes = Array.from({ length: nodes }, () => new HeardNode());
   }
 
-  /** Node `index` read `nodeUs` on its clock at some moment between the two instants. */
   observe(index: number, nodeUs: number, askedAt: Instant, answeredAt: Instant): void {
     const node = this.#nodes[index];
     if (node === undefined) return;
@@ -39,7 +35,7 @@ export class NodeTime {
     if (forward !== undefined) this.#lowerOffsets(forward, answeredAt);
   }
 
-  /** τ, the nodes' time now; 0 before the first reply: the nodes then refuse, and the second attempt knows the time (C6). */
+  /** τ. It is 0 before the first reply: the nodes then refuse, and the retry has their time (C6). */
   estimateUs(now: Instant): number {
     return this.#median === undefined ? 0 : Math.round(now * 1_000 + this.#median);
   }
@@ -52,19 +48,18 @@ export class NodeTime {
     return this.#nodes[index]?.quickestMs();
   }
 
-  /** The clock of node `index` now, in µs; undefined before its first reply. */
   nodeUs(index: number, now: Instant): number | undefined {
     const sample = this.#nodes[index]?.sample;
     return sample && now * 1_000 + middle(sample);
   }
 
-  /** How far node `index` is from the median, in ms. */
+  /** The node's distance from the median. */
   skewMs(index: number): number | undefined {
     const sample = this.#nodes[index]?.sample;
     return sample && this.#median !== undefined ? (middle(sample) - this.#median) / 1_000 : undefined;
   }
 
-  /** G3: how many nodes that answered just now have a clock within `windowMs` of the clock of node `index`, this node included. */
+  /** G3: how many recently heard nodes, including this one, are within `windowMs` of its clock. */
   agreeing(index: number, windowMs: number, now: Instant): number {
     const sample = this.#nodes[index]?.sample;
     if (sample === undefined) return 0;
@@ -72,7 +67,7 @@ export class NodeTime {
     return this.#witnesses(now).filter(isNear).length;
   }
 
-  /** How many nodes answered just now. */
+  /** How many nodes replied within `WITNESS_MS`. */
   known(now: Instant): number {
     return this.#witnesses(now).length;
   }
@@ -83,7 +78,7 @@ export class NodeTime {
     );
   }
 
-  /** The client's clock was put forward, so every offset shrinks: a fresh sample's by all of `lostMs`, one as old as the baseline's by nothing. */
+  /** Corrects the samples after the client's clock was advanced: the newer a sample, the more of `lostMs` it contains. */
   #lowerOffsets({ lostMs, baselineMs }: Forward, now: Instant): void {
     for (const node of this.#nodes) {
       const { sample } = node;
@@ -137,7 +132,6 @@ function middle(interval: Offset): number {
   return (interval.low + interval.high) / 2;
 }
 
-/** The median; the mean of the two middle values where their number is even; undefined for no values. */
 export function medianOf(values: readonly number[]): number | undefined {
   const sorted = values.toSorted((a, b) => a - b);
   const upper = sorted[sorted.length >> 1];

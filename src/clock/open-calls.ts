@@ -1,6 +1,6 @@
 import { assert } from "../assert.ts";
 
-/** Counts calls that have not ended, for those who wait for their end. */
+/** Counts calls in progress, so that `close()` can wait for them. */
 export class OpenCalls {
   count = 0;
   readonly #waiting: (() => void)[] = [];
@@ -14,14 +14,8 @@ export class OpenCalls {
     if (--this.count === 0 && this.#waiting.length > 0) for (const go of this.#waiting.splice(0)) go();
   }
 
-  /** The result of a call that begins now. */
   during<T>(call: Promise<T>): Promise<T> {
     this.begin();
-    return this.ended(call);
-  }
-
-  /** The result of a call that has begun; the end is counted when the call settles. */
-  ended<T>(call: Promise<T>): Promise<T> {
     return call.finally(() => this.end());
   }
 

@@ -1,12 +1,9 @@
 import { type Clock, deadline, type Timer } from "./clock.ts";
 
-/** A process that stood still meanwhile loses one of these parts, not all of the time. */
+/** A pause of the process uses up at most one part. */
 const PARTS = 8;
 
-/**
- * Runs `run` after `ms` in which the process could read its sockets. For what takes several round trips, as a dial: a process that is busy for longer than
- * all of them would give up each time, and dial for ever.
- */
+/** A timeout for work of several round trips, such as connecting. It discounts pauses, or a busy process would time out forever. */
 export function patiently(clock: Clock, ms: number, run: () => void): Timer {
   let left = PARTS;
   let timer: Timer;

@@ -1,26 +1,23 @@
 import type { Instant, Timer } from "./clock.ts";
 
-const NOTHING = (): void => {};
-/** Below this size a heap is not worth clearing up. */
+/** A smaller heap is not worth compacting. */
 const SIZE_MIN = 64;
 
-/** One object for each timer. */
 class Entry implements Timer {
   readonly instant: Instant;
-  /** Entries of one instant run in the order they were added. */
+  /** Timers of one instant run in the order they were added. */
   readonly sequence: number;
-  run: () => void;
-  /** Whether the timer was cancelled or taken. */
-  isOver = false;
-  /** The timer that was added next, if it has the same instant. */
-  follower: Entry | undefined;
+  readonly unref: boolean;
+  /** Undefined once the timer was cancelled or taken. */
+  run: (() => void) | undefined;
   readonly #queue: TimerQueue;
 
-  constructor(queue: TimerQueue, instant: Instant, sequence: number, run: () => void) {
+  constructor(queue: TimerQueue, instant: Instant, sequence: number, run: () => void, unref: boolean) {
     this.#queue = queue;
     this.instant = instant;
     this.sequence = sequence;
     this.run = run;
+    this.unref = unref;
   }
 
   cancel(): void {
@@ -28,109 +25,56 @@ class Entry implements Timer {
   }
 }
 
-/**
- * The timers of one clock in a binary heap. Nearly every timer is cancelled, since a lock needs three of them and lives for milliseconds. A
- * cancelled timer stays where it is, without its callback, until there are as many cancelled timers as others: so a cancel costs next to
- * nothing, and leaves little behind. Thousands of leases are extended in one beat: timers of one instant that are added one after the other
- * take one place in the heap. The queue knows the order of its timers and reads no clock.
- */
+/** A binary heap of timers. Nearly all are cancelled, so a cancel only marks its entry; the heap is compacted when half of it is marked. */
 export class TimerQueue {
-  #heap: Entry[] = [];
-  readonly #emptied: () => void;
-  #last: Entry | undefined;
+  size = 0;
+  /** How many timers keep the process alive. */
+  refs = 0;
+  readonly #heap: Entry[] = [];
   #sequence = 0;
-  #size = 0;
-  /** With those that were cancelled, and are still here. */
-  #kept = 0;
+  readonly #onIdle: (() => void) | undefined;
 
-  /** `emptied` is called when the last timer was cancelled. */
-  constructor(emptied: () => void = NOTHING) {
-    this.#emptied = emptied;
-  }
-
-  get size(): number {
-    return this.#size;
+  /** `onIdle` is called when `refs` drops to 0. */
+  constructor(onIdle?: () => void) {
+    this.#onIdle = onIdle;
   }
 
   next(): Instant | undefined {
-    while (this.#heap[0]?.isOver === true) this.#dropFirst();
+    while (this.#heap.length > 0 && this.#heap[0]?.run === undefined) {
+      const last = this.#heap.pop();
+      if (last !== undefined && this.#heap.length > 0) this.#sink(last);
+    }
     return this.#heap[0]?.instant;
   }
 
-  add(instant: Instant, run: () => void): Timer {
-    const entry = new Entry(this, instant, this.#sequence++, run);
-    this.#size++;
-    this.#put(entry);
+  add(instant: Instant, run: () => void, unref = false): Timer {
+    const entry = new Entry(this, instant, this.#sequence++, run, unref);
+    this.size++;
+    if (!unref) this.refs++;
+    this.#rise(entry);
     return entry;
   }
 
-  /** @internal See `Entry`. */
+  /** @internal */
   cancel(entry: Entry): void {
-    if (entry.isOver) return;
-    this.#end(entry);
-    if (this.#kept > Math.max(SIZE_MIN, 2 * this.#size)) this.#clearUp();
-    if (this.#size === 0) this.#emptied();
+    if (entry.run === undefined) return;
+    entry.run = undefined;
+    this.size--;
+    if (!entry.unref && --this.refs === 0) this.#onIdle?.();
+    if (this.#heap.length <= Math.max(SIZE_MIN, 2 * this.size)) return;
+    for (const kept of this.#heap.splice(0)) if (kept.run !== undefined) this.#rise(kept);
   }
 
-  /** Removes the earliest timer and returns its callback if its instant has come. */
+  /** Removes the earliest timer if it is due, and returns its callback. */
   takeDue(now: Instant): (() => void) | undefined {
-    this.next(); // Drops those that were cancelled.
+    this.next(); // Drops cancelled timers.
     const first = this.#heap[0];
     if (first === undefined || first.instant > now) return undefined;
     const { run } = first;
-    this.#dropFirst();
-    this.#end(first);
+    this.cancel(first);
     return run;
   }
 
-  clear(): void {
-    while (this.takeDue(Infinity) !== undefined);
-  }
-
-  /** The callback may refer to much more than the timer. */
-  #end(entry: Entry): void {
-    entry.isOver = true;
-    entry.run = NOTHING;
-    this.#size--;
-  }
-
-  #clearUp(): void {
-    const rows = this.#heap;
-    this.#heap = [];
-    this.#kept = 0;
-    this.#last = undefined;
-    for (const row of rows) {
-      for (let entry: Entry | undefined = row; entry !== undefined;) {
-        const { follower }: Entry = entry;
-        entry.follower = undefined; // No timer that somebody still has refers to later ones.
-        if (!entry.isOver) this.#put(entry);
-        entry = follower;
-      }
-      this.#last = undefined; // Between timers of two rows others may come.
-    }
-  }
-
-  #put(entry: Entry): void {
-    const last = this.#last;
-    this.#last = entry;
-    this.#kept++;
-    if (last !== undefined && last.instant === entry.instant && !last.isOver) last.follower = entry;
-    else this.#rise(entry);
-  }
-
-  #dropFirst(): void {
-    this.#kept--;
-    const [first] = this.#heap;
-    if (first?.follower !== undefined) {
-      this.#heap[0] = first.follower; // No other timer comes between the two.
-      first.follower = undefined;
-      return;
-    }
-    const last = this.#heap.pop();
-    if (last !== undefined && this.#heap.length > 0) this.#sink(last, 0);
-  }
-
-  /** Puts the entry at the end of the heap, or nearer to the top. */
   #rise(entry: Entry): void {
     let place = this.#heap.length;
     while (place > 0) {
@@ -143,23 +87,18 @@ export class TimerQueue {
     this.#heap[place] = entry;
   }
 
-  /** Puts the entry at this place, or at one further from the top. */
-  #sink(entry: Entry, from: number): void {
-    let place = from;
+  #sink(entry: Entry): void {
+    let place = 0;
     for (;;) {
-      const childPlace = this.#earlierChild(place);
+      const left = this.#heap[2 * place + 1];
+      const right = this.#heap[2 * place + 2];
+      const childPlace = 2 * place + (left && right && isBefore(right, left) ? 2 : 1);
       const child = this.#heap[childPlace];
       if (child === undefined || !isBefore(child, entry)) break;
       this.#heap[place] = child;
       place = childPlace;
     }
     this.#heap[place] = entry;
-  }
-
-  #earlierChild(place: number): number {
-    const left = this.#heap[2 * place + 1];
-    const right = this.#heap[2 * place + 2];
-    return left !== undefined && right !== undefined && isBefore(right, left) ? 2 * place + 2 : 2 * place + 1;
   }
 }
 

@@ -1,7 +1,4 @@
-/**
- * A clock that stands still until its owner advances it, and then goes from event to event: ten seconds of leases and timeouts pass in
- * microseconds, in the same order every time. For tests and simulations of the code that production runs.
- */
+/** A deterministic clock for tests and simulations: it moves only when advanced, from one timer to the next. */
 import type { Clock, Instant, Timer } from "./clock.ts";
 import { TimerQueue } from "./timer-queue.ts";
 
@@ -35,7 +32,7 @@ export class VirtualClock implements Clock {
     return this.#queue.size;
   }
 
-  /** Lets `ms` pass, event by event; between events all promise callbacks run to their end. */
+  /** Advances by `ms`, and drains promise callbacks after each timer. */
   async advance(ms: number): Promise<void> {
     const end = this.#now + ms;
     await settled();
@@ -43,7 +40,7 @@ export class VirtualClock implements Clock {
     this.#now = end;
   }
 
-  /** Goes to the next event that is due by `end` and runs it. Returns false, and changes nothing, where there is none. */
+  /** Runs the next timer that is due by `end`; false if there is none. */
   async step(end: Instant): Promise<boolean> {
     const next = this.#queue.next();
     if (next === undefined || next > end) return false;
@@ -53,16 +50,13 @@ export class VirtualClock implements Clock {
     return true;
   }
 
-  /** Lets `ms` pass without running timers, as in a blocked event loop or a stopped process. The timers run late, on `advance`. */
+  /** Advances without running timers, like a blocked event loop. They run late, on `advance`. */
   skip(ms: number): void {
     this.#now += ms;
   }
 }
 
-/**
- * Node runs a tick only when no microtask is left, and then the microtasks of that tick. Two ticks in a row let code settle that uses ticks
- * itself. A turn of the event loop would do as well and take ten times as long.
- */
+/** Drains microtasks and one level of ticks, ten times faster than a turn of the event loop. */
 function settled(): Promise<void> {
   return new Promise((resolve) => process.nextTick(() => process.nextTick(resolve)));
 }

@@ -3,7 +3,8 @@ import type { Instant, Timer } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { ConfigError } from "../errors.ts";
 import { remedyFor, withRemedy } from "../fleet/remedies.ts";
-import type { Fleet, FleetNodeState, LeaveRequest, LockNode, NoticeSource, Vote } from "../node/lock-node.ts";
+import type { Fleet, FleetNodeState, NoticeSource } from "../node/fleet.ts";
+import type { LeaveRequest, LockNode, Vote } from "../node/lock-node.ts";
 import type {
   Adoption,
   AttemptRequest,

@@ -1,12 +1,14 @@
 /** The process around a locker: this machine, or a simulated one (lab/sim). */
 import { type CallKinds, callKindsOf } from "../acquire/call.ts";
 import { outside } from "../callbacks.ts";
-import { BackgroundClock, heldBy } from "../clock/background-clock.ts";
 import type { Entropy } from "../clock/clock.ts";
+import type { ClockSource } from "../clock/clock.ts";
 import { MachineClocks, processMicros, systemEntropy } from "../clock/machine-clocks.ts";
-import { type ClockSource, SystemClock } from "../clock/system-clock.ts";
+import { SystemClock } from "../clock/system-clock.ts";
+import { heldBy, unrefed } from "../clock/unref.ts";
 import { Events, type Observer } from "../events.ts";
-import { type Memory, MemoryNode, sharedMemory } from "../node/memory-node.ts";
+import { sharedMemory } from "../node/memory-fleet.ts";
+import { type Memory, MemoryNode } from "../node/memory-node.ts";
 import { debugObserver } from "../observe/log.ts";
 import type { LockerOptions } from "../options/options.ts";
 import { resolveOptions } from "../options/settings.ts";
@@ -46,7 +48,7 @@ function machineServers(): Servers {
   const source = new MachineClocks();
   source.close();
   const clock = new SystemClock(source);
-  return new Servers(clock, () => systemEntropy.random(), new BackgroundClock(clock, source));
+  return new Servers(clock, () => systemEntropy.random());
 }
 
 const warned = new Set<string>();
@@ -76,12 +78,9 @@ export function partsOf(options: LockerOptions, environment: Environment, closin
     (jumpMs) => events.emit(() => ({ type: "clock-jump", jumpMs })),
     (detail) => events.emit(() => ({ type: "clock-dropped", clock: "boot", detail })),
   );
-  const background = settings.unref ? new BackgroundClock(clock, source) : undefined;
+  const background = settings.unref ? unrefed(clock) : undefined;
   const context = { ...environment, settings, clock, background: background ?? clock, events, closing };
-  const closeClocks = (): void => {
-    background?.close();
-    clock.close();
-  };
+  const closeClocks = (): void => clock.close();
   try {
     return {
       ...context,

@@ -7,9 +7,9 @@ import type { AcquireFailure, Attempt } from "../acquire/failures.ts";
 import { Latch } from "../clock/latch.ts";
 import { Lease } from "../lease/lease.ts";
 import type { LeaseToken } from "../lease/terms.ts";
+import type { FleetNodeState } from "../node/fleet.ts";
 import { ownerIn } from "../node/holder.ts";
 import type { Inspection } from "../node/inspection.ts";
-import type { FleetNodeState } from "../node/lock-node.ts";
 import { checkCallOptions, closeWithinMs, readyTerms } from "../options/call-options.ts";
 import { flag, namedOptions } from "../options/checks.ts";
 import type {

@@ -9,15 +9,16 @@
 import { Acquirer } from "../acquire/acquirer.ts";
 import { type AcquireCall, checkKeys, nodeKeyOf } from "../acquire/call.ts";
 import { type AcquireFailure, Failures } from "../acquire/failures.ts";
-import { heldBy } from "../clock/background-clock.ts";
 import type { Instant } from "../clock/clock.ts";
 import { Latch, sleep, within } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
+import { heldBy } from "../clock/unref.ts";
 import { ConfigError, LockerClosedError, OptionRangeError, QuorumUnreachableError } from "../errors.ts";
 import { Lease } from "../lease/lease.ts";
 import type { LeaseToken } from "../lease/terms.ts";
+import type { Fleet, FleetNodeState } from "../node/fleet.ts";
 import { inspectAll, type Inspection, readAll } from "../node/inspection.ts";
-import type { Fleet, FleetNodeState, NodeSnapshot } from "../node/lock-node.ts";
+import type { NodeSnapshot } from "../node/lock-node.ts";
 import { isHeldBy } from "../node/readers.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
 import type { DetachedLock } from "../protocol/contract.ts";

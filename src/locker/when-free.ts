@@ -3,7 +3,8 @@ import { nodeKeyOf } from "../acquire/call.ts";
 import type { NoticeSubscription } from "../acquire/release-notices.ts";
 import { outside } from "../callbacks.ts";
 import type { Instant, Timer } from "../clock/clock.ts";
-import { type Latch, latchForAnswers, sleep } from "../clock/latch.ts";
+import { Latch, sleep } from "../clock/latch.ts";
+import { patiently } from "../clock/patiently.ts";
 import { ConfigError, type NodeReport, QueueFullError, QuorumUnreachableError } from "../errors.ts";
 import { holderOf } from "../node/holder.ts";
 import type { AcquireRequest, Vote } from "../node/lock-node.ts";
@@ -91,7 +92,7 @@ export class FreeWaits {
     }
     if (watch.callers.size > settings.queueLengthMax) throw new QueueFullError(settings.queueLengthMax);
     const waitMs = Math.max(2 * settings.nodeTimeoutMs, deadline - clock.now());
-    const caller: Caller = { deadline, latch: latchForAnswers(clock, waitMs, [signal, closing]) };
+    const caller: Caller = { deadline, latch: new Latch(clock, waitMs, [signal, closing], patiently) };
     if (watch.callers.add(caller).size === 1) outside(() => void this.#run(watch));
     else watch.subscription?.notify(); // The deadline may come before the next regular probe.
     await caller.latch.settled;
@@ -146,7 +147,7 @@ export class FreeWaits {
     const votes: (Vote | undefined)[] = nodes.map(() => undefined);
     const heldMs: number[] = [];
     let free = 0;
-    const latch = latchForAnswers(clock, settings.nodeTimeoutMs);
+    const latch = new Latch(clock, settings.nodeTimeoutMs, [], patiently);
     nodes.forEach((node, index) => {
       // Queues as a reader, which blocks no waiter (J5). Only the second, exclusive request detects other readers.
       if (waiter !== undefined) node.ask({ ...request, waiter, shared: keys }, () => {});

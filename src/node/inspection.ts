@@ -1,32 +1,31 @@
-/** Reads keys on all nodes, and writes nothing: shows a person who holds a key, and which nodes would vote. */
+/** Reads who holds a key, and which nodes can vote. Writes nothing. */
 import type { Clock } from "../clock/clock.ts";
-import { latchForAnswers } from "../clock/latch.ts";
+import { Latch } from "../clock/latch.ts";
+import { patiently } from "../clock/patiently.ts";
+import type { Fleet, FleetNodeState } from "./fleet.ts";
 import { fenceIn, noteIn } from "./holder.ts";
-import type { Faulted, Fleet, FleetNodeState, LockNode, NodeSnapshot } from "./lock-node.ts";
+import type { Faulted, LockNode, NodeSnapshot } from "./lock-node.ts";
 
 /** The holder of a key, as the nodes report it. Result of `locker.inspect`. */
 export interface Inspection {
   /** The key, as it was asked for. */
   readonly key: string;
   /**
-   * `held`: a quorum of nodes names the same holder. `free`: no holder can have a quorum, as far as the nodes know; some nodes may still name
-   * a holder. `unknown`: nodes that did not answer, or have lost their memory, could complete a quorum of some holder.
+   * `held`: a quorum names the same holder. `free`: no holder can have a quorum, though single nodes may name one.
+   * `unknown`: nodes that did not reply, or lost their data, could complete a holder's quorum.
    */
   readonly state: "held" | "free" | "unknown";
-  /** The holder of the key on a quorum of nodes; undefined unless `state` is `held`. If readers share the key, one value for all of them. */
+  /** Undefined unless `state` is `held`. All readers of a shared key appear as one value. */
   readonly holder: string | undefined;
   /** The option `note` of the holder; absent if it gave none. */
   readonly note?: string | undefined;
-  /** The readers that share the key on a quorum of nodes, the last end first; none if one holder has it exclusively. */
+  /** The readers that a quorum names, latest end first; empty if the key is held exclusively. */
   readonly readers: readonly Reader[];
   /** How long a quorum of nodes will still hold the key, by the nodes' clocks, in ms; 0 unless `held`, Infinity without a ttl. */
   readonly remainingMs: number;
-  /** The fence of the holder's lease; undefined unless `held`, and for the value of another library, which names no fence. */
+  /** The holder's fence; undefined unless `held`, and for locks of other libraries. */
   readonly fence: number | undefined;
-  /**
-   * The largest fence that any node has accepted for the key; 0 if no node remembers one. Every later lease has a larger fence. This value may be
-   * larger than the holder's fence: failed attempts raise it, too.
-   */
+  /** The largest fence on any node, or 0. Later leases get larger ones. Failed attempts can raise it above `fence`. */
   readonly largestFence: number;
   /** The answer of each node. */
   readonly nodes: readonly NodeInspection[];
@@ -42,15 +41,15 @@ export interface Reader {
 
 /** The holder of a key on one node, and the state of the node. */
 export interface NodeInspection extends FleetNodeState {
-  /** False if the node did not answer in time: then the key's state on this node is unknown. */
+  /** False if the node did not reply in time. */
   readonly answered: boolean;
   /** The holder of the key on this node; undefined if the key is free, or the node did not answer. */
   readonly holder: string | undefined;
   /** The time left to the holder on this node, in ms; 0 without a holder, Infinity without a ttl. */
   readonly remainingMs: number;
-  /** The largest fence that this node has accepted for the key; 0 if the node remembers none. */
+  /** The largest fence that this node has for the key, or 0. */
   readonly largestFence: number;
-  /** The same as `largestFence`: its earlier name. */
+  /** The former name of `largestFence`. */
   readonly fence?: number;
 }
 
@@ -74,7 +73,7 @@ export async function inspectAll(
   return { key, ...holdingOf(nodes, quorum), readers: readersOf(replies, quorum), largestFence, nodes };
 }
 
-/** Reads keys on all nodes at once. `heard` gets each answer, and says whether these are enough: nobody waits for the others then. */
+/** Reads keys on all nodes in parallel. Resolves early when `heard` returns true. */
 export async function readAll(
   nodes: readonly LockNode[],
   nodeKeys: readonly string[],
@@ -82,7 +81,7 @@ export async function readAll(
   timeoutMs: number,
   heard: (answer: NodeSnapshot | Faulted, index: number) => boolean,
 ): Promise<void> {
-  const latch = latchForAnswers(clock, timeoutMs);
+  const latch = new Latch(clock, timeoutMs, [], patiently);
   let answers = 0;
   nodes.forEach((node, index) =>
     node.inspect(nodeKeys, (answer) => {
@@ -93,7 +92,6 @@ export async function readAll(
   await latch.settled;
 }
 
-/** The detail of an admitted node that did not name the holder is its fault. */
 function nodeInspection(
   state: FleetNodeState | undefined,
   reply: NodeSnapshot | Faulted | undefined,
@@ -115,7 +113,7 @@ function readersOf(replies: readonly (NodeSnapshot | Faulted | undefined)[], quo
   return namedByQuorum(named, quorum).sort((one, other) => other.remainingMs - one.remainingMs);
 }
 
-/** The holders that a quorum of nodes names: each until the q-th longest of its times, after which fewer than q nodes have it. */
+/** A holder keeps its quorum until the q-th longest of its times. */
 function namedByQuorum(named: readonly Reader[], quorum: number): Reader[] {
   const times = new Map<string, number[]>();
   for (const { holder, remainingMs } of named) times.set(holder, [...(times.get(holder) ?? []), remainingMs]);
@@ -140,10 +138,10 @@ function holdingOf(nodes: readonly NodeInspection[], quorum: number): Holding {
   return { state, holder: undefined, remainingMs: 0, fence: undefined };
 }
 
-/** Whether nodes with an unknown state could complete a quorum: of a holder that other nodes name, or of one that no node names. */
+/** Whether nodes in an unknown state could complete any holder's quorum. */
 function mayBeHeld(nodes: readonly NodeInspection[], quorum: number): boolean {
   const silent = nodes.filter(({ answered }) => !answered).length;
-  // A node that lost its memory may have had the lock that other nodes still have, or that a silent node has.
+  // A node that lost its data may have granted a lock that others still have.
   const forgetful = nodes.filter(
     ({ answered, holder, state }) => answered && holder === undefined && state !== "admitted",
   );

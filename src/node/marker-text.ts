@@ -1,20 +1,17 @@
-/**
- * The text of a node's marker (`holdfast:node`): its fields, in a fixed order. The scripts compare the whole text with the one that a client
- * knows: where both are the same, everything is true that the client concluded from it.
- */
+/** The stored format of the marker, `holdfast:node`. */
 import { QUARANTINE_TTL_MS_MAX } from "../clock/validity.ts";
 import type { Declaration, Marker } from "./lock-node.ts";
 import { quarantineEndUs } from "./node-admission.ts";
 
-/** The version of everything that this library writes to a node. A client that meets another version says so, and asks for no vote. */
+/** The version of all stored data. A client does not use a node that has another one (A3). */
 export const MARKER_VERSION = 1;
 
-/** As in the server's INFO, where the scripts look for the whole field. */
+/** Stored with the id, so that scripts can search INFO for the whole field. */
 export const REPLICATION_ID_PREFIX = "master_replid:";
 
 const SEPARATOR = "|";
 
-/** The fields in their order. The version and the replication id come first, and always have the same length. */
+/** The first two have a fixed length: the scripts read them by position. */
 export const MARKER_FIELDS: readonly ("version" | keyof Marker)[] = [
   "version",
   "replicationId",
@@ -57,7 +54,7 @@ export function knownNode(marker: Marker, terms: { silenceMs: number; usualTtlMs
   };
 }
 
-/** The version of a marker that another version of this library wrote; undefined for every other text. */
+/** Undefined unless the text is a marker of another version. */
 export function otherVersionOf(text: unknown): string | undefined {
   const [, version] = /^(\d+)\|master_replid:/.exec(textOf(text)) ?? [];
   return version === String(MARKER_VERSION) ? undefined : version;

@@ -1,15 +1,13 @@
-/**
- * A memory of a node, its marker, and which of them go on (rules A1, A2, G1 to G8, N3). Part of node-state.ts; the Lua beside it is lua/admit.lua.
- */
+/** Whether a node's incarnation continues or a new one begins (A1, A2, G1 to G8, N3). lua/admit.lua has the same rules. */
 import type { Declaration, Marker } from "./lock-node.ts";
 
-/** The facts that a server reports of itself; none of them is part of its memory. */
+/** What a server reports in INFO. */
 export interface ServerFacts {
   readonly runId: string;
   readonly replicationId: string;
-  /** `master_replid2` is set: the server was a replica since its backlog was made. */
+  /** `master_replid2` is set: the server has been a replica since its backlog was created. */
   readonly wasReplica: boolean;
-  /** How often the server was told to become a replica or a master; empty where the count is not known. */
+  /** Counts of the commands that change its role; empty if unknown. */
   readonly history: string;
   readonly evictedKeys: number;
 }
@@ -18,24 +16,24 @@ export interface AdmitRequest {
   /** `run_id:master_replid`, as the server reported them. */
   readonly incarnation: string;
   readonly tauUs: number;
-  /** Declares that no lock is outstanding. A declaration by `init` counts for a memory that was admitted before, too. */
+  /** Declares that no lock is outstanding. `init` also applies to an incarnation that continues. */
   readonly declared: Declaration | undefined;
-  /** G6: a memory that began before this node time counts as a new one. */
+  /** G6: an incarnation that began earlier counts as new. */
   readonly notBeforeUs: number;
-  /** G8: by the client's own clock the memory did not begin before this node time; 0 where the client cannot tell. */
+  /** G8: the earliest start of the incarnation, judged by the client's clock; 0 if unknown. */
   readonly youngSinceUs: number;
-  /** G7: a memory without contact for longer than this counts as a new one; 0 for never. */
+  /** G7: an incarnation without contact for longer counts as new; 0 for never. */
   readonly staleAfterMs: number;
-  /** Whether an eviction of keys is no loss of memory. */
+  /** Evictions do not count as a data loss. */
   readonly allowEviction: boolean;
-  /** Lowers a floor that lies in the future to now + B. Fences may then be smaller than forgotten ones. */
+  /** Caps the floor at now + B, which gives up S2. */
   readonly resetsFloor: boolean;
   readonly options: string;
-  /** G3: the longest ttl that the memory `of` this incarnation may have forgotten, as the client found; undefined where it knows too little. */
+  /** G3: the longest ttl that the incarnation `of` may have lost, if known. */
   readonly forgot: { readonly of: string; readonly ttlMs: number } | undefined;
 }
 
-/** An admission in which the client declares nothing, and has seen and worked out nothing of its own; for spreading. */
+/** Defaults that declare and claim nothing. */
 export const NEUTRAL_ADMISSION: Omit<AdmitRequest, "incarnation"> = {
   tauUs: 0,
   declared: undefined,
@@ -50,13 +48,11 @@ export const NEUTRAL_ADMISSION: Omit<AdmitRequest, "incarnation"> = {
 
 export type Admission =
   | { readonly kind: "admitted"; readonly nowUs: number; readonly marker: Marker }
-  /** The node's memory is not the one that the request names: the client must read the server's facts again. */
+  /** The server's ids have changed: the client must read INFO again. */
   | { readonly kind: "other-incarnation"; readonly nowUs: number }
   | { readonly kind: "clock"; readonly nowUs: number }
-  /** Another version of this library uses the node. */
   | { readonly kind: "other-version"; readonly nowUs: number; readonly version: string };
 
-/** The marker of the memory after an admission. `old` is what it has. */
 export function admit(
   old: Marker | undefined,
   server: ServerFacts,
@@ -75,33 +71,29 @@ export function admit(
   return { kind: "admitted", nowUs, marker: { ...marker, replicationId, history } };
 }
 
-/** A1: this is the memory that was admitted; it has lost nothing, and no other server stood in for it. */
+/** A1: the incarnation has lost nothing, and no other server stood in for it. */
 function isUnbroken(
   old: Marker,
   server: ServerFacts,
   { notBeforeUs, staleAfterMs, allowEviction }: AdmitRequest,
   nowUs: number,
 ): boolean {
-  if (!isSameMemory(old, server) || old.sinceUs < notBeforeUs) return false;
+  if (!isSameIncarnation(old, server) || old.sinceUs < notBeforeUs) return false;
   if (staleAfterMs > 0 && nowUs - old.contactUs > staleAfterMs * 1_000) return false;
   return allowEviction || server.evictedKeys <= old.evictedKeys;
 }
 
 /**
- * G1: this is still the memory that was admitted. A promotion changes the replication id; so do events that lose nothing: a first replica
- * attaches (any backup does), an idle backlog is freed. The same process still has its memory if it was no replica since its backlog was
- * made, and has executed no command since the admission that could have made it one.
+ * G1. A promotion changes the replication id, but so do harmless events: a backup, a first replica, a freed backlog.
+ * With a new id, the data is intact if the same process has not been a replica and has run no command that changes its role.
  */
-export function isSameMemory(marker: Marker, server: ServerFacts): boolean {
+export function isSameIncarnation(marker: Marker, server: ServerFacts): boolean {
   if (!marker.incarnation.startsWith(server.runId)) return false;
   if (marker.replicationId === server.replicationId) return true;
   return !server.wasReplica && server.history !== "" && server.history === marker.history;
 }
 
-/**
- * A1: the marker of a memory that goes on. A declaration by `init` sets `since` to now. A `since` in the future was noted before the node's
- * clock was set back, and one before `youngSinceUs` before that clock leapt ahead (G8): the wait then counts from the corrected time.
- */
+/** A1. If the node's clock stepped, `since` is in the future or before `youngSinceUs` (G8), and is corrected. */
 function continued(
   old: Marker,
   { declared, youngSinceUs, staleAfterMs, resetsFloor, forgot }: AdmitRequest,
@@ -114,7 +106,7 @@ function continued(
   const { ttlMs, forgotTtlMs } = old;
   return {
     ...old,
-    // N3: what was granted until now is outstanding for as long as the longest of these ttls.
+    // N3: the locks granted so far have expired by the next turn.
     ...(isTurnDue(old, nowUs) && { ttlMs: 0, earlierTtlMs: ttlMs, turnUs: nowUs + ttlMs * 1_000 }),
     contactUs: staleAfterMs > 0 ? nowUs : old.contactUs,
     sinceUs: isDeclared ? nowUs : Math.min(Math.max(old.sinceUs, youngSinceUs), nowUs),
@@ -122,17 +114,17 @@ function continued(
     floor: resetsFloor ? Math.min(floor, leadUs) : floor,
     // An eviction that this client allows is still a loss to the others.
     evictedKeys: Math.min(old.evictedKeys, evictedKeys),
-    // G3: the larger of two clients' findings, which is safe for both.
+    // G3: the larger value is safe for all clients.
     forgotTtlMs: forgot?.of === old.incarnation ? Math.max(forgotTtlMs ?? 0, forgot.ttlMs) : forgotTtlMs,
   };
 }
 
-/** N3: whether the locks of the generation before the present one are over, so that the next generation may begin. */
+/** N3: whether the previous generation of locks has expired. */
 export function isTurnDue({ ttlMs, earlierTtlMs, turnUs }: Marker, nowUs: number): boolean {
   return nowUs >= turnUs && ttlMs + earlierTtlMs > 0;
 }
 
-/** A2: the marker of a new memory. */
+/** A2 */
 function begun(
   old: Marker | undefined,
   { incarnation, declared, options, resetsFloor }: AdmitRequest,
@@ -142,12 +134,12 @@ function begun(
 ): Omit<Marker, "replicationId" | "history"> {
   const floor = resetsFloor ? leadUs : Math.max(old?.floor ?? 0, leadUs);
   return {
-    // Every new memory has its own name: a silence computed for an earlier memory of the same process does not apply to this one.
+    // Includes the time, so that a quarantine computed for an earlier incarnation of this process does not apply.
     incarnation: `${incarnation}:${nowUs}`,
     sinceUs: nowUs,
     declared,
     floor,
-    // Locks that an earlier memory granted may be outstanding on other nodes.
+    // Locks of the previous incarnation may still be held on other nodes.
     ttlMs: old?.ttlMs ?? 0,
     earlierTtlMs: old?.earlierTtlMs ?? 0,
     turnUs: old?.turnUs ?? 0,

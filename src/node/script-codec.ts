@@ -3,7 +3,7 @@ import { assert } from "../assert.ts";
 import {
   FENCE_SUFFIX,
   fenceKey,
-  LINE_SUFFIX,
+  QUEUE_SUFFIX,
   MARKER_KEY,
   OWN_KEYS,
   type OwnKeys,
@@ -78,7 +78,7 @@ function encodeKeys(encoded: EncodedRequest, keys: readonly string[], shared: Sh
     encoded.opcodes += hasReaders && shared.includes(key) ? letter.toUpperCase() : letter;
     encoded.opcodes += encoded.keys === "" ? fieldCount : 0;
     encoded.keys += sized(key, bytes) + sized(tagged + FENCE_SUFFIX, taggedBytes + FENCE_SUFFIX.length);
-    if (hasQueues) encoded.sets += sized(tagged + LINE_SUFFIX, taggedBytes + LINE_SUFFIX.length);
+    if (hasQueues) encoded.sets += sized(tagged + QUEUE_SUFFIX, taggedBytes + QUEUE_SUFFIX.length);
   }
   if (hasReaders) encoded.sets += wireOf(keys.map(readersKey)).text;
   encoded.keyCount = 2 * keys.length;

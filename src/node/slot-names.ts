@@ -1,15 +1,12 @@
-/**
- * A semaphore's slots are ordinary locks, `{<key>}:permit:<number>`. All of them have one hash tag, so that they live on one shard and in one slot of a
- * cluster.
- */
+/** A semaphore's slots are ordinary locks, `{<key>}:permit:<number>`. Their common hash tag keeps them on one shard. */
 import { hasHashTag } from "./key-names.ts";
 
-/** The name of one slot. No two semaphores share a name, whatever braces their keys have. */
+/** Distinct for all keys, including keys with braces. */
 export function slotKey(key: string, slot: number): string {
   return `${tagged(key)}:permit:${slot}`;
 }
 
-/** The lock of the call that is about to take all slots. */
+/** Held by the one call that is collecting all slots. */
 export function gateKey(key: string): string {
   return `${tagged(key)}:permit:all`;
 }
@@ -19,7 +16,7 @@ function tagged(key: string): string {
   return hasHashTag(key) && !isWrapped ? key : `{${key}}`;
 }
 
-/** The semaphore and the number of the slot with this name; undefined for every other name. */
+/** The inverse of `slotKey`. */
 export function slotIn(name: string): { readonly key: string; readonly slot: number } | undefined {
   const [, begin, digits] = /^(.*):permit:(\d{1,4})$/s.exec(name) ?? [];
   if (begin === undefined) return undefined;

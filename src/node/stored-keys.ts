@@ -1,20 +1,13 @@
-/**
- * What a node stores for a lock: its holder, record, readers and line, each until Redis deletes it (rules N9, N10, E3, R1, R2, J1 to J4). Part of
- * node-state.ts, which decides about requests.
- */
+/** The four Redis keys of a lock, with their expiries: lock, record, readers and queue (N9, N10, E3, R1, R2, J1 to J4). */
 import { assert } from "../assert.ts";
 import type { AcquireRequest, ExtendRequest, NodeSnapshot, Waiter } from "./lock-node.ts";
 import { type KeyState, keyStateOf, type LockRecord } from "./lock-record.ts";
 import { Readers, READERS } from "./readers.ts";
-import { LINE_TTL_MS, WaitingLine } from "./waiting-lines.ts";
+import { QUEUE_TTL_MS, WaitQueue } from "./wait-queue.ts";
 
-/** For how long keys stay. */
 export interface KeptTerms {
   readonly fenceTtlMs: number;
-  /**
-   * N10: how long Redis keeps a lock beyond its end, in ms: a clock of the node that leaps ahead by less, and is set right, ends no lock. 0
-   * where clients of other libraries use the same keys, since they wait until Redis deletes a lock.
-   */
+  /** N10: how long Redis keeps a lock past its end, to survive clock jumps. 0 if other libraries wait for its expiry. */
   readonly lingerMs: number;
 }
 
@@ -22,18 +15,18 @@ type Bid = Pick<AcquireRequest, "holder" | "proposal" | "ttlMs">;
 
 interface Expiring<T> {
   readonly value: T;
-  /** When Redis deletes the entry: as soon as its clock, in whole ms, has gone past this. */
+  /** The last ms in which the entry exists. */
   readonly expiresMs: number;
 }
 
-/** The key of a lock at one time of its node: without whatever has expired by then. */
+/** A lock's keys at one instant, without those that have expired. */
 export class StoredKey {
   readonly name: string;
   readonly #nowUs: number;
   #lock: Expiring<string> | undefined;
   #record: Expiring<LockRecord> | undefined;
   #readers: Expiring<Readers> | undefined;
-  #line: Expiring<WaitingLine> | undefined;
+  #queue: Expiring<WaitQueue> | undefined;
 
   constructor(name: string, nowUs: number, earlier?: StoredKey) {
     this.name = name;
@@ -42,7 +35,7 @@ export class StoredKey {
     this.#lock = this.#living(earlier.#lock);
     this.#record = this.#living(earlier.#record);
     this.#readers = this.#living(earlier.#readers);
-    this.#line = this.#living(earlier.#line);
+    this.#queue = this.#living(earlier.#queue);
   }
 
   get #nowMs(): number {
@@ -55,19 +48,18 @@ export class StoredKey {
 
   copy(): StoredKey {
     const copy = new StoredKey(this.name, this.#nowUs, this);
-    const [readers, line] = [this.#readers, this.#line];
+    const [readers, queue] = [this.#readers, this.#queue];
     copy.#readers = readers && { ...readers, value: readers.value.copy() };
-    copy.#line = line && { ...line, value: new WaitingLine(line.value) };
+    copy.#queue = queue && { ...queue, value: new WaitQueue(queue.value) };
     return copy;
   }
 
-  /** How many entries Redis stores for it. */
   get size(): number {
-    const entries = [this.#lock, this.#record, this.#readers, this.#line];
+    const entries = [this.#lock, this.#record, this.#readers, this.#queue];
     return entries.filter((entry) => entry !== undefined).length;
   }
 
-  /** The value of the lock key, as Redis has it. */
+  /** The stored value, even if the lock has ended. */
   get value(): string | undefined {
     return this.#lock?.value;
   }
@@ -92,66 +84,64 @@ export class StoredKey {
     return this.#readers?.value;
   }
 
-  get line(): WaitingLine | undefined {
-    return this.#line?.value;
+  get queue(): WaitQueue | undefined {
+    return this.#queue?.value;
   }
 
-  /** N4: the fence, or the end of a lock that has ended by its record, and that nobody has released. */
+  /** N4: the fence, or the end of a lock that ended without a release. */
   get bound(): number {
     const hasEnded = this.value !== undefined && this.state.holder === undefined;
     return Math.max(this.fence, hasEnded ? (this.#record?.value.lock?.untilMs ?? 0) * 1_000 : 0);
   }
 
-  /** J2: the largest fence of a writer, as far as the node can tell it from those of readers. */
+  /** J2: an upper bound on the fences of earlier writers. */
   get boundOfReaders(): number {
     if (!this.#isReadersRecord || this.readers === undefined) return this.bound;
     return Math.min(this.readers.bound, this.fence);
   }
 
-  /** Whether the record names the holder: clients of other libraries write no record. */
+  /** False for locks of other libraries, which write no record. */
   get isRecorded(): boolean {
     return this.value !== undefined && this.#record?.value.lock?.holder === this.value;
   }
 
-  /** Whether readers were the last to have the key. */
   get #isReadersRecord(): boolean {
     return this.#record?.value.lock?.holder === READERS;
   }
 
-  /** Whether the holder is one of the readers that have the key now. */
   hasReader(holder: string): boolean {
     return this.state.holder === READERS && this.readers?.has(holder, this.#nowMs) === true;
   }
 
-  /** Whether the lock, ended or not, is that of the holder, or one that the holder shares. */
+  /** Includes a lock that has ended. */
   isOf(holder: string, isShared: boolean): boolean {
     if (this.value !== READERS) return this.value === holder;
     return isShared && this.readers?.has(holder) === true;
   }
 
-  /** Gives the lock key this value, which no record names. */
+  /** Writes a lock without a record. */
   setValue(value: string, ttlMs: number): void {
     this.#lock = { value, expiresMs: this.#nowMs + ttlMs };
   }
 
   /** N9 */
-  give({ holder, proposal, ttlMs }: Bid, { fenceTtlMs, lingerMs }: KeptTerms): void {
+  grant({ holder, proposal, ttlMs }: Bid, { fenceTtlMs, lingerMs }: KeptTerms): void {
     const untilMs = this.#nowMs + ttlMs;
     const record = { fence: proposal, lock: { holder, untilMs } };
     this.#record = { value: record, expiresMs: untilMs + fenceTtlMs };
     this.#lock = { value: holder, expiresMs: untilMs + lingerMs };
   }
 
-  /** J3: a reader joins the readers of the key, or is the first of new ones. */
-  letIn({ holder, proposal, ttlMs }: Bid, terms: KeptTerms): void {
+  /** J3 */
+  addReader({ holder, proposal, ttlMs }: Bid, terms: KeptTerms): void {
     const readers = this.#readersWith(this.boundOfReaders);
     readers.forgetEnded(this.#nowMs - terms.lingerMs);
     readers.keep(holder, this.#nowMs + ttlMs);
     this.#writeReaders(readers, Math.max(this.fence, proposal), terms);
   }
 
-  /** E3: an extension that arrives late does not shorten what a later one has promised. A lock of another library ends by Redis's expiry (N10). */
-  prolong(ttlMs: number, { lingerMs, fenceTtlMs }: KeptTerms): void {
+  /** E3: never shortens a lock. The lock of another library gets no record (N10). */
+  extend(ttlMs: number, { lingerMs, fenceTtlMs }: KeptTerms): void {
     const [lock, record] = [this.#lock, this.#record?.value];
     if (lock === undefined) return;
     const untilMs = this.#nowMs + ttlMs;
@@ -164,8 +154,8 @@ export class StoredKey {
     this.#record = { value, expiresMs: Math.max(endsMs + fenceTtlMs, expiresMs) };
   }
 
-  /** E3 for a reader. A holder that had the key for itself becomes its first reader (J6): answers whether it did. */
-  prolongReader({ holder, ttlMs }: Pick<ExtendRequest, "holder" | "ttlMs">, terms: KeptTerms): boolean {
+  /** E3. Returns true if the holder was a writer, and is now downgraded (J6). */
+  extendReader({ holder, ttlMs }: Pick<ExtendRequest, "holder" | "ttlMs">, terms: KeptTerms): boolean {
     const wasWriter = this.value !== READERS;
     const record = this.#record?.value.lock;
     const readers = this.#readersWith(this.fence);
@@ -175,11 +165,8 @@ export class StoredKey {
     return wasWriter;
   }
 
-  /**
-   * R1; a shared key is free when its last reader has left (J3). Ended readers stay, since the clock by which they have ended may be wrong (N10).
-   * Answers whether the key is free now.
-   */
-  letGo(holder: string, terms: KeptTerms): boolean {
+  /** R1, J3. Returns whether the key is free. Ended readers stay, since the clock may be wrong (N10). */
+  release(holder: string, terms: KeptTerms): boolean {
     const readers = this.value === READERS ? this.readers : undefined;
     readers?.remove(holder);
     if (readers?.lastEndMs === undefined) this.free();
@@ -191,21 +178,26 @@ export class StoredKey {
     this.#lock = undefined;
   }
 
-  /** R2, J4. `reader`: the holder, where it shared the key. False where something had to be written, and was not. */
-  entomb(tombstone: number, reader: string | undefined, isWritten: boolean, terms: KeptTerms): boolean {
+  /** R2, J4. Returns false if a needed write was rejected. */
+  writeTombstone(
+    tombstone: number,
+    reader: string | undefined,
+    isWritten: boolean,
+    terms: KeptTerms,
+  ): boolean {
     if (this.fence < tombstone) {
       if (!isWritten) return false;
       this.#raiseFence(tombstone, terms);
     }
     const { readers } = this;
-    // Otherwise the fence is the bound for the next reader, and is the tombstone.
+    // Unless readers had the key last, the fence is the tombstone for readers, too.
     if (reader === undefined || readers === undefined || !this.#isReadersRecord) return true;
-    if (tombstone <= readers.bound || readers.isOver(reader)) return true;
-    if (isWritten) readers.noteOver(reader, tombstone, this.fence, this.#nowUs);
+    if (tombstone <= readers.bound || readers.isReleased(reader)) return true;
+    if (isWritten) readers.noteReleased(reader, tombstone, this.fence, this.#nowUs);
     return isWritten;
   }
 
-  /** The record goes on to name a lock that somebody else has or had, for as long as Redis keeps this lock (N10). */
+  /** N10: the record keeps naming another holder's lock, and outlives it. */
   #raiseFence(fence: number, { fenceTtlMs }: KeptTerms): void {
     const recorded = this.#record?.value.lock;
     const lock = recorded?.holder === this.value ? recorded : undefined;
@@ -214,20 +206,19 @@ export class StoredKey {
     this.#record = { value: { fence, lock }, expiresMs };
   }
 
-  /** Q1: see `WaitingLine.join`. */
   join(waiter: Waiter, isReader: boolean): number | undefined {
-    const line = this.line ?? new WaitingLine();
-    const ahead = line.join(waiter, isReader);
-    if (ahead !== undefined) this.#line = { value: line, expiresMs: this.#nowMs + LINE_TTL_MS };
+    const queue = this.queue ?? new WaitQueue();
+    const ahead = queue.join(waiter, isReader);
+    if (ahead !== undefined) this.#queue = { value: queue, expiresMs: this.#nowMs + QUEUE_TTL_MS };
     return ahead;
   }
 
   /** Q5 */
-  keepLine(): void {
-    this.#line &&= { ...this.#line, expiresMs: this.#nowMs + LINE_TTL_MS };
+  renewQueue(): void {
+    this.#queue &&= { ...this.#queue, expiresMs: this.#nowMs + QUEUE_TTL_MS };
   }
 
-  /** N11. Answers with the fence of the record that is forgotten; 0 where the key has none that the floor covers. */
+  /** N11. Returns the fence of the deleted record, or 0. */
   forgetSpent(floor: number): number {
     const { fence } = this;
     if (fence > floor || this.value !== undefined || this.#isReadersRecord) return 0;
@@ -235,7 +226,7 @@ export class StoredKey {
     return fence;
   }
 
-  /** The readers of the key; new ones have this bound, and forget those who had the key before somebody else. */
+  /** After a writer, resets the bound and drops earlier readers. */
   #readersWith(bound: number): Readers {
     const readers = this.readers ?? new Readers(bound);
     if (!this.#isReadersRecord) readers.setBound(bound);
@@ -243,12 +234,12 @@ export class StoredKey {
     return readers;
   }
 
-  /** J3: the record names the readers together, and ends with the last of them. */
+  /** J3: the record ends with the last reader. */
   #writeReaders(readers: Readers, fence: number, { fenceTtlMs, lingerMs }: KeptTerms): void {
     const untilMs = readers.lastEndMs;
     assert(untilMs !== undefined, "a shared key has no readers");
     const lockExpiresMs = Math.max(untilMs + lingerMs, this.#nowMs + 1);
-    // The last reader that is left may have died long ago, and the fence may be of one that leaves now.
+    // The last end may be long past while the fence is recent.
     const expiresMs = Math.max(lockExpiresMs, Math.max(untilMs, this.#nowMs) + fenceTtlMs);
     this.#readers = { value: readers, expiresMs };
     this.#record = { value: { fence, lock: { holder: READERS, untilMs } }, expiresMs };

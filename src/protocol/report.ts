@@ -1,7 +1,8 @@
 /** Describes votes for errors and events. The texts are for operators, so they cite no rule numbers. */
 import { leadMs } from "../clock/validity.ts";
 import type { NodeReport } from "../errors.ts";
-import type { FleetNodeState, Granted, LockNode, Refused, Vote } from "../node/lock-node.ts";
+import type { FleetNodeState } from "../node/fleet.ts";
+import type { Granted, LockNode, Refused, Vote } from "../node/lock-node.ts";
 import { printable, printableJson } from "../text.ts";
 import type { Tally } from "./tally.ts";
 

@@ -1,24 +1,23 @@
 /** The registry of a process: one `Server` for all lockers with equal inputs. */
 import type { Clock, Instant } from "../clock/clock.ts";
+import { unrefed } from "../clock/unref.ts";
 import { Server, type ServerUser } from "./server.ts";
 
 export class Servers {
   readonly #open = new Set<Server>();
   readonly #clock: Clock;
-  readonly #unrefed: Clock;
   readonly #chance: () => number;
   #openedAt: Instant = 0;
   #phase = 0;
 
   /** `clock` outlives every locker. It times connections and check-ups, never a validity. */
-  constructor(clock: Clock, chance: () => number, unrefed: Clock = clock) {
-    this.#unrefed = unrefed;
+  constructor(clock: Clock, chance: () => number) {
     this.#clock = clock;
     this.#chance = chance;
   }
 
   clock(unref = false): Clock {
-    return unref ? this.#unrefed : this.#clock;
+    return unref ? unrefed(this.#clock) : this.#clock;
   }
 
   /** The next beat of the process. Lockers that check their servers on it share the readings; processes differ at random. */

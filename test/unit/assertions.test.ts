@@ -2,7 +2,8 @@
 import { expect, test } from "vitest";
 
 import { assert } from "../../src/assert.ts";
-import { type ClockSource, SystemClock } from "../../src/clock/system-clock.ts";
+import type { ClockSource } from "../../src/clock/clock.ts";
+import { SystemClock } from "../../src/clock/system-clock.ts";
 import { VirtualClock } from "../../src/clock/virtual-clock.ts";
 import type { LockNode, Request, Vote } from "../../src/node/lock-node.ts";
 import { createShares } from "../../src/redis/limit.ts";

@@ -3,9 +3,10 @@ import { setImmediate } from "node:timers/promises";
 
 import { afterEach, expect, test, vi } from "vitest";
 
-import { createLocker, type Locker } from "../../src/index.ts";
 import { processMicros } from "../../src/clock/machine-clocks.ts";
-import { MemoryNode, sharedMemory } from "../../src/node/memory-node.ts";
+import { createLocker, type Locker } from "../../src/index.ts";
+import { sharedMemory } from "../../src/node/memory-fleet.ts";
+import { MemoryNode } from "../../src/node/memory-node.ts";
 
 const REGISTRY = Symbol.for("holdfast.memory");
 const registry = globalThis as { [REGISTRY]?: unknown };

@@ -10,7 +10,7 @@ import { markerText } from "../../node/marker-text.ts";
 import { type ServerFacts } from "../../node/node-admission.ts";
 import { NodeState, type NodeTerms, type WriteRefusal } from "../../node/node-state.ts";
 import { isHeldBy } from "../../node/readers.ts";
-import type { Tell } from "../../node/waiting-lines.ts";
+import type { Notify } from "../../node/wait-queue.ts";
 import { Channels, CLEAR, type NoticeWeather, type Subscriber } from "./channels.ts";
 import type { Prng } from "./prng.ts";
 import {
@@ -243,7 +243,7 @@ export class SimServer {
     const calls = this.#facts.calls + 1;
     Object.assign(this.#facts, { replicationId, wasReplica: false, isReplica: true, calls });
     this.refuses = "everything";
-    if (master !== undefined) this.#memory = master.#memory.copyFor(this.#facts, this.#tell);
+    if (master !== undefined) this.#memory = master.#memory.copy(this.#facts, this.#tell);
   }
 
   /** REPLICAOF NO ONE. */
@@ -330,7 +330,7 @@ export class SimServer {
     return new NodeState(this.#facts, undefined, this.#tell);
   }
 
-  readonly #tell: Tell = (waiter, key) =>
+  readonly #tell: Notify = (waiter, key) =>
     this.#channels.publish(noticeChannel(waiter), key, this.noticeWeather);
 
   #askForScript(command: string, script: string): unknown {
@@ -370,7 +370,7 @@ export class SimServer {
         );
       case "lone release":
         this.#busyUntil = this.#clock.now() + this.requestMs;
-        if (this.refuses === "everything" || !this.#memory.isUsual(call.request, nowUs)) return 0;
+        if (this.refuses === "everything" || !this.#memory.isPlainRelease(call.request, nowUs)) return 0;
         return "woke" in this.#vote(call.request, NO_TERMS, nowUs) ? 2 : 1;
       case "admit":
         return admissionReply(this.#memory.admit(call.request, call.terms, nowUs));

@@ -7,7 +7,7 @@ export { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
 export { REPLICATION_ID_PREFIX } from "../marker-text.ts";
 export { BID_FIELDS, STATUS } from "../opcodes.ts";
 export { READERS, RELEASED_KEPT_US, RELEASED_MAX } from "../readers.ts";
-export * from "../waiting-lines.ts";
+export * from "../wait-queue.ts";
 
 type Numbers = Readonly<Record<string, number>>;
 

@@ -4,8 +4,8 @@
 local function queue_of(i) return keys[i == first and queues or queues + math.floor((i - first) / 2)] end
 local is_flagged = false
 local function renew(queue)
-  try('PEXPIRE', queue, '' .. LINE_TTL_MS)
-  if not is_flagged then try('SET', keys[2], '1', 'PX', '' .. LINE_TTL_MS) end
+  try('PEXPIRE', queue, '' .. QUEUE_TTL_MS)
+  if not is_flagged then try('SET', keys[2], '1', 'PX', '' .. QUEUE_TTL_MS) end
   is_flagged, values[2] = true, true
 end
 -- Q4: a waiter that is no longer queued may have been notified, and passes that on. J5: a writer that leaves unblocks readers.
@@ -29,7 +29,7 @@ end
 function module.join(held, waiter, since, leaves_others)
   local queue, rank = queue_of(held), nil
   local size, score = tonumber(try('ZCARD', queue)), whole(since - since % 2 + (shared[held] and 1 or 0))
-  if size and size < LINE_LENGTH_MAX and tonumber(try('ZADD', queue, score, waiter)) then
+  if size and size < QUEUE_LENGTH_MAX and tonumber(try('ZADD', queue, score, waiter)) then
     renew(queue)
     rank = tonumber(try('ZRANK', queue, waiter))
   end
@@ -48,7 +48,7 @@ function module.stay(waiter, since)
   if not lock or lock == waiter then return STATUS.missing, {0, lock} end
   local added = since and is_recorded and try('ZADD', queue, 'NX', since, waiter)
   local is_queued = added == 0 or added == 1 or tonumber(try('ZSCORE', queue, waiter))
-  if added == 1 and (tonumber(try('ZCARD', queue)) or 0) > LINE_LENGTH_MAX then
+  if added == 1 and (tonumber(try('ZCARD', queue)) or 0) > QUEUE_LENGTH_MAX then
     is_queued = try('ZREM', queue, waiter) ~= 1
   end
   if not is_queued then return STATUS.missing, {0, lock} end

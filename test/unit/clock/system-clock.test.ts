@@ -2,12 +2,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import {
-  type Alarm,
-  type BootReading,
-  type ClockSource,
-  SystemClock,
-} from "../../../src/clock/system-clock.ts";
+import type { Alarm, ClockSource } from "../../../src/clock/clock.ts";
+import { SystemClock } from "../../../src/clock/system-clock.ts";
 
 class Clocks implements ClockSource {
   monotonic = 1_000;
@@ -23,8 +19,8 @@ class Clocks implements ClockSource {
   wallMs(): number {
     return this.wall;
   }
-  readonly lastBoot: BootReading = { atMs: -Infinity, offsetMs: 0 };
   bootReadings = 0;
+  isHeld = false;
 
   bootMs(): number | undefined {
     this.bootReadings++;
@@ -33,7 +29,8 @@ class Clocks implements ClockSource {
   alarm(delayMs: number, ring: () => void): Alarm {
     const alarm = { delayMs, ring, isCancelled: false };
     this.alarms.push(alarm);
-    return { cancel: () => (alarm.isCancelled = true), hold: () => {} };
+    this.isHeld = true;
+    return { cancel: () => (alarm.isCancelled = true), hold: (isNeeded) => (this.isHeld = isNeeded) };
   }
   close(): void {}
 
@@ -276,14 +273,14 @@ test("an alarm that is only a little late is left alone", () => {
   expect(clocks.alarms).toHaveLength(1);
 });
 
-test("all clocks of a process share a reading of the boot clock, unless it is 10 ms old or the wall clock has moved since", () => {
+test("the boot clock is read once in 10 ms, and every clock of a process sees a suspend in between", () => {
   const { clocks, clock } = setUp();
   const others = Array.from({ length: 100 }, () => setUp(clocks).clock);
   const all = [clock, ...others];
   const before = all.map((each) => each.now());
   const readings = clocks.bootReadings;
   clocks.pass(10);
-  for (const each of all) each.now();
+  for (let i = 0; i < 100; i++) clock.now();
   expect(clocks.bootReadings).toBe(readings + 1);
   clocks.pass(5);
   clocks.suspend(1_000);
@@ -317,4 +314,23 @@ test("is never behind any clock by more than its noise, and never goes back", ()
       }
     }),
   );
+});
+
+test("only timers without unref keep the process alive, and both kinds run", () => {
+  const { clocks, clock } = setUp();
+  const ran: number[] = [];
+  const after = (ms: number, unref: boolean) => clock.at(clock.now() + ms, () => ran.push(ms), unref);
+  after(200, true);
+  expect(clocks.isHeld).toBe(false);
+  const timer = after(300, false);
+  expect(clocks.isHeld).toBe(true);
+  timer.cancel();
+  expect(clocks.isHeld).toBe(false);
+  after(100, false);
+  after(50, true);
+  expect(clocks.isHeld).toBe(true);
+  clocks.pass(100);
+  clocks.alarms.at(-1)?.ring();
+  expect(ran).toEqual([50, 100]);
+  expect(clocks.isHeld).toBe(false);
 });

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { checkSlots, SLOT_COUNT, slotOf, tagOf } from "../../../src/cluster/slots.ts";
-import { fenceKey, lineKey, ownKeysOf } from "../../../src/node/key-names.ts";
+import { fenceKey, queueKey, ownKeysOf } from "../../../src/node/key-names.ts";
 
 // As `CLUSTER KEYSLOT` of a redis-server says.
 test.each([
@@ -41,5 +41,5 @@ test.each(["a}", "{}a", "{}a{b}", "{}"])("%s is refused: its fence would be in a
 test.each(["a{b", "{a}b}", "{a}{}", "x{a}"])("%s shares its slot with its fence and its line", (key) => {
   expect(() => checkSlots([key], "")).not.toThrow();
   expect(slotOf(fenceKey(key))).toBe(slotOf(key));
-  expect(slotOf(lineKey(key))).toBe(slotOf(key));
+  expect(slotOf(queueKey(key))).toBe(slotOf(key));
 });

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import {
   fenceKey,
   isReserved,
-  lineKey,
+  queueKey,
   lockOfFence,
   MARKER_KEY,
   WAITING_KEY,
@@ -35,7 +35,7 @@ const lock = fc.oneof(
 test("two locks share nothing, and none is called as something of the library's", () => {
   const property = fc.property(lock, lock, (one, other) => {
     fc.pre(one !== other && !isReserved(one) && !isReserved(other));
-    const names = [one, other].flatMap((key) => [key, fenceKey(key), lineKey(key)]);
+    const names = [one, other].flatMap((key) => [key, fenceKey(key), queueKey(key)]);
     expect(new Set([...names, MARKER_KEY, WAITING_KEY]).size).toBe(8);
   });
   fc.assert(property, { numRuns: extent(2_000, 20_000) });
@@ -46,7 +46,7 @@ test("a fence names its lock, and no other", () => {
     fc.pre(!isReserved(key));
     expect(lockOfFence(fenceKey(key))).toBe(key);
     // As the scripts make it.
-    expect(lineKey(key)).toBe(fenceKey(key).replace(/fence$/, "line"));
+    expect(queueKey(key)).toBe(fenceKey(key).replace(/fence$/, "line"));
   });
   fc.assert(property, { numRuns: extent(2_000, 20_000) });
 });
@@ -67,7 +67,7 @@ test("a lock, its fence and its line are in one slot", () => {
   const property = fc.property(lock, (key) => {
     // A `}` that ends no tag: then no other name is hashed as this one, and its fence goes elsewhere.
     fc.pre(!isReserved(key) && (hashed(key) !== key || !key.includes("}")));
-    expect([fenceKey(key), lineKey(key)].map(hashed)).toEqual([hashed(key), hashed(key)]);
+    expect([fenceKey(key), queueKey(key)].map(hashed)).toEqual([hashed(key), hashed(key)]);
   });
   fc.assert(property, { numRuns: extent(2_000, 20_000) });
 });

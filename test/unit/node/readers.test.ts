@@ -203,14 +203,14 @@ describe("J4: the node forgets the values of old releases", () => {
 
   test("but keeps the young ones, and no bound above the fence", () => {
     const readers = new Readers(now);
-    readers.noteOver("old", now + 1, now + 1, now);
-    expect(readers.isOver("old")).toBe(true);
+    readers.noteReleased("old", now + 1, now + 1, now);
+    expect(readers.isReleased("old")).toBe(true);
     const later = now + MINUTE_MS * 1_000;
-    readers.noteOver("new", later, later, later);
-    expect([readers.isOver("old"), readers.isOver("new")]).toEqual([false, true]);
+    readers.noteReleased("new", later, later, later);
+    expect([readers.isReleased("old"), readers.isReleased("new")]).toEqual([false, true]);
     expect(readers.bound).toBeLessThan(later);
     // The clock leaps ahead for a moment.
-    readers.noteOver("newer", later + 1, later + 1, later + MINUTE_MS * 1_000);
+    readers.noteReleased("newer", later + 1, later + 1, later + MINUTE_MS * 1_000);
     expect(readers.bound).toBe(later + 1);
   });
 });

@@ -1,7 +1,8 @@
 /** What each node said, for people: the sentence must name who, for how long, and whose clock. Votes: support/votes.ts. */
 import { describe, expect, test } from "vitest";
 
-import type { FleetNodeState, LockNode, Vote } from "../../../src/node/lock-node.ts";
+import type { FleetNodeState } from "../../../src/node/fleet.ts";
+import type { LockNode, Vote } from "../../../src/node/lock-node.ts";
 import { type Asked, reportsOf, reportsOfStates } from "../../../src/protocol/report.ts";
 import { ballotOf, NODE_US, voteOf, WINDOW_MS } from "../support/votes.ts";
 
