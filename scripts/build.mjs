@@ -52,13 +52,13 @@ const LATE = "servers";
  */
 const SHARED = {
   ground:
-    /^(?:text|errors|callbacks|events|variables|clock\/(?!virtual-clock).*|options\/suggestion|locker\/decisions)$/,
+    /^(?:text|assert|errors|callbacks|events|variables|clock\/(?!virtual-clock).*|options\/suggestion|locker\/stop-requests)$/,
   [LATE]: /^(?:cluster|fleet|redis(?!\/redis-url))\/|^node\/(?:scripts|script-codec)$/,
   lock: /^(?!index$|lab\/|cli\/|clients\/|plugins\/|redlock\/|testing\/|observe\/(?!log$))/,
   people:
     /^(?:lab\/(?:usage|make-folder|chaos\/machine\/.*|sim\/(?:prng|semaphores)|demo\/resource)|cli\/(?:exit|layout))$/,
   reading:
-    /^cli\/(?:flags|lock-rows|masters|fleet-view|node-client|part-of-fleet|examination|fleet-reader|node-reader|fence-feed|fleet-watch|take-away|waiting|waiting-line|list|inspect)$/,
+    /^cli\/(?:flags|lock-rows|masters|fleet-view|node-client|part-of-fleet|server-report|fleet-reader|node-reader|fence-feed|fleet-watch|force-release|trial|verdict|waiting|wait-queue|list|inspect)$/,
   simulation:
     /^lab\/(?:history\/.*|sim\/(?:adapter|channels|network|process|scripts|server|simulation|summary))$/,
   machine: /^lab\/chaos\/(?:servers\/(?:connected|node-clock|redis-binary|server-node|cluster)|network\/.*)$/,
