@@ -107,7 +107,7 @@ describe("holdfast list", () => {
       await batch.acquire("doc", { shared: true }),
     ];
     expect(keysOf(await listed(urls, "--owner", "web-*"))).toEqual(["doc"]);
-    expect(keysOf(await listed(urls, "--owner", "nobody"))).toEqual([]);
+    expect(keysOf(await listed(urls, "--owner", "unknown"))).toEqual([]);
     const done = await holdfast(urls, "release", "--owner", "web-*", "--force", "--yes");
     expect([done.code, done.out]).toEqual([0, expect.stringContaining("1 of 1 released")]);
     expect(await Promise.all([own.verify(), other.verify()])).toEqual(["lost", "held"]);

@@ -8,6 +8,7 @@ import { expect, test } from "vitest";
 import { createLocker, loadConfig, QuorumUnreachableError } from "../../src/index.ts";
 import { fillMemory } from "../../src/lab/chaos/servers/commands.ts";
 import type { Cluster, ClusterOptions, ServerNode } from "../../src/lab/chaos/servers/cluster.ts";
+import { freePort } from "../../src/lab/chaos/machine/ports.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";
@@ -96,7 +97,7 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
     words: /NOPERM/,
   },
   "a server that became a replica": {
-    breaks: all((node) => node.cli("REPLICAOF", "127.0.0.1", 1)),
+    breaks: all(async (node) => node.cli("REPLICAOF", "127.0.0.1", await freePort())),
     words: /READONLY|role slave/,
   },
   "a password that was just set": {

@@ -144,7 +144,7 @@ describe("a process whose nodes are down or hung ends when its locker is closed"
 
   test.each<[string, () => Promise<string> | string]>([
     ["a closed port", () => `"redis://127.0.0.1:1"`],
-    ["an unknown host name", () => `"redis://nobody.invalid:6379"`],
+    ["an unknown host name", () => `"redis://unknown.invalid:6379"`],
     ["a server that hangs", async () => `"redis://127.0.0.1:${await hungPort()}"`],
     ["no Sentinel listens", () => sentinel(1)],
     ["a Sentinel that hangs", async () => sentinel(await hungPort())],

@@ -89,7 +89,7 @@ describe("what each try came to", () => {
     const redlock = over(clientsOf(cluster));
     const lock = await redlock.acquire(["a"], 10_000);
     await statsOf(lock);
-    await cluster.nodes[2]?.cli("SET", "a", "somebody else's", "PX", 60_000);
+    await cluster.nodes[2]?.cli("SET", "a", "another holder", "PX", 60_000);
     const longer = await lock.extend(20_000);
     const [stats] = await statsOf(longer);
     expect([stats?.votesFor.size, stats?.votesAgainst.size]).toEqual([2, 1]);
@@ -118,7 +118,7 @@ describe("what each try came to", () => {
     const cluster = await servers(3);
     const redlock = over(clientsOf(cluster), { retryCount: -1 });
     const lock = await redlock.acquire(["a"], 10_000);
-    for (const node of cluster.nodes) await node.cli("SET", "a", "somebody else's", "PX", 60_000);
+    for (const node of cluster.nodes) await node.cli("SET", "a", "another holder", "PX", 60_000);
     const [stats] = await statsOf(await failed(lock.extend(10_000)));
     expect(stats?.votesAgainst.size).toBeGreaterThanOrEqual(2);
     for (const vote of stats?.votesAgainst.values() ?? []) expect(vote).toBeInstanceOf(ResourceLockedError);

@@ -87,7 +87,7 @@ describe("what users of redlock 5 rely on", () => {
   test("a failed acquire tells of each try, and has left the nodes when it does", async () => {
     const cluster = await servers(3);
     const redlock = ours(cluster, { retryCount: 3, retryDelay: 50, retryJitter: 10 });
-    for (const node of cluster.nodes.slice(1)) await node.cli("SET", "{a}", "somebody else's", "PX", 60_000);
+    for (const node of cluster.nodes.slice(1)) await node.cli("SET", "{a}", "another holder", "PX", 60_000);
     const error = await failure(redlock.acquire(["{a}", "{a}b"], 10_000));
     expect(error).toBeInstanceOf(ExecutionError);
     expect(await cluster.nodes[0]?.cli("EXISTS", "{a}", "{a}b")).toBe(0);
@@ -99,7 +99,7 @@ describe("what users of redlock 5 rely on", () => {
         expect(vote).toBeInstanceOf(ResourceLockedError);
         expect(vote.message).toBe("The operation was applied to: 0 of the 2 requested resources.");
         expect(vote.cause).toMatchObject({
-          message: expect.stringContaining("held by somebody else's") as string,
+          message: expect.stringContaining("held by another holder") as string,
         });
       }
     }

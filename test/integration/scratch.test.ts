@@ -71,14 +71,14 @@ test("where its watcher was killed, too, the next run removes it; what belongs t
   const system = mkdtempSync(join(tmpdir(), "system-"));
   for (const name of [left, kept]) mkdirSync(join(system, name, "redis-x"), { recursive: true });
   writeFileSync(join(system, left, "redis-x", "data"), "x");
-  mkdirSync(join(system, "holdfast-run-of-somebody-else-1-x"));
+  mkdirSync(join(system, "holdfast-run-of-another-user-1-x"));
   const next = spawn(process.execPath, [join(root, "build", "test", "harness", "scratch-user.js")], {
     env: { ...process.env, TMPDIR: system },
     stdio: ["pipe", "ignore", "ignore"],
   });
   cleanUp(() => next.kill("SIGKILL"));
   await waitFor(() => !existsSync(join(system, left)), { what: "it was swept" });
-  expect(readdirSync(system)).toEqual(expect.arrayContaining([kept, "holdfast-run-of-somebody-else-1-x"]));
+  expect(readdirSync(system)).toEqual(expect.arrayContaining([kept, "holdfast-run-of-another-user-1-x"]));
 });
 
 test("the last folder takes the one of the run with it", () => {

@@ -34,7 +34,7 @@ test("a script that has done its work ends", async () => {
 });
 
 test("a first look waits for the servers", async () => {
-  expect(await outputOf(`console.log((await locker.inspect("nobody's")).state);`)).toBe("free\n");
+  expect(await outputOf(`console.log((await locker.inspect("unused")).state);`)).toBe("free\n");
 });
 
 test("a lock that is held keeps the process up", async () => {

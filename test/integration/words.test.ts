@@ -97,9 +97,9 @@ test("inspect: a lock without a ttl, and a key that holds something else", async
   const cluster = await servers(1);
   const [node] = cluster.nodes;
   const nodes = ["--nodes", cluster.urls.join(",")];
-  await node?.cli("SET", "forever", "somebody");
+  await node?.cli("SET", "forever", "stranger");
   const { out } = await runCli(["inspect", "forever", ...nodes]);
-  expect(out.split("\n")[0]).toBe("forever  held by somebody for ever (it has no ttl)");
+  expect(out.split("\n")[0]).toBe("forever  held by stranger for ever (it has no ttl)");
   const client = locker({ mode: "single", nodes: cluster.urls });
   expect(await client.inspect("forever")).toMatchObject({ state: "held", remainingMs: Infinity });
   expect(await client.attempt("forever")).toMatchObject({ outcome: "held", remainingMs: Infinity });

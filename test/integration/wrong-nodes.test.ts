@@ -150,7 +150,7 @@ const WRONG: Readonly<Record<string, readonly [make: () => Promise<NodeInput>, s
   "a replica that never was anything else": [
     async () => {
       const node = await oneServer();
-      await node.cli("REPLICAOF", "127.0.0.1", 1);
+      await node.cli("REPLICAOF", "127.0.0.1", await freePort());
       return node.url;
     },
     /it is not a master but has the role slave/,
@@ -240,7 +240,7 @@ describe("what may pass by itself is waited for", () => {
     const node = await oneServer();
     const patient = locker([node.url]);
     await (await patient.acquire("k")).release();
-    await node.cli("REPLICAOF", "127.0.0.1", 1);
+    await node.cli("REPLICAOF", "127.0.0.1", await freePort());
     const waiting = patient.acquire("k", { waitMs: Infinity });
     await waitFor(() => patient.nodes()[0]?.state === "excluded", {
       what: "the demotion is seen",

@@ -10,9 +10,9 @@ const HELD: NodeReport = {
   node: "10.0.0.1:6379",
   verdict: "refused",
   reason: "held",
-  detail: "held by somebody",
+  detail: "held by stranger",
   latencyMs: 2,
-  holder: "somebody#7.x",
+  holder: "stranger#7.x",
   remainingMs: 900,
 };
 const LEASE = { keys: ["job"], fence: 7 };

@@ -81,7 +81,7 @@ export async function commandLineNow(cleanUp: (end: () => Promise<void>) => void
   cleanUp(() => servers.stop());
   const holder = createLocker({ mode: "single", nodes: servers.urls, nodeTimeoutMs: 5_000 });
   cleanUp(() => holder.close({ withinMs: 0 }));
-  await holder.acquire("held", { autoExtend: true, owner: "somebody" });
+  await holder.acquire("held", { autoExtend: true, owner: "stranger" });
   return commandLineOf(CLI_MAIN, servers.urls[0] ?? "");
 }
 
