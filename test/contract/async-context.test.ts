@@ -1,6 +1,6 @@
 /**
- * What the library calls back runs in the async context of the call that it belongs to, or in none. Its timers, sockets and listeners serve all calls,
- * and somebody made them first: in that stranger's context, `reentrant` would let a caller in under the stranger's lock.
+ * Callbacks run in the async context of their own call, or in none. In the context of the call that created
+ * a shared timer or socket, `reentrant` would admit them under that call's lock.
  */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 
@@ -25,7 +25,7 @@ async function busy(locker: Locker, key: string, until: Promise<unknown>, owner 
 describe.concurrent.each(MODES)("$name", (setting) => {
   const test = testsOf(setting, { ttlMs: 10_000, nodeTimeoutMs: 3_000 });
 
-  test("whoever hears of a loss is not let in under a stranger's lock", async ({ client, key }) => {
+  test("a loss listener does not re-enter another call's lock", async ({ client, key }) => {
     const locker = await client({ reentrant: true });
     const seen: (string | undefined)[] = [];
     let [isWorking, isTogether] = [false, false];
@@ -84,7 +84,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
         await extended.release();
         const kept = await locker.acquire(`${key}:${name}`, { owner: name, maxHoldMs: 500 });
         const loss = lossOf(kept);
-        // They wait for each other, and the permit of one is found by the pursuit of another.
+        // They wait for each other, and one call's attempt may find the permit of another.
         await locker.semaphore(`${key}:api`, { permits: 2 }).using({ owner: name }, () => sleep(30));
         await busy(locker, `${key}:busy`, loss, name);
       }),

@@ -1,6 +1,5 @@
 /**
- * What `close` means to those who hold locks: they are told at once, and nobody gets in beside them while they stop. In every mode; two
- * lockers stand for two processes, and holders are counted.
+ * `close` notifies holders at once, and keeps others out while they stop. Two lockers stand for two processes.
  */
 import { describe, expect } from "vitest";
 
@@ -15,7 +14,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
   const test = testsOf(setting, { ttlMs: TTL_MS, nodeTimeoutMs: TTL_MS / 3 });
   const { mode, servers } = setting;
 
-  /** Works under the key as long as it is told, whatever the signal says. */
+  /** Works under the key until the test stops it, ignoring the signal. */
   class Workshop {
     most = 0;
     isClosed = false;
@@ -31,10 +30,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     }
   }
 
-  test("whoever works is told at once, and nobody works beside it until it has settled", async ({
-    client,
-    key,
-  }) => {
+  test("a holder is notified at once, and stays alone until its body settles", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client()];
     const shop = new Workshop();
     let told: unknown;
@@ -55,7 +51,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(shop.most).toBe(1);
   });
 
-  test("whoever does not stop has the lock to the end of its validity, and not longer", async ({
+  test("a call that does not stop has the lock to the end of its validity, and not longer", async ({
     client,
     key,
   }) => {
@@ -80,7 +76,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(next.isHeld()).toBe(true);
   });
 
-  test("a lease of acquire is told, and its holder gives it back", async ({ client, key }) => {
+  test("a lease of acquire is notified, and its holder gives it back", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client()];
     const lease = await mine.acquire(key, { autoExtend: true });
     const events: string[] = [];
@@ -142,7 +138,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     await Promise.all([mine.close(), mine.close({ withinMs: 10 }), mine[Symbol.asyncDispose]()]);
   });
 
-  test("whoever waits is refused at once, though a holder takes its time", async ({ client, key }) => {
+  test("a call that waits is refused at once, though a holder takes its time", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client()];
     const other = await theirs.acquire(`${key}:theirs`, { autoExtend: true });
     const lease = await mine.acquire(key, { autoExtend: true });

@@ -1,6 +1,5 @@
 /**
- * What users of four other systems have, under the names it has there: the same calls in memory, on one node and on a quorum.
- * Two lockers stand for two processes.
+ * Features of four other lock systems, under their names there, in every mode. Two lockers stand for two processes.
  */
 import { describe, expect, test as base } from "vitest";
 
@@ -120,7 +119,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       });
     });
 
-    test("workspaces: the same names, and nobody meets", async ({ client, key }) => {
+    test("workspaces: equal names do not collide", async ({ client, key }) => {
       const locker = await client();
       const path = key.replaceAll(":", "%3A");
       const [one, two] = [locker.workspace(`${key}:one`), locker.workspace(`${key}:two`)];
@@ -244,7 +243,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(lease.signal.reason).toMatchObject({ code: "LEASE_LOST", lossCause: "max-hold" });
     });
 
-    test("Unlock of what is not held any more is told, and rejects nothing", async ({ client, key }) => {
+    test("Unlock of a lock that is no longer held is reported, and does not reject", async ({
+      client,
+      key,
+    }) => {
       const locker = await client();
       const lease = await locker.acquire(key, { ttlMs: 1_000 });
       await waitFor(() => !lease.isHeld(), { what: "it has expired" });
@@ -481,7 +483,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       });
     });
 
-    test("a loss is told to the nested call as well", async ({ client, key }) => {
+    test("a loss reaches the nested call too", async ({ client, key }) => {
       const locker = await client({ reentrant: true });
       const inner: unknown[] = [];
       const error = await failure(
@@ -550,7 +552,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect((await others.tryAcquire(key))?.fence).toBeGreaterThan(lease.fence);
     });
 
-    test("is not adopted once it has expired, or somebody else has it", async ({ client, key }) => {
+    test("is not adopted once it has expired, or another client has it", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       const token = await (await mine.acquire(key, { ttlMs: 1_000 })).detach();
       const next = await theirs.acquire(key, { waitMs: 5_000 });
@@ -583,7 +585,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
 });
 
 describe("Redis away", () => {
-  base("try_acquire answers that nobody can know, and comes back when Redis does", async () => {
+  base("try_acquire reports unknown, and recovers when Redis does", async () => {
     const cluster = await startCluster(1);
     const locker = createLocker({ mode: "single", nodes: cluster.urls, ttlMs: TTL_MS });
     await locker.ready();

@@ -18,7 +18,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     const watching = (async () => {
       for await (const leader of watcher.watchLeader(key, { everyMs: 10 })) {
         seen.push(leader);
-        if (leader === undefined && new Set(seen.map((each) => each?.term)).size > 3) return; // Three, and nobody.
+        if (leader === undefined && new Set(seen.map((each) => each?.term)).size > 3) return; // Three leaders, then none.
       }
     })();
     const led = candidates.map((locker, index) =>

@@ -83,8 +83,7 @@ function quorum(name: string, servers: number, dead: number): Setting {
 }
 
 /**
- * Until just before its validity ends, by a timer like any other: on a machine that is too busy for timers both are late, but what was due
- * before it has come before it.
+ * Waits until just before the validity ends. On a busy machine timers are late, but keep their order.
  */
 async function validityAllButOver(lease: Lease): Promise<void> {
   const { signal } = lease;
@@ -234,7 +233,7 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(await locker.tryAcquire(key)).toBeDefined();
     });
 
-    test("signals the loss of a lease nobody extends before its validity ends", async ({ client, key }) => {
+    test("signals the loss of an unextended lease before its validity ends", async ({ client, key }) => {
       const events: HoldfastEvent[] = [];
       const locker = await client({ observer: (event) => events.push(event) });
       const lease = await locker.acquire(key);
@@ -349,7 +348,7 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect((await waiting).isHeld()).toBe(true);
     });
 
-    test("every acquire that comes to nothing is told with its reason", async ({ client, key }) => {
+    test("every failed acquire is reported with its reason", async ({ client, key }) => {
       const told: string[] = [];
       const observer = (event: HoldfastEvent) => {
         if (event.type === "acquire-failed") told.push(event.code);

@@ -1,6 +1,5 @@
 /**
- * Calls of one process whose keys overlap: whoever wants a free key gets it, though others of the process wait for it and for more; and
- * those get theirs, too. In every mode, where the rest is held by another process and where it is held here.
+ * Overlapping keys in one process: a call for a free key overtakes blocked calls, without starving them.
  */
 import { describe, expect } from "vitest";
 
@@ -8,7 +7,7 @@ import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
 import { type Lease, type Locker } from "../../src/index.ts";
 import { MODES, testsOf } from "../harness/modes.ts";
 
-/** Whoever had to wait for the held key would have to wait longer: it is given back only after the turns. */
+/** Waiting for the held key would take longer: it is released only after all turns. */
 const FREE = { waitMs: 30_000 };
 
 describe.concurrent.each(MODES)("$name", (setting) => {
@@ -16,10 +15,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
 
   test.for([
     ["another process", true, true],
-    ["another process, and nobody tells of releases", true, false],
+    ["another process, without notices", true, false],
     ["this process", false, true],
   ] as const)(
-    "a free key is had at once, though somebody waits for it and one that %s holds",
+    "a free key is granted at once, though a call waits for it and one that %s holds",
     async ([_, isOther, notify], { client, key }) => {
       const [a, b, c] = ["a", "b", "c"].map((name) => `${key}:${name}`) as [string, string, string];
       const mine = await client({ notify });
@@ -32,7 +31,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
         expect(await mine.using(c, FREE, ({ fence }) => fence)).toBeGreaterThan(0);
         await lease.release();
       }
-      // Two at once: one after the other, and nobody else between.
+      // Two at once: they run back to back.
       await Promise.all([1, 2, 3].map(() => mine.using(a, FREE, () => sleep(20))));
       await held.release();
       for (const waiting of both) {
@@ -45,7 +44,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
   );
 
   test.for([[["a", "b"]], [["b", "a"]]] as const)(
-    "whoever wants %j is not starved by those who want one",
+    "a call that wants %j is not starved by those who want one",
     async ([order], { client, key }) => {
       const [a, b] = [`${key}:a`, `${key}:b`];
       const mine = await client();

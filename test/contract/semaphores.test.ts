@@ -1,4 +1,4 @@
-/** A semaphore has at most so many holders, in every mode; who waits gets a permit as soon as any is free, and nobody is left out. */
+/** A semaphore never exceeds its permits, hands out a free one at once, and starves no waiter, in every mode. */
 import { describe, expect } from "vitest";
 
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
@@ -144,7 +144,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect((await old.tryAcquire())?.slot).toBe(0);
   });
 
-  test("many permits: one that nobody stands in line for is found, too", async ({ client, key }) => {
+  test("many permits: one that no call queues for is found too", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client()];
     const [here, there] = [mine.semaphore(key, { permits: 60 }), theirs.semaphore(key, { permits: 60 })];
     const leases = await Promise.all(Array.from({ length: 60 }, () => here.acquire(PATIENT)));

@@ -43,7 +43,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     await writer.release();
   });
 
-  test("a writer has a larger fence than everybody before it, and a reader than every writer", async ({
+  test("a writer has a larger fence than all earlier leases, and a reader than all earlier writers", async ({
     client,
     key,
   }) => {
@@ -86,7 +86,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     const first = await reader.acquire(key, READ);
     const writing = writer.acquire(key, { waitMs: 60_000 });
     const isKeptOut = async () => (await late.tryAcquire(key, READ).then(released)) === undefined;
-    await waitFor(isKeptOut, { what: "the writer to stand in line" });
+    await waitFor(isKeptOut, { what: "the writer to join the queue" });
     expect(await first.verify()).toBe("held");
     await first.release();
     const lease = await writing;
@@ -178,7 +178,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(lease.waiters).toBe(0);
     const there = theirs.acquire(key, { waitMs: 60_000 });
     const isKnown = async () => lease.extend().then(() => lease.waiters === 1);
-    await waitFor(isKnown, { what: "the other process to stand in line" });
+    await waitFor(isKnown, { what: "the other process to join the queue" });
     const here = mine.acquire(key, { waitMs: 60_000 });
     await waitFor(() => lease.waiters === 2, { what: "the call of this process to wait" });
     expect(wanted).toEqual([1]);

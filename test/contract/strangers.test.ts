@@ -1,6 +1,6 @@
 /**
- * Async context decides nothing that it was not asked for: tasks of strangers that are run in the context of somebody else's body, as queues,
- * event emitters and batch loaders do, exclude each other and get their turn. In every mode.
+ * Without `reentrant`, tasks exclude each other even in the async context of another body, where queues, event
+ * emitters and batch loaders may run them.
  */
 import { AsyncLocalStorage, AsyncResource } from "node:async_hooks";
 import { EventEmitter } from "node:events";

@@ -3,7 +3,7 @@ import type { Mutant } from "./mutants.ts";
 
 export const ACQUIRE_MUTANTS: readonly Mutant[] = [
   {
-    name: "a call for several keys takes others of its process out of their lines",
+    name: "a call for several keys takes others of its process out of their queues",
     rule: "Q4",
     file: "src/acquire/release-notices.ts",
     find: "this.keys.length > 1 && !this.#notices.isShared(this.keys);",
@@ -24,14 +24,14 @@ export const ACQUIRE_MUTANTS: readonly Mutant[] = [
     replace: "if (maxHoldMs > 0) return ttlMs;",
   },
   {
-    name: "a hand-over to somebody who gave up is kept",
+    name: "a hand-over to a call that gave up is kept",
     rule: "X2",
     file: "src/acquire/hand-over.ts",
     find: "      await outcome.lock.release();\n",
     replace: "",
   },
   {
-    name: "a lock that was granted to somebody who gave up is kept",
+    name: "a lock that was granted to a call that gave up is kept",
     rule: "C5",
     file: "src/acquire/retry-loop.ts",
     find: "late.lock.release()",
@@ -52,7 +52,7 @@ export const ACQUIRE_MUTANTS: readonly Mutant[] = [
     replace: "if (this.#reported !== undefined) this.#subscription?.close(",
   },
   {
-    name: "a client does not hold back after a release that was told",
+    name: "a client does not hold back after a release that notified a waiter",
     rule: "Q6",
     file: "src/acquire/hand-over.ts",
     find: "if (lock.hasNotifiedWaiter) pace",
@@ -94,7 +94,7 @@ export const ACQUIRE_MUTANTS: readonly Mutant[] = [
     replace: "0",
   },
   {
-    name: "one of many calls is not told that it need not wait any more",
+    name: "one of many calls is not notified that it need not wait any more",
     rule: "Q5",
     file: "src/acquire/queue-watch.ts",
     find: "++refusals === quorum && this.#calls.has(call)",
@@ -115,7 +115,7 @@ export const ACQUIRE_MUTANTS: readonly Mutant[] = [
     replace: "const known = pace.last([]);",
   },
   {
-    name: "a closing locker waits for nobody, and leaves locks to their ttl",
+    name: "a closing locker waits for no holder, and leaves locks to their ttl",
     rule: "close",
     file: "src/acquire/acquirer.ts",
     find: "within(clock, Infinity, work, [timeout])",
@@ -136,14 +136,14 @@ export const ACQUIRE_MUTANTS: readonly Mutant[] = [
     replace: "all.length < 0 && ticket.losesChanceTo(all)",
   },
   {
-    name: "whoever has what it came for is passed",
+    name: "a call with its lock is overtaken",
     rule: "waiting",
     file: "src/acquire/overtaking.ts",
     find: "other.nodeKeys.length === 1 || other.hasLock || ",
     replace: "other.nodeKeys.length === 1 || ",
   },
   {
-    name: "a lock is handed to somebody who has just given up",
+    name: "a lock is handed to a call that has just given up",
     rule: "X2",
     file: "src/acquire/local-queue.ts",
     find: "!ticket.isInQueue || ticket.isDecided || ticket.isCalled",

@@ -45,7 +45,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     replace: "this.ttlMs = ttlMs",
   },
   {
-    name: "a job that was stopped midway keeps everybody out",
+    name: "a job that was stopped midway keeps all clients out",
     rule: "K10",
     file: "src/acquire/kept-locks.ts",
     find: 'work === "done" && !wasLost',

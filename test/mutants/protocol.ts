@@ -94,7 +94,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     replace: "if (lock.state",
   },
   {
-    name: "a node that says a lock has ended is not told of the release",
+    name: "a node that says a lock has ended is not notified of the release",
     rule: "C5",
     file: "src/protocol/node-standings.ts",
     find: 'this.#set(index, "ended");',
@@ -122,7 +122,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     replace: "",
   },
   {
-    name: "silent nodes are not told of a release",
+    name: "silent nodes are not notified of a release",
     rule: "C5",
     file: "src/protocol/held-lock.ts",
     find: "const asked = this.standings.possible()",

@@ -1,11 +1,11 @@
-/** Whose a lock is, as a single try tells it: ours, somebody's, or not known. */
+/** The result of a single try: acquired, held or unknown. */
 import { describe, expect, test } from "vitest";
 
 import { holderIn, mayChange, meaningOf } from "../../../src/acquire/failures.ts";
 import type { NodeReport } from "../../../src/errors.ts";
 import type { RefusalKind } from "../../../src/protocol/contract.ts";
 
-/** Each word is a node: who holds the key there and for how many ms more; `-` names nobody. */
+/** One word per node: the holder and its remaining ms; `-` for no holder. */
 function reportsOf(picture: string): NodeReport[] {
   const words = picture === "" ? [] : picture.split(" ");
   return words.map((word, index) => {
@@ -22,17 +22,17 @@ test.each<[string, string | undefined, string | undefined, number, string]>([
   ["ann#1/5 ann#1/9 bob#2/70", "ann", "ann#1", 9, "the one that most name, and its time only"],
   ["bob#2/70 ann#1/5 ann#1/9", "ann", "ann#1", 9, "in whatever order"],
   ["- - ann#1/5", "ann", "ann#1", 5, "the only one that is named"],
-  ["- ann#1/5", "ann", "ann#1", 5, "nodes that name nobody are no tie"],
-  ["ann#1/5 - bob#2/9", undefined, undefined, 0, "a tie names nobody"],
+  ["- ann#1/5", "ann", "ann#1", 5, "nodes without a holder make no tie"],
+  ["ann#1/5 - bob#2/9", undefined, undefined, 0, "a tie names no holder"],
   ["ann#1/5 ann#1/5 bob#2/9 bob#2/9 eve#3/9", undefined, undefined, 0, "nor does a tie of the first two"],
   ["ann#1/5 ann#1/5 bob#2/9 eve#3/9", "ann", "ann#1", 5, "a tie of the others does not matter"],
   ["ann#1/5 ann#2/9 ann#2/7", "ann", "ann#2", 9, "two holders of one owner are two"],
-  ["ann#1/5 ann#2/9", undefined, undefined, 0, "and a tie of theirs names nobody"],
+  ["ann#1/5 ann#2/9", undefined, undefined, 0, "and a tie of theirs names no holder"],
   ["stranger/5", "stranger", "stranger", 5, "a value of another library is all owner"],
   ["#odd/5", "#odd", "#odd", 5, "the same where it begins with the separator"],
   ["ann#1/5 ann#1/Infinity", "ann", "ann#1", Infinity, "a lock without a ttl stays"],
   ["ann#1", "ann", "ann#1", 0, "a node that says no time"],
-  ["- - -", undefined, undefined, 0, "nobody is named"],
+  ["- - -", undefined, undefined, 0, "no holder is named"],
   ["", undefined, undefined, 0, "no node was asked"],
 ])("%s: owner %s, holder %s, %d ms, %s", (picture, owner, holder, remainingMs) => {
   expect(holderIn(reportsOf(picture))).toEqual({ owner, holder, remainingMs });
@@ -58,18 +58,18 @@ function answersOf(picture: string): NodeReport[] {
 
 describe("what a denial by two of three nodes means for the key", () => {
   test.each<[RefusalKind, string, "held" | "unknown", boolean, string]>([
-    ["held", "hhh", "held", false, "somebody has it"],
+    ["held", "hhh", "held", false, "another client has it"],
     ["split", "ghh", "held", false, "contenders have it among them"],
     ["stale", "sss", "held", false, "others were granted larger fences"],
     ["held", "hhf", "held", false, "a quorum can vote"],
     ["held", "hh-", "held", false, "whatever the third one says"],
     ["held", "h--", "held", true, "unless two of them cannot vote"],
     ["held", "hf-", "held", true, "unless the last one cannot vote"],
-    ["held", "hff", "unknown", false, "a holder on a minority, and nobody can acquire"],
+    ["held", "hff", "unknown", false, "a holder on a minority, and no quorum can vote"],
     ["held", "hqf", "unknown", false, "the same with a node in quarantine"],
     ["unreachable", "ffh", "unknown", false, "no quorum can vote"],
     ["unreachable", "f--", "unknown", false, "it was denied for that, whatever is still to come"],
-    ["slow", "ggg", "unknown", false, "it was granted, and too late: nobody else has it"],
+    ["slow", "ggg", "unknown", false, "it was granted too late, so no other client has it"],
     ["slow", "gg-", "unknown", false, "the same"],
   ])("%s, %s: %s, may change: %s, %s", (why, picture, meaning, changes) => {
     expect(meaningOf({ why }, answersOf(picture), 2)).toBe(meaning);

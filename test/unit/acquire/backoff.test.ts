@@ -1,4 +1,4 @@
-/** How long until the next attempt, by tables: what was denied, what chance says, and for how long. */
+/** When the next attempt comes, by denial and situation. */
 import { describe, expect, test } from "vitest";
 
 import {
@@ -73,14 +73,14 @@ describe("the next attempt", () => {
 
 describe("an attempt that was denied waits for a holder", () => {
   test.each<[RefusalKind, number, boolean, string]>([
-    ["held", 1, true, "somebody has the key"],
+    ["held", 1, true, "another client has the key"],
     ["split", 1, false, "contenders were in each other's way"],
     ["split", 12, false, "twelve in a row are still a herd"],
-    ["split", 13, true, "thirteen in a row are votes that somebody left behind"],
+    ["split", 13, true, "thirteen in a row are votes that another client left behind"],
     ["stale", 12, false, "the next proposal is larger"],
     ["stale", 13, true, "larger proposals do not help"],
     ["slow", 13, true, "whatever the reason"],
-    ["unreachable", 1, false, "nobody is known to have it"],
+    ["unreachable", 1, false, "no holder is known"],
     ["unreachable", 100, false, "however often"],
   ])("%s %d in a row: %s, %s", (why, failures, waits) => {
     expect(waitsForHolder(denied(why), failures)).toBe(waits);
@@ -97,19 +97,19 @@ describe("an attempt that was denied waits for a holder", () => {
   });
 });
 
-describe("while somebody holds the key and nobody tells of its release", () => {
+describe("while the key is held and no notice will come", () => {
   test.each<[string, number | undefined, number, number]>([
     ["one ms after it expires, whatever chance says", 5, 0.9, 6],
     ["one ms after it expires, if that is now", 0, 0.9, 1],
     ["at most 25 ms, with the least chance", 1_000, 0, 25],
     ["at most 50 ms, with the largest", 1_000, 1, 50],
-    ["the same where nobody knows when it expires", undefined, 0.5, 37.5],
+    ["the same if the expiry is unknown", undefined, 0.5, 37.5],
   ])("%s", (_, freeInMs, chance, expected) => {
     expect(delayMs(denied("held", { freeInMs }), situation({ chance }))).toBe(expected);
   });
 });
 
-describe("in line, where a notice is to come first", () => {
+describe("in the queue, where a notice should come first", () => {
   test.each<[string, Said, number, number]>([
     ["the first one tries one ms after the expiry", { freeInMs: 5, ahead: 0, roundTripMs: 2 }, 0.5, 6],
     [
@@ -127,12 +127,12 @@ describe("in line, where a notice is to come first", () => {
     ],
     ["looks after half a second whatever is known", { freeInMs: 60_000, ahead: 0 }, 0.5, 500],
     ["looks after a quarter of a second at least", { freeInMs: 60_000, ahead: 0 }, 0, 250],
-    ["looks all the same where nobody knows the expiry", { freeInMs: undefined, ahead: 0 }, 0.5, 500],
+    ["still polls if the expiry is unknown", { freeInMs: undefined, ahead: 0 }, 0.5, 500],
   ])("%s", (_, said, chance, expected) => {
     expect(delayMs(denied("held", said), situation({ chance }))).toBeCloseTo(expected, 9);
   });
 
-  test("a client that lost at the probed node looks after 16 round trips: nobody tells it if the winner fails", () => {
+  test("the loser of a probe retries after 16 round trips, since a failing winner sends no notice", () => {
     const at = (roundTripMs: number) =>
       delayMs(denied("held", { ahead: 0, roundTripMs }), situation({ chance: 0.5, wasProbe: true }));
     expect(at(1)).toBe(20);
@@ -174,7 +174,7 @@ describe("after a split vote a random part of", () => {
     expect(at(1)).toBeCloseTo(mostMs, 9);
   });
 
-  test("but thirteen in a row are waited for as if somebody held the key", () => {
+  test("but thirteen in a row are waited for as if another client held the key", () => {
     expect(delayMs(denied("split", { freeInMs: 5 }), situation({ failures: 13 }))).toBe(6);
   });
 
@@ -198,7 +198,7 @@ test.each<[number, number]>([
 
 describe("the user's own delays", () => {
   test.each<[string, Denial, Situation["failures"], RetryState]>([
-    ["where somebody holds it", denied("held"), 3, { failures: 3, why: "held", chance: 0.25 }],
+    ["where another client holds it", denied("held"), 3, { failures: 3, why: "held", chance: 0.25 }],
     ["where the vote was split too often", denied("split"), 13, { failures: 13, why: "held", chance: 0.25 }],
     ["where no quorum can vote", denied("unreachable"), 2, { failures: 2, why: "unreachable", chance: 0.25 }],
   ])("%s", (_, denial, failures, expected) => {
@@ -221,7 +221,7 @@ describe("the user's own delays", () => {
   });
 });
 
-/** Others were quicker, again and again: a random part of more and more round trips is slept before notices are heard. */
+/** After repeated futile notices, a call ignores notices for a growing random time. */
 test.each<[number, number, number]>([
   [0, 1, 0],
   [3, 1, 0],

@@ -1,4 +1,4 @@
-/** Whoever gives up at the very moment of a grant leaves no lock behind: at every step between the answer and the lease. */
+/** A call that gives up at any step between the reply and the lease leaves no lock behind. */
 import { expect, test } from "vitest";
 
 import { createLocker, type Lease } from "../../../src/index.ts";
@@ -27,12 +27,12 @@ test("the quicker of two wins, and the other is given up", async () => {
     for (const key of [one, other])
       expect((await locker.inspect(key)).holder, `${late}: ${key}`).toBeUndefined();
   }
-  // Both outcomes are reached, or the story says nothing.
+  // The test proves nothing unless both outcomes occur.
   expect(wins).toBeGreaterThan(0);
   expect(wins).toBeLessThan(40);
 });
 
-test("handed on to somebody who gives up meanwhile", async () => {
+test("handed over to a call that gives up meanwhile", async () => {
   await using locker = createLocker({ mode: "memory" });
   let wins = 0;
   for (let late = 0; late < 60; late++) {
@@ -83,7 +83,7 @@ test("closed at any step of an acquire, a hand-over, an extension or a release",
   }
 });
 
-/** A holder that stops as soon as it is told. */
+/** A holder that stops as soon as it is notified. */
 function givenBackOnClose(lease: Lease): Lease {
   const { signal } = lease;
   if (signal.aborted) void lease.release();

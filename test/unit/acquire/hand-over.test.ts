@@ -1,6 +1,5 @@
 /**
- * How a lock goes from call to call in one process, and when it must not (X1–X3): the queue is the real one, the lock is the test's own, which
- * says yes, no, or nothing yet.
+ * Hand-overs within one process (X1–X3), with the real queue and a fake lock.
  */
 import { describe, expect, test } from "vitest";
 
@@ -48,7 +47,7 @@ function callFor(keys: readonly string[], began: number): Acquisition {
   return new Acquisition(call, {} as AcquireParts);
 }
 
-/** Writes down what is asked of it. */
+/** Records its calls. */
 class TestLock {
   readonly nodeKeys: readonly string[];
   readonly fence: number;
@@ -101,7 +100,7 @@ class TestLock {
   }
 }
 
-/** Somebody has the keys `first`, and calls for each of `others` wait, in this order. */
+/** One call holds `first`; calls for each of `others` wait, in this order. */
 function setUp(first: readonly string[], ...others: readonly (readonly string[])[]) {
   const clock = new VirtualClock(1_000);
   const closing = new AbortController();
@@ -153,7 +152,7 @@ function setUp(first: readonly string[], ...others: readonly (readonly string[])
 
 describe("a lock is handed on", () => {
   test.each<[number, number, string, string]>([
-    [0, 0, "hand over", "somebody waits"],
+    [0, 0, "hand over", "a call waits"],
     [HAND_OVERS_MAX - 1, 0, "hand over", "for the last time in a row"],
     [HAND_OVERS_MAX, 0, "release", "it went from hand to hand as often as it may: others first (X3)"],
     [0, HELD_MS_MAX, "hand over", "at the end of the time that it may stay"],
@@ -169,10 +168,10 @@ describe("a lock is handed on", () => {
   });
 
   test.each<[string, readonly string[], readonly (readonly string[])[], string]>([
-    ["nobody waits", ["a"], [], "release"],
-    ["whoever waits wants the same keys in another order", ["a", "b"], [["b", "a"]], "hand over"],
-    ["whoever waits wants one key of two", ["a", "b"], [["a"]], "release"],
-    ["whoever waits wants another key besides", ["a"], [["a", "b"]], "release"],
+    ["no call waits", ["a"], [], "release"],
+    ["the waiter wants the same keys in another order", ["a", "b"], [["b", "a"]], "hand over"],
+    ["the waiter wants one key of two", ["a", "b"], [["a"]], "release"],
+    ["the waiter wants one more key", ["a"], [["a", "b"]], "release"],
     ["the second one wants the same keys, the first one fewer", ["a", "b"], [["a"], ["a", "b"]], "release"],
   ])("where %s: %s %j %s", async (_, keys, others, asked) => {
     const here = setUp(keys, ...others);
@@ -188,7 +187,7 @@ describe("a lock is handed on", () => {
   });
 });
 
-describe("whoever is handed the lock", () => {
+describe("a call that is handed the lock", () => {
   test("has the new grant, and goes on with the time and the count of the one before", async () => {
     const { clock, handOver, holder, lock, next, turns, settled } = setUp(["k"], ["k"]);
     const since = clock.now();
@@ -219,7 +218,7 @@ describe("whoever is handed the lock", () => {
 });
 
 describe("a hand-over that the nodes deny", () => {
-  test("is told to the pace, and the next one asks for itself", async () => {
+  test("counts for the rate limit, and the next call asks for itself", async () => {
     const here = setUp(["k"], ["k"]);
     here.lock.answer = () => Promise.resolve(here.lock.denied());
     const noted: (readonly string[])[] = [];
@@ -233,7 +232,7 @@ describe("a hand-over that the nodes deny", () => {
 });
 
 /** It gives up while the nodes are asked on its behalf. */
-test("a grant for somebody who gave up meanwhile is released before the next one is called", async () => {
+test("a grant for a call that gave up is released before the next one is called", async () => {
   const { clock, handOver, holder, lock, next, giveUps, turns } = setUp(["k"], ["k"], ["k"]);
   let answer: () => void = () => {};
   const asked = new Promise<void>((resolve) => (answer = resolve));
@@ -250,8 +249,8 @@ test("a grant for somebody who gave up meanwhile is released before the next one
   expect(turns).toEqual([undefined, "first"]);
 });
 
-/** Between the abort and the caller's code there are microtasks, in one of which the wait is over and the ticket has not left yet. */
-test("a grant for somebody who gives up in the same moment has an owner or is released, at every step", async () => {
+/** For one microtask after the abort, the wait has ended and the ticket is still queued. */
+test("a grant that races with an abort is handed out or released, at every step", async () => {
   const ends = new Set<string>();
   for (let steps = 0; steps < 12; steps++) {
     const { clock, handOver, holder, lock, giveUps, turns } = setUp(["k"], ["k"]);
@@ -269,7 +268,7 @@ test("a grant for somebody who gives up in the same moment has an owner or is re
     expect(["handed, lock ", "gave up, lock release"], `after ${steps} steps`).toContain(end);
     ends.add(end);
   }
-  // Both ends are reached, or the story says nothing.
+  // The test proves nothing unless both outcomes occur.
   expect(ends.size).toBe(2);
 });
 
@@ -310,7 +309,7 @@ describe("of the locks that are given back at once (K5)", () => {
     expect(reports).toHaveLength(AT_A_TIME + 3);
   });
 
-  test("all are released where the nodes are silent, and nobody waits for each of them", async () => {
+  test("all are sent at once if the nodes are silent", async () => {
     const { clock, asked, answer } = await giveBack(3 * AT_A_TIME);
     await answer(0, AT_A_TIME - 1, SILENT);
     expect(asked).toHaveLength(2 * AT_A_TIME - 1);
@@ -327,12 +326,12 @@ describe("of the locks that are given back at once (K5)", () => {
   });
 });
 
-describe("courtesy after a release that was told to another process (Q6)", () => {
+describe("holding back after a release that notified another process (Q6)", () => {
   test.each<[boolean, number, number, string]>([
     [true, 4, 13, "three times what it took, and one ms"],
     [true, 0, 1, "one ms at least"],
-    [false, 4, 0, "none where nobody waits elsewhere"],
-  ])("told: %s in %d ms: %d ms, %s", async (hasNotifiedWaiter, tookMs, delayMs) => {
+    [false, 4, 0, "none without a waiter elsewhere"],
+  ])("notified: %s in %d ms: %d ms, %s", async (hasNotifiedWaiter, tookMs, delayMs) => {
     const { clock, handOver, holder, lock, pace } = setUp(["k"]);
     lock.release = async () => {
       clock.skip(tookMs);
@@ -344,7 +343,7 @@ describe("courtesy after a release that was told to another process (Q6)", () =>
   });
 });
 
-test("its place is free only when the nodes were told: the next call neither asks in vain nor gets past it", async () => {
+test("the next call gets its turn only after the nodes have replied to the release", async () => {
   const { clock, handOver, holder, lock, queue, turns, settled } = setUp(["k"], ["k"]);
   holder.handOvers = HAND_OVERS_MAX;
   let answer: (report: ReleaseReport) => void = () => {};

@@ -1,4 +1,4 @@
-/** K10: `holdAtLeastMs` keeps others out after work that is done. Work that was stopped midway is for the next one. */
+/** K10: `holdAtLeastMs` keeps the lock after finished work, and frees it after interrupted work. */
 import { describe, expect, test } from "vitest";
 
 import { client, reasonOf, timed, TTL_MS, world } from "../support/sim-world.ts";
@@ -24,7 +24,7 @@ describe("the next machine does the job at once", () => {
     expect((await timed(here, b.locker.acquire("job"))).tookMs).toBeLessThan(10);
   });
 
-  test("where its holder was told that the lock is about to end, and stopped in time", async () => {
+  test("where its holder was notified that the lock is about to end, and stopped in time", async () => {
     const here = await world("a b", OPTIONS, 3);
     const lease = await here.simulation.run(client(here, 0).locker.acquire("job", ONCE));
     const released = new Promise((resolve) =>
@@ -51,7 +51,7 @@ describe("the next machine does the job at once", () => {
   });
 });
 
-describe("nobody does the job again", () => {
+describe("no client repeats the job", () => {
   test("that ended while its locker closed, and was followed by a release", async () => {
     const here = await world("a b", OPTIONS, 3);
     const [a, b] = [client(here, 0).locker, client(here, 1).locker];

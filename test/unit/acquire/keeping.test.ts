@@ -1,4 +1,4 @@
-/** `holdAtLeastMs`: a lock outlives the work under it, so that what many start at about the same time is done once. */
+/** `holdAtLeastMs`: the lock outlives its work, so a job that many clients start runs once. */
 import { expect, test } from "vitest";
 
 import type { Semaphore } from "../../../src/index.ts";
@@ -10,7 +10,7 @@ test.each([
   ["longer than the ttl", 30_000, 2_000],
   ["shorter than the ttl", 5_000, 20_000],
 ])(
-  "a least time that is %s: nobody else has the lock before its end, and somebody soon after",
+  "a minimum hold that is %s: the lock is held until its end, and free soon after",
   async (_, holdAtLeastMs, ttlMs) => {
     const here = await world("a b", OPTIONS, 3);
     const [a, b] = [client(here, 0).locker, client(here, 1).locker];
@@ -58,7 +58,7 @@ test.each([
   expect(here.now() - began).toBeLessThan(closes ? 34_000 : 30_100);
 });
 
-test("a lock that an outage has ended holds nobody up, and no call of its own process", async () => {
+test("a lock that an outage has ended blocks no call, in any process", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   const lease = await here.simulation.run(a.acquire("job", { holdAtLeastMs: 50_000 }));
@@ -121,7 +121,7 @@ test("a crash before the release leaves the lock for its ttl, so that another ma
   expect(tookMs).toBeLessThan(TTL_MS + 100);
 });
 
-test("with a semaphore it is a limit on the rate: so many in each span of time", async () => {
+test("with a semaphore it is a rate limit", async () => {
   const here = await world("a b", OPTIONS, 3);
   const began: number[] = [];
   const calls = here.clients.flatMap(({ locker }) =>

@@ -1,4 +1,4 @@
-/** Who goes when, where calls of one process want keys that overlap: in order, past those that are stuck, and nobody waits for good. */
+/** Calls of one process with overlapping keys: order of arrival, overtaking, and no starvation. */
 import { setMaxListeners } from "node:events";
 
 import fc from "fast-check";
@@ -52,7 +52,7 @@ function setUp() {
   const clock = new VirtualClock(1_000);
   const queue = new LocalQueue<Call>(clock);
   const join = (...keys: string[]): Call => new Call(queue, keys);
-  /** As somebody who has what it came for. */
+  /** Joins and gets its lock. */
   const hold = (...keys: string[]): Call => {
     const call = join(...keys);
     expect(call.isCalled).toBe(true);
@@ -78,8 +78,8 @@ describe("readers", () => {
   });
 });
 
-describe("past somebody who is stuck", () => {
-  test.each([[["a", "b"]], [["b", "a"]]])("whoever wants another key of %j goes at once", (both) => {
+describe("overtaking a blocked call", () => {
+  test.each([[["a", "b"]], [["b", "a"]]])("a call that wants another key of %j goes at once", (both) => {
     const { queue, join, hold } = setUp();
     const b = hold("b");
     const ab = join(...both);
@@ -118,7 +118,7 @@ describe("past somebody who is stuck", () => {
     expect(join("c").isCalled).toBe(false);
   });
 
-  test("through chains: whoever waits for somebody that waits is stuck, too", () => {
+  test("through chains: a call behind a waiting call is blocked too", () => {
     const { join, hold } = setUp();
     const d = hold("d");
     const places = [join("c", "d"), join("b", "c"), join("a", "b")];
@@ -144,7 +144,7 @@ describe("past somebody who is stuck", () => {
   });
 });
 
-describe("whoever was passed", () => {
+describe("a call that was passed", () => {
   test("is next once it could go but for those who went past, whatever comes meanwhile", () => {
     const { clock, join, hold } = setUp();
     const b = hold("b");
@@ -162,7 +162,7 @@ describe("whoever was passed", () => {
     expect(clock.pending).toBe(0);
   });
 
-  test("keeps nobody from a key for long while a lease does not end, and once for each of those", async () => {
+  test("closes its keys briefly, and once per overtaking lease", async () => {
     const { clock, join, hold } = setUp();
     const b = hold("b");
     join("a", "b");
@@ -173,7 +173,7 @@ describe("whoever was passed", () => {
     expect(others.map(({ isCalled }) => isCalled)).toEqual([false, false]);
     await clock.advance(1);
     expect(others.map(({ isCalled }) => isCalled)).toEqual([true, false]);
-    others[0]?.leave(); // The same lease is still in its way: that is no other chance lost.
+    others[0]?.leave(); // The same lease still blocks it, which is no further lost chance.
     expect(others[1]?.isCalled).toBe(true);
     expect(clock.pending).toBe(0);
   });
@@ -255,7 +255,7 @@ describe("any mixture of overlapping keys", () => {
     await fc.assert(property, { numRuns: 300 });
   });
 
-  test.each([[["a"]], [["a", "b"]]])("whoever wants %j alone is not starved by readers", async (keys) => {
+  test.each([[["a"]], [["a", "b"]]])("a call that wants %j alone is not starved by readers", async (keys) => {
     const readers = (key: string, offsetMs: number): Visit[] =>
       Array.from({ length: 400 }, (_, turn) => ({
         atMs: offsetMs + 20 * turn,
@@ -269,7 +269,7 @@ describe("any mixture of overlapping keys", () => {
   });
 
   test.each([5, 50, 300, 1_500])(
-    "whoever wants two keys is not starved by leases of %d ms that always overlap on one of them",
+    "a call that wants two keys is not starved by leases of %d ms that always overlap on one of them",
     async (holdMs) => {
       const stream = (key: string, offsetMs: number) =>
         Array.from({ length: 200 }, (_, turn) => ({
@@ -286,7 +286,7 @@ describe("any mixture of overlapping keys", () => {
     },
   );
 
-  test("whoever wants one key that is free waits for nobody who is stuck for long", async () => {
+  test("a call for one free key does not wait long behind a blocked call", async () => {
     const calls = [
       { atMs: 0, keys: ["b"], holdMs: 30_000 },
       { atMs: 1, keys: ["a", "b"], holdMs: 10 },
@@ -299,7 +299,7 @@ describe("any mixture of overlapping keys", () => {
 });
 
 describe("a broken invariant is a bug, and throws", () => {
-  test("a ticket joins once, and a called ticket is in no line", () => {
+  test("a ticket joins once, and a called ticket is in no queue", () => {
     const queue = new LocalQueue<Ticket>(new VirtualClock());
     const ticket = new Ticket(["a"]);
     queue.join(ticket);

@@ -1,4 +1,4 @@
-/** `lockDelayMs`: after a holder that cannot give its lock back, the next one comes later than its validity ends. */
+/** `lockDelayMs`: after a holder that cannot release, the next one waits beyond the end of its validity. */
 import { expect, test } from "vitest";
 
 import { client, ROUND_TRIP_MS, timed, TTL_MS, world } from "../support/sim-world.ts";

@@ -42,7 +42,7 @@ describe("the next holder comes at the end of maxHoldMs", () => {
     expect(here.now() - began).toBeLessThan(HOLD_MS + 3_000 + 100);
   });
 
-  // No process is left that could give the lock back: the nodes have to know its end.
+  // The holder is dead, so the ttl alone must end the lock.
   test.each([
     ["at once", HOLD_MS, 0],
     ["after extensions", 30_000, 25_000],
@@ -59,7 +59,7 @@ describe("the next holder comes at the end of maxHoldMs", () => {
   });
 });
 
-test("a using that goes on after maxHoldMs is told, and the lease of the next holder stays", async () => {
+test("a using that goes on after maxHoldMs is notified, and the lease of the next holder stays", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [{ locker, process }, b] = [client(here, 0), client(here, 1)];
   const work = locker

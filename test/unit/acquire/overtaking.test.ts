@@ -1,7 +1,7 @@
 /**
  * Who may go past whom, by tables of rows. A row has its tickets in the order of their arrival, each with its keys, and the question is whether
  * the last one may go: `ab` waits for a and b; `ab*` was called and asks the nodes; `ab*b` the same, and the nodes said that others have b;
- * `ab+` has its lock; `ab!` nobody may go past it before the instant 100.
+ * `ab+` has its lock; `ab!` cannot be overtaken before the instant 100.
  */
 import { describe, expect, test } from "vitest";
 
@@ -42,12 +42,12 @@ describe("the last of the row may go", () => {
   test.each<[string, boolean, string]>([
     ["a", true, "it is alone"],
     ["a+ b", true, "another key is taken"],
-    ["a* b", true, "somebody asks for another key"],
+    ["a* b", true, "a call asks for another key"],
     ["a+ a", false, "its key is taken"],
-    ["a* a", false, "somebody asks for its key"],
+    ["a* a", false, "a call asks for its key"],
     ["a*", true, "it was called itself"],
-    ["a*a a", false, "somebody is stuck on its key, and wants nothing else"],
-    ["a a", false, "somebody came earlier"],
+    ["a*a a", false, "a call is blocked on its key, and wants no other"],
+    ["a a", false, "a call came earlier"],
     ["a+ ab", false, "one of its two keys is taken"],
     ["b+ ab", false, "the other one is"],
 
@@ -56,7 +56,7 @@ describe("the last of the row may go", () => {
     ["b+ ab ab", false, "both wait for b"],
     ["b+ ab ac", true, "past one that waits for b, which it does not want"],
     ["b+ ab abc", false, "it waits for b as well"],
-    ["b+ ab c a", true, "others that want other keys are in nobody's way"],
+    ["b+ ab c a", true, "calls for other keys do not block it"],
     ["b+ a ab a", false, "one of its own kind came earlier"],
     ["ab a", false, "the one before may go itself"],
     ["c+ ab a", false, "the one before may go itself, though another key is taken"],
@@ -68,9 +68,9 @@ describe("the last of the row may go", () => {
     ["ab+ a", false, "the one before has its lock"],
     ["ab+b a", false, "the one before has its lock, whatever it was stuck on earlier"],
 
-    ["b+ ab! a", false, "nobody goes past one that lost a chance"],
+    ["b+ ab! a", false, "a call that lost a chance is not overtaken"],
     ["ab*b! a", false, "nor past one that was called and lost a chance"],
-    ["b+ ab! c", true, "who wants other keys goes past nobody"],
+    ["b+ ab! c", true, "a call for other keys need not overtake"],
 
     ["d+ cd bc", true, "cd waits for d"],
     ["d+ cd bc ab", false, "bc goes past cd, so that ab waits for bc"],
@@ -96,7 +96,7 @@ describe("as if one had left", () => {
     ["a+ a a", 0, false, "another one came earlier"],
     ["a+ b", 1, true, "itself"],
     ["a+ b+ ab", 0, false, "the other key is still taken"],
-    ["b+ ab a", 0, false, "then ab may go, and nobody goes past it"],
+    ["b+ ab a", 0, false, "then ab may go, and is not overtaken"],
     ["a+ ab a", 0, false, "then ab may go first"],
     ["a+ b+ ab a", 0, true, "a goes past ab, which waits for b"],
   ])("%s, without no. %d: %s, %s", (picture, without, expected) => {
@@ -105,7 +105,7 @@ describe("as if one had left", () => {
 });
 
 describe("the search ends", () => {
-  /** So many that are stuck on b and are in front of somebody who wants a. */
+  /** Calls that are blocked on b, in front of one that wants a. */
   const stuck = (count: number) => ["b+", ...Array<string>(count).fill("ab"), "a"].join(" ");
 
   test.each<[number, boolean]>([
@@ -116,7 +116,7 @@ describe("the search ends", () => {
     expect(mayLastGo(stuck(count))).toBe(expected);
   });
 
-  /** Each wants the key of the one before it and one of its own, so that all wait for each other in a chain; the last waits for the whole of it. */
+  /** A chain: each call wants its own key and that of the call before it. */
   function chain(length: number): boolean {
     const holder = new Ticket(["0"]);
     holder.isCalled = holder.hasLock = true;

@@ -1,4 +1,4 @@
-/** So many attempts in quick succession, and then one every 20 ms (C9): by key, on a virtual clock. */
+/** C9: a burst of attempts per key, then one every 20 ms. */
 import { describe, expect, test } from "vitest";
 
 import { AttemptPace } from "../../../src/acquire/pace.ts";
@@ -81,7 +81,7 @@ describe("of several keys", () => {
   test.each<[string, readonly string[], readonly string[], readonly string[]]>([
     ["those that others hold are slow", ["a", "b", "c"], ["b"], ["b"]],
     ["all of those that others hold are slow", ["a", "b", "c"], ["b", "c"], ["b", "c"]],
-    ["all are slow where nobody holds any", ["a", "b"], [], ["a", "b"]],
+    ["all are limited if none is held", ["a", "b"], [], ["a", "b"]],
   ])("%s", (_, keys, held, slow) => {
     const { pace, fail } = setUp();
     fail(17, keys, denied(held));
@@ -115,7 +115,7 @@ describe("a lock that was granted", () => {
 });
 
 describe("what the last attempt came to", () => {
-  test("is told where the next one is held back, and only there", () => {
+  test("is passed on only while the next call is rate-limited", () => {
     const { clock, pace, fail } = setUp();
     const [first, last] = [denied(["b"]), denied(["b"], "split")];
     fail(16, ["a", "b"], first);

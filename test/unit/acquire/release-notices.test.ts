@@ -1,4 +1,4 @@
-/** The places of a process in the nodes' lines, as its calls ask for them. */
+/** The places of a process in the nodes' queues, as its calls ask for them. */
 import { expect, test } from "vitest";
 
 import { ReleaseNotices } from "../../../src/acquire/release-notices.ts";
@@ -25,7 +25,7 @@ function subscribe(...calls: readonly (readonly string[])[]) {
   });
 }
 
-test("a call for several keys that waits for one leaves the lines of the others (Q4)", () => {
+test("a call for several keys that waits for one leaves the queues of the others (Q4)", () => {
   const [one, several] = subscribe(["a"], ["b", "c"]);
   expect([one?.join()?.leavesOthers, several?.join()?.leavesOthers]).toEqual([false, true]);
 });

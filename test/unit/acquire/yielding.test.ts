@@ -15,7 +15,7 @@ test.each<[number, number, number, string]>([
   [2, 3, 4, "the rest of that"],
   [2, 7, 0, "not at all when that is over"],
   [2, 100, 0, "long after"],
-  [1_000, 0, 51, "a release that hung for a second keeps nobody waiting for three"],
+  [1_000, 0, 51, "a release that hung for a second causes no wait of three"],
 ])("after a release of %d ms, %d ms ago: %d ms, %s", (tookMs, agoMs, delayMs) => {
   const { clock, pace } = setUp();
   pace.noteNotified(["k"], tookMs);
@@ -23,7 +23,7 @@ test.each<[number, number, number, string]>([
   expect(pace.holdBackMs(["k"])).toBe(delayMs);
 });
 
-test("nobody is owed anything before a release that was told", () => {
+test("there is no delay before a release has notified a waiter", () => {
   expect(setUp().pace.holdBackMs(["k"])).toBe(0);
 });
 

@@ -1,4 +1,4 @@
-/** K8: nothing reports a success that was true only while the process waited, or stood still. */
+/** K8: no call reports a success that expired while the process waited or was paused. */
 import { expect, test } from "vitest";
 
 import { client, reasonOf, TTL_MS, type World, world } from "../support/sim-world.ts";
@@ -40,7 +40,7 @@ test.each(ENDS)("extend: a lease that %s has ended meanwhile is not extended", a
   expect(extended).toMatchObject({ code: "LEASE_LOST" });
 });
 
-test("extend: what was extended before the release began rejects nothing, since nobody may wait for it", async () => {
+test("extend: a release in the meantime causes no rejection, which might go unhandled", async () => {
   const here = await world("a", OPTIONS, 3);
   const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
   const extended = lease.extend();
@@ -55,7 +55,7 @@ test.each(ENDS)(
     const here = await world("a", OPTIONS, 3);
     const { locker, process } = client(here, 0);
     const lease = await here.simulation.run(locker.acquire("k", options));
-    process.stop(lease.remainingMs()); // And comes to no timer before the release.
+    process.stop(lease.remainingMs()); // No timer runs before the release.
     expect(await here.simulation.run(lease.release())).toMatchObject({ outcome: "expired" });
   },
 );
@@ -79,7 +79,7 @@ test("using: no body begins under a lease that is over, and none that stood stil
       }),
     ),
   );
-  // Both locks are granted in the same moment. The first body keeps the process from the second.
+  // Both locks are granted at once, and the first body blocks the event loop.
   expect(await here.simulation.run(Promise.all(works))).toMatchObject([
     { code: "LEASE_LOST", lossCause: "expired" },
     { code: "LEASE_LOST", lossCause: "expired" },

@@ -1,4 +1,4 @@
-/** A lease on a clock of its own: when it is held, when it warns, when it extends, and that once lost it stays lost (K1–K3). */
+/** A lease on a virtual clock: validity, signal, extension, and that a loss is final (K1–K3). */
 import { describe, expect, test } from "vitest";
 
 import type { Instant } from "../../../src/clock/clock.ts";
@@ -12,7 +12,7 @@ import { controlOf, type Lease } from "../../../src/lease/lease.ts";
 import { LeaseControl } from "../../../src/lease/lease-control.ts";
 
 const TTL_MS = 10_000;
-/** As extender.ts has it for this ttl: the beat of extensions. */
+/** The beat of beats.ts for this ttl. */
 const BEAT_MS = 50;
 /** 5 % of the ttl. */
 const GUARD_MS = 500;
@@ -111,7 +111,7 @@ function leasedAt(
   return { clock, lock, lease: new LeaseControl({ lock } as unknown as Grant, { call, home }).lease };
 }
 
-describe("a lease nobody extends", () => {
+describe("a lease that is not extended", () => {
   test("warns its guard before the validity ends, not earlier, and is held until then", async () => {
     const { lease, clock } = leased(false);
     await clock.advance(TTL_MS - GUARD_MS - 1);
@@ -153,7 +153,7 @@ describe("a lease that is kept", () => {
     }
     const gaps = times.slice(1).map((time, index) => time - (times[index] ?? 0));
     expect(gaps.length).toBeGreaterThanOrEqual(29);
-    // Never late, but for the millisecond of this test's own step; early by a beat at most.
+    // At most one test step late, and at most one beat early.
     for (const gap of gaps) {
       expect(gap).toBeLessThanOrEqual(TTL_MS / 3 + 1);
       expect(gap).toBeGreaterThan(TTL_MS / 3 - BEAT_MS - 1);
@@ -269,7 +269,7 @@ test("a release waits for the extension in flight, is made once, and leaves no t
 });
 
 describe("a lease whose locker closes", () => {
-  test("is told at once, extended no more, and given back when its validity ends", async () => {
+  test("is notified at once, extended no more, and given back when its validity ends", async () => {
     const { lease, lock, clock } = leased(true);
     await clock.advance(TTL_MS);
     const extended = lock.extensions;

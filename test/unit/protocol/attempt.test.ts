@@ -79,7 +79,7 @@ describe("an attempt", () => {
     const { clock, nodes } = setUp(5);
     const [gate, next] = nodes;
     const protocol = testProtocol(nodes, clock);
-    // A contested attempt: how long a round trip takes is known then.
+    // A contested attempt measures the round trip.
     const other = await granted(testProtocol(nodes, clock, "other").attempt(REQUEST), clock);
     await settle(protocol.attempt(REQUEST), clock);
     await settle(other.release(), clock);
@@ -88,7 +88,7 @@ describe("an attempt", () => {
     if (next) next.state = new NodeState(serverOf("another:memory"));
     const began = clock.now();
     const lock = await granted(protocol.attempt(REQUEST, { probeFirst: true }), clock);
-    expect(clock.now() - began).toBe(3 * 2 + 2 + 3 * 2); // The silent one has three round trips of 2 ms, a ms and a turn; then one each.
+    expect(clock.now() - began).toBe(3 * 2 + 2 + 3 * 2); // The silent node gets three round trips of 2 ms, 1 ms and a turn; the others one round trip each.
     expect(holders(nodes).slice(2)).toEqual([lock.holder, lock.holder, lock.holder]);
   });
 

@@ -1,4 +1,4 @@
-/** Why an attempt failed, by tables of votes (pictures: support/votes.ts). What is read here decides on the next attempt and on the error. */
+/** The diagnosis of a failed attempt, from tables of votes (notation: support/votes.ts). */
 import { describe, expect, test } from "vitest";
 
 import { denialOf, heldNodeKeysOf } from "../../../src/protocol/denial.ts";
@@ -24,10 +24,10 @@ describe("why a first attempt failed", () => {
     ["h h g", "held", "one holder has a quorum, and this attempt the rest"],
     ["x x g", "held", "holders of other libraries count as well"],
     ["h h f", "held", "a quorum can vote, and one holder has it"],
-    ["u h h", "held", "a node without its memory is in nobody's way"],
+    ["u h h", "held", "a node that lost its data blocks no contender"],
     ["q h h", "held", "nor is one in quarantine"],
     ["F h h", "held", "nor is one whose fences are out of reach"],
-    ["h - -", "held", "whoever was granted nothing and met one holder met the one who has it"],
+    ["h - -", "held", "no grant and one holder in sight: that holder has the lock"],
     ["h f -", "held", "the silent node may be the second voter"],
     ["h h - -", "held", "one holder on half of the nodes, nothing is known of the others"],
     ["h h h g g", "held", "three of five have one holder"],
@@ -36,7 +36,7 @@ describe("why a first attempt failed", () => {
     ["h i -", "split", "two holders, and neither has a quorum"],
     ["g h -", "split", "this attempt has one node, one holder another"],
     ["g h i", "split", "three contenders have a node each"],
-    ["g - -", "split", "nobody refused, nobody has a quorum"],
+    ["g - -", "split", "no refusal and no quorum"],
     ["F g h", "split", "of the two that can vote each has another one"],
     ["g g h h", "split", "half and half of an even number"],
     ["h h i i", "split", "half and half of two others"],
@@ -46,7 +46,7 @@ describe("why a first attempt failed", () => {
     ["g s -", "stale", "with the next proposal a quorum may grant"],
     ["g s h", "stale", "with the next proposal a quorum may grant, though one node is taken"],
     ["s s f", "stale", "with the next proposal the two that answer may grant"],
-    ["s - -", "stale", "one asks for more, and nobody is known to be in the way"],
+    ["s - -", "stale", "one node wants a larger fence, and no holder is known"],
     ["F s s", "stale", "a quorum is within reach of the next proposal"],
     ["c c c", "stale", "the time was wrong, and is known now"],
     ["g c -", "stale", "the time was wrong for one node"],
@@ -128,7 +128,7 @@ describe("after how long a quorum can be free", () => {
     ["h-1 h9 h5", 9, "a lock without a ttl stays"],
     ["h-1 h-1 h5", undefined, "a quorum of locks without a ttl stays"],
     ["f f h5", undefined, "too few nodes say anything"],
-    ["- - -", undefined, "nobody says anything"],
+    ["- - -", undefined, "no node replies"],
   ])("%s: %s ms, %s", (picture, freeInMs) => {
     expect(read(picture).freeInMs).toBe(freeInMs);
   });
@@ -149,7 +149,7 @@ describe("a typical round trip of the attempt", () => {
     ["of those that answered", [voteOf("f"), undefined, took(7)], 7],
     ["of those that say how long they took", [took(undefined), took(7), took(undefined)], 7],
     ["at most the node timeout: beyond it this process stood still", [took(80), took(90), took(100)], 50],
-    ["1 ms where nobody answered", [voteOf("f"), undefined, voteOf("n")], 1],
+    ["1 ms if no node replied", [voteOf("f"), undefined, voteOf("n")], 1],
   ])("is %s", (_, votes, roundTripMs) => {
     expect(classify(ballotOf(votes)).roundTripMs).toBe(roundTripMs);
   });
@@ -157,14 +157,14 @@ describe("a typical round trip of the attempt", () => {
 
 describe("how many wait longer", () => {
   test.each<[string, number | undefined, string]>([
-    ["h:0 h:0 h:0", 0, "the first in all lines"],
-    ["h:2 h:1 h:3", 1, "the best place where the lines differ"],
-    ["h h:3 g", 3, "where one node put it in line"],
-    ["h:3 i:2 f", 2, "whoever the holders are, if they are clients of this library"],
-    ["h:0 x:0 h:0", undefined, "nobody tells of the release of another library"],
-    ["h:0 x h:0", undefined, "nor where its node has no line"],
-    ["h h h", undefined, "it is in no line"],
-    ["g s f", undefined, "nobody holds it"],
+    ["h:0 h:0 h:0", 0, "the first in all queues"],
+    ["h:2 h:1 h:3", 1, "the best place where the queues differ"],
+    ["h h:3 g", 3, "if one node queued it"],
+    ["h:3 i:2 f", 2, "with any holders of this library"],
+    ["h:0 x:0 h:0", undefined, "another library sends no release notice"],
+    ["h:0 x h:0", undefined, "nor where its node has no queue"],
+    ["h h h", undefined, "it is in no queue"],
+    ["g s f", undefined, "the key is free"],
   ])("%s: %s, %s", (picture, ahead) => {
     expect(read(picture).ahead).toBe(ahead);
   });

@@ -13,7 +13,7 @@ describe("an extension", () => {
     if (nodes[1]) nodes[1].isMute = true;
     // One node that held it all along has answered: not a quorum.
     expect(await settle(lock.extend(TTL_MS), clock)).toMatchObject({ kind: "unknown" });
-    // The empty one is given it back, which again counts for nothing in that round.
+    // The empty node gets a top-up, which does not count in that round either.
     expect(await settle(lock.extend(TTL_MS), clock)).toMatchObject({ kind: "unknown" });
     expect(holders(nodes)).toEqual([lock.holder, lock.holder, lock.holder]);
     // From the next round on it counts.
@@ -61,7 +61,7 @@ describe("an extension", () => {
     const lock = await granted(testProtocol(nodes, clock).attempt(request), clock);
     for (const node of nodes) {
       node.forget();
-      // Asked for in vain; given back, which does not count (E2); and counted.
+      // Three rounds: missing, topped up without counting (E2), counted.
       for (let round = 0; round < 3; round++)
         expect((await settle(lock.extend(TTL_MS), clock)).kind).toBe("renewed");
       expect([node.holder("k"), node.holder("l")]).toEqual([lock.holder, lock.holder]);
@@ -75,7 +75,7 @@ describe("an extension", () => {
     const [node] = nodes;
     node?.ask({ op: "release", keys: ["l"], holder: lock.holder, proposal: 1, wakes: false }, () => {});
     const seen: (string | undefined)[] = [];
-    // After a refusal the client asks for an extension again: the node's clock may have been wrong, and the lock be there.
+    // After a refused top-up the client extends again, in case a wrong clock had hidden the lock.
     for (let round = 0; round < 5; round++) {
       await clock.advance(0.4 * TTL_MS);
       expect((await settle(lock.extend(TTL_MS), clock)).kind).toBe("renewed");
@@ -161,7 +161,7 @@ describe("an extension", () => {
     },
   );
 
-  test("whose answers come after the old validity counts for nothing, though nobody looked meanwhile (K3)", async () => {
+  test("whose replies arrive after the old validity does not count, even before a timer has run (K3)", async () => {
     const { clock, nodes } = setUp(3);
     const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
     const { validUntil } = lock;

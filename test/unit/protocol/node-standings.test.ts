@@ -28,11 +28,7 @@ function pictureOf(standings: NodeStandings, nodes: number): string {
 
 test.each<[string, string, string]>([
   ["g", "HHH", "a grant says so"],
-  [
-    "m",
-    "eee",
-    "the node says that it lacks it: where its clock was ahead, it may have it again, and must be told of the release",
-  ],
+  ["m", "eee", "the node lacks it, but may regain it when its clock steps back, so it needs the release"],
   ["f", "??H", "a request that left may be executed later"],
   ["L", "??H", "the same where an operator must mend it"],
   ["n", ".?H", "a request that never left changes nothing"],
@@ -90,8 +86,14 @@ test("a grant that comes after the release holds it again", () => {
 describe("of all nodes", () => {
   test.each<[string, boolean[], number[], boolean, string]>([
     ["...", [false, false, false], [], true, "before anything was asked"],
-    ["H?.", [true, false, false], [0, 1], false, "only those that said so count, all that may must be told"],
-    ["??.", [false, false, false], [0, 1], false, "nobody said so, and two may"],
+    [
+      "H?.",
+      [true, false, false],
+      [0, 1],
+      false,
+      "only confirmed nodes count, and all possible ones need the release",
+    ],
+    ["??.", [false, false, false], [0, 1], false, "no node confirmed it, and two may have it"],
     ["..H", [false, false, true], [2], false, "one is left"],
     ["..e", [false, false, false], [2], false, "it may have it again"],
   ])("%s: holders %j, possible %j, on no node %s: %s", (picture, holders, possible, isOnNoNode) => {

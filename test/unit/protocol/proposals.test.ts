@@ -1,4 +1,4 @@
-/** Proposals are above all that was learnt and could be granted, and never so far ahead that they could not be (rules C2, N8). */
+/** Proposals exceed every known fence, and stay within the lead that nodes accept (C2, N8). */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
@@ -33,10 +33,10 @@ test("are above every fence and floor learnt that a node could have accepted, an
         if (learn !== null) {
           proposals.learn([key], learn);
           raise(largestLearnt, key, learn);
-          // What is below its own proposals need not be remembered, even where its clock goes back behind both.
+          // Fences below the client's own proposals may be forgotten, even if its clock steps back.
           if (learn >= largestMade) raise(least, key, learn);
         }
-        // Its clock has gone back behind its own proposals: what they had covered is forgotten.
+        // The clock stepped back behind the client's proposals, so the fences below them are forgotten.
         if (largestMade >= tau + LEAD_US) {
           for (const each of Object.keys(least)) if ((least[each] ?? 0) < largestMade) least[each] = 0;
           largestMade = 0;
@@ -73,7 +73,7 @@ test("come back when the estimate was wrong: a jump of the client's clock must n
   expect(proposals.next(["a"], 200)).toBe(200);
 });
 
-test("are not led astray by one node whose fence nobody else could accept", () => {
+test("ignore one node's fence that no other node could accept", () => {
   const proposals = new Proposals(LEAD_MS);
   proposals.learn(["a"], 1_000_000);
   expect(proposals.next(["a"], 100)).toBe(100);

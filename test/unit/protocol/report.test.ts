@@ -1,4 +1,4 @@
-/** What each node said, for people: the sentence must name who, for how long, and whose clock. Votes: support/votes.ts. */
+/** Node reports name the holder, the time left and the wrong clock. Notation: support/votes.ts. */
 import { describe, expect, test } from "vitest";
 
 import type { FleetNodeState } from "../../../src/node/fleet.ts";
@@ -44,7 +44,7 @@ describe("the detail of a vote", () => {
     ["a quarantine, rounded up", voteOf("q"), /quarantine for 3 ms more/],
     ["a lock that is gone", missing(0, undefined), /no longer held here$/],
     ["a lock that another one has", missing(0, "bob#2"), /no longer held here, but by bob#2$/],
-    ["a fault, in the words of whoever saw it", voteOf("f"), /^NOPERM$/],
+    ["a fault, with its original text", voteOf("f"), /^NOPERM$/],
     ["silence", undefined, /not answered/],
   ])("says %s", (_, vote, detail) => {
     expect(reportOf(vote).detail).toMatch(detail);
@@ -111,11 +111,11 @@ test.each<[string, string, { holder?: string; remainingMs?: number }]>([
   expect(others.node).toBe("n");
 });
 
-test("a missing lock names whoever has the key in its sentence only", () => {
+test("a missing lock names the new holder in its detail only", () => {
   expect("holder" in reportOf(missing(0, "bob#2"))).toBe(false);
 });
 
-/** Nodes that were not asked for a vote, by what is known of them. */
+/** Reports made from the states of nodes that were not asked. */
 test.each<[FleetNodeState["state"], string, string, RegExp]>([
   ["admitted", "unanswered", "admitted", /^because$/],
   ["excluded", "faulted", "excluded", /^because$/],

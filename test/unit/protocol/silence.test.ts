@@ -1,4 +1,4 @@
-/** For how long a node is waited for (C3, C7): three round trips and a ms, by what is usual and what this round took. */
+/** The wait for a slow node (C3, C7): three round trips plus 1 ms. */
 import { describe, expect, test } from "vitest";
 
 import { NodePatience } from "../../../src/protocol/silence.ts";
@@ -26,7 +26,7 @@ describe("patience with a node", () => {
     expect(patienceWith(2).patienceMs(0)).toBe(Infinity);
   });
 
-  test("goes by the last round where it is not told of this one", () => {
+  test("defaults to the last round", () => {
     const patience = patienceWith(1);
     patience.quorumTookMs = 100;
     patience.quorumTookMs = 4;
@@ -58,7 +58,7 @@ test.each<[string, boolean, string]>([
     else patience.late.delete(0);
   }
   expect([patience.late.has(0), patience.late.has(1)]).toEqual([isLate, false]);
-  // Nobody waits twice for a node that hangs, and nobody is less patient with the others.
+  // A hung node is not waited for twice; the wait for the others is unchanged.
   expect([patience.patienceMs(0, 4), patience.patienceMs(1, 4)]).toEqual([isLate ? 0 : 13, 13]);
 });
 

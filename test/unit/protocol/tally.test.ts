@@ -77,7 +77,7 @@ test("the silent ones are not needed once a quorum has granted or may grant the 
   expect(decides("gr", 3)).toBe(true);
   expect(decides("gf", 3)).toBe(false); // The third one is needed, however long it takes.
   expect(decides("g", 3)).toBe(false);
-  expect(decides("gg", 5)).toBe(false); // Nobody is in the way: three hang, or are slow.
+  expect(decides("gg", 5)).toBe(false); // No contender: three nodes are hung or slow.
   expect(decides("ggr", 5)).toBe(true);
   expect(decides("grr", 5)).toBe(true);
   expect(decides("grff", 5)).toBe(false);

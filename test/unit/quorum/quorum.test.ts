@@ -1,4 +1,4 @@
-/** One round on nodes that answer when they are told to. */
+/** One round on nodes whose replies the test controls. */
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
@@ -9,7 +9,7 @@ import { pollOf } from "../support/votes.ts";
 /** No round trip is known. */
 const UNKNOWN = { roundTripMs: () => undefined };
 
-/** A name, the server it leads to, and whoever waits for its vote. */
+/** Nodes whose server and replies the test controls. */
 function nodes(...servers: string[]): {
   list: LockNode[];
   leads: string[];

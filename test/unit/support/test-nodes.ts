@@ -1,4 +1,4 @@
-/** Nodes of the pure model on a virtual clock, each a test can silence, slow down or empty: for the rooms above the network. */
+/** In-memory nodes on a virtual clock, which a test can silence, slow down or wipe. */
 import type { Instant } from "../../../src/clock/clock.ts";
 import { NodeTime } from "../../../src/clock/node-time.ts";
 import type { VirtualClock } from "../../../src/clock/virtual-clock.ts";
@@ -20,7 +20,7 @@ import { admissionOf, serverOf } from "./admission.ts";
 const EPOCH_US = 1_800_000_000_000_000;
 const INCARNATION = "test:1";
 const TERMS: NodeTerms = {
-  // The name that its memory gets when it is admitted at 0.
+  // The incarnation of a node that is admitted at time 0.
   incarnation: `${INCARNATION}:0`,
   clockWindowMs: 0,
   leadMs: 1_000,
@@ -56,7 +56,7 @@ export class TestNode implements LockNode {
     return this.state.inspect([key], this.nowUs).keys[0]?.holder;
   }
 
-  /** Its memory is lost, and whoever admits it does so without a quarantine. */
+  /** Loses all data, and is admitted again without a quarantine. */
   forget(): void {
     this.state = this.#admitted();
   }

@@ -6,7 +6,7 @@ import type { Vote } from "../../../src/node/lock-node.ts";
 
 /** The time of every node. */
 export const NODE_US = 1_800_000_000_000_000;
-/** W of whoever reads these votes: also how far a fence may be ahead of a node's clock (N8). */
+/** W, which is also how far a fence may be ahead of a node's clock (N8). */
 export const WINDOW_MS = 100;
 
 const FAULT = { kind: "faulted", reason: "error", detail: "NOPERM", sent: true } as const;
