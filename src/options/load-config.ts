@@ -100,11 +100,15 @@ function nodesIn(nodes: unknown): unknown {
 
 /** Keeps an empty address so that it is rejected: dropping it would shrink the quorum. */
 function addressOf(node: unknown): unknown {
-  // ioredis options. Credentials are never trimmed.
-  if (typeof node !== "string")
-    return withTexts(node, (text, field) => (/pass|user/i.test(field) ? text : plainText(text)));
+  if (typeof node !== "string") return withTexts(node, ioredisOptionIn);
   const addresses = addressesIn(node);
   return addresses.length === 0 ? node : addresses;
+}
+
+function ioredisOptionIn(text: string, field: string): unknown {
+  if (/pass|user/i.test(field)) return text; // Credentials may contain any character.
+  const plain = plainText(text);
+  return ["port", "db", "family"].includes(field) ? (numberIn(plain) ?? plain) : plain;
 }
 
 /** A trailing comment, which docker, systemd and Kubernetes keep. One containing @ may be part of a password. */

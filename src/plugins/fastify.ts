@@ -56,13 +56,16 @@ export async function holdfast(app: FastifyInstance, options: LockerOptions): Pr
   });
   app.addHook("onSend", async (_request, reply, payload) => {
     const error = failures.get(reply);
-    const isText = error !== undefined && typeof payload === "string";
-    return isText && isMadeByFastify(reply, payload) ? withoutDetails(payload, error) : payload;
+    if (error === undefined || !(typeof payload === "string" || Buffer.isBuffer(payload))) return payload;
+    const text = payload.toString();
+    const redacted = mustRedact(reply, text) ? withoutDetails(text, error) : text;
+    return redacted === text ? payload : redacted;
   });
 }
 
-/** Also true if the application's handler rethrew the error. Custom responses are left alone. */
-function isMadeByFastify({ server }: FastifyReply, payload: string): boolean {
+/** Every 409 and 503, and any other response that Fastify itself built from the error. */
+function mustRedact({ server, statusCode }: FastifyReply, payload: string): boolean {
+  if (statusCode === 409 || statusCode === 503) return true;
   return server.errorHandler.name === "defaultErrorHandler" || /^\{"statusCode":\d+,"code":/.test(payload);
 }
 

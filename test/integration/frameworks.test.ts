@@ -49,7 +49,7 @@ test("Fastify starts beside new servers and dead ones, and logs which", async ()
   const [app, said] = await application(nodes);
   await app.ready();
   expect(said).toEqual([
-    expect.objectContaining({ msg: expect.stringContaining("without 1 of the servers") }),
+    expect.objectContaining({ msg: expect.stringContaining("1 of the servers cannot vote") }),
   ]);
   expect(said[0]?.msg).toContain(new URL(dead).host);
   expect(await app.locker.using("key", () => "locked")).toBe("locked");

@@ -201,7 +201,7 @@ describe("settings, durations and arguments", () => {
   test("a lock made by hand is refused with the reason", async () => {
     const redlock = over(clientsOf(await servers(1)));
     expect(() => Reflect.construct(Lock, [redlock, ["a"], "value", [], Date.now() + 1_000]) as Lock).toThrow(
-      /made by acquire and extend/,
+      /cannot be constructed: call acquire/,
     );
     const byHand = { resources: ["a"], value: "value", expiration: Date.now() + 1_000 } as unknown as Lock;
     for (const use of [redlock.release(byHand), redlock.extend(byHand, 1_000), redlock.unlock(byHand)])

@@ -43,7 +43,7 @@ describe("a config file", () => {
   const NODES = [
     "redis://a:1",
     "redis://:p'@b:2",
-    { host: "c", port: "3", keyPrefix: "x:", password: " p " },
+    { host: "c", port: 3, db: 0, keyPrefix: "x:", password: " p " },
   ];
   const CLEAN = {
     mode: "quorum",
@@ -59,7 +59,7 @@ describe("a config file", () => {
     ["commas at the ends", (text) => text.replaceAll(/(?<=[\d"\]}])(?=\s*[\]}])/g, ",")],
     ["another letter case", (text) => text.replace("quorum", "Quorum").replace("redis://a", "Redis://a")],
     ["names in another letter case", (text) => text.replace("ttlMs", "TTLms").replace("mode", "Mode")],
-    ["spaces", (text) => text.replaceAll(/"(quorum|redis:.*|shop:|c|3|x:)"/g, '" $1 "')],
+    ["spaces", (text) => text.replaceAll(/"(quorum|redis:.*|shop:|c|x:)"/g, '" $1 "')],
     ["numbers and flags as text", (text) => text.replaceAll(/(?<=[ [])(\d[\d.]*|false)(?=[,\n])/g, '"$1"')],
     ["quotes in the quotes", (text) => text.replace("shop:", "'shop:'").replace("quorum", '\\"quorum\\"')],
     ["empty texts", (text) => text.replace("{", '{ "owner": "", "maxTtlMs": " ",')],
@@ -280,7 +280,7 @@ test("a misspelt variable is a warning with the right name, once; others of that
   await new Promise(setImmediate);
   process.off("warning", record);
   expect(
-    warnings.map((text) => text.replace(/^the environment variable (\w+) .*(known|mean) /, "$1: ")),
+    warnings.map((text) => text.replace(/^the environment variable (\w+) .*(names|mean) /, "$1: ")),
   ).toEqual([
     expect.stringMatching(/^HOLDFAST_URL: are HOLDFAST_CONFIG, HOLDFAST_MODE, HOLDFAST_NODES, /),
     "HOLDFAST_TTL: HOLDFAST_TTL_MS?",
