@@ -41,7 +41,8 @@ export const doctorCommand: Command = {
     });
     if (positionals.length > 0) throw new UsageError(`unexpected ${argument(positionals[0])}`);
     const options: LockerOptions = lockerOptions(values);
-    if (options.mode === "memory") throw new UsageError("memory mode has no nodes");
+    if (options.mode === "memory")
+      throw new UsageError("memory mode has no nodes to read: give --nodes and --mode");
     const settings = resolveOptions(options);
     const keyPrefix = settings.keyPrefix + values["probe-prefix"];
     const diagnoses =

@@ -41,7 +41,7 @@ export function wholeCommand(
 
 export function oneKey(positionals: readonly string[]): string {
   const [key, ...rest] = positionals;
-  if (key === undefined) throw new UsageError("no key: name one");
+  if (key === undefined) throw new UsageError("no key: give the lock's key as an argument");
   if (rest.length > 0) throw new UsageError(`one key at a time; unexpected ${argument(rest[0])}`);
   return key;
 }

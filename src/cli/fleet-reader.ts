@@ -57,7 +57,8 @@ export class FleetReader implements AsyncDisposable {
 
   /** In a cluster, each master is a shard. */
   static async of(source: HealthSource, options: LockerOptions): Promise<FleetReader> {
-    if (options.mode === "memory") throw new UsageError("memory mode has no nodes");
+    if (options.mode === "memory")
+      throw new UsageError("memory mode has no nodes to read: give --nodes and --mode");
     if (options.mode === "cluster")
       return new FleetReader(source, options, await mastersOf(seedsOf(options.nodes)));
     return new FleetReader(source, options, options.shards ?? { "": options.nodes });

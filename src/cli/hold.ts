@@ -5,7 +5,7 @@ import type { Lease } from "../index.ts";
 import { whenStopped } from "../lab/usage.ts";
 import type { Command } from "./command.ts";
 import { messageOf, printableJson } from "../text.ts";
-import { EXIT, UsageError } from "./exit.ts";
+import { argument, EXIT, UsageError } from "./exit.ts";
 import { duration, NODE_FLAGS, parsed, withLocker } from "./flags.ts";
 import { printable } from "./layout.ts";
 import type { Terminal } from "./terminal.ts";
@@ -52,10 +52,10 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     owner: { type: "string" },
     quiet: { type: "boolean", default: false },
   });
-  if (keys.length === 0) throw new UsageError("no key: name one");
+  if (keys.length === 0) throw new UsageError("no key: give the lock's key as an argument");
   const waitMs = duration("--wait", values.wait);
   const maxMs = values.max === undefined ? undefined : duration("--max", values.max);
-  if (maxMs === 0) throw new UsageError("--max must be above 0");
+  if (maxMs === 0) throw new UsageError(`--max must be above 0, got ${argument(values.max)}`);
   const remark = (text: string) => (values.quiet ? undefined : out.error(`holdfast: ${text}`));
   const stop = new StopRequest();
   try {

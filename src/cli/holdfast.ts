@@ -159,7 +159,7 @@ output
 
 exit codes
   0    done
-  ${EXIT.failed}    done, with a bad answer: a check failed, or a lock was not released
+  ${EXIT.failed}    a check failed, or a lock was not released
   ${EXIT.usage}    wrong arguments or options
   ${EXIT.unreachable}   too few nodes answered
   ${EXIT.lost}   run, hold: the lock was lost; run has stopped your command
@@ -167,5 +167,5 @@ exit codes
   130  Ctrl-C
   run has the exit code of your command, or 128 + n if signal n ended it
 
-holdfast help <command> has the flags of one command.`;
+holdfast help <command> lists the flags of one command.`;
 }

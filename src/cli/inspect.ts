@@ -75,7 +75,7 @@ function describedPermits(
     fence === undefined ? "" : String(fence),
   ]);
   const head = ["  permit", "state", "holder", "for", "fence"].map((text) => paint.dim(text));
-  const doubt = unknown === 0 ? "" : `, and ${unknown} that too few nodes answer for`;
+  const doubt = unknown === 0 ? "" : `, and ${unknown} unknown because too few nodes answered`;
   return `${printable(key)}  ${held} of ${permits} permits are held${doubt}\n${table([head, ...rows])}`;
 }
 

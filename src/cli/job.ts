@@ -70,7 +70,7 @@ export class Job {
       if (isLongEnough) return await this.#started(program, args, more, { watchdog, pauses });
       const { keys } = this.#lease;
       this.#terms.remark(
-        `the lock on ${keys.map(printable).join(", ")} expires too soon to start ${printable(program)}`,
+        `the lock on ${keys.map(printable).join(", ")} expires too soon to start ${printable(program)}: try again, or raise --ttl`,
       );
       return LOST;
     } finally {

@@ -2,14 +2,14 @@
 import type { Command } from "./command.ts";
 
 export const chaosEntry: Command = {
-  help: "holdfast chaos --help tells more.",
+  help: "Run holdfast chaos --help for its flags.",
   ownHelp: true,
   run: async (args, { line, error }) =>
     (await import("../lab/chaos/command.ts")).chaosCommand(args, { line, error, name: "holdfast chaos" }),
 };
 
 export const simEntry: Command = {
-  help: "holdfast sim --help tells more.",
+  help: "Run holdfast sim --help for its flags.",
   ownHelp: true,
   run: async (args, { line, error }) =>
     (await import("../lab/sim/command.ts")).simCommand(args, { line, error, name: "holdfast sim" }),

@@ -90,7 +90,9 @@ export class LockKeeper {
     const allowedMs = this.#allowedMs;
     if (!this.#isTerminating && (leftMs <= graceMs || allowedMs <= 0)) {
       this.#isTerminating = true;
-      this.#control.terminate(allowedMs <= 0 ? "its time (--max) is over" : this.#late(leftMs));
+      this.#control.terminate(
+        allowedMs <= 0 ? "the command has reached its time limit (--max)" : this.#late(leftMs),
+      );
     }
     const nextMs = this.#isTerminating ? leftMs : Math.min(leftMs - graceMs, allowedMs);
     // After a suspension, `setImmediate` lets a pending message from the watchdog arrive first.

@@ -3,6 +3,7 @@ import { slotIn } from "../node/slot-names.ts";
 import { span } from "./flags.ts";
 import { dissentersOf, type FleetView, type LockView, type NodeView, type Waiting } from "./fleet-view.ts";
 import { type Column, printable } from "./layout.ts";
+import { counted } from "../text.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Further waiters are only counted. */
@@ -105,7 +106,7 @@ export function lockRemarks(lock: LockView): { readonly text: string; readonly i
   if (dissent.length > 0) remarks.push({ text: dissent.join("; "), isBad: true });
   const silent = lock.nodes.filter(({ answered }) => !answered).length;
   if (state === "unknown" && silent > 0)
-    remarks.push({ text: `${silent} nodes did not answer`, isBad: true });
+    remarks.push({ text: `${counted(silent, "node")} did not answer`, isBad: true });
   if (waiting > 0) {
     const named = waiters.slice(0, NAMED_MAX).map((each) => `${waiterName(each)} for ${span(each.waitedMs)}`);
     const more = waiting - named.length;
@@ -119,7 +120,7 @@ export function lockRemarks(lock: LockView): { readonly text: string; readonly i
 
 const STATE_WORDS: Readonly<Record<"minority" | "unknown", string>> = {
   minority: "not held: fewer nodes than a quorum have it, and it expires there",
-  unknown: "held or free: nodes that did not answer, or lost their data, would decide",
+  unknown: "held or free: it depends on nodes that did not answer or lost their data",
 };
 
 /** Names the nodes that were not scanned, and says whether locks may be missing. */
@@ -130,7 +131,7 @@ export function scanWarnings({ nodes, isComplete }: FleetView): string[] {
     ...unseen.map((node) => `${printable(node.node)} was not scanned: ${troubleOf(node)}`),
     isComplete
       ? "Every lock that a quorum holds is on the other nodes too, so none is missing."
-      : "Too few nodes were scanned: locks may be missing.",
+      : "Too few nodes were scanned: locks may be missing. Run holdfast doctor to find out why.",
   ];
 }
 

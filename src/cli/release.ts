@@ -122,7 +122,7 @@ async function releaseMany(
 ): Promise<number> {
   if (!view.isComplete) {
     for (const line of scanWarnings(view)) out.error(line);
-    out.error("Nothing was released.");
+    out.error("Nothing was released. Try again when a majority of the nodes answers.");
     return EXIT.unreachable;
   }
   const locks = sorted(view.locks, "key");
@@ -135,7 +135,7 @@ async function releaseMany(
     return EXIT.ok;
   }
   if (!(await isConfirmed(`Release ${locks.length === 1 ? "this lock" : `these ${count}`}?`, yes, out))) {
-    out.error("left as they are");
+    out.error("Cancelled: nothing was released.");
     return EXIT.failed;
   }
   return releaseAll(locks, locker, { ttlMs, shownAtMs, owner, json, out });

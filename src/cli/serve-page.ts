@@ -114,7 +114,7 @@ const idOf = (lock) => JSON.stringify([lock.shard, lock.key]);
 const ownerOf = (lock) => (lock.owner ?? lock.holder) + (lock.note ? " (" + lock.note + ")" : "");
 const words = {
   minority: "not held: fewer nodes than a quorum have it, and it expires there",
-  unknown: "held or free: nodes that did not answer, or lost their data, would decide",
+  unknown: "held or free: it depends on nodes that did not answer or lost their data",
 };
 
 function lockRows(lock) {

@@ -123,7 +123,7 @@ class Page {
     try {
       await listening(server, host, port);
     } catch (error) {
-      this.#out.error(`holdfast serve: ${messageOf(error)}`);
+      this.#out.error(`holdfast serve: ${messageOf(error)}; choose another --port or --host`);
       return EXIT.failed;
     }
     const { port: taken } = server.address() as AddressInfo;
@@ -176,7 +176,8 @@ class Page {
     if (path === "/") return this.#page(response);
     if (path === "/events") return this.#follow(response);
     if (path !== "/fleet.json" && path !== "/metrics") return text(response, 404, "not found\n");
-    if (view === undefined) return text(response, 503, "the nodes have not been asked yet\n");
+    if (view === undefined)
+      return text(response, 503, "the first poll of the nodes has not finished: retry in a second\n");
     if (path === "/metrics") return text(response, 200, metricsOf(view), "text/plain; version=0.0.4");
     text(response, 200, `${JSON.stringify(plainFleet(view))}\n`, JSON_TYPE);
   }
@@ -202,7 +203,8 @@ class Page {
   }
 
   #follow(response: ServerResponse): void {
-    if (this.#readers.size >= READERS_MAX) return text(response, 503, "too many clients read this page\n");
+    if (this.#readers.size >= READERS_MAX)
+      return text(response, 503, "too many open event streams: close one, or poll /fleet.json\n");
     response.writeHead(200, { "content-type": "text/event-stream; charset=utf-8" });
     this.#readers.add(response);
     response.on("close", () => this.#readers.delete(response)).on("error", () => response.destroy());

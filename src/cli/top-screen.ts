@@ -343,7 +343,7 @@ function lockLines(lock: LockView, columns: number, paint: Terminal["paint"]): s
 const HELP_LINES = [
   "",
   "  up, down, j, k, PgUp, PgDn, Home, End   move",
-  "  s        sort by age, rest of the ttl, key, owner, waiting clients",
+  "  s        sort by age, remaining ttl, key, owner, waiting clients",
   "  /        filter by key or owner; Esc shows all again",
   "  Enter    one lock: answer of each node, waiting clients; Esc goes back",
   "  r        release the lock, after a confirmation (as holdfast release)",
@@ -351,7 +351,7 @@ const HELP_LINES = [
   "  q        quit",
   "",
   "  age: since the acquire. left: until it expires unless it is extended.",
-  "  largest seen: fence of any attempt, also failed; the next is larger.",
+  "  largest seen: the largest fence of any attempt, including failed ones.",
   "  answer: latency of the node. clock: ahead of the median of the nodes.",
   "  On servers with millions of keys, locks that are held at the start appear",
   '  as a scan finds them; it says "or more" until it has ended.',

@@ -34,10 +34,13 @@ const REMEDIES: readonly (readonly [sign: RegExp, remedy: string])[] = [
     /Unknown RESP type|Protocol error, got/,
     "something other than Redis answers at this address: check the host and the port",
   ],
-  [/\bDB index is out of range\b|\binvalid DB index\b/i, "this server has no such database"],
+  [
+    /\bDB index is out of range\b|\binvalid DB index\b/i,
+    "this server has no such database: correct the number in the node's URL or options",
+  ],
   [
     /\bunknown (redis |valkey )?command\b/i,
-    "the server lacks a command that holdfast needs, or it was renamed: docs/operations.md lists all",
+    "the server lacks a command that holdfast needs, or it was renamed: docs/operations.md lists all required commands",
   ],
   [
     /\b(CROSSSLOT|MOVED|CLUSTERDOWN)\b/,
@@ -46,11 +49,11 @@ const REMEDIES: readonly (readonly [sign: RegExp, remedy: string])[] = [
 ];
 
 /** Transient. Checked first, since the host name in them could match a pattern above. */
-const OF_A_DIAL = /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH)\b/;
+const CONNECT_ERROR = /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH)\b/;
 
 /** Undefined for a transient error. */
 export function remedyFor(detail: string): string | undefined {
-  if (OF_A_DIAL.test(detail)) return undefined;
+  if (CONNECT_ERROR.test(detail)) return undefined;
   return REMEDIES.find(([sign]) => sign.test(detail))?.[1];
 }
 
