@@ -20,9 +20,13 @@ export interface Advice {
   readonly modes: readonly ModeFigures[];
   /** Why the figures may be wrong; undefined on a calm machine. */
   readonly warning: string | undefined;
+  /** The noise may have decided `mode`, so it is not a recommendation. */
+  readonly isTooNoisy: boolean;
 }
 
-/** What a load may pay for servers that can die: so much of its turns. */
+export const TOO_NOISY = "This machine is too noisy to recommend a mode.";
+
+/** The share of its turns that a load may give up for a quorum. */
 const PRICE_MAX = 0.25;
 /** Above these, a machine is noisy. */
 const STALLED_SHARE = 0.02;
@@ -42,7 +46,11 @@ export function adviceOn(load: Load, measured: Measured): Advice | undefined {
     memory === undefined
       ? among(single, quorum)
       : { mode: memory.mode, reason: memoryReason(memory, quorum) };
-  return { ...chosen, modes, warning: warningOf(modes, measured) };
+  const warning = warningOf(modes, measured);
+  // Noise only adds cost. A quorum that is cheap even beside a free lock is a safe choice.
+  const isClear = memory !== undefined || quorum.lockMs / (load.sectionMs + quorum.lockMs) <= PRICE_MAX;
+  const isTooNoisy = warning !== undefined && !isClear;
+  return { ...chosen, ...(isTooNoisy && { reason: TOO_NOISY }), modes, warning, isTooNoisy };
 }
 
 function figuresOf(mode: LoadMode, runs: readonly LoadRun[], load: Load): ModeFigures {
@@ -76,7 +84,7 @@ function among(single: ModeFigures, quorum: ModeFigures): Pick<Advice, "mode" | 
   if (price > PRICE_MAX)
     return {
       mode: "single",
-      reason: `A quorum of three servers would cost this load ${percent(price)} of its turns: ${three} a second, and one server gives ${one}. While that server is down, nobody gets a lock; if it loses its data, two can have one.`,
+      reason: `A quorum of three servers would cost this load ${percent(price)} of its turns: ${three} a second, and one server gives ${one}. While that server is down, no lock is granted; if it loses its data, a lock can have two holders.`,
     };
   const cost =
     price < 0.01
@@ -105,14 +113,14 @@ function warningOf(modes: readonly ModeFigures[], { stalledMs, tookMs }: Measure
 const BAR = 40;
 
 /** A turn in each mode, all by one scale: the work, and what the lock adds to it. */
-export function pictureOf({ sectionMs }: Load, { modes, mode: chosen }: Advice): string[] {
+export function pictureOf({ sectionMs }: Load, { modes, mode: chosen, isTooNoisy }: Advice): string[] {
   const longest = Math.max(...modes.map(({ lockMs }) => sectionMs + lockMs));
   const places = (time: number): number => Math.round((BAR * time) / longest);
   const rows = modes.map(({ mode, lockMs, turnsPerSecond }) => {
     const work = places(sectionMs);
     const bar =
       "█".repeat(work) + "░".repeat(Math.max(lockMs > 0 ? 1 : 0, places(sectionMs + lockMs) - work));
-    const mark = mode === chosen ? "→" : " ";
+    const mark = mode === chosen && !isTooNoisy ? "→" : " ";
     return `${mark} ${mode.padEnd(6)}  ${padded(bar, BAR + 1)}  ${ms(lockMs)} for the lock, ${rate(turnsPerSecond)} turns/s`;
   });
   return [`${" ".repeat(10)}one turn: █ work, ░ lock`, ...rows];

@@ -92,7 +92,7 @@ function accepted(flag: LoadFlag, answer: string, out: Terminal): string | undef
 
 export function loadInWords({ processes, sectionMs, keys, distanceMs }: Load): string {
   const who = processes === 1 ? "1 process takes" : `${processes} processes share`;
-  return `${who} ${counted(keys, "key")}, for ${span(sectionMs)} at a time; the servers are ${spanOf(distanceMs)} away`;
+  return `${who} ${counted(keys, "key")}, for ${spanOf(sectionMs)} at a time; the servers are ${spanOf(distanceMs)} away`;
 }
 
 function spanOf(ms: number): string {

@@ -3,7 +3,7 @@ import { findRedisServer } from "../lab/chaos/servers/redis-binary.ts";
 import { type Load, measureLoad, SECTION_MS_MAX } from "../lab/chaos/load/measure.ts";
 import { messageOf, printableJson } from "../text.ts";
 import { whenStopped } from "../lab/usage.ts";
-import { adviceOn, pictureOf } from "./bench-advice.ts";
+import { adviceOn, pictureOf, TOO_NOISY } from "./bench-advice.ts";
 import { askedLoad, isLoad, LOAD_FLAGS, loadInWords, loadOf, USUAL } from "./bench-load.ts";
 import { benchNodes } from "./bench-nodes.ts";
 import type { Command } from "./command.ts";
@@ -90,7 +90,9 @@ async function recommend(load: Load, isJson: boolean, out: Terminal): Promise<nu
     if (interrupted.signal.aborted) return EXIT.interrupted;
     const advice = adviceOn(load, measured);
     if (advice === undefined) {
-      out.error(`holdfast bench: this machine is too busy: nothing was measured in ${span(LIMIT_MS)}`);
+      out.error(
+        `holdfast bench: nothing was measured in ${span(LIMIT_MS)}. ${TOO_NOISY} Try again when it is idle.`,
+      );
       return EXIT.failed;
     }
     if (isJson) out.line(printableJson({ load, ...advice }));
@@ -114,7 +116,7 @@ function print(load: Load, advice: NonNullable<ReturnType<typeof adviceOn>>, out
   out.line("");
   for (const line of pictureOf(load, advice)) out.line(line);
   out.line("");
-  out.line(paint.strong(`Take mode: "${advice.mode}".`));
+  if (!advice.isTooNoisy) out.line(paint.strong(`Take mode: "${advice.mode}".`));
   say(advice.reason);
   if (load.sectionMs > SECTION_MS_MAX)
     say(

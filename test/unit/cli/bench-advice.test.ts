@@ -44,6 +44,17 @@ test("a noisy machine is named, and what was not measured is not recommended", (
   expect(adviceOn(LOAD, measured(runs("single", 1)))).toBeUndefined();
 });
 
+test("noise that may have decided the mode leaves no recommendation", () => {
+  const advice = (quorumMs: number, stalledMs: number) =>
+    adviceOn(LOAD, measured([...runs("single", 1), ...runs("quorum", quorumMs)], stalledMs));
+  expect(advice(30, 900)?.reason).toContain("too noisy to recommend");
+  expect([advice(30, 900), advice(30, 0), advice(2, 900)].map((each) => each?.isTooNoisy)).toEqual([
+    true,
+    false,
+    false,
+  ]);
+});
+
 test("the picture has a line for each mode, all by one scale", () => {
   const advice = adviceOn(LOAD, measured([...runs("single", 1), ...runs("quorum", 20)]));
   if (advice === undefined) throw new Error("no advice");

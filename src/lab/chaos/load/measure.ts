@@ -6,6 +6,7 @@ import { type Proxy, startProxy } from "../network/proxy.ts";
 import { type Cluster, startCluster } from "../servers/cluster.ts";
 import type { ClientTerms } from "../client/terms.ts";
 import type { Turns, TurnsPlan } from "./turns.ts";
+import { setRoundTrip } from "../network/round-trip.ts";
 
 export interface Load {
   readonly processes: number;
@@ -64,7 +65,7 @@ export async function measureLoad(
   const total = modes.length * ROUNDS;
   try {
     for (const mode of modes) await raced(stage.run(mode, WARM_MS), signal);
-    stage.stalledMs = 0;
+    stage.stalls.clear();
     // In turn, so that a busy moment does not hit one mode alone.
     for (let round = 0; round < ROUNDS; round++)
       for (const mode of modes) {
@@ -74,7 +75,7 @@ export async function measureLoad(
   } catch (error) {
     if (!signal.aborted) throw error;
   }
-  return { runs, tookMs: performance.now() - began, stalledMs: stage.stalledMs };
+  return { runs, tookMs: performance.now() - began, stalledMs: Math.max(0, ...stage.stalls.values()) };
 }
 
 async function raced<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
@@ -95,7 +96,8 @@ async function raced<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
 
 /** Servers, the way to them, and the processes. */
 class Stage implements AsyncDisposable {
-  stalledMs = 0;
+  /** The stalled time of each process, in ms. */
+  readonly stalls = new Map<string, number>();
   readonly #load: Load;
   readonly #clusters: readonly Cluster[];
   readonly #proxies: readonly Proxy[];
@@ -112,11 +114,9 @@ class Stage implements AsyncDisposable {
       single: { mode: "single", nodes: urls.slice(0, 1) },
       quorum: { mode: "quorum", nodes: urls.slice(1) },
     };
-    const stalls = new Map<string, number>();
     const heard = (who: string) => (stall: unknown) => {
       const { from, to } = stall as { from: number; to: number };
-      stalls.set(who, (stalls.get(who) ?? 0) + to - from);
-      this.stalledMs = Math.max(this.stalledMs, stalls.get(who) ?? 0);
+      this.stalls.set(who, (this.stalls.get(who) ?? 0) + to - from);
     };
     this.#unwatch = watchOwnStalls(heard("this"));
     this.#clients = Array.from({ length: Math.min(load.processes, PROCESSES_MAX) }, (_, index) => {
@@ -133,17 +133,12 @@ class Stage implements AsyncDisposable {
     const nodes = clusters.flatMap((cluster) => cluster.nodes);
     const proxies =
       load.distanceMs === 0 ? [] : await Promise.all(nodes.map(({ port, host }) => startProxy(port, host)));
-    for (const proxy of proxies) proxy.delay(load.distanceMs, "down");
+    for (const proxy of proxies) await setRoundTrip(proxy, load.distanceMs);
     const urls = nodes.map(({ url }, index) => proxies[index]?.url ?? url);
     const stage = new Stage(load, clusters, urls, proxies);
-    try {
-      // New servers have no locks that anybody could have.
-      await stage.#clients[0]?.call("init");
-      return stage;
-    } catch (error) {
-      await stage[Symbol.asyncDispose]();
-      throw error;
-    }
+    // If this times out on a busy machine, the first run waits for the quarantine.
+    await stage.#clients[0]?.call("init").catch(() => {});
+    return stage;
   }
 
   async run(mode: LoadMode, forMs: number): Promise<LoadRun> {

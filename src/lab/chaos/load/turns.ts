@@ -32,7 +32,8 @@ const lockers = new Map<string, Locker>();
 
 export async function takeTurns(plan: TurnsPlan): Promise<Turns[]> {
   const own = plan.keys.map((_, index) => lockerFor(plan.locker, index));
-  await Promise.all(own.map((locker) => locker.ready()));
+  // A locker that connects too slowly shows as failed turns.
+  await Promise.allSettled(own.map((locker) => locker.ready()));
   const over = new AbortController();
   const timer = setTimeout(() => over.abort(), plan.forMs);
   try {

@@ -5,6 +5,8 @@
 
 /** Each piece takes a turn of the event loop. On a busy machine, thousands of them take longer than a timeout, and no line would ever be ready. */
 const MOST_PIECES = 50;
+/** Timers round up to whole milliseconds, so shorter delays than this are polled. */
+const POLLED_MS = 3;
 
 /** The rules of one direction, shared by all connections of a proxy and changed while they run. */
 export interface LaneRules {
@@ -59,7 +61,9 @@ export class Lane {
     for (let head = this.#queue[0]; head !== undefined && !this.#rules.holding; head = this.#queue[0]) {
       const waitMs = head.due - performance.now();
       if (waitMs > 0) {
-        this.#timer = setTimeout(() => this.run(), waitMs);
+        if (this.#rules.delayMs + this.#rules.jitterMs < POLLED_MS && waitMs < POLLED_MS)
+          this.#turn = setImmediate(() => this.run());
+        else this.#timer = setTimeout(() => this.run(), waitMs);
         return;
       }
       this.#queue.shift();
