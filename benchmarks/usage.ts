@@ -1,3 +1,6 @@
+/** The command lines of the benchmarks. */
+import { type ParseArgsConfig, parseArgs } from "node:util";
+
 /** Wrong arguments, said in a line; exit code 2. */
 export function usage(message: string): never {
   console.error(`${message}\nTry --help.`);
@@ -11,4 +14,17 @@ export function orUsage<T>(parse: () => T): T {
   } catch (error) {
     return usage(error instanceof Error ? error.message : String(error));
   }
+}
+
+/** The flags of this process. With --help, prints the text and exits. */
+export function flagsOf<const O extends NonNullable<ParseArgsConfig["options"]>>(help: string, options: O) {
+  if (!process.argv.includes("--help")) return orUsage(() => parseArgs({ options }).values);
+  console.log(help);
+  process.exit();
+}
+
+export function wholeNumber(flag: string, text: string, least = 1): number {
+  if (Number.isSafeInteger(Number(text)) && Number(text) >= least) return Number(text);
+  const range = least === 0 ? "of at least 0" : `above ${least - 1}`;
+  return usage(`--${flag} must be a whole number ${range}, got ${JSON.stringify(text)}`);
 }

@@ -16,6 +16,7 @@ const PROGRAMS = [
   "src/cli/main",
   "src/cli/watchdog-process",
   "src/lab/chaos/client/main",
+  "src/lab/chaos/compare/adapter",
   "src/lab/demo/client",
   "src/lab/sim/worker",
   "test/harness/lock-client",
@@ -27,7 +28,7 @@ const PROGRAMS = [
 /** These measure packages as their users load them. */
 const BENCHMARKS = [
   ...["chaos", "growth", "hand-over", "profile", "soak", "speed"].map((name) => `benchmarks/${name}/main`),
-  ...["chaos", "growth", "hand-over", "speed"].map((name) => `benchmarks/${name}/worker`),
+  ...["growth", "hand-over", "speed"].map((name) => `benchmarks/${name}/worker`),
 ];
 /** Imported by programs that tests generate. */
 const MODULES = [...Object.values(ENTRIES).map((file) => `src/${file}`), "src/lab/chaos/machine/processes"];

@@ -36,7 +36,13 @@ const BUILT = join(root, "dist", "commonjs");
 const LAST = join(root, "dist", "cli", "main.js");
 
 /** Programs that other modules spawn by path. */
-const STARTED = ["cli/watchdog-process", "lab/chaos/client/main", "lab/demo/client", "lab/sim/worker"];
+const STARTED = [
+  "cli/watchdog-process",
+  "lab/chaos/client/main",
+  "lab/chaos/compare/adapter",
+  "lab/demo/client",
+  "lab/sim/worker",
+];
 /** Imported by dist/cli/main.js. */
 const COMMAND = "cli/holdfast";
 /** This dependency is bundled in its own file, with its licence. */
@@ -56,7 +62,7 @@ const SHARED = {
   [LATE]: /^(?:cluster|fleet|redis(?!\/redis-url))\/|^node\/(?:scripts|script-codec)$/,
   lock: /^(?!index$|lab\/|cli\/|clients\/|plugins\/|redlock\/|testing\/|observe\/(?!log$))/,
   people:
-    /^(?:lab\/(?:usage|make-folder|chaos\/machine\/.*|sim\/(?:prng|semaphores)|demo\/resource)|cli\/(?:exit|layout))$/,
+    /^(?:lab\/(?:usage|make-folder|chaos\/machine\/.*|sim\/(?:prng|semaphores)|history\/fenced-store|chaos\/client\/resource)|cli\/(?:exit|layout))$/,
   reading:
     /^cli\/(?:flags|lock-rows|masters|fleet-view|node-client|part-of-fleet|server-report|fleet-reader|node-reader|fence-feed|fleet-watch|force-release|trial|verdict|waiting|wait-queue|list|inspect)$/,
   simulation:

@@ -3,31 +3,25 @@
  * them, too. The libraries take turns; each figure has a server and processes of its own.
  */
 import { writeFileSync } from "node:fs";
-import { parseArgs } from "node:util";
 
 import { environmentOf } from "../../src/lab/chaos/environment-of.ts";
-import { type LibraryName, versionOf } from "../libraries.ts";
-import { orUsage, usage } from "../usage.ts";
+import { type LibraryName, versionOf } from "../../src/lab/chaos/compare/libraries.ts";
+import { flagsOf, usage } from "../usage.ts";
 import { CASES } from "./measure.ts";
 import { type Found, growthTable } from "./table.ts";
 
 const HELP = `npm run bench:growth -- [--at 1000,10000,100000] [--watch SECONDS] [--json FILE]
     cost over the number of locks, calls and lockers, within five minutes
 
-  --at N,M   so many locks and calls, and a tenth as many lockers
-  --watch N  counts CPU time for so long while nothing changes
+  --at N,M   numbers of locks and calls, and a tenth as many lockers
+  --watch N  counts CPU time for N seconds while nothing changes
              (default: 2, and for held locks until all were extended)`;
 
-const { values } = orUsage(() =>
-  parseArgs({
-    options: {
-      at: { type: "string", default: "1000,10000,100000" },
-      watch: { type: "string" },
-      json: { type: "string" },
-      help: { type: "boolean", default: false },
-    },
-  }),
-);
+const values = flagsOf(HELP, {
+  at: { type: "string", default: "1000,10000,100000" },
+  watch: { type: "string" },
+  json: { type: "string" },
+});
 
 /** The second number is how long a library needs to extend all locks of 10 s, in ms: whole rounds only. */
 const LIBRARIES: readonly (readonly [LibraryName, number])[] = [
@@ -37,8 +31,7 @@ const LIBRARIES: readonly (readonly [LibraryName, number])[] = [
 const WATCH_MS = 2_000;
 const PATIENCE_MS = 10_000;
 
-if (values.help) console.log(HELP);
-else await measureAll();
+await measureAll();
 process.exit();
 
 async function measureAll(): Promise<void> {

@@ -3,7 +3,7 @@ import { monotonicMs } from "../../src/lab/chaos/machine/monotonic.ts";
 import { type ClientProcess, spawnClient } from "../../src/lab/chaos/machine/processes.ts";
 import { sleep, within } from "../../src/lab/chaos/machine/wait-for.ts";
 import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import type { LibraryName } from "../libraries.ts";
+import type { LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
 import { serverCpuUs } from "../speed/measure.ts";
 import type { Served } from "./worker.ts";
 

@@ -1,5 +1,6 @@
 /** The growth table: a line for each number, three figures for each library, in 80 columns of a terminal. */
 import type { Case } from "./measure.ts";
+import { grouped } from "../columns.ts";
 
 export interface Found {
   readonly title: string;
@@ -43,8 +44,4 @@ export function growthTable(
 function rounded(value: number): string {
   if (!Number.isFinite(value)) return "–";
   return Number.isInteger(value) || value >= 100 ? grouped(value) : value.toFixed(value < 10 ? 2 : 0);
-}
-
-function grouped(value: number): string {
-  return value.toFixed(0).replace(/\B(?=(\d{3})+$)/g, " ");
 }

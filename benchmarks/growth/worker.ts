@@ -5,7 +5,8 @@ import { runInNewContext } from "node:vm";
 import { monotonicMs } from "../../src/lab/chaos/machine/monotonic.ts";
 import { serveClient } from "../../src/lab/chaos/machine/processes.ts";
 import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
-import { type Held, type Library, type LibraryName, openLibrary } from "../libraries.ts";
+import { type Library, type LibraryName, openLibrary } from "../../src/lab/chaos/compare/libraries.ts";
+import type { Held } from "../../src/lab/chaos/compare/bindings.ts";
 
 /** What many calls came to. */
 export interface Served {
@@ -36,7 +37,7 @@ let lost = 0;
 serveClient({
   prepare: () => first().prepare?.(),
   hold,
-  lost: () => lost + held.filter(({ isLost }) => isLost?.()).length,
+  lost: () => lost + held.filter(({ lease }) => lease?.isHeld() === false).length,
   /** Resolves with when it began to give them back. */
   async giveBack(): Promise<number> {
     const at = monotonicMs();

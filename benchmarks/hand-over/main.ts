@@ -3,12 +3,11 @@
  * get of it, for this library and the others with the settings of their own documentation. Each on fresh servers, in turn.
  */
 import { writeFileSync } from "node:fs";
-import { parseArgs } from "node:util";
 
 import { environmentOf } from "../../src/lab/chaos/environment-of.ts";
 import { columns, quantile } from "../columns.ts";
-import { LIBRARIES, type LibraryName, versionOf } from "../libraries.ts";
-import { orUsage, usage } from "../usage.ts";
+import { LIBRARIES, type LibraryName, versionOf } from "../../src/lab/chaos/compare/libraries.ts";
+import { flagsOf, usage, wholeNumber } from "../usage.ts";
 import { contention, type Contention, type Crowd, handOvers, type HandOvers } from "./measure.ts";
 
 interface Measured {
@@ -20,21 +19,16 @@ interface Measured {
 
 const HELP = `npm run bench:hand-over -- [--library A,B] [--nodes 1,5] [--times N] [--ms N] [--json FILE]
 
-  --times N   so many hand-overs (default 60)
-  --ms N      so long all of them want the lock, in ms (default 5000)`;
+  --times N   the number of hand-overs (default 60)
+  --ms N      how long the processes contend, in ms (default 5000)`;
 
-const { values } = orUsage(() =>
-  parseArgs({
-    options: {
-      library: { type: "string" },
-      nodes: { type: "string", default: "1,5" },
-      times: { type: "string", default: "60" },
-      ms: { type: "string", default: "5000" },
-      json: { type: "string" },
-      help: { type: "boolean", default: false },
-    },
-  }),
-);
+const values = flagsOf(HELP, {
+  library: { type: "string" },
+  nodes: { type: "string", default: "1,5" },
+  times: { type: "string", default: "60" },
+  ms: { type: "string", default: "5000" },
+  json: { type: "string" },
+});
 const CROWDS: readonly Crowd[] = [
   { processes: 5, instances: 1, sectionMs: 5 },
   { processes: 5, instances: 1, sectionMs: 0 },
@@ -52,22 +46,15 @@ const CONTENTION_HEAD = [
 ];
 
 const chosen = chosenLibraries(values.library);
-const sizes = values.nodes.split(",").map((text) => whole("nodes", text));
-const [times, contendedMs] = [whole("times", values.times), whole("ms", values.ms)];
-if (values.help) console.log(HELP);
-else await measureAll();
+const sizes = values.nodes.split(",").map((text) => wholeNumber("nodes", text));
+const [times, contendedMs] = [wholeNumber("times", values.times), wholeNumber("ms", values.ms)];
+await measureAll();
 
 function chosenLibraries(list = LIBRARIES.join(",")): readonly LibraryName[] {
   const names = list.split(",");
   const unknown = names.find((name) => !LIBRARIES.some((library) => library === name));
   if (unknown === undefined) return LIBRARIES.filter((library) => names.includes(library));
   return usage(`--library: there is no ${JSON.stringify(unknown)}; there are ${LIBRARIES.join(", ")}`);
-}
-
-function whole(option: string, text: string): number {
-  const value = Number(text);
-  if (Number.isSafeInteger(value) && value > 0) return value;
-  return usage(`--${option} must be a whole number above 0, got ${JSON.stringify(text)}`);
 }
 
 async function measureAll(): Promise<void> {

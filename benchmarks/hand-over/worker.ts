@@ -2,7 +2,8 @@
 import { monotonicMs } from "../../src/lab/chaos/machine/monotonic.ts";
 import { serveClient } from "../../src/lab/chaos/machine/processes.ts";
 import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
-import { type Held, type Library, type LibraryName, openLibrary } from "../libraries.ts";
+import { type Library, type LibraryName, openLibrary } from "../../src/lab/chaos/compare/libraries.ts";
+import type { Held } from "../../src/lab/chaos/compare/bindings.ts";
 
 /** What one contender came to. */
 export interface Turns {

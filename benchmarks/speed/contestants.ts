@@ -7,11 +7,15 @@ import { randomUUID } from "node:crypto";
 import { Redis } from "ioredis";
 
 import { quorumOf } from "../../src/quorum/tally.ts";
-import { LIBRARIES, type LibraryName, openLibrary } from "../libraries.ts";
+import { LIBRARIES, type LibraryName, openLibrary } from "../../src/lab/chaos/compare/libraries.ts";
 
 export const FLOORS = ["floor", "floor, pipelined"] as const;
 export type FloorName = (typeof FLOORS)[number];
-export type Name = LibraryName | FloorName;
+export type Name = LibraryName | `${LibraryName}, pipelined` | FloorName;
+
+export const PEERS: readonly LibraryName[] = LIBRARIES.filter((name) => !isOurs(name));
+/** The other libraries with `enableAutoPipelining`, which ioredis recommends for throughput. */
+export const PIPELINED: readonly Name[] = PEERS.map((name) => `${name}, pipelined` as const);
 
 export interface Contestant {
   readonly name: Name;
@@ -25,10 +29,13 @@ const TTL_MS = 10_000;
 const COMPARE_AND_DELETE =
   "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0";
 
-/** For so many nodes: the mode of holdfast that one would use there, and all others. */
+/** Holdfast in the mode for this number of nodes, and the other libraries. */
+export function librariesFor(nodes: number): LibraryName[] {
+  return [nodes === 1 ? "holdfast single" : "holdfast", ...PEERS];
+}
+
 export function namesFor(nodes: number): Name[] {
-  const own = nodes === 1 ? "holdfast single" : "holdfast";
-  return [own, ...LIBRARIES.filter((name) => !name.startsWith("holdfast")), ...FLOORS];
+  return [...librariesFor(nodes), ...FLOORS];
 }
 
 export function isFloor(name: Name): name is FloorName {
@@ -43,8 +50,9 @@ export async function open(name: Name, urls: readonly string[]): Promise<Contest
   return isFloor(name) ? openFloor(name, urls) : openPeer(name, urls);
 }
 
-async function openPeer(name: LibraryName, urls: readonly string[]): Promise<Contestant> {
-  const library = await openLibrary(name, urls);
+async function openPeer(name: Name, urls: readonly string[]): Promise<Contestant> {
+  const client = { enableAutoPipelining: PIPELINED.includes(name) };
+  const library = await openLibrary(name.replace(", pipelined", "") as LibraryName, urls, { client });
   return {
     name,
     pair: async (key) => {

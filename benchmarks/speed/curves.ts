@@ -26,7 +26,7 @@ const [HEIGHT, TOP, AXIS] = [270, 10, 38];
 const NAME_HEIGHT = 14;
 
 export const CURVE_STYLE = `
-svg.curves { overflow: visible; margin: 0.8rem 11rem 0 3.6rem; width: calc(100% - 14.6rem); }
+svg.curves { overflow: visible; margin: 0.8rem 15rem 0 3.6rem; width: calc(100% - 18.6rem); }
 svg .line { fill: none; stroke: currentColor; stroke-width: 1.6; vector-effect: non-scaling-stroke; } svg .ours .line { stroke-width: 3.2; }
 svg .floor .line { stroke-dasharray: 5 4; } svg .marker { fill: var(--paper); stroke: currentColor; stroke-width: 1.6; } .ours .marker { fill: currentColor !important; }
 svg .end { fill: currentColor; font-size: 12px; } svg .ours .end { font-weight: 600; } svg .leader { stroke: currentColor; stroke-width: 0.8; opacity: 0.6; }
@@ -39,8 +39,14 @@ svg .y { text-anchor: end; } svg .over { text-anchor: middle; fill: var(--ink); 
 }
 `;
 
-export function curveChart({ title, about, over, curves }: CurveChart): Markup {
+export function curveChart({ title, about, over, curves: all }: CurveChart): Markup {
+  // A logarithmic axis has no place for 0.
+  const curves = all.map((curve) => ({
+    ...curve,
+    points: curve.points.filter(({ y }) => y > 0 && y < Infinity),
+  }));
   const points = curves.flatMap((curve) => curve.points);
+  if (points.length === 0) return caption(title, "nothing could be measured");
   const places = [...new Set(points.map(({ x }) => x))].sort((a, b) => a - b);
   const ticks = logTicks(points.map(({ y }) => y));
   const x = scale(places, 0, 100);

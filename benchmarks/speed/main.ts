@@ -3,18 +3,20 @@
  * of one run. Nothing here decides a test.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
+import { availableParallelism, loadavg } from "node:os";
 import { dirname } from "node:path";
-import { parseArgs } from "node:util";
 
 import { environmentOf } from "../../src/lab/chaos/environment-of.ts";
 import { columns, minuteOf } from "../columns.ts";
-import { LIBRARIES, versionOf } from "../libraries.ts";
-import { orUsage, usage } from "../usage.ts";
-import { overview } from "./overview.ts";
+import { LIBRARIES, versionOf } from "../../src/lab/chaos/compare/libraries.ts";
+import { flagsOf, usage } from "../usage.ts";
+import { leftOut, overview } from "./overview.ts";
 import { benchPage } from "./page.ts";
 import { type Rated, rated } from "./ratios.ts";
 import { type Row, type Scale, SUITES } from "./suites.ts";
 import { LEGEND, smallCurve, summaryOf } from "./summary.ts";
+import { watchOwnStalls } from "../../src/lab/chaos/machine/stalls.ts";
+import { lengthOf, type Span } from "../../src/lab/history/spans.ts";
 
 const HELP = `npm run bench -- [--quick] [--json FILE] [--html FILE]
     compares all libraries in one table, within three minutes
@@ -23,7 +25,7 @@ npm run bench -- --suite A,B|all [--nodes 1,3,5] [--quick] [--json FILE] [--html
     measures some suites, or all in half an hour, also beside bare commands
 
   --quick      fewer rounds
-  --nodes N,M  on so many servers
+  --nodes N,M  the numbers of servers
   --json FILE  all figures
   --html FILE  the page with the plots (default reports/bench.html)
 
@@ -54,21 +56,14 @@ const QUICK: Scale = {
   shardCounts: [1, 4],
 };
 
-const values = orUsage(
-  () =>
-    parseArgs({
-      options: {
-        suite: { type: "string" },
-        nodes: { type: "string" },
-        quick: { type: "boolean", default: false },
-        json: { type: "string" },
-        html: { type: "string", default: "reports/bench.html" },
-        help: { type: "boolean", default: false },
-      },
-    }).values,
-);
-if (values.help) console.log(HELP);
-else await bench();
+const values = flagsOf(HELP, {
+  suite: { type: "string" },
+  nodes: { type: "string" },
+  quick: { type: "boolean", default: false },
+  json: { type: "string" },
+  html: { type: "string", default: "reports/bench.html" },
+});
+await bench();
 // Some libraries leave timers and reconnecting clients behind.
 process.exit();
 
@@ -81,10 +76,19 @@ async function bench(): Promise<void> {
   if (!nodes.every((size) => Number.isInteger(size) && size >= 1 && size <= 15))
     usage(`--nodes must be numbers from 1 to 15, got ${JSON.stringify(values.nodes)}`);
   const environment = { measured: minuteOf(new Date()), ...environmentOf(), ...versions() };
+  const [loadBefore = 0] = loadavg();
+  const stalls: Span[] = [];
+  watchOwnStalls((stall) => stalls.push(stall));
   const rows = await (names === undefined
     ? compare()
     : runSuites(names, { ...(values.quick ? QUICK : FULL), nodes }, environment));
-  write(rows, environment);
+  // Without a suite this process is idle, so its stalls come from other programs.
+  const isNoisy =
+    names === undefined &&
+    (lengthOf(...stalls) > 0.01 * performance.now() || loadBefore > availableParallelism());
+  const warning = "This machine is too noisy to recommend a library. Measure again when it is idle.";
+  if (isNoisy) console.log(`\n${warning}`);
+  write(rows, { ...environment, ...(isNoisy && { warning }) });
 }
 
 async function compare(): Promise<readonly Row[]> {
@@ -93,7 +97,7 @@ async function compare(): Promise<readonly Row[]> {
   process.stderr.write(`measures for about ${Math.round(budgetMs / 1_000)} s\n`);
   const rounds = await overview(budgetMs, (row) => rows.push(row));
   const method =
-    rounds === 0 ? "The machine is too busy to measure everything." : `Rounds of each: ${rounds} or more.`;
+    rounds === 0 ? "Not everything could be measured in time." : `Rounds of each: ${rounds} or more.`;
   console.log(`${summaryOf(rows)}\n\n${LEGEND}\n${method}\n\n${smallCurve(rows)}`);
   return rows;
 }
@@ -112,7 +116,7 @@ async function runSuites(
   for (const name of names) {
     process.stderr.write(`${name}\n`);
     const found: Row[] = [];
-    await SUITES[name]?.run(scale, (row) => found.push(row));
+    await SUITES[name]?.run(scale, (row) => found.push(row)).catch(leftOut);
     console.log(`\n${name}: ${SUITES[name]?.title ?? ""}\n${tableOf(rated(found))}`);
     rows.push(...found);
   }

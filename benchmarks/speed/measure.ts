@@ -7,10 +7,7 @@ import { quantile } from "../columns.ts";
 import type { Name } from "./contestants.ts";
 import type { Worked } from "./work.ts";
 
-export interface Latency {
-  readonly p50: number;
-  readonly p99: number;
-}
+type Figures = Readonly<Record<string, number>>;
 
 export interface Load {
   readonly pairsPerSecond: number;
@@ -59,7 +56,7 @@ export async function latencies(
   contestants: readonly Contestant[],
   rounds: number,
   pairs: number,
-): Promise<Map<Name, Latency>> {
+): Promise<Map<Name, Figures>> {
   const times = new Map(contestants.map(({ name }) => [name, [] as number[]]));
   for (let round = 0; round <= rounds; round++)
     for (const { name, process } of contestants) {
@@ -75,7 +72,7 @@ export async function firstLatencies(
   urls: readonly string[],
   rounds: number,
   pairs: number,
-): Promise<Map<Name, Latency>> {
+): Promise<Map<Name, Figures>> {
   const times = new Map(names.map((name) => [name, [] as number[]]));
   const measure = async (contestants: readonly Contestant[]): Promise<void> => {
     for (const { name, process } of contestants)
@@ -85,8 +82,8 @@ export async function firstLatencies(
   return new Map([...times].map(([name, all]) => [name, latencyOf(all)]));
 }
 
-export function latencyOf(times: readonly number[]): Latency {
-  return { p50: quantile(times, 0.5), p99: quantile(times, 0.99) };
+export function latencyOf(times: readonly number[]): Figures {
+  return { "p50 µs": 1_000 * quantile(times, 0.5), "p99 µs": 1_000 * quantile(times, 0.99) };
 }
 
 /** So many at once, each with a key of its own, all contestants in turn; the medians of the rounds after the first. */
@@ -96,14 +93,14 @@ export async function loads(
   atOnce: number,
   rounds: number,
   ms: number,
-): Promise<Map<Name, Load>> {
+): Promise<Map<Name, Figures>> {
   const found = new Map(contestants.map(({ name }) => [name, [] as Load[]]));
   for (let round = 0; round <= rounds; round++)
     for (const { name, process } of contestants) {
       const load = await loadWith(cluster, () => loaded(process, atOnce, round === 0 ? ms / 2 : ms));
       if (round > 0) found.get(name)?.push(load);
     }
-  return new Map([...found].map(([name, all]) => [name, medianOf(all)]));
+  return new Map([...found].map(([name, all]) => [name, figuresOf(medianOf(all))]));
 }
 
 export function loaded(process: ClientProcess, atOnce: number, ms: number): Promise<Worked> {
@@ -120,6 +117,10 @@ export async function loadWith(cluster: Cluster, work: () => Promise<Worked>): P
     clientCpuUs: cpuUs / pairs,
     serverCpuUs: ((await serverCpuUs(cluster)) - before) / pairs,
   };
+}
+
+export function figuresOf({ pairsPerSecond, clientCpuUs, serverCpuUs }: Load): Figures {
+  return { "pairs/s": pairsPerSecond, "client CPU µs": clientCpuUs, "server CPU µs": serverCpuUs };
 }
 
 function medianOf(all: readonly Load[]): Load {

@@ -4,22 +4,20 @@
  */
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { contention } from "../hand-over/measure.ts";
-import { quantile } from "../columns.ts";
-import type { LibraryName } from "../libraries.ts";
-import { isFloor, type Name, namesFor } from "./contestants.ts";
-import { type Contestant, loaded, loadWith, withContestants } from "./measure.ts";
-import { CROWD, figuresOf, FIRST_PAIRS, type Row, turnFigures } from "./suites.ts";
+import { librariesFor, type Name, PIPELINED } from "./contestants.ts";
+import { type Contestant, figuresOf, firstLatencies, loaded, loadWith, withContestants } from "./measure.ts";
+import { CROWD, FIRST_PAIRS, type Row, turnFigures } from "./suites.ts";
 
 type Tell = (row: Row) => void;
 type Figures = Row["figures"];
 
 /** What is measured one after the other, and its part of the time. */
 const PARTS: readonly (readonly [part: number, run: (until: number, tell: Tell) => Promise<number>])[] = [
-  [0.36, (until, tell) => throughput(1, [1, 3, 10, 50, 200], until, tell)],
+  [0.39, (until, tell) => throughput(1, [1, 3, 10, 50, 200], until, tell)],
   [0.13, (until, tell) => throughput(3, [1, 10], until, tell)],
-  [0.13, (until, tell) => throughput(5, [1, 10], until, tell)],
-  [0.12, first],
-  [0.26, processes],
+  [0.2, (until, tell) => throughput(5, [1, 10, 200], until, tell)],
+  [0.08, first],
+  [0.2, processes],
 ];
 
 const LOAD_MS = 250;
@@ -32,7 +30,7 @@ export async function overview(ms: number, tell: Tell): Promise<number> {
   let fewest = Infinity;
   for (const [part, run] of PARTS) {
     until += part * ms;
-    fewest = Math.min(fewest, await run(until, tell));
+    fewest = Math.min(fewest, await run(until, tell).catch(leftOut));
   }
   return fewest;
 }
@@ -54,7 +52,12 @@ async function throughput(
       best.add(name, String(atOnce), { ...figuresOf(load), "pairs/s": load.bestPerSecond });
     });
   };
-  const rounds = await withContestants(libraries(nodes), cluster.urls, measure, WARM_UP_MS);
+  const rounds = await withContestants(
+    [...librariesFor(nodes), ...PIPELINED],
+    cluster.urls,
+    measure,
+    WARM_UP_MS,
+  );
   best.tell("throughput", nodes, tell);
   return rounds;
 }
@@ -62,27 +65,17 @@ async function throughput(
 async function first(until: number, tell: Tell): Promise<number> {
   await using cluster = await startCluster(1);
   const best = new Best();
-  const rounds = await inRounds(libraries(1), until, (name) =>
-    withContestants(
-      [name],
-      cluster.urls,
-      async ([contestant]) => {
-        const times = (await contestant?.process.call("times", "first", FIRST_PAIRS)) as number[];
-        best.add(name, "1", {
-          "p50 µs": 1_000 * quantile(times, 0.5),
-          "p99 µs": 1_000 * quantile(times, 0.99),
-        });
-      },
-      0,
-    ),
-  );
+  const rounds = await inRounds(librariesFor(1), until, async (name) => {
+    for (const [, figures] of await firstLatencies([name], cluster.urls, 1, FIRST_PAIRS))
+      best.add(name, "1", figures);
+  });
   best.tell("first", 1, tell);
   return rounds;
 }
 
 async function processes(until: number, tell: Tell): Promise<number> {
   const best = new Best();
-  const rounds = await inRounds(libraries(1), until, async (name) => {
+  const rounds = await inRounds(librariesFor(1), until, async (name) => {
     best.add(
       name,
       String(CROWD.processes),
@@ -93,11 +86,13 @@ async function processes(until: number, tell: Tell): Promise<number> {
   return rounds;
 }
 
-function libraries(nodes: number): LibraryName[] {
-  return namesFor(nodes).filter((name) => !isFloor(name));
+/** On a busy machine a server or a library may time out. The rest is still measured. */
+export function leftOut(error: unknown): 0 {
+  console.error(`left out: ${String(error).split("\n")[0]}`);
+  return 0;
 }
 
-/** What is not measured so long after its time is left out: the machine is too busy. */
+/** A part is abandoned this long after its time. */
 const LATE_MS = 20_000;
 
 /** Another one goes first in each round. One round if possible, and then as many as there is time for. */
@@ -113,7 +108,7 @@ async function inRounds<T>(
     const from = rounds % all.length;
     for (const one of [...all.slice(from), ...all.slice(0, from)]) {
       if (performance.now() > until + LATE_MS) return rounds;
-      await measure(one);
+      await measure(one).catch(leftOut);
     }
     roundMs = performance.now() - began;
     rounds++;

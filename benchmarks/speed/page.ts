@@ -3,8 +3,7 @@ import { type Bar, barChart } from "../../src/lab/chaos/report/bars.ts";
 import { type Content, type Markup, tag } from "../../src/lab/chaos/report/markup.ts";
 import { facts, pageOf } from "../../src/lab/chaos/report/page.ts";
 import { STYLE } from "../../src/lab/chaos/report/style.ts";
-import { LIBRARIES } from "../libraries.ts";
-import { type Name, FLOORS, isFloor, isOurs } from "./contestants.ts";
+import { type Name, FLOORS, isFloor, isOurs, PEERS, PIPELINED } from "./contestants.ts";
 import { type Curve, CURVE_STYLE, curveChart, grouped } from "./curves.ts";
 import { type Row, SUITES } from "./suites.ts";
 
@@ -37,6 +36,14 @@ const LATENCY: View = {
   note: p99("µs"),
 };
 
+const RATE: View = {
+  title: "Locks in a second",
+  about: "higher is better; both scales are logarithmic",
+  figure: "pairs/s",
+  unit: "a second",
+  isLessBetter: false,
+};
+
 const VIEWS: Readonly<Record<string, readonly View[]>> = {
   latency: [LATENCY],
   first: [LATENCY],
@@ -44,14 +51,7 @@ const VIEWS: Readonly<Record<string, readonly View[]>> = {
   faults: [LATENCY],
   "multi-key": [LATENCY],
   throughput: [
-    {
-      title: "Locks in a second",
-      about: "higher is better; both scales are logarithmic",
-      figure: "pairs/s",
-      unit: "a second",
-      isLessBetter: false,
-      over: "locks at once",
-    },
+    { ...RATE, over: "locks at once" },
     {
       title: "Processor time for one lock, 200 at once",
       about: "of the client, in microseconds; lower is better",
@@ -63,14 +63,7 @@ const VIEWS: Readonly<Record<string, readonly View[]>> = {
     },
   ],
   contended: [
-    {
-      title: "Turns in a second",
-      about: "higher is better; both scales are logarithmic",
-      figure: "pairs/s",
-      unit: "a second",
-      isLessBetter: false,
-      over: "calls that want one key",
-    },
+    { ...RATE, title: "Turns in a second", over: "calls that want one key" },
     {
       title: "Waiting for a turn, 200 calls want one key",
       about: "99 of 100 turns are shorter, in milliseconds; lower is better",
@@ -101,16 +94,7 @@ const VIEWS: Readonly<Record<string, readonly View[]>> = {
       note: (figures) => `processor: ${(figures["client CPU %"] ?? 0).toFixed(1)} %`,
     },
   ],
-  shards: [
-    {
-      title: "Locks in a second",
-      about: "higher is better; both scales are logarithmic",
-      figure: "pairs/s",
-      unit: "a second",
-      isLessBetter: false,
-      over: "shards",
-    },
-  ],
+  shards: [{ ...RATE, over: "shards" }],
 };
 
 /** Colours that are told apart with colour blindness, too, by their lightness and by the markers; light and dark. */
@@ -267,8 +251,6 @@ function labelOf(name: Name): string {
   return name === "floor" ? "floor: a bare SET" : name;
 }
 
-const PEERS = LIBRARIES.filter((name) => !isOurs(name));
-
 function styleOf(name: Name): string {
   if (isOurs(name)) return "ours";
   return isFloor(name) ? "floor" : `peer-${peerIndex(name) % PEER_COLOURS.length}`;
@@ -281,8 +263,5 @@ function markerOf(name: Name): string {
 }
 
 function peerIndex(name: Name): number {
-  return Math.max(
-    0,
-    PEERS.findIndex((peer) => peer === name),
-  );
+  return [...PEERS, ...PIPELINED].indexOf(name);
 }

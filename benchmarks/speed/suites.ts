@@ -4,18 +4,11 @@ import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { createLocker, type LockerOptions } from "../../src/index.ts";
 import { Simulation } from "../../src/lab/sim/index.ts";
 import { type Contention, contention } from "../hand-over/measure.ts";
-import { isFloor, isOurs, type Name, namesFor } from "./contestants.ts";
-import {
-  firstLatencies,
-  type Latency,
-  latencies,
-  latencyOf,
-  type Load,
-  loads,
-  withContestants,
-} from "./measure.ts";
+import { isFloor, isOurs, librariesFor, type Name, namesFor, PIPELINED } from "./contestants.ts";
+import { firstLatencies, latencies, latencyOf, loads, withContestants } from "./measure.ts";
 import { quantile } from "../columns.ts";
 import { type Contended, pairTimes } from "./work.ts";
+import { setRoundTrip } from "../../src/lab/chaos/network/round-trip.ts";
 
 /** A figure of one contestant at one place of a suite. */
 export interface Row {
@@ -37,56 +30,54 @@ export interface Scale {
   readonly shardCounts: readonly number[];
 }
 
-export type Suite = (scale: Scale, tell: (row: Row) => void) => Promise<void>;
+type Tell = (row: Row) => void;
+export type Suite = (scale: Scale, tell: Tell) => Promise<void>;
 
 export const SUITES: Readonly<Record<string, { readonly title: string; readonly run: Suite }>> = {
   latency: { title: "one pair of acquire and release after the other, uncontended", run: latency },
   first: { title: "the first 2,000 pairs of a new process, one after the other", run: first },
-  delayed: { title: "the same with 1 ms of network delay in front of every node", run: delayed },
-  throughput: { title: "so many at once, each with a key of its own", run: throughput },
-  contended: { title: "so many contenders of one process for one key", run: contended },
+  delayed: { title: "the same with a round trip of 1 ms to every node", run: delayed },
+  throughput: { title: "many locks at once, each with a key of its own", run: throughput },
+  contended: { title: "many contenders of one process for one key", run: contended },
   processes: { title: "five processes contend for one key, with sections of 5 ms", run: processes },
   faults: { title: "the same latency with nodes that are dead or hung", run: faults },
   "multi-key": { title: "several keys, all or nothing", run: multiKey },
   held: { title: "leases that are held and extend themselves", run: held },
   shards: {
-    title: "keys spread over so many quorums of three, simulated: servers are busy for 20 µs a request",
+    title: "keys spread over 1 to 16 quorums of three, simulated: servers are busy for 20 µs a request",
     run: shards,
   },
 };
 
-async function latency({ nodes, rounds, pairs }: Scale, tell: (row: Row) => void): Promise<void> {
+async function latency({ nodes, rounds, pairs }: Scale, tell: Tell): Promise<void> {
   for (const size of nodes) {
     await using cluster = await startCluster(size);
     await withContestants(namesFor(size), cluster.urls, async (contestants) =>
-      tellAll("latency", size, "1", latencyFigures(await latencies(contestants, rounds, pairs)), tell),
+      tellAll("latency", size, "1", await latencies(contestants, rounds, pairs), tell),
     );
   }
 }
 
 export const FIRST_PAIRS = 2_000;
 
-async function first({ nodes, rounds }: Scale, tell: (row: Row) => void): Promise<void> {
+async function first({ nodes, rounds }: Scale, tell: Tell): Promise<void> {
   for (const size of nodes) {
     await using cluster = await startCluster(size);
     const found = await firstLatencies(namesFor(size), cluster.urls, Math.ceil(rounds / 3), FIRST_PAIRS);
-    tellAll("first", size, "1", latencyFigures(found), tell);
+    tellAll("first", size, "1", found, tell);
   }
 }
 
-/** Each way. */
-const DELAY_MS = 0.5;
-
-async function delayed({ nodes, rounds, pairs }: Scale, tell: (row: Row) => void): Promise<void> {
+async function delayed({ nodes, rounds, pairs }: Scale, tell: Tell): Promise<void> {
   for (const size of nodes) {
     await using cluster = await startCluster(size);
     const proxies = await proxied(cluster);
     try {
-      for (const proxy of proxies) proxy.delay(DELAY_MS, 0);
+      for (const proxy of proxies) await setRoundTrip(proxy, 1);
       const names = namesFor(size).filter((name) => isOurs(name) || isFloor(name));
       const urls = proxies.map(({ url }) => url);
       await withContestants(names, urls, async (contestants) =>
-        tellAll("delayed", size, "1", latencyFigures(await latencies(contestants, rounds, pairs)), tell),
+        tellAll("delayed", size, "1", await latencies(contestants, rounds, pairs), tell),
       );
     } finally {
       await Promise.all(proxies.map((proxy) => proxy.close()));
@@ -94,16 +85,13 @@ async function delayed({ nodes, rounds, pairs }: Scale, tell: (row: Row) => void
   }
 }
 
-async function throughput(
-  { nodes, concurrencies, rounds, loadMs }: Scale,
-  tell: (row: Row) => void,
-): Promise<void> {
+async function throughput({ nodes, concurrencies, rounds, loadMs }: Scale, tell: Tell): Promise<void> {
   for (const size of nodes) {
     await using cluster = await startCluster(size);
-    await withContestants(namesFor(size), cluster.urls, async (contestants) => {
+    await withContestants([...namesFor(size), ...PIPELINED], cluster.urls, async (contestants) => {
       for (const concurrency of concurrencies) {
         const found = await loads(contestants, cluster, concurrency, Math.ceil(rounds / 3), loadMs);
-        tellAll("throughput", size, String(concurrency), loadFigures(found), tell);
+        tellAll("throughput", size, String(concurrency), found, tell);
       }
     });
   }
@@ -112,12 +100,10 @@ async function throughput(
 const CONTENDERS = [50, 100, 200] as const;
 
 /** Mean and p99 of the time from the call to the release, and what was given up. */
-async function contended({ nodes, loadMs }: Scale, tell: (row: Row) => void): Promise<void> {
+async function contended({ nodes, loadMs }: Scale, tell: Tell): Promise<void> {
   for (const size of nodes) {
     await using cluster = await startCluster(size);
-    // The floors have no waiting.
-    const names = namesFor(size).filter((name) => !isFloor(name));
-    await withContestants(names, cluster.urls, async (contestants) => {
+    await withContestants(librariesFor(size), cluster.urls, async (contestants) => {
       for (const contenders of CONTENDERS)
         for (const { name, process } of contestants) {
           const found = (await process.call("contend", contenders, CONTENDED_LOADS * loadMs)) as Contended;
@@ -148,10 +134,9 @@ function contendedFigures({ pairs, failed, tookMs, waits }: Contended): Row["fig
 
 export const CROWD = { processes: 5, instances: 1, sectionMs: 5 } as const;
 
-async function processes({ nodes, loadMs }: Scale, tell: (row: Row) => void): Promise<void> {
+async function processes({ nodes, loadMs }: Scale, tell: Tell): Promise<void> {
   for (const size of nodes)
-    for (const name of namesFor(size)) {
-      if (isFloor(name)) continue;
+    for (const name of librariesFor(size)) {
       const figures = turnFigures(await contention(name, size, CROWD, CONTENDED_LOADS * loadMs));
       tell({ suite: "processes", nodes: size, name, at: String(CROWD.processes), figures });
     }
@@ -164,7 +149,7 @@ export function turnFigures({ turnsPerSecond, slowestShare }: Contention): Row["
 /** Only those that are not stopped by them: whoever waits for all nodes is measured by the chaos comparison. */
 const FAULT_PROOF: readonly Name[] = ["holdfast", "floor"];
 
-async function faults({ rounds, pairs }: Scale, tell: (row: Row) => void): Promise<void> {
+async function faults({ rounds, pairs }: Scale, tell: Tell): Promise<void> {
   for (const [what, broken] of [
     ["healthy", 0],
     ["1 dead", 1],
@@ -177,13 +162,13 @@ async function faults({ rounds, pairs }: Scale, tell: (row: Row) => void): Promi
       for (const node of cluster.nodes.slice(0, broken))
         if (what.endsWith("dead")) await node.kill();
         else node.pause();
-      tellAll("faults", 5, what, latencyFigures(await latencies(contestants, rounds, pairs)), tell);
+      tellAll("faults", 5, what, await latencies(contestants, rounds, pairs), tell);
       for (const node of cluster.nodes.slice(0, broken)) if (what.endsWith("hung")) node.resume();
     });
   }
 }
 
-async function multiKey({ rounds, pairs }: Scale, tell: (row: Row) => void): Promise<void> {
+async function multiKey({ rounds, pairs }: Scale, tell: Tell): Promise<void> {
   await using cluster = await startCluster(5);
   await using locker = createLocker({ mode: "quorum", nodes: cluster.urls });
   await locker.init();
@@ -195,14 +180,14 @@ async function multiKey({ rounds, pairs }: Scale, tell: (row: Row) => void): Pro
     };
     await pairTimes({ pair }, `warm:${keys}`, pairs);
     const found = latencyOf(await pairTimes({ pair }, `keys:${keys}`, rounds * pairs));
-    tellAll("multi-key", 5, `${keys} keys`, latencyFigures(new Map([["holdfast", found]])), tell);
+    tellAll("multi-key", 5, `${keys} keys`, new Map([["holdfast", found]]), tell);
   }
 }
 
 const HELD_MS = 10_000;
 
 /** CPU and memory of leases that keep themselves alive, nothing else going on. */
-async function held({ leases }: Scale, tell: (row: Row) => void): Promise<void> {
+async function held({ leases }: Scale, tell: Tell): Promise<void> {
   await using cluster = await startCluster(5);
   const options: LockerOptions = { mode: "quorum", nodes: cluster.urls };
   await using locker = createLocker({ ...options, ttlMs: 10_000 });
@@ -232,7 +217,7 @@ async function held({ leases }: Scale, tell: (row: Row) => void): Promise<void> 
 const BATCH = 200;
 
 /** In virtual time: what the quorums allow, whatever the machine that simulates them does. */
-async function shards({ shardCounts }: Scale, tell: (row: Row) => void): Promise<void> {
+async function shards({ shardCounts }: Scale, tell: Tell): Promise<void> {
   for (const count of shardCounts) {
     const figures = { "pairs/s": await pairsOnShards(count) };
     tell({ suite: "shards", nodes: 3, name: "holdfast", at: String(count), figures });
@@ -270,26 +255,12 @@ function collect(): void {
   (globalThis as { gc?: () => void }).gc?.();
 }
 
-function latencyFigures(found: ReadonlyMap<Name, Latency>): Map<Name, Row["figures"]> {
-  return new Map(
-    [...found].map(([name, { p50, p99 }]) => [name, { "p50 µs": 1_000 * p50, "p99 µs": 1_000 * p99 }]),
-  );
-}
-
-function loadFigures(found: ReadonlyMap<Name, Load>): Map<Name, Row["figures"]> {
-  return new Map([...found].map(([name, load]) => [name, figuresOf(load)]));
-}
-
-export function figuresOf({ pairsPerSecond, clientCpuUs, serverCpuUs }: Load): Row["figures"] {
-  return { "pairs/s": pairsPerSecond, "client CPU µs": clientCpuUs, "server CPU µs": serverCpuUs };
-}
-
 function tellAll(
   suite: string,
   nodes: number,
   at: string,
   figures: ReadonlyMap<Name, Row["figures"]>,
-  tell: (row: Row) => void,
+  tell: Tell,
 ): void {
   for (const [name, each] of figures) tell({ suite, nodes, name, at, figures: each });
 }

@@ -1,8 +1,8 @@
 /** The table of the default run: a line for each figure, a column for each library, in 80 columns of a terminal. */
-import { LIBRARIES } from "../libraries.ts";
-import { isOurs, type Name } from "./contestants.ts";
+import { isOurs, type Name, PEERS, PIPELINED } from "./contestants.ts";
 import { isMoreBetter } from "./overview.ts";
 import type { Row } from "./suites.ts";
+import { grouped } from "../columns.ts";
 
 interface Line {
   readonly label: string;
@@ -10,6 +10,8 @@ interface Line {
   readonly nodes: number;
   readonly at: string;
   readonly figure: string;
+  /** Default: with the default settings of ioredis. */
+  readonly peers?: readonly Name[];
   readonly shown: (value: number) => string;
 }
 
@@ -19,14 +21,11 @@ const ms = (value: number): string => `${(value / 1_000).toFixed(1)} ms`;
 const share = (value: number): string => value.toFixed(2);
 
 const pairs = (nodes: number, atOnce: readonly number[]): Line[] =>
-  atOnce.map((at) => ({
-    label: `${nodes === 1 ? "1 node" : `${nodes} nodes`}, ${at} at once`,
-    suite: "throughput",
-    nodes,
-    at: String(at),
-    figure: "pairs/s",
-    shown: perSecond,
-  }));
+  atOnce.flatMap((at) => {
+    const label = `${nodes === 1 ? "1 node" : `${nodes} nodes`}, ${at} at once`;
+    const line = { label, suite: "throughput", nodes, at: String(at), figure: "pairs/s", shown: perSecond };
+    return at < 10 ? [line] : [line, { ...line, label: "  others pipelined", peers: PIPELINED }];
+  });
 const cpu = (whose: string, at: string): Line => ({
   label: `${whose} CPU, ${at}`,
   suite: "throughput",
@@ -39,7 +38,7 @@ const cpu = (whose: string, at: string): Line => ({
 const LINES: readonly Line[] = [
   ...pairs(1, [1, 3, 10, 50, 200]),
   ...pairs(3, [1, 10]),
-  ...pairs(5, [1, 10]),
+  ...pairs(5, [1, 10, 200]),
   cpu("client", "1"),
   cpu("client", "200"),
   cpu("server", "1"),
@@ -69,11 +68,11 @@ const [LABEL, FIGURE, RATIO] = [20, 9, 6];
 export const LEGEND = `Pairs of acquire and release a second, CPU time of a pair, and the p99 of a new
 process. 5 processes contend for one key, with sections of 5 ms; the slowest
 has this part of the mean turns. holdfast's figure comes first, then the ratio
-of each library to the best of the others: above 1 is better, in every line.`;
+of each library to the best of the others: above 1 is better, in every line.
+"others pipelined": their ioredis clients have enableAutoPipelining: true.`;
 
 export function summaryOf(rows: readonly Row[]): string {
-  const peers = LIBRARIES.filter((name) => !isOurs(name));
-  const heads = peers.map((name) => HEADS[name] ?? ["", name]);
+  const heads = PEERS.map((name) => HEADS[name] ?? ["", name]);
   const widths = heads.map((head) => 1 + Math.max(...head.map(({ length }) => length)));
   const lineOf = (label: string, figure: string, ratio: string, others: readonly string[]): string =>
     [
@@ -91,10 +90,9 @@ export function summaryOf(rows: readonly Row[]): string {
     headOf("holdfast", 1),
     ...LINES.map((line) => {
       const values = valuesOf(line, rows);
-      const best = bestOf(
-        line.figure,
-        [...values].filter(([name]) => !isOurs(name)).map(([, value]) => value),
-      );
+      const { peers = PEERS } = line;
+      const others = peers.flatMap((name) => values.get(name) ?? []);
+      const best = others.length === 0 ? NaN : bestOf(line.figure, others);
       const ratio = (value: number | undefined): string =>
         value === undefined ? "–" : ratioText(isMoreBetter(line.figure) ? value / best : best / value);
       const own = [...values].find(([name]) => isOurs(name))?.[1];
@@ -124,18 +122,16 @@ function ratioText(ratio: number): string {
   return ratio < 10 ? ratio.toFixed(2) : ratio.toFixed(0);
 }
 
-function grouped(value: number): string {
-  return value.toFixed(0).replace(/\B(?=(\d{3})+$)/g, " ");
-}
-
 const STEPS = "▁▂▃▄▅▆▇█";
 
 /** Pairs a second on one node over the locks at once, both logarithmic. */
 export function smallCurve(rows: readonly Row[]): string {
-  const here = rows.filter(({ suite, nodes }) => suite === "throughput" && nodes === 1);
+  const here = rows.filter(
+    ({ suite, nodes, name }) => suite === "throughput" && nodes === 1 && !PIPELINED.includes(name),
+  );
   const names = [...new Set(here.map(({ name }) => name))];
   const places = [...new Set(here.map(({ at }) => at))];
-  const logs = here.map(({ figures }) => Math.log(figures["pairs/s"] ?? 1));
+  const logs = here.map(({ figures }) => Math.log(figures["pairs/s"] || 1));
   const [least, most] = [Math.min(...logs), Math.max(...logs)];
   const step = (value: number): string =>
     STEPS[Math.round(((STEPS.length - 1) * (Math.log(value) - least)) / (most - least || 1))] ?? "";
@@ -143,7 +139,7 @@ export function smallCurve(rows: readonly Row[]): string {
   return [
     `${label("pairs/s on one node")}${places.map((at) => at.padEnd(5)).join("")}at once`,
     ...names.map((name) => {
-      const bars = here.filter((row) => row.name === name).map((row) => step(row.figures["pairs/s"] ?? 1));
+      const bars = here.filter((row) => row.name === name).map((row) => step(row.figures["pairs/s"] || 1));
       return `${label(isOurs(name) ? "holdfast" : name)}${bars.map((bar) => bar.repeat(4)).join(" ")}`;
     }),
   ].join("\n");

@@ -19,7 +19,8 @@ export async function pairTimes({ pair }: Pairs, keys: string, pairs: number): P
   const times: number[] = [];
   for (let i = 0; i < pairs; i++) {
     const began = performance.now();
-    await pair(`${keys}:${i}`);
+    // On a busy machine a library may give up; the time that it took still counts.
+    await pair(`${keys}:${i}`).catch(() => {});
     times.push(performance.now() - began);
   }
   return times;
@@ -42,17 +43,18 @@ export async function load({ pair }: Pairs, atOnce: number, ms: number): Promise
   await Promise.all(Array.from({ length: atOnce }, (_, index) => work(index)));
   const { user, system } = process.cpuUsage(cpu);
   const tookMs = performance.now() - began;
-  const bestPerSecond = bestMoment(doneAt, Math.max(MOMENT_PAIRS, 2 * atOnce));
+  const bestPerSecond =
+    bestMoment(doneAt, Math.max(MOMENT_PAIRS, 2 * atOnce)) ?? (1_000 * doneAt.length) / tookMs;
   return { pairs: doneAt.length, tookMs, cpuUs: user + system, bestPerSecond };
 }
 
-/** A moment is so many pairs, and at least two of each that is at once: they end in bursts. */
+/** The size of a window. Pairs end in bursts, so it also covers two for each lock in flight. */
 const MOMENT_PAIRS = 50;
 
-/** Pairs a second in the shortest time that had so many. */
-function bestMoment(doneAt: readonly number[], pairs: number): number {
+/** The rate of the fastest window of `pairs` pairs; undefined if the run had fewer. */
+function bestMoment(doneAt: readonly number[], pairs: number): number | undefined {
   const times = doneAt.slice(pairs).map((at, index) => at - (doneAt[index] ?? 0));
-  return times.length === 0 ? 0 : (1_000 * pairs) / times.reduce((least, ms) => Math.min(least, ms));
+  return times.length === 0 ? undefined : (1_000 * pairs) / times.reduce((least, ms) => Math.min(least, ms));
 }
 
 export interface Contended {

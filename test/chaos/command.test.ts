@@ -85,6 +85,35 @@ describe("a run", () => {
     expect(JSON.parse(line)).toHaveProperty("at");
   });
 
+  test.each([
+    [["--fail-if", "leases > 0"], "beyond the limit"],
+    [["--baseline", join(folder, "earlier.json")], "worse than the earlier run"],
+    [["--time-limit", "1s", "--scenarios", join(folder, "long.json")], "the time limit"],
+  ])("%j decides the exit code and all three files alike", (args, words) => {
+    const long = {
+      name: "long",
+      title: "Long.",
+      work: { kind: "mutex" },
+      steps: [],
+      afterMs: 600_000,
+      expect: {},
+    };
+    writeFileSync(join(folder, "long.json"), JSON.stringify([long]));
+    writeFileSync(
+      join(folder, "earlier.json"),
+      '{ "scenarios": [{ "name": "evicting", "verdict": "passed" }] }',
+    );
+    const what = args.includes("--scenarios") ? [] : ["--simulated", "--only", "counter,evicting"];
+    expect(chaos(...what, ...args).status).toBe(1);
+    const read = (name: string) => readFileSync(join(folder, name), "utf8");
+    expect(read("junit.xml")).toMatch(new RegExp(`<failure message="[^>]*${words}`));
+    expect(read("report.html")).toMatch(new RegExp(`<h1[^>]*>FAILED: [^<]*${words}`));
+    expect(JSON.parse(read("summary.json"))).toMatchObject({
+      verdict: "failed",
+      headline: expect.stringContaining(words) as string,
+    });
+  });
+
   test("takes scenarios of a user's own from a file, and refuses wrong ones", () => {
     const scenario = {
       name: "mine",

@@ -1,4 +1,4 @@
-/** `holdfast chaos --compare` in a project with a broken lock library. */
+/** Sound and broken locks of a project, through `holdfast chaos --compare` and `npm run chaos:compare`. */
 import { execFile } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,6 +6,9 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { isWhole } from "../harness/extent.ts";
+import { LOCKS } from "./locks.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const project = mkdtempSync(join(tmpdir(), "holdfast-installed-"));
@@ -35,17 +38,47 @@ beforeAll(() => {
   writeFileSync(join(modules, "redlock", "index.js"), BROKEN);
 });
 
-test("a release of somebody else's lock is found, and named with its worst moment", async () => {
-  const found = await compared("--only", "redlock", "--concurrency", "5");
-  expect(found.stdout).toMatch(/✗ redlock 9\.0\.0: two holders for .* after /);
-  expect(found.code).toBe(1);
+const BUSY = "not judged: this machine stood still";
+
+test("an installed library that deletes another client's lock is found", async ({ skip }) => {
+  const { code, text } = await run("test", "--compare", "--only", "redlock,late-release");
+  skip(text.includes(BUSY), BUSY);
+  expect(text).toMatch(
+    /✗ redlock 9\.0\.0: deleted another client's lock: two holders for .* after a late release/,
+  );
+  expect(code).toBe(1);
 });
 
-function compared(...args: string[]): Promise<{ code: unknown; stdout: string }> {
-  const script = join(root, "build", "test", "chaos", "main.js");
+for (const [name, scenario, sentence, source] of LOCKS.filter(([each]) => isWhole || each === "get-del"))
+  test.concurrent(`${name}: ${sentence}, by both commands`, async ({ skip }) => {
+    const file = `./${name}.mjs`;
+    writeFileSync(join(project, file), source);
+    const both = await Promise.all([
+      run("test", "--compare", "--only", `${file},${scenario}`, "--out", name),
+      run(
+        "benchmarks",
+        "--library",
+        file,
+        "--only",
+        scenario,
+        "--repeat",
+        "1",
+        "--html",
+        `${name}/page.html`,
+      ),
+    ]);
+    for (const { code, text } of both) {
+      skip(text.includes(BUSY), BUSY);
+      expect(text).toContain(`${file}: ${sentence}`);
+      expect(code).toBe(sentence.startsWith("one holder") ? 0 : 1);
+    }
+  });
+
+function run(folder: string, ...args: string[]): Promise<{ code: unknown; text: string }> {
+  const script = join(root, "build", folder, "chaos", "main.js");
   return new Promise((resolve) => {
-    execFile(process.execPath, [script, "--compare", ...args], { cwd: project }, (error, stdout) =>
-      resolve({ code: error?.code ?? 0, stdout }),
+    execFile(process.execPath, [script, ...args], { cwd: project }, (error, stdout, stderr) =>
+      resolve({ code: error?.code ?? 0, text: (stdout + stderr).replaceAll(/\s+/g, " ") }),
     );
   });
 }

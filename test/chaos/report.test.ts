@@ -11,18 +11,20 @@ import { type Browser, chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { CONTESTANTS } from "../../benchmarks/chaos/contestants.ts";
-import type { Course } from "../../benchmarks/chaos/course.ts";
-import { type Comparison, comparisonPage } from "../../benchmarks/chaos/page.ts";
-import { COMPARED } from "../../benchmarks/chaos/scenarios.ts";
-import { namesFor } from "../../benchmarks/speed/contestants.ts";
+import { namesFor, PIPELINED } from "../../benchmarks/speed/contestants.ts";
 import { benchPage } from "../../benchmarks/speed/page.ts";
 import { type Row, SUITES } from "../../benchmarks/speed/suites.ts";
 import { onPath } from "../../src/lab/chaos/machine/on-path.ts";
-import { renderReport } from "../../src/lab/chaos/report/report.ts";
+import { renderReport, type ReportAbout, reportOf } from "../../src/lab/chaos/report/report.ts";
 import type { ReportedScenario } from "../../src/lab/chaos/result.ts";
 import { runIn } from "../../src/lab/chaos/runner.ts";
 import { SCENARIOS } from "../../src/lab/chaos/scenarios/index.ts";
 import { SimulatedWorld, simulationObstacleTo } from "../../src/lab/chaos/simulated/simulated-world.ts";
+import { entriesOf, SCRIPTS, verdictInWords, verdictsOn } from "../../src/lab/chaos/compare/comparison.ts";
+import { tableAsMarkup, tablesOf } from "../../src/lab/chaos/compare/table.ts";
+import { recordOf } from "../../src/lab/chaos/record.ts";
+import { runVerdictOf } from "../../src/lab/chaos/run-verdict.ts";
+import { forgedRun } from "../unit/lab/chaos/forged-run.ts";
 
 const executable = ["chromium", "chromium-browser", "google-chrome"]
   .map(onPath)
@@ -60,14 +62,14 @@ const LOOKS = `(() => {
     .map((each) => ({ text: each.textContent, box: each.getBoundingClientRect() }))
     .filter(({ box }) => box.width > 0);
   const touch = (a, b) => a.left < b.right && b.left < a.right && a.top + 2 < b.bottom && b.top + 2 < a.bottom;
-  const pictures = [...document.querySelectorAll("svg.timeline, svg.courses, svg.curves")];
+  const pictures = [...document.querySelectorAll("svg.timeline, svg.curves")];
   const curves = [...document.querySelectorAll("svg.curves")];
   return {
     color, backgroundColor, overflow: scrollWidth - clientWidth,
     cut: shown(document, "svg text, th, td, li, p, dd, .value")
       .filter(({ box }) => box.right > clientWidth || box.left < 0).map(({ text }) => text),
     touching: pictures.flatMap((picture) => {
-      const all = shown(picture, ".tick, .y, .over, .end, .lane, .courses-name, .later");
+      const all = shown(picture, ".tick, .y, .over, .end, .lane");
       return all.flatMap((a, index) => all.slice(index + 1).filter((b) => touch(a.box, b.box)).map((b) => a.text + " | " + b.text));
     }),
     labels: [...pictures.map((picture) => shown(picture, ".tick").length), ...curves.map((each) => shown(each, ".y").length)],
@@ -100,7 +102,7 @@ describe.skipIf(executable === undefined)(`pages in a browser${why}`, () => {
       environment: {},
     };
     writeFileSync(join(folder, "report.html"), renderReport(results, about));
-    writeFileSync(join(folder, "comparison.html"), comparisonPage(COMPARISONS, {}));
+    writeFileSync(join(folder, "comparison.html"), comparisonPage(about));
     writeFileSync(join(folder, "bench.html"), benchPage(BENCH_ROWS, {}));
     browser = await chromium.launch({ executablePath: executable ?? "", args: ARGS });
   });
@@ -135,41 +137,54 @@ describe.skipIf(executable === undefined)(`pages in a browser${why}`, () => {
     },
   );
 
-  test("every scenario has a timeline on which somebody holds the lock", async () => {
+  test("the first screen of a phone counts the locks and shows the worst moment", async () => {
+    const tab = await browser.newPage({ viewport: { width: 375, height: 667 } });
+    await tab.goto(addressOf("comparison"));
+    expect(await tab.locator("h1").textContent()).toContain(`FAILED: of ${CONTESTANTS.length} locks`);
+    const { y = NaN, height = NaN } =
+      (await tab.locator("header svg.timeline:has(.overlap)").boundingBox()) ?? {};
+    expect(y + height).toBeLessThan(667);
+    await tab.close();
+  });
+
+  test("every scenario has a timeline on which a client holds the lock", async () => {
     const tab = await browser.newPage();
     await tab.goto(addressOf("report"));
     const finished = results.filter(({ verdict }) => verdict !== "not run").length;
-    expect(await tab.locator("svg.timeline").count()).toBe(finished);
-    expect(await tab.locator("svg.timeline:has(rect.hold)").count()).toBe(finished);
+    expect(await tab.locator("main svg.timeline").count()).toBe(finished);
+    expect(await tab.locator("main svg.timeline:has(rect.hold)").count()).toBe(finished);
     await tab.close();
   });
 });
 
-/** A herd of ten, one of which is told of a loss; one library needs a hundred times as long. */
-const COMPARISONS: readonly Comparison[] = COMPARED.slice(0, 2).map((scenario) => ({
-  scenario,
-  cells: CONTESTANTS.map((contestant, index) =>
-    index > 10
-      ? { contestant, runs: [], notRun: "it is not installed" }
-      : { contestant, runs: [1, 2].map((seed) => ({ ...courseOf(index), seed })) },
-  ),
-}));
-
-function courseOf(index: number): Course {
-  const turn = (place: number) => ({ from: 50 * place, to: 50 * place + 60 });
-  return {
-    figures: { "acquire ms": 10 ** index, outcome: "refused: the lock could not be acquired" },
-    from: 0,
-    to: index === 3 ? 60_000 : 600,
-    claims: Array.from({ length: 10 }, (_, place) => [turn(place)]),
-    signals: [[80]],
-    lostUpdates: [[], [50]],
-    majority: [{ from: 0, to: 500 }],
-    minority: [{ from: 500, to: 550 }],
-    marks: [{ at: 20, what: "restarts empty" }],
-    stalls: [],
-    fences: [],
-  };
+function comparisonPage(about: ReportAbout): string {
+  const played = entriesOf(CONTESTANTS, SCRIPTS.slice(0, 2), ["1"]).map((entry, index) => {
+    const run = forgedRun({
+      scenario: { ...entry.scenario, work: { kind: "mutex" } },
+      claims: [
+        ["c1", 0, 9_000],
+        ["c2", 5_000, 20_000],
+      ],
+    });
+    const measured = { "acquire ms": 10 ** (index % 11), outcome: "refused: the lock could not be acquired" };
+    const result: ReportedScenario =
+      index % 3 === 2
+        ? { verdict: "not run", scenario: run.scenario, reason: "it is not installed" }
+        : { ...run, measured };
+    return { ...entry, result, record: recordOf(result) };
+  });
+  const locks = verdictsOn(played);
+  const tables = tablesOf(played).map((table) => tableAsMarkup(table, () => "x"));
+  const verdict = runVerdictOf(
+    played.map(({ record }) => record),
+    { locks },
+  );
+  return reportOf(
+    played.map(({ result }) => result),
+    { ...about, verdicts: locks.map(verdictInWords) },
+    verdict,
+    tables,
+  );
 }
 
 const AT: Readonly<Record<string, readonly string[]>> = {
@@ -183,7 +198,7 @@ const AT: Readonly<Record<string, readonly string[]>> = {
 const BENCH_ROWS: readonly Row[] = Object.keys(SUITES).flatMap((suite) =>
   [1, 5].flatMap((nodes) =>
     (AT[suite] ?? ["1"]).flatMap((at, place) =>
-      namesFor(nodes).map((name, index): Row => {
+      [...namesFor(nodes), ...PIPELINED].map((name, index): Row => {
         const value = 900 * nodes + 40 * index + 7_000 * place;
         const figures = { "pairs/s": value, "p50 µs": value, "p99 µs": 9 * value, "client CPU µs": value };
         const more = { "server CPU µs": value, "p99 ms": value, "given up %": index };

@@ -64,6 +64,63 @@ test("two holders at a time fail it, whatever the lock is", async () => {
   expect(JSON.stringify(result)).toContain("S1");
 });
 
+const PAUSED: Omit<OwnScenario, "work"> = {
+  name: "paused",
+  title: "The holder is stopped for two TTLs.",
+  steps: [{ once: { client: 1, has: "acquired" }, fault: { do: "stop", clients: [1] }, forMs: 2_000 }],
+  expect: {},
+};
+
+test.each([
+  ["lease.isHeld()", "passed"],
+  ["!lease.signal.aborted", "passed"],
+  ["true", "failed"],
+])("a paused worker that continues while %s has %s", async (condition, verdict) => {
+  const module = moduleOf(
+    `steps-${condition.length}`,
+    `export default ({ locker, key, sleep }) => locker.using(key, async (lease) => {
+      for (let step = 0; step < 4 && ${condition}; step++) await sleep(60);
+    });`,
+  );
+  const [result] = await runScenarios([{ ...PAUSED, work: { module } }], { simulated: true, seed: "7" });
+  expect(result?.verdict).toBe(verdict);
+  expect(/went on without its lock for \d+ ms/.test(JSON.stringify(result))).toBe(verdict === "failed");
+});
+
+test.each([
+  [moduleOf("content", "export default ({ history }) => history.length > 0;"), []],
+  [moduleOf("throws", "export default () => { throw new Error('paid twice'); };"), ["paid twice"]],
+  [moduleOf("denies", "export default async () => false;"), ["it returned false"]],
+  [["sh", "-c", "echo paid $((1+1)) times; exit 1"], ["paid 2 times"]],
+])("the user's check decides at the end (%#)", async (check, words) => {
+  const [result] = await runScenarios([{ ...PAUSED, work: { module: PAY }, expect: { check } }], {
+    simulated: true,
+  });
+  const failures = words.map((text): unknown => expect.stringContaining(text));
+  expect(result).toMatchObject({ verdict: words.length === 0 ? "passed" : "failed", failures });
+});
+
+test("a worker that is a program fails if it outlasts its lock", async () => {
+  const program = moduleOf(
+    "program",
+    `import { createInterface } from "node:readline";
+    const say = (fields) => console.log(JSON.stringify({ at: performance.now(), ...fields }));
+    for await (const line of createInterface({ input: process.stdin })) {
+      const request = JSON.parse(line);
+      if (request.do === "work") {
+        say({ event: "holds", until: performance.now() + 100 });
+        await new Promise((resolve) => setTimeout(resolve, 3_000));
+        say({ event: "done" });
+      }
+      say({ id: request.id, ok: true, name: "slow", version: "1", can: ["work"] });
+    }`,
+  );
+  const [result] = await runScenarios([
+    { ...PAUSED, steps: [], work: { command: [process.execPath, program], clients: 1 } },
+  ]);
+  expect(JSON.stringify(result)).toMatch(/went on without its lock for [\d.]+ s|not judged: this machine/);
+});
+
 test("an error of the program fails it, with its line", async () => {
   const module = moduleOf("wrong", "export default async ({ locker }) => locker.nothing();");
   const [result] = await runScenarios([{ ...EMPTIED, work: { module } }], { simulated: true });

@@ -39,11 +39,15 @@ test("two libraries in two scenarios: a table, a page, and figures for every run
     scenarios: { scenario: string; libraries: Record<string, Record<string, unknown>[]> }[];
   };
   expect(Object.keys(environment)).toEqual(expect.arrayContaining(["node", "redis", ...LIBRARIES]));
-  expect(scenarios.map(({ scenario }) => scenario)).toEqual(["minority-dead", "failed-extend"]);
-  for (const { libraries } of scenarios) expect(Object.keys(libraries)).toEqual(LIBRARIES);
+  expect(scenarios.map(({ scenario }) => scenario)).toEqual(["failed-extend", "minority-dead"]);
+  const failFast = "@sesamecare-oss/redlock (enableOfflineQueue: false)";
+  expect(scenarios.map(({ libraries }) => Object.keys(libraries))).toEqual([
+    LIBRARIES,
+    [...LIBRARIES, failFast],
+  ]);
   expect(seeds).toEqual([7, 8]);
   const figures = { "acquire ms": expect.any(Number) as number, outcome: "acquired" };
-  expect(scenarios[0]?.libraries["holdfast"]).toEqual([figures, figures]);
+  expect(scenarios[1]?.libraries["holdfast"]).toEqual([figures, figures]);
   expect(readFileSync(html, "utf8")).toContain("<svg");
 });
 
@@ -65,7 +69,7 @@ async function compareAdapter(command: string): Promise<Compared["scenarios"]> {
 }
 
 test("the template of an adapter takes part, where a library for one server can", async () => {
-  const [dead, extend] = await compareAdapter(`node ${template}`);
+  const [extend, dead] = await compareAdapter(`node ${template}`);
   expect(Object.values(dead?.notRun ?? {})).toEqual(["it uses one server"]);
   const [[figures] = []] = Object.values(extend?.libraries ?? {});
   expect(figures).toHaveProperty("still there");
@@ -74,7 +78,7 @@ test("the template of an adapter takes part, where a library for one server can"
 test("an adapter that ends when the servers are up is a finding, and the comparison ends all the same", async () => {
   const weak = join(folder, "weak.mjs");
   writeFileSync(weak, WEAK);
-  const [dead] = await compareAdapter(`node ${weak}`);
+  const [, dead] = await compareAdapter(`node ${weak}`);
   expect(dead?.libraries).toEqual({
     weak: [{ outcome: expect.stringContaining("failed: the adapter ended") as string }],
   });

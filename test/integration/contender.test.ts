@@ -1,15 +1,18 @@
-/** A process of the comparison that is stopped or killed while it has the lock. */
+/** What an adapter claims when it is killed or replies late. Pauses are in unit/lab/chaos/verdict.test.ts. */
 import { afterEach, expect, test } from "vitest";
 
-import { Contender } from "../../benchmarks/chaos/contender.ts";
 import { monotonicMs } from "../../src/lab/chaos/machine/monotonic.ts";
+import { AdapterProcess } from "../../src/lab/chaos/adapters/adapter-process.ts";
+import { Contender } from "../../src/lab/chaos/adapters/contender.ts";
+import { Witness } from "../../src/lab/chaos/client/witness.ts";
+import { type HistoryEvent, leasesOf } from "../../src/lab/history/history.ts";
 
-/** Everybody gets the lock at once, except the lock "taken": nobody ever gets an answer for that. */
+/** Grants every lock at once, but never replies to a request with a TTL of 1 ms. */
 const ADAPTER = `
 require("node:readline").createInterface({ input: process.stdin }).on("line", (line) => {
   const request = JSON.parse(line);
   const hello = request.do === "hello" ? { name: "generous", version: "1", can: ["keep"] } : {};
-  if (request.key === "taken") return;
+  if (request.ttlMs === 1) return;
   console.log(JSON.stringify({ id: request.id, at: performance.now(), ok: true, ...hello }));
 });`;
 const FOR_EVER = { ttlMs: 1_000, keep: true, waitMs: 60_000 };
@@ -17,39 +20,33 @@ const FOR_EVER = { ttlMs: 1_000, keep: true, waitMs: 60_000 };
 let contender: Contender;
 afterEach(() => contender.kill());
 
-async function started(): Promise<Contender> {
-  contender = new Contender([process.execPath, "-e", ADAPTER], {});
-  await contender.start([]);
-  return contender;
+async function started(): Promise<HistoryEvent[]> {
+  const history: HistoryEvent[] = [];
+  const witness = new Witness({
+    client: "c1",
+    life: 1,
+    now: monotonicMs,
+    record: (event) => history.push(event),
+  });
+  contender = new Contender(new AdapterProcess([process.execPath, "-e", ADAPTER]), witness, "key");
+  await contender.start({ servers: [] });
+  return history;
 }
 
-test("a sleeper does not say that it has the lock; when it wakes up, it still believes so", async () => {
-  await started();
-  await contender.acquire("free", FOR_EVER);
-  contender.pause();
-  const asleep = monotonicMs();
-  contender.resume();
-  const [before, after, ...others] = contender.spans(Infinity);
-  expect(others).toEqual([]);
-  expect(before?.to).toBeLessThanOrEqual(asleep);
-  expect(after?.from).toBeGreaterThanOrEqual(asleep);
-  expect(after?.to).toBe(Infinity);
-});
-
-test("who has given the lock back believes nothing after a sleep", async () => {
-  await started();
-  await contender.acquire("free", FOR_EVER);
-  await contender.release();
-  contender.pause();
-  contender.resume();
-  expect(contender.spans(Infinity)).toHaveLength(1);
-});
-
-test("the dead have no lock, and a call that waits for one of them has no answer", async () => {
-  await started();
-  await contender.acquire("free", FOR_EVER);
-  const waiting = contender.acquire("taken", FOR_EVER);
+test("a killed process claims nothing, and its pending call has no answer", async () => {
+  const history = await started();
+  await contender.acquire(FOR_EVER);
+  const waiting = contender.acquire({ ...FOR_EVER, ttlMs: 1 });
   await contender.kill();
   expect(await waiting).toBeUndefined();
-  expect(contender.spans(Infinity).at(-1)?.to).toBeLessThanOrEqual(monotonicMs());
+  expect(leasesOf(history).at(-1)?.endedAt).toBeLessThanOrEqual(monotonicMs());
+});
+
+test("a grant that comes after the caller gave up is not claimed", async () => {
+  const history = await started();
+  contender.adapter.pause();
+  expect(await contender.acquire({ ...FOR_EVER, patienceMs: 1 })).toBeUndefined();
+  contender.adapter.resume();
+  await contender.ask({ do: "clock" });
+  expect(leasesOf(history)).toEqual([]);
 });

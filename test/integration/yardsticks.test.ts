@@ -9,7 +9,7 @@ import { afterEach, expect, test } from "vitest";
 
 import { freePort } from "../../src/lab/chaos/machine/ports.ts";
 import { ETCD } from "../../benchmarks/chaos/servers/etcd.ts";
-import { NotRun } from "../../benchmarks/chaos/servers/kind.ts";
+import { NotRun } from "../../src/lab/chaos/compare/server-kind.ts";
 import { Member, type MemberPlan } from "../../benchmarks/chaos/servers/member.ts";
 import { ZOOKEEPER } from "../../benchmarks/chaos/servers/zookeeper.ts";
 
@@ -77,9 +77,9 @@ Connections dump:
 
 test("the lowest number of ZooKeeper's candidates has the lock; a server that does not answer has nothing", async () => {
   const node = await listening(createServer((socket) => socket.once("data", () => socket.end(DUMP))));
-  const lookout = ZOOKEEPER.lookInto([node, await memberOf()], "compared");
+  const inspector = ZOOKEEPER.inspect([node, await memberOf()], "compared");
   // A busy machine may be late with an answer.
-  await expect.poll(() => lookout.holders()).toEqual(["0000000011"]);
+  await expect.poll(() => inspector.holders()).toEqual(["0000000011"]);
 });
 
 test("the oldest of etcd's keys has the lock, and each server is asked for its own", async () => {
@@ -88,9 +88,9 @@ test("the oldest of etcd's keys has the lock, and each server is asked for its o
     request.on("data", (chunk) => questions.push(JSON.parse(String(chunk))));
     request.on("end", () => response.end(JSON.stringify({ kvs: [{ key: "Zmlyc3Q=" }] })));
   });
-  const lookout = ETCD.lookInto([await listening(server), await memberOf()], "compared");
+  const inspector = ETCD.inspect([await listening(server), await memberOf()], "compared");
   // A busy machine may be late with an answer.
-  await expect.poll(() => lookout.holders()).toEqual(["Zmlyc3Q="]);
+  await expect.poll(() => inspector.holders()).toEqual(["Zmlyc3Q="]);
   const range = { key: btoa("compared/"), range_end: btoa("compared0") };
   const oldest = { sort_order: "ASCEND", sort_target: "CREATE", limit: 1 };
   expect(questions[0]).toEqual({ ...range, ...oldest, serializable: true });

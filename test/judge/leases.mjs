@@ -64,7 +64,10 @@ function begun({ op, client, keys, holder, fence, at, until, shared = [], adopts
  * @param {Fact} fact
  * @param {Lease} lease
  */
-function concerns({ type, op, client }, lease) {
+function concerns({ type, op, client, target, condition }, lease) {
+  // A lock that is known only from its holder's report ends, for this judge, when the holder is paused.
+  if (type === "condition")
+    return lease.holder === lease.op && target === lease.client && ["stopped", "blocked"].includes(condition);
   return type === "crashed" ? client === lease.client : op === lease.op;
 }
 
@@ -78,7 +81,8 @@ function concerns({ type, op, client }, lease) {
 function isOver(lease, { type, at, until, cause }) {
   if (type === "extended" || type === "shortened") lease.endsAt = until;
   if (type === "shared") lease.sharesFrom = Math.min(lease.sharesFrom, at);
-  const isLast = ["releasing", "detached", "crashed"].includes(type) || (type === "lost" && cause === "gone");
+  const isLast =
+    ["releasing", "detached", "crashed", "condition"].includes(type) || (type === "lost" && cause === "gone");
   if (isLast) lease.endsAt = Math.min(lease.endsAt, at);
   return isLast;
 }

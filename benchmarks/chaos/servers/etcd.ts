@@ -2,25 +2,32 @@
 import { existsSync } from "node:fs";
 
 import { freePort } from "../../../src/lab/chaos/machine/ports.ts";
-import type { Cluster } from "../../../src/lab/chaos/servers/cluster.ts";
+import type { GivenNode } from "../../../src/lab/chaos/servers/given.ts";
+import type { Servers } from "../../../src/lab/chaos/servers/server-node.ts";
 import { INSTALLED } from "../places.ts";
-import { ANSWER_MS, answersOf, type Lookout, type Server, type ServerKind } from "./kind.ts";
+import {
+  ANSWER_MS,
+  answersOf,
+  type Inspector,
+  type ServerKind,
+} from "../../../src/lab/chaos/compare/server-kind.ts";
 import { startMembers } from "./member.ts";
 
 const DEBIANS = `${INSTALLED}etcd/usr/bin/etcd`;
+const address = (port: number): string => `http://127.0.0.1:${port}`;
 
 export const ETCD: ServerKind = {
   start: startCluster,
-  address: (port) => `http://127.0.0.1:${port}`,
-  lookInto: (nodes, key) => new EtcdLookout(nodes, key),
+  address,
+  inspect: (nodes, key) => new EtcdInspector(nodes, key),
 };
 
-async function startCluster(size: number): Promise<Cluster<Server>> {
+async function startCluster(size: number): Promise<Servers> {
   const ports = await Promise.all(Array.from({ length: size }, () => Promise.all([freePort(), freePort()])));
   const members = ports.map(([port, peer], index) => ({
     name: `m${index}`,
     port,
-    urls: [ETCD.address(port), ETCD.address(peer)] as const,
+    urls: [address(port), address(peer)] as const,
   }));
   const all = members.map(({ name, urls }) => `${name}=${urls[1]}`).join();
   return startMembers(
@@ -55,17 +62,17 @@ function commandOf(
   return [program, ...Object.entries(options).flatMap(([option, value]) => [`--${option}`, value])];
 }
 
-async function isHealthy({ port }: Server): Promise<boolean> {
-  const answer = await fetch(`${ETCD.address(port)}/health`).catch(() => undefined);
+async function isHealthy({ port }: GivenNode): Promise<boolean> {
+  const answer = await fetch(`${address(port)}/health`).catch(() => undefined);
   return answer?.ok === true;
 }
 
-class EtcdLookout implements Lookout {
-  readonly #nodes: readonly Server[];
+class EtcdInspector implements Inspector {
+  readonly #nodes: readonly GivenNode[];
   readonly #question: string;
   #looks = 0;
 
-  constructor(nodes: readonly Server[], key: string) {
+  constructor(nodes: readonly GivenNode[], key: string) {
     this.#nodes = nodes;
     this.#question = JSON.stringify({
       // Every candidate has a key with this prefix; "0" is the character after "/". The oldest key has the lock.
@@ -86,7 +93,7 @@ class EtcdLookout implements Lookout {
   /** Messages of clients; one stream can carry many. */
   async requests(): Promise<number> {
     const pages = await Promise.all(
-      this.#nodes.map(async ({ port }) => (await fetch(`${ETCD.address(port)}/metrics`)).text()),
+      this.#nodes.map(async ({ port }) => (await fetch(`${address(port)}/metrics`)).text()),
     );
     const counts = pages.flatMap((page) => [
       ...page.matchAll(/^grpc_server_msg_received_total\{.*\} (\S+)$/gm),
@@ -96,8 +103,8 @@ class EtcdLookout implements Lookout {
 
   close(): void {}
 
-  async #oldestAt({ port }: Server): Promise<string | undefined> {
-    const answer = await fetch(`${ETCD.address(port)}/v3/kv/range`, {
+  async #oldestAt({ port }: GivenNode): Promise<string | undefined> {
+    const answer = await fetch(`${address(port)}/v3/kv/range`, {
       method: "POST",
       body: this.#question,
       // Otherwise questions to a server that hangs would pile up.

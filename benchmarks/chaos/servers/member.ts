@@ -12,8 +12,8 @@ import { diesWithUs, hasEnded, killWhenWeExit } from "../../../src/lab/chaos/mac
 import { makeScratch } from "../../../src/lab/chaos/machine/scratch.ts";
 import { waitFor } from "../../../src/lab/chaos/machine/wait-for.ts";
 import { type Cluster, together } from "../../../src/lab/chaos/servers/cluster.ts";
-import type { ServerState } from "../../../src/lab/chaos/servers/server-node.ts";
-import { NotRun, type Server } from "./kind.ts";
+import type { ChaosNode, ServerState } from "../../../src/lab/chaos/servers/server-node.ts";
+import { NotRun } from "../../../src/lab/chaos/compare/server-kind.ts";
 
 export interface MemberPlan {
   /** Of the system, in words. */
@@ -32,8 +32,8 @@ const LOG_CHARACTERS = 4_000;
 /** Starts all members, or none. Resolves when all of them serve clients. */
 export async function startMembers(
   plans: readonly MemberPlan[],
-  serves: (member: Server) => Promise<boolean>,
-): Promise<Cluster<Server>> {
+  serves: (member: ChaosNode) => Promise<boolean>,
+): Promise<Cluster<ChaosNode>> {
   const cluster = await together(plans.map(started));
   try {
     const doAll = async (): Promise<boolean> => (await Promise.all(cluster.nodes.map(serves))).every(Boolean);
@@ -56,7 +56,7 @@ async function started(plan: MemberPlan): Promise<Member> {
   }
 }
 
-export class Member implements Server {
+export class Member implements ChaosNode {
   readonly host = HOST;
   readonly clock = undefined;
   readonly password = undefined;

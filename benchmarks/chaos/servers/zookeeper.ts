@@ -5,15 +5,21 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 
 import { freePort } from "../../../src/lab/chaos/machine/ports.ts";
-import type { Cluster } from "../../../src/lab/chaos/servers/cluster.ts";
+import type { GivenNode } from "../../../src/lab/chaos/servers/given.ts";
+import type { Servers } from "../../../src/lab/chaos/servers/server-node.ts";
 import { JAVA_CLASSES } from "../places.ts";
-import { ANSWER_MS, answersOf, type Lookout, type Server, type ServerKind } from "./kind.ts";
+import {
+  ANSWER_MS,
+  answersOf,
+  type Inspector,
+  type ServerKind,
+} from "../../../src/lab/chaos/compare/server-kind.ts";
 import { startMembers } from "./member.ts";
 
 export const ZOOKEEPER: ServerKind = {
   start: startEnsemble,
   address: (port) => `127.0.0.1:${port}`,
-  lookInto: (nodes, key) => new ZooKeeperLookout(nodes, key),
+  inspect: (nodes, key) => new ZooKeeperInspector(nodes, key),
 };
 
 /**
@@ -28,7 +34,7 @@ admin.enableServer=false
 clientPortAddress=127.0.0.1
 `;
 
-async function startEnsemble(size: number): Promise<Cluster<Server>> {
+async function startEnsemble(size: number): Promise<Servers> {
   const ports = await Promise.all(
     Array.from({ length: size }, () => Promise.all([freePort(), freePort(), freePort()])),
   );
@@ -50,14 +56,14 @@ async function startEnsemble(size: number): Promise<Cluster<Server>> {
   );
 }
 
-async function isServing(node: Server): Promise<boolean> {
+async function isServing(node: GivenNode): Promise<boolean> {
   return (await ask(node, "srvr").catch(() => "")).includes("Mode:");
 }
 
 const PATIENCE_MS = 10_000;
 
 /** The server answers, and ends the connection. */
-async function ask({ port }: Server, word: string, timeoutMs = PATIENCE_MS): Promise<string> {
+async function ask({ port }: GivenNode, word: string, timeoutMs = PATIENCE_MS): Promise<string> {
   const socket = connect(port, "127.0.0.1");
   // Otherwise questions to a server that hangs would pile up.
   socket.setTimeout(timeoutMs, () => socket.destroy());
@@ -65,12 +71,12 @@ async function ask({ port }: Server, word: string, timeoutMs = PATIENCE_MS): Pro
   return text(socket);
 }
 
-class ZooKeeperLookout implements Lookout {
-  readonly #nodes: readonly Server[];
+class ZooKeeperInspector implements Inspector {
+  readonly #nodes: readonly GivenNode[];
   readonly #candidates: RegExp;
   #looks = 0;
 
-  constructor(nodes: readonly Server[], key: string) {
+  constructor(nodes: readonly GivenNode[], key: string) {
     this.#nodes = nodes;
     this.#candidates = new RegExp(`/${key}/\\S+-(\\d+)$`, "gm");
   }
@@ -89,7 +95,7 @@ class ZooKeeperLookout implements Lookout {
   close(): void {}
 
   /** Every candidate has a node with a number; the lowest has the lock. */
-  async #firstAt(node: Server): Promise<string | undefined> {
+  async #firstAt(node: GivenNode): Promise<string | undefined> {
     const numbers = [...(await ask(node, "dump", ANSWER_MS)).matchAll(this.#candidates)].map(
       ([, number = ""]) => number,
     );

@@ -4,12 +4,16 @@ import { join } from "node:path";
 import { didYouMean } from "../../options/suggestion.ts";
 import { addressesIn } from "../../redis/redis-url.ts";
 import { folded, parsedFlags, UsageError } from "../usage.ts";
-import { comparedScenarios } from "./installed/comparison.ts";
 import { type Limit, LIMIT_NAMES, limitIn, spanIn } from "./limits.ts";
 import { drawnSeed } from "./run-scenarios.ts";
 import type { OwnScenario, Scenario } from "./scenario.ts";
 import { SCENARIOS } from "./scenarios/index.ts";
 import { givenNode } from "./servers/given.ts";
+import { SCRIPTS } from "./compare/comparison.ts";
+import { type Contestant, locksOfProject, type UserLock } from "./compare/contestants.ts";
+import type { Script } from "./compare/trial.ts";
+import type { ScenarioRecord } from "./record.ts";
+import { summaryIn } from "./report/side-by-side.ts";
 
 export const HELP: string = `usage: holdfast chaos [options]
 
@@ -21,8 +25,11 @@ two programs held one lock.
   --scenarios FILE    your own scenarios: a module whose default export is a
                       list of them, or the list as JSON
   --compare           judge the lock libraries that this project has installed;
-                      --only redlock,./lock.mjs: these, and a lock of your own
-  --compare RUN RUN   show two runs beside each other, by their folders
+                      --only redlock,./lock.mjs: these, and a lock of your own;
+                      names of scenarios in that list select these scenarios
+  --adapter COMMAND   with --compare: a lock or worker in any language
+  --compare RUN RUN   compare two runs, by their folders; fails if the second
+                      one failed or is worse
   --nodes URL,URL     use these nodes, and harm only connections and programs on
                       this machine
   --simulated         use simulated servers and a virtual clock
@@ -38,6 +45,7 @@ for CI
   --fail-if LIMIT     fail if a figure is beyond this, such as "overlap > 0 ms";
                       can be given several times. The figures:
 ${folded(`                      ${LIMIT_NAMES.join(", ")}`, " ".repeat(22))}
+  --baseline RUN      fail if a scenario is worse than in this earlier run
   --json              print the summary as JSON, for programs
   --out FOLDER        for report.html, summary.json, junit.xml and the histories
                       (default reports/chaos); runs/ in it keeps every run
@@ -51,7 +59,11 @@ If the machine does so again, it is "not judged".
 exit codes: 0 nothing failed; 1 something failed, or nothing could be judged;
 2 wrong arguments; 130 Ctrl-C`;
 
+export const DEFAULT_OUT: string = join("reports", "chaos");
+
 const OPTIONS = {
+  adapter: { type: "string", multiple: true, default: [] as string[] },
+  baseline: { type: "string" },
   only: { type: "string" },
   list: { type: "boolean", default: false },
   scenarios: { type: "string" },
@@ -64,7 +76,7 @@ const OPTIONS = {
   "time-limit": { type: "string" },
   "fail-if": { type: "string", multiple: true, default: [] as string[] },
   json: { type: "boolean", default: false },
-  out: { type: "string", default: join("reports", "chaos") },
+  out: { type: "string", default: DEFAULT_OUT },
   compare: { type: "boolean", default: false },
   help: { type: "boolean", default: false },
 } as const;
@@ -101,6 +113,10 @@ export interface Arguments {
   readonly limits: readonly Limit[];
   /** Whether the locks of the user's project are judged. */
   readonly judgesLocks: boolean;
+  readonly adapter: readonly string[];
+  readonly locks: readonly (Contestant | UserLock)[];
+  readonly scripts: readonly Script[];
+  readonly baseline: readonly ScenarioRecord[] | undefined;
   /** The folders of two runs. */
   readonly compare: readonly [before: string, after: string] | undefined;
 }
@@ -112,10 +128,16 @@ export function argumentsIn(args: readonly string[]): Arguments {
       throw new UsageError(`--${one} has no effect with --${other}: give one of them`);
   const { only, minutes, round, concurrency, nodes, scenarios: file } = values;
   const judgesLocks = values.compare && positionals.length === 0;
+  if (values.adapter.length > 0 && !judgesLocks) throw new UsageError("--adapter needs --compare");
+  if (values.baseline !== undefined && positionals.length > 0)
+    throw new UsageError("--baseline takes one folder, and has no effect with those of two runs");
+  const names = only?.split(",");
   return {
     ...values,
+    ...(judgesLocks ? comparedIn(names, values.adapter) : { locks: [], scripts: [] }),
+    baseline: ifGiven(values.baseline, (path) => said("baseline", () => summaryIn(path).scenarios)),
     only,
-    scenarios: file === undefined ? scenariosIn(only?.split(","), judgesLocks) : [],
+    scenarios: file === undefined && !judgesLocks ? namedIn(SCENARIOS, names) : [],
     file,
     judgesLocks,
     minutes: ifGiven(minutes, (text) => positive("minutes", text)),
@@ -129,10 +151,18 @@ export function argumentsIn(args: readonly string[]): Arguments {
   };
 }
 
-/** With a comparison, the names are those of locks. */
-function scenariosIn(names: readonly string[] | undefined, judgesLocks: boolean): Arguments["scenarios"] {
-  if (judgesLocks) return said("only", () => comparedScenarios(names));
-  return namedIn(SCENARIOS, names);
+/** In a comparison, --only names locks, scenarios or both. */
+function comparedIn(
+  only: readonly string[] = [],
+  adapters: readonly string[],
+): Pick<Arguments, "locks" | "scripts"> {
+  const scripts = SCRIPTS.filter(({ name }) => only.includes(name));
+  const names = only.filter((name) => !scripts.some((script) => script.name === name));
+  const locks = said("only", () => locksOfProject(names.length + adapters.length > 0 ? names : undefined));
+  return {
+    locks: [...locks, ...adapters.map((adapter) => ({ adapter }))],
+    scripts: scripts.length > 0 ? scripts : SCRIPTS,
+  };
 }
 
 /** Those with these names, or all. */

@@ -24,6 +24,8 @@ interface FaultFacts {
   /** The conditions that the fault ends. */
   readonly cures?: readonly Condition[];
   readonly undoneBy?: Fault["do"];
+  /** Its numeric fields; a fault that `passes` always has `ms`. */
+  readonly amounts?: readonly ("ms" | "jitterMs" | "rate" | "percent")[];
   /** The fault ends by itself after its `ms`. */
   readonly passes?: true;
   /** `disk`: the node forgets only what is not on disk. */
@@ -31,8 +33,13 @@ interface FaultFacts {
 }
 
 const RESTARTED: readonly Condition[] = ["down", "hung", "demoted", "full", "locked"];
+const WRONG_CLOCK: FaultFacts = {
+  needs: "set clocks of servers",
+  condition: "clock off",
+  undoneBy: "set the clock right",
+};
 
-const FACTS: Readonly<Record<Fault["do"], FaultFacts>> = {
+export const FACTS: Readonly<Record<Fault["do"], FaultFacts>> = {
   kill: { needs: "end and stop servers", condition: "down", undoneBy: "restart" },
   restart: { needs: "end and stop servers", cures: RESTARTED, forgets: "disk" },
   "restart empty": { needs: "end and stop servers", cures: RESTARTED, forgets: "always" },
@@ -63,21 +70,9 @@ const FACTS: Readonly<Record<Fault["do"], FaultFacts>> = {
   "limit clients": { needs: "command servers", condition: "locked", undoneBy: "restart" },
   "allow everybody": { needs: "command servers", cures: ["locked"] },
 
-  "step the clock": {
-    needs: "set clocks of servers",
-    condition: "clock off",
-    undoneBy: "set the clock right",
-  },
-  "swing the clock": {
-    needs: "set clocks of servers",
-    condition: "clock off",
-    undoneBy: "set the clock right",
-  },
-  "run the clock at": {
-    needs: "set clocks of servers",
-    condition: "clock off",
-    undoneBy: "set the clock right",
-  },
+  "step the clock": { ...WRONG_CLOCK, amounts: ["ms"] },
+  "swing the clock": { ...WRONG_CLOCK, amounts: ["ms"] },
+  "run the clock at": { ...WRONG_CLOCK, amounts: ["rate"] },
   "set the clock right": { needs: "set clocks of servers", cures: ["clock off"] },
 
   cut: { needs: "break connections", condition: "cut off", undoneBy: "heal the network" },
@@ -85,13 +80,23 @@ const FACTS: Readonly<Record<Fault["do"], FaultFacts>> = {
   "drop replies": { needs: "break connections", condition: "cut off", undoneBy: "heal the network" },
   "hold requests": { needs: "break connections", condition: "cut off", undoneBy: "heal the network" },
   "hold replies": { needs: "break connections", condition: "cut off", undoneBy: "heal the network" },
-  delay: { needs: "break connections", condition: "slow", undoneBy: "heal the network" },
+  delay: {
+    needs: "break connections",
+    amounts: ["ms", "jitterMs"],
+    condition: "slow",
+    undoneBy: "heal the network",
+  },
   chop: { needs: "break connections", condition: "slow", undoneBy: "heal the network" },
   "reset connections": { needs: "break connections" },
   "reset before the reply": { needs: "break connections" },
   "refuse connections": { needs: "break connections", condition: "cut off", undoneBy: "heal the network" },
   "swallow connections": { needs: "break connections", condition: "cut off", undoneBy: "heal the network" },
-  "lose packets": { needs: "lose packets", condition: "slow", undoneBy: "lose no packets" },
+  "lose packets": {
+    needs: "lose packets",
+    condition: "slow",
+    amounts: ["percent"],
+    undoneBy: "lose no packets",
+  },
   "lose no packets": { needs: "lose packets", cures: ["slow"] },
   "heal the network": { needs: "break connections", cures: ["cut off", "slow"] },
 
@@ -100,7 +105,7 @@ const FACTS: Readonly<Record<Fault["do"], FaultFacts>> = {
   block: { needs: "end and stop clients", condition: "blocked", passes: true },
   "kill a client": { needs: "end and stop clients", condition: "down", undoneBy: "start anew" },
   "start anew": { needs: "end and stop clients", cures: ["down", "stopped", "blocked"] },
-  "step a client's clock": { needs: "set clocks of clients" },
+  "step a client's clock": { needs: "set clocks of clients", amounts: ["ms"] },
 };
 
 /** Faults that only undo others. A restart may lose data. */

@@ -1,7 +1,7 @@
 /** The figures of a run, counted from its history. */
 import { type History, type HistoryEvent, type LeaseRecord, leasesOf } from "../history/history.ts";
 import { recoveryOf } from "../sim/summary.ts";
-import { overlapsOf } from "./overlaps.ts";
+import { overlapsOf } from "../history/overlaps.ts";
 import { signalsOf } from "./report/signals.ts";
 import type { Figures } from "./result.ts";
 

@@ -1,5 +1,6 @@
 /** The history of a run in progress: keeps all events, and tells waiting callers of each. */
 import type { Condition, History, HistoryEvent } from "../history/history.ts";
+import { ResourceState } from "./client/resource.ts";
 
 export class Journal {
   readonly #events: HistoryEvent[] = [];
@@ -27,6 +28,13 @@ export class Journal {
 
   is(target: string, condition: Condition): boolean {
     return this.#conditions.has(`${target} ${condition}`);
+  }
+
+  /** A resource whose writes are recorded here. */
+  resource(now: () => number): ResourceState {
+    return new ResourceState((write, isStored) =>
+      this.add({ at: now(), type: "write", client: clientOf(write.op), ...write, isStored }),
+    );
   }
 
   countSince(place: number, matches: (event: HistoryEvent) => boolean): number {

@@ -114,7 +114,7 @@ function grantedInSpite(
 
 function neverRefused(code: string, course: Course): string | undefined {
   const isIt = of(course, "not-acquired").some((event) => event.code === code);
-  return isIt ? undefined : `nobody was refused with ${code}`;
+  return isIt ? undefined : `no client was refused with ${code}`;
 }
 
 function withoutTurn(course: Course): string | undefined {

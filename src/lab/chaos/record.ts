@@ -1,7 +1,6 @@
 /** One scenario of a run as a program wants it: what was judged, why, and how to repeat it. Plain data, in `summary.json`. */
-import { excused, wrongWith } from "./report/words.ts";
-import type { Figures, ReportedScenario } from "./result.ts";
-import { starvationOf, worstMomentOf } from "./worst.ts";
+import type { Figures, Measurements, ReportedScenario } from "./result.ts";
+import { worstMomentOf } from "./worst.ts";
 
 export interface ScenarioRecord {
   readonly name: string;
@@ -15,27 +14,37 @@ export interface ScenarioRecord {
   /** The assumption that the scenario breaks on purpose, so that its overlap is no fault. */
   readonly breaks?: string;
   readonly figures?: Figures;
-  /** The longest time in which two had one lock, or else in which nobody got it, in a sentence. */
+  /** The worst moment, in a sentence. */
   readonly worst?: string;
+  readonly warning?: string;
+  /** The time limit or a signal ended the run first. */
+  readonly isCut?: true;
+  readonly version?: string | undefined;
+  readonly measured?: Measurements;
 }
 
 export function recordOf(result: ReportedScenario): ScenarioRecord {
   const { verdict, scenario } = result;
   const { name, title, expect } = scenario;
   const about = { name, title, verdict, ...(expect.breaks !== undefined && { breaks: expect.breaks }) };
-  if (result.verdict === "not run") return { ...about, reasons: [result.reason] };
-  const { seed, startedAt, endedAt, figures } = result;
-  const worst = worstMomentOf(result.history) ?? starvationOf(result);
+  if (result.verdict === "not run")
+    return { ...about, reasons: [result.reason], ...(result.isCut && { isCut: true }) };
+  const { seed, startedAt, endedAt, figures, failures, violations, warning, measured } = result;
+  const worst = (result.worst ?? worstMomentOf(result))?.words;
+  const reasons = new Set([
+    ...(result.verdict === "not judged" ? [result.reason] : []),
+    ...(verdict === "failed" && worst !== undefined ? [worst] : []),
+    ...failures,
+    ...violations.map(({ property, detail }) => `${property} violated: ${detail}`),
+  ]);
   return {
     ...about,
-    reasons: [
-      ...excused(result),
-      ...(verdict === "failed" && worst !== undefined ? [worst] : []),
-      ...wrongWith(result),
-    ],
+    reasons: [...reasons],
     seed,
     ms: Math.round(endedAt - startedAt),
     figures,
     ...(worst !== undefined && { worst }),
+    ...(warning !== undefined && { warning }),
+    ...(measured && { measured, version: result.version }),
   };
 }

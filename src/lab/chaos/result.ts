@@ -10,6 +10,8 @@ export interface UnrunScenario {
   readonly verdict: "not run";
   readonly scenario: Scenario;
   readonly reason: string;
+  /** The time limit or a signal ended the run first. */
+  readonly isCut?: true;
 }
 
 export interface FinishedScenario {
@@ -27,7 +29,26 @@ export interface FinishedScenario {
   /** Expectations that were not met, and other failures, in words. */
   readonly failures: readonly string[];
   readonly figures: Figures;
+  readonly worst?: Moment | undefined;
+  /** A risk that does not fail the scenario. */
+  readonly warning?: string | undefined;
+  /** Of the compared library. */
+  readonly version?: string | undefined;
+  /** What the script of a comparison measured. */
+  readonly measured?: Measurements;
+  /** In a comparison: when the servers really had the lock. */
+  readonly presence?: readonly (Omit<Moment, "words"> & { readonly isMajority: boolean })[];
 }
+
+/** A span of the history, and what went wrong in it. */
+export interface Moment {
+  readonly from: number;
+  readonly to: number;
+  readonly words: string;
+}
+
+/** Milliseconds, counts or words, by name. */
+export type Measurements = Readonly<Record<string, number | string | undefined>>;
 
 /**
  * It failed, and the lock may not be the reason: this machine stood still, or a client got no turn. `runScenarios` gives it as "not run", with the

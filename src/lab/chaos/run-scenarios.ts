@@ -10,9 +10,11 @@ import type { ReportedScenario, ScenarioResult } from "./result.ts";
 import type { OwnScenario, Scenario } from "./scenario.ts";
 import { serversUnavailable } from "./servers/redis-binary.ts";
 import { SimulatedWorld, simulationObstacleTo } from "./simulated/simulated-world.ts";
-import { runSuite } from "./suite.ts";
 import { workerIn } from "./worker.ts";
 import type { World } from "./world.ts";
+import { isTrial, obstacleToTrial, runTrial, siteOf } from "./compare/trial.ts";
+import { runIn } from "./runner.ts";
+import { checked } from "./user-check.ts";
 
 export interface RunOptions {
   /** The seed of chance, which decides how long sections and rests last. Default: drawn at random; every result has the seed. */
@@ -73,15 +75,68 @@ export async function runEach(
 ): Promise<void> {
   const { concurrency = availableParallelism() + 1, finished = () => {} } = options;
   const seed = options.seed ?? drawnSeed();
-  await runSuite({
-    // A worker of one's own stands in place of the kind.
-    scenarios: scenarios as Iterable<Scenario>,
-    seed,
-    concurrency,
-    open: (scenario, own) => worldFor(scenario, own, options),
-    finished,
-    over: options.over,
-  });
+  const queue = scenarios[Symbol.iterator]();
+  const errors: unknown[] = [];
+  let started = 0;
+  const work = async (): Promise<void> => {
+    for (let next = queue.next(); next.done !== true && errors.length === 0; next = queue.next()) {
+      const index = started++;
+      finished(await judged(next.value as Scenario, seed, options), index);
+    }
+  };
+  // After an error no other scenario begins, and those that run are waited for.
+  await Promise.all(
+    Array.from({ length: concurrency }, () => work().catch((error: unknown) => errors.push(error))),
+  );
+  if (errors.length > 0) throw errors[0];
+}
+
+/** How often a scenario is repeated while a busy machine prevents a verdict. */
+const REPEATS = 2;
+
+async function judged(scenario: Scenario, seed: string, options: EachOptions): Promise<ReportedScenario> {
+  const play = () => playedOnce(scenario, `${seed}/${scenario.name}`, options);
+  let result = await play();
+  for (let left = REPEATS; left > 0 && result.verdict === "not judged"; left--) result = await play();
+  return result;
+}
+
+async function playedOnce(scenario: Scenario, seed: string, options: EachOptions): Promise<ReportedScenario> {
+  const { over = new AbortController().signal } = options;
+  const stage = await stageFor(scenario, seed, options);
+  if (typeof stage === "string") return { verdict: "not run", scenario, reason: stage };
+  const close = (): void => void stage.world.close();
+  over.addEventListener("abort", close);
+  try {
+    over.throwIfAborted();
+    const result = await stage.play();
+    // Closing the world fails whatever the scenario was waiting for.
+    over.throwIfAborted();
+    return result;
+  } catch (error) {
+    if (!over.aborted) throw error;
+    return { verdict: "not run", scenario, reason: String(over.reason), isCut: true };
+  } finally {
+    over.removeEventListener("abort", close);
+  }
+}
+
+interface Stage {
+  readonly world: World;
+  readonly play: () => Promise<ReportedScenario>;
+}
+
+/** A string says why the scenario cannot run. */
+async function stageFor(scenario: Scenario, seed: string, options: RunOptions): Promise<Stage | string> {
+  if (isTrial(scenario)) {
+    const obstacle = (scenario.urls ? undefined : serversUnavailable()) ?? obstacleToTrial(scenario);
+    const site = siteOf(scenario);
+    return obstacle ?? { world: site.world, play: () => runTrial(site) };
+  }
+  const world = await worldFor(scenario, seed, options);
+  return typeof world === "string"
+    ? world
+    : { world, play: () => world.run(runIn(world, scenario, seed)).then(checked) };
 }
 
 const OPTIONS: Readonly<Record<keyof RunOptions, Rule>> = {
@@ -110,7 +165,7 @@ async function worldFor(
 ): Promise<World | string> {
   checkScenario(scenario);
   const { module } = scenario.work;
-  // A module that cannot be loaded is an error before anything starts. On a virtual clock, nobody could wait for it.
+  // A module that cannot be loaded is an error before anything starts. A virtual clock could not wait for the import.
   const worker = module === undefined ? undefined : await workerIn(module);
   if (simulated === true) return simulationObstacleTo(scenario) ?? new SimulatedWorld(scenario, seed, worker);
   const obstacle = nodes === undefined ? serversUnavailable() : undefined;

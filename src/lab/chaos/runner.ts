@@ -3,18 +3,18 @@
  * again, and judges the history.
  */
 import { leadMs, quarantineMs } from "../../clock/validity.ts";
-import { check, CHECKERS, type Property, UNCONDITIONAL } from "../history/checkers.ts";
+import { CHECKERS, type Property, UNCONDITIONAL } from "../history/checkers.ts";
 import type { History, HistoryEvent } from "../history/history.ts";
-import { excuseFor, excuseInWords, type Findings } from "./excuses.ts";
 import { remedyOf } from "./faults.ts";
-import { figuresOf } from "./figures.ts";
 import { lockerOptionsOf } from "./locker-options.ts";
 import { type Course, isLuck, isPatient, unmet } from "./outcomes.ts";
 import { clientOf } from "./journal.ts";
-import { longestFree, STARVED_MS } from "./overlaps.ts";
+import { longestFree, STARVED_MS } from "../history/overlaps.ts";
 import type { PlayedScenario } from "./result.ts";
 import type { Cue, Fault, Scenario, Step } from "./scenario.ts";
 import { type EventCue, type Interception, NoServers, type WireCue, type World } from "./world.ts";
+import { judge } from "./verdict.ts";
+import { Defect } from "./worker.ts";
 
 /** A step's cue comes within this time, or never; if it waits for a lock of one's own, when that has ended. */
 const CUE_MS = 10_000;
@@ -35,7 +35,9 @@ export async function runIn(world: World, scenario: Scenario, seed: string): Pro
     await run.play();
   } catch (error) {
     if (error instanceof NoServers) run.obstacle = error.message;
-    run.failures.push(error instanceof Error ? error.message : String(error));
+    (error instanceof Defect ? world.defects : run.failures).push(
+      error instanceof Error ? error.message : String(error),
+    );
   } finally {
     await world.close();
   }
@@ -100,37 +102,20 @@ class Run {
   }
 
   result(seed: string): PlayedScenario {
-    const { nodes, clients, journal, troubles, defects, stalls } = this.#world;
-    const history = journal.history();
-    const violations = check(history, this.#promises());
-    const course = this.#course(history.filter(({ at }) => at < this.#healedAt));
-    const [waited, missed] = [[...this.failures, ...troubles], unmet(course)];
-    const failures = [...waited, ...defects, ...missed];
-    const waits = [...waited, ...unmet(course, isPatient)];
-    const endedAt = this.#world.now();
-    const findings = { history, startedAt: this.#startedAt, endedAt, stalls, violations, waits, defects };
-    const isSound = violations.length + troubles.length + defects.length === 0;
-    const isUnlucky = isSound && this.#hasOwnWork && this.#hadNoLuck(course);
-    const reason =
-      this.obstacle ?? (isUnlucky ? "a client got no turn: others were always first" : undefined);
-    return {
-      ...(reason === undefined
-        ? verdictOn(violations.length + failures.length > 0, findings)
-        : { verdict: "not judged", reason }),
+    const course = this.#course(this.#world.journal.history().filter(({ at }) => at < this.#healedAt));
+    const isUnlucky = this.#hasOwnWork && this.#hadNoLuck(course);
+    return judge(this.#world, {
       scenario: this.#scenario,
       seed,
-      nodes,
-      clients,
       startedAt: this.#startedAt,
-      endedAt,
-      history,
-      violations,
-      failures,
-      figures: figuresOf(history),
-    };
+      promises: this.#promises(),
+      waits: [...this.failures, ...unmet(course, isPatient)],
+      unmet: unmet(course, (outcome) => !isPatient(outcome)),
+      doubt: this.obstacle ?? (isUnlucky ? "a client got no turn: others were always first" : undefined),
+    });
   }
 
-  /** Few locks promise turns: whoever asks next gets it. */
+  /** Few locks are fair, so one client may get no turn by chance. */
   #hadNoLuck(course: Course): boolean {
     if (this.failures.length > 0) return this.#isUnlucky;
     const free = longestFree(course.history, this.#healedAt);
@@ -269,17 +254,6 @@ class Run {
 
 function isAcquired({ type }: HistoryEvent): boolean {
   return type === "acquired";
-}
-
-type Verdict =
-  { readonly verdict: "passed" | "failed" } | { readonly verdict: "not judged"; readonly reason: string };
-
-function verdictOn(isWrong: boolean, findings: Findings): Verdict {
-  if (!isWrong) return { verdict: "passed" };
-  const excuse = excuseFor(findings);
-  return excuse === undefined
-    ? { verdict: "failed" }
-    : { verdict: "not judged", reason: excuseInWords(excuse) };
 }
 
 /** Real servers do not tell which nodes would grant to others, or what every node answered to extensions. */

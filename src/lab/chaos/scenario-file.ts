@@ -1,15 +1,14 @@
 /** Scenarios that a user keeps in a file, so that a job runs them as it runs the suite: with limits, JUnit and a folder for each run. */
-import { resolve } from "node:path";
-import { pathToFileURL } from "node:url";
 
 import { dataInFile, flagIn, numberIn, withTexts } from "../../options/data-file.ts";
 import { messageOf, shown } from "../../text.ts";
 import { UsageError } from "../usage.ts";
 import { checkScenario } from "./form/scenario-form.ts";
 import type { Scenario } from "./scenario.ts";
+import { defaultExportOf } from "./user-module.ts";
 
 /** What a text is, in a file with data: these are for people and programs, and every other one is a number, a flag or a word in lower case. */
-const FREE: readonly string[] = ["name", "title", "breaks", "code", "module", "command", "args"];
+const FREE: readonly string[] = ["name", "title", "breaks", "code", "module", "command", "check", "args"];
 
 function meantBy(text: string, field: string): unknown {
   if (FREE.includes(field)) return text;
@@ -21,7 +20,7 @@ function meantBy(text: string, field: string): unknown {
 export async function scenariosInFile(file: string): Promise<readonly Scenario[]> {
   let list: unknown;
   try {
-    list = /\.jsonc?$/i.test(file) ? withTexts(dataInFile(file), meantBy) : await defaultOf(file);
+    list = /\.jsonc?$/i.test(file) ? withTexts(dataInFile(file), meantBy) : await defaultExportOf(file);
   } catch (error) {
     // Node also says which file of this package asked for it.
     const why = messageOf(error).replace(/ imported from .*/, "");
@@ -39,11 +38,4 @@ export async function scenariosInFile(file: string): Promise<readonly Scenario[]
   const twice = names.find((name, index) => names.indexOf(name) < index);
   if (twice !== undefined) throw new UsageError(`--scenarios: two scenarios have the name ${shown(twice)}`);
   return scenarios;
-}
-
-async function defaultOf(file: string): Promise<unknown> {
-  const { default: own } = (await import(pathToFileURL(resolve(file)).href)) as { default?: unknown };
-  // A module that was compiled to CommonJS has its default export below another one.
-  const inner = (own as { default?: unknown } | undefined)?.default;
-  return inner ?? own;
 }

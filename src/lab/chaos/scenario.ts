@@ -26,7 +26,7 @@ export type OwnScenario = Omit<Scenario, "work"> & { readonly work: Omit<Work, "
 export interface ClusterPlan {
   /** How many nodes; default 3. A Redis Cluster always has 6. */
   readonly nodes?: number;
-  /** Whether nodes have append-only files, synced every second; default none, so that a node that dies loses its memory. */
+  /** Whether nodes have append-only files, which keep every acknowledged write across a kill; default false. */
   readonly aof?: boolean;
   /** More arguments for redis-server. */
   readonly args?: readonly string[];
@@ -59,7 +59,7 @@ export interface Work {
   readonly kind: "mutex" | "counter" | "register" | "herd" | "long-hold";
   /** Your own worker in place of a kind: a JavaScript module whose default export is a `Worker`. A path from the current folder, or a `file:` URL. */
   readonly module?: string | undefined;
-  /** Your own lock in any language in place of a kind: the command of its adapter, which is asked for the lock in every turn. */
+  /** Your own lock or worker in any language, in place of a kind: the command of its adapter. */
   readonly command?: readonly string[] | undefined;
   /** How many clients; default 3. */
   readonly clients?: number;
@@ -200,6 +200,11 @@ export interface Expectation {
   /** The documented assumption that this scenario breaks on purpose: then only the properties that need no assumption are checked. */
   readonly breaks?: string;
   readonly outcomes?: readonly Outcome[];
+  /**
+   * Your own check, run after the clients have ended. Either a module, whose default export gets `{ scenario, history }` and fails by throwing or by
+   * returning `false` or a message, or a command, which fails by its exit code.
+   */
+  readonly check?: string | readonly string[];
 }
 
 /** The expectations of the history, besides the properties. */

@@ -1,13 +1,11 @@
 /** A user's own program as the client of a scenario: the contract of its module, and how it is found. */
-import { isAbsolute, resolve } from "node:path";
-import { pathToFileURL } from "node:url";
 
 import type { Locker } from "../../locker/locker.ts";
 import { messageOf } from "../../text.ts";
 import type { HoldTerms } from "./client/witness.ts";
-import { INSTALLED, installedWorker } from "./installed/worker.ts";
 
 export type { HoldTerms } from "./client/witness.ts";
+import { defaultExportOf } from "./user-module.ts";
 
 /**
  * The default export of a worker's module: one turn of your work. It is called again and again until the faults are over, in a process for each client,
@@ -37,21 +35,15 @@ export interface WorkerWorld {
 
 /** `module`: a path from the current folder, or a `file:` URL. */
 export async function workerIn(module: string): Promise<Worker> {
-  if (module.startsWith(INSTALLED)) return installedWorker(module.slice(INSTALLED.length));
-  const isUrl = /^(file|data):/.test(module);
-  const path = isAbsolute(module) ? module : resolve(module);
-  const loaded = (await import(isUrl ? module : pathToFileURL(path).href)) as { default?: unknown };
-  // A module that was compiled to CommonJS has its default export below another one.
-  const inner = loaded.default as { default?: unknown } | undefined;
-  const worker = typeof inner === "object" ? inner.default : inner;
+  const worker = await defaultExportOf(module);
   if (typeof worker !== "function") throw new TypeError(`${module} has no default export that is a function`);
   return worker as Worker;
 }
 
 const REST_MS = 10;
 /**
- * Most locks go to whoever asks next. Without a longer rest now and then, one client would have all the turns. It comes a turn after it is due: a turn that
- * lasted for so long may have ended with a late release, and whoever asks at once shows what that has broken.
+ * Most locks are unfair, so without an occasional long rest one client would take every turn. The rest comes one turn after it is due:
+ * a long turn may have ended with a late release, and an immediate acquire exposes what that release deleted.
  */
 const LONG_REST = { ms: 600, everyMs: 3_000 };
 
@@ -59,7 +51,7 @@ const LONG_REST = { ms: 600, everyMs: 3_000 };
 export class Defect extends Error {}
 
 /** Errors of a lock that was refused or lost, or of a connection, which faults cause. */
-function isExpected(error: unknown): boolean {
+export function isExpected(error: unknown): boolean {
   const code = (error as { code?: unknown } | undefined)?.code;
   return !(
     error instanceof Defect ||
@@ -71,30 +63,6 @@ function isExpected(error: unknown): boolean {
   );
 }
 
-/** Turns after all faults are healed, until one of them has the lock. Rejects if none has it in time. */
-export async function takeOnce(
-  worker: Worker,
-  world: Omit<WorkerWorld, "signal">,
-  terms: { readonly waitMs: number; readonly now: () => number; readonly locks: () => number },
-): Promise<void> {
-  const { waitMs, now, locks } = terms;
-  const [before, end] = [locks(), now() + waitMs];
-  const ending = new AbortController();
-  let last = "";
-  const refused = (error: unknown): void => void (last = lastErrorInWords(error));
-  const turns = workOn(worker, { ...world, signal: ending.signal }, { now, refused });
-  let hasFailed = false;
-  turns.catch(() => (hasFailed = true));
-  while (locks() === before && !hasFailed && now() < end) await world.sleep(REST_MS);
-  ending.abort();
-  if (hasFailed) return turns;
-  if (locks() === before)
-    throw new Error(
-      `${world.name} got no lock within ${Math.round(waitMs)} ms after everything was repaired${last}`,
-    );
-  await turns;
-}
-
 /** The error in words, with the line of the program that it comes from. */
 export function defectInWords(name: string, error: unknown): string {
   const [, where = ""] = /\n\s+at (.*)/.exec((error as Error | undefined)?.stack ?? "") ?? [];
@@ -102,34 +70,69 @@ export function defectInWords(name: string, error: unknown): string {
   return `the worker of ${name} failed: ${message}${where === "" || error instanceof Defect ? "" : ` (at ${where})`}`;
 }
 
-/** For the end of a sentence about a client that has no lock. */
-export function lastErrorInWords(error: unknown): string {
-  return `; its last error: ${messageOf(error)}`;
+/** What a scenario asks of each client. */
+export interface Workload {
+  begin(): void;
+  /** Resolves when the current turn has ended. */
+  end(): Promise<void>;
+  /** Takes the lock once more, after all faults are healed. */
+  confirm(waitMs: number): Promise<void>;
 }
 
 export interface TurnsTerms {
+  readonly name: string;
   readonly now: () => number;
-  /** Hears of the errors that end a turn and fail nothing. */
-  readonly refused: (error: unknown) => void;
+  readonly sleep: (ms: number) => Promise<void>;
+  /** Receives an expected error, worded as the end of a sentence. */
+  readonly refused: (words: string) => void;
+  readonly defective: (words: string) => void;
 }
 
-/** Does turn after turn. Rejects with an error that no fault explains. */
-export async function workOn(
-  worker: Worker,
-  world: WorkerWorld,
-  { now, refused }: TurnsTerms,
-): Promise<void> {
+type Turn = (signal: AbortSignal) => Promise<unknown>;
+
+/** Repeats a turn. `witness` counts the locks that the client has held. */
+export function inTurns(turn: Turn, witness: { readonly locks: number }, terms: TurnsTerms): Workload {
+  const { name, now, sleep, defective } = terms;
+  const ending = new AbortController();
+  let working: Promise<void> | undefined;
+  return {
+    begin() {
+      working ??= repeat(turn, ending.signal, terms).catch((error: unknown) =>
+        defective(defectInWords(name, error)),
+      );
+    },
+    async end() {
+      ending.abort();
+      await working;
+    },
+    async confirm(waitMs) {
+      const [before, end, done] = [witness.locks, now() + waitMs, new AbortController()];
+      let [lastError, hasFailed] = ["", false];
+      const turns = repeat(turn, done.signal, { ...terms, refused: (words) => (lastError = words) });
+      turns.catch(() => (hasFailed = true));
+      while (witness.locks === before && !hasFailed && now() < end) await sleep(REST_MS);
+      done.abort();
+      if (hasFailed || witness.locks > before) return turns;
+      throw new Error(
+        `${name} got no lock within ${Math.round(waitMs)} ms after everything was repaired${lastError}`,
+      );
+    },
+  };
+}
+
+/** Rejects with an error that no fault explains. */
+async function repeat(turn: Turn, signal: AbortSignal, { now, sleep, refused }: TurnsTerms): Promise<void> {
   let [restedAt, wasDue] = [now(), false];
-  while (!world.signal.aborted) {
+  while (!signal.aborted) {
     try {
-      await worker(world);
+      await turn(signal);
     } catch (error) {
       if (!isExpected(error)) throw error;
-      refused(error);
+      refused(`; its last error: ${messageOf(error)}`);
     }
     const isDue = now() > restedAt + LONG_REST.everyMs;
     const isLong = isDue && wasDue;
-    await world.sleep(isLong ? LONG_REST.ms : REST_MS);
+    await sleep(isLong ? LONG_REST.ms : REST_MS);
     if (isLong) restedAt = now();
     wasDue = isDue && !isLong;
   }

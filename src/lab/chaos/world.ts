@@ -15,6 +15,8 @@ export interface World {
   /** The names of the clients: `c1`, `c2` … */
   readonly clients: readonly string[];
   readonly journal: Journal;
+  /** Whether the clients run a user's worker, which must stop when its lock expires. */
+  readonly judgesWork: boolean;
   /** The current time by the clock of the history, in ms. */
   now(): number;
   sleep(ms: number): Promise<void>;
@@ -39,7 +41,7 @@ export interface World {
   /** Failures that are no violated property, such as a client that crashed, in words. */
   readonly troubles: readonly string[];
   /** Errors of the programs under test, such as a TypeError, in words. No machine is to blame for them. */
-  readonly defects: readonly string[];
+  readonly defects: string[];
   /** By client: the last error that ended a turn of its worker, for the end of a sentence. */
   readonly lastErrors: ReadonlyMap<string, string>;
   /** When processes of this run stood still, also those that a fault has stopped. */

@@ -10,7 +10,7 @@ import {
   QuorumUnreachableError,
 } from "../../index.ts";
 import { serveClient } from "../chaos/machine/processes.ts";
-import { write } from "./resource.ts";
+import { remoteResource } from "../chaos/client/resource.ts";
 import type { Attempt, HolderNews, NodeLine, Terms } from "./messages.ts";
 
 const terms = JSON.parse(process.argv[2] ?? "{}") as Terms;
@@ -59,7 +59,8 @@ serveClient({
   nodes: (): NodeLine[] => locker.nodes().map(({ node, state }) => ({ node, state })),
 
   /** Writes with the fence of its lease, held or not: what a holder does that was paused and does not know. */
-  write: (value: unknown) => write(terms.resource, lease?.fence ?? 0, String(value)),
+  write: () =>
+    remoteResource(terms.resource).write({ op: terms.owner, key: terms.key, fence: lease?.fence ?? 0 }),
 
   release: async () => (await lease?.release())?.outcome,
 

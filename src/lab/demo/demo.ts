@@ -7,7 +7,7 @@ import { type Cluster, startCluster } from "../chaos/servers/cluster.ts";
 import { builtScript, type ClientProcess, spawnClient } from "../chaos/machine/processes.ts";
 import { waitFor } from "../chaos/machine/wait-for.ts";
 import type { Attempt, HolderNews, NodeLine, Terms } from "./messages.ts";
-import { type FencedResource, startResource } from "./resource.ts";
+import { type ResourceServer, ResourceState, serveResource } from "../chaos/client/resource.ts";
 import { Timeline } from "./timeline.ts";
 
 const KEY = "invoice:42";
@@ -18,7 +18,6 @@ const MAX_TTL_MS = 5_000;
 interface Stage {
   readonly line: Timeline;
   readonly cluster: Cluster;
-  readonly resource: FencedResource;
   readonly holder: ClientProcess;
   readonly contender: ClientProcess;
 }
@@ -27,7 +26,7 @@ interface Stage {
 export async function demo(write: (line: string) => void, hasColours: boolean): Promise<boolean> {
   const line = new Timeline(write, hasColours);
   const cluster = await startCluster(5);
-  const resource = await startResource();
+  const resource = await serveResource(new ResourceState(() => {}));
   const clients: ClientProcess[] = [];
   try {
     line.say(
@@ -40,7 +39,7 @@ export async function demo(write: (line: string) => void, hasColours: boolean): 
     ) as [ClientProcess, ClientProcess];
     clients.push(holder, contender);
     await Promise.all(clients.map((client) => client.call("ready")));
-    const stage: Stage = { line, cluster, resource, holder, contender };
+    const stage: Stage = { line, cluster, holder, contender };
     const fence = await acquires(stage);
     await survivesTwoDeadNodes(stage);
     await refusesContender(stage);
@@ -51,7 +50,7 @@ export async function demo(write: (line: string) => void, hasColours: boolean): 
     await Promise.all(clients.map((client) => client.call("close")));
   } finally {
     await Promise.all(clients.map((client) => client.kill()));
-    await resource.close();
+    resource.close();
     await cluster.stop();
   }
   return line.finish();
@@ -63,7 +62,7 @@ async function declareNewFleet({ urls }: Cluster, line: Timeline): Promise<void>
   line.say("operator", "declares that no lock is outstanding on these new nodes (init)\n");
 }
 
-function startClient(owner: string, { urls }: Cluster, resource: FencedResource): ClientProcess {
+function startClient(owner: string, { urls }: Cluster, resource: ResourceServer): ClientProcess {
   const terms: Terms = {
     nodes: urls,
     key: KEY,
@@ -156,19 +155,13 @@ async function goesToTheNext({ line, cluster, contender }: Stage, oldFence: numb
   );
 }
 
-async function stopsLateWrites({ line, resource, holder, contender }: Stage): Promise<void> {
-  const fresh = (await contender.call("write", "written by the contender")) as {
-    status: number;
-    text: string;
-  };
-  line.say("contender", `writes with its fence: ${fresh.status} ${fresh.text}`);
-  const late = (await holder.call("write", "written too late")) as { status: number; text: string };
-  line.say("holder", `was asleep, and writes with its own: ${late.status} ${late.text}`);
-  const isKept = resource.value() === "written by the contender";
-  line.claim(
-    fresh.status === 200 && late.status === 409 && isKept,
-    "the resource rejects the old holder's write by its fence",
-  );
+async function stopsLateWrites({ line, holder, contender }: Stage): Promise<void> {
+  const fresh = (await contender.call("write")) === true;
+  line.say("contender", `writes with its fence: ${fresh ? "stored" : "refused"}`);
+  const late = (await holder.call("write")) === true;
+  line.say("holder", `was paused, and writes with its older fence: ${late ? "stored" : "refused"}`);
+
+  line.claim(fresh && !late, "the resource rejects the old holder's write by its fence");
   await contender.call("release");
 }
 

@@ -2,8 +2,16 @@
  * The properties of every history, one pure function each, from a history to its violations. The names are those of docs/algorithm.md; a test
  * gives each checker a forged history that it must refuse.
  */
-import { type History, type HistoryEvent, type LeaseRecord, leasesOf, type VoteFact } from "./history.ts";
+import {
+  eventsOf,
+  type History,
+  type HistoryEvent,
+  type LeaseRecord,
+  leasesOf,
+  type VoteFact,
+} from "./history.ts";
 import { longWaits, type Wait } from "./promptness.ts";
+import { overlapsOf } from "./overlaps.ts";
 
 export type Property =
   "S1" | "S2" | "S3" | "S4" | "S5" | "S6" | "S7" | "S8" | "S9" | "S10" | "S11" | "S12" | "L1" | "L2" | "L4";
@@ -48,25 +56,11 @@ export function check(history: History, properties: readonly Property[]): Violat
 
 /** S1: two leases of one key never overlap in time, unless both share the key. */
 function noOverlap(history: History): Violation[] {
-  return keysOf(history).flatMap(([key, leases]) => {
-    /** The leases with the latest end: of all, and of writers. */
-    const latest = new Rivals(key, (one, other) => one.endedAt > other.endedAt);
-    return leases.flatMap((lease) => {
-      const before = latest.of(lease);
-      latest.add(lease);
-      if (before === undefined || lease.acquiredAt + NOISE_MS >= before.endedAt) return [];
-      const overlapMs = Math.min(before.endedAt, lease.endedAt) - lease.acquiredAt;
-      return overlapMs <= NOISE_MS
-        ? []
-        : [
-            violation(
-              "S1",
-              lease.acquiredAt,
-              `${name(before)} and ${name(lease)} overlap for ${overlapMs.toFixed(3)} ms`,
-            ),
-          ];
-    });
-  });
+  return overlapsOf(history)
+    .filter(({ from, to }) => to - from > NOISE_MS)
+    .map(({ from, to, first, second }) =>
+      violation("S1", from, `${name(first)} and ${name(second)} overlap for ${(to - from).toFixed(3)} ms`),
+    );
 }
 
 /** The first lease by some order, among those that a lease of the key must not meet: all of them for a writer, and the writers for a reader. */
@@ -107,15 +101,9 @@ function laterIsLarger(history: History): Violation[] {
         earlier.add(each);
       }
       const largest = earlier.of(lease);
-      return largest === undefined || isSameLock(largest, lease) || lease.fence > largest.fence
-        ? []
-        : [
-            violation(
-              "S2",
-              lease.acquiredAt,
-              `${name(lease)} is later than ${name(largest)}, and its fence is not larger`,
-            ),
-          ];
+      if (largest === undefined || isSameLock(largest, lease) || lease.fence > largest.fence) return [];
+      const detail = `${name(lease)} is later than ${name(largest)}, and its fence is not larger`;
+      return [violation("S2", lease.acquiredAt, detail)];
     });
   });
 }
@@ -185,30 +173,26 @@ function quorumAndTime(history: History): Violation[] {
       event.adopts === undefined ? (grants.get(event.holder)?.size ?? 0) : keptBy(history, event).size;
     if (granted < event.quorum)
       return [violation("S6", event.at, `${event.op} has ${granted} grants of ${event.quorum}`)];
-    return event.remainingMs + NOISE_MS < event.minValidityMs
-      ? [
-          violation(
-            "S6",
-            event.at,
-            `${event.op} has ${event.remainingMs} ms left of ${event.minValidityMs} that were asked for`,
-          ),
-        ]
-      : [];
+    if (event.remainingMs + NOISE_MS >= event.minValidityMs) return [];
+    const detail = `${event.op} has ${event.remainingMs} ms left of ${event.minValidityMs} that were asked for`;
+    return [violation("S6", event.at, detail)];
   });
 }
 
 /** The nodes on which an adoption has extended the lock. */
 function keptBy(history: History, { op, at, holder }: HistoryEvent & { type: "acquired" }): Set<string> {
   const began = history.find((event) => event.type === "acquiring" && event.op === op)?.at ?? at;
-  const kept = votesOf(history).filter(
+  const kept = eventsOf(history, "vote").filter(
     (vote) => vote.holder === holder && isExtensionWithin(vote, { startedAt: began, at }),
   );
   return new Set(kept.map(({ node }) => node));
 }
 
-/** An adopted lock is the same lease in another process. */
+/** An adopted lock is the same lease in another process. A client that reports a fence again has extended its claim. */
 function isSameLock(one: LeaseRecord, other: LeaseRecord): boolean {
-  return one.holder === other.holder;
+  return (
+    one.holder === other.holder || (one.isClaim && one.client === other.client && one.fence === other.fence)
+  );
 }
 
 function isBid({ request }: VoteFact): boolean {
@@ -217,7 +201,7 @@ function isBid({ request }: VoteFact): boolean {
 
 /** S7: a holder loses a key only by its own release, hand-over or expiry: never by a request of another holder. */
 function othersAreUntouched(history: History): Violation[] {
-  return votesOf(history).flatMap((vote) => {
+  return eventsOf(history, "vote").flatMap((vote) => {
     const gone = vote.readers?.before.flatMap((readers, index) =>
       readers.filter((reader) => vote.readers?.after[index]?.includes(reader) !== true),
     );
@@ -228,15 +212,9 @@ function othersAreUntouched(history: History): Violation[] {
       (before, index) =>
         before !== null && before !== vote.holder && before !== vote.from && vote.after[index] !== before,
     );
-    return taken < 0
-      ? []
-      : [
-          violation(
-            "S7",
-            vote.at,
-            `${vote.request} of ${vote.holder} on ${vote.node} took ${vote.keys[taken]} from ${vote.before[taken]}`,
-          ),
-        ];
+    if (taken < 0) return [];
+    const detail = `${vote.request} of ${vote.holder} on ${vote.node} took ${vote.keys[taken]} from ${vote.before[taken]}`;
+    return [violation("S7", vote.at, detail)];
   });
 }
 
@@ -246,7 +224,7 @@ function extendedOnlyWhileHeld(history: History): Violation[] {
   const quorums = new Map(
     history.flatMap((event) => (event.type === "acquired" ? [[event.op, event.quorum] as const] : [])),
   );
-  const votes = groupedBy(votesOf(history), (vote) => vote.holder);
+  const votes = groupedBy(eventsOf(history, "vote"), (vote) => vote.holder);
   return history.flatMap((event) => {
     const lease = event.type === "extended" ? leases.get(event.op) : undefined;
     if (event.type !== "extended" || lease === undefined) return [];
@@ -259,15 +237,9 @@ function extendedOnlyWhileHeld(history: History): Violation[] {
     for (const vote of ownVotes)
       if (isTopUp(vote) && vote.at > since && vote.at <= event.at) counted.delete(vote.node);
     const quorum = quorums.get(event.op) ?? 0;
-    return counted.size >= quorum
-      ? []
-      : [
-          violation(
-            "S8",
-            event.at,
-            `${event.op} was extended with ${counted.size} nodes that held it, of ${quorum}`,
-          ),
-        ];
+    if (counted.size >= quorum) return [];
+    const detail = `${event.op} was extended with ${counted.size} nodes that held it, of ${quorum}`;
+    return [violation("S8", event.at, detail)];
   });
 }
 
@@ -298,15 +270,9 @@ function nothingBehindARelease(history: History): Violation[] {
     if (event.request === "release" && event.vote === "granted") released.add(mark);
     // A holder that was handed over must not come back either.
     if (event.from !== undefined && event.vote === "granted") released.add(`${event.node} ${event.from}`);
-    return released.has(mark) && event.after.includes(event.holder)
-      ? [
-          violation(
-            "S9",
-            event.at,
-            `${event.request} left ${event.holder} on ${event.node}, which had executed its release`,
-          ),
-        ]
-      : [];
+    if (!released.has(mark) || !event.after.includes(event.holder)) return [];
+    const detail = `${event.request} left ${event.holder} on ${event.node}, which had executed its release`;
+    return [violation("S9", event.at, detail)];
   });
 }
 
@@ -318,15 +284,9 @@ function silentAfterMemoryLoss(history: History): Violation[] {
     if (event.type !== "vote" || event.request === "release" || event.vote !== "granted") return [];
     const until = silentUntil.get(event.node) ?? -Infinity;
     const executedBy = event.by ?? event.at;
-    return executedBy < until
-      ? [
-          violation(
-            "S10",
-            event.at,
-            `${event.node} granted an ${event.request} ${(until - executedBy).toFixed(1)} ms too early`,
-          ),
-        ]
-      : [];
+    if (executedBy >= until) return [];
+    const detail = `${event.node} granted an ${event.request} ${(until - executedBy).toFixed(1)} ms too early`;
+    return [violation("S10", event.at, detail)];
   });
 }
 
@@ -337,15 +297,9 @@ function noClaimAfterTheEnd(history: History): Violation[] {
     if ("until" in event) until.set(event.op, event.until);
     if (event.type !== "asked" || !event.isHeld) return [];
     const end = until.get(event.op) ?? -Infinity;
-    return event.at > end + NOISE_MS
-      ? [
-          violation(
-            "S11",
-            event.at,
-            `${event.op} said that it is held ${(event.at - end).toFixed(3)} ms after its end`,
-          ),
-        ]
-      : [];
+    if (event.at <= end + NOISE_MS) return [];
+    const detail = `${event.op} said that it is held ${(event.at - end).toFixed(3)} ms after its end`;
+    return [violation("S11", event.at, detail)];
   });
 }
 
@@ -358,15 +312,9 @@ function neverTooMany(history: History): Violation[] {
         ({ acquiredAt, endedAt }) => acquiredAt <= lease.acquiredAt && endedAt > lease.acquiredAt + NOISE_MS,
       );
       const most = Math.max(0, ...holders.map(({ semaphore }) => semaphore?.permits ?? 0));
-      return holders.length <= most
-        ? []
-        : [
-            violation(
-              "S12",
-              lease.acquiredAt,
-              `${key} has ${holders.length} holders, and ${most} permits: ${holders.map(name).join(", ")}`,
-            ),
-          ];
+      if (holders.length <= most) return [];
+      const detail = `${key} has ${holders.length} holders, and ${most} permits: ${holders.map(name).join(", ")}`;
+      return [violation("S12", lease.acquiredAt, detail)];
     }),
   );
 }
@@ -395,15 +343,9 @@ function acquiredAfterHealing(history: History): Violation[] {
   const expected = new Set<string>();
   return history.flatMap((event) => {
     if (event.type === "acquiring" && event.mustSucceed) expected.add(event.op);
-    return event.type === "not-acquired" && expected.has(event.op)
-      ? [
-          violation(
-            "L1",
-            event.at,
-            `${event.op} was not granted within its time after healing: ${event.code}`,
-          ),
-        ]
-      : [];
+    if (event.type !== "not-acquired" || !expected.has(event.op)) return [];
+    const detail = `${event.op} was not granted within its time after healing: ${event.code}`;
+    return [violation("L1", event.at, detail)];
   });
 }
 
@@ -425,10 +367,6 @@ function groupedBy<T>(values: readonly T[], keyOf: (value: T) => string): Map<st
     else group.push(value);
   }
   return groups;
-}
-
-function votesOf(history: History): VoteFact[] {
-  return history.filter((event: HistoryEvent): event is VoteFact => event.type === "vote");
 }
 
 /** A moment stands in for the fence of a lock that has none. */

@@ -2,6 +2,7 @@
  * A history: a list of facts in the order of one clock that all processes share (a simulation's, or CLOCK_MONOTONIC of a machine). Each fact
  * is one JSON line; the checkers read nothing else. Times are ms of that clock.
  */
+import { common, joined, lengthOf, type Span, without } from "./spans.ts";
 
 /** The name of one call of acquire and of its lease, if it got one; unique in a history. */
 export type Operation = string;
@@ -46,8 +47,8 @@ export type HistoryEvent =
   | (ClientFact & { readonly type: "lost"; readonly cause: string; readonly until: number })
   /** The lease's answer to `isHeld()`. */
   | (ClientFact & { readonly type: "asked"; readonly isHeld: boolean })
-  /** The client no longer works under the lease. */
-  | (ClientFact & { readonly type: "releasing" })
+  /** The client no longer works under the lease. `stepAt`: when a worker last began another `sleep` under it. */
+  | (ClientFact & { readonly type: "releasing"; readonly stepAt?: number })
   | (ClientFact & { readonly type: "released"; readonly outcome: string })
   /** A write has come to the resource, which stored the write or refused its fence. */
   | (ClientFact & {
@@ -165,6 +166,40 @@ export function linesOf(history: History): string {
   return history.map((event) => `${JSON.stringify(event)}\n`).join("");
 }
 
+export interface ConditionSpan extends Span {
+  readonly condition: Condition;
+}
+
+type Of<T extends HistoryEvent["type"]> = HistoryEvent & { type: T };
+
+export function eventsOf<T extends HistoryEvent["type"]>(history: History, type: T): Of<T>[] {
+  return history.filter((event): event is Of<T> => event.type === type);
+}
+
+export function conditionsOf(history: History, target: string, end: number): ConditionSpan[] {
+  const since = new Map<Condition, number>();
+  const spans: ConditionSpan[] = [];
+  for (const event of eventsOf(history, "condition")) {
+    if (event.target !== target) continue;
+    const from = since.get(event.condition);
+    if (event.isOn && from === undefined) since.set(event.condition, event.at);
+    if (event.isOn || from === undefined) continue;
+    spans.push({ condition: event.condition, from, to: event.at });
+    since.delete(event.condition);
+  }
+  for (const [condition, from] of since) spans.push({ condition, from, to: end });
+  return spans;
+}
+
+/** When a fault kept the client from running. */
+export function pausesOf(history: History, client: string): Span[] {
+  const spans = conditionsOf(history, client, Infinity);
+  return joined(spans.filter(({ condition }) => condition === "stopped" || condition === "blocked"));
+}
+
+/** The `until` of a lock that lasts until it is released or lost: JSON has no Infinity. */
+export const OPEN_END = 1e15;
+
 /** A lease, derived from its facts. */
 export interface LeaseRecord {
   readonly op: Operation;
@@ -176,6 +211,10 @@ export interface LeaseRecord {
   readonly acquiredAt: number;
   /** The client may have worked under the lease in [acquiredAt, endedAt). */
   readonly endedAt: number;
+  /** When it would have expired without a release. */
+  readonly until: number;
+  /** A claim is known only from the report of a worker or adapter, not from the events of a locker. */
+  readonly isClaim: boolean;
   readonly semaphore?: SemaphoreFact | undefined;
   /** Those of the keys that others may hold at the same time. */
   readonly shared: readonly string[];
@@ -185,7 +224,25 @@ export interface LeaseRecord {
 export function leasesOf(history: History): LeaseRecord[] {
   const book = new LeaseBook();
   for (const event of history) book.record(event);
-  return book.leases();
+  const conditions = eventsOf(history, "condition");
+  return book
+    .leases()
+    .flatMap((lease) => (lease.isClaim ? whileRunning(lease, pausesOf(conditions, lease.client)) : lease));
+}
+
+/** A resumed process needs a timer and a round trip to notice that it has lost its lock. */
+const RESUME_MS = 150;
+
+/** A paused process claims nothing. Holdfast's own leases need no such allowance: S1 also covers a paused holder. */
+function whileRunning(claim: LeaseRecord, pauses: readonly Span[]): LeaseRecord[] {
+  const { invokedAt, acquiredAt, endedAt } = claim;
+  // A process that was paused before it reported the grant counts its TTL from too late a time.
+  const until = claim.until - lengthOf(...common(pauses, [{ from: invokedAt, to: acquiredAt }]));
+  const absent = joined(pauses.map(({ from, to }) => ({ from, to: to + RESUME_MS })));
+  const parts = without({ from: acquiredAt, to: Math.min(endedAt, until) }, absent);
+  // The fence of an empty claim is still checked.
+  if (parts.length === 0) return [{ ...claim, endedAt: acquiredAt }];
+  return parts.map(({ from, to }) => ({ ...claim, until, acquiredAt: from, endedAt: to }));
 }
 
 type Draft = { -readonly [field in keyof LeaseRecord]: LeaseRecord[field] };
@@ -227,20 +284,11 @@ class LeaseBook {
     }
   }
 
-  #begin({
-    op,
-    client,
-    keys,
-    holder,
-    fence,
-    at,
-    until,
-    semaphore,
-    shared = [],
-  }: HistoryEvent & { type: "acquired" }): void {
+  #begin(event: Of<"acquired">): void {
+    const { op, client, keys, holder, fence, at, until, semaphore, shared = [] } = event;
     const invokedAt = this.#invokedAt.get(op) ?? at;
     const terms = { op, client, keys, holder, fence, semaphore, shared };
-    const draft = { ...terms, invokedAt, acquiredAt: at, endedAt: until };
+    const draft = { ...terms, invokedAt, acquiredAt: at, endedAt: until, until, isClaim: holder === op };
     this.#drafts.set(op, draft);
     this.#living.set(op, draft);
   }
@@ -258,7 +306,7 @@ class LeaseBook {
 
   #setEnd(op: Operation, until: number): void {
     const draft = this.#living.get(op);
-    if (draft !== undefined) draft.endedAt = until;
+    if (draft !== undefined) draft.endedAt = draft.until = until;
   }
 
   #end(op: Operation, at: number): void {

@@ -3,6 +3,7 @@
  * without such a fact is not checked. Pure.
  */
 import type { History, HistoryEvent } from "./history.ts";
+import { common, joined, type Span, without } from "./spans.ts";
 
 /** A client wanted a free key in [from, to), a quorum could grant the key all the time, and no client got it. */
 export interface Wait {
@@ -14,11 +15,6 @@ export interface Wait {
 }
 
 type Pace = HistoryEvent & { readonly type: "pace" };
-
-interface Span {
-  readonly from: number;
-  readonly to: number;
-}
 
 /** The waits that were longer than the pace allows. */
 export function longWaits(history: History): Wait[] {
@@ -115,32 +111,4 @@ function leftUntil(
 
 function contains(spans: readonly Span[], at: number): boolean {
   return spans.some(({ from, to }) => from <= at && at < to);
-}
-
-/** Sorts the spans, and joins those that touch. */
-function joined(spans: readonly Span[]): Span[] {
-  const result: { from: number; to: number }[] = [];
-  for (const { from, to } of [...spans].sort((a, b) => a.from - b.from)) {
-    const last = result.at(-1);
-    if (last !== undefined && from <= last.to) last.to = Math.max(last.to, to);
-    else result.push({ from, to });
-  }
-  return result;
-}
-
-function without({ from, to }: Span, taken: readonly Span[]): Span[] {
-  const edges = [from, ...taken.flatMap((span) => [span.from, span.to]), to];
-  const gaps: Span[] = [];
-  for (let index = 0; index + 1 < edges.length; index += 2)
-    gaps.push({ from: Math.max(from, edges[index] ?? from), to: edges[index + 1] ?? to });
-  return gaps.filter((gap) => gap.to > gap.from);
-}
-
-/** The intersection of two lists, each sorted and without overlaps. */
-function common(some: readonly Span[], others: readonly Span[]): Span[] {
-  return some.flatMap((one) =>
-    others
-      .map((other) => ({ from: Math.max(one.from, other.from), to: Math.min(one.to, other.to) }))
-      .filter(({ from, to }) => to > from),
-  );
 }

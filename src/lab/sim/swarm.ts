@@ -23,7 +23,8 @@ import { Prng } from "./prng.ts";
 import { Recorder } from "./recorder.ts";
 import type { SimServer } from "./server.ts";
 import { type Client, Simulation } from "./simulation.ts";
-import { confirm, Resource, type Site, work } from "./workload.ts";
+import { confirm, type Site, work } from "./workload.ts";
+import { FencedStore } from "../history/fenced-store.ts";
 
 export interface Run {
   readonly plan: Plan;
@@ -87,7 +88,7 @@ class SwarmRun {
       plan,
       simulation,
       recorder: this.#recorder,
-      resource: new Resource(),
+      resource: new FencedStore(),
       clients: () => this.#clients,
       isOn: () => simulation.clock.now() < end,
       isReplaced: (client) => this.#replaced.has(client),

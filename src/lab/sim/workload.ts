@@ -20,29 +20,19 @@ import type { Prng } from "./prng.ts";
 import type { Recorder } from "./recorder.ts";
 import { semaphoreOf } from "./semaphores.ts";
 import type { Client, Simulation } from "./simulation.ts";
+import type { FencedStore } from "../history/fenced-store.ts";
 
 export interface Site {
   readonly plan: Plan;
   readonly simulation: Simulation;
   readonly recorder: Recorder;
-  readonly resource: Resource;
+  readonly resource: FencedStore;
   /** The clients that live now. */
   readonly clients: () => readonly Client[];
   /** Whether the faulty phase goes on. */
   isOn: () => boolean;
   /** Whether an operator has put another client in the place of this one, which only ends its work. */
   isReplaced: (client: Client) => boolean;
-}
-
-/** A store that refuses fences below the largest one that it has seen (S4). */
-export class Resource {
-  readonly #largest = new Map<string, number>();
-
-  write(key: string, fence: number): boolean {
-    if (fence < (this.#largest.get(key) ?? 0)) return false;
-    this.#largest.set(key, fence);
-    return true;
-  }
 }
 
 /** Acquires and releases locks until the faulty phase is over. */

@@ -1,82 +1,75 @@
-/** The pure parts of the comparison: who overlapped with whom, what a table says, and that nothing a library says becomes markup. */
+/** The pure parts of the comparison: its plan, its verdicts and its tables. */
 import { readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";
 
-import { overlapOf, spansOf } from "../../../benchmarks/chaos/contender.ts";
-import { type Contestant, CONTESTANTS } from "../../../benchmarks/chaos/contestants.ts";
-import { type Course, type Figures, obstacleTo } from "../../../benchmarks/chaos/course.ts";
-import { drawingOf, comparisonPage } from "../../../benchmarks/chaos/page.ts";
-import { COMPARED } from "../../../benchmarks/chaos/scenarios.ts";
-import { majorityOf } from "../../../benchmarks/chaos/site.ts";
-import { pace } from "../../../benchmarks/chaos/turns.ts";
-import { Counter } from "../../../benchmarks/chaos/updates.ts";
-import { type Cell, ratio, shown, tableOf } from "../../../benchmarks/chaos/table.ts";
+import { CONTESTANTS } from "../../../benchmarks/chaos/contestants.ts";
+import {
+  entriesOf,
+  type Played,
+  SCRIPTS,
+  verdictInWords,
+  verdictsOn,
+} from "../../../src/lab/chaos/compare/comparison.ts";
+import type { Contestant } from "../../../src/lab/chaos/compare/contestants.ts";
+import { majorityOf } from "../../../src/lab/chaos/compare/site.ts";
+import { shown, tableAsMarkup, tableAsText, tablesOf } from "../../../src/lab/chaos/compare/table.ts";
+import { obstacleToTrial, trialOf } from "../../../src/lab/chaos/compare/trial.ts";
+import { pace } from "../../../src/lab/chaos/compare/turns.ts";
+import { Counter } from "../../../src/lab/chaos/compare/updates.ts";
+import type { ScenarioRecord } from "../../../src/lab/chaos/record.ts";
 
-const [scenario = COMPARED[0]!] = COMPARED;
-const NOTHING: Course = {
-  figures: {},
-  from: 0,
-  to: 1,
-  claims: [],
-  signals: [],
-  lostUpdates: [],
-  majority: [],
-  minority: [],
-  marks: [],
-  stalls: [],
-  fences: [],
-};
+const lock = (name: string): Contestant => ({
+  ...CONTESTANTS.find((each) => each.name === name)!,
+  missing: undefined,
+});
+const script = (name: string) => SCRIPTS.find((each) => each.name === name)!;
 
-function contestant(name: string): Contestant {
-  const found = CONTESTANTS.find((each) => each.name === name);
-  if (found === undefined) throw new RangeError(name);
-  return found;
+function run(name: string, scenario: string, record: Partial<ScenarioRecord> = {}, seed = "7"): Played {
+  const [entry] = entriesOf([lock(name)], [script(scenario)], [seed]);
+  return { ...entry!, record: { name: "", title: "", verdict: "passed", reasons: [], ...record } };
 }
 
-function cell(name: string, ...runs: Figures[]): Cell {
-  return {
-    contestant: contestant(name),
-    runs: runs.map((figures, index) => ({ ...NOTHING, figures, seed: 7 + index })),
-  };
+function pageOf(...played: Played[]): string {
+  return tableAsMarkup(tablesOf(played)[0]!, ({ seed }) => `--seed ${seed}`).text;
 }
 
-test("a claim lasts from the lock to the first word that it is over, or to the end", () => {
-  const claims = [
-    // Told late: its time was over before.
-    { from: 10, until: 30, endedAt: 40 },
-    { from: 50, until: Infinity, endedAt: 55 },
-    { from: 60, until: 90, endedAt: Infinity },
-    // The lock came when it was over.
-    { from: 65, until: 62, endedAt: Infinity },
-  ];
-  expect(spansOf(claims, 70)).toEqual([
-    { from: 10, to: 30 },
-    { from: 50, to: 55 },
-    { from: 60, to: 70 },
-  ]);
+test("a lock holds only if every scenario has a verdict, and is broken if one fails", () => {
+  const words = (...more: Played[]) =>
+    verdictsOn([run("holdfast", "no-fault"), ...more])
+      .map(verdictInWords)
+      .join();
+  const busy = run("holdfast", "herd", { verdict: "not judged", reasons: ["busy"] });
+  expect(words(busy)).toBe("? holdfast: not judged: busy (1 passed; run again: herd)");
+  expect(words(run("holdfast", "herd", { verdict: "not run", isCut: true, reasons: ["time"] }))).toContain(
+    "not judged: time",
+  );
+  expect(words(busy, run("holdfast", "herd"))).toBe("✓ holdfast: one holder at a time, in 2 scenarios");
+  expect(words(busy, run("holdfast", "herd", { verdict: "failed", reasons: ["two holders"] }))).toBe(
+    "✗ holdfast: two holders (herd)",
+  );
+  const emptied = run("holdfast", "restart-empty", {
+    breaks: "data",
+    worst: "forgot: two holders for 3.9 s",
+  });
+  expect(words(emptied)).toMatch(/^✓ .*while its server keeps its data \(else two holders for 3.9 s\)/);
 });
 
-test("overlaps are summed up over all pairs", () => {
-  const some = [
-    { from: 0, to: 10 },
-    { from: 20, to: 30 },
-  ];
-  expect(overlapOf(some, [{ from: 5, to: 25 }])).toBe(10);
-  expect(overlapOf(some, [{ from: 10, to: 20 }])).toBe(0);
+test("a lock gets the number of servers that it was written for", () => {
+  const sizes = (servers: Contestant["servers"]) =>
+    new Set(SCRIPTS.map((each) => trialOf(each, { ...lock("redsync"), servers }, "7").cluster?.nodes));
+  expect([sizes(1), sizes(5), sizes("any")]).toEqual([new Set([1]), new Set([5]), new Set([2, 3, 4, 5])]);
 });
 
-test("an update is lost where two have read the same number, unless the number refuses the older one", () => {
-  const plain = new Counter();
-  const [first, second] = [plain.read(), plain.read()];
-  expect([plain.add(first), plain.add(second), plain.add(plain.read())]).toEqual([false, true, false]);
-  expect(plain.lost).toBe(1);
-
-  const fenced = new Counter();
-  const old = fenced.read(7);
-  const young = fenced.read(8);
-  expect([fenced.add(young, 8), fenced.add(old, 7)]).toEqual([false, false]);
-  expect([fenced.lost, fenced.read(7), fenced.read(8)]).toEqual([0, undefined, 1]);
+test.each([
+  [0, 0, 1],
+  [7, 8, 0],
+])("two holders with the fences %i and %i lose %i updates", async (older, newer, lost) => {
+  const counter = new Counter();
+  const [first, second] = [await counter.read(older), await counter.read(newer)];
+  await second();
+  await first();
+  expect(await counter.lost()).toBe(lost);
 });
 
 test("the pace of turns: a wait belongs to the time in which it ended, also without a lock", () => {
@@ -103,61 +96,30 @@ test("figures: medians with their range, words beside them, a dash for nothing",
 });
 
 test("ratios are to the best that has a figure", () => {
-  const cells = [
-    cell("holdfast", { "acquire ms": 2 }),
-    cell("redlock 5", { "acquire ms": 30 }),
-    cell("redlock 4", { "acquire ms": "hung" }),
-  ];
-  expect(cells.map((each) => ratio(each, cells, "acquire ms"))).toEqual(["", "×15", ""]);
-  expect(tableOf(scenario, cells)).toMatch(/redlock 5 +30 ×15/);
+  const times = Object.entries({ holdfast: 2, "redlock 5": 30, "redlock 4": "hung" });
+  const [table] = tablesOf(times.map(([name, ms]) => run(name, "herd", { measured: { "acquire ms": ms } })));
+  expect(tableAsText(table!)).toMatch(/holdfast +2.0\n +redlock 5 +30 ×15\n +redlock 4 +hung$/);
 });
 
-test("who cannot take part is not run, with the reason", () => {
-  const named = (name: string) => COMPARED.find((each) => each.name === name) ?? scenario;
-  const [dead, clock] = [named("minority-dead"), named("clock-back-and-stolen")];
-  const there = (name: string): Contestant => ({ ...contestant(name), missing: undefined });
-  expect(obstacleTo(dead, there("redsync"))).toBeUndefined();
-  expect(obstacleTo(dead, there("redis-py"))).toBe("it uses one server");
-  expect(obstacleTo(clock, there("redsync"))).toMatch(/^Go asks the kernel/);
-  expect(obstacleTo(dead, { ...there("redsync"), missing: "no Go" })).toBe("no Go");
-
-  const cells = [{ ...cell("redis-py"), notRun: "it uses one server" }];
-  expect(tableOf(dead, cells)).toMatch(/\n {2}redis-py: not run: it uses one server$/);
-  expect(comparisonPage([{ scenario: dead, cells }], {})).toContain("not run: it uses one server");
+test("a lock that cannot take part is not run, with the reason", () => {
+  const obstacle = (name: string, contestant: Contestant) =>
+    obstacleToTrial(trialOf(script(name), contestant, "7"));
+  expect(obstacle("minority-dead", lock("redsync"))).toBeUndefined();
+  expect(obstacle("minority-dead", lock("redis-py"))).toBe("it uses one server");
+  expect(obstacle("clock-back-and-stolen", lock("redsync"))).toMatch(/^Go asks the kernel/);
+  expect(obstacle("minority-dead", { ...lock("redsync"), missing: "no Go" })).toBe("no Go");
+  const left = run("redis-py", "minority-dead", { verdict: "not run", reasons: ["it uses one server"] });
+  expect(tableAsText(tablesOf([left])[0]!)).toMatch(/\n {2}redis-py: not run: it uses one server$/);
+  expect(pageOf(left)).toContain("not run: it uses one server");
 });
 
-test("the picture has one red band for each overlap, and escapes what libraries say", () => {
-  const course: Course = {
-    figures: { outcome: "<b>&" },
-    from: 0,
-    to: 100,
-    claims: [[{ from: 0, to: 60 }], [{ from: 40, to: 100 }]],
-    signals: [[55], []],
-    lostUpdates: [[], [50]],
-    majority: [{ from: 0, to: 50 }],
-    minority: [],
-    marks: [{ at: 30, what: "<i>restarts" }],
-    stalls: [],
-    fences: [],
-  };
-  const drawing = drawingOf([{ name: "holdfast", course }]).text;
-  expect(drawing.match(/class="overlap"/g)).toHaveLength(1);
-  expect(drawing.match(/class="signal"/g)).toHaveLength(1);
-  expect(drawing.match(/class="lost"/g)).toHaveLength(1);
-  const runs = [{ ...course, seed: 7 }];
-  const page = comparisonPage([{ scenario, cells: [{ contestant: contestant("holdfast"), runs }] }], {});
-  expect(page).not.toMatch(/<b>|<i>|https?:/);
-});
-
-test("every figure leads to the runs it comes from, and to the command that repeats each of them", () => {
-  const cells = [cell("@sesamecare-oss/redlock", { "overlap ms": 5 }, { "overlap ms": 9 })];
-  const page = comparisonPage([{ scenario, cells }], {});
-  const [, anchor = ""] = /<a href="#([^"]+)">9.0 \(5.0…9.0\)<\/a>/.exec(page) ?? [];
-  expect(page).toContain(`id="${anchor}"`);
-  for (const seed of [7, 8])
-    expect(page).toContain(
-      `--only restart-empty --library &quot;@sesamecare-oss/redlock&quot; --repeat 1 --seed ${seed}<`,
-    );
+test("a figure is escaped, links to its timeline, and comes with the command of each run", () => {
+  const page = pageOf(
+    ...[5, 9].map((ms) => run("holdfast", "herd", { measured: { ms, outcome: "<b>&" } }, `${ms}`)),
+  );
+  expect(page).toContain('<a href="#s-holdfast-under-herd">9.0 (5.0…9.0)</a>');
+  expect(page).toMatch(/--seed 5<.*--seed 9</);
+  expect(page).not.toMatch(/<b>|https?:/);
 });
 
 test("the page of the comparison has the settings and the promise of every library, with their addresses", () => {
@@ -167,9 +129,9 @@ test("the page of the comparison has the settings and the promise of every libra
 });
 
 /** The row of a library in benchmarks/README.md. */
-function documentedRow(contestant: Contestant): string {
+function documentedRow(contestant: (typeof CONTESTANTS)[number]): string {
   const { name, language, settings, settingsFrom, promise, promiseFrom } = contestant;
-  const link = (text: string, address: string): string => `[${text}](${fromBenchmarks(address)})`;
+  const link = (text = "", address = ""): string => `[${text}](${fromBenchmarks(address)})`;
   return `| ${name} | ${language} | ${link(settings, settingsFrom)} | ${link(promise, promiseFrom)} |`;
 }
 

@@ -2,7 +2,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { apart, grouped, logTicks } from "../../../benchmarks/speed/curves.ts";
+import { apart, curveChart, grouped, logTicks } from "../../../benchmarks/speed/curves.ts";
+import { load } from "../../../benchmarks/speed/work.ts";
 
 test("an axis has round numbers around all values", () => {
   expect(logTicks([766, 13_366])).toEqual([500, 1_000, 2_000, 5_000, 10_000, 20_000]);
@@ -35,4 +36,13 @@ test("thousands are apart", () => {
     "25\u202f500",
     "1\u202f234\u202f567",
   ]);
+});
+
+test("a slow round has a rate, and a rate of 0 does not break the chart", async () => {
+  const pair = () => new Promise<void>((resolve) => setTimeout(resolve, 100));
+  expect((await load({ pair }, 1, 500)).bestPerSecond).toBeGreaterThan(0);
+  for (const rates of [[344, 0], [0]]) {
+    const curves = [{ name: "a", style: "", marker: "", points: rates.map((y, x) => ({ x: x + 1, y })) }];
+    expect(curveChart({ title: "", about: "", over: "", curves }).text).not.toMatch(/NaN|Infinity/);
+  }
 });

@@ -3,11 +3,11 @@ import { expect, test } from "vitest";
 
 import { type Case } from "../../../benchmarks/growth/measure.ts";
 import { growthTable } from "../../../benchmarks/growth/table.ts";
-import { LIBRARIES } from "../../../benchmarks/libraries.ts";
+import { librariesFor, PIPELINED } from "../../../benchmarks/speed/contestants.ts";
 import type { Row } from "../../../benchmarks/speed/suites.ts";
 import { LEGEND, smallCurve, summaryOf } from "../../../benchmarks/speed/summary.ts";
 
-const names = LIBRARIES.filter((name) => name !== "holdfast");
+const names = [...librariesFor(1), ...PIPELINED];
 
 /** The first has `first`, and each other one a tenth more than the one before. */
 function rowsOf(suite: string, nodes: number, at: string, first: Row["figures"]): Row[] {
@@ -20,7 +20,7 @@ function rowsOf(suite: string, nodes: number, at: string, first: Row["figures"])
 const LOAD = { "pairs/s": 123_456, "client CPU µs": 100, "server CPU µs": 1_234 };
 const rows = [
   ...[1, 3, 10, 50, 200].flatMap((at) => rowsOf("throughput", 1, String(at), LOAD)),
-  ...[3, 5].flatMap((nodes) => [1, 10].flatMap((at) => rowsOf("throughput", nodes, String(at), LOAD))),
+  ...[3, 5].flatMap((nodes) => [1, 10, 200].flatMap((at) => rowsOf("throughput", nodes, String(at), LOAD))),
   ...rowsOf("first", 1, "1", { "p99 µs": 12_345 }),
   ...rowsOf("processes", 1, "5", { "turns/s": 150, "slowest process": 0.5 }),
 ];
@@ -29,6 +29,7 @@ test("ratios are to the best of the others, and above 1 is better, whatever the 
   const table = summaryOf(rows);
   expect(table).toMatch(/\n1 node, 1 at once +123 456\/s +0\.67 +0\.73 +0\.80 +0\.87 +0\.93 +1\.00\n/);
   expect(table).toMatch(/\nclient CPU, 200 +100 µs +1\.10 +1\.00 +0\.92 +0\.85 +0\.79 +0\.73\n/);
+  expect(table).toMatch(/\n {2}others pipelined +123 456\/s +0\.50 +0\.80 +0\.85 +0\.90 +0\.95 +1\.00\n/);
   expect(table).not.toMatch(/–|NaN/);
   expect(widest(`${table}\n${LEGEND}\n${smallCurve(rows)}`)).toBeLessThanOrEqual(80);
 });

@@ -9,7 +9,15 @@ import { createInterface } from "node:readline";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { diesWithUs, hasEnded, killWhenWeExit } from "../machine/mortality.ts";
 import { within } from "../machine/wait-for.ts";
-import { type Hello, type Loss, messageIn, PROTOCOL, type Reply, type Request } from "./messages.ts";
+import {
+  type Greeting,
+  type Hello,
+  type Notice,
+  messageIn,
+  PROTOCOL,
+  type Reply,
+  type Request,
+} from "./messages.ts";
 
 export interface AdapterOptions {
   /** Added to the environment of this process. */
@@ -29,7 +37,7 @@ const CLOCK_SAMPLES = 10;
 export class AdapterProcess {
   readonly #child: ChildProcess;
   readonly #waiting = new Map<number, Waiter>();
-  readonly #onLoss: ((loss: Loss) => void)[] = [];
+  readonly #onNotice: ((notice: Notice) => void)[] = [];
   readonly #onProblem: (problem: string) => void;
   #requests = 0;
   #log = "";
@@ -68,8 +76,8 @@ export class AdapterProcess {
     return this.#offsetError;
   }
 
-  async hello(servers: readonly string[]): Promise<Hello> {
-    return (await this.request({ do: "hello", protocol: PROTOCOL, servers })) as Hello;
+  async hello(greeting: Greeting): Promise<Hello> {
+    return (await this.request({ do: "hello", protocol: PROTOCOL, ...greeting })) as Hello;
   }
 
   /** Rejects when the process ends before it answers. The times in the reply are the adapter's. */
@@ -98,8 +106,8 @@ export class AdapterProcess {
     return at + this.#offset;
   }
 
-  onLoss(listener: (loss: Loss) => void): void {
-    this.#onLoss.push(listener);
+  onNotice(listener: (notice: Notice) => void): void {
+    this.#onNotice.push(listener);
   }
 
   pause(): void {
@@ -130,14 +138,14 @@ export class AdapterProcess {
   #hear(line: string): void {
     const message = messageIn(line);
     if ("problem" in message) this.#onProblem(message.problem);
-    else if ("loss" in message) for (const listener of this.#onLoss) listener(message.loss);
+    else if ("notice" in message) for (const listener of this.#onNotice) listener(message.notice);
     else this.#settle(message.reply);
   }
 
   #settle(reply: Reply): void {
     const waiter = this.#waiting.get(reply.id);
     if (!this.#waiting.delete(reply.id))
-      this.#onProblem(`it answered request ${reply.id}, which nobody had asked or which was answered before`);
+      this.#onProblem(`it answered request ${reply.id}, which was never sent or was already answered`);
     waiter?.resolve(reply);
   }
 

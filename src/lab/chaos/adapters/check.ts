@@ -66,10 +66,14 @@ class Examination {
     // With a wrong clock, an adapter may wait for hours.
     if (!(await this.#find("tells the time of a monotonic clock, in milliseconds", () => this.#clock())))
       return;
+    if (this.#can.includes("work")) {
+      await this.#find("reports when its work under the lock begins and ends", () => this.#works());
+      return;
+    }
     const steps: [string, () => Promise<string[]>, Ability?][] = [
       ["acquires a free lock", () => this.#acquires()],
       ["names the key that the lock has on a server", () => this.#namesKey()],
-      ["says so when somebody else has the lock", () => this.#isRefused()],
+      ["is refused while another process holds the lock", () => this.#isRefused()],
       ["extends a lock", () => this.#extends(), "extend"],
       ["releases a lock, and another process gets it", () => this.#handsOver()],
       ["gives a larger fence to each next holder", () => this.#fences(), "fence"],
@@ -88,7 +92,9 @@ class Examination {
   /** Without a hello, nothing else can be asked. */
   #saysHello(): Promise<boolean> {
     return this.#find("says hello", async () => {
-      const both = Promise.all([this.#first, this.#second].map((each) => each.hello(this.#cluster.urls)));
+      const both = Promise.all(
+        [this.#first, this.#second].map((each) => each.hello({ servers: this.#cluster.urls, fresh: true })),
+      );
       const [hello] = (await within(both, PATIENCE_MS)) ?? [];
       if (hello === undefined) return [`it did not answer in ${PATIENCE_MS / 1_000} s`];
       const problems = problemsOfHello(hello);
@@ -106,10 +112,19 @@ class Examination {
     const went = two.at - one.at;
     if (went < CLOCK_GAP_MS / 2 || went > ended - began + NOISE_MS)
       return [
-        `"at" went on by ${went} in ${Math.round(ended - began)} ms: it must be milliseconds of a clock that nobody sets`,
+        `"at" went on by ${went} in ${Math.round(ended - began)} ms: it must be milliseconds of a monotonic clock`,
       ];
     await Promise.all([this.#first.calibrate(), this.#second.calibrate()]);
     return [];
+  }
+
+  async #works(): Promise<string[]> {
+    const events: string[] = [];
+    this.#first.onNotice(({ event }) => events.push(event));
+    await this.#ask(this.#first, { do: "work", key: KEY, ttlMs: TTL_MS, waitMs: WAIT_MS });
+    return ["holds", "done"].flatMap((event) =>
+      events.includes(event) ? [] : `it sent no event "${event}"`,
+    );
   }
 
   async #acquires(): Promise<string[]> {
@@ -189,7 +204,9 @@ class Examination {
   }
 
   async #tellsLoss(): Promise<string[]> {
-    const told = new Promise<true>((resolve) => this.#first.onLoss(() => resolve(true)));
+    const told = new Promise<true>((resolve) =>
+      this.#first.onNotice(({ event }) => event === "lost" && resolve(true)),
+    );
     const keep = this.#can.includes("keep");
     const problems = refusal(await this.#acquire(this.#first, SHORT_TTL_MS, keep), "the lock was free");
     await Promise.all(this.#cluster.nodes.map((node) => node.cli("DEL", this.#redisKey)));

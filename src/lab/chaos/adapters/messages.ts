@@ -4,12 +4,23 @@
  */
 export const PROTOCOL = 1;
 
-const ABILITIES = ["extend", "keep", "loss", "fence", "quorum"] as const;
+const ABILITIES = ["extend", "keep", "loss", "fence", "quorum", "work"] as const;
 export type Ability = (typeof ABILITIES)[number];
+
+export interface Greeting {
+  readonly servers: readonly string[];
+  /** `c1`, `c2` … */
+  readonly client?: string;
+  /** URL of the fenced resource. */
+  readonly resource?: string;
+  /** The servers were started for this run, so no lock is outstanding on them. */
+  readonly fresh?: boolean;
+}
 
 /** Without the `id`, which the referee adds. */
 export type Request =
-  | { readonly do: "hello"; readonly protocol: number; readonly servers: readonly string[] }
+  | ({ readonly do: "hello"; readonly protocol: number } & Greeting)
+  | { readonly do: "work"; readonly key: string; readonly ttlMs: number; readonly waitMs: number }
   | { readonly do: "clock" }
   | {
       readonly do: "acquire";
@@ -38,16 +49,18 @@ export interface Hello extends Reply {
   readonly can: readonly Ability[];
   /** The name of the lock's key on a server; `{key}` stands for the key. */
   readonly redisKey?: string;
+  /** The number of servers that the lock was written for. */
+  readonly servers?: number;
 }
 
-/** The library told its user, without being asked, that the lock is lost. */
-export interface Loss {
-  readonly event: "lost";
-  readonly at: number;
-  readonly why?: string;
+const EVENTS: readonly unknown[] = ["lost", "holds", "done"];
+
+/** Sent unasked. `lost`: the library reported a loss. `holds`, `done`: a worker begins and ends its work under a lock. */
+export interface Notice extends Omit<Reply, "id"> {
+  readonly event: "lost" | "holds" | "done";
 }
 
-export type Message = { readonly reply: Reply } | { readonly loss: Loss } | { readonly problem: string };
+export type Message = { readonly reply: Reply } | { readonly notice: Notice } | { readonly problem: string };
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -61,8 +74,8 @@ export function messageIn(line: string): Message {
       problem: `this line on standard output is not a JSON object: ${quoted(line)}. Write logs to standard error.`,
     };
   if (!isTime(fields["at"])) return { problem: `"at" must be a number of milliseconds, in ${quoted(line)}` };
-  if (fields["event"] === "lost") return { loss: fields as unknown as Loss };
-  if ("event" in fields) return { problem: `the only event is "lost", got ${quoted(line)}` };
+  if (EVENTS.includes(fields["event"])) return { notice: fields as unknown as Notice };
+  if ("event" in fields) return { problem: `the events are "lost", "holds" and "done", got ${quoted(line)}` };
   return typeof fields["id"] === "number"
     ? { reply: fields as unknown as Reply }
     : { problem: `a reply needs the "id" of its request, in ${quoted(line)}` };
@@ -70,7 +83,7 @@ export function messageIn(line: string): Message {
 
 /** What is wrong with the answer to hello; empty if nothing is. */
 export function problemsOfHello(reply: Reply): string[] {
-  const { name, version, can, redisKey } = reply as Reply & Fields;
+  const { name, version, can, redisKey, servers = 1 } = reply as Reply & Fields;
   const problems: string[] = [];
   if (!isText(name)) problems.push('"name" must be the name of the library');
   if (!isText(version)) problems.push('"version" must be the version of the library, as text');
@@ -80,6 +93,8 @@ export function problemsOfHello(reply: Reply): string[] {
       problems.push(
         `"can" has ${JSON.stringify(ability)}, which is not an ability; these are: ${ABILITIES.join(", ")}`,
       );
+  if (!Number.isInteger(servers) || Number(servers) < 1 || Number(servers) > 15)
+    problems.push('"servers" must be a whole number from 1 to 15');
   if (redisKey !== undefined && !(isText(redisKey) && redisKey.includes("{key}")))
     problems.push('"redisKey" must have {key} in it, such as "lock:{key}"');
   return problems;

@@ -2,6 +2,9 @@
  * A client process of a scenario: one locker that works until it is told to stop. Its times are CLOCK_MONOTONIC, which is one clock for all
  * processes of a machine and which no fake wall clock changes.
  */
+import { subscribe } from "node:diagnostics_channel";
+
+import { CHANNEL_NAME, type HoldfastEvent } from "../../../events.ts";
 import { createLocker } from "../../../locker/locker.ts";
 import { resolveOptions } from "../../../options/settings.ts";
 import { Prng } from "../../sim/prng.ts";
@@ -10,92 +13,58 @@ import { monotonicMs } from "../machine/monotonic.ts";
 import { serveClient } from "../machine/processes.ts";
 import { watchOwnStalls } from "../machine/stalls.ts";
 import { sleep } from "../machine/wait-for.ts";
-import { Ledger } from "./ledger.ts";
 import { remoteResource } from "./resource.ts";
 import type { ClientTerms } from "./terms.ts";
-import { OwnWork } from "./own-work.ts";
-import { type Actor, doWork, giveBack, take } from "./work.ts";
+import { participant } from "./participant.ts";
+import { workerIn } from "../worker.ts";
 
 const terms = JSON.parse(process.argv[2] ?? "{}") as ClientTerms;
-const settings = resolveOptions(terms.locker);
+const rules = resolveOptions(terms.locker);
 const prng = new Prng(`${terms.seed}/${terms.name}/${terms.life}`);
 const nameOf = (address: string): string => terms.nodeNames[address] ?? address;
-let isOn = true;
-let working: Promise<void> | undefined;
+const { name, life, quorum, work } = terms;
+const worker = work.module === undefined ? undefined : workerIn(work.module);
 
 const tell = serveClient({
   ready: () => locker.ready(),
   init: () => locker.init(),
-  begin(): void {
-    working ??= ownWork === undefined ? doWork(terms.work, actor) : ownWork.begin();
-    // The caller that ends the work gets the error.
-    working.catch(() => {});
-  },
-  async end(): Promise<void> {
-    isOn = false;
-    ownWork?.end();
-    await working;
-  },
-  /** Takes the lock once, since all faults are healed. */
-  async confirm(waitMs: unknown): Promise<boolean> {
-    if (ownWork !== undefined) return ownWork.confirm(Number(waitMs));
-    const got = await take(actor, { waitMs: Number(waitMs) }, true);
-    if (got !== undefined) await giveBack(got, actor);
-    return got !== undefined;
-  },
-  block: (ms: unknown) => ownWork?.block(Number(ms)) ?? block(Number(ms)),
-  /** Measures; the locker of a scenario has no part in it. */
-  turns: (plan: unknown) => takeTurns(plan as TurnsPlan),
+  begin: () => client.begin(),
+  end: () => client.end(),
+  confirm: (waitMs) => client.confirm(Number(waitMs)),
+  block: (ms) => block(Number(ms)),
+  /** For `holdfast bench`, which creates its own lockers. */
+  turns: (plan) => takeTurns(plan as TurnsPlan),
   close: () => locker.close(),
 });
 
 watchOwnStalls((stall) => tell("stall", stall));
 
-const ledger = new Ledger({
-  client: terms.name,
-  life: terms.life,
-  now: monotonicMs,
-  record: (event) => tell("history", event),
-  quorum: terms.quorum,
-  ttlMs: settings.ttlMs,
-  rules: settings,
-  nameOf,
-});
-
 const locker = createLocker({
   ...terms.locker,
   observer: (event) => {
     if (event.type === "node") tell("node", { node: nameOf(event.node), state: event.state });
-    else ledger.heard(event);
+    else if (worker === undefined) client.heard(event);
   },
 });
 
-const actor: Actor = {
-  number: terms.number,
-  locker,
-  ledger,
-  resource: remoteResource(terms.resource),
-  key: terms.key,
-  permits: terms.work.permits,
-  isReader: terms.number <= (terms.work.readers ?? 0),
-  minValidityMs: settings.minValidityMs ?? settings.ttlMs / 10,
-  sleep,
-  random: () => prng.next(),
-  isOn: () => isOn,
-};
-
-const { module, command } = terms.work;
-const ownWork =
-  module === undefined && command === undefined
-    ? undefined
-    : new OwnWork({
-        terms,
-        locker,
-        resource: actor.resource,
-        ttlMs: settings.ttlMs,
-        random: () => actor.random(),
-        tell,
-      });
+const record = (event: unknown): void => tell("history", event);
+const client = participant(
+  {
+    ...terms,
+    locker,
+    servers: (terms.locker.nodes ?? []).map(String),
+    resource: remoteResource(terms.resource),
+    ledger: { client: name, life, now: monotonicMs, record, quorum, ttlMs: rules.ttlMs, rules, nameOf },
+    now: monotonicMs,
+    sleep,
+    random: () => prng.next(),
+    refused: (words) => tell("refused", words),
+    defective: (words) => tell("defect", words),
+  },
+  worker && (async (world) => (await worker)(world)),
+);
+// The channel also carries the events of lockers that a worker creates, from any copy of the package.
+if (worker !== undefined) subscribe(CHANNEL_NAME, (event) => client.heard(event as HoldfastEvent));
 
 /** A section that never yields: meanwhile no timer fires and no signal is heard. */
 function block(ms: number): void {

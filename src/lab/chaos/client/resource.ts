@@ -7,6 +7,7 @@ import type { AddressInfo } from "node:net";
 
 import type { Operation } from "../../history/history.ts";
 import type { Resource } from "./work.ts";
+import { FencedStore } from "../../history/fenced-store.ts";
 
 export interface Write {
   readonly op: Operation;
@@ -16,7 +17,7 @@ export interface Write {
 
 /** The rules of the resource, without a network. */
 export class ResourceState implements Resource {
-  readonly #largest = new Map<string, number>();
+  readonly #store = new FencedStore();
   readonly #numbers = new Map<string, number>();
   readonly #written: (write: Write, isStored: boolean) => void;
 
@@ -25,8 +26,7 @@ export class ResourceState implements Resource {
   }
 
   write(write: Write): Promise<boolean> {
-    const isStored = write.fence >= (this.#largest.get(write.key) ?? 0);
-    if (isStored) this.#largest.set(write.key, write.fence);
+    const isStored = this.#store.write(write.key, write.fence);
     this.#written(write, isStored);
     return Promise.resolve(isStored);
   }
@@ -46,16 +46,10 @@ export interface ResourceServer {
   close(): void;
 }
 
-type Call = { readonly do: "write"; readonly write: Write } | Read | Set;
-interface Read {
-  readonly do: "read";
-  readonly key: string;
-}
-interface Set {
-  readonly do: "set";
-  readonly key: string;
-  readonly value: number;
-}
+type Call =
+  | { readonly do: "write"; readonly write: Write }
+  | { readonly do: "read"; readonly key: string }
+  | { readonly do: "set"; readonly key: string; readonly value: number };
 
 export async function serveResource(resource: Resource): Promise<ResourceServer> {
   const server = createServer((request, response) => {

@@ -1,10 +1,6 @@
-/**
- * Watches work that is not the referee's: what a locker of holdfast tells of itself, and what a worker says of any other lock, become the same facts of
- * the history.
- */
+/** Writes the history of a worker or adapter: from the events of its lockers, and from its claims to other locks. */
 import type { HoldfastEvent } from "../../../events.ts";
-import type { HistoryEvent, Operation } from "../../history/history.ts";
-import { STALL_MS } from "../machine/stalls.ts";
+import { type HistoryEvent, OPEN_END, type Operation } from "../../history/history.ts";
 import type { Worker } from "../worker.ts";
 
 export interface WitnessTerms {
@@ -25,18 +21,31 @@ export interface HoldTerms {
   readonly forMs?: number | undefined;
 }
 
-/** Operations of this witness beside those of the ledger of the same client. */
+/** A lock that a client says it holds. */
+export interface Claim {
+  readonly op: Operation;
+  readonly at: number;
+  readonly until: number;
+  readonly fence: number | undefined;
+  /** Only the first call counts. */
+  readonly end: (why?: "lost", at?: number) => void;
+}
+
+type ClaimTerms = Pick<Claim, "at" | "until" | "fence"> & { readonly key: string; readonly askedAt: number };
+
+/** Distinguishes these operations from those of the same client's ledger. */
 const MARK = "w";
 
 export class Witness {
   readonly #terms: WitnessTerms;
   /** By key and fence: events name no operation. */
   readonly #held = new Map<string, { readonly op: Operation; readonly since: number }>();
-  /** By fence: the operation that has brought it. */
-  readonly #brought = new Map<number, Operation>();
+  readonly #operationsByFence = new Map<number, Operation>();
   #operations = 0;
   #locks = 0;
   #turnAt: number | undefined;
+  /** Calls of `sleep` since the last grant, and the time of the last one. */
+  #steps = { count: 0, at: 0 };
 
   constructor(terms: WitnessTerms) {
     this.#terms = terms;
@@ -47,17 +56,21 @@ export class Witness {
     return this.#locks;
   }
 
-  /** The same work; no lock of a turn was asked for before the turn began. */
+  /** Wraps the worker to record when each turn and each step begins. */
   timed(worker: Worker): Worker {
     return (world) => {
       this.#turnAt = this.#terms.now();
-      return worker(world);
+      const sleep = (ms: number): Promise<void> => {
+        this.#steps = { count: this.#steps.count + 1, at: this.#terms.now() };
+        return world.sleep(ms);
+      };
+      return worker({ ...world, sleep });
     };
   }
 
   /** The operation behind a write with this fence. */
   operationOf(fence: number): Operation {
-    return this.#brought.get(fence) ?? `${this.#terms.client}#unknown`;
+    return this.#operationsByFence.get(fence) ?? `${this.#terms.client}#unknown`;
   }
 
   /** The observer of a locker. */
@@ -66,34 +79,50 @@ export class Witness {
     if (event.type === "acquired") {
       const { keys, fence, holder, waitedMs, remainingMs } = event;
       const op = this.#began(now - waitedMs, keys);
-      const since = this.#got(op, { keys, fence, holder, until: now + remainingMs });
-      this.#held.set(nameOf(keys, fence), { op, since });
-    } else if (event.type === "acquire-failed") {
-      const op = this.#began(now - event.waitedMs, event.keys);
-      this.#tell({ ...this.#fact(op), type: "not-acquired", code: event.code });
-    } else if (event.type === "extended" || event.type === "lost" || event.type === "released")
+      this.#got(op, { keys, fence, holder, at: now, until: now + remainingMs, remainingMs });
+      this.#held.set(nameOf(keys, fence), { op, since: now });
+    } else if (event.type === "acquire-failed") this.refused(now - event.waitedMs, event.keys, event.code);
+    else if (event.type === "extended" || event.type === "lost" || event.type === "released")
       this.#changed(event, now);
   }
 
-  /** The client has a lock of another library from now on. Answers with the function that ends this. */
+  refused(askedAt: number, keys: readonly string[], code: string): void {
+    this.#record({ ...this.#fact(this.#began(askedAt, keys)), type: "not-acquired", code });
+  }
+
+  /** `WorkerWorld.holds`. */
   holds({ fence, forMs = Infinity }: HoldTerms, key: string): (why?: "lost") => void {
-    const now = this.#terms.now();
-    const askedAt = this.#turnAt ?? now;
+    const at = this.#terms.now();
+    const { end } = this.claim({ key, fence, askedAt: this.#turnAt ?? at, at, until: at + forMs });
+    return (why) => end(why);
+  }
+
+  claim({ key, fence, askedAt, at, until: reported }: ClaimTerms): Claim {
     const op = this.#began(askedAt, [key]);
-    const until = now + Math.max(0, forMs - Math.min(now - askedAt, HEARD_MS));
-    // A lock without fences is not judged by them: the clock that all clients share grows by itself.
-    this.#got(op, { keys: [key], fence: fence ?? now, holder: op, until: Math.min(until, FAR_MS) });
-    let isOver = false;
-    return (why) => {
-      if (isOver) return;
-      isOver = true;
-      const fact = this.#fact(op);
-      if (why === "lost") this.#tell({ ...fact, type: "lost", cause: "gone", until: fact.at });
-      else {
-        this.#tell({ ...fact, type: "releasing" });
-        this.#tell({ ...fact, type: "released", outcome: "released" });
-      }
+    const remainingMs = Math.max(0, Math.min(reported, OPEN_END) - at);
+    const until = at + Math.max(0, remainingMs - Math.min(at - askedAt, REPLY_MS));
+    // The time stands in for a missing fence: it always grows, so S2 and S3 hold trivially.
+    this.#got(op, { keys: [key], fence: fence ?? at, holder: op, at, until, remainingMs });
+    let hasEnded = false;
+    const end: Claim["end"] = (why, now = this.#terms.now()) => {
+      if (hasEnded) return;
+      hasEnded = true;
+      const fact = { ...this.#fact(op), at: Math.max(at, why === "lost" ? now - TIMER_MS : now) };
+      if (why === "lost") this.#record({ ...fact, type: "lost", cause: "gone", until: fact.at });
+      else this.#released(op, fact.at, "released");
     };
+    return { op, at, until, fence, end };
+  }
+
+  #released(op: Operation, beganAt: number, outcome: string): void {
+    const { count, at } = this.#steps;
+    this.#record({
+      ...this.#fact(op),
+      at: beganAt,
+      type: "releasing",
+      ...(count > 1 && at <= beganAt && { stepAt: at }),
+    });
+    this.#record({ ...this.#fact(op), type: "released", outcome });
   }
 
   #changed(event: HoldfastEvent & { type: "extended" | "lost" | "released" }, now: number): void {
@@ -103,57 +132,50 @@ export class Witness {
     const fact = { ...this.#fact(op), at: now };
     if (event.type === "extended") {
       const startedAt = now - event.durationMs;
-      this.#tell({
-        ...fact,
-        type: "extended",
-        startedAt,
-        startedBy: startedAt,
-        until: now + event.remainingMs,
-      });
+      const until = now + event.remainingMs;
+      this.#record({ ...fact, type: "extended", startedAt, startedBy: startedAt, until });
     } else if (event.type === "lost")
-      this.#tell({ ...fact, type: "lost", cause: event.cause, until: now + event.marginMs });
+      this.#record({ ...fact, type: "lost", cause: event.cause, until: now + event.marginMs });
     else {
       this.#held.delete(name);
-      // By another clock, a lock that is given back at once would be so before it was there.
-      this.#tell({ ...fact, at: Math.max(since, now - event.durationMs), type: "releasing" });
-      this.#tell({ ...fact, type: "released", outcome: event.outcome });
+      // The locker's coarse clock could date an immediate release before its grant.
+      this.#released(op, Math.max(since, now - event.durationMs), event.outcome);
     }
   }
 
   #began(at: number, keys: readonly string[]): Operation {
     const { client, life } = this.#terms;
     const op = `${client}#${MARK}${life > 1 ? `${life}:` : ""}${++this.#operations}`;
-    this.#tell({ at, client, op, type: "acquiring", keys, mustSucceed: false });
+    this.#record({ at, client, op, type: "acquiring", keys, mustSucceed: false });
     return op;
   }
 
-  /** Answers with the time of the fact. */
-  #got(
-    op: Operation,
-    lock: { keys: readonly string[]; fence: number; holder: string; until: number },
-  ): number {
+  #got(op: Operation, grant: Grant): void {
     this.#locks++;
-    this.#brought.set(lock.fence, op);
-    const fact = this.#fact(op);
-    // How the nodes voted is the library's own affair.
-    const terms = { quorum: 0, remainingMs: Math.max(0, lock.until - fact.at), minValidityMs: 0 };
-    this.#tell({ ...fact, type: "acquired", ...lock, ...terms });
-    return fact.at;
+    this.#steps = { count: 0, at: 0 };
+    this.#operationsByFence.set(grant.fence, op);
+    // Votes are not observed here, so S6 asks for none.
+    this.#record({ ...this.#fact(op), type: "acquired", ...grant, quorum: 0, minValidityMs: 0 });
   }
 
   #fact(op: Operation): { at: number; client: string; op: Operation } {
     return { at: this.#terms.now(), client: this.#terms.client, op };
   }
 
-  #tell(event: HistoryEvent): void {
+  #record(event: HistoryEvent): void {
     this.#terms.record(event);
   }
 }
 
-/** JSON has no Infinity. */
-const FAR_MS = 1e15;
-/** The servers began to count before the client heard of its lock. A process may be so late without a stall that anybody notes. */
-const HEARD_MS = STALL_MS;
+type Grant = Omit<
+  Extract<HistoryEvent, { type: "acquired" }>,
+  "type" | "client" | "op" | "quorum" | "minValidityMs"
+>;
+
+/** The TTL starts before the reply arrives. Server, proxy and client can each be 40 ms late without a recorded stall. */
+const REPLY_MS = 150;
+/** A timer that reports a loss at the exact expiry may fire this late. */
+const TIMER_MS = 50;
 
 function nameOf(keys: readonly string[], fence: number): string {
   return JSON.stringify([keys, fence]);

@@ -4,8 +4,7 @@
  */
 import type { ClusterPlan, Expectation, LockerPlan, Outcome, Scenario, Step, Work } from "../scenario.ts";
 import { type Cast, castOf } from "../cast.ts";
-import { remedyOf } from "../faults.ts";
-import { faultRule } from "./fault-rules.ts";
+import { FACTS, remedyOf } from "../faults.ts";
 import {
   amount,
   byName,
@@ -72,6 +71,21 @@ function cueRule({ nodes, clients }: Cast): Rule {
   };
 }
 
+function faultRule(cast: Cast): Rule {
+  const [nodes, clients] = [listOf(whole(1, cast.nodes), 1), listOf(whole(1, cast.clients), 1)];
+  const rules = Object.entries(FACTS).map(([name, { needs, passes, amounts = passes ? ["ms"] : [] }]) => {
+    const target = needs.endsWith("clients") ? { clients } : { nodes };
+    const isNetwork = needs === "break connections" || needs === "lose packets";
+    // A clock can step back, so `ms` may be negative.
+    const numbers = Object.fromEntries(
+      amounts.map((field) => [field, amount(field === "ms" ? -Infinity : 0)]),
+    );
+    const known = { do: text, ...numbers, ...target, ...(isNetwork && { clients }) };
+    return [name, fields(known, Object.keys(target))] as const;
+  });
+  return byName("do", Object.fromEntries(rules));
+}
+
 function outcomeRule(clients: number, steps: number): Rule {
   const [client, afterStep, count] = [whole(1, clients), whole(1, steps), whole(0)];
   const known: Readonly<Record<Outcome["is"], Rule>> = {
@@ -97,6 +111,7 @@ function scenarioRule(cast: Cast, steps: number): Rule {
   const expectation: Fields<Expectation> = {
     breaks: text,
     outcomes: listOf(outcomeRule(cast.clients, steps)),
+    check: (value, place) => (Array.isArray(value) ? listOf(text, 1) : file)(value, place),
   };
   const scenario: Fields<Scenario> = {
     name: text,

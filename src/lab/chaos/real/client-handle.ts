@@ -10,6 +10,12 @@ import { builtScript, type ClientProcess, spawnClient } from "../machine/process
 import type { Stall } from "../machine/stalls.ts";
 import type { Proxy } from "../network/proxy.ts";
 import { clockShimEnv, NodeClock } from "../servers/node-clock.ts";
+import { AdapterProcess } from "../adapters/adapter-process.ts";
+import { adapterClient } from "../adapters/client.ts";
+import { Contender } from "../adapters/contender.ts";
+import { Witness } from "../client/witness.ts";
+import { monotonicMs } from "../machine/monotonic.ts";
+import { Defect } from "../worker.ts";
 
 export interface ClientPlan {
   readonly terms: Omit<ClientTerms, "life" | "quorum" | "nodeNames" | "locker"> & {
@@ -22,6 +28,8 @@ export interface ClientPlan {
   /** One proxy per node, if the scenario can break the network. */
   readonly proxies: readonly Proxy[];
   readonly hasOwnClock: boolean;
+  /** Whether the servers were started for this scenario. */
+  readonly fresh: boolean;
   readonly heard: (event: HistoryEvent) => void;
   readonly saw: (sighting: NodeSighting) => void;
   /** Hears when the process stood still. */
@@ -36,14 +44,14 @@ export class ClientHandle {
   readonly name: string;
   readonly proxies: readonly Proxy[];
   readonly clock: NodeClock | undefined;
+  /** Defined if the client is an adapter. */
+  contender: Contender | undefined;
   readonly #plan: ClientPlan;
   readonly #removeClock: () => void;
   #lives = 0;
-  #process: ClientProcess;
+  #process: Omit<ClientProcess, "on">;
   /** SIGKILL has hit the client, and nothing has restarted it. */
   #isGone = false;
-  /** The process of an adapter, which has the lock in place of the client. */
-  #adapter: number | undefined;
 
   constructor(plan: ClientPlan) {
     this.#plan = plan;
@@ -64,6 +72,7 @@ export class ClientHandle {
     try {
       return await this.#process.call(method, ...args);
     } catch (error) {
+      if (error instanceof Defect) throw error;
       throw new Error(this.#inWords(messageOf(error)), { cause: error });
     }
   }
@@ -71,34 +80,20 @@ export class ClientHandle {
   #inWords(message: string): string {
     const { urls, servers } = this.#plan;
     let words = message.replaceAll(/\n\s+at .*/g, "").replace(/^Error: /, "");
-    urls.forEach(
-      (url, index) => (words = words.replaceAll(new URL(url).host, new URL(servers[index] ?? url).host)),
-    );
+    urls.forEach((url, index) => (words = words.replaceAll(hostOf(url), hostOf(servers[index] ?? url))));
     return words;
   }
 
   stop(): void {
     this.#process.pause();
-    this.#signalAdapter("SIGSTOP");
   }
 
   continue(): void {
-    this.#signalAdapter("SIGCONT");
     this.#process.resume();
-  }
-
-  #signalAdapter(signal: NodeJS.Signals): void {
-    try {
-      if (this.#adapter !== undefined) process.kill(this.#adapter, signal);
-    } catch {
-      // It has ended, which its client reports.
-    }
   }
 
   async kill(): Promise<void> {
     this.#isGone = true;
-    this.#signalAdapter("SIGKILL");
-    this.#adapter = undefined;
     await this.#process.kill();
   }
 
@@ -122,9 +117,9 @@ export class ClientHandle {
     this.#removeClock();
   }
 
-  #spawn(): ClientProcess {
+  #spawn(): Omit<ClientProcess, "on"> {
     const { terms, urls, heard, saw, stalled, defective, refused } = this.#plan;
-    const nodeNames = Object.fromEntries(urls.map((url, index) => [new URL(url).host, `n${index + 1}`]));
+    const nodeNames = Object.fromEntries(urls.map((url, index) => [hostOf(url), `n${index + 1}`]));
     const { mode } = terms.locker;
     const all: ClientTerms = {
       ...terms,
@@ -136,14 +131,23 @@ export class ClientHandle {
     // A locker warns of servers that do not answer, which are away on purpose, and have the names of proxies.
     const quiet = { NODE_NO_WARNINGS: "1" };
     const env = this.clock === undefined ? quiet : { ...quiet, ...clockShimEnv(this.clock.controlFile) };
+    if (terms.work.command !== undefined) {
+      const witness = new Witness({ client: this.name, life: all.life, now: monotonicMs, record: heard });
+      this.contender = new Contender(new AdapterProcess(terms.work.command, { env }), witness, terms.key);
+      return adapterClient(this.contender, all, this.#plan);
+    }
     const script = builtScript("../client/main.ts", import.meta.url);
     const process = spawnClient(script, [JSON.stringify(all)], env);
     process.on("history", (event) => heard(event as HistoryEvent));
     process.on("node", (sighting) => saw(sighting as NodeSighting));
     process.on("stall", (stall) => stalled(stall as Omit<Stall, "who">));
-    process.on("adapter", (pid) => (this.#adapter = pid as number));
     process.on("defect", (words) => defective(this.#inWords(String(words))));
     process.on("refused", (words) => refused(this.#inWords(String(words))));
     return process;
   }
+}
+
+/** The addresses of ZooKeeper are not URLs. */
+function hostOf(address: string): string {
+  return URL.canParse(address) ? new URL(address).host : address;
 }

@@ -11,7 +11,7 @@ import { fenceKey } from "../../../node/key-names.ts";
 import { keySnapshotOf } from "../../../node/lock-record.ts";
 import { messageOf } from "../../../text.ts";
 import { castOf } from "../cast.ts";
-import { ResourceState, type ResourceServer, serveResource } from "../client/resource.ts";
+import { type ResourceServer, serveResource } from "../client/resource.ts";
 import type { NodeSighting } from "../client/terms.ts";
 import { type Ability, needsOf } from "../faults.ts";
 import { clientOf, Journal } from "../journal.ts";
@@ -29,6 +29,7 @@ import { type Interception, NoServers, type WireCue, type World } from "../world
 import { ClientHandle } from "./client-handle.ts";
 import { FaultInjector, type Stage } from "./fault-injector.ts";
 import { Sightings } from "./sightings.ts";
+import { within } from "../machine/wait-for.ts";
 
 /** A client that does not answer within this time will never answer. */
 const ANSWER_MS = 20_000;
@@ -43,6 +44,10 @@ export interface RealWorldOptions {
   readonly urls?: readonly string[] | undefined;
   /** Starts the servers. Default: as processes of this machine, on hosts of their own where packets are to be lost. */
   readonly start?: StartServers | undefined;
+  /** The address of a port, for servers other than Redis. */
+  readonly address?: ((port: number) => string) | undefined;
+  /** For a script, whose faults are not known from steps. */
+  readonly needs?: readonly Ability[] | undefined;
 }
 
 export class RealWorld implements World {
@@ -57,28 +62,30 @@ export class RealWorld implements World {
   readonly #seed: string;
   readonly #needs: ReadonlySet<Ability>;
   readonly #options: PlannedOptions;
-  readonly #key: string;
+  readonly key: string;
   readonly #sightings: Sightings = new Sightings(this.journal, monotonicMs);
   /** URLs of given servers; undefined if the world starts its own. */
   readonly #given: readonly GivenNode[] | undefined;
   readonly #start: StartServers;
+  readonly #address: RealWorldOptions["address"];
   readonly #closing = new AbortController();
   readonly #watches: (() => void)[] = [];
   #starting: Promise<void> | undefined;
   #closed: Promise<void> | undefined;
   #cluster: Servers | undefined;
   #resource: ResourceServer | undefined;
-  #handles: ClientHandle[] = [];
+  handles: ClientHandle[] = [];
   #faults: FaultInjector | undefined;
 
-  constructor(scenario: Scenario, seed: string, { urls, start }: RealWorldOptions = {}) {
+  constructor(scenario: Scenario, seed: string, { urls, start, address, needs = [] }: RealWorldOptions = {}) {
     this.#scenario = scenario;
     this.#seed = seed;
-    this.#needs = needsOf(scenario);
+    this.#needs = new Set([...needsOf(scenario), ...needs]);
+    this.#address = address;
     this.#options = lockerOptionsOf(scenario.locker);
     const isRedisCluster = this.#options.mode === "cluster";
     // The first master of a new Redis Cluster has slot 0.
-    this.#key = `chaos:${scenario.name}:${isRedisCluster ? `{${tagOf(0)}}:` : ""}${randomUUID()}`;
+    this.key = `chaos:${scenario.name.replaceAll(/[^\w-]+/g, "-")}:${isRedisCluster ? `{${tagOf(0)}}:` : ""}${randomUUID()}`;
     this.#given = urls?.map(givenNode);
     this.#start = start ?? startFor(this.#options, this.#needs);
     const cast = castOf(scenario);
@@ -94,23 +101,33 @@ export class RealWorld implements World {
 
   /** Rejects when the world closes. */
   async sleep(ms: number): Promise<void> {
-    await setTimeout(ms, undefined, { signal: this.#closing.signal });
+    await setTimeout(Math.max(0, ms), undefined, { signal: this.#closing.signal });
   }
 
   run<T>(work: Promise<T>): Promise<T> {
     return work;
   }
 
-  async begin(): Promise<void> {
+  /** Starts servers and clients, but no work. */
+  async open(): Promise<void> {
     this.#starting = this.#startAll();
     await this.#starting;
-    const [first] = this.#handles;
     this.#faults = new FaultInjector(this.#stage());
-    // No lock is outstanding on servers that this world started. Only the operator of given servers can know that.
-    if (this.#given === undefined) await first?.call("init");
-    await this.#everybody("ready");
     this.#watch();
-    await this.#everybody("begin");
+  }
+
+  async begin(): Promise<void> {
+    await this.open();
+    // Only the operator of given servers can know that no lock is outstanding on them.
+    if (this.#given === undefined) await this.handles[0]?.call("init");
+    await this.#callAll("ready");
+    await this.#callAll("begin");
+  }
+
+  get judgesWork(): boolean {
+    return (
+      this.#scenario.work.module !== undefined || this.handles.some(({ contender }) => contender?.can("work"))
+    );
   }
 
   /** Rejects when the world closes meanwhile, which then ends what has been started. */
@@ -121,16 +138,18 @@ export class RealWorld implements World {
         throw new NoServers(messageOf(error).trim(), { cause: error });
       });
     signal.throwIfAborted();
-    this.#resource = await serveResource(this.#resourceState());
+    this.#resource = await serveResource(this.journal.resource(monotonicMs));
     signal.throwIfAborted();
-    this.#handles = await Promise.all(this.clients.map((name, index) => this.#client(name, index + 1)));
+    this.handles = await Promise.all(this.clients.map((name, index) => this.#client(name, index + 1)));
     signal.throwIfAborted();
   }
 
-  /** The clients tell of their own stalls. */
+  /** Client processes other than adapters report their own stalls. */
   #watch(): void {
     const heard = (who: string) => (stall: Omit<Stall, "who">) => void this.stalls.push({ who, ...stall });
     this.#watches.push(watchOwnStalls(heard("referee")));
+    for (const handle of this.handles)
+      this.#watches.push(watchStallsOf(() => handle.contender?.adapter.pid, heard(handle.name)));
     this.#cluster?.nodes.forEach((node, index) => {
       this.#watches.push(watchStallsOf(() => node.pid, heard(this.nodes[index] ?? "")));
     });
@@ -149,7 +168,7 @@ export class RealWorld implements World {
   }
 
   rest(): Promise<void> {
-    return this.#everybody("end");
+    return this.#callAll("end");
   }
 
   confirm(waitMs: number): Promise<void> {
@@ -168,7 +187,7 @@ export class RealWorld implements World {
       left = await this.#locksLeft();
     }
     for (const { node, holder } of left)
-      this.journal.add({ at: this.now(), type: "left-behind", node, key: this.#key, holder });
+      this.journal.add({ at: this.now(), type: "left-behind", node, key: this.key, holder });
   }
 
   close(): Promise<void> {
@@ -181,10 +200,10 @@ export class RealWorld implements World {
     await this.#starting?.catch(() => {});
     for (const stop of this.#watches) stop();
     this.#faults?.close();
-    // Whoever sleeps could not answer, and a run keeps its time limit.
-    for (const handle of this.#handles) if (handle.isAlive) handle.continue();
+    // A stopped client could not reply to "close".
+    for (const handle of this.handles) if (handle.isAlive) handle.continue();
     await this.#within(CLOSE_MS, "close").catch(() => {});
-    await Promise.all(this.#handles.map((handle) => handle.dispose()));
+    await Promise.all(this.handles.map((handle) => handle.dispose()));
     this.#resource?.close();
     await this.#cluster?.stop();
   }
@@ -196,13 +215,13 @@ export class RealWorld implements World {
   }
 
   /** The nodes, started here or given. */
-  get #all(): readonly GivenNode[] {
+  get servers(): readonly GivenNode[] {
     return this.#given ?? this.#cluster?.nodes ?? [];
   }
 
   async #client(name: string, number: number): Promise<ClientHandle> {
     const { mode, ttlMs, maxTtlMs, clockWindowMs, nodeTimeoutMs, restartGuard } = this.#options;
-    const nodes = this.#all;
+    const nodes = this.servers;
     const proxies = this.#needs.has("break connections")
       ? await Promise.all(nodes.map(({ port, host }) => startProxy(port, host)))
       : [];
@@ -210,13 +229,15 @@ export class RealWorld implements World {
     const { work } = this.#scenario;
     const resource = this.#resource?.url ?? "";
     return new ClientHandle({
-      terms: { name, number, seed: this.#seed, key: this.#key, locker, resource, work },
-      urls: nodes.map(({ url }, index) => {
+      terms: { name, number, seed: this.#seed, key: this.key, locker, resource, work },
+      urls: nodes.map(({ url, port }, index) => {
         const proxy = proxies[index];
+        if (this.#address !== undefined) return this.#address(proxy?.port ?? port);
         return proxy === undefined ? url : throughPort(url, proxy.port);
       }),
       servers: nodes.map(({ url }) => url),
       proxies,
+      fresh: this.#given === undefined,
       hasOwnClock: this.#needs.has("set clocks of clients"),
       heard: (event) => this.journal.add(event),
       saw: (sighting: NodeSighting) => this.#sightings.saw(name, sighting),
@@ -231,9 +252,9 @@ export class RealWorld implements World {
     const cluster = this.#cluster;
     return {
       servers: cluster?.nodes ?? [],
-      redisCluster: cluster instanceof RedisCluster ? { cluster, slot: slotOf(this.#key) } : undefined,
-      handles: this.#handles,
-      key: this.#key,
+      redisCluster: cluster instanceof RedisCluster ? { cluster, slot: slotOf(this.key) } : undefined,
+      handles: this.handles,
+      key: this.key,
       journal: this.journal,
       sightings: this.#sightings,
       hasDisk: this.#scenario.cluster?.aof === true,
@@ -245,12 +266,6 @@ export class RealWorld implements World {
   get #injector(): FaultInjector {
     if (this.#faults === undefined) throw new Error("the world has not begun");
     return this.#faults;
-  }
-
-  #resourceState(): ResourceState {
-    return new ResourceState(({ op, key, fence }, isStored) =>
-      this.journal.add({ at: this.now(), type: "write", client: clientOf(op), op, key, fence, isStored }),
-    );
   }
 
   async #locksLeft(): Promise<{ node: string; holder: string }[]> {
@@ -266,7 +281,7 @@ export class RealWorld implements World {
 
   /** By every node that decides about the lock: in a Redis Cluster, the others refuse to speak of its slot. */
   async #views(): Promise<{ node: string; holder: string | undefined }[]> {
-    const views = this.#all.map(async (server, index) => {
+    const views = this.servers.map(async (server, index) => {
       try {
         return [{ node: this.nodes[index] ?? "", holder: await this.#holderOn(server) }];
       } catch (error) {
@@ -280,30 +295,23 @@ export class RealWorld implements World {
   /** Redis keeps a lock that has ended (N10). */
   async #holderOn(node: GivenNode): Promise<string | undefined> {
     const [seconds] = (await node.cli("TIME")) as [string];
-    const [value, record] = (await node.cli("MGET", this.#key, fenceKey(this.#key))) as unknown[];
+    const [value, record] = (await node.cli("MGET", this.key, fenceKey(this.key))) as unknown[];
     return keySnapshotOf(value, 0, record, Number(seconds) * 1_000_000).holder;
   }
 
-  #everybody(method: string): Promise<void> {
+  #callAll(method: string): Promise<void> {
     return this.#within(ANSWER_MS, method);
   }
 
   async #within(limitMs: number, method: string, ...args: unknown[]): Promise<void> {
-    const living = this.#handles.filter(({ isAlive }) => isAlive);
+    const living = this.handles.filter(({ isAlive }) => isAlive);
     await Promise.all(living.map((handle) => this.#ask(handle, limitMs, method, args)));
   }
 
   async #ask(handle: ClientHandle, limitMs: number, method: string, args: readonly unknown[]): Promise<void> {
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<never>((_, reject) => {
-      const error = new Error(`${handle.name} gave no answer to "${method}" within ${limitMs} ms`);
-      timer = globalThis.setTimeout(() => reject(error), limitMs);
-    });
-    try {
-      await Promise.race([handle.call(method, ...args), late]);
-    } finally {
-      clearTimeout(timer);
-    }
+    const replied = handle.call(method, ...args).then(() => true);
+    if ((await within(replied, limitMs)) === undefined)
+      throw new Error(`${handle.name} gave no answer to "${method}" within ${limitMs} ms`);
   }
 }
 

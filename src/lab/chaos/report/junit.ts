@@ -2,15 +2,26 @@
 import { printable } from "../../../text.ts";
 import type { ScenarioRecord } from "../record.ts";
 import { type Content, type Markup, tag } from "./markup.ts";
+import type { RunCheck } from "../run-verdict.ts";
+import type { ReportAbout } from "./report.ts";
 
-export interface JunitAbout {
-  readonly title: string;
-  readonly startedAt: string;
-  readonly seed: string;
-  readonly command: string;
-}
-
-export function junitOf(records: readonly ScenarioRecord[], about: JunitAbout): string {
+/** Each check of the run is a test case of its own. */
+export function junitOf(
+  scenarios: readonly ScenarioRecord[],
+  about: Omit<ReportAbout, "environment">,
+  checks: readonly RunCheck[] = [],
+): string {
+  const records = scenarios.concat(
+    checks.map(({ name, failure }) => {
+      return {
+        name,
+        title: name,
+        seed: about.seed,
+        verdict: failure ? "failed" : "passed",
+        reasons: [failure ?? ""],
+      };
+    }),
+  );
   const count = (...verdicts: readonly string[]) =>
     records.filter(({ verdict }) => verdicts.includes(verdict)).length;
   const suite = tag(

@@ -2,54 +2,38 @@
 import { type Content, type Markup, tag } from "./markup.ts";
 
 export function legend(): Markup {
+  const box = (style: string, height = 16) =>
+    tag("rect", { x: 2, y: 10 - height / 2, width: 28, height, class: style });
+  const line = (style: string) => tag("line", { x1: 2, x2: 30, y1: 10, y2: 10, class: style });
+  const path = (d: string, style?: string) => tag("path", { d, class: style });
+  const flag = [
+    tag("rect", { x: 8, y: 4, width: 14, height: 11, rx: 2 }),
+    tag("text", { x: 15, y: 13 }, "1"),
+  ];
+  const items = [
+    item("a client works under the lock", box("hold", 10)),
+    item("the lock is valid", box("valid")),
+    item("waits, and gets it", line("wait")),
+    item("waits in vain", line("wait refused")),
+    item(
+      "a loss signal, with the validity that was left",
+      tag("g", { class: "loss" }, path("M16 15l-4 -8h8z")),
+    ),
+    item("a write is stored", path("M16 7v6", "write")),
+    item("a write is refused for its fence", path("M13 7l6 6m0 -6l-6 6", "write refused")),
+    item("a client is stopped, blocked or dead", box("away")),
+    item("two holders at once, or another failure", box("overlap")),
+    item("a majority of the nodes has the lock", box("majority", 5)),
+    item("only a minority has it", box("minority", 5)),
+    item("a long idle time is left out", box("cut")),
+    item("a fault, by its number", tag("g", { class: "flag" }, flag)),
+    CONDITIONS.map(([name, meaning]) => item(`${name}: ${meaning}`, box(`is-${name.replace(" ", "-")}`, 14))),
+  ];
   return tag(
     "section",
     { class: "legend" },
     tag("h2", {}, "How to read the timelines"),
-    tag(
-      "ul",
-      {},
-      item(
-        "a client works under the lock",
-        tag("rect", { x: 2, y: 5, width: 28, height: 10, class: "hold" }),
-      ),
-      item("the lock is valid", tag("rect", { x: 2, y: 2, width: 28, height: 16, class: "valid" })),
-      item("waits, and gets it", tag("line", { x1: 2, x2: 30, y1: 10, y2: 10, class: "wait" })),
-      item("waits in vain", tag("line", { x1: 2, x2: 30, y1: 10, y2: 10, class: "wait refused" })),
-      item(
-        "is told that it is lost, so long before the validity ends",
-        tag("g", { class: "loss" }, tag("path", { d: "M16 15l-4 -8h8z" })),
-      ),
-      item(
-        "writes: stored, or refused for its fence",
-        tag("path", { d: "M8 7v6", class: "write" }),
-        tag("path", { d: "M20 7l6 6m0 -6l-6 6", class: "write refused" }),
-      ),
-      item(
-        "a client is stopped, blocked or dead",
-        tag("rect", { x: 2, y: 2, width: 28, height: 16, class: "away" }),
-      ),
-      item("two leases at once", tag("rect", { x: 2, y: 2, width: 28, height: 16, class: "overlap" })),
-      item(
-        "a long time in which nothing happened is left out",
-        tag("rect", { x: 10, y: 2, width: 12, height: 16, class: "cut" }),
-      ),
-      item(
-        "a fault, by its number",
-        tag(
-          "g",
-          { class: "flag" },
-          tag("rect", { x: 8, y: 4, width: 14, height: 11, rx: 2 }),
-          tag("text", { x: 15, y: 13 }, "1"),
-        ),
-      ),
-      CONDITIONS.map(([condition, meaning]) =>
-        item(
-          `${condition}: ${meaning}`,
-          tag("rect", { x: 2, y: 3, width: 28, height: 14, class: `is-${condition.replace(" ", "-")}` }),
-        ),
-      ),
-    ),
+    tag("ul", {}, items),
     patterns(),
   );
 }
@@ -57,7 +41,7 @@ export function legend(): Markup {
 const CONDITIONS: readonly (readonly [string, string])[] = [
   ["down", "the server has no process"],
   ["hung", "it answers nothing"],
-  ["empty", "it has lost its memory, and is not admitted yet"],
+  ["empty", "it has lost its data, and is not admitted yet"],
   ["quarantined", "admitted, and silent until all that it forgot has expired"],
   ["cut off", "behind a broken network, for one client at least"],
   ["slow", "behind a slow network"],

@@ -41,3 +41,7 @@ export function figureCell(name: string, ...content: readonly Content[]): Markup
   );
   return tag("td", { "data-name": name, class: isNothing ? "nothing" : undefined }, content);
 }
+
+export function anchorOf(name: string): string {
+  return `s-${name.replace(/[^\w-]/g, "-")}`;
+}

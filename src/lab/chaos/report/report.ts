@@ -6,13 +6,14 @@ import { recordOf } from "../record.ts";
 import type { PlayedScenario, ReportedScenario } from "../result.ts";
 import { legend } from "./legend.ts";
 import { type Content, type Markup, tag } from "./markup.ts";
-import { facts, figureCell, pageOf, wideTable } from "./page.ts";
+import { anchorOf, facts, figureCell, pageOf, wideTable } from "./page.ts";
 import { rankings } from "./rankings.ts";
-import { eventsOf } from "./spans.ts";
+import { eventsOf } from "../../history/history.ts";
 import { STYLE } from "./style.ts";
 import { cellsOf, COLUMNS } from "./table.ts";
 import { timelineOf } from "./timeline.ts";
-import { outcomeInWords } from "./words.ts";
+import { duration, outcomeInWords } from "./words.ts";
+import { type RunVerdict, runVerdictOf } from "../run-verdict.ts";
 
 export interface ReportAbout {
   readonly title: string;
@@ -30,32 +31,46 @@ export interface ReportAbout {
 const LISTED_MAX = 60;
 
 export function renderReport(results: readonly ReportedScenario[], about: ReportAbout): string {
-  const finished = results.filter((result): result is PlayedScenario => result.verdict !== "not run");
-  return pageOf(
-    `${about.title}: ${verdictOf(results)}`,
-    STYLE,
-    head(results, about),
-    tag("main", {}, summary(results), figures(finished), legend(), finished.map(sectionOf)),
-  );
+  return reportOf(results, about, runVerdictOf(results.map(recordOf), {}));
 }
 
-function head(results: readonly ReportedScenario[], about: ReportAbout): Markup {
-  const { title, startedAt, command, environment, verdicts = [] } = about;
-  const hasFailed = results.some(({ verdict }) => verdict === "failed");
-  return tag(
-    "header",
-    {},
-    tag("h1", {}, title),
-    tag("p", { class: hasFailed ? "verdict failed" : "verdict" }, verdictOf(results)),
+/** The `tables` of a comparison replace the summary of scenarios. */
+export function reportOf(
+  results: readonly ReportedScenario[],
+  about: ReportAbout,
+  { verdict, headline }: RunVerdict,
+  tables?: Content,
+): string {
+  const { title, startedAt, seed, command, environment, verdicts = [] } = about;
+  const finished = results.filter((result): result is PlayedScenario => result.verdict !== "not run");
+  const header = [
+    tag("h1", { class: `verdict ${verdict}` }, headline),
+    tag("p", { class: "title" }, title),
+    worstOf(finished),
     verdicts.map((words) => tag("p", {}, words)),
     failedList(results),
-    spoiltList(results),
-    facts({ ...environment, began: startedAt, seed: about.seed }),
+    finished.flatMap(remarkOn).slice(0, LISTED_MAX),
+    facts({ ...environment, began: startedAt, seed }),
     tag("p", { class: "again" }, "Run it again: ", tag("code", {}, command)),
-  );
+  ];
+  const main = [tables ?? [summary(results), figures(finished)], legend(), finished.map(sectionOf)];
+  return pageOf(`${headline} (${title})`, STYLE, tag("header", {}, header), tag("main", {}, main));
 }
 
-/** What failed is not searched for among all that passed. */
+/** The longest bad moment of the failed scenarios; if none failed, the scenario in which the lock was unavailable longest. */
+function worstOf(finished: readonly PlayedScenario[]): Content {
+  const failed = finished.filter(({ verdict }) => verdict === "failed");
+  const [result] =
+    failed.length > 0
+      ? failed.toSorted((a, b) => b.figures.overlapMs - a.figures.overlapMs)
+      : finished.toSorted((a, b) => b.figures.unavailableMs - a.figures.unavailableMs);
+  if (result === undefined || (failed.length === 0 && finished.length === 1)) return undefined;
+  const [words = `the lock was unavailable for ${duration(result.figures.unavailableMs)}`] =
+    recordOf(result).reasons;
+  const caption = tag("figcaption", {}, "Worst moment, in ", linkTo(result.scenario.name), `: ${words}`);
+  return tag("figure", { class: "chart" }, caption, timelineOf(result));
+}
+
 function failedList(results: readonly ReportedScenario[]): Content {
   const failed = results.filter(({ verdict }) => verdict === "failed").slice(0, LISTED_MAX);
   if (failed.length === 0) return undefined;
@@ -63,34 +78,14 @@ function failedList(results: readonly ReportedScenario[]): Content {
   return tag("p", { class: "again" }, "Failed: ", links);
 }
 
-/** What the machine has spoilt, and how. */
-function spoiltList(results: readonly ReportedScenario[]): Content {
-  return results
-    .slice(0, LISTED_MAX)
-    .map((result) =>
-      result.verdict === "not judged"
-        ? tag(
-            "p",
-            { class: "again" },
-            "Not judged: ",
-            linkTo(result.scenario.name),
-            `: ${result.reason ?? ""}`,
-          )
-        : undefined,
-    );
+function remarkOn(result: PlayedScenario): Markup[] {
+  const [label, words] =
+    result.verdict === "not judged" ? ["Not judged", result.reason] : ["Warning", result.warning];
+  return words === undefined ? [] : [tag("p", {}, `${label}: `, linkTo(result.scenario.name), `: ${words}`)];
 }
 
 function linkTo(name: string): Markup {
   return tag("a", { href: `#${anchorOf(name)}` }, name);
-}
-
-function verdictOf(results: readonly ReportedScenario[]): string {
-  const count = (verdict: ReportedScenario["verdict"]) =>
-    results.filter((result) => result.verdict === verdict).length;
-  const parts = [`${count("passed")} passed`, `${count("failed")} failed`];
-  for (const other of ["not judged", "not run"] as const)
-    if (count(other) > 0) parts.push(`${count(other)} ${other}`);
-  return parts.join(", ");
 }
 
 function summary(results: readonly ReportedScenario[]): Markup {
@@ -115,10 +110,6 @@ function rowOf(result: ReportedScenario): Markup {
       ? tag("td", { colspan: COLUMNS.length, class: "reason" }, result.reason)
       : (cells ?? []).map((cell, index) => figureCell(COLUMNS[index] ?? "", cell)),
   );
-}
-
-function anchorOf(name: string): string {
-  return `s-${name.replace(/[^\w-]/g, "-")}`;
 }
 
 function figures(finished: readonly PlayedScenario[]): Content {
@@ -148,19 +139,19 @@ function sectionOf(result: PlayedScenario): Markup {
 function wrongOf(result: PlayedScenario): Content {
   const { reasons } = recordOf(result);
   const [why, ...rest] = reasons;
-  const lines =
-    result.verdict === "not judged" ? [`Not judged: ${why}. It would have failed:`, ...rest] : reasons;
+  const lines = result.verdict === "not judged" ? [`Not judged: ${why}.`, ...rest] : reasons;
   if (lines.length === 0) return undefined;
   const more = lines.length - LISTED_MAX;
   const items = lines.slice(0, LISTED_MAX).map((line) => tag("li", {}, line));
   return tag("ul", { class: "wrong" }, items, more > 0 ? tag("li", {}, `and ${more} more`) : undefined);
 }
 
-function expectationsOf({ scenario }: PlayedScenario): Markup {
+function expectationsOf({ scenario, history }: PlayedScenario): Markup {
+  const promises = eventsOf(history, "promised")[0]?.promises.join(", ") ?? "of a lock";
   const { breaks, outcomes = [] } = scenario.expect;
   const properties =
     breaks === undefined
-      ? "all properties of a lock (docs/algorithm.md)"
+      ? `the promises ${promises} (docs/algorithm.md)`
       : `only what rests on no assumption, since this is broken on purpose: ${breaks}`;
   return tag(
     "ul",

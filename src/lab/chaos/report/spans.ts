@@ -1,6 +1,6 @@
 /** Computes spans of time and marks from a history, before a timeline draws them as shapes. */
-import { type Condition, type History, type HistoryEvent, leasesOf } from "../../history/history.ts";
-import type { Span } from "../overlaps.ts";
+import { type History, leasesOf } from "../../history/history.ts";
+import type { Span } from "../../history/spans.ts";
 
 export interface Hold extends Span {
   readonly op: string;
@@ -15,22 +15,13 @@ export interface Wait extends Span {
   readonly refusedWith: string | undefined;
 }
 
-export interface ConditionSpan extends Span {
-  readonly condition: Condition;
-}
-
-type Of<T extends HistoryEvent["type"]> = HistoryEvent & { type: T };
-
-export function eventsOf<T extends HistoryEvent["type"]>(history: History, type: T): Of<T>[] {
-  return history.filter((event): event is Of<T> => event.type === type);
-}
-
 export function holdsOf(history: History, client: string): Hold[] {
   const validUntil = new Map<string, number>();
   for (const event of history) {
     if ("until" in event) validUntil.set(event.op, event.until);
     // A released lease is valid no longer.
-    if (event.type === "releasing") validUntil.set(event.op, event.at);
+    if (event.type === "releasing")
+      validUntil.set(event.op, Math.min(event.at, validUntil.get(event.op) ?? Infinity));
   }
   return leasesOf(history)
     .filter((lease) => lease.client === client)
@@ -60,21 +51,6 @@ export function waitsOf(history: History, client: string, end: number): Wait[] {
   }
   for (const [op, from] of open) waits.push({ op, from, to: end, refusedWith: NEVER_ANSWERED });
   return waits;
-}
-
-export function conditionsOf(history: History, target: string, end: number): ConditionSpan[] {
-  const since = new Map<Condition, number>();
-  const spans: ConditionSpan[] = [];
-  for (const event of eventsOf(history, "condition")) {
-    if (event.target !== target) continue;
-    const from = since.get(event.condition);
-    if (event.isOn && from === undefined) since.set(event.condition, event.at);
-    if (event.isOn || from === undefined) continue;
-    spans.push({ condition: event.condition, from, to: event.at });
-    since.delete(event.condition);
-  }
-  for (const [condition, from] of since) spans.push({ condition, from, to: end });
-  return spans;
 }
 
 /** Merges spans that are so short or so close that their drawings would overlap; for display only. */

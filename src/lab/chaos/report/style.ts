@@ -34,7 +34,9 @@ body { margin: 0 auto; padding: 2.5rem 1.5rem 4rem; max-width: 76rem; background
   font: 15px/1.55 system-ui, -apple-system, "Segoe UI", Roboto, "Helvetica Neue", Arial, sans-serif; font-variant-numeric: tabular-nums; }
 h1 { margin: 0 0 0.3rem; font-size: 1.7rem; letter-spacing: -0.01em; }
 h2 { margin: 3rem 0 0.3rem; font-size: 1.15rem; }
-.verdict { margin: 0.1rem 0 1.2rem; font-size: 1.15rem; color: var(--good); font-weight: 600; }
+.verdict { font-size: 1.3rem; line-height: 1.3; color: var(--good); font-weight: 600; }
+header, h2, th[scope="row"] { overflow-wrap: anywhere; } .compared td { white-space: normal; }
+svg .majority { fill: var(--good); } svg .minority { fill: none; stroke: var(--quarantined); }
 .verdict.failed { color: var(--bad); }
 dl { display: flex; flex-wrap: wrap; gap: 0.3rem 2rem; margin: 0 0 0.8rem; }
 dt { display: inline; color: var(--soft); margin-right: 0.5em; } dd { display: inline; margin: 0; }

@@ -1,5 +1,5 @@
 /** The axis of a timeline. Long times in which nothing happens are cut out, so that the rest has the width of the page. */
-import type { Span } from "../overlaps.ts";
+import { joined, lengthOf, type Span, without } from "../../history/spans.ts";
 import type { Label } from "./fluid.ts";
 
 export interface TimeAxis {
@@ -24,10 +24,10 @@ const MARGIN = 0.03;
 /** `busy`: the times in which something happens; a moment is a span without length. */
 export function timeAxis({ from, to }: Span, busy: readonly Span[]): TimeAxis {
   const whole = to - from;
-  const long = quietTimes({ from, to }, busy).filter((span) => lengthOf([span]) > CUT_SHARE_MIN * whole);
-  const margin = MARGIN * Math.max(whole - lengthOf(long), BUSY_SHARE_MIN * whole);
+  const long = without({ from, to }, joined(busy)).filter((span) => lengthOf(span) > CUT_SHARE_MIN * whole);
+  const margin = MARGIN * Math.max(whole - lengthOf(...long), BUSY_SHARE_MIN * whole);
   const cuts = long.map((span) => ({ from: span.from + margin, to: span.to - margin }));
-  const shown = whole - lengthOf(cuts);
+  const shown = whole - lengthOf(...cuts);
   const scale = (100 - cuts.length * CUT_WIDTH) / shown;
   const x = (at: number): number => {
     const inside = Math.min(Math.max(at, from), to);
@@ -40,20 +40,6 @@ export function timeAxis({ from, to }: Span, busy: readonly Span[]): TimeAxis {
     );
   };
   return { from, to, x, unitMs: 0.1 / scale, cuts };
-}
-
-function lengthOf(spans: readonly Span[]): number {
-  return spans.reduce((sum, { from, to }) => sum + to - from, 0);
-}
-
-function quietTimes({ from, to }: Span, busy: readonly Span[]): Span[] {
-  const quiet: Span[] = [];
-  let end = from;
-  for (const span of [...busy, { from: to, to }].sort((a, b) => a.from - b.from)) {
-    if (span.from > end) quiet.push({ from: end, to: Math.min(span.from, to) });
-    end = Math.max(end, span.to);
-  }
-  return quiet;
 }
 
 /** About so many labels on an axis. */

@@ -1,19 +1,11 @@
 /** Draws a history: time runs to the right, with a lane for each client and each node. */
-import type { History } from "../../history/history.ts";
-import { overlapsOf, type Span } from "../overlaps.ts";
+import { conditionsOf, eventsOf, type History } from "../../history/history.ts";
+import { overlapsOf } from "../../history/overlaps.ts";
+import type { Span } from "../../history/spans.ts";
 import type { PlayedScenario } from "../result.ts";
 import { markAt, roomFor, share, spaced } from "./fluid.ts";
 import { type Attributes, type Content, type Markup, tag } from "./markup.ts";
-import {
-  conditionsOf,
-  eventsOf,
-  type Hold,
-  holdsOf,
-  merged,
-  NEVER_ANSWERED,
-  type Wait,
-  waitsOf,
-} from "./spans.ts";
+import { type Hold, holdsOf, merged, NEVER_ANSWERED, type Wait, waitsOf } from "./spans.ts";
 import { type TimeAxis, timeAxis, timeTicks } from "./time-axis.ts";
 import { signalsOf } from "./signals.ts";
 import { ms, seconds } from "./words.ts";
@@ -31,8 +23,8 @@ const LANE_NAME = -8;
 
 export function timelineOf(result: PlayedScenario): Markup {
   const { clients, nodes, history, scenario } = result;
-  const doings = clients.map((client) => doingsOf(client, result));
-  const axis = timeAxis({ from: result.startedAt, to: result.endedAt }, busyTimes(doings, history));
+  const activities = clients.map((client) => activityOf(client, result));
+  const axis = timeAxis({ from: result.startedAt, to: result.endedAt }, busyTimes(activities, history));
   const flags = flagsOf(result, axis);
   const top = flags.rows * FLAG_ROW + 6;
   const nodesTop = top + clients.length * CLIENT_LANE + 8;
@@ -42,8 +34,12 @@ export function timelineOf(result: PlayedScenario): Markup {
     { height: bottom + AXIS, role: "img", class: "timeline", "aria-label": `timeline of ${scenario.name}` },
     ticks(axis, top, bottom),
     overlapsOf(history).map((span) => overlap(span, axis, top, nodesTop - 8)),
+    result.presence?.map((span) =>
+      bar(span, axis, { y: nodesTop - 6, height: 5, class: span.isMajority ? "majority" : "minority" }),
+    ),
+    worstBand(result, axis, top, nodesTop - 8),
     flags.lines(bottom),
-    doings.map((each, index) => clientLane(each, top + index * CLIENT_LANE, result, axis)),
+    activities.map((each, index) => clientLane(each, top + index * CLIENT_LANE, result, axis)),
     nodes.map((node, index) => nodeLane(node, nodesTop + index * NODE_LANE, result, axis)),
     axis.cuts.map((cut) => cutOut(cut, axis, top, bottom)),
     flags.marks,
@@ -51,23 +47,23 @@ export function timelineOf(result: PlayedScenario): Markup {
   );
 }
 
-interface Doings {
+interface Activity {
   readonly client: string;
   readonly waits: readonly Wait[];
   readonly holds: readonly Hold[];
 }
 
-function doingsOf(client: string, { history, endedAt }: PlayedScenario): Doings {
+function activityOf(client: string, { history, endedAt }: PlayedScenario): Activity {
   return { client, waits: waitsOf(history, client, endedAt), holds: holdsOf(history, client) };
 }
 
 /** The times in which somebody has or wants a lock, and the moments in which the state of something changes. */
-function busyTimes(doings: readonly Doings[], history: History): Span[] {
+function busyTimes(activities: readonly Activity[], history: History): Span[] {
   const moments = history.filter(({ type }) => type === "fault" || type === "condition" || type === "healed");
   return [
     // Nobody answers a client that was killed.
-    ...doings.flatMap(({ waits }) => waits.filter(({ refusedWith }) => refusedWith !== NEVER_ANSWERED)),
-    ...doings.flatMap(({ holds }) => holds),
+    ...activities.flatMap(({ waits }) => waits.filter(({ refusedWith }) => refusedWith !== NEVER_ANSWERED)),
+    ...activities.flatMap(({ holds }) => holds),
     ...moments.map(({ at }) => ({ from: at, to: at })),
   ];
 }
@@ -119,7 +115,7 @@ function ticks(axis: TimeAxis, top: number, bottom: number): Markup {
 }
 
 function clientLane(
-  { client, waits, holds }: Doings,
+  { client, waits, holds }: Activity,
   y: number,
   { history, endedAt }: PlayedScenario,
   frame: TimeAxis,
@@ -245,6 +241,17 @@ function nodeLane(node: string, y: number, { history, endedAt }: PlayedScenario,
       ];
     }),
   );
+}
+
+/** Red from the end of a worker's lock to the end of its work, or over a wait that never ended. */
+function worstBand(
+  { worst, figures, verdict }: PlayedScenario,
+  axis: TimeAxis,
+  top: number,
+  bottom: number,
+): Content {
+  if (worst === undefined || verdict !== "failed" || figures.overlapMs > 0) return undefined;
+  return bar(worst, axis, { y: top, height: bottom - top, class: "overlap" }, worst.words);
 }
 
 function overlap(span: Span, frame: TimeAxis, top: number, bottom: number): Markup {

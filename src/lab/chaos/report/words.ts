@@ -1,5 +1,4 @@
 /** Formats figures for people. */
-import type { PlayedScenario } from "../result.ts";
 import type { Outcome } from "../scenario.ts";
 
 /** `–` if there was nothing to measure. */
@@ -13,14 +12,16 @@ export function seconds(valueMs: number): string {
   return Number.isFinite(valueMs) ? (valueMs / 1_000).toFixed(valueMs < 10_000 ? 2 : 1) : "–";
 }
 
-/** Everything that is wrong with a scenario; nothing if it passed. */
-export function wrongWith({ failures, violations }: PlayedScenario): string[] {
-  return [...failures, ...violations.map(({ property, detail }) => `${property} violated: ${detail}`)];
+export function duration(valueMs: number): string {
+  return valueMs < 1_000 ? `${ms(valueMs)} ms` : `${(valueMs / 1_000).toFixed(1)} s`;
 }
 
-/** Why it was not judged, as the first of its reasons. */
-export function excused(result: PlayedScenario): string[] {
-  return result.verdict === "not judged" ? [result.reason] : [];
+/** `3 passed, 0 failed, 1 not run`. */
+export function tally(results: readonly { readonly verdict: string }[]): string {
+  return ["passed", "failed", "not judged", "not run"]
+    .map((verdict) => `${results.filter((result) => result.verdict === verdict).length} ${verdict}`)
+    .filter((words) => !words.startsWith("0 not"))
+    .join(", ");
 }
 
 export function outcomeInWords(outcome: Outcome): string {
@@ -34,7 +35,7 @@ export function outcomeInWords(outcome: Outcome): string {
     case "nothing granted":
       return `nothing is granted for ${outcome.forMs} ms after step ${outcome.afterStep}`;
     case "refused with":
-      return `somebody is refused with ${outcome.code}`;
+      return `a client is refused with ${outcome.code}`;
     case "everybody had a turn":
       return "every contender has its turn";
     case "no lost update":

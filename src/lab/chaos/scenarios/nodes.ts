@@ -69,7 +69,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
       "Nodes with an append-only file are killed: they keep out until what the file may lack has expired.",
     // The file may lack the last write even after a plain kill: while a sync is under way, Redis answers before it has written (everysec).
     rows: [5],
-    cluster: { aof: true },
+    cluster: { aof: true, args: ["--appendfsync", "everysec"] },
     work: { kind: "mutex" },
     steps: [
       { afterMs: 300, fault: { do: "restart", nodes: [1] } },

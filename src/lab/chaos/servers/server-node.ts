@@ -19,7 +19,7 @@ import { sleep } from "../machine/wait-for.ts";
 export interface ClusterOptions {
   /** More arguments for every server. */
   readonly args?: readonly string[];
-  /** Whether to keep an append-only file, synced every second. */
+  /** Whether to keep an append-only file, so that every acknowledged write survives a kill. */
   readonly aof?: boolean;
   /** Whether every server has a wall clock of its own: `node.clock`. */
   readonly clockShim?: boolean;
@@ -221,18 +221,11 @@ export class ServerNode {
 
   #arguments(): string[] {
     const { aof = false, args = [] } = this.#options;
-    const persistence = aof ? ["--appendonly", "yes", "--appendfsync", "everysec"] : ["--appendonly", "no"];
-    const place = [
-      "--port",
-      String(this.port),
-      "--bind",
-      this.host,
-      "--protected-mode",
-      "no",
-      "--dir",
-      this.dataFolder,
-    ];
-    return [...place, "--save", "", ...persistence, ...allowDebug(), ...args];
+    // With "everysec", Redis acknowledges a write before appending it while a sync is slow. With "no" it always
+    // appends first, and the page cache survives a kill.
+    const persistence = aof ? ["--appendonly", "yes", "--appendfsync", "no"] : ["--appendonly", "no"];
+    const address = ["--port", String(this.port), "--bind", this.host, "--protected-mode", "no"];
+    return [...address, "--dir", this.dataFolder, "--save", "", ...persistence, ...allowDebug(), ...args];
   }
 
   async #answers(child: ChildProcess): Promise<void> {

@@ -6,25 +6,16 @@ import { quorumOf } from "../../../quorum/tally.ts";
 import { Prng } from "../../sim/prng.ts";
 import type { SimServer } from "../../sim/server.ts";
 import { type Client, Simulation } from "../../sim/simulation.ts";
-import { Ledger } from "../client/ledger.ts";
-import { ResourceState } from "../client/resource.ts";
-import { type Actor, doWork, giveBack, take } from "../client/work.ts";
+import type { ResourceState } from "../client/resource.ts";
 import { castOf } from "../cast.ts";
-import { Witness } from "../client/witness.ts";
 import { factsOf, targetOf, wordsOf } from "../faults.ts";
 import { clientOf, Journal } from "../journal.ts";
 import { lockerOptionsOf, type PlannedOptions, silentMs } from "../locker-options.ts";
 import type { Stall } from "../machine/stalls.ts";
 import type { Fault, Scenario } from "../scenario.ts";
-import {
-  defectInWords,
-  lastErrorInWords,
-  takeOnce,
-  type Worker,
-  type WorkerWorld,
-  workOn,
-} from "../worker.ts";
 import type { Interception, World } from "../world.ts";
+import { type Participant, participant } from "../client/participant.ts";
+import type { Worker } from "../worker.ts";
 
 const KEY = "chaos";
 const POLL_MS = 50;
@@ -33,27 +24,22 @@ const LIMIT_MS = 600_000;
 /** Until `continue`. */
 const STOP_MS = 3_600_000;
 
-interface Inhabitant {
-  client: Client;
-  ledger: Ledger;
-  /** Watches the worker of a user. */
-  witness: Witness;
-  ending: AbortController;
-  isOn: boolean;
+interface Member {
+  readonly client: Client;
+  readonly work: Participant;
+  readonly life: number;
   isAlive: boolean;
-  lives: number;
-  work: Promise<void>;
 }
 
-type ServerDeed = (server: SimServer, amount: number) => void;
-type ClientDeed = (world: SimulatedWorld, index: number, amount: number) => void;
+type ServerAction = (server: SimServer, amount: number) => void;
+type ClientAction = (world: SimulatedWorld, index: number, amount: number) => void;
 
 const restart = (disk: "everything" | "nothing" | "old-snapshot") => (server: SimServer) => {
   server.kill();
   server.start(disk);
 };
 
-const SERVER_DEEDS: Partial<Record<Fault["do"], ServerDeed>> = {
+const SERVER_ACTIONS: Partial<Record<Fault["do"], ServerAction>> = {
   kill: (server) => server.kill(),
   "restart empty": restart("nothing"),
   "keep a snapshot": (server) => server.takeSnapshot(),
@@ -68,7 +54,7 @@ const SERVER_DEEDS: Partial<Record<Fault["do"], ServerDeed>> = {
   "set the clock right": (server) => server.setClockRight(),
 };
 
-const CLIENT_DEEDS: Partial<Record<Fault["do"], ClientDeed>> = {
+const CLIENT_ACTIONS: Partial<Record<Fault["do"], ClientAction>> = {
   stop: (world, index) => world.processOf(index)?.stop(STOP_MS),
   continue: (world, index) => world.processOf(index)?.continue(),
   block: (world, index, ms) => world.processOf(index)?.stop(ms),
@@ -78,7 +64,7 @@ const CLIENT_DEEDS: Partial<Record<Fault["do"], ClientDeed>> = {
 };
 
 /** Of network faults, the simulation has only those that hold everything back until they heal: simulated messages are late, or never come. */
-const WAYS: Partial<Record<Fault["do"], readonly ("up" | "down")[]>> = {
+const DIRECTIONS: Partial<Record<Fault["do"], readonly ("up" | "down")[]>> = {
   cut: ["up", "down"],
   "drop requests": ["up"],
   "drop replies": ["down"],
@@ -90,6 +76,7 @@ export class SimulatedWorld implements World {
   readonly nodes: readonly string[];
   readonly clients: readonly string[];
   readonly journal: Journal = new Journal();
+  readonly judgesWork: boolean;
   readonly troubles: string[] = [];
   readonly #scenario: Scenario;
   readonly #simulation: Simulation;
@@ -101,13 +88,14 @@ export class SimulatedWorld implements World {
   readonly defects: string[] = [];
   readonly lastErrors: Map<string, string> = new Map<string, string>();
   readonly #worker: Worker | undefined;
-  readonly #inhabitants: Inhabitant[] = [];
+  readonly #members: Member[] = [];
   readonly #killed = new Set<string>();
   readonly #passing: Promise<void>[] = [];
 
   /** `worker`: the module of the scenario, if it has one. */
   constructor(scenario: Scenario, seed: string, worker?: Worker) {
     this.#worker = worker;
+    this.judgesWork = worker !== undefined;
     this.#scenario = scenario;
     this.#options = lockerOptionsOf(scenario.locker);
     this.#prng = new Prng(seed);
@@ -115,10 +103,7 @@ export class SimulatedWorld implements World {
     this.nodes = this.#simulation.servers.map(({ name }) => name);
     const { clients } = castOf(scenario);
     this.clients = Array.from({ length: clients }, (_, index) => `c${index + 1}`);
-    this.#resource = new ResourceState(({ op, key, fence }, isStored) => {
-      const client = clientOf(op);
-      this.journal.add({ at: this.now(), type: "write", client, op, key, fence, isStored });
-    });
+    this.#resource = this.journal.resource(() => this.now());
   }
 
   now(): number {
@@ -136,10 +121,10 @@ export class SimulatedWorld implements World {
 
   async begin(): Promise<void> {
     this.clients.forEach((_, index) => this.#start(index));
-    const [first] = this.#inhabitants;
+    const [first] = this.#members;
     await first?.client.locker.init();
-    await Promise.all(this.#inhabitants.map(({ client }) => client.locker.ready()));
-    this.#inhabitants.forEach((_, index) => this.#beginWork(index));
+    await Promise.all(this.#members.map(({ client }) => client.locker.ready()));
+    for (const { work } of this.#members) work.begin();
   }
 
   inflict(fault: Fault): Promise<void> {
@@ -159,34 +144,11 @@ export class SimulatedWorld implements World {
   }
 
   async rest(): Promise<void> {
-    for (const inhabitant of this.#inhabitants) {
-      inhabitant.isOn = false;
-      inhabitant.ending.abort();
-    }
-    await Promise.all(this.#living().map(({ work }) => work));
+    await Promise.all(this.#living().map(({ work }) => work.end()));
   }
 
   async confirm(waitMs: number): Promise<void> {
-    const worker = this.#worker;
-    if (worker !== undefined) {
-      const terms = { waitMs, now: () => this.now() };
-      await Promise.all(
-        this.#living().map((inhabitant) =>
-          takeOnce(inhabitant.witness.timed(worker), this.#workerWorld(inhabitant), {
-            ...terms,
-            locks: () => inhabitant.witness.locks,
-          }),
-        ),
-      );
-      return;
-    }
-    const actors = this.#inhabitants.flatMap(({ isAlive }, index) => (isAlive ? [this.#actor(index)] : []));
-    await Promise.all(
-      actors.map(async (actor) => {
-        const got = await take(actor, { waitMs }, true);
-        if (got !== undefined) await giveBack(got, actor);
-      }),
-    );
+    await Promise.all(this.#living().map(({ work }) => work.confirm(waitMs)));
   }
 
   holders(): Promise<(string | undefined)[]> {
@@ -206,112 +168,61 @@ export class SimulatedWorld implements World {
 
   /** @internal */
   processOf(index: number): Client["process"] | undefined {
-    return this.#inhabitants[index]?.client.process;
+    return this.#members[index]?.client.process;
   }
 
   /** @internal */
   kill(index: number): void {
-    const inhabitant = this.#inhabitants[index];
-    if (inhabitant === undefined) return;
-    inhabitant.client.crash();
-    Object.assign(inhabitant, { isOn: false, isAlive: false });
-    const { name } = inhabitant.client.process;
+    const member = this.#members[index];
+    if (member === undefined) return;
+    member.client.crash();
+    member.isAlive = false;
+    void member.work.end();
+    const { name } = member.client.process;
     this.#killed.add(name);
     this.journal.add({ at: this.now(), type: "crashed", client: name });
   }
 
   /** @internal */
   startAnew(index: number): void {
-    this.#start(index);
-    this.#beginWork(index);
+    this.#start(index).begin();
   }
 
-  #start(index: number): void {
+  #start(index: number): Participant {
     const name = this.clients[index] ?? "";
-    const lives = (this.#inhabitants[index]?.lives ?? 0) + 1;
+    const life = (this.#members[index]?.life ?? 0) + 1;
     const { mode: _, rules, ...options } = this.#options;
-    const ledgerOf: { ledger?: Ledger } = {};
-    const witness = new Witness({
-      client: name,
-      life: lives,
-      now: () => this.now(),
-      record: (event) => this.journal.add(event),
-    });
-    const client = this.#simulation.start(name, {
-      ...options,
-      observer: (event) =>
-        this.#worker === undefined ? ledgerOf.ledger?.heard(event) : witness.heard(event),
-    });
-    const ledger = new Ledger({
-      client: name,
-      life: lives,
-      now: () => client.process.localNow,
-      record: (event) => this.journal.add(event),
-      quorum: quorumOf(this.nodes.length),
-      ttlMs: options.ttlMs,
-      rules,
-      nameOf: (address) => address.replace(/:.*$/, ""),
-    });
-    ledgerOf.ledger = ledger;
-    this.#inhabitants[index] = {
-      client,
-      ledger,
-      witness,
-      ending: new AbortController(),
-      isOn: true,
-      isAlive: true,
-      lives,
-      work: Promise.resolve(),
-    };
-  }
-
-  #beginWork(index: number): void {
-    const inhabitant = this.#inhabitants[index];
-    if (inhabitant === undefined) return;
-    const worker = this.#worker;
-    if (worker !== undefined) {
-      const world = { ...this.#workerWorld(inhabitant), signal: inhabitant.ending.signal };
-      const refused = (error: unknown): void => void this.lastErrors.set(world.name, lastErrorInWords(error));
-      inhabitant.work = workOn(inhabitant.witness.timed(worker), world, {
+    const client = this.#simulation.start(name, { ...options, observer: (event) => work.heard(event) });
+    const prng = this.#prng.fork(`${name} ${life}`);
+    const work: Participant = participant(
+      {
+        name,
+        number: index + 1,
+        key: KEY,
+        work: this.#scenario.work,
+        servers: this.nodes,
+        locker: client.locker,
+        resource: this.#resource,
+        ledger: {
+          client: name,
+          life,
+          now: () => client.process.localNow,
+          record: (event) => this.journal.add(event),
+          quorum: quorumOf(this.nodes.length),
+          ttlMs: options.ttlMs,
+          rules,
+          nameOf: (address) => address.replace(/:.*$/, ""),
+        },
         now: () => this.now(),
-        refused,
-      }).catch((error: unknown) => void this.defects.push(defectInWords(world.name, error)));
-      return;
-    }
-    inhabitant.work = doWork(this.#scenario.work, this.#actor(index));
-    inhabitant.work.catch((error: unknown) => this.troubles.push(String(error)));
-  }
-
-  #workerWorld({ client, witness }: Inhabitant): Omit<WorkerWorld, "signal"> {
-    return {
-      name: client.process.name,
-      key: KEY,
-      servers: this.nodes,
-      locker: client.locker,
-      sleep: (ms) => client.process.sleep(ms),
-      holds: (hold = {}) => witness.holds(hold, hold.key ?? KEY),
-      write: (fence) => this.#resource.write({ op: witness.operationOf(fence), key: KEY, fence }),
-    };
-  }
-
-  #actor(index: number): Actor {
-    const inhabitant = this.#inhabitants[index];
-    if (inhabitant === undefined) throw new RangeError(`there is no client ${index + 1}`);
-    const { client, ledger, lives } = inhabitant;
-    const prng = this.#prng.fork(`${client.process.name} ${lives}`);
-    return {
-      number: index + 1,
-      locker: client.locker,
-      ledger,
-      resource: this.#resource,
-      key: KEY,
-      permits: this.#scenario.work.permits,
-      isReader: index < (this.#scenario.work.readers ?? 0),
-      minValidityMs: this.#options.ttlMs / 10,
-      sleep: (ms) => client.process.sleep(ms),
-      random: () => prng.next(),
-      isOn: () => inhabitant.isOn,
-    };
+        sleep: (ms) => client.process.sleep(ms),
+        random: () => prng.next(),
+        refused: (words) => this.lastErrors.set(name, words),
+        defective: (words) => this.defects.push(words),
+      },
+      this.#worker,
+    );
+    this.#members[index] = { client, work, life, isAlive: true };
+    return work;
   }
 
   #harmNode(server: SimServer, fault: Fault): void {
@@ -321,7 +232,7 @@ export class SimulatedWorld implements World {
       server.kill();
       server.start(this.#hasDisk ? "everything" : "nothing");
     }
-    SERVER_DEEDS[fault.do]?.(server, amountOf(fault));
+    SERVER_ACTIONS[fault.do]?.(server, amountOf(fault));
     this.#harmNetwork(server, fault);
     if (condition !== undefined) this.journal.condition(at, server.name, condition, true);
     for (const each of cures) this.journal.condition(at, server.name, each, false);
@@ -337,7 +248,7 @@ export class SimulatedWorld implements World {
     const clients = "clients" in fault ? (fault.clients ?? []).map((client) => `c${client}`) : this.clients;
     for (const client of clients) {
       if (fault.do === "heal the network") network.heal(client, server.name);
-      for (const way of WAYS[fault.do] ?? [])
+      for (const way of DIRECTIONS[fault.do] ?? [])
         network
           .path(...(way === "up" ? ([client, server.name] as const) : ([server.name, client] as const)))
           .cut();
@@ -348,7 +259,7 @@ export class SimulatedWorld implements World {
     const name = this.clients[index] ?? "";
     const { condition, cures = [], passes } = factsOf(fault);
     const ms = "ms" in fault ? (fault.ms ?? 0) : 0;
-    CLIENT_DEEDS[fault.do]?.(this, index, ms);
+    CLIENT_ACTIONS[fault.do]?.(this, index, ms);
     if (condition !== undefined) this.journal.condition(this.now(), name, condition, true);
     for (const each of cures) this.journal.condition(this.now(), name, each, false);
     if (passes && condition !== undefined)
@@ -373,8 +284,8 @@ export class SimulatedWorld implements World {
     });
   }
 
-  #living(): Inhabitant[] {
-    return this.#inhabitants.filter(({ isAlive }) => isAlive);
+  #living(): Member[] {
+    return this.#members.filter(({ isAlive }) => isAlive);
   }
 
   #server(number: number): SimServer {
@@ -395,9 +306,9 @@ export function simulationObstacleTo({ steps, locker, work }: Scenario): string 
   if (steps.some(({ once }) => once !== undefined && "node" in once))
     return "a simulated connection cannot keep back one message";
   const known = new Set([
-    ...Object.keys(SERVER_DEEDS),
-    ...Object.keys(CLIENT_DEEDS),
-    ...Object.keys(WAYS),
+    ...Object.keys(SERVER_ACTIONS),
+    ...Object.keys(CLIENT_ACTIONS),
+    ...Object.keys(DIRECTIONS),
     "restart",
   ]);
   const unknown = steps.find(({ fault }) => !known.has(fault.do));

@@ -134,7 +134,7 @@ describe("outcomes are refused where the history does not show them", () => {
     [{ is: "leases", client: 1, atMost: 0 }, "1 leases, expected at most 0"],
     [{ is: "leases", afterStep: 1, atLeast: 2 }, "1 leases, expected at least 2"],
     [{ is: "nothing granted", afterStep: 1, forMs: 100 }, "expected none for 100 ms"],
-    [{ is: "refused with", code: "QUORUM_UNREACHABLE" }, "nobody was refused"],
+    [{ is: "refused with", code: "QUORUM_UNREACHABLE" }, "no client was refused"],
     [{ is: "everybody had a turn" }, "2 of 30 contenders"],
     [{ is: "late writes refused", atLeast: 2 }, "1 late writes were refused"],
   ];

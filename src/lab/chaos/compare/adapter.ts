@@ -1,0 +1,60 @@
+/** The built-in adapter, as a program: `adapter.js library NAME [fail-fast]` or `adapter.js module PATH`. */
+import { createInterface } from "node:readline";
+
+import { messageOf } from "../../../text.ts";
+import type { Request } from "../adapters/messages.ts";
+import type { Held } from "./bindings.ts";
+import { DESCRIPTIONS, type Library, type LibraryName, openLibrary, versionOf } from "./libraries.ts";
+import { type Handler, ModuleLock } from "./module-lock.ts";
+
+const [kind, name = "", variant] = process.argv.slice(2);
+const say = (message: object): void => console.log(JSON.stringify({ at: performance.now(), ...message }));
+const handler = kind === "module" ? new ModuleLock(name, say) : libraryHandler(name as LibraryName);
+
+// Some libraries reject or throw in the background when a server is down.
+process.on("uncaughtException", () => {});
+createInterface({ input: process.stdin })
+  .on("close", () => process.exit())
+  .on("line", (line) => {
+    const request = JSON.parse(line) as Request & { readonly id: number };
+    const reply = (fields: object = {}): void => say({ id: request.id, ok: true, ...fields });
+    if (request.do === "clock") reply();
+    else
+      handler.handle(request, reply).catch((error: unknown) => reply({ ok: false, why: messageOf(error) }));
+  });
+
+function libraryHandler(libraryName: LibraryName): Handler {
+  const { can, redisKey } = DESCRIPTIONS[libraryName];
+  let library: Library;
+  let held: Held | undefined;
+  const until = () => held?.remainingMs && performance.now() + held.remainingMs();
+  const acquire = async (request: Request & { do: "acquire" }): Promise<object> => {
+    let own: Held | undefined = undefined;
+    // The signal of an earlier lock must not end the claim to this one.
+    const lost = (): void => void (held === own && say({ event: "lost" }));
+    held = own = await library.acquire({ ...request, automatic: request.keep, lost });
+    if (request.keep) own.lease?.signal.addEventListener("abort", lost);
+    return { until: until(), fence: own.lease?.fence };
+  };
+  return {
+    async handle(request, reply) {
+      if (request.do === "acquire") return reply(await acquire(request));
+      if (request.do === "hello") {
+        library = await openLibrary(libraryName, request.servers, {
+          client: { enableOfflineQueue: variant !== "fail-fast" },
+        });
+        if (request.fresh === true) await library.prepare?.();
+        return reply({ name, version: versionOf(libraryName), can, redisKey });
+      }
+      if (request.do === "extend") {
+        if (held?.extend === undefined) throw new Error("this lock cannot be extended");
+        await held.extend(request.ttlMs);
+        return reply({ until: until() });
+      }
+      const released = held;
+      held = undefined;
+      await released?.release();
+      return reply();
+    },
+  };
+}

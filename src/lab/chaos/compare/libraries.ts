@@ -1,0 +1,183 @@
+/** The lock libraries for Node.js that can be compared: how each is loaded, set up and called, and what its documentation promises. */
+import { existsSync, readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+
+import type { Redis } from "ioredis";
+
+import { createLocker } from "../../../locker/locker.ts";
+import type { Ability } from "../adapters/messages.ts";
+import {
+  type Acquire,
+  type Binding,
+  holdfast,
+  redisSemaphore,
+  redlock,
+  redlockUniversal,
+} from "./bindings.ts";
+
+/** Its settings and its promise, each with the page that it comes from. */
+export type Documented = Readonly<Record<"settings" | "settingsFrom" | "promise" | "promiseFrom", string>>;
+
+interface Description extends Documented {
+  /** The name of the package, then aliases. */
+  readonly packages: readonly string[];
+  readonly versions?: RegExp;
+  readonly can: readonly Ability[];
+  readonly redisKey?: string;
+  readonly binding: Binding | "quorum" | "single";
+}
+
+const REDLOCK = "https://github.com/mike-marcacci/node-redlock";
+const SESAME = "https://github.com/sesamecare/redlock";
+const SEMAPHORE = "https://github.com/swarthy/redis-semaphore";
+const UNIVERSAL = "https://github.com/alexpota/redlock-universal";
+const RETRIES = "driftFactor 0.01, retryCount 10, retryDelay 200, retryJitter 200";
+const MINORITY = "one holder for a time, while a minority of the servers fails";
+
+export const LIBRARIES = [
+  "holdfast",
+  "holdfast single",
+  "redlock 5",
+  "redlock 4",
+  "@sesamecare-oss/redlock",
+  "redis-semaphore",
+  "redlock-universal",
+] as const;
+export type LibraryName = (typeof LIBRARIES)[number];
+
+export const DESCRIPTIONS: Readonly<Record<LibraryName, Description>> = {
+  holdfast: {
+    packages: ["holdfast"],
+    can: ["extend", "keep", "loss", "fence", "quorum"],
+    binding: "quorum",
+    settings: "defaults, quorum mode",
+    settingsFrom: "README.md",
+    promise: "one holder, while a minority of the servers fails or loses its data; fences; a signal in time",
+    promiseFrom: "docs/safety.md",
+  },
+  "holdfast single": {
+    packages: ["holdfast"],
+    can: ["extend", "keep", "loss", "fence"],
+    binding: "single",
+    settings: 'defaults, single mode: one server, and restartGuard: "trust"',
+    settingsFrom: "README.md",
+    promise: "one holder, while the server keeps its data; fences; a signal in time",
+    promiseFrom: "docs/safety.md",
+  },
+  "redlock 5": {
+    packages: ["redlock"],
+    versions: /^(?![0-4]\.)/,
+    can: ["extend", "keep", "loss", "quorum"],
+    binding: redlock,
+    settings: `${RETRIES}, automaticExtensionThreshold 500; \`using\` where locks are extended`,
+    settingsFrom: `${REDLOCK}#configuration`,
+    promise: `${MINORITY}; an AbortSignal`,
+    promiseFrom: `${REDLOCK}#using-clustersentinel`,
+  },
+  "redlock 4": {
+    packages: ["redlock", "redlock4"],
+    versions: /^[0-4]\./,
+    can: ["extend", "quorum"],
+    binding: redlock,
+    settings: RETRIES,
+    settingsFrom: `${REDLOCK}/tree/v4.2.0#configuration`,
+    promise: MINORITY,
+    promiseFrom: `${REDLOCK}/tree/v4.2.0#using-clustersentinel`,
+  },
+  "@sesamecare-oss/redlock": {
+    packages: ["@sesamecare-oss/redlock"],
+    can: ["extend", "keep", "loss", "quorum"],
+    binding: redlock,
+    settings: "as redlock 5",
+    settingsFrom: `${SESAME}#configuration`,
+    promise: `${MINORITY}; an AbortSignal; its page now recommends redlock-universal instead`,
+    promiseFrom: `${SESAME}#using-clustersentinel`,
+  },
+  "redis-semaphore": {
+    packages: ["redis-semaphore"],
+    can: ["keep", "loss", "quorum"],
+    redisKey: "mutex:{key}",
+    binding: redisSemaphore,
+    settings:
+      "RedlockMutex, on one server Mutex; lockTimeout is the ttl, acquireTimeout the caller's time; refreshInterval 0 where the scenario wants no extension",
+    settingsFrom: `${SEMAPHORE}#redlockmutex`,
+    promise: "a mutex whose time is renewed; onLockLost when a renewal finds the lock gone",
+    promiseFrom: `${SEMAPHORE}#mutex`,
+  },
+  "redlock-universal": {
+    packages: ["redlock-universal"],
+    can: ["extend", "keep", "loss", "quorum"],
+    binding: redlockUniversal,
+    settings: "createRedlock, on one server createLock; ttl; `using` where locks are extended",
+    settingsFrom: `${UNIVERSAL}#core-api`,
+    promise: "locks that are safe even if servers crash; an AbortSignal",
+    promiseFrom: `${UNIVERSAL}#adapters--cluster-support`,
+  },
+};
+
+export interface Library {
+  /** What its documentation asks for once, on new servers. */
+  prepare?(): Promise<unknown>;
+  readonly acquire: Acquire;
+  close(): void;
+}
+
+export interface OpenOptions {
+  /** For the ioredis clients of the other libraries; holdfast creates its own. */
+  readonly client?: { readonly enableOfflineQueue?: boolean; readonly enableAutoPipelining?: boolean };
+  readonly queueLengthMax?: number;
+}
+
+/** Packages come from the project in the current folder. */
+const projectRequire = () => createRequire(join(process.cwd(), "package.json"));
+const load = (name: string): Promise<unknown> => import(pathToFileURL(projectRequire().resolve(name)).href);
+
+/** Reads the file, since some packages do not export their package.json. */
+function versionOfPackage(name: string): string | undefined {
+  const files = (projectRequire().resolve.paths(name) ?? []).map((folder) =>
+    join(folder, name, "package.json"),
+  );
+  const file = files.find((each) => existsSync(each));
+  return file && (JSON.parse(readFileSync(file, "utf8")) as { version: string }).version.replace(/^v/, "");
+}
+
+export function installed(
+  library: LibraryName,
+): { readonly name: string; readonly version: string } | undefined {
+  const { packages, versions = /./ } = DESCRIPTIONS[library];
+  return packages
+    .map((name) => ({ name, version: versionOfPackage(name) ?? "" }))
+    .find(({ version }) => version !== "" && versions.test(version));
+}
+
+export function versionOf(library: LibraryName): string {
+  return installed(library)?.version ?? "this build";
+}
+
+export async function openLibrary(
+  name: LibraryName,
+  urls: readonly string[],
+  { client = {}, ...own }: OpenOptions = {},
+): Promise<Library> {
+  const { binding } = DESCRIPTIONS[name];
+  if (typeof binding === "string") {
+    const locker = createLocker({
+      mode: binding,
+      nodes: binding === "single" ? urls.slice(0, 1) : [...urls],
+      ...own,
+    });
+    return { prepare: () => locker.init(), acquire: holdfast(locker), close: () => void locker.close() };
+  }
+  // These libraries were written for ioredis 5, which this repository installs under an alias.
+  const loaded = (await load(versionOfPackage("ioredis5") === undefined ? "ioredis" : "ioredis5")) as {
+    default: typeof Redis;
+  };
+  const clients = urls.map((url) => new loaded.default(url, client).on("error", () => {}));
+  // Without its offline queue, a client rejects commands until it is connected.
+  if (client.enableOfflineQueue === false)
+    await Promise.all(clients.map((each) => new Promise((ready) => each.once("ready", ready))));
+  const acquire = binding(await load(installed(name)?.name ?? name), clients);
+  return { acquire, close: () => clients.forEach((each) => each.disconnect()) };
+}

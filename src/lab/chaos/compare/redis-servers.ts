@@ -1,0 +1,79 @@
+/** Reads a lock on independent Redis servers. Libraries store it as a string, a hash (Redisson) or a sorted set (Symfony). */
+import { Redis } from "ioredis";
+
+import { fenceKey } from "../../../node/key-names.ts";
+import { keySnapshotOf } from "../../../node/lock-record.ts";
+import type { GivenNode } from "../servers/given.ts";
+import { answersOf, type Inspector, type ServerKind } from "./server-kind.ts";
+
+export const REDIS: ServerKind = { inspect: (nodes, key) => new RedisInspector(nodes, key) };
+
+const OTHER = "another client";
+
+class RedisInspector implements Inspector {
+  readonly #nodes: readonly GivenNode[];
+  readonly #connections: readonly Redis[];
+  #key: string;
+  #type: unknown = "string";
+  #reads = 0;
+
+  constructor(nodes: readonly GivenNode[], key: string) {
+    this.#nodes = nodes;
+    this.#key = key;
+    const options = { maxRetriesPerRequest: 0, enableOfflineQueue: false, protocol: 2 } as const;
+    this.#connections = nodes.map(({ url }) => new Redis(url, options).on("error", () => {}));
+  }
+
+  async learn(maySearch: boolean): Promise<number[]> {
+    const others = maySearch ? (await this.#onAll("KEYS", "*")).flat().map(String) : [];
+    const keys = new Set([this.#key, ...others.filter((key) => !key.includes("holdfast")).sort()]);
+    const found = await Promise.all(
+      [...keys].map(async (key) => ({ key, ttls: (await this.#onAll("PTTL", key)).map(Number) })),
+    );
+    // A key without an expiry (-1) is a fence counter, unless there is no other key.
+    const lock =
+      found.find(({ ttls }) => Math.max(...ttls) > 0) ?? found.find(({ ttls }) => ttls.includes(-1));
+    if (lock === undefined) return [];
+    this.#key = lock.key;
+    this.#type = (await this.#onAll("TYPE", lock.key)).find((type) => type !== "none");
+    return lock.ttls.filter((ttl) => ttl >= -1);
+  }
+
+  holders(): Promise<string[]> {
+    this.#reads += this.#connections.length;
+    return answersOf(this.#connections.map((redis) => this.#holderOn(redis)));
+  }
+
+  async requests(): Promise<number> {
+    const infos = await this.#onAll("INFO", "stats");
+    const counts = infos.map((info) => Number(/total_commands_processed:(\d+)/.exec(String(info))?.[1]));
+    return counts.reduce((sum, count) => sum + count, -this.#reads);
+  }
+
+  async seize(node: GivenNode, forMs: number): Promise<void> {
+    const key = this.#key;
+    if (this.#type !== "hash" && this.#type !== "zset")
+      return void (await node.cli("SET", key, OTHER, "PX", forMs));
+    await node.cli("DEL", key);
+    await (this.#type === "hash"
+      ? node.cli("HSET", key, OTHER, 1)
+      : node.cli("ZADD", key, Date.now() + forMs, OTHER));
+    await node.cli("PEXPIRE", key, forMs);
+  }
+
+  close(): void {
+    for (const redis of this.#connections) redis.disconnect();
+  }
+
+  #onAll(command: string, argument: string): Promise<unknown[]> {
+    return Promise.all(this.#nodes.map((node) => node.cli(command, argument)));
+  }
+
+  async #holderOn(redis: Redis): Promise<string | undefined> {
+    // Redisson names the field differently on each server, so it cannot identify the holder.
+    if (this.#type === "hash") return (await redis.exists(this.#key)) === 1 ? "unknown" : undefined;
+    if (this.#type === "zset") return (await redis.zrange(this.#key, 0, "0"))[0];
+    const [value, record] = await redis.mget(this.#key, fenceKey(this.#key));
+    return keySnapshotOf(value, 0, record, Date.now() * 1_000).holder;
+  }
+}

@@ -1,0 +1,175 @@
+/** A run of a command line: prints progress, ends at the time limit or a signal, and writes the report, the summary and JUnit. */
+import { setMaxListeners } from "node:events";
+import { availableParallelism } from "node:os";
+import { resolve } from "node:path";
+
+import { counted, printable, printableJson } from "../../text.ts";
+import { linesOf } from "../history/history.ts";
+import { codeOfSignal, type CommandOutput, folded, orUsage, whenStopped } from "../usage.ts";
+import { type Entry, type Played, verdictInWords, verdictsOn } from "./compare/comparison.ts";
+import { tableAsMarkup, tablesOf } from "./compare/table.ts";
+import { environmentOf } from "./environment-of.ts";
+import { recordOf, type ScenarioRecord } from "./record.ts";
+import { junitOf } from "./report/junit.ts";
+import { reportOf, type ReportAbout } from "./report/report.ts";
+import { renderTable } from "./report/table.ts";
+import type { ReportedScenario } from "./result.ts";
+import { RunFolder } from "./run-folder.ts";
+import { runEach, type RunOptions } from "./run-scenarios.ts";
+import { summaryLines, summaryOf } from "./run-summary.ts";
+import { type Criteria, runVerdictOf } from "./run-verdict.ts";
+import type { OwnScenario } from "./scenario.ts";
+
+interface RunTerms
+  extends
+    Pick<ReportAbout, "title" | "seed" | "command">,
+    Pick<RunOptions, "nodes" | "simulated">,
+    Pick<Criteria, "limits" | "baseline"> {
+  readonly out: string;
+  readonly json?: boolean;
+  readonly timeLimitMs?: number | undefined;
+}
+
+interface Comparison {
+  readonly entries: readonly Entry[];
+  readonly commandOf: (entry: Entry) => string;
+}
+
+/** Timelines of passed scenarios in a report, and as many again of others. A long run has more histories than fit in memory. */
+const PICTURES_MAX = 80;
+
+export class ReportedRun implements Disposable {
+  readonly records: ScenarioRecord[] = [];
+  readonly #terms: RunTerms;
+  readonly #output: CommandOutput;
+  /** With --json, standard output has nothing but the summary. */
+  readonly #say: CommandOutput["line"];
+  readonly about: ReportAbout;
+  readonly #folder: RunFolder;
+  readonly #began = performance.now();
+  readonly #ending = new AbortController();
+  readonly #timer: NodeJS.Timeout | undefined;
+  readonly #stopListening: () => void;
+  /** In the planned order, with gaps. */
+  readonly #pictured: ReportedScenario[] = [];
+  #pictures = 0;
+  #signalCode: number | undefined;
+
+  constructor(terms: RunTerms, output: CommandOutput) {
+    const { title, seed, command, out, json, timeLimitMs } = terms;
+    this.#terms = terms;
+    this.#output = output;
+    this.#say = json === true ? output.error : output.line;
+    this.about = { title, startedAt: new Date().toISOString(), seed, command, environment: environmentOf() };
+    this.#folder = orUsage(() => new RunFolder(resolve(out), this.about.startedAt, seed));
+    setMaxListeners(0, this.signal);
+    if (timeLimitMs !== undefined)
+      this.#timer = setTimeout(() => this.#ending.abort("the time limit of the run was over"), timeLimitMs);
+    this.#stopListening = whenStopped((signal) => {
+      this.#signalCode = codeOfSignal(signal);
+      this.#ending.abort(`${signal} ended the run`);
+    });
+    this.#say(`seed ${seed}`);
+  }
+
+  get signal(): AbortSignal {
+    return this.#ending.signal;
+  }
+
+  [Symbol.dispose](): void {
+    clearTimeout(this.#timer);
+    this.#stopListening();
+  }
+
+  play(
+    scenarios: Iterable<OwnScenario>,
+    concurrency?: number,
+    picturesMax: number = PICTURES_MAX,
+  ): Promise<void> {
+    const offset = this.records.length;
+    const finished = (result: ReportedScenario, index: number): void => {
+      const record = recordOf(result);
+      this.records.push(record);
+      this.#say(progressLine(record, performance.now() - this.#began));
+      if (result.verdict !== "not run") {
+        this.#folder.history(record.name, linesOf(result.history));
+        if (this.#pictures >= (result.verdict === "passed" ? 1 : 2) * picturesMax) return;
+        this.#pictures++;
+      }
+      this.#pictured[offset + index] = result;
+    };
+    return runEach(scenarios, { ...this.#terms, concurrency, over: this.signal, finished });
+  }
+
+  /** Scripts mostly wait, so more of them run at once. Every figure links to a timeline, so all are kept. */
+  compare(
+    entries: readonly Entry[],
+    concurrency: number = Math.min(12, 2 * availableParallelism()),
+  ): Promise<void> {
+    return this.play(
+      entries.map(({ scenario }) => scenario),
+      concurrency,
+      Infinity,
+    );
+  }
+
+  played(entries: readonly Entry[]): Played[] {
+    return entries.flatMap((entry) =>
+      this.records.filter(({ name }) => name === entry.scenario.name).map((record) => ({ ...entry, record })),
+    );
+  }
+
+  /** Returns the exit code and the path of the report. */
+  finish(comparison?: Comparison): { readonly code: number; readonly report: string } {
+    const [folder, about, pictured] = [this.#folder, this.about, this.#pictured.filter(Boolean)];
+    const played = this.played(comparison?.entries ?? []);
+    const locks = comparison && verdictsOn(played);
+    const versions = played.flatMap(({ contestant, record }) =>
+      record.version ? [[contestant.name, record.version]] : [],
+    );
+    Object.assign(about.environment, Object.fromEntries(versions));
+    const verdicts = locks?.map(verdictInWords);
+    const tables = comparison && tablesOf(played).map((table) => tableAsMarkup(table, comparison.commandOf));
+    const sums = summaryOf(this.records);
+    // Asked again for each file, since a file that could not be written fails the run.
+    const verdict = () => runVerdictOf(this.records, { ...this.#terms, locks, trouble: folder.trouble });
+    const summary = () => ({ ...verdict(), ...about, ...sums, locks });
+    folder.close();
+    const report = folder.write("report.html", reportOf(pictured, { ...about, verdicts }, verdict(), tables));
+    folder.write("junit.xml", junitOf(this.records, about, verdict().checks));
+    folder.write("summary.json", `${JSON.stringify(summary(), undefined, 2)}\n`);
+    if (this.#terms.json === true) this.#output.line(printableJson(summary()));
+    if (verdicts === undefined) this.#say(`\n${renderTable(pictured)}`);
+    const lines = ["", ...(verdicts ?? summaryLines(sums)), "", printable(verdict().headline)];
+    this.#say(lines.map((line) => folded(line)).join("\n"));
+    this.#say(`report: ${report}\nthis run: ${folder.path}\nagain, with the same seed: ${about.command}`);
+    for (const { failure } of verdict().checks) if (failure !== undefined) this.#output.error(failure);
+    return { code: this.#signalCode ?? (verdict().verdict === "passed" ? 0 : 1), report };
+  }
+}
+
+/** Lines of reasons that are printed for one scenario. */
+const SHOWN_MAX = 5;
+const INDENT = " ".repeat(24);
+const SIGNS: Readonly<Record<ReportedScenario["verdict"], string>> = {
+  passed: "✓ passed",
+  failed: "✗ FAILED",
+  "not judged": "? not judged",
+  "not run": "– not run",
+};
+
+function progressLine(
+  { name, verdict, figures, warning, reasons: all }: ScenarioRecord,
+  elapsedMs: number,
+): string {
+  const reasons = [...all, ...(warning === undefined ? [] : [`warning: ${warning}`])].flatMap((text) =>
+    text.split("\n"),
+  );
+  const more = reasons.length > SHOWN_MAX ? [`and ${reasons.length - SHOWN_MAX} more`] : [];
+  const leases = figures === undefined ? "" : ` ${counted(figures.leases, "lease")}`;
+  const seconds = `${(elapsedMs / 1_000).toFixed(1)} s`.padStart(9);
+  return [
+    `${seconds}  ${SIGNS[verdict].padEnd(13)}${printable(name).padEnd(42)}${leases}`.trimEnd(),
+    ...[...reasons.slice(0, SHOWN_MAX), ...more].map((text) => folded(INDENT + printable(text), INDENT)),
+  ].join("\n");
+}

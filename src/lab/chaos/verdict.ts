@@ -1,0 +1,79 @@
+/** The referee: turns what was observed in a world into a verdict. Every scenario, worker and compared lock is judged here. */
+import { check, type Property } from "../history/checkers.ts";
+import { lengthOf } from "../history/spans.ts";
+import { figuresOf } from "./figures.ts";
+import { delayOf, stallBehind, stallInWords, unplannedStalls } from "./interference.ts";
+import { type Overrun, overrunsOf } from "./overruns.ts";
+import { duration } from "./report/words.ts";
+import type { Moment, PlayedScenario } from "./result.ts";
+import type { Scenario } from "./scenario.ts";
+import type { World } from "./world.ts";
+import { worstMomentOf } from "./worst.ts";
+
+export interface Observed {
+  readonly scenario: Scenario;
+  readonly seed: string;
+  readonly startedAt: number;
+  readonly promises: readonly Property[];
+  /** Timeouts, and expectations that did not come true in time. */
+  readonly waits: readonly string[];
+  /** Other expectations that were not met. */
+  readonly unmet?: readonly string[];
+  /** What a lock did wrong if it has two holders after a fault of this scenario. */
+  readonly mistake?: string | undefined;
+  /** Why the run proves nothing, unless it found a violation or a defect. */
+  readonly doubt?: string | undefined;
+}
+
+type Scene = Pick<
+  World,
+  "nodes" | "clients" | "journal" | "troubles" | "defects" | "stalls" | "judgesWork" | "now"
+>;
+
+export function judge(world: Scene, observed: Observed): PlayedScenario {
+  const { scenario, seed, startedAt, promises, unmet = [], mistake, doubt } = observed;
+  const [history, endedAt] = [world.journal.history(), world.now()];
+  const run = { history, startedAt, endedAt, violations: check(history, promises) };
+  const stalls = unplannedStalls({ ...run, stalls: world.stalls });
+  const overruns = world.judgesWork ? overrunsOf(history) : [];
+  const certain = overruns.find((each) => each.excessMs > delayOf(each.client, each, stalls));
+  const overrun = momentOf(certain ?? overruns.find(({ excessMs }) => excessMs > 0));
+  const worked = overrun.map(({ words }) => words);
+  const waits = [...observed.waits, ...world.troubles];
+  const failures = [...worked, ...waits, ...world.defects, ...unmet];
+  const defects = certain === undefined ? world.defects : worked;
+  const isWrong = run.violations.length + failures.length > 0;
+  const stall = isWrong ? stallBehind({ ...run, stalls, waits, defects }) : undefined;
+  const isSound = run.violations.length + defects.length + world.troubles.length === 0;
+  const reason = (isSound ? doubt : undefined) ?? (stall && stallInWords(stall));
+  return {
+    ...verdictOf(isWrong, reason),
+    ...run,
+    scenario,
+    seed,
+    nodes: world.nodes,
+    clients: world.clients,
+    failures,
+    figures: figuresOf(history),
+    worst: worstMomentOf({ ...run, failures: waits }, stalls, mistake) ?? overrun[0],
+    warning: warningOf(overruns[0], scenario),
+  };
+}
+
+function verdictOf(isWrong: boolean, reason: string | undefined) {
+  if (reason !== undefined) return { verdict: "not judged", reason } as const;
+  return { verdict: isWrong ? "failed" : "passed" } as const;
+}
+
+function momentOf(overrun: Overrun | undefined): Moment[] {
+  if (overrun === undefined) return [];
+  const { client, from, to, runningMs } = overrun;
+  const words = `the worker of ${client} went on without its lock for ${duration(runningMs)} after it had expired; check the lock before each step`;
+  return [{ from, to, words }];
+}
+
+/** From outside, a last step that pays looks the same as one that checks the lease and returns. */
+function warningOf(overrun: Overrun | undefined, { expect }: Scenario): string | undefined {
+  if (overrun === undefined || overrun.excessMs > 0 || expect.check !== undefined) return undefined;
+  return `the worker of ${overrun.client} finished a step without its lock, ${duration(lengthOf(overrun))} after it had expired; add expect.check to test what it wrote`;
+}

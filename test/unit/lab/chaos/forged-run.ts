@@ -1,0 +1,44 @@
+/** Runs with hand-written claims and faults, judged by the real referee. */
+import { Witness } from "../../../../src/lab/chaos/client/witness.ts";
+import { Journal } from "../../../../src/lab/chaos/journal.ts";
+import type { Stall } from "../../../../src/lab/chaos/machine/stalls.ts";
+import type { PlayedScenario } from "../../../../src/lab/chaos/result.ts";
+import { judge, type Observed } from "../../../../src/lab/chaos/verdict.ts";
+import type { HistoryEvent } from "../../../../src/lab/history/history.ts";
+
+interface Forged extends Partial<Observed> {
+  readonly claims?: readonly ForgedClaim[];
+  readonly events?: readonly HistoryEvent[];
+  readonly stalls?: readonly Stall[];
+  readonly judgesWork?: boolean;
+}
+
+type ForgedClaim = readonly [
+  client: string,
+  from: number,
+  to: number,
+  more?: { until?: number; askedAt?: number; fence?: number },
+];
+
+export function forgedRun({
+  claims = [],
+  events = [],
+  stalls = [],
+  judgesWork = false,
+  ...observed
+}: Forged): PlayedScenario {
+  const [journal, now] = [new Journal(), () => 21_110];
+  for (const event of events) journal.add(event);
+  claims.forEach(([client, at, to, more], life) => {
+    const witness = new Witness({ client, life: life + 1, now, record: (event) => journal.add(event) });
+    witness
+      .claim({ key: "k", at, askedAt: at, until: Infinity, fence: undefined, ...more })
+      .end(undefined, to);
+  });
+  const clients = [...new Set(claims.map(([client]) => client))];
+  const scenario = { name: "forged", title: "", work: { kind: "mutex" }, steps: [], expect: {} } as const;
+  return judge(
+    { nodes: ["n1"], clients, journal, troubles: [], defects: [], stalls, judgesWork, now },
+    { scenario, seed: "7", startedAt: 0, promises: ["S1", "S2", "S3"], waits: [], ...observed },
+  );
+}

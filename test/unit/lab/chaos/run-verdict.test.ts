@@ -1,0 +1,211 @@
+/** What a run says at its end: limits, JUnit, two runs beside each other, and what a machine that stood still explains. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { expect, test } from "vitest";
+
+import { argumentsIn } from "../../../../src/lab/chaos/command-arguments.ts";
+import { stallBehind, type Findings } from "../../../../src/lab/chaos/interference.ts";
+import { figuresOf } from "../../../../src/lab/chaos/figures.ts";
+import { Witness } from "../../../../src/lab/chaos/client/witness.ts";
+import { overlapsOf } from "../../../../src/lab/history/overlaps.ts";
+import { limitIn, spanIn } from "../../../../src/lab/chaos/limits.ts";
+import type { ScenarioRecord } from "../../../../src/lab/chaos/record.ts";
+import type { WorkerWorld } from "../../../../src/lab/chaos/worker.ts";
+import type { HistoryEvent } from "../../../../src/lab/history/history.ts";
+import { junitOf } from "../../../../src/lab/chaos/report/junit.ts";
+import { sideBySide, summaryIn } from "../../../../src/lab/chaos/report/side-by-side.ts";
+import { runVerdictOf } from "../../../../src/lab/chaos/run-verdict.ts";
+
+function record(name: string, overlapMs: number, more: Partial<ScenarioRecord> = {}): ScenarioRecord {
+  const figures = { ...figuresOf([]), overlapMs };
+  return { name, title: "", verdict: "passed", reasons: [], seed: `7/${name}`, ms: 1_500, figures, ...more };
+}
+
+const RECORDS = [
+  record("one", 0),
+  record("two", 12, { verdict: "failed", reasons: ["<b>two</b>\u0007 holders"] }),
+  record("on-purpose", 900, { breaks: "servers keep their data" }),
+  record("spoilt", 50, { verdict: "not judged", reasons: ["this machine stood still for 480 ms"] }),
+];
+
+test("a limit names the scenarios that are beyond it, and not those that break an assumption on purpose", () => {
+  expect(limitIn("overlap > 0 ms").exceededIn(RECORDS)).toBe("two has 12 ms");
+  expect(limitIn("overlap>0.01s").exceededIn(RECORDS)).toBe("two has 12 ms");
+  expect(limitIn("overlap > 12 ms").exceededIn(RECORDS)).toBeUndefined();
+  expect(limitIn("not judged > 0").exceededIn(RECORDS)).toBe("1 not judged");
+  // There was nothing to measure.
+  expect(limitIn("recovery > 0 s").exceededIn(RECORDS)).toBeUndefined();
+});
+
+test.each([
+  ["overlaps > 0 ms", "did you mean overlap?"],
+  ["overlap", "a limit is a figure, a sign and a number"],
+  ["failed > 0 ms", "a number without a unit"],
+  ["constructor > 0", "there is no figure"],
+  ["recovery > 5", "recovery is a time with a unit"],
+])("%s is no limit", (text, words) => {
+  expect(() => limitIn(text)).toThrow(words);
+});
+
+test("times are written with their unit", () => {
+  expect(["90s", "1.5m", "1.5 min", "1h"].map(spanIn)).toEqual([90_000, 90_000, 90_000, 3_600_000]);
+  for (const wrong of ["90", "0s", "soon", "-1s"]) expect(() => spanIn(wrong)).toThrow("90s, 10m or 1h");
+});
+
+test.each([
+  [["--simulated", "--nodes", "redis://a"], "--simulated has no effect with --nodes"],
+  [["--only", "counter", "--minutes", "1"], "--only has no effect with --minutes"],
+  [["--only", "restart-emty"], "did you mean restart-empty?"],
+  [["--compare", "--only", "./nothing.mjs"], "there is no file"],
+  [["--adapter", "a"], "--adapter needs --compare"],
+  [["--compare", "a"], "needs the folders of two runs"],
+  [["--time-limit", "10"], "--time-limit: a time is written as"],
+  [["counter"], 'unexpected "counter"; scenarios of your own come after --scenarios'],
+  [["--scenario", "a.mjs"], "Unknown option '--scenario'; did you mean --scenarios?"],
+  [["--compare", "--only", "holdfats"], "did you mean holdfast?"],
+  [["--compare", "a", "b", "--only", "counter"], "--only has no effect with the folders"],
+])("%j is refused", (args, words) => {
+  expect(() => argumentsIn(args)).toThrow(words);
+});
+
+test("JUnit has each verdict with its reason and seed, escaped", () => {
+  const about = {
+    title: "Chaos",
+    startedAt: "2026-01-02T03:04:05.000Z",
+    seed: "7",
+    command: "holdfast chaos",
+  };
+  const xml = junitOf(RECORDS, about);
+  expect(xml).toContain('tests="4" failures="1" skipped="1"');
+  expect(xml).toContain('<failure message="&lt;b&gt;two&lt;/b&gt;\\x07 holders">');
+  expect(xml).toContain("seed 7/two</failure>");
+  expect(xml).toContain('<skipped message="not judged: this machine stood still for 480 ms">');
+});
+
+test("two runs beside each other show what has changed", () => {
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-runs-"));
+  try {
+    writeFileSync(join(folder, "summary.json"), JSON.stringify({ seed: "7", scenarios: RECORDS }));
+    const before = summaryIn(folder);
+    const after = { seed: "8", scenarios: [record("two", 0), record("new", 0)] };
+    const text = sideBySide(before, after);
+    expect(text).toMatch(/two +failed → passed +12 → 0/);
+    expect(text).toMatch(/new +– → passed/);
+    expect(text).toContain("another verdict: 1 of 1 scenario\nin one run only: 4 scenarios");
+    const long = (end: string) => ({
+      scenarios: [record(`./a/path/of/a/lock/of/ones/own.mjs under ${end}`, 0)],
+    });
+    const lines = sideBySide(long("holder-sleeps"), long("holder-killed")).split("\n");
+    expect(lines.find((line) => line.includes("holder-killed"))?.length).toBeLessThanOrEqual(80);
+    expect(() => summaryIn(join(folder, "nothing"))).toThrow("is not the folder of a run");
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+});
+
+test("a run is worse if a scenario no longer passes, or the lock is unavailable much longer", () => {
+  const headline = (more: Partial<ScenarioRecord>) =>
+    runVerdictOf([record("one", 0, more), record("new", 0)], { baseline: RECORDS }).headline;
+  expect(headline({})).toBe("Passed: 2 passed, 0 failed");
+  expect(headline({ verdict: "not judged" })).toMatch(/^Passed/);
+  expect(headline({ verdict: "not run" })).toContain(
+    "FAILED: worse than the earlier run: one: passed → not run",
+  );
+  expect(headline({ figures: { ...figuresOf([]), unavailableMs: 9_000 } })).toContain(
+    "unavailable for 0 ms → 9.0 s",
+  );
+});
+
+test("a lock that was over when its holder heard of it overlaps with nothing", () => {
+  const terms = { keys: ["a"], fence: 1, quorum: 0, remainingMs: 0, minValidityMs: 0 };
+  const lock = (op: string, at: number, until: number): HistoryEvent => {
+    return { at, client: op.slice(0, 2), op, type: "acquired", holder: op, until, ...terms };
+  };
+  const history = [lock("c1#w1", 10, 900), lock("c2#w1", 500, 499)];
+  expect(overlapsOf(history)).toEqual([]);
+  expect(overlapsOf([...history, lock("c2#w2", 600, 700)])).toMatchObject([{ from: 600, to: 700 }]);
+});
+
+test("a lock is believed in from when it was asked for, so far as no stall would tell", () => {
+  const told: HistoryEvent[] = [];
+  let now = 0;
+  const witness = new Witness({ client: "c1", life: 1, now: () => now, record: (event) => told.push(event) });
+  void witness.timed(async () => {})({} as WorkerWorld);
+  now = 15;
+  witness.holds({ forMs: 1_000 }, "a");
+  expect(told).toMatchObject([
+    { type: "acquiring", at: 0 },
+    { type: "acquired", at: 15, until: 1_000 },
+  ]);
+  now = 5_000;
+  witness.holds({ forMs: 1_000 }, "a");
+  expect(told[3]).toMatchObject({ at: 5_000, until: 5_850 });
+});
+
+const STALL = { who: "c1", from: 100, to: 580 };
+const FINDINGS: Findings = {
+  history: [],
+  startedAt: 0,
+  endedAt: 25_000,
+  stalls: [STALL],
+  violations: [],
+  waits: [],
+  defects: [],
+};
+
+test("a stall explains what is late, and never two holders, an error of a program or a pause on purpose", () => {
+  const condition = { type: "condition", target: "c1", condition: "stopped" } as const;
+  expect(stallBehind(FINDINGS)).toStrictEqual(STALL);
+  expect(stallBehind({ ...FINDINGS, stalls: [] })).toBeUndefined();
+  expect(stallBehind({ ...FINDINGS, startedAt: 600 })).toBeUndefined();
+  expect(stallBehind({ ...FINDINGS, violations: [{ property: "S1", at: 1, detail: "" }] })).toBeUndefined();
+  expect(stallBehind({ ...FINDINGS, defects: ["TypeError"] })).toBeUndefined();
+  // Nobody waits for 10 s in vain because of half a second, however many processes a busy machine lets wait for so long.
+  const all = ["referee", "c1", "c2", "n1", "n2"].map((who) => ({ ...STALL, who }));
+  expect(stallBehind({ ...FINDINGS, stalls: all, waits: ["waited 10000 ms"] })).toBeUndefined();
+  expect(
+    stallBehind({ ...FINDINGS, stalls: [{ ...STALL, to: 1_200 }], waits: ["waited 10000 ms"] }),
+  ).toBeDefined();
+  const long = [{ ...STALL, to: 2_000 }];
+  const terms = { keys: ["a"], fence: 1, quorum: 0, remainingMs: 900, minValidityMs: 0, until: 1_000 };
+  const starved: HistoryEvent[] = [
+    { at: 100, client: "c1", op: "c1#w1", type: "acquired", holder: "c1#w1", ...terms },
+  ];
+  expect(stallBehind({ ...FINDINGS, stalls: long, waits: ["no lock"], history: starved })).toBeUndefined();
+  const stopped = [
+    { ...condition, at: 90, isOn: true },
+    { ...condition, at: 570, isOn: false },
+  ];
+  expect(stallBehind({ ...FINDINGS, history: stopped })).toBeUndefined();
+});
+
+test("a stall between question and answer explains a claim that is as much too long, and no more", () => {
+  const lock = (op: string, askedAt: number, at: number, until: number, endsAt: number): HistoryEvent[] => {
+    const fact = { op, client: op.slice(0, 2) };
+    const terms = {
+      holder: op,
+      keys: ["a"],
+      fence: at,
+      quorum: 0,
+      remainingMs: until - at,
+      minValidityMs: 0,
+    };
+    return [
+      { ...fact, at: askedAt, type: "acquiring", keys: ["a"], mustSucceed: false },
+      { ...fact, ...terms, at, until, type: "acquired" },
+      { ...fact, at: endsAt, type: "releasing" },
+    ];
+  };
+  const violations = [{ property: "S1", at: 1, detail: "" }] as const;
+  const withNext = (at: number, askedAt = 50): Findings => {
+    const first = lock("c1#w1", askedAt, 600, 5_600, 5_600);
+    return { ...FINDINGS, history: [...first, ...lock("c2#w1", at, at, at + 5_000, at + 50)], violations };
+  };
+  expect(stallBehind(withNext(5_200))).toStrictEqual(STALL);
+  // The next lock is as short, but came while the first one was surely held.
+  expect(stallBehind(withNext(3_000))).toBeUndefined();
+  // It stood still before it asked.
+  expect(stallBehind(withNext(5_200, 590))).toBeUndefined();
+});

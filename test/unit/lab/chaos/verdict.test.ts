@@ -1,0 +1,108 @@
+/** The referee on forged runs: what fails, in which words, and what a pause or a busy machine explains. */
+import { expect, test } from "vitest";
+
+import type { HistoryEvent } from "../../../../src/lab/history/history.ts";
+import { forgedRun } from "./forged-run.ts";
+
+const fault = (at: number, name: string, target: string): HistoryEvent => ({
+  at,
+  type: "fault",
+  fault: name,
+  target,
+});
+const stopped = (from: number, to: number): HistoryEvent[] =>
+  [from, to].map((at) => ({ at, type: "condition", target: "c1", condition: "stopped", isOn: at === from }));
+const [FIRST, SECOND] = [
+  ["c1", 0, 5_000],
+  ["c2", 1_100, 9_000],
+] as const;
+const TWO = { claims: [FIRST, SECOND], events: [fault(500, "restart empty", "n2")] };
+
+test("two holders are reported with the mistake, the time and the fault", () => {
+  const { verdict, worst } = forgedRun({ ...TWO, mistake: "forgot" });
+  expect([verdict, worst?.words]).toEqual([
+    "failed",
+    "forgot: two holders for 3.9 s after a node restarted empty",
+  ]);
+});
+
+test("the way of a reply is allowed for at the expiry, but not in the middle of a lock", () => {
+  const verdict = (until: number) =>
+    forgedRun({ claims: [["c1", 50, 1_120, { askedAt: 0, until }], SECOND] }).verdict;
+  expect([verdict(1_120), verdict(2_000)]).toEqual(["passed", "failed"]);
+});
+
+test("a stopped process holds nothing, but claims its lock again when it resumes", () => {
+  const verdict = (endsAt: number) =>
+    forgedRun({ claims: [["c1", 0, endsAt], SECOND], events: stopped(100, 3_000) }).verdict;
+  expect([50, 3_020, 4_000].map(verdict)).toEqual(["passed", "passed", "failed"]);
+});
+
+test("a fence is compared only with those of other clients", () => {
+  const worst = (client: string) =>
+    forgedRun({
+      claims: [
+        ["c1", 10, 15, { fence: 7, askedAt: 10.4 }],
+        [client, 30, 40, { fence: 7 }],
+      ],
+    }).worst?.words;
+  expect(worst("c1")).toBeUndefined();
+  expect(worst("c2")).toContain("no larger fence");
+});
+
+test("a lock that stays after a death is reported with the nearest fault", () => {
+  const run = (...events: HistoryEvent[]) => ({
+    claims: [["c1", 10, 110] as const],
+    events: [fault(100, "kill a client", "c1"), ...events],
+    waits: ["no lock"],
+  });
+  expect(forgedRun(run()).worst?.words).toBe(
+    "left a lock that does not expire: no client got the lock for 21.0 s after c1 was killed",
+  );
+  expect(forgedRun(run(fault(4_900, "kill a client", "c2"))).worst?.words).toContain(
+    "21.0 s after c1 was killed",
+  );
+  expect(forgedRun(run(fault(111, "kill a client", "c2"))).worst?.words).toContain(
+    "21.0 s after c2 was killed",
+  );
+  expect(forgedRun({ ...run(), claims: [["c1", 10, 15_000]] }).worst).toBeUndefined();
+  expect(forgedRun({ ...run(), stalls: [{ who: "c2", from: 6_000, to: 6_900 }] }).verdict).toBe("failed");
+});
+
+test("stalls explain an overlap only up to the delay of one round trip", () => {
+  const stalls = ["c1", "c2", "c3", "referee"].map((who) => ({ who, from: 2_000, to: 2_900 }));
+  const many = Array.from({ length: 50 }, (_, index) => ({
+    who: "c1",
+    from: 100 * index,
+    to: 100 * index + 95,
+  }));
+  expect([stalls, many].map((some) => forgedRun({ ...TWO, stalls: some }).verdict)).toEqual([
+    "failed",
+    "failed",
+  ]);
+  const long = [{ who: "referee", from: 0, to: 4_500 }];
+  expect(forgedRun({ ...TWO, stalls: long })).toMatchObject({
+    verdict: "not judged",
+    reason: "this machine stood still for 4500 ms",
+  });
+  const both = forgedRun({ claims: [FIRST, SECOND, ["c3", 8_000, 9_000]], stalls: long });
+  expect(both).toMatchObject({ verdict: "failed", worst: { from: 8_000, to: 9_000 } });
+});
+
+test("a doubt voids a pass, but not a failure", () => {
+  expect([{}, TWO].map((run) => forgedRun({ ...run, doubt: "busy" }).verdict)).toEqual([
+    "not judged",
+    "failed",
+  ]);
+});
+
+test("a worker fails for the time that it ran after the expiry, not for a pause or a stall", () => {
+  const late = { claims: [["c1", 0, 1_600, { until: 1_000 }]], judgesWork: true } as const;
+  expect(forgedRun(late)).toMatchObject({
+    verdict: "failed",
+    failures: [expect.stringContaining("without its lock for 600 ms")],
+  });
+  const paused = forgedRun({ ...late, events: stopped(100, 1_590) });
+  expect([paused.verdict, paused.warning]).toEqual(["passed", expect.stringContaining("add expect.check")]);
+  expect(forgedRun({ ...late, stalls: [{ who: "c1", from: 900, to: 1_590 }] }).verdict).toBe("not judged");
+});
