@@ -13,6 +13,7 @@ import type { LeaseHome, LeaseTerms, Work } from "../lease/terms.ts";
 import { waiterName } from "../node/client-name.ts";
 import type { Fleet, NoticeSource } from "../node/fleet.ts";
 import { checkTtl, type Settings } from "../options/settings.ts";
+import type { AttemptLimit } from "../protocol/attempt-limit.ts";
 import type { AttemptRequest, Denial, DetachedLock, LockProtocol } from "../protocol/contract.ts";
 import type { Grant, ReleaseReport } from "../protocol/held-lock.ts";
 import { reportsOfTally } from "../protocol/report.ts";
@@ -29,6 +30,7 @@ import { Ticket } from "./ticket.ts";
 export interface AcquirerContext {
   readonly settings: Settings;
   readonly protocol: LockProtocol;
+  readonly releaseLimit: AttemptLimit;
   readonly noticeSources: readonly NoticeSource[];
   readonly quorum: number;
   readonly fleet: Pick<Fleet, "isOut" | "ready">;

@@ -29,7 +29,10 @@ export interface ShardContext
   readonly clock: Clock & Paced;
 }
 
-type Voting = Pick<AcquirerContext, "protocol" | "noticeSources" | "quorum" | "fleet" | "nodeTime">;
+type Voting = Pick<
+  AcquirerContext,
+  "protocol" | "releaseLimit" | "noticeSources" | "quorum" | "fleet" | "nodeTime"
+>;
 
 export interface Deciders extends Voting {
   readonly fleet: Fleet;
@@ -68,6 +71,7 @@ function votersOf(nodes: readonly NodeInput[], context: ShardContext): Deciders 
   return {
     fleet,
     protocol: protocolOf(voters),
+    releaseLimit: limits.releaseLimit,
     noticeSources,
     quorum: voters.quorum,
     nodeTime,
@@ -82,15 +86,17 @@ function clusterOf(seeds: readonly NodeInput[], context: ShardContext): Deciders
   const { mandateMs = 0 } = settings;
   const fleet = fleetTermsOf(context, 1);
   const times = { ...fleet.times, isBusy: true };
+  const limits = createShares(context.clock, context.closing);
   const cluster = new Cluster(seeds, {
     ...context,
     terms: { ...settings, ...fleet, times, mandateMs, serverMode: "cluster" },
-    ...createShares(context.clock, context.closing),
+    ...limits,
     createNodeTime: () => createNodeTime(1, context),
   });
   return {
     fleet: cluster,
     protocol: cluster,
+    releaseLimit: limits.releaseLimit,
     noticeSources: [cluster],
     quorum: 1,
     homeOf: (nodeKey) => cluster.home(nodeKey),

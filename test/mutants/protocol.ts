@@ -323,7 +323,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "a slow node is not waited for",
     rule: "C3",
     file: "src/protocol/silence.ts",
-    find: "this.#nodeTime.roundTripMs(index) ?? 0",
+    find: "this.#roundTrips.roundTripMs(index) ?? 0",
     replace: "0",
   },
   {

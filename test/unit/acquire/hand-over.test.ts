@@ -18,6 +18,7 @@ import type {
   LockProtocol,
   ReleaseReport,
 } from "../../../src/protocol/contract.ts";
+import { createShares } from "../../../src/redis/limit.ts";
 
 const HELD_MS_MAX = 100;
 const HAND_OVERS_MAX = 32;
@@ -115,7 +116,7 @@ function setUp(first: readonly string[], ...others: readonly (readonly string[])
   }
   const protocol = { handOver: (_, request) => lock.handOver(request) } as LockProtocol;
   const parts = { queue, pace, open: new Open(), clock, protocol, closing: closing.signal };
-  const handOver = new HandOver(parts);
+  const handOver = new HandOver({ ...parts, ...createShares(clock) } as unknown as AcquireParts);
   const holder = callFor(first, clock.now());
   queue.join(holder);
   queue.noteLocked(holder);
