@@ -6,7 +6,7 @@ import type { LockerOptions } from "../index.ts";
 import type { Marker } from "../node/lock-node.ts";
 import { resolveOptions } from "../options/settings.ts";
 import { readServer } from "./server-report.ts";
-import { quorumOf } from "../quorum/tally.ts";
+import { quorumOf } from "../protocol/tally.ts";
 import { printable } from "./layout.ts";
 
 /** Undefined if no client has recorded a size. */

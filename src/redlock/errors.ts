@@ -1,7 +1,7 @@
 /** redlock's errors and statistics, built from node reports. */
 import { helpOn, HoldfastError, LeaseLostError, markErrors, type NodeReport, withCode } from "../errors.ts";
 import type { ReleaseReport } from "../protocol/contract.ts";
-import { quorumOf } from "../quorum/tally.ts";
+import { quorumOf } from "../protocol/tally.ts";
 import type { RedisClient } from "../redis/connection.ts";
 import type { Inspection } from "../node/inspection.ts";
 

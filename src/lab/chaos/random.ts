@@ -3,7 +3,7 @@
  * go, each for some seconds. The times are such that locks do expire while they are held. No drawn scenario breaks an assumption: at most f
  * clocks are wrong, and a wrong clock is never just set right.
  */
-import { quorumOf } from "../../quorum/tally.ts";
+import { quorumOf } from "../../protocol/tally.ts";
 import { Prng } from "../sim/prng.ts";
 import { factsOf, isAboutNetwork, isAboutRedisCluster, remedyOf } from "./faults.ts";
 import type {

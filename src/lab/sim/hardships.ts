@@ -2,7 +2,7 @@
  * Hardships: optional changes of a swarm run's plan. Each hardship draws from a random stream of its own, so that a run without hardships
  * stays the same when a hardship is added.
  */
-import { quorumOf } from "../../quorum/tally.ts";
+import { quorumOf } from "../../protocol/tally.ts";
 import { type Fault, FENCES, MEMORY_LOSSES, type Plan, RIGHT_CLOCKS, withoutClockFaults } from "./plan.ts";
 import { CALM } from "./network.ts";
 import type { Prng } from "./prng.ts";

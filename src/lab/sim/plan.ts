@@ -4,7 +4,7 @@
  */
 import { DRIFT_FACTOR, leadMs, quarantineMs, type ValidityRules, validityMs } from "../../clock/validity.ts";
 import type { LockerOptions } from "../../options/options.ts";
-import { quorumOf } from "../../quorum/tally.ts";
+import { quorumOf } from "../../protocol/tally.ts";
 import type { Property } from "../history/checkers.ts";
 import type { HistoryEvent } from "../history/history.ts";
 import type { Weather } from "./network.ts";

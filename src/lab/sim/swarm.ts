@@ -4,7 +4,7 @@
  */
 import { check, CHECKERS, type Property, UNCONDITIONAL, type Violation } from "../history/checkers.ts";
 import type { History } from "../history/history.ts";
-import { quorumOf } from "../../quorum/tally.ts";
+import { quorumOf } from "../../protocol/tally.ts";
 import { type Hardship, hardened } from "./hardships.ts";
 import { Nemesis } from "./nemesis.ts";
 import {

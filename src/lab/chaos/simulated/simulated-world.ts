@@ -2,7 +2,7 @@
  * A world on a virtual clock: the same scenarios, clients and locks over simulated servers, in milliseconds of real time. The simulation
  * does not run scenarios that it cannot show, such as memory limits.
  */
-import { quorumOf } from "../../../quorum/tally.ts";
+import { quorumOf } from "../../../protocol/tally.ts";
 import { Prng } from "../../sim/prng.ts";
 import type { SimServer } from "../../sim/server.ts";
 import { type Client, Simulation } from "../../sim/simulation.ts";

@@ -1,1 +1,0 @@
-export { quorumOf } from "../protocol/tally.ts";
