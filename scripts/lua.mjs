@@ -1,7 +1,7 @@
-// `npm run lua`: puts the files of src/node/lua together to the scripts of src/node/scripts.ts. With --check it only says whether these are up to date.
+// `npm run lua`: assembles src/node/scripts.ts from src/node/lua. With --check, it only verifies that the file is up to date.
 //
-// A line `-- include FILE` stands for that file. A name in capitals is a constant of constants.ts; its value takes its place. Comments and indentation stay
-// behind. Whatever Lua 5.1 or the sandbox of Redis would refuse is an error: unknown names above all, since a script may set no global variable.
+// `-- include FILE` inserts that file, names in capitals become their values from constants.ts, and comments are removed.
+// Unknown names are errors, since Redis forbids global variables in scripts.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -25,7 +25,7 @@ const SCRIPTS = {
   SPENT_SCRIPT: "spent.lua",
   LOWER_FENCES_SCRIPT: "lower-fences.lua",
 };
-/** What scripts may use of Lua and Redis. */
+/** The globals that scripts may use. */
 const GLOBALS = new Set(
   "ARGV KEYS ipairs math pairs redis string table tonumber tostring type unpack".split(" "),
 );
@@ -85,7 +85,7 @@ function withIncludes(file) {
 }
 
 /**
- * The places of comments and constants, and what is wrong.
+ * Locates comments, constants and errors.
  *
  * @param {string} source
  */
@@ -134,7 +134,7 @@ function read(source) {
 }
 
 /**
- * Every quotient must be an integer: Lua 5.4, which Dragonfly has, prints and answers 4 / 2 as `2.0`.
+ * Every quotient must be floored: in Lua 5.4, which Dragonfly runs, 4 / 2 prints as `2.0`.
  *
  * @param {readonly Node[]} nodes
  */
@@ -191,7 +191,7 @@ function rangeOf(node) {
 }
 
 /**
- * Lines of a moderate length. Each function begins a new one, so that a change moves few of them.
+ * Joins short lines. Each function starts a new one, which keeps diffs small.
  *
  * @param {string} lua
  */

@@ -2,8 +2,8 @@
  * The fence rule (docs/algorithm.md: N4 to N7, N9, R1, R2) as a specification that shares nothing with the code.
  *
  * Two proposers make two attempts each, one after the other, at three nodes. An attempt may win once a quorum granted
- * it, and may give up at any moment, granted or not; once it is over its release is on its way as well. What was sent
- * may arrive at any later moment, at any node, again, or never. Any lock may vanish at any moment. There is no clock:
+ * it, and may give up at any moment, granted or not; its release is sent when it ends. Any message
+ * may be delayed, duplicated or lost. Any lock may vanish at any moment. There is no clock:
  * proposals are chosen freely, so that every order of them occurs, equal ones included.
  *
  *   S2  an attempt that starts after a lease was won wins with a larger fence, or not at all
@@ -13,26 +13,25 @@
  * Three variants are wrong, and must be refuted: NO_N7 grants any proposal, EQUAL_N7 grants a proposal that equals the
  * fence, NO_R2 leaves no tombstone.
  *
- * What is alike is looked at once: after every step the nodes are put into a fixed order, votes that nobody will count
- * any more are forgotten, and of two choices of proposals that differ in the names of the proposers, or in gaps between
- * the numbers, one is taken.
+ * Symmetry reduction: nodes are sorted after every step, the votes of decided attempts are cleared, and proposals are
+ * tried only once for each ordering.
  */
 #ifndef NODES
 #define NODES 3
 #endif
 #define QUORUM (NODES / 2 + 1)
 #define ATTEMPTS 4 /* 0 and 1 are one proposer's, 2 and 3 the other's */
-#define NOBODY ATTEMPTS
+#define FREE ATTEMPTS
 
 #define IDLE 0
 #define ASKING 1
 #define WON 2
-#define OVER 3
+#define ENDED 3
 
 /* By node; sets of attempts are bits. */
-byte holder[NODES] = NOBODY;
+byte holder[NODES] = FREE;
 byte fence[NODES];
-byte votes[NODES]; /* whom it granted, of those who still count */
+byte votes[NODES]; /* the undecided attempts that it granted */
 byte gone[NODES];  /* whose release it executed */
 
 /* By attempt. */
@@ -65,7 +64,7 @@ hidden byte i, j, swapped;
 inline acquire(a, n) {
   if
   :: holder[n] == a && fence[n] == proposal[a] -> vote(a, n) /* N5 */
-  :: holder[n] == NOBODY && !STALE(a, n) ->
+  :: holder[n] == FREE && !STALE(a, n) ->
      fence[n] = proposal[a];
      holder[n] = a;
      vote(a, n)
@@ -83,7 +82,7 @@ inline vote(a, n) {
 
 inline release(a, n) {
   if
-  :: holder[n] == a -> holder[n] = NOBODY /* R1 */
+  :: holder[n] == a -> holder[n] = FREE /* R1 */
   :: else
   fi;
 #ifndef NO_R2
@@ -109,7 +108,7 @@ inline win(a) {
 }
 
 inline finish(a) {
-  phase[a] = OVER;
+  phase[a] = ENDED;
   forget(a)
 }
 
@@ -146,7 +145,7 @@ inline sort() {
 
 #define ARRIVES_AT(n, a) \
   :: d_step { phase[a] != IDLE -> acquire(a, n); sort() } \
-  :: d_step { phase[a] == OVER -> release(a, n); sort() }
+  :: d_step { phase[a] == ENDED -> release(a, n); sort() }
 
 #define DOES(a, isNext) \
   :: d_step { phase[a] == IDLE && (isNext) -> start(a) } \
@@ -157,7 +156,7 @@ inline sort() {
   ARRIVES_AT(2, a)
 
 #define EXPIRES(n) \
-  :: d_step { holder[n] != NOBODY -> holder[n] = NOBODY; sort() }
+  :: d_step { holder[n] != FREE -> holder[n] = FREE; sort() }
 
 /* Numbers from 1 without gaps, and the first proposer's are not after the second's. */
 #define ANY(p) (proposal[0] == (p) || proposal[1] == (p) || proposal[2] == (p) || proposal[3] == (p))
@@ -174,9 +173,9 @@ active proctype Everything() {
   };
   do
   DOES(0, true)
-  DOES(1, phase[0] == OVER)
+  DOES(1, phase[0] == ENDED)
   DOES(2, true)
-  DOES(3, phase[2] == OVER)
+  DOES(3, phase[2] == ENDED)
   EXPIRES(0)
   EXPIRES(1)
   EXPIRES(2)

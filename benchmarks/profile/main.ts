@@ -1,6 +1,6 @@
 /**
- * `npm run bench:profile`: where the time of a lock goes. Runs acquire and release under the sampling profiler, alone and many at once, and
- * tells each part's share of a pair, beside the CPU of the servers; with a flame graph of every run.
+ * `npm run bench:profile`: profiles acquire and release, serially and concurrently. Prints the client's time by module and the
+ * servers' CPU time, and draws a flame graph of every run.
  *
  *   --nodes 1,5   these cluster sizes     --at 1,200   so many at once     --seconds 4
  *   --html FILE   the flame graphs (default reports/profile.html)
@@ -86,7 +86,7 @@ async function profiled(nodes: number, at: number): Promise<Run> {
   if (own === undefined) throw new Error("no name for this library");
   const ours = await open(own, cluster.urls);
   await ours.prepare();
-  await load(ours, at, ms / 2); // So that what is seen is compiled code.
+  await load(ours, at, ms / 2); // Warms up the JIT compiler.
   const session = new Session();
   session.connect();
   await session.post("Profiler.enable");

@@ -1,4 +1,4 @@
-/** Flame graphs: time goes to the right, calls go down; the widest way down is where the time goes. */
+/** Flame graphs: width is time, and callees are below their callers. */
 import { barChart } from "../../src/lab/chaos/report/bars.ts";
 import { type Content, type Markup, tag } from "../../src/lab/chaos/report/markup.ts";
 import { facts, pageOf, sideways } from "../../src/lab/chaos/report/page.ts";
@@ -15,18 +15,18 @@ export interface Run {
 
 const TITLE = "Where the time of a lock goes";
 const [WIDTH, ROW] = [1_200, 17];
-/** Narrower ones are left out, and with them their callees. */
+/** Narrower frames are omitted, with their callees. */
 const WIDTH_MIN = 1.5;
 const LETTER = 6.2;
 
-/** Ours stand out; each other part has its shade. */
+/** Highlights the library's own frames. */
 const OWN_STYLE = `
 svg .f { stroke: var(--paper); stroke-width: .5; fill: var(--soft); opacity: .55; }
 svg .ours { fill: var(--hold); opacity: .8; } svg .gc { fill: var(--bad); opacity: .6; }
 svg text.t { font-size: 10px; pointer-events: none; stroke: none; fill: var(--ink); }
 `;
 
-/** So many parts are shown before somebody asks for the others. */
+/** Further parts are collapsed. */
 const PARTS = 12;
 
 export function flamePage(runs: readonly Run[], environment: Readonly<Record<string, string>>): string {

@@ -1,9 +1,9 @@
-/** What the samples of a profile say: the time of each part of the house, and of each stack. */
+/** Sums the samples of a CPU profile by module and by stack. */
 import type { Profiler } from "node:inspector";
 import { findSourceMap } from "node:module";
 import { fileURLToPath } from "node:url";
 
-/** A function in its stack, and how many µs of samples it and its callees have. */
+/** A stack frame with its time in µs, including callees. */
 export interface Flame {
   readonly name: string;
   readonly part: string;
@@ -22,7 +22,7 @@ export function sharesOf(profile: Profiler.Profile, pairs: number): Map<string, 
   return shares;
 }
 
-/** From the root; what the process waited is left out. */
+/** Excludes idle time. */
 export function flamesOf(profile: Profiler.Profile): Flame {
   const own = ownTimes(profile);
   const nodes = new Map(profile.nodes.map((node) => [node.id, node]));
@@ -39,7 +39,7 @@ export function flamesOf(profile: Profiler.Profile): Flame {
   return root ?? { name: "(root)", part: "node", us: 0, callees: [] };
 }
 
-/** Functions of one name beside each other are one, the largest first. */
+/** Merges siblings of the same name, and sorts them by time. */
 function merged(flames: readonly Flame[]): Flame[] {
   const byName = new Map<string, Flame>();
   for (const flame of flames) {

@@ -1,6 +1,6 @@
 /**
- * The work of a server for one lock, by its own count (`INFO commandstats`), one request at a time: as a ratio to an empty script with the same
- * arguments, since the µs of a machine mean little elsewhere.
+ * Server time per request, from `INFO commandstats`. Its ratio to an empty script with the same arguments is comparable across
+ * machines.
  */
 import { Redis } from "ioredis";
 
@@ -22,7 +22,7 @@ const REQUESTS = 1_000;
 const ROUNDS = 9;
 const TTL_MS = 10_000;
 
-/** The median over some rounds, in which all scripts take turns. */
+/** Medians of interleaved rounds. */
 export async function serverCosts(): Promise<readonly ServerCost[]> {
   await using cluster = await startCluster(1);
   await using locker = createLocker({
@@ -58,7 +58,7 @@ export async function serverCosts(): Promise<readonly ServerCost[]> {
   }));
 }
 
-/** µs of the server for each script that it runs meanwhile. */
+/** Mean server time in µs of the scripts that run during the work. */
 async function costOf({ nodes }: Cluster, work: () => Promise<void>): Promise<number> {
   await nodes[0]?.cli("CONFIG", "RESETSTAT");
   await work();

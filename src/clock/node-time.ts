@@ -7,8 +7,6 @@ import type { Forward, Offset, RateWatch } from "./rate-watch.ts";
 
 /** How fast a sample loses precision: 200 ppm, twice the error that NTP allows. */
 const AGEING_US_PER_MS = 0.2;
-/** Long enough for a check-up or two: a healthy node answers at least once in each period. */
-const ROUND_TRIP_PERIOD_MS = 10_000;
 /** Older replies do not vouch for another node's time: the clock may have been corrected since. */
 const WITNESS_MS = 1_000;
 
@@ -19,13 +17,13 @@ export class NodeTime {
 
   constructor(nodes: number, rate?: RateWatch) {
     this.#rate = rate;
-    this.#nodes = Array.from({ length: nodes }, () => new HeardNode());
+    this.#nodes = Array.from({ length: nodes }, () => ({ sample: undefined, heardAt: -Infinity }));
   }
 
   observe(index: number, nodeUs: number, askedAt: Instant, answeredAt: Instant): void {
     const node = this.#nodes[index];
     if (node === undefined) return;
-    node.record(answeredAt - askedAt, answeredAt);
+    node.heardAt = answeredAt;
     const offset = { low: nodeUs - answeredAt * 1_000, high: nodeUs - askedAt * 1_000, at: answeredAt };
     const forward = this.#rate?.observe(index, offset);
     if (isBetter(offset, node.sample)) {
@@ -38,14 +36,6 @@ export class NodeTime {
   /** τ. It is 0 before the first reply: the nodes then refuse, and the retry has their time (C6). */
   estimateUs(now: Instant): number {
     return this.#median === undefined ? 0 : Math.round(now * 1_000 + this.#median);
-  }
-
-  /**
-   * The quickest round trip to node `index` in about the last 20 s in which that node answered; undefined before its first reply. Not the
-   * mean: the late answers of a node that hung for a while say nothing of its usual round trip.
-   */
-  roundTripMs(index: number): number | undefined {
-    return this.#nodes[index]?.quickestMs();
   }
 
   nodeUs(index: number, now: Instant): number | undefined {
@@ -94,29 +84,10 @@ export class NodeTime {
   }
 }
 
-/** What the replies of one node have shown. */
-class HeardNode {
+interface HeardNode {
   sample: Offset | undefined;
-  /** Its last answer. The kept sample still held then. */
-  heardAt: Instant = -Infinity;
-  /** The minima of this period and the last one, so that old values are forgotten without a list. */
-  #quickestMs = Infinity;
-  #formerQuickestMs = Infinity;
-  #periodBeganAt: Instant = -Infinity;
-
-  record(roundTripMs: number, at: Instant): void {
-    this.heardAt = at;
-    if (at - this.#periodBeganAt > ROUND_TRIP_PERIOD_MS) {
-      this.#periodBeganAt = at;
-      this.#formerQuickestMs = this.#quickestMs;
-      this.#quickestMs = roundTripMs;
-    } else if (roundTripMs < this.#quickestMs) this.#quickestMs = roundTripMs;
-  }
-
-  quickestMs(): number | undefined {
-    const ms = Math.min(this.#quickestMs, this.#formerQuickestMs);
-    return ms === Infinity ? undefined : ms;
-  }
+  /** The last reply, which confirmed the sample. */
+  heardAt: Instant;
 }
 
 function isBetter(fresh: Offset, old: Offset | undefined): boolean {

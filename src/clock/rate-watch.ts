@@ -55,7 +55,10 @@ export class RateWatch {
   }
 
   observe(index: number, end: Offset): Forward | undefined {
-    if (end.at < (this.#ignoredUntil[index] ?? Infinity)) return undefined;
+    return end.at < (this.#ignoredUntil[index] ?? Infinity) ? undefined : this.#measure(index, end);
+  }
+
+  #measure(index: number, end: Offset): Forward | undefined {
     const { pace } = this.#clock;
     const last = this.#begins[index];
     const begin = last?.pace === pace ? last : undefined;

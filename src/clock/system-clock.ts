@@ -28,13 +28,14 @@ export class SystemClock extends ElapsedClock implements Clock {
   }
 
   protected override onPaceChanged(): void {
-    this.#cancelAlarm(); // Its delay was computed with the old pace.
     this.#arm();
   }
 
   at(instant: Instant, run: () => void, unref?: boolean): Timer {
     const timer = this.#queue.add(instant, run, unref);
-    this.#arm();
+    const isCovered = this.#alarm !== undefined && this.#wakeAt <= instant;
+    if (!isCovered || this.coarseNow() > this.#overdueAt) this.#arm();
+    else if (unref !== true) this.#alarm?.hold(true);
     return timer;
   }
 
@@ -52,16 +53,12 @@ export class SystemClock extends ElapsedClock implements Clock {
   }
 
   #arm(): void {
-    const now = this.coarseNow();
-    if (now > this.#overdueAt) this.#cancelAlarm();
-    const next = this.#queue.next();
-    if (next === undefined) return;
-    const wakeAt = Math.min(next, now + RECHECK_MS);
-    if (this.#alarm !== undefined && this.#wakeAt <= wakeAt) return this.#alarm.hold(this.#queue.refs > 0);
     this.#cancelAlarm();
-    this.#wakeAt = wakeAt;
-    this.#overdueAt = Math.max(now, wakeAt) + OVERDUE_MS;
-    const delayMs = Math.max(0, Math.ceil((wakeAt - now) / this.pace));
+    const [now, next] = [this.coarseNow(), this.#queue.next()];
+    if (next === undefined) return;
+    this.#wakeAt = Math.min(next, now + RECHECK_MS);
+    this.#overdueAt = Math.max(now, this.#wakeAt) + OVERDUE_MS;
+    const delayMs = Math.max(0, Math.ceil((this.#wakeAt - now) / this.pace));
     // The alarm serves all calls, so it must not inherit this one's async context.
     this.#alarm = outside(() => this.#source.alarm(delayMs, () => this.#wake()));
     if (this.#queue.refs === 0) this.#alarm.hold(false);

@@ -55,7 +55,7 @@ local function whole(x) return string.format('%.0f', x) end
 local function set(i, text, ttl) if freed[1] then delete_freed() end local done
 if values[i] then done = try('SET', keys[i], text, 'PX', ttl)
 else done = try('SET', keys[i], text, 'PX', ttl, 'NX') end
-if not done then return 'the key ' .. keys[i] .. ' holds something else' end
+if not done then return 'the key ' .. keys[i] .. ' holds something else: delete it, or use another lock name or keyPrefix' end
 if done.err then return done.err end values[i] = text
 end
 local function fence_of(i) local record = values[i + 1] if not record then return 0 end
@@ -74,10 +74,10 @@ function module(v, proposal, waiter, since, ttl, leaves_others, from)
 if waiter then waiter, since, ttl = waiter ~= '' and waiter, since ~= '' and since, ttl ~= '' and ttl end
 local p, c, is_mine, is_repeat, held, holder = proposal + 0, floor, false, true, nil, nil
 for i = first, last, 2 do local fence, lock, ends = fence_of(i), false, nil
-if not fence then return 'E', 'the fence key ' .. keys[i + 1] .. ' holds something else' end
+if not fence then return 'E', 'the fence key ' .. keys[i + 1] .. ' holds something else: delete it, or use another lock name or keyPrefix' end
 local was_granted = fence == p if shared[i] then
 lock, fence, was_granted = readers.view(i, v, p, since or ARGV[10], waiter)
-if not fence then return 'E', 'the key of the readers of ' .. keys[i] .. ' holds something else' end
+if not fence then return 'E', 'the key of the readers of ' .. keys[i] .. ' holds something else: delete it, or use another lock name or keyPrefix' end
 elseif values[i] then lock, ends = holder_of(i) if not lock then fence = math.max(fence, ends * 1000) end end
 if fence > c then c = fence end is_repeat = is_repeat and was_granted and lock == v
 if lock == v then is_mine = true

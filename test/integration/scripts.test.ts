@@ -1,7 +1,6 @@
 /**
- * The Lua scripts and node-state.ts say the same: both are given the same random requests, at the same times of the node's clock, and
- * must answer the same to the microsecond. The server's clock stands still between requests, so that expiries fall on exact times. Some
- * requests meet a server that refuses to write: at maxmemory, or without enough replicas.
+ * Gives the Lua scripts and node-state.ts the same random requests, and compares their replies to the microsecond. The server's
+ * clock is frozen between requests, so expiries are exact. Some requests run at maxmemory, or with too few replicas.
  */
 import { randomInt } from "node:crypto";
 
@@ -40,7 +39,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
   let cluster: Cluster;
   let redis: Redis;
   let listener: Redis;
-  /** What the server says of itself, read anew whenever that changes. */
+  /** The server's INFO, read again after every change. */
   const server: { -readonly [fact in keyof ServerFacts]: ServerFacts[fact] } = serverOf(":");
   const notices: Record<"redis" | "model", string[]> = { redis: [], model: [] };
   let endHeard = () => {};
@@ -97,13 +96,13 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     server.history = [...["replicaof", "slaveof", "failover"].map(calls), reset].join("/");
   }
 
-  /** Redis 6.2 counts this, too. */
+  /** On Redis 6.2, CONFIG SET also changes the history. */
   async function limit(setting: Limit): Promise<void> {
     await redis.config("SET", ...setting);
     await look();
   }
 
-  /** What happens to a server that changes its replication id. */
+  /** Changes the server's replication id or its statistics. */
   async function disturb(disturbance: Disturbance): Promise<void> {
     if (disturbance === "backup") await redis.debug("CHANGE-REPL-ID");
     if (disturbance === "statistics reset") await redis.config("RESETSTAT");
@@ -155,7 +154,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
               silenceMs: action.silenceMs,
               incarnation: action.isStranger ? `${"0".repeat(40)}:${"1".repeat(40)}` : incarnation,
             };
-            // Those who admit ask the server who it is; those who ask for votes know it from an admission.
+            // An admission names the server's ids; a vote names the admitted incarnation.
             if (action.kind === "admit" && !action.isStranger) terms.incarnation = incarnationOf(server);
             const answers = await both(state, action, terms, nowUs);
             expect(answers.redis, `seed ${seed}`).toEqual(answers.model);
@@ -164,7 +163,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
           }
         },
       );
-    // The sequences are of use only if they reach every reply. `npm test` has too few of them for the rarer ones.
+    // The full run continues until every kind of reply was seen. `npm test` is too short for the rare ones.
     for (let round = 0; round < ROUNDS_MIN || (isWhole && round < ROUNDS_MAX && !isReached()); round++) {
       const seed = randomInt(2 ** 31);
       await fc.assert(property(seed), { numRuns: extent(100, 300), seed });
@@ -197,7 +196,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
       const answer = decodeAdmission(
         await run(ADMIT_SCRIPT, admitCall(MARKER_KEY, admissionWire(request, terms))),
       );
-      // Another client's admission is news to this one.
+      // This client does not see the marker that another one wrote.
       if (answer?.kind === "admitted" && !action.isOfAnother) known = answer.marker;
       const model = state.admit(request, terms, nowUs);
       const isNew = model.kind === "admitted" && before?.sinceUs !== model.marker.sinceUs;
@@ -222,7 +221,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
       };
     }
     const refuses = action.refuses === "everything" && !checksReplicas ? undefined : action.refuses;
-    // Redis refuses a script's first write and none after it: what a call of several comes to depends on their order.
+    // Redis rejects only a script's first write, which the model cannot follow across a batch.
     const made = action.requests.slice(0, refuses === undefined ? undefined : 1).map((make) => make(nowUs));
     const requests = made.map((each) => ("tauUs" in each ? { ...each, tauUs: tauOf(made) } : each));
     if (refuses !== undefined) await limit(LIMITS[refuses].on);
@@ -231,7 +230,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     state.refuses = refuses;
     const model = requests.map((request) => withoutDetail(state.apply(request, terms, nowUs)));
     const kinds = model.flatMap((each, index) => {
-      // What a node refuses by the rules, it refuses whether it can write or not.
+      // Refusals do not depend on whether the node can write.
       if (refuses !== undefined && each.kind === "refused") return [];
       const request = requests[index];
       const isPlain = request && /^(a[24]|e1|r2|l1|s.)$/.test(encodeRequest(request, USUAL_TTL_MS).opcodes);
@@ -240,19 +239,19 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
       const op = `${isShared ? "shared " : ""}${request?.op}`;
       return `${refuses === undefined ? form : `${refuses} refused, `}${op} ${wordFor(each)}`;
     });
-    // What is published comes on another connection: everything said before this is heard once it comes.
+    // Notices arrive on another connection, in order: this message marks their end.
     const allHeard = new Promise<void>((resolve) => (endHeard = resolve));
     await redis.publish(LISTENING, "end");
     await allHeard;
-    const told = { redis: notices.redis.splice(0), model: notices.model.splice(0) };
+    const notified = { redis: notices.redis.splice(0), model: notices.model.splice(0) };
     return {
-      redis: { answers, told: told.redis },
-      model: { answers: model, told: told.model },
-      kinds: [...kinds, ...told.model.map(() => "notice")],
+      redis: { answers, notified: notified.redis },
+      model: { answers: model, notified: notified.model },
+      kinds: [...kinds, ...notified.model.map(() => "notice")],
     };
   }
 
-  /** Clients ask for a single release in a short form first; undefined where the server wants to be asked in full. */
+  /** Tries lone-release.lua first, as clients do; undefined if a regular call is needed. */
   async function loneRelease(requests: readonly Request[], nowUs: number): Promise<Vote[] | undefined> {
     const encoded = requests.map((request) => encodeRequest(request, USUAL_TTL_MS));
     const call = loneReleaseCall(encoded, wireOf([WAITING_KEY]));
@@ -261,7 +260,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     return [{ kind: "granted", nowUs, ...(reply === 2 && { woke: true }) }];
   }
 
-  /** A script that fails as a whole is what its one request came to. */
+  /** A script error counts as a fault of the call's only request. */
   async function votesOn(requests: readonly Request[], terms: NodeTerms): Promise<Vote[] | undefined> {
     try {
       const found = decodeVotes(await vote(requests, terms), requests.length);
@@ -288,12 +287,12 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     return { terms, nowUs };
   }
 
-  /** The marker of an earlier memory, as a snapshot brings it back. */
+  /** Restores the marker of an earlier incarnation, as a snapshot would. */
   async function leave(marker: Marker): Promise<void> {
     await redis.set(MARKER_KEY, markerText(marker));
   }
 
-  test("extend a lock that nobody waits for in few steps, and by the same rules", async () => {
+  test("extend a lock without waiters in few steps, and by the same rules", async () => {
     const { terms: usual, nowUs } = await startAnew();
     // Redis keeps the key beyond the end of the lock (N10).
     const terms = { ...usual, silenceMs: 0, clockWindowMs: WINDOW_MS, lingerMs: 60_000 };
@@ -352,7 +351,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     await fc.assert(property, { numRuns: extent(100, 1_000) });
   });
 
-  test("take a waiting client that has its lock out of the line (Q2)", async () => {
+  test("take a waiting client that has its lock out of the queue (Q2)", async () => {
     const { terms, nowUs } = await startAnew();
     const waiter = { id: "w1+", sinceUs: START_US, leavesOthers: false };
     const acquire = async (holder: string, proposal: number) => {
@@ -360,7 +359,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
       return (await votesOn([{ op: "acquire", ...bid }], terms))?.map(wordFor);
     };
     await acquire("x#1", nowUs); // The first lock is noted in the marker, which this client then knows.
-    expect(await acquire("y#1", nowUs + 1)).toEqual(["held, in line"]);
+    expect(await acquire("y#1", nowUs + 1)).toEqual(["held, queued"]);
     await redis.del("lone");
     expect(await acquire("y#2", nowUs + 2)).toEqual(["granted"]);
     expect(await redis.exists("{lone}:line")).toBe(0);
@@ -391,7 +390,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     const waits = { id: waiter, sinceUs: nowUs, leavesOthers: true };
     const other = { ...name, holder: "w#1", proposal: nowUs + 2, tauUs: nowUs, ttlMs: USUAL_TTL_MS };
     expect((await votesOn([{ op: "acquire", ...other, waiter: waits }], terms))?.map(wordFor)).toEqual([
-      "held, in line",
+      "held, queued",
     ]);
     expect(await release(nowUs + 1)).toEqual(["woke"]);
   });
@@ -413,7 +412,10 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     const votes = decodeVotes(await vote(requests, terms), requests.length);
     expect(votes?.votes.map(({ kind }) => kind)).toEqual(["faulted", "faulted", "faulted", "granted"]);
     const both = decodeVotes(await vote([acquire("free", "foreign")], terms), 1);
-    expect(both?.votes[0]).toMatchObject({ kind: "faulted", detail: "the key foreign holds something else" });
+    expect(both?.votes[0]).toMatchObject({
+      kind: "faulted",
+      detail: "the key foreign holds something else: delete it, or use another lock name or keyPrefix",
+    });
     expect(await redis.exists("odd", "strange", "free")).toBe(0);
     expect(await redis.type("foreign")).toBe("hash");
     expect(await redis.type("{strange}:fence")).toBe("hash");
@@ -423,7 +425,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     const failed = decodeVotes(await vote([acquire("ended", "foreign")], terms), 1);
     expect(failed?.votes[0]).toMatchObject({
       kind: "faulted",
-      detail: "the key foreign holds something else",
+      detail: "the key foreign holds something else: delete it, or use another lock name or keyPrefix",
     });
     expect(await redis.mget("ended", "{ended}:fence")).toEqual(["x#1", record]);
   });
@@ -479,7 +481,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     ["a list", ["RPUSH", "x"]],
     ["a set", ["SADD", "x"]],
     ["a stream", ["XADD", "*", "field", "value"]],
-  ])("%s in the place of a line fails no request, and stays", async (_, [command = "", ...args]) => {
+  ])("%s in the place of a queue fails no request, and stays", async (_, [command = "", ...args]) => {
     const { terms, nowUs: admittedUs } = await startAnew();
     let nowUs = admittedUs;
     const bid = (holder: string, keys: string[]) => ({
@@ -510,7 +512,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
       release("x#3", ["a", "b"]),
     ];
     const votes = decodeVotes(await vote(requests, terms), requests.length)?.votes;
-    const words = ["granted", "held, in line", "woke", "granted", "held", "granted", "granted"];
+    const words = ["granted", "held, queued", "woke", "granted", "held", "granted", "granted"];
     expect(votes?.map(wordFor)).toEqual(words);
     expect(await redis.exists("a", "b")).toBe(0);
     expect(await redis.type("{a}:line")).toBe(
@@ -574,7 +576,7 @@ end
 local math = {abs = math.abs, floor = math.floor, min = strict(math.min), max = strict(math.max)}
 `;
 
-/** Waiters that can be told, and two that have gone. */
+/** Two subscribed waiters, and two that are gone. */
 const PRESENT = ["w1+", "w2"];
 const GONE = ["w3", "w4"];
 const waiterOf = new Map(PRESENT.map((waiter) => [noticeChannel(waiter), waiter]));
@@ -587,14 +589,14 @@ const LIMITS: Record<WriteRefusal, Record<"on" | "off", Limit>> = {
   everything: { on: ["min-replicas-to-write", 1], off: ["min-replicas-to-write", 0] },
 };
 
-/** What went wrong is said in the server's own words. */
+/** Error texts differ between Redis and the model. */
 function withoutDetail(vote: Vote): Vote {
   return vote.kind === "faulted" ? { ...vote, detail: "" } : vote;
 }
 
 function wordFor(vote: Vote): string {
   if (vote.kind === "refused")
-    return vote.reason === "held" && vote.ahead !== undefined ? "held, in line" : vote.reason;
+    return vote.reason === "held" && vote.ahead !== undefined ? "held, queued" : vote.reason;
   if (vote.kind === "faulted") return vote.kind;
   return [vote.woke === true ? "woke" : "granted", ...(vote.owesTombstone === true ? ["owed"] : [])].join(
     ", ",
@@ -615,7 +617,7 @@ const ROUNDS_MAX = 20;
 
 const USUAL_TTL_MS = 500;
 
-/** A call says τ once, for all its requests. */
+/** All requests of a call share one τ. */
 function tauOf(requests: readonly Request[]): number {
   return requests.flatMap((request) => ("tauUs" in request ? [request.tauUs] : []))[0] ?? START_US;
 }
@@ -623,12 +625,12 @@ function tauOf(requests: readonly Request[]): number {
 const EVERY_REPLY = [
   ...VOTES,
   ...["short", "lone"].flatMap((form) =>
-    [...VOTES, "acquire held, in line", "leave granted", "leave woke", "stay granted", "stay missing"].map(
+    [...VOTES, "acquire held, queued", "leave granted", "leave woke", "stay granted", "stay missing"].map(
       (vote) => `${form} ${vote}`,
     ),
   ),
-  "acquire held, in line",
-  ...["granted", "held", "held, in line", "stale", "clock", "unadmitted", "quarantined"].map(
+  "acquire held, queued",
+  ...["granted", "held", "held, queued", "stale", "clock", "unadmitted", "quarantined"].map(
     (reply) => `shared acquire ${reply}`,
   ),
   ...["granted", "missing", "clock", "unadmitted", "quarantined"].map((reply) => `shared extend ${reply}`),
@@ -658,7 +660,7 @@ const EVERY_REPLY = [
   ...["admitted", "new", "clock", "other-incarnation"].map((reply) => `admit ${reply}`),
 ].sort();
 
-/** Replies that need two chances at once: some runs do not reach them. */
+/** These need two unlikely events at once, so some runs miss them. */
 const RARE_REPLIES = [
   "growth refused, stay granted",
   "everything refused, stay granted",
@@ -705,7 +707,7 @@ interface Step {
   readonly action: Action;
 }
 
-/** Half of the sequences begin with a waiter in the line of a lock, which ends or is given back: chance alone rarely gets there. */
+/** Half of the sequences start with a waiter behind a lock that then ends, which random steps rarely produce. */
 function opening(): fc.Arbitrary<readonly Step[]> {
   const bid = (holder: string) => (nowUs: number) => ({
     op: "acquire" as const,
@@ -844,7 +846,7 @@ function step(): fc.Arbitrary<Step> {
       proposal: nowUs + p,
       wakes,
     }));
-  /** The keys that the request shares with others; most requests come from readers then. */
+  /** Makes some or all keys of a request shared. */
   const sharing = fc
     .tuple(
       fc.oneof(
@@ -906,7 +908,7 @@ function step(): fc.Arbitrary<Step> {
         tauOffsetUs: offset,
         isOfAnother: fc.boolean(),
         declared: fc.constantFrom(undefined, "init" as const, "first-use" as const),
-        // So long before now; 0 is none.
+        // Offsets before now; 0 for none.
         notBeforeUs: fc.constantFrom(0, 0, 0, 1, 100_000),
         youngSinceUs: fc.constantFrom(0, 0, 0, 1, 100_000),
         staleAfterMs: fc.constantFrom(0, 0, 0, 100),

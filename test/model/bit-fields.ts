@@ -1,4 +1,4 @@
-/** Parts of a 32-bit word: what a state is made of when millions of them are to be kept. */
+/** Bit fields in 32-bit words, so that millions of states fit in memory. */
 export interface Field {
   readonly shift: number;
   readonly bits: number;
@@ -12,12 +12,12 @@ export function write(word: number, { shift, bits }: Field, value: number): numb
   return (word & ~(((1 << bits) - 1) << shift)) | (value << shift);
 }
 
-/** For what is certainly there. */
+/** An element that must exist. */
 export function at<T>(array: ArrayLike<T>, index: number): T {
   return array[index] as T;
 }
 
-/** For arrays of a few words, for which `set` takes several times longer. */
+/** Several times faster than `set` for arrays of a few words. */
 export function copy(from: Uint32Array, to: Uint32Array, offset = 0): void {
   for (let index = 0; index < from.length; index++) to[offset + index] = at(from, index);
 }

@@ -1,29 +1,28 @@
 /**
- * The obvious way to a fencing token, explored by the same explorer because it is wrong: every node counts its grants (`INCR`), the
- * largest count among a quorum's replies becomes the token, and is written back to the nodes that lag behind. The write-back is a
- * message like any other: it may arrive at any later moment, again, or never.
+ * The obvious but wrong way to make fencing tokens: every node counts its grants (`INCR`), and the largest count in a quorum
+ * becomes the token and is written back to the other nodes. A write-back may be delayed, duplicated or lost.
  */
 import { at, type Field, read, write } from "./bit-fields.ts";
 import type { Model, State, Take } from "./explore.ts";
 
 export interface CounterScope {
-  /** What each node has counted before; there are as many nodes. */
+  /** The initial count of each node. */
   readonly counters: readonly number[];
   /** At most four. */
   readonly attempts: number;
-  /** May a node lose a lock whose holder is not over yet? */
+  /** Whether a node may lose a lock that is still held. */
   readonly losesLocks: boolean;
-  /** Does a client wait until a quorum has confirmed the write-back before it believes in its lease? */
+  /** Whether a client waits for a quorum to confirm the write-back. */
   readonly awaitsWriteBack: boolean;
 }
 
-/** Counts have four bits: a node that has come so far grants nothing more. */
+/** Counts have four bits; a node at the maximum stops granting. */
 const LARGEST_COUNT = 15;
 
-/** What an attempt has come to. WRITING: it knows its token and waits for the write-back. */
+/** The status of an attempt. WRITING: it has its token and waits for the write-back. */
 const [UNSTARTED, TRYING, WRITING, WON, OVER] = [0, 1, 2, 3, 4] as const;
 
-// A node's word. Holders are attempts + 1, so that 0 is nobody; so are no replies.
+// A node's word. A holder is its attempt + 1; 0 means no holder, or no reply.
 const HOLDER: Field = { shift: 0, bits: 4 };
 const COUNTER: Field = { shift: 4, bits: 4 };
 const reply = (attempt: number): Field => ({ shift: 8 + 4 * attempt, bits: 4 });
@@ -73,7 +72,7 @@ export class CounterProtocol implements Model {
     take(next, code(START, attempt, 0));
   }
 
-  /** Which quorum answers first is chance. */
+  /** Any quorum may reply first. */
   #decide(state: State, attempt: number, take: Take): void {
     for (const counts of this.#quorumsOfReplies(state, attempt)) {
       const token = Math.max(...counts);
@@ -216,7 +215,7 @@ function code(kind: number, attempt: number, detail: number): number {
   return (kind << 8) | (attempt << 4) | detail;
 }
 
-/** All ways to take `size` of them. */
+/** All subsets of this size. */
 function choices(values: readonly number[], size: number): number[][] {
   if (size === 0) return [[]];
   return values.flatMap((value, index) =>

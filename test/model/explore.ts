@@ -1,15 +1,14 @@
 /**
- * Tests try some interleavings, and a lock breaks in the one nobody thought of. In a small scope all of them can be tried: this
- * explorer visits, breadth first, every state a model can reach, and shows the shortest way to a broken promise. It knows nothing
- * of locks, except that nodes are interchangeable: states that differ in the order of their nodes only are one state.
+ * Visits every reachable state of a model, breadth first, and reports the shortest trace to a broken promise. States that differ
+ * only in the order of their nodes count as one.
  */
 import { at } from "./bit-fields.ts";
 import { StateStore } from "./state-store.ts";
 
-/** Some 32-bit words; the first ones are the nodes, one word each, and each says all that tells its node from another. */
+/** The first words are the nodes, each fully described by one word. */
 export type State = Uint32Array;
 
-/** Reports one thing that may happen: the state it leads to (copied by the receiver), its code, and the promise it breaks. */
+/** Reports a transition: the next state (the receiver copies it), the action's code, and the promise it breaks. */
 export type Take = (next: State, action: number, broken?: string) => void;
 
 export interface Model {
@@ -17,7 +16,7 @@ export interface Model {
   readonly initial: State;
   /** Calls `take` for everything that may happen in `state`. */
   steps(state: State, take: Take): void;
-  /** What happened, for people. */
+  /** The action as a line of a trace. */
   describe(action: number): string;
   show(state: State): string;
 }
@@ -25,7 +24,7 @@ export interface Model {
 export interface Exploration {
   readonly states: number;
   readonly transitions: number;
-  /** The shortest way to a broken promise; undefined where every state was visited and none is broken. */
+  /** The shortest trace to a broken promise; undefined if there is none. */
   readonly counterexample: Counterexample | undefined;
 }
 
@@ -34,13 +33,13 @@ interface Counterexample {
   readonly trace: readonly string[];
 }
 
-/** Where something broke: in a step from the state at `from` in the store. */
+/** A violation in a step from the stored state `from`. */
 interface Break {
   readonly property: string;
   readonly from: number;
 }
 
-/** `looksFor`: other broken promises are stepped over, as the model goes on after them. Default: any. */
+/** With `looksFor`, violations of other promises are ignored. */
 export function explore(model: Model, looksFor?: string): Exploration {
   const store = new StateStore(model.initial.length);
   const state = model.initial.slice();
@@ -63,7 +62,7 @@ export function explore(model: Model, looksFor?: string): Exploration {
   return { states: store.size, transitions, counterexample };
 }
 
-/** The canonical order of interchangeable nodes; by insertion, since there are few of them. */
+/** Puts the nodes in canonical order. Insertion sort is fastest for three to five. */
 function sortNodes(state: State, nodes: number): void {
   for (let end = 1; end < nodes; end++) {
     const word = at(state, end);
@@ -79,7 +78,7 @@ interface Step {
   readonly broken: string | undefined;
 }
 
-/** Goes the way again without sorting, so that a node keeps its name from line to line. */
+/** Replays the trace without sorting, so that nodes keep their names. */
 function retell(model: Model, store: StateStore, found: Break): string[] {
   const trace = [line("start", model.show(model.initial))];
   let state = model.initial;

@@ -1,11 +1,10 @@
 /**
- * The fence rule (N4–N9, R1, R2, J1–J4, J6) as a model to explore: attempts, each with a holder value of its own and a proposal, and nodes that
- * decide by the table of a real one. Time is abstracted away: any lock may vanish from any node at any moment, no client believes in
- * a validity, and the proposals are given from outside, so that no clock is trusted. Every attempt may start at any moment, whatever
- * the others do: two clients with two attempts each are a part of four attempts.
+ * A model of the fence rule (N4–N9, R1, R2, J1–J4, J6), with nodes that decide by the transition table of a real one. It trusts
+ * no clock: any lock may vanish at any time, and proposals are inputs. Attempts start independently, so four attempts cover two
+ * clients with two each.
  *
- * The network needs no state. What was sent may arrive at any later moment, again, or never; so may a vote, since a client may
- * count what it was granted whenever it wants, and give up although it was granted enough.
+ * The network needs no state: any message may be delayed, duplicated or lost. A client may count its grants at any time,
+ * and may give up despite a quorum.
  */
 import { at, copy, type Field, read, write } from "./bit-fields.ts";
 import type { Model, State, Take } from "./explore.ts";
@@ -16,12 +15,12 @@ export interface Scope {
   readonly nodes: number;
   /** One for each attempt; equal ones are two clients whose clocks agree to the microsecond. */
   readonly proposals: readonly number[];
-  /** One for each attempt; default: all of them write. */
+  /** One for each attempt; by default all are writers. */
   readonly manners?: readonly Manner[];
   readonly node: MakeNode;
 }
 
-/** What an attempt has come to. TOO_LATE: as TRYING, but a lease with no smaller token was won before it started. */
+/** The status of an attempt. TOO_LATE: like TRYING, but a lease with an equal or larger token was won before it started. */
 const [UNSTARTED, TRYING, TOO_LATE, WON, ENDED, ENDED_WON] = [0, 1, 2, 3, 4, 5] as const;
 
 const MOST_ATTEMPTS = 8;
@@ -31,7 +30,7 @@ const ROW: Field = { shift: 0, bits: 8 };
 const granted = eachAttempt((attempt) => ({ shift: 8 + attempt, bits: 1 }));
 const released = eachAttempt((attempt) => ({ shift: 16 + attempt, bits: 1 }));
 
-// The last word: what the attempts have come to.
+// The last word has the status of each attempt.
 const status = eachAttempt((attempt) => ({ shift: 4 * attempt, bits: 4 }));
 
 /** An action's code: its kind, and the attempt and the node it concerns. */
@@ -44,7 +43,7 @@ export class FenceProtocol implements Model {
   readonly #proposals: readonly number[];
   readonly #manners: readonly Manner[];
   readonly #table: NodeTable;
-  /** The state a step leads to is written here, since millions of arrays would only be garbage. */
+  /** Reused for every step, to avoid millions of allocations. */
   readonly #next: State;
 
   constructor({ nodes, proposals, manners = proposals.map(() => "writes"), node }: Scope) {
@@ -70,7 +69,7 @@ export class FenceProtocol implements Model {
     this.#expire(state, take);
   }
 
-  /** S2 is about the leases won before this moment. */
+  /** S2 compares with the leases won before the start. */
   #start(state: State, attempt: number, take: Take): void {
     const mine = at(this.#proposals, attempt);
     const isTooLate = this.#hasWonBeside(state, attempt, (proposal) => proposal >= mine);
@@ -89,7 +88,7 @@ export class FenceProtocol implements Model {
     return this.#status(state, attempt) === TOO_LATE ? "S2" : undefined;
   }
 
-  /** With a lease or without: from here on its release may arrive, and a later grant counts for nothing. */
+  /** From here on the attempt's release may arrive, and its grants no longer count. */
   #end(state: State, attempt: number, take: Take): void {
     const end = this.#status(state, attempt) === WON ? ENDED_WON : ENDED;
     take(this.#decided(state, attempt, end), code(END, attempt));
@@ -157,7 +156,7 @@ export class FenceProtocol implements Model {
     return read(at(state, this.nodes), at(status, attempt));
   }
 
-  /** Its grants are never looked at again, so that states which differ in them alone become one. */
+  /** Clears the attempt's grants, which merges states that differ only in them. */
   #decided(state: State, attempt: number, to: number): State {
     copy(state, this.#next);
     this.#next[this.nodes] = write(at(state, this.nodes), at(status, attempt), to);
@@ -173,7 +172,7 @@ export class FenceProtocol implements Model {
     return count;
   }
 
-  /** Whether a lease was won whose fence says something to this attempt: readers do not mind the fences of readers (J2). */
+  /** Whether a conflicting lease was won. Readers ignore the fences of other readers (J2). */
   #hasWonBeside(state: State, attempt: number, isIt: (proposal: number) => boolean): boolean {
     const isReader = (each: number) => this.#manners[each] === "reads";
     return this.#proposals.some((proposal, other) => {

@@ -1,6 +1,6 @@
 /**
- * Every interleaving of a small scope: no two leases share a fence (S3), a later one has a larger one (S2), and nothing is left on a
- * node that executed a release (S9). `npm run model` explores the full scope; what is wrong on purpose must be found here.
+ * Checks every interleaving of a small scope: fences are unique (S3) and grow (S2), and a release leaves no lock behind (S9). The
+ * deliberately wrong protocols must fail. `npm run model` explores the full scope.
  */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -14,7 +14,7 @@ import { readersNode } from "./readers-node.ts";
 import { refuted } from "./refuted.ts";
 import { FENCE_RULE, nodeWith, productionNode } from "./specimen-nodes.ts";
 
-/** `npm test` takes proposals that are all different. */
+/** `npm test` uses only distinct proposals. */
 const ordersOf = (attempts: number) =>
   proposalOrders(attempts).filter((order) => isWhole || new Set(order).size === attempts);
 

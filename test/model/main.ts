@@ -1,4 +1,4 @@
-/** `npm run model`: the full scope, state counts, and the traces of what is refuted. Ends with 1 if anything is not as claimed. */
+/** `npm run model`: explores the full scope, and prints state counts and counterexamples. Exits with 1 if a claim fails. */
 import process from "node:process";
 
 import { type Exploration, explore } from "./explore.ts";

@@ -1,18 +1,17 @@
 /**
- * Exploring a model asks nodes for the same few decisions a hundred million times. A node that is asked about one key, in abstracted
- * time, has only some dozens of states, so each is asked once for each message, and the answers are kept in a table. The node itself
- * makes the table, a fresh one for every cell: nothing is copied and nothing imitated.
+ * A node's transition table. An exploration needs about 10^8 decisions, but a node with one key has only dozens of states. Each
+ * cell is computed once, by running the real node.
  */
 export type Message =
   | { readonly kind: "acquire" | "release"; readonly attempt: number }
-  /** A writer that goes on as a reader (J6). */
+  /** A downgrade (J6). */
   | { readonly kind: "share"; readonly attempt: number }
-  /** Not sent by anybody: the ttl of the attempt's lock is over on this node, too early or not. */
+  /** Not a real message: the attempt's lock expires on this node, possibly early. */
   | { readonly kind: "expiry"; readonly attempt: number };
 
-/** A node to be asked about one key. */
+/** A node with one key. */
 interface SpecimenNode {
-  /** True if that was an acquire and was granted. */
+  /** True for a granted acquire. */
   receive(message: Message): boolean;
   memory(): Memory;
 }
@@ -22,14 +21,14 @@ interface Memory {
   readonly holders: readonly number[];
   /** The largest proposal it accepted; 0 before the first. */
   readonly fence: number;
-  /** Whatever else tells two memories apart. */
+  /** Any other state that affects later replies. */
   readonly rest?: string;
 }
 
 /** Makes an empty node; attempt `a` will propose `proposals[a]`, a small positive number. */
 export type MakeNode = (proposals: readonly number[]) => SpecimenNode;
 
-/** The states of a node are rows, 0 the empty one; what may happen to it are columns. */
+/** Rows are states, starting with the empty one; columns are messages. */
 export interface NodeTable {
   readonly next: readonly number[][];
   readonly granted: readonly boolean[][];
@@ -42,7 +41,7 @@ export function columnOf(kind: Message["kind"], attempt: number): number {
   return KINDS.length * attempt + KINDS.indexOf(kind);
 }
 
-/** Everything the messages of these attempts, in any order and number, and expiries at any moment can make of a node. */
+/** Every state that any sequence of these attempts' messages and expiries can reach. */
 export function tabulate(make: MakeNode, proposals: readonly number[]): NodeTable {
   const messages = messagesByColumn(proposals.length);
   const rows = new Rows();
@@ -65,7 +64,7 @@ export function messagesByColumn(attempts: number): Message[] {
   return Array.from({ length: attempts }, (_, attempt) => KINDS.map((kind) => ({ kind, attempt }))).flat();
 }
 
-/** The states met so far, each with the messages that led to it first. */
+/** The states found so far, each with the first sequence of messages that reached it. */
 class Rows {
   readonly memories: Memory[] = [];
   readonly paths: Message[][] = [];

@@ -1,7 +1,4 @@
-/**
- * Which proposals clients may choose, so that the check rests on nobody's clock: only their order matters to the rules, and attempts are
- * alike but for their proposals. So it is enough to look at every way in which proposals can be smaller, equal and larger.
- */
+/** The proposals to check. The rules only compare proposals, so trying every ordering, ties included, covers all clocks. */
 
 /** For three attempts: 1 1 1, 1 1 2, 1 2 2, 1 2 3. */
 export function proposalOrders(attempts: number): number[][] {
@@ -18,7 +15,7 @@ function continuations(order: number[]): number[][] {
   ];
 }
 
-/** What an attempt does under its lock; `downgrades`: it writes first, and reads after that (J6). */
+/** How an attempt uses its lock; `downgrades` writes first and then reads (J6). */
 export type Manner = "writes" | "reads" | "downgrades";
 
 const MANNERS: readonly Manner[] = ["downgrades", "reads", "writes"];
@@ -28,7 +25,7 @@ export interface Bids {
   readonly manners: readonly Manner[];
 }
 
-/** Each order with all manners of its attempts, of which one reads at least. */
+/** Every ordering with every mix of readers and writers that has at least one reader. */
 export function readersBids(attempts: number): Bids[] {
   const mixes = mannersOf(attempts).filter((manners) => manners.some((manner) => manner !== "writes"));
   return proposalOrders(attempts).flatMap((proposals) =>
@@ -43,7 +40,7 @@ function mannersOf(attempts: number): Manner[][] {
   return mannersOf(attempts - 1).flatMap((each) => MANNERS.map((manner) => [...each, manner]));
 }
 
-/** Attempts with equal proposals are alike but for their manners. */
+/** Skips permutations among attempts with equal proposals. */
 function isFirstOfItsKind(proposals: readonly number[], manners: readonly Manner[]): boolean {
   return manners.every(
     (manner, index) => proposals[index] !== proposals[index - 1] || manner >= (manners[index - 1] ?? manner),

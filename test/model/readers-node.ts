@@ -1,11 +1,11 @@
-/** The library's node, asked about a key that readers share (J1–J6). */
+/** The library's node with one shared key (J1–J6). */
 import type { NodeState } from "../../src/node/node-state.ts";
 import type { Request } from "../../src/node/lock-node.ts";
 import { type MakeNode, type Message, messagesByColumn } from "./node-table.ts";
 import type { Manner } from "./orders.ts";
 import { admittedState, KEY, START_US, TERMS, TTL_MS } from "./specimen-nodes.ts";
 
-/** Two memories are one if they answer alike to all that may come, so many messages ahead. */
+/** Two states count as one if no sequence of this length tells them apart. */
 const AHEAD = 3;
 
 export function readersNode(manners: readonly Manner[]): MakeNode {
@@ -61,7 +61,7 @@ function requestOf(
       return { op: "extend", ...lock, tauUs: START_US, ttlMs: TTL_MS, shared };
     case "release":
       return { op: "release", ...lock, wakes: false, shared };
-    case "expiry": // As a release without a tombstone.
+    case "expiry": // Modelled as a release without a tombstone.
       return { op: "release", ...lock, proposal: 0, wakes: false, shared };
   }
 }

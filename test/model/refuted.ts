@@ -1,6 +1,6 @@
 /**
- * Protocols that are wrong, and the promise each of them breaks: what shows that the exploration can find anything. Three take a part
- * out of the fence rule, the others are the per-node counters whose maximum is written back.
+ * Wrong protocols, each with the promise it breaks: proof that the explorer finds bugs. Three omit a part of the fence rule; the
+ * others use per-node counters.
  */
 import { CounterProtocol, type CounterScope } from "./counter-protocol.ts";
 import type { Model } from "./explore.ts";

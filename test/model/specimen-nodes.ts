@@ -1,7 +1,4 @@
-/**
- * The nodes whose tables are explored: the library's own, and one that follows the fence rule with parts taken out, since a check that
- * has never failed says little.
- */
+/** The nodes to explore: the library's own, and variants with a part of the fence rule removed. */
 import { NodeState, type NodeTerms } from "../../src/node/node-state.ts";
 import { admissionOf, serverOf } from "../unit/support/admission.ts";
 import type { MakeNode } from "./node-table.ts";
@@ -10,11 +7,11 @@ export const KEY = "key";
 export const TTL_MS = 1_000;
 const SERVER = "model:1";
 export const TERMS: NodeTerms = {
-  // The name that its memory gets when it is admitted at 0.
+  // The incarnation after an admission at time 0.
   incarnation: `${SERVER}:0`,
   clockWindowMs: 0,
   leadMs: 1_000,
-  // The promises rest on fences that do not go back: they must outlive every jump of the clock.
+  // Fences must outlive every jump of the clock.
   fenceTtlMs: 2 ** 50,
   lingerMs: 0,
   silenceMs: 0,
@@ -22,7 +19,7 @@ export const TERMS: NodeTerms = {
 /** Far above the floor that the admission at 0 leaves. */
 export const START_US = 1e12;
 
-/** The library's node. Its clock stands still, except that it goes past the ttl where a lock is to expire. */
+/** The library's node. Its clock moves only to expire a lock. */
 export const productionNode: MakeNode = (proposals) => {
   const state = admittedState();
   let nowUs = START_US;
@@ -71,7 +68,7 @@ export function admittedState(): NodeState {
   return state;
 }
 
-/** What can be taken out of the fence rule. */
+/** The removable parts of the fence rule. */
 export interface FenceRule {
   /** N7. */
   isStale(proposal: number, fence: number): boolean;
@@ -84,7 +81,7 @@ export const FENCE_RULE: FenceRule = {
   leavesTombstone: true,
 };
 
-/** A node that follows `rule`; with `FENCE_RULE` its table must be the one of the library's node. */
+/** With `FENCE_RULE`, its table must equal that of the library's node. */
 export function nodeWith(rule: FenceRule): MakeNode {
   return (proposals) => {
     let holder: number | undefined;

@@ -1,7 +1,4 @@
-/**
- * Millions of states do not fit into a Set of objects. Here they lie one after the other in one typed array, found again through an
- * open hash table of their positions, each with the state it was first reached from.
- */
+/** A set of millions of states, each with its predecessor: one typed array, indexed by an open-addressing hash table. */
 import { at, copy } from "./bit-fields.ts";
 
 const FIRST_CAPACITY = 1 << 12;
@@ -10,7 +7,7 @@ export class StateStore {
   readonly #width: number;
   #words: Uint32Array;
   #parents: Uint32Array;
-  /** Position + 1 of the state that hashes here; 0 is free. Twice as long as there is room for states. */
+  /** Position + 1 of a state, or 0 if free. At most half full. */
   #slots: Uint32Array;
   #capacity = FIRST_CAPACITY;
   #size = 0;
@@ -49,7 +46,7 @@ export class StateStore {
     return path;
   }
 
-  /** Where the state is, or would be. */
+  /** The state's slot, or the free slot for it. */
   #find(state: Uint32Array): number {
     const mask = this.#slots.length - 1;
     let slot = hash(state) & mask;

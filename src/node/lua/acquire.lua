@@ -6,11 +6,11 @@ function module(v, proposal, waiter, since, ttl, leaves_others, from)
   local p, c, is_mine, is_repeat, held, holder = proposal + 0, floor, false, true, nil, nil
   for i = first, last, 2 do
     local fence, lock, ends = fence_of(i), false, nil
-    if not fence then return STATUS.error, 'the fence key ' .. keys[i + 1] .. ' holds something else' end
+    if not fence then return STATUS.error, 'the fence key ' .. keys[i + 1] .. FOREIGN_VALUE end
     local was_granted = fence == p
     if shared[i] then
       lock, fence, was_granted = readers.view(i, v, p, since or ARGV[CALL.tauUs], waiter)
-      if not fence then return STATUS.error, 'the key of the readers of ' .. keys[i] .. ' holds something else' end
+      if not fence then return STATUS.error, 'the key of the readers of ' .. keys[i] .. FOREIGN_VALUE end
     elseif values[i] then
       lock, ends = holder_of(i)
       if not lock then fence = math.max(fence, ends * 1000) end

@@ -30,6 +30,7 @@ export const LOCKING_OPS = "[aAeE]";
 export const FENCE_DIGITS = 16;
 /** N11: beyond this number of entries, of up to 200 keys each, the oldest are due early. */
 export const SPENT_MAX = 5_000;
+export const FOREIGN_VALUE = " holds something else: delete it, or use another lock name or keyPrefix";
 export const NOTICE_CHANNEL: string = noticeChannel("");
 export const MARKER_VERSION: string = String(VERSION);
 /** The range of the replication id in the marker's text. */

@@ -12,7 +12,7 @@ local function set(i, text, ttl)
   local done
   if values[i] then done = try('SET', keys[i], text, 'PX', ttl)
   else done = try('SET', keys[i], text, 'PX', ttl, 'NX') end
-  if not done then return 'the key ' .. keys[i] .. ' holds something else' end
+  if not done then return 'the key ' .. keys[i] .. FOREIGN_VALUE end
   if done.err then return done.err end
   values[i] = text
 end

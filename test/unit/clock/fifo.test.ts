@@ -1,4 +1,4 @@
-/** A queue that keeps nothing of what was taken from it. */
+/** The queue keeps its order, and no reference to removed items. */
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
@@ -37,7 +37,7 @@ test("what was taken can be collected while others wait", async () => {
     fifo.push(item);
   }
   for (let each = 0; each < 99; each++) fifo.shift();
-  await new Promise((resolve) => setTimeout(resolve, 1)); // A reference is strong until the end of its turn.
+  await new Promise((resolve) => setTimeout(resolve, 1)); // A WeakRef keeps its target alive until the end of the turn.
   collect();
   expect(refs.filter((ref) => ref.deref() !== undefined)).toHaveLength(1);
 });

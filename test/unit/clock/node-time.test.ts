@@ -1,4 +1,4 @@
-/** Whose clocks speak for the clock of a node that lost its memory (rule G3). */
+/** Which nodes can vouch for the clock of a node that lost its data (G3). */
 import { expect, test } from "vitest";
 
 import { NodeTime } from "../../../src/clock/node-time.ts";
@@ -7,7 +7,7 @@ const WINDOW_MS = 100;
 const EPOCH_US = 1_800_000_000_000_000;
 const MINUTE_MS = 60_000;
 
-/** Node `index` answered at once, at `at`, with a clock that is `aheadMs` ahead. */
+/** An instant reply from a node whose clock is `aheadMs` ahead. */
 function hear(time: NodeTime, index: number, at: number, aheadMs = 0): void {
   time.observe(index, EPOCH_US + (at + aheadMs) * 1_000, at, at);
 }

@@ -1,4 +1,4 @@
-/** A dial is given up for the silence of its server, and not since this process had no time to listen. */
+/** A silent server causes a timeout; a paused client does not. */
 import { expect, test } from "vitest";
 
 import { patiently } from "../../../src/clock/patiently.ts";

@@ -1,17 +1,17 @@
-/** A client's clock that runs slower than the nodes' follows them (K6), as far as a quorum proves it, and never by more than a bounded factor. */
+/** A slow client clock follows the rate that a quorum proves, up to a bound (K6). */
 import { expect, test } from "vitest";
 
 import type { Paced } from "../../../src/clock/clock.ts";
 import { NodeTime } from "../../../src/clock/node-time.ts";
 import { RateWatch } from "../../../src/clock/rate-watch.ts";
 
-/** A client among nodes: true time passes, its own clock and theirs run at their rates, and replies take a while. */
+/** A client and nodes, each with its own clock rate. */
 class World implements Paced {
   pace = 1;
   trueMs = 0;
   rate = 1;
   readonly rates: number[];
-  readonly told: number[] = [];
+  readonly notified: number[] = [];
   readonly nodeTime: NodeTime;
   readonly #nodesMs: number[];
   #monotonicMs = 1_000;
@@ -21,7 +21,10 @@ class World implements Paced {
     this.rates = Array.from({ length: nodes }, () => 1);
     this.#nodesMs = Array.from({ length: nodes }, (_, index) => 1.8e12 + 3 * index);
     const quorum = Math.floor(nodes / 2) + 1;
-    this.nodeTime = new NodeTime(nodes, new RateWatch(nodes, quorum, this, (rate) => this.told.push(rate)));
+    this.nodeTime = new NodeTime(
+      nodes,
+      new RateWatch(nodes, quorum, this, (rate) => this.notified.push(rate)),
+    );
   }
 
   get now(): number {
@@ -43,7 +46,6 @@ class World implements Paced {
     this.#nodesMs[index] = (this.#nodesMs[index] ?? 0) + ms;
   }
 
-  /** One question to one node, which takes `roundTripMs`. */
   ask(index: number, roundTripMs = 1): void {
     const askedAt = this.now;
     this.pass(roundTripMs / 2);
@@ -60,7 +62,7 @@ class World implements Paced {
     }
   }
 
-  /** How much of the true time since then its clock has missed. */
+  /** How far the client's clock has fallen behind true time. */
   missedMs(since: { readonly trueMs: number; readonly now: number }): number {
     return this.trueMs - since.trueMs - (this.now - since.now);
   }
@@ -78,7 +80,7 @@ test.each([
   const start = { trueMs: world.trueMs, now: world.now };
   world.live(6_000, everyMs);
   expect(world.pace).toBeCloseTo(1 / SLEWED, 2);
-  expect(world.told).toEqual([world.pace]);
+  expect(world.notified).toEqual([world.pace]);
   world.live(20_000, everyMs);
   expect(world.missedMs(start)).toBeLessThan(0.011 * 26_000);
   expect(world.missedMs(start)).toBeGreaterThan(-0.011 * 26_000);
@@ -99,14 +101,14 @@ test("a far network takes a longer baseline, and is seen through", () => {
   expect(world.pace).toBeLessThanOrEqual(1 / SLEWED + 0.001);
 });
 
-test("when it is over, it is over, and told", () => {
+test("the end of a slew resets the pace, and is reported", () => {
   const world = new World(3);
   world.rate = SLEWED;
   world.live(10_000, 500);
   world.rate = 1;
   world.live(10_000, 500);
   expect(world.pace).toBe(1);
-  expect(world.told.at(-1)).toBe(1);
+  expect(world.notified.at(-1)).toBe(1);
   const start = { trueMs: world.trueMs, now: world.now };
   world.live(10_000, 500);
   expect(world.missedMs(start)).toBeCloseTo(0, 3);
@@ -118,14 +120,14 @@ test.each([0.99, 0.995, 1.005, 1.05])(
     const world = new World(3);
     world.rate = rate + (rate === 0.99 ? 0.0002 : 0);
     world.live(30_000, 300);
-    expect([world.pace, world.told]).toEqual([1, []]);
+    expect([world.pace, world.notified]).toEqual([1, []]);
   },
 );
 
 test("a jittery network is no clock", () => {
   const world = new World(3);
   for (let turn = 0; turn < 400; turn++) world.live(100, 60, [0.2, 45, 3, 240][turn % 4]);
-  expect([world.pace, world.told]).toEqual([1, []]);
+  expect([world.pace, world.notified]).toEqual([1, []]);
 });
 
 test("a minority with wild clocks changes nothing", () => {
@@ -133,10 +135,10 @@ test("a minority with wild clocks changes nothing", () => {
   world.rates[0] = 3;
   world.rates[1] = 1.2;
   world.live(30_000, 300);
-  expect([world.pace, world.told]).toEqual([1, []]);
+  expect([world.pace, world.notified]).toEqual([1, []]);
 });
 
-test("a step of most nodes costs a bounded part of the time, and is over with the next replies", () => {
+test("a step of most nodes costs a bounded part of the time, and ends with the next replies", () => {
   const world = new World(3);
   world.live(5_000, 500);
   const start = { trueMs: world.trueMs, now: world.now };

@@ -9,7 +9,7 @@ class Clocks implements ClockSource {
   monotonic = 1_000;
   wall = 1.8e12;
   boot: number | undefined = 5_000;
-  /** What is read in place of it. */
+  /** Replaces the reading of the boot clock. */
   lie: ((bootMs: number | undefined) => number | undefined) | undefined;
   readonly alarms: { readonly delayMs: number; readonly ring: () => void; isCancelled: boolean }[] = [];
 
@@ -120,7 +120,7 @@ test("a suspend between the readings of two clocks counts once", () => {
   expect([jumps, dropped]).toEqual([[60_000], []]);
 });
 
-/** What /proc/uptime was seen to be in containers, and what it may be. */
+/** Observed and plausible faults of /proc/uptime in containers. */
 const LIES: Readonly<Record<string, (boot: number | undefined, reading: number) => number | undefined>> = {
   "fails (lxcfs was restarted)": () => {
     throw Object.assign(new Error("ENOTCONN: socket is not connected, read"), { code: "ENOTCONN" });
@@ -214,7 +214,7 @@ test("a sleep counts at the pace that is followed, since a slewed machine measur
   expect(clock.now() - before).toBeCloseTo(1_100, 6);
 });
 
-test("time goes on at the pace it is told, and alarms come in time", () => {
+test("time goes on at the pace that was set, and alarms come in time", () => {
   const { clocks, clock } = setUp();
   const before = clock.now();
   clock.at(before + 625, () => {});
@@ -250,7 +250,7 @@ test("an alarm that never rang is set again by whatever happens next", () => {
   expect(clocks.alarms).toHaveLength(4);
 });
 
-test("an alarm that was lost while nobody waited is not waited for by the next one", () => {
+test("an alarm that was lost while idle does not delay the next timer", () => {
   const { clocks, clock } = setUp();
   clock.at(clock.now() + 100, () => {}).cancel();
   for (let second = 0; second < 3; second++) {

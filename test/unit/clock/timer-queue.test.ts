@@ -1,4 +1,4 @@
-/** The heap of timers against a sorted list, cancels included. */
+/** Compares the heap with a sorted list, including cancellations. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 

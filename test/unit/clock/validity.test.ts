@@ -18,7 +18,7 @@ test("a ttl of ten seconds", () => {
   expect(validityMs(1_000, { driftFactor: 0.085, clockWindowMs: 100 })).toBe(688);
   expect(quarantineMs(10_000, { driftFactor: 0.01, clockWindowMs: 100 })).toBe(10_300);
   expect(quarantineMs(10_000, { driftFactor: 0.085, clockWindowMs: 100 })).toBe(10_300);
-  // D1: in a cluster, a former master may be asked for a while.
+  // D1: in a cluster, clients may still use a replaced master.
   expect(quarantineMs(10_000, { driftFactor: 0.01, clockWindowMs: 0, mandateMs: 2_000 })).toBe(12_100);
   expect([guardMs(10_000), guardMs(500), guardMs(100)]).toEqual([500, 50, 25]);
 });
@@ -30,7 +30,7 @@ test("a validity ends before any node drops the lock, and every node drops it be
   });
   fc.assert(
     fc.property(fc.integer({ min: 500, max: 86_400_000 }), rules, (ttlMs, each) => {
-      // Nodes drop it this much earlier: clocks that are slewed by the drift, or that differ by up to 1 % of it and lie within the window.
+      // The earliest expiry on a node: with clocks slewed by the full drift, or by 1 % plus steps within the window.
       expect(validityMs(ttlMs, each)).toBeLessThanOrEqual(ttlMs * (1 - each.driftFactor) - 2);
       expect(validityMs(ttlMs, each)).toBeLessThanOrEqual(
         ttlMs * (1 - Math.min(0.01, each.driftFactor)) - 2 - 3 * each.clockWindowMs,

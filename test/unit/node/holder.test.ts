@@ -1,4 +1,4 @@
-/** The value in a lock key, `<owner>#<fence>.<unique>`: made, read, and whose it is where another library wrote it. */
+/** Writing and parsing holder values, including those of other libraries. */
 import { expect, test } from "vitest";
 
 import { fenceIn, holderOf, mayBeOwner, ownerIn } from "../../../src/node/holder.ts";

@@ -1,4 +1,4 @@
-/** No two names on a node are the same, whatever locks are called; and what belongs together is in one slot of a cluster. */
+/** Key names never collide, and the keys of one lock share a cluster slot. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
@@ -12,12 +12,12 @@ import {
 } from "../../../src/node/key-names.ts";
 import { extent } from "../../harness/extent.ts";
 
-/** What Redis Cluster hashes of a key. */
+/** The part of a key that Redis Cluster hashes. */
 function hashed(key: string): string {
   return /^[^{]*\{([^}]+)\}/.exec(key)?.[1] ?? key;
 }
 
-/** Made of what names are made of here. */
+/** Built from fragments of the library's own names, to provoke collisions. */
 const name = fc
   .array(fc.constantFrom("{", "}", ":", "a", "fence", "line", "holdfast:", "key:", "node", "waiting"), {
     minLength: 1,
@@ -45,7 +45,6 @@ test("a fence names its lock, and no other", () => {
   const property = fc.property(lock, (key) => {
     fc.pre(!isReserved(key));
     expect(lockOfFence(fenceKey(key))).toBe(key);
-    // As the scripts make it.
     expect(queueKey(key)).toBe(fenceKey(key).replace(/fence$/, "line"));
   });
   fc.assert(property, { numRuns: extent(2_000, 20_000) });
@@ -63,9 +62,9 @@ test.each(["x", "{x}"])("%s has a fence of its own, whatever the other has", (ke
   expect(others.map(fenceKey)).not.toContain(fenceKey(key));
 });
 
-test("a lock, its fence and its line are in one slot", () => {
+test("a lock, its fence and its queue are in one slot", () => {
   const property = fc.property(lock, (key) => {
-    // A `}` that ends no tag: then no other name is hashed as this one, and its fence goes elsewhere.
+    // Skips keys with a stray `}`, whose fence cannot share their slot.
     fc.pre(!isReserved(key) && (hashed(key) !== key || !key.includes("}")));
     expect([fenceKey(key), queueKey(key)].map(hashed)).toEqual([hashed(key), hashed(key)]);
   });

@@ -1,4 +1,4 @@
-/** The record of a key, and what it says of the lock beside it (rule N10). */
+/** How a record decides whether its lock has ended (N10). */
 import { expect, test } from "vitest";
 
 import { type KeyState, keyStateOf, parseRecord } from "../../../src/node/lock-record.ts";

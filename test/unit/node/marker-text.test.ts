@@ -1,4 +1,4 @@
-/** The text of a marker, and which texts are none. */
+/** Writing and parsing the marker. */
 import { describe, expect, test } from "vitest";
 
 import type { Marker } from "../../../src/node/lock-node.ts";
@@ -38,7 +38,7 @@ test.each([undefined, null, "", "x", "1|", `${markerText(MARKER)}|more`])("%j is
   expect(otherVersionOf(text)).toBeUndefined();
 });
 
-test("the marker of another version is told by its version, and nothing else of it is read", () => {
+test("the marker of another version is recognized by its version, and nothing else of it is read", () => {
   const later = markerText(MARKER).replace(/^1/, "12");
   expect(otherVersionOf(later)).toBe("12");
   expect(parseMarker(later)).toBeUndefined();

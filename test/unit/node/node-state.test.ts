@@ -1,4 +1,4 @@
-/** What a node's rules are for, one by one. That the scripts say the same is tested on a real server (scripts.test.ts). */
+/** Each rule of a node. integration/scripts.test.ts checks that the Lua agrees. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
@@ -22,7 +22,7 @@ const TERMS: NodeTerms = {
   silenceMs: 0,
 };
 
-/** Asked by a client that has met its present memory, unless another one is named. */
+/** Requests name the current incarnation by default. */
 class Node extends NodeState {
   override apply(request: Request, terms: NodeTerms, nowUs: number): Vote {
     const met = terms.incarnation === TERMS.incarnation ? this.marker?.incarnation : undefined;
@@ -30,7 +30,7 @@ class Node extends NodeState {
   }
 }
 
-/** A node whose memory is new, admitted at `nowUs`. */
+/** A node with a new incarnation, admitted at `nowUs`. */
 function admitted(nowUs: number, more: Partial<AdmitRequest> = {}): Node {
   const node = new Node(serverOf(TERMS.incarnation));
   node.admit(admissionOf(TERMS.incarnation, { tauUs: nowUs, ...more }), TERMS, nowUs);
@@ -41,20 +41,20 @@ function acquire(proposal: number, nowUs: number, more: Partial<Request & { op: 
   return { op: "acquire", keys: ["k"], holder: "v", proposal, tauUs: nowUs, ttlMs: TTL_MS, ...more };
 }
 
-/** Long enough after an admission for the node's floor to be behind its time. */
+/** By this time the floor of the admission is in the past. */
 const LATER_US = NOW_US + 2 * LEAD_US;
 
-describe("A2: the floor of a node that lost its memory", () => {
+describe("A2: the floor of a node that lost its data", () => {
   test("is at least as high as any token it may have granted and forgotten", () => {
     const furthest = LATER_US + LEAD_US;
     expect(admitted(NOW_US).apply(acquire(furthest, LATER_US), TERMS, LATER_US).kind).toBe("granted");
-    // The same moment, another memory: the token must not be granted twice.
+    // A new incarnation at the same instant must not grant the token again.
     const forgetful = admitted(LATER_US);
     expect(forgetful.apply(acquire(furthest, LATER_US), TERMS, LATER_US)).toMatchObject({ reason: "stale" });
     expect(forgetful.marker?.floor).toBe(furthest);
   });
 
-  test("never goes down when a memory is admitted again with an older marker", () => {
+  test("never goes down when a node is admitted again with an older marker", () => {
     const restored = new Node(serverOf("other:replication"), {
       ...markerOf(admitted(NOW_US)),
       floor: NOW_US + 50 * LEAD_US,
@@ -172,7 +172,7 @@ describe("N3: the largest ttl that may be outstanding is noted", () => {
   });
 });
 
-describe("N2: a memory that is too young for this client's guard grants and extends nothing", () => {
+describe("N2: an incarnation that is too young for this client's guard grants and extends nothing", () => {
   const SILENT = { ...TERMS, silenceMs: 500 };
   const before = NOW_US + 499_999;
   const after = NOW_US + 500_000;
@@ -188,7 +188,7 @@ describe("N2: a memory that is too young for this client's guard grants and exte
     expect(node.apply(acquire(after, after), SILENT, after).kind).toBe("granted");
   });
 
-  test("whoever else was asked earlier, and whoever admitted it", () => {
+  test("regardless of which client used or admitted it", () => {
     const node = admitted(NOW_US, { declared: "first-use" });
     expect(node.apply(acquire(before, before), TERMS, before).kind).toBe("granted");
     const other = acquire(before, before, { keys: ["other"] });
@@ -208,7 +208,7 @@ describe("N2: a memory that is too young for this client's guard grants and exte
   });
 });
 
-describe("G1: which memory it is", () => {
+describe("G1: recognizing an incarnation", () => {
   const server = (more: Partial<ServerFacts>) => ({ ...serverOf(TERMS.incarnation), ...more });
   const votes = (marker: Marker, facts: ServerFacts) =>
     new Node(facts, marker).apply(acquire(LATER_US, LATER_US), TERMS, LATER_US);
@@ -224,8 +224,8 @@ describe("G1: which memory it is", () => {
     ["another process", { runId: "other" }],
     ["a replica once", { replicationId: "new", wasReplica: true }],
     ["a replica once, and its backlog was freed since", { replicationId: "new", history: "2" }],
-    ["it does not say what it was told", { replicationId: "new", history: "" }],
-  ])("another memory: %s", (_name, facts) => {
+    ["its command history is unknown", { replicationId: "new", history: "" }],
+  ])("another incarnation: %s", (_name, facts) => {
     expect(votes(marker, server(facts))).toMatchObject({ reason: "unadmitted" });
   });
 
@@ -237,7 +237,7 @@ describe("G1: which memory it is", () => {
   });
 });
 
-describe("A1 and A2: the same memory goes on, and what may lack something begins anew", () => {
+describe("A1 and A2: an incarnation continues unless it may have lost data", () => {
   const again = (more: Partial<AdmitRequest>, facts: Partial<ServerFacts> = {}) => {
     const node = new Node({ ...serverOf(TERMS.incarnation), ...facts }, markerOf(admitted(NOW_US)));
     admitAgain(node, LATER_US, more);
@@ -251,7 +251,7 @@ describe("A1 and A2: the same memory goes on, and what may lack something begins
 
   test.each([
     ["G6: another server was met since", { notBeforeUs: NOW_US + 1 }, {}],
-    ["G7: nobody was in touch with it for too long", { staleAfterMs: 199 }, {}],
+    ["G7: it had no contact for too long", { staleAfterMs: 199 }, {}],
     ["it has evicted keys", {}, { evictedKeys: 1 }],
   ])("%s", (_name, more, facts) => {
     expect(again(more, facts)).toMatchObject({ sinceUs: LATER_US, floor: LATER_US + LEAD_US });
@@ -259,7 +259,7 @@ describe("A1 and A2: the same memory goes on, and what may lack something begins
 
   test.each([
     ["G6: it began later than the other server was met", { notBeforeUs: NOW_US }, {}],
-    ["G7: somebody was in touch with it", { staleAfterMs: 200 }, {}],
+    ["G7: it had contact in time", { staleAfterMs: 200 }, {}],
     ["evictions were allowed", { allowEviction: true }, { evictedKeys: 1 }],
   ])("not where %s", (_name, more, facts) => {
     expect(again(more, facts)).toMatchObject({ sinceUs: NOW_US });
@@ -273,7 +273,7 @@ describe("A1 and A2: the same memory goes on, and what may lack something begins
     expect(node.marker?.sinceUs).toBe(LATER_US);
   });
 
-  test("G3: what a memory may have forgotten is noted on it, at the most that a client says, and on no other", () => {
+  test("G3: the longest lost ttl that any client reports is noted, on that incarnation only", () => {
     const node = new Node(serverOf(TERMS.incarnation), markerOf(admitted(NOW_US)));
     const of = node.marker?.incarnation ?? "";
     const said = [{ of: "another", ttlMs: 9 }, { of, ttlMs: 5 }, { of, ttlMs: 3 }, undefined];
@@ -358,7 +358,7 @@ describe("a key that is held", () => {
     expect(ask({})).toMatchObject({ reason: "held", holder: "v" });
   });
 
-  test("is handed over by its holder, and by nobody else (X1)", () => {
+  test("is handed over only by its holder (X1)", () => {
     expect(ask({ op: "exchange", from: "v" })).toMatchObject({ kind: "granted" });
     expect(ask({ op: "exchange", from: "x" })).toMatchObject({ reason: "held", holder: "v" });
   });
@@ -401,7 +401,7 @@ describe("N8: a request of another time is refused", () => {
 describe("a bounded past (memory mode)", () => {
   const AHEAD_US = LATER_US + LEAD_US;
 
-  /** Of so many keys that were held once, each with a fence as far ahead of the node's time as can be. */
+  /** A node on which each key was held once, with the largest fence allowed. */
   function used(keys: number): Node {
     const node = admitted(NOW_US);
     for (let key = 0; key < keys; key++) {
@@ -470,7 +470,7 @@ describe("N10: a lock ends by its record", () => {
     expect(node.apply(bid("w", LATER_US + 1), TERMS, LATER_US + 1).kind).toBe("granted");
   });
 
-  test("and the key is free to everybody from then on, although Redis keeps it", () => {
+  test("and the key is free from then on, although Redis keeps it", () => {
     const node = held(LINGERS);
     expect(node.holders(["k"], ends)).toEqual(["v"]);
     expect(node.holders(["k"], ends + 1_000)).toEqual([undefined]);
@@ -528,7 +528,7 @@ describe("N10: a lock ends by its record", () => {
     },
   );
 
-  test("a tombstone of somebody else leaves the end of a lock as it is", () => {
+  test("another attempt's tombstone leaves the end of a lock as it is", () => {
     const node = held(LINGERS);
     const late = { op: "release", keys: ["k"], holder: "w", proposal: LATER_US + 5, wakes: false } as const;
     node.apply(late, LINGERS, LATER_US + 5);
@@ -545,7 +545,7 @@ describe("Q5: whether a client still has to wait", () => {
   const stay = { op: "stay", keys: ["k"], waiter: "w" } as const;
   const LINE_US = 60_000_000;
 
-  test("it has to while somebody else has the key and it is in the line, which lives on", () => {
+  test("it has to while it is queued behind another holder, and the queue is renewed", () => {
     const node = admitted(NOW_US);
     const long = { ttlMs: 1_000_000 };
     node.apply(acquire(LATER_US, LATER_US, long), TERMS, LATER_US);

@@ -1,4 +1,4 @@
-/** What the rules of shared keys are for, one by one (J1–J7). That the scripts say the same is tested on a real server (scripts.test.ts). */
+/** Each rule of shared keys (J1–J7). integration/scripts.test.ts checks that the Lua agrees. */
 import { beforeEach, describe, expect, test } from "vitest";
 
 import { waiterName } from "../../../src/node/client-name.ts";
@@ -22,24 +22,24 @@ const TERMS: NodeTerms = {
 let node: NodeState;
 /** In µs. */
 let now: number;
-/** Waiters that hear nothing. */
+/** Waiters that are not subscribed. */
 const deaf = new Set<string>();
-let told: string[] = [];
+let notified: string[] = [];
 
 beforeEach(() => {
   deaf.clear();
-  told = [];
+  notified = [];
   now = 1_800_000_000_000_000;
   node = new NodeState(serverOf(SERVER), undefined, (waiter, key) => {
     if (deaf.has(waiter)) return false;
-    if (key !== undefined) told.push(waiter);
+    if (key !== undefined) notified.push(waiter);
     return true;
   });
   node.admit(admissionOf(SERVER), TERMS, 0);
 });
 
 const SHARED = ["k"];
-/** A proposal, as so many µs after now. */
+/** Proposes `after` µs past now. */
 const bid = (holder: string, after = 0) => ({
   keys: ["k"],
   holder,
@@ -94,7 +94,7 @@ describe("J1, J3: many readers, or one writer", () => {
 
   test("readers that had the key before a writer are none of those that come after it", () => {
     read("old", 1);
-    // The clock is ahead for a moment, and a writer comes.
+    // A writer arrives while the clock is ahead.
     pass(TTL_MS + 1);
     expect(write("w", 2)).toBe("granted");
     end("w", 2, undefined);
@@ -145,7 +145,7 @@ describe("J2: fences", () => {
     expect([write("w", 3_900_000), write("w", 4_100_000)]).toEqual(["stale", "granted"]);
   });
 
-  test("also where somebody has died long before: the node remembers the fence of the one who came last", () => {
+  test("even if a reader died long ago: the node keeps the latest reader's fence", () => {
     read("dead", 1);
     pass(DAY_MS);
     expect(read("last", 5_000_000)).toBe("granted");
@@ -209,7 +209,7 @@ describe("J4: the node forgets the values of old releases", () => {
     readers.noteReleased("new", later, later, later);
     expect([readers.isReleased("old"), readers.isReleased("new")]).toEqual([false, true]);
     expect(readers.bound).toBeLessThan(later);
-    // The clock leaps ahead for a moment.
+    // The clock jumps ahead.
     readers.noteReleased("newer", later + 1, later + 1, later + MINUTE_MS * 1_000);
     expect(readers.bound).toBe(later + 1);
   });
@@ -232,7 +232,7 @@ describe("J5: who waits", () => {
     expect(read("r2", 1)).toBe("granted");
   });
 
-  test("readers behind a writer that gives up are told", () => {
+  test("readers behind a writer that gives up are notified", () => {
     read("r1", 1);
     for (const [holder, act] of Object.entries({ w: write, a: read, b: read, w2: write, c: read })) {
       pass(1);
@@ -240,31 +240,31 @@ describe("J5: who waits", () => {
     }
     const leave = (waiter: string) => ask({ op: "leave", keys: ["k"], waiter });
     leave("w2");
-    expect(told).toEqual([]);
+    expect(notified).toEqual([]);
     leave("w");
-    expect(told).toEqual(["a", "b", "c"]);
+    expect(notified).toEqual(["a", "b", "c"]);
   });
 
-  test("readers at the front of the line are told together, up to the next writer", () => {
+  test("readers at the front of the queue are notified together, up to the next writer", () => {
     write("w", 1);
     for (const [holder, act] of Object.entries({ a: read, b: read, c: write, d: read })) {
       pass(1);
       act(holder, 1, waiterOf(holder));
     }
     end("w", 1, undefined);
-    expect(told).toEqual(["a", "b"]);
+    expect(notified).toEqual(["a", "b"]);
   });
 });
 
 describe("J7: a writer that was notified", () => {
   const writer = waiterName("web-1", "w");
   const waits = () => {
-    told = [];
+    notified = [];
     read("r1", 1);
     expect(write("w", 2, waiterOf(writer))).toBe("held");
     pass(1);
     end("r1", 1);
-    expect(told).toEqual([writer]);
+    expect(notified).toEqual([writer]);
   };
 
   test("finds the key free, and no reader comes before it", () => {
@@ -273,7 +273,7 @@ describe("J7: a writer that was notified", () => {
     expect(write("w2", 5, waiterOf(writer))).toBe("granted");
   });
 
-  test("keeps it from nobody for long, nor after it has given up", () => {
+  test("loses its reservation after 100 ms, or when it gives up", () => {
     waits();
     pass(100);
     expect(read("r2", 3)).toBe("held");
@@ -294,12 +294,12 @@ describe("J7: a writer that was notified", () => {
 });
 
 describe("J6: a writer becomes a reader", () => {
-  test("with its fence, and nobody writes in between", () => {
+  test("with its fence, and no writer in between", () => {
     write("w", 5);
     pass(1);
     read("r1", 1, waiterOf("reader"));
     expect(extend("w", SHARED)).toBe("granted");
-    expect([readers(), told]).toEqual([["w"], ["reader"]]);
+    expect([readers(), notified]).toEqual([["w"], ["reader"]]);
     expect([read("r1", 1), write("w2", 9)]).toEqual(["granted", "held"]);
     expect([extend("w"), extend("w", SHARED), end("w", 1), end("r1", 1), write("w2", 9)]).toEqual([
       "missing",

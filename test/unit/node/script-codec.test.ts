@@ -1,4 +1,4 @@
-/** Replies of another shape than the scripts give are nobody's vote. */
+/** Malformed requests are not sent, and malformed replies are not votes. */
 import { expect, test } from "vitest";
 
 import { decodeVotes } from "../../../src/node/replies.ts";
@@ -26,11 +26,11 @@ test.each([
 });
 
 test.each([
-  ["a letter nobody knows", [5, "G?", ""]],
+  ["an unknown letter", [5, "G?", ""]],
   ["a detail that is missing", [5, "GH", ""]],
   ["a detail of another shape", [5, "GH", "", "holder"]],
   ["a number that is none", [5, "GS", "", "12"]],
-  ["a place in line that is none", [5, "GX", "", ["first", "holder"]]],
+  ["a malformed key index", [5, "GX", "", ["first", "holder"]]],
 ])("where %s stands for one request, that one has no vote, and the other keeps its own", (_, reply) => {
   const votes = decodeVotes(reply, 2)?.votes ?? [];
   expect(votes[0]).toEqual({ kind: "granted", nowUs: 5 });
@@ -48,7 +48,7 @@ test("details belong to the requests that have any, in their order", () => {
   ]);
 });
 
-test("a request that the script would grant to everybody is not encoded", () => {
+test("a request that the script would always grant is not encoded", () => {
   const bid = { op: "acquire", holder: "o#1", proposal: 1, tauUs: 1, ttlMs: 1_000 } as const;
   expect(() => encodeRequest({ ...bid, keys: [] }, 1_000)).toThrow("bug: a request names no key");
   expect(() => encodeRequest({ ...bid, keys: ["a"], proposal: NaN }, 1_000)).toThrow("bug: the argument NaN");

@@ -1,10 +1,10 @@
-/** Names of slots: no two semaphores share one, all slots of a semaphore have one hash tag, and each name tells what it is. */
+/** Slot names are unique and reversible, and those of one semaphore share a hash tag. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { gateKey, slotIn, slotKey } from "../../../src/node/slot-names.ts";
 
-/** Keys made of what could be mistaken. */
+/** Built from fragments of slot names, to provoke collisions. */
 const key = fc
   .array(fc.constantFrom("{", "}", "a", "b", ":", ":permit:", "1", ":all"), { minLength: 1, maxLength: 6 })
   .map((parts) => parts.join(""));

@@ -106,7 +106,7 @@ export function testProtocol(
   nodes.forEach((node, index) => nodeTime.observe(index, node.nowUs, clock.now(), clock.now()));
   let names = 0;
   return new VotingProtocol({
-    voters: new Quorum(nodes, clock, nodeTime),
+    voters: new Quorum(nodes, clock, { roundTripMs: () => 0 }),
     rules: { driftFactor: 0.01, clockWindowMs: 0, nodeTimeoutMs: 250, maxTtlMs: 100_000 },
     clock,
     entropy: { random: () => 0.5, unique: () => `${name}-${names++}` },
