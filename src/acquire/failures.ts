@@ -9,7 +9,7 @@ import {
   QuorumUnreachableError,
 } from "../errors.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
-import { ownerIn } from "../node/holder.ts";
+import { ownerIn } from "../node/holder-parts.ts";
 import { isShared } from "../node/readers.ts";
 import type { Denial } from "../protocol/contract.ts";
 import { quoted } from "../text.ts";

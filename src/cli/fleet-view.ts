@@ -3,7 +3,7 @@
  * for display only, and never decides who gets a lock.
  */
 import type { FleetNodeState } from "../index.ts";
-import { fenceIn, noteIn, ownerIn } from "../node/holder.ts";
+import { fenceIn, noteIn, ownerIn } from "../node/holder-parts.ts";
 import { slotIn } from "../node/slot-names.ts";
 import { quorumOf } from "../protocol/tally.ts";
 import type { NodeHealth } from "./verdict.ts";

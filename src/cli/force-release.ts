@@ -3,7 +3,7 @@
  * is affected: a later holder keeps the lock (S7).
  */
 import { LeaseLostError, type Locker } from "../index.ts";
-import { fenceIn } from "../node/holder.ts";
+import { fenceIn } from "../node/holder-parts.ts";
 import { READERS } from "../node/readers.ts";
 import { messageOf } from "../text.ts";
 import type { LockView } from "./fleet-view.ts";

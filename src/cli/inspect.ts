@@ -1,6 +1,6 @@
 /** `holdfast inspect`: who holds a key, node by node. */
 import type { Inspection, Locker, LockerOptions, NodeInspection, SemaphoreInspection } from "../index.ts";
-import { withoutNote } from "../node/holder.ts";
+import { withoutNote } from "../node/holder-parts.ts";
 import { counted, printableJson } from "../text.ts";
 import type { Command } from "./command.ts";
 import { EXIT } from "./exit.ts";

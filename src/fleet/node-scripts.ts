@@ -1,7 +1,7 @@
 /** The scripts that a node runs, with their digests. */
 import { createHash } from "node:crypto";
 
-import { FENCE_KEY_PATTERN, isFenceKey } from "../node/key-names.ts";
+import { FENCE_KEY_PATTERN, isFenceKey } from "../node/key-scan.ts";
 import {
   ADMIT_SCRIPT,
   FORGET_SCRIPT,

@@ -1,5 +1,6 @@
 /** One locker's view of a server: whether its incarnation may vote (admission.ts), and what its replies mean as votes. */
 import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
+import { Fifo } from "../clock/fifo.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import { OWN_KEYS } from "../node/key-names.ts";
 import type {
@@ -13,7 +14,7 @@ import type {
   Vote,
 } from "../node/lock-node.ts";
 import type { Admission, AdmitRequest } from "../node/node-admission.ts";
-import { decodeAdmission, decodeSnapshot, decodeSpent } from "../node/replies.ts";
+import { decodeAdmission, decodeSnapshot } from "../node/replies.ts";
 import { decodeVotes, votesOn } from "../node/replies.ts";
 import {
   admissionWire,
@@ -22,15 +23,16 @@ import {
   type EncodedRequest,
   encodeRequest,
   forgetCall,
-  spentCall,
   inspectCall,
   loneReleaseCall,
   mustOutlive,
-  probeOf,
   voteCall,
 } from "../node/script-codec.ts";
+import { decodeSpent } from "../node/upkeep-codec.ts";
+import { spentCall, probeOf } from "../node/upkeep-codec.ts";
 import { type Wire, wireOf } from "../node/wire.ts";
 import { type Connection, type Script, ConnectionEndedError, isMendedByRedial } from "../redis/connection.ts";
+import type { Answer, Sender } from "../redis/request-queue.ts";
 import { messageOf } from "../text.ts";
 import type { FleetTerms } from "./fleet.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";
@@ -39,8 +41,6 @@ import { type NodeStatus, CurrentStatus, type StatusTerms } from "./node-status.
 import { PendingReleases } from "./pending-releases.ts";
 import { faultOf, oddReply, unsent, withRemedy } from "./remedies.ts";
 import { type Lack, lackOf, type ReplicaTerms, ReplicaWatch } from "./replica-wait.ts";
-import type { Answer, Sender } from "../redis/request-queue.ts";
-import { Fifo } from "../clock/fifo.ts";
 import { readServerAgain, readServerInfo, type ServerInfo, weaknessOf } from "./server-info.ts";
 import { SpentRecords } from "./spent-records.ts";
 

@@ -3,7 +3,8 @@ import { type CallKinds, callKindsOf } from "../acquire/call.ts";
 import { outside } from "../callbacks.ts";
 import type { Entropy } from "../clock/clock.ts";
 import type { ClockSource } from "../clock/clock.ts";
-import { MachineClocks, processMicros, systemEntropy } from "../clock/machine-clocks.ts";
+import { MachineClocks } from "../clock/machine-clocks.ts";
+import { processMicros, systemEntropy } from "../clock/machine-time.ts";
 import { SystemClock } from "../clock/system-clock.ts";
 import { heldBy, unrefed } from "../clock/unref.ts";
 import { Events, type Observer } from "../events.ts";
@@ -12,9 +13,9 @@ import { type Memory, MemoryNode } from "../node/memory-node.ts";
 import { debugObserver } from "../observe/log.ts";
 import type { LockerOptions } from "../options/options.ts";
 import { resolveOptions } from "../options/settings.ts";
+import { Servers } from "../redis/servers.ts";
 import { variable } from "../variables.ts";
 import type { ShardContext } from "./build.ts";
-import { Servers } from "../redis/servers.ts";
 import { Shards } from "./shard.ts";
 
 export interface Environment {

@@ -8,7 +8,7 @@ import { Latch } from "../clock/latch.ts";
 import { Lease } from "../lease/lease.ts";
 import type { LeaseToken } from "../lease/terms.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
-import { ownerIn } from "../node/holder.ts";
+import { ownerIn } from "../node/holder-parts.ts";
 import type { Inspection } from "../node/inspection.ts";
 import { checkCallOptions, closeWithinMs, readyTerms } from "../options/call-options.ts";
 import { flag, namedOptions } from "../options/checks.ts";

@@ -2,7 +2,7 @@
  * Distinguishes a new stop request from an echo. One Ctrl-C often arrives twice: from the terminal, and again from a parent process, as
  * SIGINT (npm) or SIGTERM (foreman, concurrently). An echo must not cut a graceful shutdown short.
  */
-import { monotonicMs } from "../clock/machine-clocks.ts";
+import { monotonicMs } from "../clock/machine-time.ts";
 
 /** Longer than a busy parent needs to forward a signal, shorter than a user waits before pressing again. */
 const ECHO_MS = 500;

@@ -3,7 +3,7 @@ import type { Clock } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import type { Fleet, FleetNodeState } from "./fleet.ts";
-import { fenceIn, noteIn } from "./holder.ts";
+import { fenceIn, noteIn } from "./holder-parts.ts";
 import type { Faulted, LockNode, NodeSnapshot } from "./lock-node.ts";
 
 /** The holder of a key, as the nodes report it. Result of `locker.inspect`. */

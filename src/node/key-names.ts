@@ -11,9 +11,6 @@ export const WAITING_KEY = "holdfast:waiting";
 /** Lists recently released keys (N11). */
 const SPENT_KEY = "holdfast:spent";
 
-/** The prefix of the test locks of `serve` and `top`. */
-export const PROBE_PREFIX = "holdfast:probe:";
-
 /** The library's own keys on a server, or in one cluster slot. */
 export interface OwnKeys {
   readonly marker: string;
@@ -32,7 +29,7 @@ export function ownKeysOf(tag: string): OwnKeys {
 const OWN_NAMES = Object.values(OWN_KEYS);
 
 /** Without this prefix, `{x}` and `x` would share a fence and a queue. */
-const BRACED_PREFIX = "holdfast:key:";
+export const BRACED_PREFIX = "holdfast:key:";
 
 export const FENCE_SUFFIX = ":fence";
 export const QUEUE_SUFFIX = ":line";
@@ -53,28 +50,12 @@ export function fenceKey(key: string): string {
   return taggedKey(key) + FENCE_SUFFIX;
 }
 
-/** The inverse of `fenceKey`. */
-export function lockOfFence(name: string): string | undefined {
-  if (!name.endsWith(FENCE_SUFFIX)) return undefined;
-  const tagged = name.slice(0, -FENCE_SUFFIX.length);
-  const candidates = [tagged.slice(1, -1), tagged.slice(BRACED_PREFIX.length), tagged];
-  return candidates.find((key) => key !== "" && !isReserved(key) && fenceKey(key) === name);
-}
-
 export function queueKey(key: string): string {
   return taggedKey(key) + QUEUE_SUFFIX;
 }
 
 export function readersKey(key: string): string {
   return taggedKey(key) + READERS_SUFFIX;
-}
-
-/** Also matches keys of other programs: filter with `isFenceKey`. */
-export const FENCE_KEY_PATTERN: string = `*${FENCE_SUFFIX}`;
-
-export function isFenceKey(name: string): boolean {
-  const key = name.slice(0, -FENCE_SUFFIX.length);
-  return name.endsWith(FENCE_SUFFIX) && (hasHashTag(key) || key.startsWith(BRACED_PREFIX));
 }
 
 /** A hash tag is a non-empty text between the first `{` and the first `}` after it. */

@@ -99,13 +99,6 @@ export function decodeSnapshot(reply: unknown): NodeSnapshot | Faulted | undefin
   return { nowUs, marker: parseMarker(marker), keys: keys.map((entry) => decodeKey(entry, nowUs)) };
 }
 
-/** N11: keys whose records can be deleted, and when they were released. */
-export function decodeSpent(reply: unknown): { atUs: number; keys: string[] } | undefined {
-  const [at, text] = listOf(reply);
-  if (typeof text !== "string" || !text.startsWith('["')) return undefined;
-  return { atUs: Number(at), keys: JSON.parse(text) as string[] };
-}
-
 function decodeKey(entry: unknown, nowUs: number): NodeSnapshot["keys"][number] {
   const [value, pttl, record, members] = listOf(entry);
   const snapshot = keySnapshotOf(value, pttl, record, nowUs);
@@ -117,7 +110,7 @@ function decodeKey(entry: unknown, nowUs: number): NodeSnapshot["keys"][number] 
   return { ...snapshot, readers };
 }
 
-function listOf(reply: unknown): unknown[] {
+export function listOf(reply: unknown): unknown[] {
   return Array.isArray(reply) ? reply : [];
 }
 

@@ -15,7 +15,7 @@ import type { KnownNode } from "./marker-text.ts";
 import type { AdmitRequest } from "./node-admission.ts";
 import type { ForgetRequest, NodeTerms } from "./node-state.ts";
 import { ADMIT, BID_FIELDS, CALL_HEAD, type Fields, LETTER } from "./opcodes.ts";
-import { argumentsOf, bulk, sized, type Wire, wireOf } from "./wire.ts";
+import { bulk, sized, type Wire, wireOf } from "./wire.ts";
 
 /** A call blocks its server for a few µs per lock; larger calls would delay other clients. */
 export const LOCKS_PER_CALL_MAX = 64;
@@ -123,12 +123,6 @@ function joined(requests: readonly EncodedRequest[]): EncodedRequest {
   return all;
 }
 
-/** A harmless request on the same key, which shows whether the server accepts calls again. */
-export function probeOf({ keys, keyCount }: EncodedRequest): EncodedRequest {
-  const [lock = ""] = argumentsOf({ count: keyCount, text: keys });
-  return encode({ op: "leave", keys: [lock], waiter: "probe" }, 0);
-}
-
 type Value = string | number | boolean | undefined;
 
 function wireOfFields<F extends Fields>(fields: F, values: Record<keyof F, Value>): Wire {
@@ -218,9 +212,4 @@ export function inspectCall(keys: readonly string[], markerKey: string = MARKER_
 export function forgetCall({ keys, floor }: ForgetRequest, markerKey: string = MARKER_KEY): Wire {
   const names = keys.flatMap((key) => [key, fenceKey(key)]);
   return wireOf([1 + names.length, markerKey, ...names, floor]);
-}
-
-export function spentCall(keys: readonly string[], forgetAfterMs: number, spentKey: string): Wire {
-  const names = keys.length > 0 ? JSON.stringify(keys) : "";
-  return wireOf([1, spentKey, names, Math.min(forgetAfterMs * 1_000, Number.MAX_SAFE_INTEGER)]);
 }

@@ -390,6 +390,7 @@ return deleted
 export const SPENT_SCRIPT: string = `
 local time = redis.call('TIME')
 local now = time[1] * 1000000 + time[2]
+if redis.replicate_commands then redis.replicate_commands() end
 local names, at = unpack(redis.call('ZPOPMIN', KEYS[1]))
 if ARGV[1] ~= '' then redis.call('ZADD', KEYS[1], string.format('%.0f', now), ARGV[1]) end
 local is_due = names and (at + ARGV[2] <= now or redis.call('ZCARD', KEYS[1]) >= 5000)

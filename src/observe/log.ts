@@ -1,11 +1,11 @@
 /** Events as log lines. */
 import { writeSync } from "node:fs";
 
-import { wallTime } from "../clock/machine-clocks.ts";
 import { syncResult, warn } from "../callbacks.ts";
+import { wallTime } from "../clock/machine-time.ts";
 import type { LossCause, NodeReport } from "../errors.ts";
-import { counted, printable, shown, textOf } from "../text.ts";
 import { type HoldfastEvent, type Observer, ORDINARY_CODES } from "../events.ts";
+import { counted, printable, shown, textOf } from "../text.ts";
 
 /** Options of `logObserver`. */
 export interface LogOptions {

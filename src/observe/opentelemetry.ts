@@ -2,7 +2,7 @@
 import { context, metrics, SpanStatusCode, trace } from "@opentelemetry/api";
 import type { Attributes, Meter, MeterProvider, Span, Tracer, TracerProvider } from "@opentelemetry/api";
 
-import { wallMs } from "../clock/machine-clocks.ts";
+import { wallMs } from "../clock/machine-time.ts";
 import { type Observer, ORDINARY_CODES } from "../events.ts";
 import { BUCKETS, measured, type Metric, nameOf, type Recorder } from "./metrics.ts";
 

@@ -2,7 +2,7 @@
 import { defaultMaxListeners, getMaxListeners, setMaxListeners } from "node:events";
 
 import { ConfigError, OptionRangeError } from "../errors.ts";
-import { mayBeNote, mayBeOwner } from "../node/holder.ts";
+import { mayBeNote, mayBeOwner } from "../node/holder-parts.ts";
 import { shown } from "../text.ts";
 import { didYouMean } from "./suggestion.ts";
 

@@ -1,7 +1,7 @@
 /** Diagnoses a failed attempt from its votes, for the next attempt and for the final error. */
 import { medianOf } from "../clock/node-time.ts";
 import { canVote } from "../errors.ts";
-import { ownerIn } from "../node/holder.ts";
+import { ownerIn } from "../node/holder-parts.ts";
 import type { Vote } from "../node/lock-node.ts";
 import type { RefusalKind } from "./attempt.ts";
 import type { ClientContext } from "./context.ts";

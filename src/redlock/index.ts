@@ -1,13 +1,14 @@
 /** `holdfast/redlock`: the API of redlock 4 and 5 over holdfast. docs/migrating.md lists the differences. */
 import { EventEmitter } from "node:events";
 
-import { pause, systemEntropy, wallMs } from "../clock/machine-clocks.ts";
+import { pause } from "../clock/machine-clocks.ts";
+import { systemEntropy, wallMs } from "../clock/machine-time.ts";
 import { ConfigError, LockerClosedError, OptionRangeError, QuorumUnreachableError } from "../errors.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import { createLocker } from "../locker/locker.ts";
 import type { Keys } from "../locker/workspace.ts";
-import type { RedisClient } from "../redis/connection.ts";
 import { checkFunction } from "../options/checks.ts";
+import type { RedisClient } from "../redis/connection.ts";
 import { type Callback, emitTo, nodeified } from "./callbacks.ts";
 import {
   ExecutionError,

@@ -1,7 +1,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /** A real locker over a private in-memory node, with fault injection for users' tests. */
 import type { Attempt } from "../acquire/failures.ts";
-import { processMicros } from "../clock/machine-clocks.ts";
+import { processMicros } from "../clock/machine-time.ts";
 import {
   AcquireTimeoutError,
   ConfigError,
@@ -13,6 +13,7 @@ import { controlOf, type Lease } from "../lease/lease.ts";
 import { type Environment, machine } from "../locker/environment.ts";
 import { Locker } from "../locker/locker.ts";
 import type { OncePer, OncePerOptions } from "../locker/once-per.ts";
+import type { Keys } from "../locker/workspace.ts";
 import { holderOf } from "../node/holder.ts";
 import { MemoryNode } from "../node/memory-node.ts";
 import { slotIn } from "../node/slot-names.ts";
@@ -24,7 +25,6 @@ import type {
   Period,
   UsingOptions,
 } from "../options/options.ts";
-import type { Keys } from "../locker/workspace.ts";
 import { quoted, shown } from "../text.ts";
 
 /** The options of a locker in memory mode. */

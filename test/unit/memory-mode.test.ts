@@ -3,7 +3,7 @@ import { setImmediate } from "node:timers/promises";
 
 import { afterEach, expect, test, vi } from "vitest";
 
-import { processMicros } from "../../src/clock/machine-clocks.ts";
+import { processMicros } from "../../src/clock/machine-time.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { sharedMemory } from "../../src/node/memory-fleet.ts";
 import { MemoryNode } from "../../src/node/memory-node.ts";

@@ -3,7 +3,7 @@ import { createHash, randomInt } from "node:crypto";
 import { availableParallelism } from "node:os";
 import { Worker } from "node:worker_threads";
 
-import { monotonicMs } from "../../clock/machine-clocks.ts";
+import { monotonicMs } from "../../clock/machine-time.ts";
 import { linesOf } from "../history/history.ts";
 import { makeFolder } from "../make-folder.ts";
 import { type CommandOutput, exitCodeOrUsage, folded, orUsage, parsedFlags, UsageError } from "../usage.ts";

@@ -3,7 +3,7 @@
  * scripts by their text and runs node-state.ts in their place; a test against real servers shows that both do the same.
  */
 import type { VirtualClock } from "../../clock/virtual-clock.ts";
-import { fenceIn, ownerIn } from "../../node/holder.ts";
+import { fenceIn, ownerIn } from "../../node/holder-parts.ts";
 import { noticeChannel } from "../../node/key-names.ts";
 import type { Marker, Request, Vote } from "../../node/lock-node.ts";
 import { markerText } from "../../node/marker-text.ts";

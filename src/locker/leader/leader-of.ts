@@ -2,7 +2,7 @@
 import { nodeKeyOf } from "../../acquire/call.ts";
 import { hasAborted, sleep } from "../../clock/latch.ts";
 import { QuorumUnreachableError } from "../../errors.ts";
-import { ownerIn } from "../../node/holder.ts";
+import { ownerIn } from "../../node/holder-parts.ts";
 import type { Inspection } from "../../node/inspection.ts";
 import { watchTerms } from "../../options/call-options.ts";
 import type { WatchOptions } from "../../options/options.ts";

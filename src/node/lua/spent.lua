@@ -5,6 +5,7 @@
 -- Reply  {time of the entry in µs, its names}, or {}
 
 -- include now.lua
+-- include effects.lua
 -- ZPOPMIN comes first, so that this works at maxmemory.
 local names, at = unpack(redis.call('ZPOPMIN', KEYS[1]))
 if ARGV[1] ~= '' then redis.call('ZADD', KEYS[1], string.format('%.0f', now), ARGV[1]) end

@@ -4,7 +4,8 @@ import { expect, test } from "vitest";
 import { lockView } from "../../../src/cli/fleet-view.ts";
 import { lockCells } from "../../../src/cli/lock-rows.ts";
 import { createLocker } from "../../../src/index.ts";
-import { fenceIn, holderOf, noteIn, ownerIn, withoutNote } from "../../../src/node/holder.ts";
+import { fenceIn, noteIn, ownerIn, withoutNote } from "../../../src/node/holder-parts.ts";
+import { holderOf } from "../../../src/node/holder.ts";
 
 const NOTE = "job 17, https://log.example/17#end 100%23";
 

@@ -1,7 +1,8 @@
 /** Writing and parsing holder values, including those of other libraries. */
 import { expect, test } from "vitest";
 
-import { fenceIn, holderOf, mayBeOwner, ownerIn } from "../../../src/node/holder.ts";
+import { fenceIn, mayBeOwner, ownerIn } from "../../../src/node/holder-parts.ts";
+import { holderOf } from "../../../src/node/holder.ts";
 
 test.each<[string, number, string, string]>([
   ["worker-1", 17, "0198", "worker-1#17.0198"],

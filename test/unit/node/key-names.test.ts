@@ -2,14 +2,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import {
-  fenceKey,
-  isReserved,
-  queueKey,
-  lockOfFence,
-  MARKER_KEY,
-  WAITING_KEY,
-} from "../../../src/node/key-names.ts";
+import { fenceKey, isReserved, queueKey, MARKER_KEY, WAITING_KEY } from "../../../src/node/key-names.ts";
+import { lockOfFence } from "../../../src/node/key-scan.ts";
 import { extent } from "../../harness/extent.ts";
 
 /** The part of a key that Redis Cluster hashes. */
