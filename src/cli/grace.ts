@@ -13,6 +13,8 @@ export interface GraceTerms {
 
 /** A command survives an outage of at least this fraction of the requested ttl. */
 const SILENCE_PART = 0.5;
+/** The same, where a longer ttl would outlast the quarantine. The default grace still fits into the default 10 s. */
+const SILENCE_PART_MIN = 0.25;
 const LONGER = 1.05;
 /** Extensions per ttl. The library's three (K3) would leave too little time for an outage and the grace period. */
 const EXTENSIONS = 10;
@@ -22,9 +24,13 @@ export function graceTerms(options: LockerOptions, asked: string, usualTtlMs?: n
   const graceMs = duration("--grace", asked);
   const settings = resolveOptions(options);
   const askedTtlMs = options.ttlMs ?? usualTtlMs ?? settings.ttlMs;
-  let ttlMs = askedTtlMs;
-  while (silenceMs(ttlMs, settings) - graceMs < SILENCE_PART * askedTtlMs) ttlMs = Math.ceil(ttlMs * LONGER);
   const { mode, restartGuard, quarantineTtlMs } = settings;
+  let ttlMs = ttlCovering(graceMs + SILENCE_PART * askedTtlMs, askedTtlMs, settings);
+  // G3: no other node records a lone server's ttls. After its restart, other clients wait only for their own quarantine.
+  if (mode !== "quorum" && restartGuard !== "trust") {
+    const neededMs = graceMs + SILENCE_PART_MIN * settings.ttlMs;
+    ttlMs = Math.min(ttlMs, ttlCovering(neededMs, Math.max(settings.ttlMs, quarantineTtlMs), settings));
+  }
   const maxTtlMs = Math.max(ttlMs, settings.maxTtlMs);
   // G3: these guards use the ttl in the markers, or no quarantine. A longer one would only cause `mixed-options` events.
   const isUsual = restartGuard === "trust" || (mode === "quorum" && restartGuard === "strict");
@@ -33,6 +39,13 @@ export function graceTerms(options: LockerOptions, asked: string, usualTtlMs?: n
     ttlMs,
     allowing: { maxTtlMs, quarantineTtlMs: isUsual ? quarantineTtlMs : Math.max(ttlMs, quarantineTtlMs) },
   };
+}
+
+/** Raises `leastMs` until a command has `neededMs` between the start of an outage and SIGKILL. */
+function ttlCovering(neededMs: number, leastMs: number, rules: ValidityRules): number {
+  let ttlMs = leastMs;
+  while (silenceMs(ttlMs, rules) < neededMs) ttlMs = Math.ceil(ttlMs * LONGER);
+  return ttlMs;
 }
 
 export function extensionPauseMs(ttlMs: number): number {

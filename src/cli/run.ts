@@ -28,7 +28,9 @@ was deleted, the command gets SIGKILL at once.
   --grace 5s      time between SIGTERM and SIGKILL (default 5s)
   --ttl 21s       the lock of a crashed holdfast expires after this time (default
                   21s). Servers may be silent for half of it: if the grace does
-                  not fit into the rest, the ttl is longer
+                  not fit into the rest, the ttl is longer. With a restart guard
+                  in single or cluster mode, it stays within quarantineTtlMs
+                  unless the grace needs more
   --max 10m       stop the command after this time
   --hold-at-least 30s
                   keep the lock for this time after the acquire, even if the
