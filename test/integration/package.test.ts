@@ -102,7 +102,7 @@ test("has what it needs, and nothing else", () => {
     files.filter((file) => /\/test\/|\.test\.|benchmark|\.ts$/.test(file) && !file.endsWith(".d.ts")),
   ).toEqual([]);
   expect(packed.unpackedSize).toBeLessThan(1_500_000);
-  expect(files.length).toBeLessThanOrEqual(120);
+  expect(files.filter((file) => file.startsWith("dist/")).length).toBeLessThanOrEqual(98);
 });
 
 test("has each page that its messages name", () => {
