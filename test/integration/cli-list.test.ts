@@ -141,7 +141,7 @@ describe("holdfast list", () => {
     hung?.resume();
     expect([few.code, few.out]).toEqual([
       69,
-      expect.stringContaining("held or free: nodes that did not answer"),
+      expect.stringContaining("held or free: it depends on nodes that did not answer"),
     ]);
     expect(few.err).toContain("locks may be missing");
     expect(few.out).toContain("of 3 nodes that were scanned");

@@ -17,6 +17,8 @@ const cleanUp = afterEachTest();
 const startServers = serversFor(cleanUp);
 
 interface Trouble {
+  /** The first Redis version on which this fault can be made. */
+  readonly since?: number;
   /** Default one. */
   readonly size?: number;
   readonly servers?: ClusterOptions;
@@ -59,6 +61,8 @@ const address = Object.values(networkInterfaces())
 const strict = { HOLDFAST_RESTART_GUARD: "strict" };
 const firstUse = { HOLDFAST_RESTART_GUARD: "first-use" };
 const SILENCE = /no answer|no reply|does not answer|too few nodes answer/;
+/** The long timeout leaves a busy machine time to read the reply to WAIT. */
+const oneReplica = { HOLDFAST_WAIT_REPLICAS: "1", HOLDFAST_NODE_TIMEOUT_MS: "1500" };
 const QUARANTINE = /quarantine/;
 
 const TROUBLES: Readonly<Record<string, Trouble>> = {
@@ -77,21 +81,27 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
     words: /OOM command not allowed/,
   },
   "a snapshot that failed": { breaks: all(failSnapshot), words: /MISCONF/ },
-  "too few replicas for the server": { breaks: set("min-replicas-to-write", 1), words: /NOREPLICAS/ },
+  "too few replicas for the server": {
+    since: 6.2,
+    breaks: set("min-replicas-to-write", 1),
+    words: /NOREPLICAS/,
+  },
   "too few replicas for the client": {
-    env: { HOLDFAST_WAIT_REPLICAS: "1" },
+    env: oneReplica,
     words: /0 of 1 replicas have it/,
   },
   "too few replicas of a new server for the client": {
     isNew: true,
-    env: { HOLDFAST_WAIT_REPLICAS: "1" },
+    env: oneReplica,
     words: /0 of 1 replicas have it/,
   },
   "a missing right": {
+    since: 6,
     breaks: all((node) => node.cli("ACL", "SETUSER", "default", "-set")),
     words: /NOPERM|can't run/,
   },
   "a missing right on a new server": {
+    since: 6,
     isNew: true,
     breaks: all((node) => node.cli("ACL", "SETUSER", "default", "-evalsha", "-eval")),
     words: /NOPERM/,
@@ -122,10 +132,12 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
     words: SILENCE,
   },
   "paused writes": {
+    since: 6.2,
     breaks: all((node) => node.cli("CLIENT", "PAUSE", 60_000, "WRITE")),
     words: SILENCE,
   },
   "paused writes on a new server": {
+    since: 6.2,
     isNew: true,
     breaks: all((node) => node.cli("CLIENT", "PAUSE", 600_000, "WRITE")),
     words: SILENCE,
@@ -139,7 +151,11 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
     }),
     words: /BUSY/,
   },
-  "no right to scan": { breaks: all((node) => node.cli("ACL", "SETUSER", "default", "-scan")), works: true },
+  "no right to scan": {
+    since: 6,
+    breaks: all((node) => node.cli("ACL", "SETUSER", "default", "-scan")),
+    works: true,
+  },
   "new, with trust": { isNew: true, works: true },
   "new, with strict": { isNew: true, env: strict, words: QUARANTINE },
   "new, with first-use": { isNew: true, size: 3, env: firstUse, works: true },
@@ -200,6 +216,7 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
 if (address !== undefined)
   Object.assign(TROUBLES, {
     "protected mode": {
+      since: 7,
       isNew: true,
       servers: { args: ["--protected-mode", "yes", "--bind", "0.0.0.0"] },
       names: ({ nodes }: Cluster) => nodes.map(({ port }) => `redis://${address}:${port}`),
@@ -212,9 +229,11 @@ interface Verdict {
   readonly text: string;
 }
 
-test.for(Object.entries(TROUBLES))("%s", async ([, trouble]) => {
+test.for(Object.entries(TROUBLES))("%s", async ([, trouble], { skip }) => {
   const { size = 1, works = false, env: more = {}, words = /Locks work/ } = trouble;
   const cluster = await startServers(size, trouble.servers);
+  const [, version] = /redis_version:(\d+\.\d)/.exec(String(await cluster.nodes[0]?.cli("INFO"))) ?? [];
+  skip(Number(version) < (trouble.since ?? 0), `needs Redis ${trouble.since}`);
   const env = { HOLDFAST_NODES: (trouble.names?.(cluster) ?? cluster.urls).join(","), ...more };
   const options = loadConfig({ env: { HOLDFAST_MODE: size === 1 ? "single" : "quorum", ...env } });
   if (trouble.isNew !== true) {
