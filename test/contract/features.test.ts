@@ -16,6 +16,7 @@ import {
 } from "../../src/index.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { controlOf } from "../../src/lease/lease.ts";
 import { aborted, failure } from "../harness/failure.ts";
 import { MODES, testsOf } from "../harness/modes.ts";
 
@@ -235,8 +236,9 @@ describe.concurrent.each(MODES)("$name", (setting) => {
 
     test("AutoRefresh: extended until released, or until its own end", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
-      const lease = await mine.acquire(key, { autoExtend: true, maxHoldMs: 3 * TTL_MS });
-      await sleep(1.5 * TTL_MS);
+      // The long ttl leaves a starved machine 6 s for the extension. Without one, the cause would be "expired".
+      const lease = await mine.acquire(key, { autoExtend: true, ttlMs: 4 * TTL_MS, maxHoldMs: 4.5 * TTL_MS });
+      await waitFor(() => controlOf(lease).extensions > 0, { what: "an extension" });
       expect(lease.isHeld()).toBe(true);
       expect(await theirs.tryAcquire(key)).toBeUndefined();
       await aborted(lease.signal);
