@@ -125,9 +125,8 @@ export class Acquirer {
   acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
     const { open, pace, protocol, queue, settings } = this.#parts;
     const acquisition = new Acquisition(call, this.#parts);
-    const isIdle = queue.isIdle(call.nodeKeys);
-    if (isIdle || !isSingleTry(call)) {
-      if (!isIdle && queue.waiting >= settings.queueLengthMax)
+    if (!isSingleTry(call) || queue.isIdle(call.nodeKeys)) {
+      if (queue.waiting >= settings.queueLengthMax && !queue.isIdle(call.nodeKeys))
         return Promise.resolve({ kind: "given-up", error: new QueueFullError(settings.queueLengthMax) });
       queue.join(acquisition);
     }
@@ -221,6 +220,7 @@ export class Acquirer {
     if (acquisition.call.holdAtLeastMs > 0) acquisition.handedOutAt = clock.now();
     const control = new LeaseControl(grant, acquisition);
     acquisition.lease = control.lease;
+    acquisition.denial = undefined;
     acquisition.index = this.#held.push(acquisition) - 1;
     queue.noteLocked(acquisition);
     pace.noteGrant(acquisition.nodeKeys);

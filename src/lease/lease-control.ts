@@ -134,7 +134,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   #giveBack(work: Work): Promise<ReleaseReport> {
     const { terms, validUntil } = this;
     const { clock, events } = terms.home;
-    const beganAt = clock.coarseNow();
+    const beganAt = events.isHeard ? clock.coarseNow() : undefined;
     // K8: the lock reports by its own validity, which may be longer than that of the lease.
     const mayEndFirst = terms.call.maxHoldMs < Infinity || !this.isOpen;
     const hasExpired = mayEndFirst && validUntil > -Infinity && clock.now() >= validUntil;
@@ -144,7 +144,8 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     const reply = terms.home.giveBack(terms, this, work);
     const given = hasExpired ? reply.then(asExpired) : reply;
     this.#onRelease?.(given);
-    if (events.isHeard) void given.then(({ outcome }) => this.#emitReleased(outcome, beganAt, validUntil));
+    if (beganAt !== undefined)
+      void given.then(({ outcome }) => this.#emitReleased(outcome, beganAt, validUntil));
     return given;
   }
 

@@ -91,7 +91,10 @@ export class NodeStandings {
   }
 
   #all(): Standing[] {
-    return typeof this.#nodes === "string" ? Array<Standing>(this.#size).fill(this.#nodes) : this.#nodes;
+    if (typeof this.#nodes !== "string") return this.#nodes;
+    const all = Array<Standing>(this.#size);
+    for (let index = 0; index < this.#size; index++) all[index] = this.#nodes;
+    return all;
   }
 
   #set(index: number, standing: Standing): void {

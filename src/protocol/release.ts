@@ -15,9 +15,9 @@ export function release(
   return new Promise((resolve) => {
     let confirmed = 0;
     let hasEnded = false;
-    const pending = lock.releaseEverywhere(true, (vote, index) => {
+    let pending = lock.releaseEverywhere(true, (vote, index) => {
       assert(pending.includes(index), "a node replied twice to one release");
-      pending.splice(pending.indexOf(index), 1);
+      pending = pending.filter((each) => each !== index);
       if (vote.kind === "granted") confirmed++;
       if (!hasEnded && (confirmed >= needed || pending.length === 0)) end();
     });

@@ -10,7 +10,6 @@ export class Round {
   protected readonly clock: Clock;
   protected readonly tally: Tally;
   protected readonly poll: Poll;
-  protected readonly beganAt: Instant;
   readonly #resolve: () => void;
   protected hasEnded = false;
   #timer: Timer;
@@ -20,9 +19,8 @@ export class Round {
     this.clock = clock;
     this.tally = tally;
     this.poll = poll;
-    this.beganAt = clock.coarseNow();
     this.#resolve = resolve;
-    this.#endsAt = this.beganAt + poll.timeoutMs;
+    this.#endsAt = tally.t0 + poll.timeoutMs;
     this.#timer = deadline(clock, this.#endsAt, () => this.#timeOut());
   }
 
@@ -49,7 +47,7 @@ export class Round {
   #timeOut(): void {
     const { clock, tally, poll } = this;
     const { nodes } = tally.context.voters;
-    const ends = tally.silentNodes().map((index) => silenceEnds(nodes[index]?.heardAt, poll, this.beganAt));
+    const ends = tally.silentNodes().map((index) => silenceEnds(nodes[index]?.heardAt, poll, tally.t0));
     this.#endsAt = Math.max(...ends);
     if (this.#endsAt > clock.coarseNow()) this.#timer = deadline(clock, this.#endsAt, () => this.#timeOut());
     else this.giveUp(timedOut(poll.timeoutMs));

@@ -3,7 +3,7 @@ import { assert } from "../assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import { agreeing } from "../clock/validity.ts";
 import { notAsked } from "../node/faults.ts";
-import type { Faulted, LockNode, Request, Vote } from "../node/lock-node.ts";
+import type { Faulted, Granted, LockNode, Request, Vote } from "../node/lock-node.ts";
 
 export type Verdict = "open" | "won" | "lost";
 
@@ -51,12 +51,11 @@ export class Tally {
 
   /** `counted`: the nodes whose grants count (E2); default all. */
   constructor(context: TallyContext, t0: Instant, tauUs: number, requests?: Requests, counted?: boolean[]) {
-    const { length } = context.voters.nodes;
     this.context = context;
     this.t0 = t0;
     this.tauUs = tauUs;
-    this.votes = Array<undefined>(length).fill(undefined);
-    this.asked = Array<boolean>(length).fill(false);
+    this.votes = context.voters.nodes.map(() => undefined);
+    this.asked = context.voters.nodes.map(() => false);
     this.#requests = requests;
     this.#counted = counted;
   }
@@ -72,14 +71,19 @@ export class Tally {
   /** C4: the number of grants, late ones included, whose node clocks lie within one window. */
   grants(): number {
     const { clockWindowMs } = this.context.rules;
-    const timesUs: number[] = [];
+    let count = 0;
+    let earliestUs = Infinity;
+    let latestUs = -Infinity;
     for (let index = 0; index < this.votes.length; index++) {
       const vote = this.votes[index];
-      if (vote?.kind === "granted" && this.#counted?.[index] !== false) timesUs.push(vote.nowUs);
+      if (!this.#isGrant(vote, index)) continue;
+      count++;
+      earliestUs = Math.min(earliestUs, vote.nowUs);
+      latestUs = Math.max(latestUs, vote.nowUs);
     }
-    const allAgree =
-      timesUs.length < 2 || Math.max(...timesUs) - Math.min(...timesUs) <= clockWindowMs * 1_000;
-    return allAgree ? timesUs.length : agreeing(timesUs, clockWindowMs);
+    if (latestUs - earliestUs <= (clockWindowMs || Infinity) * 1_000) return count;
+    const timesUs = this.votes.flatMap((vote, index) => (this.#isGrant(vote, index) ? vote.nowUs : []));
+    return agreeing(timesUs, clockWindowMs);
   }
 
   /** Asks every node that was not asked yet. `onVote` also gets late votes. */
@@ -122,6 +126,10 @@ export class Tally {
     const part = Object.assign(new Tally(this.context, this.t0, this.tauUs), { votes, asked: this.asked });
     part.#won = part.grants() >= quorumOf(votes.length);
     return part;
+  }
+
+  #isGrant(vote: Vote | undefined, index: number): vote is Granted {
+    return vote?.kind === "granted" && this.#counted?.[index] !== false;
   }
 
   #ask(index: number, onVote: VoteListener): void {

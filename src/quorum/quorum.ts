@@ -43,7 +43,7 @@ export class Quorum implements Voters {
 class QuorumRound extends Round {
   readonly #patience: NodePatience;
   /** When all nodes were asked, which a probe delays. */
-  #askedAt: Instant = this.beganAt;
+  #askedAt: Instant = this.tally.t0;
   #contested = 0;
   #quorumTookMs: number | undefined;
 
