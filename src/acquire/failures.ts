@@ -30,6 +30,10 @@ export type Attempt =
   /** Too few nodes could vote in time: it is unknown whether the key is held. `acquire` then rejects with the same error. */
   | { readonly outcome: "unknown"; readonly error: QuorumUnreachableError };
 
+type Diagnosis = Pick<Denial, "why">;
+type Meaning = "held" | "unknown";
+type FailedAttempt = Exclude<Attempt, { readonly outcome: "acquired" }>;
+
 /** Why a call has no lease. */
 export type AcquireFailure =
   | { readonly kind: "denied"; readonly denial: Denial; readonly attempts: number }
@@ -68,10 +72,7 @@ export class Failures {
   }
 
   /** The result of a single try without a lease. Failures other than "held" and "unknown" are thrown. */
-  async attempt(
-    failure: AcquireFailure,
-    call: AcquireCall,
-  ): Promise<Exclude<Attempt, { readonly outcome: "acquired" }>> {
+  async attempt(failure: AcquireFailure, call: AcquireCall): Promise<FailedAttempt> {
     const isHeld = failure.kind === "denied" && (await this.meaningOf(failure.denial)) === "held";
     if (isHeld && !this.#context.closing.aborted) {
       const nodes = failure.denial.reports();
@@ -84,7 +85,7 @@ export class Failures {
   }
 
   /** Waits briefly for late votes if they could show that too few nodes can vote. */
-  async meaningOf(denial: Denial): Promise<"held" | "unknown"> {
+  async meaningOf(denial: Denial): Promise<Meaning> {
     const { quorum } = this.#context;
     if (mayChange(denial, denial.reports(), quorum)) await this.#awaitStragglers(denial);
     return meaningOf(denial, denial.reports(), quorum);
@@ -133,29 +134,19 @@ export class Failures {
 }
 
 /** `held` needs a quorum that can vote, silent nodes included: a holder on a minority may be a leftover. */
-export function meaningOf(
-  { why }: Pick<Denial, "why">,
-  nodes: readonly NodeReport[],
-  quorum: number,
-): "held" | "unknown" {
+export function meaningOf({ why }: Diagnosis, nodes: readonly NodeReport[], quorum: number): Meaning {
   const isOthers = why !== "unreachable" && why !== "slow";
   return isOthers && ableToVote(nodes) >= quorum ? "held" : "unknown";
 }
 
 /** A late vote can only show that its node cannot vote. */
-export function mayChange(
-  denial: Pick<Denial, "why">,
-  nodes: readonly NodeReport[],
-  quorum: number,
-): boolean {
+export function mayChange(denial: Diagnosis, nodes: readonly NodeReport[], quorum: number): boolean {
   const answered = nodes.filter(({ verdict }) => verdict !== "unanswered");
   return meaningOf(denial, nodes, quorum) !== meaningOf(denial, answered, quorum);
 }
 
 /** The holder that most nodes name; undefined on a tie. A value without `#` comes from another library and counts as the owner. */
-export function holderIn(
-  nodes: readonly NodeReport[],
-): Pick<Attempt & { outcome: "held" }, "owner" | "holder" | "remainingMs"> {
+export function holderIn(nodes: readonly NodeReport[]): Omit<Attempt & { outcome: "held" }, "outcome"> {
   const held = nodes.filter(({ holder }) => holder !== undefined);
   const count = (holder: string | undefined) => held.filter((each) => each.holder === holder).length;
   const [first, second] = [...new Set(held.map(({ holder }) => holder))].sort((a, b) => count(b) - count(a));

@@ -70,10 +70,9 @@ export class LocalQueue<T extends Ticket> {
 
   /** The tickets that this one waits for. */
   before(ticket: T): T[] {
-    const before = ticket.nodeKeys.flatMap((key) => [
-      ...this.#takers(ticket, key),
-      ...this.#aheadOf(ticket, key),
-    ]);
+    const before = ticket.nodeKeys.flatMap((key) =>
+      this.#takers(ticket, key).concat(this.#aheadOf(ticket, key)),
+    );
     return [...new Set(before)];
   }
 
@@ -116,9 +115,8 @@ export class LocalQueue<T extends Ticket> {
   leave(ticket: T): void {
     if (!ticket.isInQueue) return;
     ticket.isInQueue = false;
-    if (!ticket.isCalled) this.#countOut();
-    const rows = ticket.isCalled ? this.#rows.called : this.#rows.waiting;
-    for (const key of ticket.nodeKeys) removeFrom(rows, key, ticket);
+    if (ticket.isCalled) for (const key of ticket.nodeKeys) removeFrom(this.#rows.called, key, ticket);
+    else this.#unqueue(ticket);
     ticket.forget();
     if (this.#waiting === 0) return;
     for (const key of ticket.nodeKeys)
@@ -152,16 +150,16 @@ export class LocalQueue<T extends Ticket> {
       for (const each of this.#aheadOf(ticket, key))
         if (!ticket.sharesWith(each, key)) each.notePassed(ticket);
       for (const each of this.#takers(ticket, key)) if (!each.hasLock) each.notePassed(ticket);
-      removeFrom(this.#rows.waiting, key, ticket);
     }
-    this.#countOut();
+    this.#unqueue(ticket);
     this.#enter(ticket);
     ticket.latch?.settle();
   }
 
-  #countOut(): void {
+  #unqueue(ticket: T): void {
     assert(this.#waiting > 0, "more tickets left the queue than joined it");
     this.#waiting--;
+    for (const key of ticket.nodeKeys) removeFrom(this.#rows.waiting, key, ticket);
   }
 
   #enter(ticket: T): void {

@@ -63,9 +63,9 @@ export class Beats {
     for (const each of [...together, ...alone]) each.extendAlone();
   }
 
-  #isPlain({ control: { lock, terms }, inFlight, ttlMs }: Extender): boolean {
+  #isPlain({ control: { extension, lock, terms }, ttlMs }: Extender): boolean {
     const hasLimit = terms.call.maxHoldMs < Infinity || terms.call.lockDelayMs > 0;
-    return lock.isPlain && ttlMs === this.#usualTtlMs && !hasLimit && inFlight === undefined;
+    return lock.isPlain && ttlMs === this.#usualTtlMs && !hasLimit && extension === undefined;
   }
 
   #extendTogether(extenders: readonly Extender[]): void {
@@ -73,14 +73,14 @@ export class Beats {
     const due = () => extenders.flatMap(({ control, isStopped }) => (isStopped ? [] : [control.lock]));
     // Starts after all are marked, since user code may run then and extend or release one of them.
     const inFlight = Promise.resolve().then(() => this.#protocol.extendTogether?.(due, this.#usualTtlMs));
-    for (const each of extenders) each.inFlight = inFlight;
+    for (const each of extenders) each.control.extension = inFlight;
     void inFlight.then(() => extenders.forEach((each) => afterCommonExtension(each, beganAt)));
   }
 }
 
 function afterCommonExtension(extender: Extender, beganAt: Instant): void {
   const { grant, isOpen, lock } = extender.control;
-  extender.inFlight = undefined;
+  extender.control.extension = undefined;
   if (!isOpen) return;
   if (lock.extendedAt < beganAt) return extender.extendAlone();
   grant.compact();

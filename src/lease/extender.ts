@@ -20,8 +20,6 @@ export class Extender {
   readonly control: LeaseControl;
   /** The ttl of automatic extensions; `extend` can only raise it. */
   ttlMs: number;
-  count = 0;
-  inFlight: Promise<unknown> | undefined;
   isStopped = false;
   /** The beat that it waits for, and its index there. */
   beat: Beat | undefined;
@@ -53,7 +51,7 @@ export class Extender {
 
   async downgrade(): Promise<void> {
     const { lease, lock, terms } = this.control;
-    while (this.inFlight !== undefined) await this.inFlight;
+    while (this.control.extension !== undefined) await this.control.extension;
     lease.assertHeld();
     lock.share();
     this.#home.queue.share(terms);
@@ -103,7 +101,7 @@ export class Extender {
 
   noteExtended(beganAt: Instant): void {
     const { clock, events } = this.#home;
-    this.count++;
+    this.control.extensions++;
     if (!events.isHeard) return;
     const { keys, fence } = this.control.lease;
     const durationMs = clock.coarseNow() - beganAt;
@@ -118,16 +116,16 @@ export class Extender {
   }
 
   #renew(ttlMs: number): Promise<Renewal> {
-    if (this.inFlight !== undefined) return this.inFlight.then(() => this.#renew(ttlMs));
     const { control } = this;
+    if (control.extension !== undefined) return control.extension.then(() => this.#renew(ttlMs));
     const beganAt = this.#home.clock.now();
     if (!control.isOpenAt(beganAt)) return Promise.resolve({ kind: "unknown" });
     const { maxHoldMs, lockDelayMs, reserveMs } = control.terms.call;
     const { grantedUntil } = control;
     const asked = control.lock.extend(ttlMs + lockDelayMs, control.acquiredAt + maxHoldMs + reserveMs);
-    this.inFlight = asked;
+    control.extension = asked;
     return asked.then((renewal) => {
-      this.inFlight = undefined;
+      control.extension = undefined;
       assert(control.grantedUntil >= grantedUntil, "an extension shortened a lease");
       if (!control.isOpen) return renewal;
       if (renewal.kind === "renewed") this.noteExtended(beganAt);

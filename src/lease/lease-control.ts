@@ -18,6 +18,9 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   isReleased = false;
   /** Q7: whether the observer knows of the present waiters. */
   isWanted = false;
+  /** The extension in flight, and how many have succeeded. */
+  extension: Promise<unknown> | undefined;
+  extensions = 0;
   #extender: Extender | undefined;
   #report: Promise<ReleaseReport> | undefined;
   #onRelease: ((report: Promise<ReleaseReport>) => void) | undefined;
@@ -33,27 +36,16 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     return (this.#extender ??= new Extender(this));
   }
 
-  /** The extension in flight. */
-  get extension(): Promise<unknown> | undefined {
-    return this.#extender?.inFlight;
-  }
-
-  get extensions(): number {
-    return this.#extender?.count ?? 0;
-  }
-
   /** The votes on the acquire, or on the holder's last `extend`. */
-  reports(): NodeReport[] {
-    const { tally } = this.grant;
+  reports(tally: Grant["tally"] = this.grant.tally): NodeReport[] {
     return tally ? reportsOfTally(tally, this.lock.nodeKeys) : reportsForAll(this.lock.nodes, GRANTED);
   }
 
   /** The same, once all nodes have voted. */
   async allReports(): Promise<NodeReport[]> {
     const { tally } = this.grant;
-    if (tally === undefined) return this.reports();
-    await tally.complete();
-    return reportsOfTally(tally, this.lock.nodeKeys);
+    await tally?.complete();
+    return this.reports(tally);
   }
 
   /** Throws if the lease is lost or released. */
@@ -89,7 +81,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   async detach(): Promise<LeaseToken> {
     const { extender, terms } = this;
     extender.stop();
-    while (extender.inFlight !== undefined) await extender.inFlight; // H1
+    while (this.extension !== undefined) await this.extension; // H1
     this.refuseEnded();
     this.end();
     this.lock.end("detached");

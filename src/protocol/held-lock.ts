@@ -132,7 +132,7 @@ export class VotedLock implements Extended {
     const asked = this.standings.possible();
     for (const index of asked) {
       this.context.voters.nodes[index]?.ensureReleased(request, this.#expiresBy, (vote) => {
-        if (vote.kind === "granted") this.standings.clear(index);
+        if (vote.kind === "granted") this.standings.set(index, "absent");
         if (vote.kind === "granted" && vote.woke === true) this.hasNotifiedWaiter = true;
         onVote?.(vote, index);
       });
@@ -167,7 +167,7 @@ export class VotedLock implements Extended {
   /** A node that grants the exchange no longer has this lock. */
   followExchange(tally: Tally): void {
     const record = (vote: Vote | undefined, index: number) =>
-      vote?.kind === "granted" && this.standings.clear(index);
+      vote?.kind === "granted" && this.standings.set(index, "absent");
     tally.votes.forEach(record);
     tally.onLateVote(record);
   }

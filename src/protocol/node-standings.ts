@@ -53,18 +53,18 @@ export class NodeStandings {
   /** Records a vote on an acquire or extension. Refusals that are not listed changed nothing on the node. */
   recordVote(index: number, vote: Vote): void {
     if (vote.kind === "granted") {
-      this.#set(index, "holds");
+      this.set(index, "holds");
     } else if (vote.kind === "faulted") {
       if (vote.sent) this.doubt(index);
     } else if (vote.reason === "missing") {
-      this.#set(index, "ended");
+      this.set(index, "ended");
       this.noteLacking(index);
     } else if (vote.reason === "stale" && this.of(index) === "ended") {
       // A top-up met either this lock or a larger fence. The next extension shows which.
-      this.#set(index, "unsure");
+      this.set(index, "unsure");
     } else if (vote.reason === "unadmitted" || vote.reason === "quarantined") {
       // E1, E2: the node may have lost its data, and must confirm the lock again before it counts.
-      if (this.of(index) === "holds") this.#set(index, "unsure");
+      if (this.of(index) === "holds") this.set(index, "unsure");
     }
   }
 
@@ -77,17 +77,16 @@ export class NodeStandings {
     this.#lacking = undefined;
   }
 
-  hold(index: number): void {
-    this.#set(index, "holds");
-  }
-
-  clear(index: number): void {
-    this.#set(index, "absent");
-  }
-
   /** The node was asked and has not replied. */
   doubt(index: number): void {
-    if (this.of(index) !== "holds") this.#set(index, "unsure");
+    if (this.of(index) !== "holds") this.set(index, "unsure");
+  }
+
+  set(index: number, standing: Standing): void {
+    if (this.of(index) === standing) return;
+    const nodes = this.#all();
+    nodes[index] = standing;
+    this.#nodes = nodes.every((each) => each === standing) ? standing : nodes;
   }
 
   #all(): Standing[] {
@@ -95,12 +94,5 @@ export class NodeStandings {
     const all = Array<Standing>(this.#size);
     for (let index = 0; index < this.#size; index++) all[index] = this.#nodes;
     return all;
-  }
-
-  #set(index: number, standing: Standing): void {
-    if (this.of(index) === standing) return;
-    const nodes = this.#all();
-    nodes[index] = standing;
-    this.#nodes = nodes.every((each) => each === standing) ? standing : nodes;
   }
 }

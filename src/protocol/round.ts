@@ -3,22 +3,24 @@ import { type Clock, deadline, type Instant, type Timer } from "../clock/clock.t
 import { timedOut } from "../node/faults.ts";
 import type { Faulted } from "../node/lock-node.ts";
 import type { Poll } from "./context.ts";
-import { silenceEnds } from "./silence.ts";
+import { type NodePatience, silenceEnds } from "./silence.ts";
 import type { Tally } from "./tally.ts";
 
-export class Round {
+export class Round<Patience extends NodePatience | undefined> {
   protected readonly clock: Clock;
   protected readonly tally: Tally;
   protected readonly poll: Poll;
+  protected readonly patience: Patience;
   readonly #resolve: () => void;
   protected hasEnded = false;
   #timer: Timer;
   #endsAt: Instant;
 
-  constructor(clock: Clock, tally: Tally, poll: Poll, resolve: () => void) {
+  constructor(clock: Clock, tally: Tally, poll: Poll, resolve: () => void, patience: Patience) {
     this.clock = clock;
     this.tally = tally;
     this.poll = poll;
+    this.patience = patience;
     this.#resolve = resolve;
     this.#endsAt = tally.t0 + poll.timeoutMs;
     this.#timer = deadline(clock, this.#endsAt, () => this.#timeOut());
@@ -33,6 +35,7 @@ export class Round {
   }
 
   protected giveUp(timeout?: Faulted): void {
+    for (const index of this.tally.silentNodes()) this.patience?.late.add(index);
     this.end(timeout);
   }
 

@@ -16,18 +16,18 @@ export function silenceEnds(heardAt: Instant | undefined = -Infinity, poll: Poll
 }
 
 /** Doubles with each attempt that got no reply at all: more requests would only slow a busy server down. */
-export function attemptTimeoutMs(roundTripsoutMs: number, silences: number): number {
-  return roundTripsoutMs * 2 ** Math.min(silences, DOUBLINGS_MAX);
+export function attemptTimeoutMs(nodeTimeoutMs: number, silences: number): number {
+  return nodeTimeoutMs * 2 ** Math.min(silences, DOUBLINGS_MAX);
 }
 
 /** The first request after an idle period also sets `heardAt`, so only the last half timeout proves a reply. */
-export function isBusy(heardAt: Instant | undefined, now: Instant, roundTripsoutMs: number): boolean {
-  return heardAt !== undefined && heardAt > now - roundTripsoutMs / 2;
+export function isBusy(heardAt: Instant | undefined, now: Instant, nodeTimeoutMs: number): boolean {
+  return heardAt !== undefined && heardAt > now - nodeTimeoutMs / 2;
 }
 
 /** A timer this late means that the process was paused, and may only just have sent its request. */
-export function wasPaused(timerLateMs: number, roundTripsoutMs: number): boolean {
-  return timerLateMs > roundTripsoutMs / 4;
+export function wasPaused(timerLateMs: number, nodeTimeoutMs: number): boolean {
+  return timerLateMs > nodeTimeoutMs / 4;
 }
 
 export type RoundTrips = { roundTripMs(index: number): number | undefined };

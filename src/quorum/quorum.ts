@@ -3,7 +3,7 @@
  * This file orders the requests and gives up on slow nodes; protocol/tally.ts counts the votes.
  */
 import { type Clock, deadline, type Instant } from "../clock/clock.ts";
-import type { Faulted, LockNode, Vote } from "../node/lock-node.ts";
+import type { LockNode, Vote } from "../node/lock-node.ts";
 import type { Poll, Voters } from "../protocol/context.ts";
 import { Round } from "../protocol/round.ts";
 import { NodePatience, type RoundTrips } from "../protocol/silence.ts";
@@ -40,20 +40,14 @@ export class Quorum implements Voters {
   }
 }
 
-class QuorumRound extends Round {
-  readonly #patience: NodePatience;
+class QuorumRound extends Round<NodePatience> {
   /** When all nodes were asked, which a probe delays. */
   #askedAt: Instant = this.tally.t0;
   #contested = 0;
   #quorumTookMs: number | undefined;
 
-  constructor(clock: Clock, tally: Tally, poll: Poll, resolve: () => void, patience: NodePatience) {
-    super(clock, tally, poll, resolve);
-    this.#patience = patience;
-  }
-
   readonly onVote = (vote: Vote, index: number): void => {
-    if (this.tally.asked[index] === true) this.#patience.late.delete(index);
+    if (this.tally.asked[index] === true) this.patience.late.delete(index);
     if (this.hasEnded) return;
     if (vote.kind === "refused" && isAboutTheAttempt(vote)) this.#contested++;
     if (this.#contested > 0 && !this.tally.won) this.#shortenWait();
@@ -68,10 +62,10 @@ class QuorumRound extends Round {
       return tally.askAll(this.onVote);
     }
     if (tally.isClosed || tally.asked[index] === true) return;
-    const patienceMs = Math.min(this.#patience.patienceMs(index), this.poll.timeoutMs);
+    const patienceMs = Math.min(this.patience.patienceMs(index), this.poll.timeoutMs);
     const timer = deadline(clock, clock.coarseNow() + patienceMs, () => {
       if (tally.isClosed || tally.votes[index] !== undefined) return;
-      this.#patience.late.add(index);
+      this.patience.late.add(index);
       this.probe(others);
     });
     tally.probe(index, (vote) => {
@@ -87,19 +81,14 @@ class QuorumRound extends Round {
     const { clock, tally } = this;
     if (!canDecideWithoutTheSilent(tally.grants(), this.#contested, quorumOf(tally.votes.length))) return;
     const tookMs = (this.#quorumTookMs ??= clock.coarseNow() - this.#askedAt);
-    this.#patience.quorumTookMs = tookMs;
+    this.patience.quorumTookMs = tookMs;
     if (tally.isClosed || this.poll.isAttempt !== true) return;
     const waitMs = Math.max(
       0,
-      ...tally.silentNodes().map((index) => this.#patience.patienceMs(index, tookMs)),
+      ...tally.silentNodes().map((index) => this.patience.patienceMs(index, tookMs)),
     );
     if (waitMs === 0) this.giveUp();
     else this.giveUpAt(this.#askedAt + waitMs);
-  }
-
-  protected override giveUp(timeout?: Faulted): void {
-    for (const index of this.tally.silentNodes()) this.#patience.late.add(index);
-    this.end(timeout);
   }
 }
 

@@ -17,7 +17,7 @@ export class Single implements Voters {
 
   poll(tally: Tally, poll: Poll): Promise<void> {
     return new Promise((resolve) => {
-      const round = new Round(this.#clock, tally, poll, resolve);
+      const round = new Round(this.#clock, tally, poll, resolve, undefined);
       tally.askAll(() => round.end());
     });
   }

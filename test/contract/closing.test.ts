@@ -5,7 +5,7 @@ import { describe, expect } from "vitest";
 
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { type Lease, LeaseLostError, LockerClosedError } from "../../src/index.ts";
-import { failure } from "../harness/failure.ts";
+import { aborted, failure } from "../harness/failure.ts";
 import { MODES, testsOf } from "../harness/modes.ts";
 
 const TTL_MS = 5_000;
@@ -14,7 +14,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
   const test = testsOf(setting, { ttlMs: TTL_MS, nodeTimeoutMs: TTL_MS / 3 });
   const { mode, servers } = setting;
 
-  /** Works under the key until the test stops it, ignoring the signal. */
+  /** Works under the key for a fixed time, ignoring the signal. */
   class Workshop {
     most = 0;
     isClosed = false;
@@ -147,7 +147,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       mine.acquire(`${key}:theirs`),
       mine.using(key, () => "never"),
       mine.using(key, { within: lease }, async () => {
-        await sleep(50);
+        await aborted(lease.signal);
         return mine.acquire(`${key}:more`);
       }),
     ].map(failure);

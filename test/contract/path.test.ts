@@ -9,8 +9,9 @@ import { createLocker } from "../../src/index.ts";
 import { controlOf } from "../../src/lease/lease.ts";
 import { startServers } from "../harness/fleet.ts";
 
-const LINES_MAX = 1_350;
-const FUNCTIONS_MAX = 180;
+/** Just above the present size. Lower them when the path shrinks. */
+const LINES_MAX = 1_220;
+const FUNCTIONS_MAX = 165;
 
 const session = new Session();
 

@@ -5,9 +5,9 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     name: "a release does not wait for the extension under way",
     rule: "K5",
-    file: "src/lease/lease-control.ts",
-    find: "return this.#extender?.inFlight;",
-    replace: "return undefined;",
+    file: "src/lease/extender.ts",
+    find: "control.extension = asked;",
+    replace: "",
   },
   {
     name: "an extension under way brings a lost lease back",
@@ -55,7 +55,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     name: "a lease is let go of with an extension in flight",
     rule: "H1",
     file: "src/lease/lease-control.ts",
-    find: "while (extender.inFlight !== undefined) await extender.inFlight;",
+    find: "while (this.extension !== undefined) await this.extension;",
     replace: "",
   },
   {

@@ -97,8 +97,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "a node that says a lock has ended is not notified of the release",
     rule: "C5",
     file: "src/protocol/node-standings.ts",
-    find: 'this.#set(index, "ended");',
-    replace: 'this.#set(index, "absent");',
+    find: 'this.set(index, "ended");',
+    replace: 'this.set(index, "absent");',
   },
   {
     name: "nodes that lost one of several keys are not given it again",
@@ -111,8 +111,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "a lock that moved is not released where it was not seen",
     rule: "H1",
     file: "src/protocol/adopt.ts",
-    find: "isHeld && lock.standings.hold(index)",
-    replace: "isHeld ? lock.standings.hold(index) : lock.standings.clear(index)",
+    find: 'isHeld && lock.standings.set(index, "holds")',
+    replace: 'isHeld ? lock.standings.set(index, "holds") : lock.standings.set(index, "absent")',
   },
   {
     name: "a failed attempt leaves its votes",
@@ -337,8 +337,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "grants count together whatever the clocks of their nodes say",
     rule: "C4",
     file: "src/protocol/tally.ts",
-    find: "allAgree ? timesUs.length : agreeing(timesUs, clockWindowMs)",
-    replace: "timesUs.length",
+    find: "return agreeing(timesUs, clockWindowMs);",
+    replace: "return count;",
   },
   {
     name: "a node that was left out of a round is counted again whenever all are asked",

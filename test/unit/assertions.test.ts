@@ -40,8 +40,8 @@ test("an attempt that leaves without having entered would let too many in", () =
 
 test.each([-1, 3])("no value stands on node %i of three", (index) => {
   const standings = new NodeStandings(3);
-  expect(() => standings.hold(index)).toThrow("bug:");
-  expect(() => standings.clear(index)).toThrow("bug:");
+  expect(() => standings.set(index, "holds")).toThrow("bug:");
+  expect(() => standings.set(index, "absent")).toThrow("bug:");
   expect(() => standings.of(index)).toThrow("bug:");
   expect(() => standings.recordVote(index, GRANT)).toThrow("bug:");
   expect(standings.possible()).toEqual([]);

@@ -15,7 +15,7 @@ const LETTERS: Readonly<Record<Standing, string>> = { holds: "H", unsure: "?", e
 function standingsOf(picture: string): NodeStandings {
   const standings = new NodeStandings(picture.length);
   picture.split("").forEach((letter, index) => {
-    if (letter === "H") standings.hold(index);
+    if (letter === "H") standings.set(index, "holds");
     if (letter === "?") standings.doubt(index);
     if (letter === "e") standings.recordVote(index, MISSING);
   });
@@ -60,13 +60,16 @@ test.each<[string, string, string]>([
   expect(pictureOf(standings, 4)).toBe(after);
 });
 
-test.each<["hold" | "clear" | "doubt", string, string]>([
-  ["hold", "HHHH", "a node that was seen to hold it holds it"],
-  ["clear", "....", "a node that executed the release is without it"],
+test.each<["holds" | "absent" | "doubt", string, string]>([
+  ["holds", "HHHH", "a node that was seen to hold it holds it"],
+  ["absent", "....", "a node that executed the release is without it"],
   ["doubt", "??H?", "silence proves nothing, and takes nothing back"],
 ])("%s makes .?He to %s: %s", (event, after) => {
   const standings = standingsOf(".?He");
-  for (let index = 0; index < 4; index++) standings[event](index);
+  for (let index = 0; index < 4; index++) {
+    if (event === "doubt") standings.doubt(index);
+    else standings.set(index, event);
+  }
   expect(pictureOf(standings, 4)).toBe(after);
 });
 
@@ -78,7 +81,7 @@ test("a vote is about its own node", () => {
 
 test("a grant that comes after the release holds it again", () => {
   const standings = standingsOf("?");
-  standings.clear(0);
+  standings.set(0, "absent");
   standings.recordVote(0, { kind: "granted", nowUs: 0 });
   expect(pictureOf(standings, 1)).toBe("H");
 });
@@ -121,7 +124,7 @@ describe("of all nodes", () => {
   test("the list of holders is of the moment when it was asked for (E2)", () => {
     const standings = standingsOf("H..");
     const before = standings.holders();
-    standings.hold(1);
+    standings.set(1, "holds");
     expect(before).toEqual([true, false, false]);
   });
 });
