@@ -5,7 +5,7 @@ import { checkSlots } from "../cluster/slots.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import type { LeaseRequest, LeaseToken } from "../lease/terms.ts";
 import { isReserved, LOCK_NAME_RULE } from "../node/key-names.ts";
-import type { SharedKeys } from "../node/lock-node.ts";
+import { lockKeysOf } from "../lease/lock-keys.ts";
 import { checkCallOptions, KEYS_MAX } from "../options/call-options.ts";
 import { AT_LEAST_0, AT_LEAST_1, checkNote, checkOwner, number } from "../options/checks.ts";
 import type { AcquireOptions, UsingOptions } from "../options/options.ts";
@@ -57,8 +57,9 @@ function callKind(settings: Settings, clock: Clock, terms: CallTerms): CallKind 
       throw new ConfigError("within is an option of using; acquire always creates a lease of its own");
     const list = checkKeys(keys, settings.nodePrefixes);
     const call = (options === NO_OPTIONS ? usual : undefined) ?? withoutKeys(options, terms, settings);
-    const nodeKeys = nodeKeysOf(list, settings);
-    const sharedKeys = sharedKeysOf(options.shared, list, nodeKeys);
+    if (settings.mode === "cluster") checkSlots(list, settings.nodePrefixes[0] ?? "");
+    checkShared(options.shared, list);
+    const { nodeKeys, sharedKeys } = lockKeysOf(list, options.shared, settings.keyPrefix);
     const retry = (options.retry === undefined ? settings.retry : retrying(options.retry))?.();
     return { ...call, keys: list, nodeKeys, sharedKeys, retry, began: clock.coarseNow() };
   };
@@ -146,21 +147,10 @@ export function nodeKeyOf(key: unknown, settings: Settings): string {
   return settings.keyPrefix + key;
 }
 
-function nodeKeysOf(
-  keys: readonly string[],
-  { keyPrefix, mode, nodePrefixes: [prefix = ""] }: Settings,
-): readonly string[] {
-  if (mode === "cluster") checkSlots(keys, prefix);
-  return keyPrefix === "" ? keys : keys.map((key) => keyPrefix + key);
-}
-
-function sharedKeysOf(shared: unknown, keys: readonly string[], nodeKeys: readonly string[]): SharedKeys {
-  if (shared === true) return nodeKeys;
-  if (shared === undefined || shared === false) return undefined;
+function checkShared(shared: unknown, keys: readonly string[]): void {
+  if (shared === undefined || typeof shared === "boolean") return;
   if (!Array.isArray(shared) || !shared.every((key) => keys.includes(key)))
     throw new OptionRangeError("shared", "be true, false, or an array of keys of the call", shared);
-  const list = nodeKeys.filter((_, index) => shared.includes(keys[index]));
-  return list.length === 0 ? undefined : list;
 }
 
 function lockDelayOf(

@@ -10,7 +10,6 @@ import { SystemClock } from "../clock/system-clock.ts";
 import { validityMs } from "../clock/validity.ts";
 import { Slot } from "../cluster/slot-node.ts";
 import { Events } from "../events.ts";
-import { serverOf } from "../fleet/node-status.ts";
 import { RedisNode } from "../fleet/redis-node.ts";
 import type { LockerOptions } from "../index.ts";
 import { machine } from "../locker/environment.ts";
@@ -283,9 +282,7 @@ export class Trials implements AsyncDisposable {
   #votesOnceAdmitted({ fleet }: Shard): boolean {
     const { restartGuard } = this.#settings;
     if (restartGuard !== "first-use") return restartGuard === "trust";
-    const servers = fleet.nodes.map((node) =>
-      node instanceof RedisNode ? serverOf(node.status) : undefined,
-    );
+    const servers = fleet.nodes.map((node) => (node instanceof RedisNode ? node.status.server : undefined));
     return servers.every((server) => server !== undefined && server.marker === undefined);
   }
 
@@ -293,7 +290,7 @@ export class Trials implements AsyncDisposable {
   #warningOf({ fleet }: Shard, place: number): string | undefined {
     const node = fleet.nodes[place];
     if (!(node instanceof RedisNode)) return undefined;
-    const [named, size] = [fleet.nodes.length, fleetSizeIn(node.current.marker)];
+    const [named, size] = [fleet.nodes.length, fleetSizeIn(node.server?.marker)];
     if (size === undefined || !mayBeDisjoint(size, named)) return undefined;
     return `${node.name} ${sizeMismatch(size, named)}: if both lists are in use for one key, it can have two holders`;
   }

@@ -8,7 +8,7 @@ import { guardWords } from "../fleet/admission-report.ts";
 import type { GuardTerms } from "../fleet/admission-rules.ts";
 import type { FleetTerms } from "../fleet/fleet.ts";
 import { ADMIT } from "../fleet/node-scripts.ts";
-import { incarnationOf, type ServerInfo } from "../fleet/server-info.ts";
+import { incarnationOf, type ServerInfo } from "../fleet/node-status.ts";
 import { ownKeysOf } from "../node/key-names.ts";
 import type { Marker } from "../node/lock-node.ts";
 import { parseMarker } from "../node/marker-text.ts";

@@ -45,7 +45,11 @@ export class SlotConnection implements Connection, SlotUser {
   }
 
   get isReady(): boolean {
-    return this.#isUp && this.#link?.isReady === true && this.#topology.hasMandate;
+    return this.#isUp && this.#link?.isReady === true && this.hasMandate;
+  }
+
+  get hasMandate(): boolean {
+    return this.#topology.mandate.covers(this.slot, this.#link);
   }
 
   get server(): Server | undefined {
@@ -53,7 +57,7 @@ export class SlotConnection implements Connection, SlotUser {
   }
 
   get lastError(): string {
-    if (this.#isUp && !this.#topology.hasMandate)
+    if (this.#isUp && !this.hasMandate)
       return "a majority of the masters has not confirmed lately that it still serves the slot";
     return this.#lastError;
   }

@@ -8,7 +8,7 @@ import { leadMs, surelyExpiredMs } from "../clock/validity.ts";
 import { Events, type HoldfastEvent } from "../events.ts";
 import { type FleetTerms, RedisFleet } from "../fleet/fleet.ts";
 import type { RedisNode } from "../fleet/redis-node.ts";
-import type { ServerInfo } from "../fleet/server-info.ts";
+import type { ServerInfo } from "../fleet/node-status.ts";
 import { ownKeysOf } from "../node/key-names.ts";
 import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } from "../node/lock-node.ts";
 import { type ProtocolContext, VotingProtocol } from "../protocol/lock-protocol.ts";

@@ -1,9 +1,4 @@
-/**
- * Which master serves which slot. The map is read again after a lost connection, a refused request or an election.
- *
- * D1: with a guard, the map counts only while a majority of masters knows of no newer election. Otherwise a master that was cut off
- * or paused would keep granting locks after its replica was promoted.
- */
+/** Which master serves which slot. The map is read again after a lost connection, a refused request or an election. */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { messageOf } from "../text.ts";
 import type { ConnectionTimes, NodeInput } from "../redis/connection.ts";
@@ -11,6 +6,7 @@ import { atAddress } from "../redis/other-address.ts";
 import { isOfService } from "../fleet/server-info.ts";
 import { Link } from "../redis/link.ts";
 import type { Servers } from "../redis/servers.ts";
+import { Mandate, SETTLE_MS } from "./mandate.ts";
 import { type ClusterView, rangesIn, type SlotRange, viewIn } from "./slot-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
 
@@ -44,14 +40,13 @@ const ASK_MS = 5_000;
 const ASK_IN_TROUBLE_MS = 200;
 /** With a guard, an answer must come several times in `mandateMs`. */
 const ASKS_PER_MANDATE = 4;
-/** The winner of an election announces itself at once, so a map read this much later has it. */
-const SETTLE_MS = 500;
 /** D1: how often the map is read while an election is undecided. */
 const OPEN_ELECTION_MS = 250;
 /** Polls without a mandate until the nodes are reported down. Not a time: a paused process regains its mandate with the first replies. */
 const ASKS_IN_VAIN = 8;
 
 export class Topology {
+  readonly mandate: Mandate<Member>;
   readonly #seeds: readonly NodeInput[];
   readonly #terms: TopologyTerms;
   readonly #clock: Clock;
@@ -59,22 +54,16 @@ export class Topology {
   readonly #links = new Map<string, Member>();
   readonly #seedNames: string[] = [];
   readonly #users = new Map<number, SlotUser>();
-  #owners: readonly (Member | undefined)[] = [];
   #slotsByOwner: ReadonlyMap<Member, readonly number[]> = new Map();
-  /** The latest election that any server reported. */
-  #epoch = 0;
-  #epochSince: Instant = -Infinity;
   #isStale = true;
   #isReading = false;
-  #mandateUntil: Instant = -Infinity;
-  /** D1: the map has every promotion before this instant. Infinity once the last election is decided. */
-  #mapCountsFrom: Instant = Infinity;
   #asksWithoutMandate = 0;
   #next: Timer | undefined;
   #nextAt: Instant = Infinity;
   #isClosed = false;
 
   constructor(seeds: readonly NodeInput[], terms: TopologyTerms, clock: Clock, changed: () => void) {
+    this.mandate = new Mandate(terms.mandateMs, clock);
     this.#seeds = seeds;
     this.#terms = terms;
     this.#clock = clock;
@@ -97,25 +86,21 @@ export class Topology {
   }
 
   ownerOf(slot: number): Member | undefined {
-    return this.#owners[slot];
+    return this.mandate.owners[slot];
   }
 
   slotsOf(link: Member): readonly number[] {
     return this.#slotsByOwner.get(link) ?? [];
   }
 
-  get hasMandate(): boolean {
-    return this.#terms.mandateMs === 0 || this.#clock.now() <= this.#mandateUntil;
-  }
-
   /** The mandate has been missing for too long to wait for it. */
   get lacksMandate(): boolean {
-    return this.#asksWithoutMandate >= ASKS_IN_VAIN && !this.hasMandate;
+    return this.#asksWithoutMandate >= ASKS_IN_VAIN && !this.mandate.isValid;
   }
 
   attach(user: SlotUser): void {
     this.#users.set(user.slot, user);
-    user.servedBy(this.#owners[user.slot]);
+    user.servedBy(this.mandate.owners[user.slot]);
   }
 
   detach(user: SlotUser): void {
@@ -163,7 +148,7 @@ export class Topology {
   }
 
   #notify(link: Member, notify: (user: SlotUser) => void): void {
-    for (const user of this.#users.values()) if (this.#owners[user.slot] === link) notify(user);
+    for (const user of this.#users.values()) if (this.mandate.owners[user.slot] === link) notify(user);
   }
 
   #planAsk(withinMs: number): void {
@@ -178,7 +163,7 @@ export class Topology {
   }
 
   #askAll(): void {
-    this.#asksWithoutMandate = this.hasMandate ? 0 : this.#asksWithoutMandate + 1;
+    this.#asksWithoutMandate = this.mandate.isValid ? 0 : this.#asksWithoutMandate + 1;
     if (this.#asksWithoutMandate === ASKS_IN_VAIN) this.#notifyOfMandate();
     const ready = this.servers.filter(({ isReady }) => isReady);
     // The servers may all have new addresses: the user's names lead there.
@@ -220,19 +205,11 @@ export class Topology {
   }
 
   #heard(epoch: number): void {
-    if (epoch > this.#epoch) {
-      this.#epoch = epoch;
-      this.#epochSince = this.#clock.now();
-      this.#isStale = true;
-    }
-    const isOld = this.#clock.now() > this.#mapCountsFrom + SETTLE_MS + OPEN_ELECTION_MS;
+    this.mandate.heard(epoch);
+    this.#isStale ||= !this.mandate.isMapCurrent;
+    const isOld = this.#clock.now() > this.mandate.mapCountsFrom + SETTLE_MS + OPEN_ELECTION_MS;
     if (this.#isStale || isOld) void this.#read();
     else this.#renewMandate();
-  }
-
-  /** D1: a replica may count its votes seconds after they were cast, and the epoch does not change then. */
-  #isElectionOpen(): boolean {
-    return this.#terms.mandateMs > 0 && !this.servers.some(({ view }) => view?.ownEpoch === this.#epoch);
   }
 
   /** Reads the map from the server that knows of the latest election, best from its winner. */
@@ -242,22 +219,20 @@ export class Topology {
     if (link === undefined) return;
     this.#isReading = true;
     this.#isStale = false;
-    const [epoch, askedAt] = [this.#epoch, this.#clock.now()];
+    const setMap = this.mandate.expectMap(link);
     const answer = await link.call("CLUSTER", "SLOTS").catch(() => undefined);
     this.#isReading = false;
     if (this.#isClosed) return;
     const ranges = rangesIn(answer, hostOf(link));
-    const isSettled = link.view?.ownEpoch === epoch || askedAt >= this.#epochSince + SETTLE_MS;
-    if (ranges.length > 0) this.#tryToTake(ranges, link);
-    this.#mapCountsFrom = this.#isElectionOpen() ? askedAt - SETTLE_MS : Infinity;
-    if (ranges.length === 0 || !isSettled || epoch !== this.#epoch) this.#isStale = true;
+    if (ranges.length > 0) this.#tryToTake(ranges, link, setMap);
+    if (ranges.length === 0 || !this.mandate.isMapCurrent) this.#isStale = true;
     if (this.#isStale) this.#planAsk(ASK_IN_TROUBLE_MS);
     else this.#renewMandate();
   }
 
   #bestSource(): Member | undefined {
     const merit = ({ view }: Member) =>
-      view === undefined || view.epoch < this.#epoch
+      view === undefined || view.epoch < this.mandate.epoch
         ? 0
         : 1 + Number(view.isOk) + 2 * Number(view.ownEpoch === view.epoch);
     const [best] = this.servers
@@ -267,9 +242,9 @@ export class Topology {
   }
 
   /** Creating a client runs the user's code, which may throw. */
-  #tryToTake(ranges: readonly SlotRange[], source: Member): void {
+  #tryToTake(ranges: readonly SlotRange[], source: Member, setMap = this.mandate.expectMap(source)): void {
     try {
-      this.#take(ranges, source);
+      this.#take(ranges, source, setMap);
       source.mapFault = undefined;
     } catch (error) {
       source.mapFault = `its cluster names a server for which no client can be created: ${messageOf(error)}`;
@@ -278,7 +253,11 @@ export class Topology {
     }
   }
 
-  #take(ranges: readonly SlotRange[], source: Member): void {
+  #take(
+    ranges: readonly SlotRange[],
+    source: Member,
+    setMap: (owners: (Member | undefined)[]) => void,
+  ): void {
     const owners = Array<Member | undefined>(SLOT_COUNT).fill(undefined);
     const slotsByOwner = new Map<Member, number[]>();
     const byAddress = new Map<string, Member>();
@@ -295,8 +274,8 @@ export class Topology {
       for (let slot = first; slot <= last; slot++) slots.push(slot);
       slotsByOwner.set(link, slots);
     }
-    const former = this.#owners;
-    this.#owners = owners;
+    const former = this.mandate.owners;
+    setMap(owners);
     this.#slotsByOwner = slotsByOwner;
     const isNew = owners.some((owner, slot) => owner !== former[slot]) || former.length === 0;
     for (const user of this.#users.values())
@@ -316,13 +295,9 @@ export class Topology {
   }
 
   #renewMandate(): void {
-    const asked = this.masters.flatMap(({ view }) => (view === undefined ? [] : [view.askedAt]));
-    const majority = Math.floor(this.masters.length / 2) + 1;
-    const since = asked.sort((a, b) => b - a)[majority - 1];
-    if (since === undefined || this.#terms.mandateMs === 0) return;
-    const wasWithout = !this.hasMandate;
-    this.#mandateUntil = Math.min(since, this.#mapCountsFrom) + this.#terms.mandateMs;
-    if (wasWithout && this.hasMandate) this.#notifyOfMandate();
+    const wasWithout = !this.mandate.isValid;
+    this.mandate.renew();
+    if (wasWithout && this.mandate.isValid) this.#notifyOfMandate();
   }
 
   #notifyOfMandate(): void {

@@ -4,7 +4,9 @@ import type { Events } from "../events.ts";
 import { otherVersionDetail } from "../node/marker-text.ts";
 import { clockDetail } from "../protocol/report.ts";
 import type { GuardTerms } from "./admission-rules.ts";
-import type { AdmissionContext, AdmissionListener, GuardedNode } from "./admission.ts";
+import type { AdmissionContext, AdmissionListener } from "./admission.ts";
+import type { GuardedNode } from "./guarded-node.ts";
+import { objection } from "./server-info.ts";
 
 export interface AdmissionReport extends AdmissionListener {
   /** G2: the error for two addresses that have led to one server since the first contact. */
@@ -23,6 +25,7 @@ export function admissionReport(
   return {
     options: own,
     settled,
+    objection: (node, server) => objection(server, terms, nodes.length === 1, node.wasAdmitted),
     clockRead: ({ name, index }) =>
       events.emit(() => ({ type: "node-clock", node: name, skewMs: nodeTime.skewMs(index) ?? 0 })),
     clockDisagrees: (node) => disagreement(node, context),

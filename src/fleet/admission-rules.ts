@@ -3,7 +3,7 @@ import type { Instant } from "../clock/clock.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs, type ValidityRules } from "../clock/validity.ts";
 import type { Marker } from "../node/lock-node.ts";
 import type { AdmitRequest } from "../node/node-admission.ts";
-import type { ServerInfo } from "./server-info.ts";
+import type { ServerInfo } from "./node-status.ts";
 
 /** How a client treats a node that lost its data; see the locker's option. */
 export type RestartGuard = "strict" | "first-use" | "trust";
@@ -15,6 +15,7 @@ export interface GuardTerms extends ValidityRules {
   readonly maxTtlMs: number;
   readonly staleAfterMs: number;
   readonly allowEviction: boolean;
+  readonly infoInScripts?: boolean | undefined;
 }
 
 /** G6, G8: what this client has seen itself. */

@@ -9,34 +9,22 @@ import { unslewed } from "../clock/validity.ts";
 import type { Faulted, Marker } from "../node/lock-node.ts";
 import { type Admission as AdmitReply, type AdmitRequest, isTurnDue } from "../node/node-admission.ts";
 import * as rules from "./admission-rules.ts";
-import type { IncarnationWatch } from "./incarnation-watch.ts";
-import { type CurrentStatus, type NodeStatus, serverOf } from "./node-status.ts";
-import { incarnationOf, objection, type ServerInfo, type ServerTerms } from "./server-info.ts";
+import type { GuardedNode } from "./guarded-node.ts";
+import { incarnationOf, mayEvict, type ServerInfo } from "./node-status.ts";
 
-export interface AdmissionTerms extends rules.GuardTerms, Omit<ServerTerms, keyof rules.GuardTerms> {
+export interface AdmissionTerms extends rules.GuardTerms {
+  readonly serverMode?: "standalone" | "cluster" | undefined;
   readonly quorum: number;
   /** False for read-only clients. */
   readonly admits: boolean;
   readonly learnFloor: (floor: number) => void;
 }
 
-export interface GuardedNode {
-  readonly index: number;
-  readonly name: string;
-  readonly status: NodeStatus;
-  readonly current: CurrentStatus;
-  readonly watch: IncarnationWatch;
-  become(status: NodeStatus): void;
-  /** Reads the server's INFO again. */
-  meet(): void;
-  redial(reason: string): void;
-  admit(request: AdmitRequest): Promise<AdmitReply | Faulted>;
-}
-
-/** Events and texts. No decision depends on them. */
+/** Events and texts. It can exclude a server, but never admit one. */
 export interface AdmissionListener {
   /** Stored in new markers, for the `mixed-options` event. */
   readonly options: string;
+  objection(node: GuardedNode, server: ServerInfo): { readonly detail: string } | undefined;
   clockRead(node: GuardedNode): void;
   admitted(node: GuardedNode, marker: Marker): void;
   settled(): void;
@@ -95,7 +83,7 @@ export class Admission {
   /** Judges a fresh reading of a server. */
   met(node: GuardedNode, server: ServerInfo): void {
     if (this.#isClosed) return;
-    const { nodes, terms, nodeTime } = this.#context;
+    const { nodes, nodeTime } = this.#context;
     if (Number.isSafeInteger(server.nodeUs)) {
       nodeTime.observe(node.index, server.nodeUs, server.askedAt, server.answeredAt);
       this.#listener.clockRead(node);
@@ -103,7 +91,7 @@ export class Admission {
     // G2: a server votes only at the address where it was seen first.
     const first = nodes.find((other) => other !== node && isCandidate(other, server.runId));
     if (first === undefined) node.watch.meet(server);
-    const found = objection(server, terms, nodes.length === 1, node.current.wasAdmitted);
+    const found = this.#listener.objection(node, server);
     if (found !== undefined) node.become({ kind: "excluded", server, ...found });
     else if (first === undefined) this.#judge(node, server);
     else
@@ -138,7 +126,7 @@ export class Admission {
   learnWhetherUsed(): boolean {
     const { nodes } = this.#context;
     if (this.#unused !== undefined || nodes.some(({ status }) => status.kind === "connecting")) return false;
-    const servers = nodes.flatMap(({ status }) => serverOf(status) ?? []);
+    const servers = nodes.flatMap(({ status }) => status.server ?? []);
     const isUnused = servers.length === nodes.length && servers.every(({ marker }) => marker === undefined);
     this.#unused = new Set(isUnused ? servers.map(incarnationOf) : []);
     if (isUnused) this.#waitsForOthersUntil = -Infinity;
@@ -224,6 +212,7 @@ export class Admission {
     const { terms, nodes } = this.#context;
     const { watch } = node;
     const { forgotTtlMs, declared } = marker;
+    assert(server.role === "master" && (terms.allowEviction || !mayEvict(server)), "an unfit server votes");
     watch.accept(marker, server.nodeUs, server.askedAt, server.answeredAt);
     watch.note(marker, rules.outstandingTtlMs(marker, server.nodeUs), server.answeredAt);
     // G4: another client may have admitted it, and it is in use all the same.
@@ -277,7 +266,7 @@ export class Admission {
     const { nodes, terms, nodeTime, clock } = this.#context;
     const now = clock.now();
     const noted = nodes.map((other) => {
-      const { marker } = other.current;
+      const marker = other.server?.marker;
       const nowUs = nodeTime.nodeUs(other.index, now);
       if (other === node || marker === undefined || nowUs === undefined) return 0;
       // A clock that is ahead makes a noted ttl look expired.
@@ -294,15 +283,15 @@ export class Admission {
   }
 
   /** G4: whether another client may be about to declare this server new. */
-  #waitsForOthers({ watch, current }: GuardedNode): boolean {
+  #waitsForOthers({ watch, server }: GuardedNode): boolean {
     const { nodes, clock } = this.#context;
-    const isBlank = current.marker === undefined && watch.incarnation === undefined;
+    const isBlank = server?.marker === undefined && watch.incarnation === undefined;
     return isBlank && clock.coarseNow() < this.#waitsForOthersUntil && nodes.every(isBlankOrJustDeclared);
   }
 }
 
 function isBlankOrJustDeclared({ status }: GuardedNode): boolean {
-  const { marker, nodeUs = 0 } = serverOf(status) ?? {};
+  const { marker, nodeUs = 0 } = status.server ?? {};
   if (marker === undefined) return true;
   return marker.declared === "first-use" && nodeUs - marker.sinceUs < DECLARING_MS * 1_000;
 }

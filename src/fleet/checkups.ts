@@ -1,7 +1,6 @@
 /** When a fleet checks its nodes. The timers run on the clock of the process, so that all lockers ask in one turn and share the readings. */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import type { FleetTerms } from "./fleet.ts";
-import { serverOf } from "./node-status.ts";
 import type { RedisNode } from "./redis-node.ts";
 
 /** Only INFO shows a demotion or a new eviction policy. */
@@ -103,7 +102,7 @@ export class Checkups {
 
   /** A busy process is late for every node, so the fastest one measures it. */
   #quickestMs(): number {
-    const servers = this.#nodes.flatMap(({ status }) => serverOf(status) ?? []);
+    const servers = this.#nodes.flatMap(({ status }) => status.server ?? []);
     return Math.min(Infinity, ...servers.map(({ askedAt, answeredAt }) => answeredAt - askedAt));
   }
 }

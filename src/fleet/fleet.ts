@@ -13,10 +13,10 @@ import type { Servers } from "../redis/servers.ts";
 import { type AdmissionReport, admissionReport } from "./admission-report.ts";
 import { Admission, type AdmissionTerms } from "./admission.ts";
 import { Checkups } from "./checkups.ts";
-import { serverOf } from "./node-status.ts";
 import { RedisNode } from "./redis-node.ts";
+import { withRemedy } from "./remedies.ts";
 import type { ReplicaTerms } from "./replica-wait.ts";
-import type { ServerInfo } from "./server-info.ts";
+import type { ServerInfo } from "./node-status.ts";
 
 export interface FleetTerms extends AdmissionTerms, KeptTerms, ReplicaTerms {
   readonly ttlMs: number;
@@ -60,12 +60,11 @@ export class RedisFleet implements Fleet {
     this.#terms = terms;
     this.#clock = clock;
     this.#events = events;
-    const isOnly = connections.length === 1;
     const nodeTerms = {
       ...terms,
       usualTtlMs: terms.ttlMs,
       leadMs: leadMs(terms.clockWindowMs),
-      isOnly,
+      fleetSize: connections.length,
       nodeTime,
     };
     const changed = () => this.#changed();
@@ -88,7 +87,7 @@ export class RedisFleet implements Fleet {
   get warning(): string | undefined {
     const { waitReplicas } = this.#terms;
     const few = this.nodes.flatMap(({ name, status }) => {
-      const replicas = serverOf(status)?.replicas ?? 0;
+      const replicas = status.server?.replicas ?? 0;
       return waitReplicas > 0 && replicas > waitReplicas ? [`${name} has ${replicas} replicas`] : [];
     });
     if (few.length === 0) return undefined;
@@ -152,7 +151,7 @@ export class RedisFleet implements Fleet {
   /** G3: a declaration needs clocks that were read just now. */
   async #readClocks(): Promise<void> {
     const since = this.#clock.coarseNow() - JUST_NOW_MS;
-    const isOld = ({ status }: RedisNode) => (serverOf(status)?.answeredAt ?? Infinity) < since;
+    const isOld = ({ status }: RedisNode) => (status.server?.answeredAt ?? Infinity) < since;
     if (!this.nodes.some(isOld)) return;
     for (const node of this.nodes) node.meet();
     await this.#waitWhile(isOld, JUST_NOW_MS);
@@ -173,7 +172,7 @@ export class RedisFleet implements Fleet {
 
   /** No quorum is possible until an operator steps in. */
   #isOutOfReach(): boolean {
-    const { length } = this.nodes.filter(({ current }) => current.isLastinglyOut);
+    const { length } = this.nodes.filter((node) => node.isLastinglyOut);
     return length > this.nodes.length - this.#terms.quorum;
   }
 
@@ -194,8 +193,8 @@ export class RedisFleet implements Fleet {
     const { status, name, refusal } = node;
     const leftMs = this.#admission.quarantineLeftMs(node);
     if (leftMs > 0) return { node: name, state: "quarantined", detail: `may vote in ${leftMs} ms` };
-    if (status.kind !== "admitted")
-      return { node: name, state: status.kind, detail: "detail" in status ? status.detail : "connecting" };
+    const detail = "detail" in status ? withRemedy(status.detail) : "connecting";
+    if (status.kind !== "admitted") return { node: name, state: status.kind, detail };
     if (refusal === undefined) return { node: name, state: "admitted", detail: "may vote" };
     return { node: name, state: "excluded", detail: `answers no request for a vote: ${refusal}` };
   }

@@ -4,7 +4,7 @@
  */
 import type { Instant } from "../clock/clock.ts";
 import type { Marker } from "../node/lock-node.ts";
-import type { ServerInfo } from "./server-info.ts";
+import type { ServerInfo } from "./node-status.ts";
 
 /** The first reading of a marker: the incarnation was `ageMs` old at some instant between request and reply. */
 interface Accepted extends Pick<Marker, "incarnation" | "sinceUs"> {

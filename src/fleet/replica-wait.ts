@@ -1,29 +1,21 @@
-/**
- * Grants that must survive a failover: a grant counts once `waitReplicas` replicas have the lock, so that whichever of them is promoted has
- * the lock, too. Releases and leaves may be lost with a master: a lock that comes back expires.
- */
+/** G10: a grant counts only once `waitReplicas` replicas have it. A release may be lost in a failover: the lock then expires. */
 import type { Clock, Instant } from "../clock/clock.ts";
-import type { Faulted } from "../node/lock-node.ts";
-import { type EncodedRequest, givesLock, mustOutlive } from "../node/script-codec.ts";
-import { type Connection, ConnectionEndedError } from "../redis/connection.ts";
-import { faultOf } from "./remedies.ts";
+import type { Faulted, Vote } from "../node/lock-node.ts";
 
 export interface ReplicaTerms {
-  /** How many replicas must have a grant before the grant counts; 0 for none. */
   readonly waitReplicas: number;
-  /** How long the replicas may take, in ms. */
   readonly nodeTimeoutMs: number;
 }
 
-/**
- * When a replica leaves its master, it may be the new master, and the others follow the old one until Sentinel reconfigures them, about a second later. For
- * so long, in ms, the old master gives no lock. Less, and it may give one that the new master gives, too; more, and a replica that is down costs more.
- */
+/** Sentinel reconfigures the other replicas in about 1 s. Less risks two masters; more blocks locks longer. */
 const AFTER_DEPARTURE_MS = 3_000;
 
-/** The replicas of one server, where a lock waits for some of them only. */
+type Call = (command: string, ...args: (string | number)[]) => Promise<unknown>;
+
+export const REPLICA_LEFT: Faulted = fault("a replica has just left the server, and may be the new master");
+
 export class ReplicaWatch {
-  /** How many replicas follow the server, or have done so a moment ago. */
+  /** Includes replicas that left within `AFTER_DEPARTURE_MS`. */
   most = 0;
   readonly #clock: Clock;
   #fewerSince: Instant | undefined;
@@ -32,59 +24,39 @@ export class ReplicaWatch {
     this.#clock = clock;
   }
 
-  /** So many replicas follow the server now. False while one that has left may be the new master. */
+  /** False while a replica that left may be the new master. */
   see(replicas: number): boolean {
     const now = this.#clock.now();
-    if (replicas < this.most) this.#fewerSince ??= now;
-    const isOver = this.#fewerSince !== undefined && now >= this.#fewerSince + AFTER_DEPARTURE_MS;
-    if (replicas >= this.most || isOver) {
-      this.most = replicas;
-      this.#fewerSince = undefined;
-    }
-    return this.#fewerSince === undefined;
+    if (replicas < this.most && now < (this.#fewerSince ??= now) + AFTER_DEPARTURE_MS) return false;
+    this.most = replicas;
+    this.#fewerSince = undefined;
+    return true;
+  }
+
+  async wait(call: Call, terms: ReplicaTerms, isNewLock: boolean): Promise<Faulted | undefined> {
+    const { waitReplicas, nodeTimeoutMs } = terms;
+    const [count, info] = await Promise.all([
+      call("WAIT", waitReplicas, Math.max(1, Math.round(nodeTimeoutMs))),
+      // If WAIT covers all replicas, none can leave unnoticed.
+      isNewLock && this.most > waitReplicas ? call("INFO", "replication").then(String) : undefined,
+    ]);
+    if (!(Number(count) >= waitReplicas))
+      return fault(`${Number(count)} of ${waitReplicas} replicas have it`);
+    return info === undefined || this.see(replicasIn(info)) ? undefined : REPLICA_LEFT;
   }
 }
 
-/** The number in an answer to INFO. A backup, which never gets online, is none. */
+/** A backup connects as a replica, but is never `online`. */
 export function replicasIn(info: string): number {
   return info.match(/^slave\d+:.*\bstate=online\b/gm)?.length ?? 0;
 }
 
-/** Why grants do not count, and those of which requests. */
-export interface Lack {
-  readonly fault: Faulted;
-  readonly concerns: (request: EncodedRequest) => boolean;
+/** Also replaces each grant within a batched extension (K3). */
+export function withoutGrant(vote: Vote, instead: Faulted): Vote {
+  const counted = (one: Vote): Vote => (one.kind === "granted" ? instead : one);
+  return vote.each === undefined ? counted(vote) : { ...counted(vote), each: vote.each.map(counted) };
 }
 
-/**
- * What the grants of a call lack, or undefined once enough replicas have them. WAIT holds back the later commands of its connection, so
- * releases wait behind it. WAIT speaks of the writes of its own session: one that replaced the `session` of the call has written nothing, so
- * every replica has all of its writes.
- */
-export async function lackOf(
-  requests: readonly EncodedRequest[],
-  connection: Connection,
-  { waitReplicas, nodeTimeoutMs }: ReplicaTerms,
-  session: number,
-  watch: ReplicaWatch,
-): Promise<Lack | undefined> {
-  if (session !== connection.session)
-    return { fault: faultOf(new ConnectionEndedError()), concerns: mustOutlive };
-  const waiting = connection.call("WAIT", waitReplicas, Math.max(1, Math.round(nodeTimeoutMs)));
-  // Where every replica must have the lock, none can leave unnoticed. The server answers this after WAIT.
-  const asksMore = watch.most > waitReplicas && requests.some(givesLock);
-  const info = asksMore ? connection.call("INFO", "replication") : undefined;
-  try {
-    const [found, told] = await Promise.all([waiting, info]);
-    if (Number(found) < waitReplicas)
-      return lacking(`granted, but ${Number(found)} of ${waitReplicas} replicas have it`, mustOutlive);
-    if (told === undefined || watch.see(replicasIn(String(told)))) return undefined;
-    return lacking("granted, but a replica has just left the server, and may be the new master", givesLock);
-  } catch (error) {
-    return { fault: faultOf(error), concerns: mustOutlive };
-  }
-}
-
-function lacking(detail: string, concerns: Lack["concerns"]): Lack {
-  return { fault: { kind: "faulted", reason: "replicas", detail, sent: true }, concerns };
+function fault(why: string): Faulted {
+  return { kind: "faulted", reason: "replicas", detail: `granted, but ${why}`, sent: true };
 }

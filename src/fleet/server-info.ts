@@ -1,40 +1,14 @@
 /** Reads a server's identity and marker (G1), and decides whether it may vote (G2). */
-import type { Clock, Instant } from "../clock/clock.ts";
+import type { Clock } from "../clock/clock.ts";
 import type { Connection, Reading } from "../redis/connection.ts";
 import { replicasIn } from "./replica-wait.ts";
-import type { Marker } from "../node/lock-node.ts";
-import { otherVersionDetail, otherVersionOf, parseMarker } from "../node/marker-text.ts";
+import { type MarkerReading, mayEvict, readMarker, type ServerInfo } from "./node-status.ts";
+import { otherVersionDetail } from "../node/marker-text.ts";
 
 export type ServerMode = "standalone" | "cluster";
 
 /** The INFO fields that identify an incarnation. */
 const IDS = ["run_id", "master_replid"] as const;
-
-export interface ServerInfo {
-  /** A missing id is replaced by the other one, or by zeros if both are missing. */
-  readonly runId: string;
-  /** Detects a promotion, which keeps the run id. */
-  readonly replicationId: string;
-  /** The ids that the server does not report. */
-  readonly lacks: readonly string[];
-  readonly evictedKeys: number;
-  readonly role: string;
-  readonly replicas?: number | undefined;
-  /** A `ServerMode`, or `sentinel`. */
-  readonly serverMode: string;
-  /** Undefined for Redis and Valkey. */
-  readonly product?: string | undefined;
-  /** Valkey reports the Redis version that it is compatible with. */
-  readonly version: string;
-  readonly maxMemory: number;
-  readonly maxMemoryPolicy: string;
-  readonly nodeUs: number;
-  readonly askedAt: Instant;
-  readonly answeredAt: Instant;
-  readonly marker: Marker | undefined;
-  /** The marker's format version, if this client cannot read it. */
-  readonly otherVersion: string | undefined;
-}
 
 /** The first version with ZPOPMIN, and with writes after TIME in scripts. */
 const MAJOR_VERSION_MIN = 5;
@@ -44,7 +18,6 @@ const PRODUCTS = ["Dragonfly", "Upstash", "Garnet"] as const;
 
 /** All default sections: INFO takes several section names only since Redis 7.0. */
 const INFO: Reading<Fields> = { name: "INFO", ask: (server) => server.call("INFO").then(parseInfo) };
-const TIME: Reading<unknown> = { name: "TIME", ask: (server) => server.call("TIME") };
 /** Each new key of a cluster may open a slot, so slots reuse a recent INFO. If it misses a promotion, the scripts still notice (N1). */
 const SLOT_INFO_MS = 250;
 
@@ -55,11 +28,11 @@ export async function readServerInfo(
   markerKey: string,
   serverMode: ServerMode = "standalone",
 ): Promise<ServerInfo> {
-  const told = connection.read(INFO, serverMode === "cluster" ? SLOT_INFO_MS : 0);
+  const reading = connection.read(INFO, serverMode === "cluster" ? SLOT_INFO_MS : 0);
   // For a Sentinel or a cluster node, the mode explains more than the refused command.
-  const [info, moment] = await Promise.all([told, readMoment(connection, clock, markerKey)]).catch(
+  const [info, moment] = await Promise.all([reading, readMoment(connection, clock, markerKey)]).catch(
     async (error: unknown) => {
-      const known = await told;
+      const known = await reading;
       if (modeOf(known) === serverMode) throw error;
       const now = clock.coarseNow();
       const nothing = {
@@ -86,18 +59,10 @@ export async function readServerInfo(
   };
 }
 
-type Moment = Pick<ServerInfo, "nodeUs" | "askedAt" | "answeredAt" | "marker" | "otherVersion">;
-
-async function readMoment(connection: Connection, clock: Clock, markerKey: string): Promise<Moment> {
-  const askedAt = clock.coarseNow();
-  const time = connection.read(TIME).then((answer) => ({ answer, answeredAt: clock.coarseNow() }));
-  // MGET treats a key of another type as absent, as the scripts do.
-  const stored = connection.read({ name: markerKey, ask: (server) => server.call("MGET", markerKey) });
-  const [{ answer, answeredAt }, markers] = await Promise.all([time, stored]);
-  const marker = Array.isArray(markers) ? (markers as unknown[])[0] : undefined;
-  const [seconds, micros] = Array.isArray(answer) ? (answer as unknown[]) : [];
-  const nodeUs = Number(seconds) * 1_000_000 + Number(micros);
-  return { nodeUs, askedAt, answeredAt, marker: parseMarker(marker), otherVersion: otherVersionOf(marker) };
+function readMoment(connection: Connection, clock: Clock, markerKey: string): Promise<MarkerReading> {
+  const read = (command: string, ...args: string[]) =>
+    connection.read({ name: args[0] ?? command, ask: (server) => server.call(command, ...args) });
+  return readMarker(read, clock, markerKey);
 }
 
 /** Rereads only time and marker, at 5 % of the cost; undefined if the marker changed. Scripts check the rest when they vote. */
@@ -119,6 +84,7 @@ export async function readServerAgain(
 
 type Fields = ReadonlyMap<string, string>;
 
+/** A missing id is replaced by the other one, or by zeros if both are missing. */
 function identityIn(info: Fields): Pick<ServerInfo, "runId" | "replicationId" | "lacks"> {
   const [runId, replicationId] = IDS.map((name) => idIn(info, name));
   const known = runId ?? replicationId ?? "0".repeat(40);
@@ -167,11 +133,6 @@ export function roleIn(info: Fields): string {
 /** Valkey calls the field `server_mode`. */
 function modeOf(info: Fields): string {
   return info.get("redis_mode") ?? info.get("server_mode") ?? "standalone";
-}
-
-/** G1. */
-export function incarnationOf({ runId, replicationId }: ServerInfo): string {
-  return `${runId}:${replicationId}`;
 }
 
 /** Computed, not a field of INFO. */
@@ -252,9 +213,7 @@ function stateObjection(met: ServerInfo, allowEviction: boolean): string | undef
   if (!Number.isSafeInteger(met.nodeUs)) return "it does not report its time";
   if (met.role !== "master")
     return `it is not a master but has the role ${met.role}: a replica may lack writes that its master acknowledged`;
-  const evicts = met.maxMemory > 0 && met.maxMemoryPolicy !== "noeviction";
-  if (evicts && !allowEviction) {
+  if (mayEvict(met) && !allowEviction)
     return `its maxmemory-policy is ${met.maxMemoryPolicy}: it may evict held locks; set noeviction (or allowEviction)`;
-  }
   return undefined;
 }

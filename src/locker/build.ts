@@ -120,8 +120,8 @@ function createFleet(
 ): Pick<Deciders, "fleet" | "noticeSources"> & { readonly links: readonly Link[] } {
   const { settings, clock, background, events, memory } = context;
   if (settings.mode === "memory") {
-    const toldTime = (nowUs: number) => nodeTime.observe(0, nowUs, clock.coarseNow(), clock.coarseNow());
-    const fleet = memoryFleet(memory(settings.fenceTtlMs), toldTime);
+    const onTime = (nowUs: number) => nodeTime.observe(0, nowUs, clock.coarseNow(), clock.coarseNow());
+    const fleet = memoryFleet(memory(settings.fenceTtlMs), onTime);
     return { fleet, links: [], noticeSources: fleet.nodes };
   }
   const terms = fleetTermsOf(context, quorumOf(nodes.length));

@@ -16,7 +16,7 @@ import { resolveOptions } from "../options/settings.ts";
 import { Servers } from "../redis/servers.ts";
 import { variable } from "../variables.ts";
 import type { ShardContext } from "./build.ts";
-import { Shards } from "./shard.ts";
+import { Shards } from "./shards.ts";
 
 export interface Environment {
   /** Makes the clocks of the machine; the locker closes them. */

@@ -33,7 +33,7 @@ import { changesOf, type Leader, leaderIn } from "./leader/leader-of.ts";
 import { NamedLock } from "./named-lock.ts";
 import { oncePer, type OncePer, type OncePerOptions } from "./once-per.ts";
 import { permitsOf, Semaphore } from "./semaphore/semaphore.ts";
-import type { Shards } from "./shard.ts";
+import type { Shards } from "./shards.ts";
 import { type Body, outerLeaseOf, scopesOf, usingArguments, workUnder, workWithin } from "./using.ts";
 import { WeakCache } from "./weak-cache.ts";
 import { FreeWaits } from "./when-free.ts";

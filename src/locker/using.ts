@@ -10,13 +10,14 @@ import { type AcquireCall, NO_OPTIONS } from "../acquire/call.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
 import { ConfigError, DeadlockError, LeaseLostError, OptionRangeError, UpgradeError } from "../errors.ts";
 import { controlOf, Lease } from "../lease/lease.ts";
+import { assertCovers } from "../lease/lock-keys.ts";
 import type { ReleaseOptions } from "../lease/terms.ts";
 import { isShared } from "../node/readers.ts";
 import { checkFunction } from "../options/checks.ts";
 import type { UsingOptions } from "../options/options.ts";
 import { shown } from "../text.ts";
 import type { LockerParts } from "./environment.ts";
-import type { Shards } from "./shard.ts";
+import type { Shards } from "./shards.ts";
 
 /** A function that runs under a lease. */
 export type Body<T, Held = Lease> = (lease: Held) => T | Promise<T>;
@@ -123,6 +124,7 @@ export function outerLeaseOf(
   const { sharedKeys } = controlOf(outer).lock;
   const shared = nodeKeys.filter((key) => isShared(sharedKeys, key) && !isShared(call.sharedKeys, key));
   if (shared.length > 0) throw new UpgradeError(keys, namesOf(shared));
+  assertCovers(controlOf(outer).lock, call);
   call.signal?.throwIfAborted();
   return outer;
 }

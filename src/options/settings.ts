@@ -1,23 +1,27 @@
 /** Checks a locker's options and fills in defaults. Every accepted configuration leaves at least half the ttl as validity. */
 import { hostname } from "node:os";
 
-import { DRIFT_FACTOR, QUARANTINE_TTL_MS_MAX, quarantineMs, validityMs } from "../clock/validity.ts";
+import { QUARANTINE_TTL_MS_MAX, quarantineMs, validityMs } from "../clock/validity.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { shown } from "../text.ts";
 import type { Observer } from "../events.ts";
-import type { GuardTerms } from "../fleet/admission-rules.ts";
-import type { ReplicaTerms } from "../fleet/replica-wait.ts";
-import type { KeptTerms } from "../node/stored-keys.ts";
 import { AT_LEAST_1, checkOwner, COUNT, flag, integer, namedOptions, number, oneOf, text } from "./checks.ts";
 import type { LockerOptions, QuorumOptions } from "./options.ts";
 import { type RetryFunction, retrying } from "./retry-strategies.ts";
+import {
+  DAY_MS,
+  leastFenceTtlMs,
+  type SafetyOptions,
+  type SafetyTerms,
+  safetyTermsOf,
+} from "./safety-terms.ts";
 import { checkShards, nodePrefixesOf, type ShardSettings } from "./shard-settings.ts";
 
 /** Options that have no default, or another form in the settings. */
 type Other = "mode" | "nodes" | "shards" | "minValidityMs" | "observer" | "redlockClients" | "retry";
 type Filled = { readonly [Name in Exclude<keyof QuorumOptions, Other>]-?: NonNullable<QuorumOptions[Name]> };
 
-export interface Settings extends Filled, GuardTerms, KeptTerms, ReplicaTerms {
+export interface Settings extends Filled, SafetyTerms {
   readonly mode: LockerOptions["mode"];
   /** At least one. */
   readonly shards: readonly ShardSettings[];
@@ -32,7 +36,6 @@ export interface Settings extends Filled, GuardTerms, KeptTerms, ReplicaTerms {
 
 /** The safety margins would consume a shorter ttl. */
 export const TTL_MS_MIN = 500;
-const DAY_MS = 86_400_000;
 /** Effectively unlimited, while sums stay exact integers. */
 export const TTL_MS_MAX: number = 2 ** 52;
 /** Clients write three heartbeats in this time. */
@@ -41,8 +44,6 @@ const WAIT_MS = 10_000;
 /** Time to connect to a new fleet and compare its clocks before the quarantine starts. */
 const WAIT_MARGIN_MS = 2_500;
 const REPLICAS_MAX = 16;
-/** D1. Lengthens every quarantine; the masters are polled four times per mandate. */
-const MANDATE_MS = 2_000;
 
 export type OptionKind = "word" | "addresses" | "shards" | "number" | "flag" | "text" | "code";
 
@@ -91,17 +92,12 @@ export function resolveOptions(options: LockerOptions): Settings {
   const maxTtlMs = integer("maxTtlMs", given.maxTtlMs, ttlMs, fromTtl);
   const shards = checkShards(mode, given);
   const keyPrefix = text("keyPrefix", given.keyPrefix, "");
-  const guard = guardOf(given, mode, ttlMs, maxTtlMs);
-  const fenceTtlMs = fenceTtlOf(given.fenceTtlMs, maxTtlMs);
+  const guard = checkedSafetyTerms(given, ttlMs, maxTtlMs);
   const waitMs = Math.max(WAIT_MS, imposedQuarantineMs({ mode, ...guard }) + WAIT_MARGIN_MS);
-  const redlockClients = flag("redlockClients", given.redlockClients, false);
-  const allowEviction = flag("allowEviction", given.allowEviction, false);
   const settings: Settings = {
     mode,
     shards,
     ttlMs,
-    maxTtlMs,
-    staleAfterMs: number("staleAfterMs", given.staleAfterMs, 0, { least: 0, most: DAY_MS }),
     readOnly: flag("readOnly", given.readOnly, false),
     nodeTimeoutMs: checkNodeTimeout(given.nodeTimeoutMs, ttlMs),
     ...guard,
@@ -113,13 +109,8 @@ export function resolveOptions(options: LockerOptions): Settings {
     keyPrefix,
     nodePrefixes: nodePrefixesOf(shards, keyPrefix),
     owner: checkOwner(given.owner ?? `${hostname()}:${process.pid}`),
-    fenceTtlMs,
     hasFenceTtl: given.fenceTtlMs !== undefined,
-    lingerMs: redlockClients || allowEviction ? 0 : fenceTtlMs, // N10
-    waitReplicas: integer("waitReplicas", given.waitReplicas, 0, { least: 0, most: REPLICAS_MAX }),
-    infoInScripts: flag("infoInScripts", given.infoInScripts, true),
     unref: flag("unref", given.unref, false),
-    allowEviction,
     connectTimeoutMs: number("connectTimeoutMs", given.connectTimeoutMs, 1_000, { least: 1, most: DAY_MS }),
     observer: given.observer as Observer | undefined,
     notify: flag("notify", given.notify, true),
@@ -134,39 +125,28 @@ export function resolveOptions(options: LockerOptions): Settings {
 }
 
 /** How long a new fleet waits before it grants its first lock. */
-export function imposedQuarantineMs(guard: Guard & Pick<Settings, "mode">): number {
+export function imposedQuarantineMs(guard: SafetyTerms & Pick<Settings, "mode">): number {
   if (guard.mode === "memory" || guard.restartGuard === "trust") return 0;
   return quarantineMs(guard.quarantineTtlMs, guard);
 }
 
-type Guard = Omit<GuardTerms, "maxTtlMs" | "staleAfterMs" | "allowEviction">;
-
-const GUARDS = ["strict", "first-use", "trust"] as const;
-
-function guardOf(given: Given, mode: Settings["mode"], ttlMs: number, maxTtlMs: number): Guard {
-  const isQuorum = mode === "quorum";
-  const drift = mode === "memory" ? 0.01 : DRIFT_FACTOR;
-  const longestMs = Math.min(maxTtlMs, QUARANTINE_TTL_MS_MAX);
-  const window = isQuorum ? 100 : 0;
-  const quarantineRange = { least: ttlMs, most: longestMs };
-  const restartGuard = oneOf("restartGuard", given.restartGuard ?? (isQuorum ? "strict" : "trust"), GUARDS);
-  if (mode === "cluster" && restartGuard === "first-use")
+function checkedSafetyTerms(given: Given, ttlMs: number, maxTtlMs: number): SafetyTerms {
+  const terms = safetyTermsOf(given as SafetyOptions, maxTtlMs);
+  oneOf("restartGuard", terms.restartGuard, ["strict", "first-use", "trust"]);
+  if (given.mode === "cluster" && terms.restartGuard === "first-use")
     throw new ConfigError(
       'restartGuard "first-use" is not supported in cluster mode, where each of 16384 hash slots would count as new by itself: give "strict", and run holdfast init once',
     );
-  return {
-    driftFactor: number("driftFactor", given.driftFactor, drift, { least: 0, most: 0.25 }),
-    clockWindowMs: number("clockWindowMs", given.clockWindowMs, window, { least: 0, most: DAY_MS }),
-    restartGuard,
-    mandateMs: mode === "cluster" && restartGuard !== "trust" ? MANDATE_MS : 0,
-    quarantineTtlMs: integer("quarantineTtlMs", given.quarantineTtlMs, longestMs, quarantineRange),
-  };
-}
-
-/** A fence must outlive its lock: a release may arrive before its acquire, and an unused key must keep its last fence. */
-function fenceTtlOf(given: unknown, maxTtlMs: number): number {
-  const leastMs = Math.min(2 * maxTtlMs, 2 * DAY_MS);
-  return integer("fenceTtlMs", given, Math.max(DAY_MS, leastMs), { least: leastMs, most: 366 * DAY_MS });
+  const longestMs = Math.min(maxTtlMs, QUARANTINE_TTL_MS_MAX);
+  number("driftFactor", terms.driftFactor, 0, { least: 0, most: 0.25 });
+  number("clockWindowMs", terms.clockWindowMs, 0, { least: 0, most: DAY_MS });
+  number("staleAfterMs", terms.staleAfterMs, 0, { least: 0, most: DAY_MS });
+  integer("quarantineTtlMs", terms.quarantineTtlMs, 0, { least: ttlMs, most: longestMs });
+  integer("fenceTtlMs", terms.fenceTtlMs, 0, { least: leastFenceTtlMs(maxTtlMs), most: 366 * DAY_MS });
+  integer("waitReplicas", terms.waitReplicas, 0, { least: 0, most: REPLICAS_MAX });
+  for (const name of ["redlockClients", "allowEviction", "infoInScripts"] as const)
+    flag(name, given[name], false);
+  return terms;
 }
 
 /** Within one quarantine, a server that replaced the node cannot have granted a lock yet; hence the upper bound. */

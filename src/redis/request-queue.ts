@@ -1,7 +1,7 @@
 /** The queue of one server. A node's requests of one event-loop turn share a script call and keep their order; nodes take turns. */
-import { assert } from "../assert.ts";
 import { nextMicrotask } from "../clock/clock.ts";
 import type { Fifo } from "../clock/fifo.ts";
+import { type Queued, type Send, sendBatch } from "../node/batch.ts";
 import { notAsked } from "../node/faults.ts";
 import type { Vote } from "../node/lock-node.ts";
 import { type EncodedRequest, LOCKS_PER_CALL_MAX } from "../node/script-codec.ts";
@@ -17,20 +17,12 @@ const KEYS_PER_CALL_MAX = 2_000;
 
 const FULL = notAsked("backlog", "too many requests wait for this node");
 
-/** Gets one vote for each request, in order. */
-export type Answer = (votes: readonly Vote[]) => void;
-
-interface Queued {
-  readonly request: EncodedRequest;
-  readonly reply: (vote: Vote) => void;
-}
-
 /** A node. Calls of two nodes cannot be merged: each carries its locker's marker and quarantine. */
 export interface Sender {
   readonly unwritten: Fifo<Queued>;
   /** Whether its locker has no other node. */
   readonly isOnly: boolean;
-  send(requests: readonly EncodedRequest[], answer: Answer): void;
+  readonly send: Send;
 }
 
 export class RequestQueue {
@@ -68,22 +60,17 @@ export class RequestQueue {
     }
   };
 
+  readonly #onReply = (requests: number): void => {
+    this.#written -= requests;
+    this.#planFlush();
+  };
+
   #sendCall(sender: Sender): void {
     this.#senders.delete(sender);
     const call = takeCall(sender.unwritten);
     if (call.length === 0) return; // A slot that moved has sent them to its new server.
     this.#written += call.length;
-    let isAnswered = false;
-    const requests = call.map(({ request }) => request);
-    sender.send(requests, (votes) => {
-      assert(!isAnswered, "a script call was answered twice");
-      if (votes.length !== call.length)
-        throw new Error(`bug: ${votes.length} votes for ${call.length} requests`);
-      isAnswered = true;
-      this.#written -= call.length;
-      this.#planFlush();
-      votes.forEach((vote, index) => call[index]?.reply(vote));
-    });
+    sendBatch(call, sender.send, this.#onReply);
     if (sender.unwritten.size > 0) this.#senders.add(sender);
   }
 }

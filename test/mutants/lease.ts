@@ -89,9 +89,9 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     name: "shards in the order in which they were written",
     rule: "shards",
-    file: "src/locker/shard.ts",
-    find: "mixed(keyHash ^ name.hash)",
-    replace: "mixed(keyHash + names.indexOf(name))",
+    file: "src/locker/rendezvous.ts",
+    find: "shards.toSorted((a, b) => (a.name < b.name ? -1 : 1));\n  const hashes = sorted.map(({ name }) => mixed(hashOf(name)));",
+    replace: "shards;\n  const hashes = sorted.map((_, index) => index);",
   },
   {
     name: "strangers that share an async context are let in beside each other",
@@ -194,7 +194,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     name: "one node is believed that a lock is held",
     rule: "verify",
-    file: "src/locker/shard.ts",
+    file: "src/locker/shards.ts",
     find: '.length >= quorum ? "held"',
     replace: '.length > 0 ? "held"',
   },

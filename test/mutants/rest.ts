@@ -12,7 +12,7 @@ export const REST_MUTANTS: readonly Mutant[] = [
   {
     name: "Redis ends the locks, as its clock says",
     rule: "N10",
-    file: "src/options/settings.ts",
+    file: "src/options/safety-terms.ts",
     find: "? 0 : fenceTtlMs,",
     replace: "? 0 : 0 * fenceTtlMs,",
   },

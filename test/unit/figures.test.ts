@@ -115,7 +115,7 @@ const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
     `Up to ${constant("options/checks.ts", "NOTE_LENGTH_MAX")} characters`,
   ],
   "safety.md": () => [
-    `within ${constant("fleet/node-status.ts", "PROOF_MS")} ms`,
+    `within ${constant("fleet/guarded-node.ts", "PROOF_MS")} ms`,
     `jumps by ${days(DEFAULTS.quorum.fenceTtlMs)}`,
   ],
   "usage.md": () => [

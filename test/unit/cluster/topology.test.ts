@@ -72,24 +72,24 @@ test("the masters are found through one server, and an election is followed", as
 test("D1: a master that alone answers is asked for a while, and then for nothing", async () => {
   const servers = new FakeCluster("a", "b", "c");
   const topology = await servers.client(MANDATE_MS);
-  expect(topology.hasMandate).toBe(true);
+  expect(topology.mandate.isValid).toBe(true);
   await servers.clock.advance(10_000);
-  expect(topology.hasMandate).toBe(true);
+  expect(topology.mandate.isValid).toBe(true);
   servers.silent.add("b").add("c");
   await servers.clock.advance(MANDATE_MS / 2);
-  expect(topology.hasMandate).toBe(true);
+  expect(topology.mandate.isValid).toBe(true);
   await servers.clock.advance(MANDATE_MS);
-  expect(topology.hasMandate).toBe(false);
+  expect(topology.mandate.isValid).toBe(false);
   servers.silent.delete("b");
   await servers.clock.advance(MANDATE_MS / 2);
-  expect(topology.hasMandate).toBe(true);
+  expect(topology.mandate.isValid).toBe(true);
 });
 
 test("D1: a client that slept has no mandate when it wakes up", async () => {
   const servers = new FakeCluster("a", "b", "c");
   const topology = await servers.client(MANDATE_MS);
   servers.clock.skip(MANDATE_MS + 1);
-  expect(topology.hasMandate).toBe(false);
+  expect(topology.mandate.isValid).toBe(false);
 });
 
 test("D1: an election that the map may lack ends the mandate until the map was read again, later", async () => {
@@ -102,7 +102,7 @@ test("D1: an election that the map may lack ends the mandate until the map was r
   servers.views.set("b", { epoch: 4, own: 2, owner: "d" }).set("d", { epoch: 4, own: 4, owner: "d" });
   await servers.clock.advance(1_500);
   expect(servers.clock.now() - until).toBeLessThan(MANDATE_MS);
-  expect([ownerOf(topology), topology.hasMandate]).toEqual(["d:1", true]);
+  expect([ownerOf(topology), topology.mandate.isValid]).toEqual(["d:1", true]);
 });
 
 test("D1: an election that is won long after its votes is seen", async () => {
@@ -111,9 +111,9 @@ test("D1: an election that is won long after its votes is seen", async () => {
   // b and c have voted for d, which counts the votes seconds later. a is alone, and does not know.
   for (const name of ["b", "c"]) servers.views.set(name, { epoch: 4, own: 2, owner: "a" });
   await servers.clock.advance(3_000);
-  expect([ownerOf(topology), topology.hasMandate]).toEqual(["a:1", true]);
+  expect([ownerOf(topology), topology.mandate.isValid]).toEqual(["a:1", true]);
   for (const name of ["b", "c"]) servers.views.set(name, { epoch: 4, own: 2, owner: "d" });
   servers.views.set("d", { epoch: 4, own: 4, owner: "d" });
   await servers.clock.advance(MANDATE_MS / 2);
-  expect([ownerOf(topology), topology.hasMandate]).toEqual(["d:1", true]);
+  expect([ownerOf(topology), topology.mandate.isValid]).toEqual(["d:1", true]);
 });

@@ -14,7 +14,7 @@ import {
   votesUntil,
 } from "../../../src/fleet/admission-rules.ts";
 import { guardWords } from "../../../src/fleet/admission-report.ts";
-import type { ServerInfo } from "../../../src/fleet/server-info.ts";
+import type { ServerInfo } from "../../../src/fleet/node-status.ts";
 
 const NODE_US = 1_800_000_000_000_000;
 const RUN_ID = "a".repeat(40);

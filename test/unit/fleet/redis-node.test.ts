@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { RedisNode } from "../../../src/fleet/redis-node.ts";
-import type { ServerInfo } from "../../../src/fleet/server-info.ts";
+import type { ServerInfo } from "../../../src/fleet/node-status.ts";
 import type { Marker, Vote } from "../../../src/node/lock-node.ts";
 import { CALL_HEAD, CALL_REST } from "../../../src/node/opcodes.ts";
 import { argumentsOf } from "../../../src/node/wire.ts";
@@ -37,7 +37,7 @@ function nodeOver(
     {
       index: 0,
       usualTtlMs: 1_000,
-      isOnly: false,
+      fleetSize: 3,
       waitReplicas,
       nodeTimeoutMs: 250,
       nodeTime: { estimateUs: () => 0, observe: () => {} },

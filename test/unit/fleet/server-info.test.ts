@@ -1,7 +1,8 @@
 /** Who must not vote, by what it says of itself (G2), and what of it may pass without an operator. */
 import { expect, test } from "vitest";
 
-import { type ServerInfo, objection } from "../../../src/fleet/server-info.ts";
+import type { ServerInfo } from "../../../src/fleet/node-status.ts";
+import { objection } from "../../../src/fleet/server-info.ts";
 import { remedyFor, withRemedy } from "../../../src/fleet/remedies.ts";
 
 const MET: ServerInfo = {

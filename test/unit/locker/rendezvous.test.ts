@@ -1,13 +1,15 @@
 /** Where keys live: the same answer for all clients and for ever, spread evenly, and moved no further than must be. */
 import { expect, test } from "vitest";
 
-import { hashedNames, rendezvous } from "../../../src/locker/shard.ts";
+import { rendezvous } from "../../../src/locker/rendezvous.ts";
+
+const routerOf = (names: readonly string[]) => rendezvous(names.map((name) => ({ name })));
 
 const KEYS = Array.from({ length: 20_000 }, (_, index) => `invoice:${index}`);
 
 function homes(names: readonly string[]): (string | undefined)[] {
-  const hashed = hashedNames(names);
-  return KEYS.map((key) => rendezvous(key, hashed)?.name);
+  const homeOf = routerOf(names);
+  return KEYS.map((key) => homeOf([key])?.name);
 }
 
 // Computed once. Another answer would make two versions of the library lock one key on two quorums.
@@ -17,20 +19,20 @@ test.each([
   ["größe", "a"],
   ["k", "c"],
 ])("%s lives on %s of a, b, c, d", (key, home) => {
-  expect(rendezvous(key, hashedNames(["a", "b", "c", "d"]))?.name).toBe(home);
-  expect(rendezvous(key, hashedNames(["c", "a", "d", "b"]))?.name).toBe(home);
+  expect(routerOf(["a", "b", "c", "d"])([key])?.name).toBe(home);
+  expect(routerOf(["c", "a", "d", "b"])([key])?.name).toBe(home);
 });
 
 test("a tag stands for the whole key, as in Redis Cluster", () => {
-  const names = hashedNames(["a", "b", "c", "d", "e", "f", "g"]);
+  const homeOf = routerOf(["a", "b", "c", "d", "e", "f", "g"]);
   for (const tag of ["x", "user:7", "ö"]) {
-    const home = rendezvous(tag, names);
-    expect(rendezvous(`{${tag}}:cart`, names)).toBe(home);
-    expect(rendezvous(`order:{${tag}}`, names)).toBe(home);
+    const home = homeOf([tag]);
+    expect(homeOf([`{${tag}}:cart`])).toBe(home);
+    expect(homeOf([`order:{${tag}}`])).toBe(home);
   }
   // None: empty, or never closed.
-  expect(KEYS.some((key) => rendezvous(`{}${key}`, names) !== rendezvous("{}", names))).toBe(true);
-  expect(KEYS.some((key) => rendezvous(`{${key}`, names) !== rendezvous("{", names))).toBe(true);
+  expect(KEYS.some((key) => homeOf([`{}${key}`]) !== homeOf(["{}"]))).toBe(true);
+  expect(KEYS.some((key) => homeOf([`{${key}`]) !== homeOf(["{"]))).toBe(true);
 });
 
 test("keys are spread evenly", () => {

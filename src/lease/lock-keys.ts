@@ -1,0 +1,20 @@
+/** Which keys a call locks on the nodes, and which of them it shares with other readers. */
+import { assert } from "../assert.ts";
+import type { AttemptRequest } from "../protocol/attempt.ts";
+
+export type LockKeys = Pick<AttemptRequest, "nodeKeys" | "sharedKeys">;
+
+export function lockKeysOf(keys: readonly string[], shared: unknown, keyPrefix: string): LockKeys {
+  const nodeKeys = keyPrefix === "" ? keys : keys.map((key) => keyPrefix + key);
+  if (!Array.isArray(shared)) return { nodeKeys, sharedKeys: shared === true ? nodeKeys : undefined };
+  const sharedKeys = nodeKeys.filter((_, index) => shared.includes(keys[index]));
+  return { nodeKeys, sharedKeys: sharedKeys.length === 0 ? undefined : sharedKeys };
+}
+
+/** Re-entry gives a call an existing lease, which must hold at least what the call asks for. */
+export function assertCovers(held: LockKeys, wanted: LockKeys): void {
+  for (const key of wanted.nodeKeys) {
+    const isEnough = held.sharedKeys?.includes(key) !== true || wanted.sharedKeys?.includes(key) === true;
+    assert(held.nodeKeys.includes(key) && isEnough, "a call would re-enter a lease that does not cover it");
+  }
+}

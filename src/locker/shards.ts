@@ -1,0 +1,182 @@
+/** Routes each call to the shard of its keys. Most lockers have one shard. */
+import { type AcquireCall, checkKeys, nodeKeyOf } from "../acquire/call.ts";
+import type { AcquireFailure } from "../acquire/failures.ts";
+import type { Instant } from "../clock/clock.ts";
+import { sleep, within } from "../clock/latch.ts";
+import { ConfigError, LockerClosedError, OptionRangeError } from "../errors.ts";
+import { Lease } from "../lease/lease.ts";
+import type { LeaseToken } from "../lease/terms.ts";
+import type { FleetNodeState } from "../node/fleet.ts";
+import { inspectAll, type Inspection, readAll } from "../node/inspection.ts";
+import type { NodeSnapshot } from "../node/lock-node.ts";
+import { isHeldBy } from "../node/readers.ts";
+import type { DetachedLock } from "../protocol/contract.ts";
+import { shown } from "../text.ts";
+import type { ShardContext } from "./build.ts";
+import { rendezvous } from "./rendezvous.ts";
+import { Shard } from "./shard.ts";
+
+/** Between two attempts of `claim`. */
+const CLAIM_AGAIN_MS = 100;
+
+export class Shards {
+  readonly all: Shard[] = [];
+  readonly #context: ShardContext;
+  readonly #homeOf: (nodeKeys: readonly string[]) => Shard | undefined;
+
+  constructor(context: ShardContext) {
+    this.#context = context;
+    try {
+      for (const each of context.settings.shards) this.all.push(new Shard(each, context));
+      refuseSharedServers(this.all);
+    } catch (error) {
+      for (const shard of this.all) void shard.close(context.closing);
+      throw error;
+    }
+    this.#homeOf = rendezvous(this.all);
+  }
+
+  of(nodeKeys: readonly string[]): Shard {
+    const shard = this.#homeOf(nodeKeys);
+    if (shard !== undefined) return shard;
+    const homes = nodeKeys.map((key) => this.#homeOf([key])?.name);
+    const [home = ""] = homes;
+    const strayed = homes.findIndex((each) => each !== home);
+    const rule = `live on one shard (${shown(nodeKeys[0])} on ${home}, ${shown(nodeKeys[strayed])} on ${homes[strayed] ?? "none"}); a common {tag} in them keeps keys together`;
+    throw new OptionRangeError("keys", rule, nodeKeys.length);
+  }
+
+  /** Not async: an open shard costs no extra promise. May throw synchronously. */
+  acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
+    const shard = this.#shardFor(call);
+    return shard.isOpen
+      ? shard.acquirer.acquire(call)
+      : this.#whenOpen(call, shard, () => shard.acquirer.acquire(call));
+  }
+
+  /** Undefined if another holder has the lock. Retries without a quorum until the deadline, so that a failover skips no job. */
+  async claim(asked: AcquireCall, deadline: Instant): Promise<Lease | undefined> {
+    const { clock, closing } = this.#context;
+    for (;;) {
+      const call = { ...asked, began: clock.coarseNow() };
+      const result = await this.acquire(call);
+      if (result instanceof Lease) return result;
+      const tried = await this.of(call.nodeKeys).failures.attempt(result, call);
+      if (tried.outcome === "held") return undefined;
+      if (clock.now() + CLAIM_AGAIN_MS >= deadline) throw tried.error;
+      await sleep(clock, CLAIM_AGAIN_MS, [call.signal, closing]);
+    }
+  }
+
+  async adopt(call: AcquireCall, lock: DetachedLock): Promise<Lease> {
+    const shard = this.#shardFor(call);
+    return this.#whenOpen(call, shard, () => shard.acquirer.adopt(call, lock));
+  }
+
+  error(failure: AcquireFailure, call: AcquireCall): Promise<unknown> {
+    return this.of(call.nodeKeys).failures.error(failure, call);
+  }
+
+  haveMade(lease: Lease): boolean {
+    return this.all.some(({ acquirer }) => acquirer.hasMade(lease));
+  }
+
+  async opened(nodeKeys: readonly string[]): Promise<Shard> {
+    this.refuseClosed();
+    const shard = this.of(nodeKeys);
+    await shard.opened();
+    this.refuseClosed();
+    return shard;
+  }
+
+  async inspect(key: string): Promise<Inspection> {
+    this.refuseClosed();
+    const { clock, settings } = this.#context;
+    const nodeKey = nodeKeyOf(key, settings);
+    const { quorum, homeOf } = (await this.opened([nodeKey])).deciders;
+    return inspectAll(key, nodeKey, await homeOf(nodeKey), quorum, settings.nodeTimeoutMs, clock);
+  }
+
+  /** `held` and `gone` need a quorum. K8: a reply counts only until its lock would expire. */
+  async verify(token: Pick<LeaseToken, "keys" | "holder">): Promise<"held" | "gone" | "unknown"> {
+    const { clock, settings } = this.#context;
+    const { keys, holder } = token ?? {};
+    if (typeof holder !== "string" || holder === "")
+      throw new OptionRangeError("token", "have the keys and the holder of a lease", token);
+    const nodeKeys = checkKeys(keys, settings.nodePrefixes).map((key) => settings.keyPrefix + key);
+    const { quorum, homeOf } = (await this.opened(nodeKeys)).deciders;
+    const { nodes } = await homeOf(nodeKeys[0] ?? "");
+    const askedAt = clock.now();
+    const heldUntil: Instant[] = [];
+    let gone = 0;
+    await readAll(nodes, nodeKeys, clock, settings.nodeTimeoutMs, (answer) => {
+      if ("kind" in answer) return false;
+      if (answer.keys.every((key) => isHeldBy(key, holder)))
+        heldUntil.push(askedAt + Math.min(...answer.keys.map((key) => leftMs(key, holder))));
+      else gone++;
+      return Math.max(heldUntil.length, gone) >= quorum;
+    });
+    if (gone >= quorum) return "gone";
+    const now = clock.now();
+    return heldUntil.filter((until) => until > now).length >= quorum ? "held" : "unknown";
+  }
+
+  async init(resetsFences: boolean): Promise<readonly FleetNodeState[]> {
+    this.refuseClosed();
+    if (this.#context.settings.readOnly)
+      throw new ConfigError("init needs a locker without the option readOnly");
+    const states = await Promise.all(this.all.map(({ fleet }) => fleet.init(resetsFences)));
+    for (const { fleet } of this.all) {
+      const fault = fleet.misconfigured();
+      if (fault !== undefined) throw fault;
+    }
+    return states.flat();
+  }
+
+  async ready(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    this.refuseClosed();
+    const { clock, closing } = this.#context;
+    const ready = this.all.map((shard) => shard.ready(timeoutMs, signal));
+    await within(clock, Infinity, Promise.all(ready), [closing]);
+    this.refuseClosed();
+  }
+
+  refuseClosed(): void {
+    if (this.#context.closing.aborted) throw new LockerClosedError();
+  }
+
+  #shardFor(call: AcquireCall): Shard {
+    this.refuseClosed();
+    call.signal?.throwIfAborted();
+    return this.of(call.nodeKeys);
+  }
+
+  async #whenOpen<T>(call: AcquireCall, shard: Shard, make: () => Promise<T>): Promise<T> {
+    const { began, waitMs, signal } = call;
+    if (!shard.isOpen) await shard.opened(began + waitMs, signal);
+    const isClosing = this.#context.closing.aborted;
+    if (!isClosing && signal?.aborted !== true) return make();
+    const error: unknown = isClosing ? new LockerClosedError() : signal?.reason;
+    throw await shard.failures.error({ kind: "given-up", error }, call);
+  }
+}
+
+/** Another program may have set a lock without a ttl. */
+function leftMs({ remainingMs, readers }: NodeSnapshot["keys"][number], holder: string): number {
+  const ownMs = readers?.find((reader) => reader.holder === holder)?.remainingMs ?? remainingMs;
+  return ownMs < 0 ? Infinity : ownMs;
+}
+
+function refuseSharedServers(shards: readonly Shard[]): void {
+  const homes = new Map<string, string>();
+  for (const { name, fleet } of shards) {
+    for (const node of fleet.nodes) {
+      const other = homes.get(node.name);
+      if (other !== undefined)
+        throw new ConfigError(
+          `shards: ${node.name} is in ${shown(other)} and in ${shown(name)}; shards share no server`,
+        );
+      homes.set(node.name, name);
+    }
+  }
+}
