@@ -3,7 +3,8 @@
  * (redis/dialled-connection.ts). A message that is under way when its session ends arrives or is lost: its sender cannot know.
  */
 import type { Alarm } from "../../clock/clock.ts";
-import type { ClientAdapter, ClientSession, SessionTerms } from "../../redis/connection.ts";
+import type { Dialler, Session, SessionTerms } from "../../redis/connection.ts";
+import type { Subscriber } from "./channels.ts";
 import type { Network, Stream } from "./network.ts";
 import type { Prng } from "./prng.ts";
 import type { SimProcess } from "./process.ts";
@@ -16,10 +17,11 @@ export interface Place {
   readonly prng: Prng;
 }
 
-export class SimAdapter implements ClientAdapter {
+export class SimAdapter implements Dialler {
   readonly name: string;
   /** Keeps the library from sending CLIENT SETNAME, which would delay later messages and serves no reader here. */
   readonly connectionName = "simulated";
+  readonly sharesChannels = true;
   #place: Place;
   readonly #sessions = new Set<SimSession>();
 
@@ -28,7 +30,7 @@ export class SimAdapter implements ClientAdapter {
     this.#place = place;
   }
 
-  open(terms: SessionTerms): Promise<ClientSession> {
+  open(terms: SessionTerms): Promise<Session> {
     const session = new SimSession(this.#place, terms, () => this.#sessions.delete(session));
     this.#sessions.add(session);
     return session.opened;
@@ -40,9 +42,9 @@ export class SimAdapter implements ClientAdapter {
   }
 
   /** Breaks the sessions for requests, or the sessions that subscribe to notices. */
-  break(kind: "asking" | "hearing"): void {
+  break(kind: "requests" | "notices"): void {
     for (const session of this.#sessions)
-      if (session.isHearing === (kind === "hearing")) session.fail("read ECONNRESET");
+      if (session.isSubscriber === (kind === "notices")) session.fail("read ECONNRESET");
   }
 
   /** Its process was killed: the sessions end without an event, and written messages may still arrive. */
@@ -57,30 +59,32 @@ interface Pending {
 }
 
 /** One session, from its dial to its end. */
-class SimSession implements ClientSession {
-  readonly opened: Promise<ClientSession>;
-  isHearing = false;
+class SimSession implements Session {
+  readonly opened: Promise<Session>;
+  isSubscriber = false;
   readonly #place: Place;
   readonly #terms: SessionTerms;
-  readonly #over: () => void;
+  readonly #onEnd: () => void;
   readonly #toServer: Stream;
   readonly #toClient: Stream;
   readonly #pending = new Set<Pending>();
+  /** As the server sees them. */
+  readonly #subscriptions = new Map<string, Subscriber>();
   readonly #dialling: Alarm;
   #settleOpened: Pending | undefined;
   /** The number of the server's start that accepted the session. */
   #start: number | undefined;
   #isOpen = true;
   /** Whether messages that were under way to the server when the client's end closed still arrive. */
-  #outlives = false;
+  #deliversAfterClose = false;
   /** Whether the client's end is there, as far as the server knows; messages to an end that is gone are lost. */
   #isConnected = true;
 
-  constructor(place: Place, terms: SessionTerms, over: () => void) {
+  constructor(place: Place, terms: SessionTerms, onEnd: () => void) {
     const { process, server, network } = place;
     this.#place = place;
     this.#terms = terms;
-    this.#over = over;
+    this.#onEnd = onEnd;
     this.#toServer = network.stream(process.name, server.name);
     this.#toClient = network.stream(server.name, process.name);
     this.opened = new Promise((answered, failed) => {
@@ -96,14 +100,20 @@ class SimSession implements ClientSession {
   }
 
   async subscribe(channel: string, heard: (message: string) => void): Promise<void> {
-    this.isHearing = true;
+    this.isSubscriber = true;
+    const subscriber: Subscriber = {
+      isConnected: () => this.#isConnected && this.#subscriptions.get(channel) === subscriber,
+      hear: (message) => this.#toProcess(() => heard(message)),
+    };
     await this.#ask((server) => {
-      server.subscribe(channel, {
-        isConnected: () => this.#isConnected,
-        hear: (message) => this.#back(() => heard(message)),
-      });
+      this.#subscriptions.set(channel, subscriber);
+      server.subscribe(channel, subscriber);
       return { value: "subscribed" };
     });
+  }
+
+  unsubscribe(channel: string): Promise<unknown> {
+    return this.#ask(() => ({ value: this.#subscriptions.delete(channel) }));
   }
 
   /** The session ends by itself, and its process is told. */
@@ -121,10 +131,10 @@ class SimSession implements ClientSession {
   /** The kernel of the server's machine accepts the connection, even while its process is stopped. */
   #arriveAtServer(): void {
     const { server } = this.#place;
-    if (server.state === "dead") return this.#back(() => this.fail("connect ECONNREFUSED"));
+    if (server.state === "dead") return this.#toProcess(() => this.fail("connect ECONNREFUSED"));
     this.#start = server.starts;
-    this.#back(() => this.#dialling.cancel());
-    server.perform(() => this.#back(() => this.#settleOpened?.answered(undefined)));
+    this.#toProcess(() => this.#dialling.cancel());
+    server.perform(() => this.#toProcess(() => this.#settleOpened?.answered(undefined)));
   }
 
   #ask(execute: (server: SimServer) => Reply): Promise<unknown> {
@@ -139,18 +149,18 @@ class SimSession implements ClientSession {
   /** A command has arrived at the server's machine. */
   #deliver(execute: (server: SimServer) => Reply, pending: Pending): void {
     const { server } = this.#place;
-    if (!this.#isOpen && !this.#outlives) return;
-    const isStranger = () => server.state === "dead" || this.#start !== server.starts;
-    if (isStranger()) return this.#back(() => this.fail("read ECONNRESET"));
+    if (!this.#isOpen && !this.#deliversAfterClose) return;
+    const isStale = () => server.state === "dead" || this.#start !== server.starts;
+    if (isStale()) return this.#toProcess(() => this.fail("read ECONNRESET"));
     server.perform(() => {
-      if (isStranger()) return;
+      if (isStale()) return;
       const reply = execute(server);
-      this.#back(() => this.#settle(pending, reply));
+      this.#toProcess(() => this.#settle(pending, reply));
     });
   }
 
   /** Messages from the server arrive as long as the client's end is open. */
-  #back(run: () => void): void {
+  #toProcess(run: () => void): void {
     const { network, process } = this.#place;
     this.#toClient.send(network.clock.now(), () => process.deliver(() => this.#isOpen && run()));
   }
@@ -161,21 +171,21 @@ class SimSession implements ClientSession {
     else pending.answered(reply.value);
   }
 
-  #end(reason: string, saysSo: boolean): void {
+  #end(reason: string, notifiesServer: boolean): void {
     if (!this.#isOpen) return;
-    this.#close(saysSo);
+    this.#close(notifiesServer);
     this.#dialling.cancel();
-    this.#over();
+    this.#onEnd();
     for (const { failed } of [this.#settleOpened, ...this.#pending].filter((each) => each !== undefined))
       failed(new Error(reason));
     this.#pending.clear();
   }
 
-  /** `saysSo`: whether the server learns of the end, as soon as the network delivers it; otherwise never. */
-  #close(saysSo: boolean): void {
+  /** `notifiesServer`: whether the server learns of the end, as soon as the network delivers it; otherwise never. */
+  #close(notifiesServer: boolean): void {
     const { prng, process } = this.#place;
     this.#isOpen = false;
-    this.#outlives = prng.chance(0.5);
-    if (saysSo) this.#toServer.send(process.localNow, () => (this.#isConnected = false));
+    this.#deliversAfterClose = prng.chance(0.5);
+    if (notifiesServer) this.#toServer.send(process.localNow, () => (this.#isConnected = false));
   }
 }

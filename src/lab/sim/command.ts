@@ -36,39 +36,15 @@ export function simCommand(args: readonly string[], output: CommandOutput): Prom
   return exitCodeOrUsage(() => run(parse(args), output), output);
 }
 
-async function run(
-  { seeds, from, seed, hardships, first, jsonl, out, help }: Arguments,
-  output: CommandOutput,
-): Promise<number> {
-  if (help) output.line(HELP);
-  else if (seed !== undefined) return replay(seed, hardships, jsonl, output);
-  else return runMany({ seeds, from: from ?? randomInt(1, 2 ** 40), hardships, first, out }, output);
+async function run(args: Arguments, output: CommandOutput): Promise<number> {
+  if (!args.help) return args.seed === undefined ? runMany(args, output) : replay(args.seed, args, output);
+  output.line(HELP);
   return 0;
 }
 
-interface Arguments {
-  readonly seeds: number;
-  readonly from: number | undefined;
-  readonly seed: string | undefined;
-  readonly hardships: readonly Hardship[];
-  readonly first: boolean;
-  readonly jsonl: boolean;
-  readonly out?: string | undefined;
-  readonly help: boolean;
-}
+type Arguments = ReturnType<typeof parse>;
 
-function parse(args: readonly string[]): Arguments {
-  const { seeds, from, with: hardships, ...values } = parsed(args);
-  return {
-    ...values,
-    hardships: hardshipsIn(hardships),
-    seed: values.seed,
-    seeds: whole("seeds", seeds),
-    from: from === undefined ? undefined : whole("from", from),
-  };
-}
-
-function parsed(args: readonly string[]) {
+function parse(args: readonly string[]) {
   const { values, positionals } = parsedFlags(args, {
     seeds: { type: "string", default: "1000" },
     from: { type: "string" },
@@ -80,7 +56,8 @@ function parsed(args: readonly string[]) {
     help: { type: "boolean", default: false },
   });
   if (positionals.length > 0) throw new UsageError(`unexpected ${JSON.stringify(positionals[0])}`);
-  return values;
+  const from = values.from === undefined ? randomInt(1, 2 ** 40) : whole("from", values.from);
+  return { ...values, from, seeds: whole("seeds", values.seeds), hardships: hardshipsIn(values.with) };
 }
 
 function whole(option: string, text: string): number {
@@ -101,16 +78,8 @@ function hardshipsIn(list: string): Hardship[] {
     });
 }
 
-async function runMany(
-  {
-    seeds,
-    from,
-    hardships,
-    first,
-    out,
-  }: Pick<Arguments, "seeds" | "hardships" | "first" | "out"> & { readonly from: number },
-  output: CommandOutput,
-): Promise<number> {
+async function runMany(args: Arguments, output: CommandOutput): Promise<number> {
+  const { seeds, from, hardships, first, out } = args;
   const began = monotonicMs();
   output.line(`${seeds} runs from seed ${from}`);
   const threads = Math.max(1, Math.min(availableParallelism(), seeds));
@@ -128,6 +97,8 @@ async function runMany(
 function inThread(share: Share): Promise<Summary> {
   const worker = new Worker(new URL("./worker.js", import.meta.url), {
     workerData: share,
+    // Some observers throw on purpose.
+    execArgv: ["--disable-warning=HOLDFAST_OBSERVER"],
     // Histories are garbage after their run; a large young generation collects them cheaply.
     resourceLimits: { maxYoungGenerationSizeMb: 96 },
   });
@@ -165,8 +136,7 @@ function print(summary: Summary, tookMs: number, args: string, { line, name }: C
 
 async function replay(
   seed: string,
-  hardships: readonly Hardship[],
-  jsonl: boolean,
+  { hardships, jsonl }: Arguments,
   { line }: CommandOutput,
 ): Promise<number> {
   const { plan, history, violations } = await runSeed(seed, hardships);
@@ -179,6 +149,7 @@ async function replay(
     `seed ${seed}: ${nodes} nodes, ${clients} clients, keys ${keys.join(" ")}, ttl ${ttlMs} ms, window ${clockWindowMs} ms`,
   );
   line(`faults: ${[...plan.faults.keys()].join(", ") || "none"}`);
+  line(`lockers per client: ${plan.lockersPerClient}; traits: ${plan.traits.join(", ") || "none"}`);
   if (broken.length > 0) line(`assumptions broken on purpose: ${broken.join(", ")}`);
   line("");
   for (const text of timelineOf(history)) line(text);

@@ -4,12 +4,11 @@
  */
 import { quorumOf } from "../../protocol/tally.ts";
 import { type Fault, FENCES, MEMORY_LOSSES, type Plan, RIGHT_CLOCKS, withoutClockFaults } from "./plan.ts";
+import { CLEAR } from "./channels.ts";
 import { CALM } from "./network.ts";
 import type { Prng } from "./prng.ts";
 
 type Change = (plan: Plan, prng: Prng) => Partial<Plan>;
-
-const QUIET = { lossChance: 0, doublingChance: 0, delayMsMax: 0 } as const;
 
 export const HARDSHIPS = [
   "in step",
@@ -84,7 +83,8 @@ const CHANGES: Readonly<Record<Hardship, Change>> = {
   }),
 
   /** One process and its own memory. The history has none of its votes, and the locks end with the process. */
-  "memory mode": ({ faults }) => ({
+  "memory mode": ({ faults, traits }) => ({
+    traits: without(traits, "waits for replicas"),
     mode: "memory",
     clients: 1,
     sectionsAtOnce: 4,
@@ -109,7 +109,9 @@ const CHANGES: Readonly<Record<Hardship, Change>> = {
     plan.nodes > 1 ? { faults: withFaults(plan, prng, "lead to a twin") } : { faults: plan.faults },
 
   /** For all clients, a name leads to one server, to another one for long enough to be trusted, and back. */
-  "there and back": ({ ttlMs }, prng) => ({
+  "there and back": ({ ttlMs, traits }, prng) => ({
+    // G6 protects only lockers that saw the name lead elsewhere.
+    traits: without(traits, "joins late"),
     mode: "single",
     nodes: 1,
     spares: 1,
@@ -144,7 +146,8 @@ const CHANGES: Readonly<Record<Hardship, Change>> = {
   }),
 
   /** Few faults of known nodes, and a calm network: clients must get free keys soon. */
-  pace: (_, prng) => ({
+  pace: ({ traits }, prng) => ({
+    traits: without(traits, "other notify", "joins late", "observer blocks", "signal listener blocks"),
     hasPace: true,
     nodes: prng.pick([3, 5]),
     ttlMs: prng.int(2_000, 3_000),
@@ -153,7 +156,7 @@ const CHANGES: Readonly<Record<Hardship, Change>> = {
     isStrict: true,
     isDeclared: true,
     notify: true,
-    noticeWeather: QUIET,
+    noticeWeather: CLEAR,
     weather: { ...CALM, delayMsMax: 1 },
     wrongClocksAtOnce: 0,
     broken: [],
@@ -170,7 +173,7 @@ const CHANGES: Readonly<Record<Hardship, Change>> = {
     permits: prng.pick([0, 2, 3, 5]),
     quarantineTtlMs: plan.ttlMs,
     maxTtlMs: Array.from({ length: 5 }, () => 3 * plan.ttlMs),
-    broken: plan.broken.filter((each) => each !== "all clients have one maxTtlMs"),
+    broken: without(plan.broken, "all clients have one maxTtlMs"),
   }),
 
   /** An operator replaces servers, one at a time, with the longest ttl between two steps. */
@@ -195,8 +198,8 @@ function drawLists(prng: Prng): readonly (readonly string[])[] {
   for (let change = prng.int(2, 4); change > 0; change--) {
     const last = lists.at(-1) ?? [];
     const added = last.length <= 3 ? spares.shift() : undefined;
-    const gone = prng.pick(last as [string, ...string[]]);
-    lists.push(added === undefined ? last.filter((name) => name !== gone) : [...last, added]);
+    const gone = prng.pick(last);
+    lists.push(added === undefined ? without(last, gone) : [...last, added]);
     if (added === undefined) spares.push(gone);
   }
   return lists;
@@ -232,6 +235,10 @@ function brokenIn({ broken, faults }: Plan): readonly string[] {
 /** The number of wrong clocks: at most a minority, unless the plan breaks that assumption on purpose. */
 function fewWrong({ nodes, wrongClocksAtOnce, broken }: Plan): number {
   return Math.min(wrongClocksAtOnce, broken.includes(RIGHT_CLOCKS) ? nodes : nodes - quorumOf(nodes));
+}
+
+function without<T>(all: readonly T[], ...excluded: NoInfer<T>[]): T[] {
+  return all.filter((each) => !excluded.includes(each));
 }
 
 function withFaults({ faults }: Plan, prng: Prng, ...more: readonly Fault[]): Plan["faults"] {

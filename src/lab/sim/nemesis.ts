@@ -5,20 +5,19 @@
 import type { Condition } from "../history/history.ts";
 import type { WriteRefusal } from "../../node/node-state.ts";
 import { Misfortunes } from "./misfortunes.ts";
-import { type Fault, isExtra, type Plan, silenceMs } from "./plan.ts";
+import type { Path } from "./network.ts";
+import { type Fault, isExtra, silenceMs } from "./plan.ts";
 import type { Prng } from "./prng.ts";
-import type { Recorder } from "./recorder.ts";
+import type { RunContext } from "./recorder.ts";
 import type { Disk, SimServer } from "./server.ts";
-import type { Client, Simulation } from "./simulation.ts";
+import type { Host } from "./simulation.ts";
 import { WrongClocks } from "./wrong-clocks.ts";
 
-export interface Target {
-  readonly plan: Plan;
-  readonly simulation: Simulation;
-  readonly recorder: Recorder;
-  /** The clients that live now; a crashed one is replaced after a while. */
-  readonly clients: () => readonly Client[];
-  readonly replace: (client: Client) => void;
+export interface Target extends RunContext {
+  /** The live processes. */
+  readonly clients: readonly Host[];
+  /** Kills the process and starts a new one with its name. */
+  readonly restart: (client: Host) => void;
 }
 
 /** The offset of a right clock, as a part of the window, and its rate. */
@@ -41,11 +40,10 @@ export class Nemesis {
     const { wrongClocksAtOnce, ttlMs, clockWindowMs } = target.plan;
     this.#wrongClocks = new WrongClocks(wrongClocksAtOnce, ttlMs / 10 + 3 * clockWindowMs);
     this.#misfortunes = new Misfortunes({
-      target,
+      ...target,
       prng: prng.fork("misfortunes"),
       later: (run) => this.#later(run),
       lostMemory: (server) => this.#lostMemory(server),
-      note: (fault, name) => this.#note(fault, name),
     });
   }
 
@@ -65,7 +63,7 @@ export class Nemesis {
     simulation.network.weather = { ...plan.weather, stormChance: 0 };
     for (const server of simulation.servers) this.#repair(server);
     this.#misfortunes.heal();
-    for (const { process } of clients()) process.hesitate = () => 0;
+    for (const { process } of clients) process.hesitate = () => 0;
   }
 
   #repair(server: SimServer): void {
@@ -97,16 +95,15 @@ export class Nemesis {
 
   #inject(fault: Fault): void {
     if (isExtra(fault)) this.#misfortunes.inject(fault);
-    else if (isAboutClients(fault)) this.#harmClient(fault);
+    else if (fault.includes("client") || fault === "hesitate") this.#harmClient(fault);
     else if (fault === "storm") this.#storm();
     else if (fault === "isolate a majority") this.#isolateMajority();
     else this.#harmServer(fault);
   }
 
   #harmServer(fault: Fault): void {
-    const server = this.#server();
-    if (server === undefined) return;
-    this.#note(fault, server.name);
+    const server = this.#prng.pick(this.#target.simulation.servers);
+    this.#target.recorder.fault(fault, server.name);
     switch (fault) {
       case "kill":
       case "kill, back with everything":
@@ -138,19 +135,17 @@ export class Nemesis {
 
   #harmNetworkOrClock(fault: Fault, server: SimServer): void {
     const { network } = this.#target.simulation;
-    const client = this.#client();
+    const client = this.#prng.pick(this.#target.clients);
     const { process } = client;
-    const away = [network.path(process.name, server.name), network.path(server.name, process.name)] as const;
+    const requests = network.path(process.name, server.name);
+    const replies = network.path(server.name, process.name);
     switch (fault) {
       case "cut both ways":
-        away.forEach((path) => path.cut());
-        return this.#later(() => away.forEach((path) => path.heal()));
+        return this.#cut(requests, replies);
       case "cut requests":
-        away[0].cut();
-        return this.#later(() => away[0].heal());
+        return this.#cut(requests);
       case "cut replies":
-        away[1].cut();
-        return this.#later(() => away[1].heal());
+        return this.#cut(replies);
       case "isolate a server":
         return this.#isolate([server]);
       case "disconnect":
@@ -160,6 +155,11 @@ export class Nemesis {
       default:
         return this.#harmClock(fault, server);
     }
+  }
+
+  #cut(...paths: Path[]): void {
+    for (const path of paths) path.cut();
+    this.#later(() => paths.forEach((path) => path.heal()));
   }
 
   #harmClock(fault: Fault, server: SimServer): void {
@@ -181,9 +181,9 @@ export class Nemesis {
   }
 
   #harmClient(fault: Fault): void {
-    const client = this.#client();
+    const client = this.#prng.pick(this.#target.clients);
     const { process } = client;
-    this.#note(fault, process.name);
+    this.#target.recorder.fault(fault, process.name);
     const ms = this.#prng.pick([0.02, 0.5, 2]) * this.#target.plan.ttlMs * this.#prng.next();
     switch (fault) {
       case "stop a client":
@@ -195,21 +195,13 @@ export class Nemesis {
       case "step a client's wall clock":
         return process.stepWall(this.#prng.pick([50, 1_000, 3_600_000]) * this.#prng.between(-1, 1));
       default:
-        return this.#crash(client);
+        // A paused process is spared, because the history may already hold its next steps.
+        if (process.localNow <= this.#target.simulation.clock.now()) this.#target.restart(client);
     }
   }
 
-  /** A process that stands still now is spared: the history has its next steps already. */
-  #crash(client: Client): void {
-    const { recorder, replace, simulation } = this.#target;
-    if (client.process.localNow > simulation.clock.now()) return;
-    recorder.crashed(client.process);
-    client.crash();
-    replace(client);
-  }
-
   /** For a while, the process stands still at some of its clock reads. */
-  #hesitate({ process }: Client, ms: number): void {
+  #hesitate({ process }: Host, ms: number): void {
     const chance = this.#prng.pick([0.001, 0.01, 0.05]);
     process.hesitate = () => (this.#prng.chance(chance) ? ms : 0);
     this.#later(() => (process.hesitate = () => 0));
@@ -217,7 +209,7 @@ export class Nemesis {
 
   #storm(): void {
     const { network } = this.#target.simulation;
-    this.#note("storm", "network");
+    this.#target.recorder.fault("storm", "network");
     network.weather = { ...network.weather, stormChance: 0.3, stormMs: this.#target.plan.ttlMs };
     this.#later(() => (network.weather = this.#target.plan.weather));
   }
@@ -225,13 +217,13 @@ export class Nemesis {
   #isolateMajority(): void {
     const { servers } = this.#target.simulation;
     const some = servers.filter(() => this.#prng.chance(0.7));
-    this.#note("isolate a majority", some.map(({ name }) => name).join(" "));
+    this.#target.recorder.fault("isolate a majority", some.map(({ name }) => name).join(" "));
     this.#isolate(some);
   }
 
   #isolate(servers: readonly SimServer[]): void {
     const { network } = this.#target.simulation;
-    const names = this.#target.clients().map(({ process }) => process.name);
+    const names = this.#target.clients.map(({ process }) => process.name);
     const each = (act: (client: string, server: string) => void) =>
       names.forEach((client) => servers.forEach((server) => act(client, server.name)));
     each((client, server) => network.cut(client, server));
@@ -271,7 +263,8 @@ export class Nemesis {
   /** Records the conditions of nodes for the checkers of the pace, which need to know whether a node could vote. */
   #condition(servers: readonly SimServer[], condition: Condition, isOn: boolean): void {
     const { plan, recorder } = this.#target;
-    if (plan.hasPace) for (const { name } of servers) recorder.condition(name, condition, isOn);
+    if (plan.hasPace)
+      for (const { name } of servers) recorder.add({ type: "condition", target: name, condition, isOn });
   }
 
   #kill(server: SimServer, disk: Disk): void {
@@ -322,8 +315,7 @@ export class Nemesis {
 
   /** A node with a wrong clock may vote early, to a client that knows no other clock. The vote then counts with no right clock (C4). */
   #mustBeSilentUntil({ name }: SimServer, silentUntil: number): void {
-    const { recorder, simulation } = this.#target;
-    recorder.add({ at: simulation.clock.now(), type: "memory-lost", node: name, silentUntil });
+    this.#target.recorder.add({ type: "memory-lost", node: name, silentUntil });
   }
 
   #setClockNearlyRight(server: SimServer): void {
@@ -332,23 +324,4 @@ export class Nemesis {
     server.stepClock(this.#prng.between(-RIGHT_CLOCK, RIGHT_CLOCK) * clockWindowMs);
     server.setClockRate(1 + this.#prng.between(-RIGHT_RATE, RIGHT_RATE));
   }
-
-  #note(fault: Fault, target: string): void {
-    this.#target.recorder.fault(fault, target);
-  }
-
-  #server(): SimServer | undefined {
-    const { servers } = this.#target.simulation;
-    return servers[this.#prng.int(0, servers.length - 1)];
-  }
-
-  #client(): Client {
-    const [first, ...others] = this.#target.clients();
-    if (first === undefined) throw new Error("a swarm run has clients");
-    return this.#prng.pick([first, ...others]);
-  }
-}
-
-function isAboutClients(fault: Fault): boolean {
-  return fault.includes("client") || fault === "hesitate";
 }

@@ -56,6 +56,22 @@ const EXTRA_FAULTS = [
   "step all clocks",
 ] as const;
 
+/** How a locker may differ from the others in its process. */
+export const TRAITS = [
+  "other ttl",
+  "other notify",
+  "other keyPrefix",
+  "waits for replicas",
+  "joins late",
+  "closes early",
+  "observer throws",
+  "observer hangs",
+  "observer blocks",
+  "signal listener blocks",
+] as const;
+
+export type Trait = (typeof TRAITS)[number];
+
 export type ExtraFault = (typeof EXTRA_FAULTS)[number];
 
 export type Fault = (typeof FAULTS)[number] | ExtraFault;
@@ -88,7 +104,11 @@ export function withoutClockFaults(faults: Plan["faults"]): Plan["faults"] {
 export interface Plan {
   readonly seed: string;
   readonly nodes: number;
+  /** The number of processes. */
   readonly clients: number;
+  readonly lockersPerClient: number;
+  /** Each locker draws its own from these. */
+  readonly traits: readonly Trait[];
   /** The number of critical sections that each client works on at once: they wait for each other in its local queue. */
   readonly sectionsAtOnce: number;
   /** Whether waiters subscribe to notices. */
@@ -155,6 +175,7 @@ export function drawPlan(seed: string, prng: Prng): Plan {
   const { ttlMs, clockWindowMs } = drawTimes(prng);
   const faults = drawFaults(prng);
   const maxTtlMs = drawMaxTtls(clients, ttlMs, prng);
+  const lockersPerClient = prng.fork("lockers").pick([1, 2, 2, 3]);
   return {
     seed,
     nodes,
@@ -180,6 +201,8 @@ export function drawPlan(seed: string, prng: Prng): Plan {
       // A node that lost its memory is silent for the largest ttl that the admitting client knows of.
       ...(new Set(maxTtlMs).size > 1 ? ["all clients have one maxTtlMs"] : []),
     ],
+    lockersPerClient,
+    traits: prng.fork("traits").some(TRAITS, lockersPerClient > 1 ? 0.6 : 0),
     ...PLAIN,
   };
 }
@@ -245,9 +268,7 @@ export function optionsOfClient(plan: Plan, index: number, changes: number): Sim
   return { ...options, ttlMs: maxTtlMs, quarantineTtlMs: undefined, notify: !plan.notify };
 }
 
-/** How many permits the client with this name counts. */
-export function permitsOf({ permits, hasOtherOptions }: Plan, client: string): number {
-  const index = Number.parseInt(client.slice(1), 10) - 1;
+export function permitsOf({ permits, hasOtherOptions }: Plan, index: number): number {
   return hasOtherOptions && isOther(index) ? Math.ceil(permits / 2) : permits;
 }
 

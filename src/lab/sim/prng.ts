@@ -2,6 +2,7 @@
  * Random numbers from a seed: the same on every machine, since only integer arithmetic is used. A stream made by `fork` does not depend on the
  * numbers drawn from its origin, so a new draw in one place leaves all others as they were.
  */
+import { assert } from "../../assert.ts";
 import type { Entropy } from "../../clock/clock.ts";
 
 const UINT32 = 2 ** 32;
@@ -56,8 +57,9 @@ export class Prng {
     return Math.floor(this.between(min, max + 1));
   }
 
-  pick<T>(choices: readonly [T, ...T[]]): T {
-    return choices[this.int(0, choices.length - 1)] ?? choices[0];
+  pick<T>(choices: readonly T[]): T {
+    assert(choices.length > 0, "there is nothing to pick from");
+    return choices[this.int(0, choices.length - 1)] as T;
   }
 
   /** Some of the choices, in their order; each with this probability. */

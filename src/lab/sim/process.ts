@@ -12,6 +12,7 @@ const WALL_START_MS = 1_800_000_000_000;
 const UPTIME_MS = 10_000;
 /** /proc/uptime counts in hundredths of a second. */
 const BOOT_GRID_MS = 10;
+const UNPACED = { pace: 1, before: 1, since: -Infinity };
 
 export class SimProcess {
   readonly name: string;
@@ -19,10 +20,8 @@ export class SimProcess {
   hesitate: () => number = () => 0;
   readonly #clock: VirtualClock;
   readonly #rate: number;
-  /** The rate of its locker's time against its monotonic clock, from the locker's events (`clock-rate`); its start; the rate before. */
-  #pace = 1;
-  #pacedAt = -Infinity;
-  #paceBefore = 1;
+  /** By locker name: its clock's rate against the monotonic clock, from its last `clock-rate` event. */
+  readonly #paces = new Map<string, typeof UNPACED>();
   #wallStepMs = 0;
   #suspendedMs = 0;
   #stoppedUntil = 0;
@@ -45,9 +44,14 @@ export class SimProcess {
     return Math.max(this.#clock.now(), this.#stoppedUntil);
   }
 
-  /** The rate of its locker's time. */
+  /** The clock rate of its first locker. */
   get rate(): number {
-    return this.#rate * this.#pace;
+    return this.rateOf(this.name);
+  }
+
+  /** @internal */
+  rateOf(locker: string): number {
+    return this.#rate * (this.#paces.get(locker) ?? UNPACED).pace;
   }
 
   /** Runs `run` now, or when the process runs again, in the order of the calls; never in a process that was killed. */
@@ -97,24 +101,26 @@ export class SimProcess {
     this.#suspendedMs += ms;
   }
 
-  /** The process's locker follows another pace from now on. */
-  follow(pace: number): void {
-    this.#paceBefore = this.#pace;
-    this.#pace = pace;
-    this.#pacedAt = this.localNow;
+  /** Records that a locker's clock runs at a new pace. */
+  follow(pace: number, locker: string = this.name): void {
+    this.#paces.set(locker, {
+      pace,
+      before: (this.#paces.get(locker) ?? UNPACED).pace,
+      since: this.localNow,
+    });
   }
 
-  /**
-   * The bounds of the beginning of an operation that took `durationMs` of its locker's time and has ended by `end`. Where the locker changed
-   * its pace meanwhile, the share of each pace is unknown.
-   */
-  beginsOf(end: number, durationMs: number): { readonly earliest: number; readonly latest: number } {
-    const begins = [this.#paceBefore, this.#pace].map((pace) =>
-      this.#beginAt(end, durationMs, this.#rate * pace),
-    );
-    const earliest = Math.min(...begins);
-    if (this.#pacedAt > earliest) return { earliest, latest: Math.max(...begins, this.#pacedAt) };
-    const begin = this.#beginAt(end, durationMs, this.rate);
+  /** When an operation began that took `durationMs` by a locker's clock and ended by `end`. A range if the pace changed meanwhile. */
+  beginsOf(
+    end: number,
+    durationMs: number,
+    locker: string = this.name,
+  ): { earliest: number; latest: number } {
+    const { pace, before, since } = this.#paces.get(locker) ?? UNPACED;
+    const begin = this.#beginAt(end, durationMs, this.#rate * pace);
+    const atOldPace = this.#beginAt(end, durationMs, this.#rate * before);
+    const earliest = Math.min(begin, atOldPace);
+    if (since > earliest) return { earliest, latest: Math.max(begin, atOldPace, since) };
     return { earliest: begin, latest: begin };
   }
 

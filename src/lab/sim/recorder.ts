@@ -1,207 +1,44 @@
-/**
- * Writes the history of a simulation: the requests and results of clients, the votes of servers, and the faults. The recorder keeps every
- * lease that is held, because a jump of its client's clock moves the end of the lease's validity.
- */
+/** Writes the history of a run: the votes of the servers, the faults, and the calls and leases of each locker. */
+import type { VirtualClock } from "../../clock/virtual-clock.ts";
 import type { HoldfastEvent } from "../../events.ts";
 import type { Lease } from "../../lease/lease.ts";
 import type { Vote } from "../../node/lock-node.ts";
 import { slotIn } from "../../node/slot-names.ts";
-import type { Condition, HistoryEvent, Operation } from "../history/history.ts";
-import type { SimProcess } from "./process.ts";
-import type { Execution, OpenTerms, SimServer } from "./server.ts";
-import type { Simulation } from "./simulation.ts";
+import { quorumOf } from "../../protocol/tally.ts";
+import type { HistoryEvent, Operation } from "../history/history.ts";
+import { type Plan, shardsOf, silenceMs } from "./plan.ts";
+import type { Execution } from "./server.ts";
+import type { Client, Simulation } from "./simulation.ts";
 
-interface Held {
-  readonly lease: Lease;
-  readonly process: SimProcess;
-  until: number;
-}
+/** The name prefix of processes that use the servers but are not checked. */
+export const STRANGER = "stranger";
+/** S5 is probed this long before a validity ends. */
+const PROBE_LEAD_MS = 0.01;
 
-/** The conditions under which a node could grant a lock, the quorum, and the servers of a key. */
-export interface RecorderTerms extends OpenTerms {
-  readonly quorum: number;
-  readonly fleetOf: (key: string) => readonly SimServer[];
-  /** How many permits each semaphore has. */
-  readonly permits: number;
-}
+type Without<Event, Field extends string> = Event extends unknown ? Omit<Event, Field> : never;
 
 export class Recorder {
   readonly events: HistoryEvent[] = [];
-  readonly #simulation: Simulation;
-  readonly #held = new Map<Operation, Held>();
-  /** The jumps of the clients' clocks. */
-  readonly #jumps: { readonly process: SimProcess; readonly at: number; readonly ms: number }[] = [];
-  readonly #terms: RecorderTerms;
-  #operations = 0;
+  operations = 0;
+  readonly #clock: VirtualClock;
 
-  constructor(simulation: Simulation, terms: RecorderTerms) {
-    this.#simulation = simulation;
-    this.#terms = terms;
-    for (const server of simulation.servers) server.executed = (execution) => this.#executed(execution);
+  constructor({ clock, servers }: Simulation) {
+    this.#clock = clock;
+    for (const server of servers) server.executed = (execution) => this.#executed(execution);
   }
 
-  add(event: HistoryEvent): void {
-    this.events.push(event);
+  add(event: Without<HistoryEvent, "at">, at: number = this.#clock.now()): void {
+    this.events.push({ at, ...event });
   }
 
   fault(fault: string, target: string): void {
-    this.add({ at: this.#simulation.clock.now(), type: "fault", fault, target });
-  }
-
-  acquiring(process: SimProcess, keys: readonly string[], mustSucceed: boolean): Operation {
-    const op = `${process.name}#${++this.#operations}`;
-    this.add({ at: process.localNow, type: "acquiring", client: process.name, op, keys, mustSucceed });
-    return op;
-  }
-
-  /** `adopts`: the operation whose lease this operation adopts. */
-  acquired(
-    op: Operation,
-    process: SimProcess,
-    lease: Lease,
-    minValidityMs: number,
-    adopts?: Operation,
-  ): void {
-    const until = this.#untilOf(process, lease);
-    const { key, keys, holder, fence } = lease;
-    const semaphore = slotIn(key)?.key;
-    // The validity left when the grant was decided: the process may have stood still in this turn since.
-    const stoodStillMs = process.localNow - this.#simulation.clock.now();
-    const remainingMs = process.undisturbed(() => lease.remainingMs()) + stoodStillMs * process.rate;
-    this.#held.set(op, { lease, process, until });
-    this.add({
-      at: process.localNow,
-      type: "acquired",
-      client: process.name,
-      op,
-      keys,
-      holder,
-      fence,
-      quorum: this.#terms.quorum,
-      until,
-      remainingMs,
-      minValidityMs,
-      ...(adopts !== undefined && { adopts }),
-      ...(lease.shared.length > 0 && { shared: lease.shared }),
-      ...(semaphore !== undefined && { semaphore: { key: semaphore, permits: this.#terms.permits } }),
-    });
-    this.#planLook(op);
-  }
-
-  asked(op: Operation, process: SimProcess, lease: Lease): boolean {
-    const at = process.localNow;
-    const isHeld = lease.isHeld();
-    this.add({ at, type: "asked", client: process.name, op, isHeld });
-    return isHeld;
-  }
-
-  /** The holder only reads from now on. */
-  sharing(op: Operation, process: SimProcess): void {
-    this.add({ at: process.localNow, type: "shared", client: process.name, op });
-  }
-
-  releasing(op: Operation, process: SimProcess): void {
-    this.#held.delete(op);
-    this.add({ at: process.localNow, type: "releasing", client: process.name, op });
-  }
-
-  detached(op: Operation, process: SimProcess): void {
-    this.#held.delete(op);
-    this.add({ at: process.localNow, type: "detached", client: process.name, op });
-  }
-
-  /** The history has all conditions of nodes where the plan has a pace. */
-  condition(target: string, condition: Condition, isOn: boolean): void {
-    this.add({ at: this.#simulation.clock.now(), type: "condition", target, condition, isOn });
-  }
-
-  crashed(process: SimProcess): void {
-    for (const [op, held] of this.#held) if (held.process === process) this.#held.delete(op);
-    this.add({ at: this.#simulation.clock.now(), type: "crashed", client: process.name });
-  }
-
-  /** Records an event of a client's observer. */
-  heard(process: SimProcess, event: HoldfastEvent): void {
-    if (event.type === "clock-jump") return this.#jumped(process, event.jumpMs);
-    if (event.type === "clock-rate") return this.#paced(process, event.rate);
-    if (event.type !== "extended" && event.type !== "lost") return;
-    const [op, held] = this.#find(process, event.fence, event.keys) ?? [];
-    if (op === undefined || held === undefined) return;
-    const at = process.localNow;
-    if (event.type === "extended") {
-      // A client that stood still until the new validity had ended, too, never learnt of it: the old end stays.
-      if (process.undisturbed(() => held.lease.isHeld())) held.until = this.#untilOf(process, held.lease);
-      // The process may have stood still before it measured the duration, or since: the beginning lies between the two.
-      const startedAt = process.beginsOf(this.#simulation.clock.now(), event.durationMs).earliest;
-      const startedBy = process.beginsOf(at, event.durationMs - this.#jumpsSince(startedAt, process)).latest;
-      this.add({ at, type: "extended", client: process.name, op, startedAt, startedBy, until: held.until });
-      this.#planLook(op);
-    } else {
-      this.add({ at, type: "lost", client: process.name, op, cause: event.cause, until: held.until });
-      if (event.cause === "gone") this.#held.delete(op);
-    }
-  }
-
-  /** A jump while a client measured a duration is a part of this duration, and took no time. */
-  #jumpsSince(since: number, process: SimProcess): number {
-    const within = this.#jumps.filter((jump) => jump.process === process && jump.at >= since);
-    return within.reduce((sum, { ms }) => sum + ms, 0);
-  }
-
-  #jumped(process: SimProcess, ms: number): void {
-    this.#jumps.push({ process, at: process.localNow, ms });
-    for (const [op, held] of this.#held) {
-      if (held.process !== process) continue;
-      held.until = Math.min(held.until, this.#untilOf(process, held.lease));
-      this.add({ at: process.localNow, type: "shortened", client: process.name, op, until: held.until });
-    }
-  }
-
-  /** A new rate of the locker's time moves the ends of validities by the virtual clock. The leap that comes with it may have ended some. */
-  #paced(process: SimProcess, rate: number): void {
-    process.follow(rate);
-    for (const [op, held] of this.#held) {
-      if (held.process !== process) continue;
-      const until = this.#untilOf(process, held.lease);
-      if (until >= held.until && !process.undisturbed(() => held.lease.isHeld())) continue;
-      held.until = until;
-      this.add({ at: process.localNow, type: "shortened", client: process.name, op, until: held.until });
-      this.#planLook(op);
-    }
-  }
-
-  #find(process: SimProcess, fence: number, keys: readonly string[]): [Operation, Held] | undefined {
-    return [...this.#held].find(
-      ([, held]) => held.process === process && held.lease.fence === fence && held.lease.key === keys[0],
-    );
-  }
-
-  #untilOf(process: SimProcess, lease: Lease): number {
-    return process.localNow + process.undisturbed(() => lease.remainingMs()) / process.rate;
-  }
-
-  /** S5: counts the open nodes right before the validity ends, if the validity still ends then. */
-  #planLook(op: Operation): void {
-    const held = this.#held.get(op);
-    if (held === undefined) return;
-    const { until, lease } = held;
-    const { clock } = this.#simulation;
-    // The validity ended before its holder ran again: no client was told that the lock is held.
-    if (until - LOOK_BEFORE_MS <= held.process.localNow) return;
-    clock.at(until - LOOK_BEFORE_MS, () => {
-      if (this.#held.get(op) !== held || held.until !== until) return;
-      const servers = this.#terms.fleetOf(lease.key);
-      const open = servers.filter((server) => server.isOpenTo(lease.keys, lease.holder, this.#terms)).length;
-      this.add({ at: clock.now(), type: "open-nodes", op, open, quorum: this.#terms.quorum });
-    });
+    this.add({ type: "fault", fault, target });
   }
 
   #executed({ server, request, vote, before, after, readers }: Execution): void {
     const { op, keys, holder } = request;
-    // Strangers lock keys of their own, under other rules: the history has none of their votes.
     if (holder.startsWith(STRANGER)) return;
     this.add({
-      at: this.#simulation.clock.now(),
       type: "vote",
       node: server,
       request: op,
@@ -216,11 +53,150 @@ export class Recorder {
   }
 }
 
-const LOOK_BEFORE_MS = 0.01;
-/** The prefix of the names of processes that are no clients of the run. */
-export const STRANGER = "stranger";
-
 function wordFor(vote: Vote): string {
   if (vote.kind !== "granted") return vote.reason;
   return vote.owesTombstone === true ? "owed" : "granted";
+}
+
+export interface RunContext {
+  readonly plan: Plan;
+  readonly simulation: Simulation;
+  readonly recorder: Recorder;
+}
+
+/** Each locker is one client of the history. */
+export interface NamedLocker extends Pick<Client, "process" | "locker"> {
+  readonly name: string;
+  readonly keyPrefix: string;
+}
+
+/** Converts one locker's validities to virtual time. Each locker has its own paced clock, whose jumps and rate move only its own leases. */
+export class LockerRecorder {
+  readonly #client: NamedLocker;
+  readonly #run: RunContext;
+  readonly #held = new Map<Operation, { readonly lease: Lease; until: number }>();
+  readonly #jumps: { readonly at: number; readonly ms: number }[] = [];
+
+  constructor(client: NamedLocker, run: RunContext) {
+    this.#client = client;
+    this.#run = run;
+  }
+
+  add(fact: Without<Extract<HistoryEvent, { client: string }>, "at" | "client">, at?: number): void {
+    const { name, process } = this.#client;
+    this.#run.recorder.add({ client: name, ...fact }, at ?? process.localNow);
+    if (fact.type === "crashed") this.#held.clear();
+    if (fact.type === "releasing" || fact.type === "detached") this.#held.delete(fact.op);
+  }
+
+  /** The history names keys as the servers do. */
+  nodeKeys(keys: readonly string[]): string[] {
+    return keys.map((key) => this.#client.keyPrefix + key);
+  }
+
+  acquiring(keys: readonly string[], mustSucceed = false): Operation {
+    const op = `${this.#client.name}#${++this.#run.recorder.operations}`;
+    this.add({ type: "acquiring", op, keys: this.nodeKeys(keys), mustSucceed });
+    return op;
+  }
+
+  /** `adopts`: the operation that detached this lease. */
+  acquired(op: Operation, lease: Lease, minValidityMs: number, adopts?: Operation): void {
+    const { process, name, keyPrefix } = this.#client;
+    const { plan, simulation } = this.#run;
+    const until = this.#untilOf(lease);
+    const slot = slotIn(lease.key);
+    // S6 judges the validity at the grant, so a pause since then is added back.
+    const pausedMs = (process.localNow - simulation.clock.now()) * process.rateOf(name);
+    this.#held.set(op, { lease, until });
+    this.add({
+      type: "acquired",
+      op,
+      keys: this.nodeKeys(lease.keys),
+      holder: lease.holder,
+      fence: lease.fence,
+      quorum: quorumOf(plan.nodes),
+      until,
+      remainingMs: process.undisturbed(() => lease.remainingMs()) + pausedMs,
+      minValidityMs,
+      ...(adopts !== undefined && { adopts }),
+      ...(lease.shared.length > 0 && { shared: this.nodeKeys(lease.shared) }),
+      ...(slot && { semaphore: { key: keyPrefix + slot.key, permits: plan.permits } }),
+    });
+    this.#planProbe(op);
+  }
+
+  observe(event: HoldfastEvent): void {
+    if (event.type === "clock-jump") return this.#jumped(event.jumpMs);
+    if (event.type === "clock-rate") return this.#paced(event.rate);
+    if (event.type !== "extended" && event.type !== "lost") return;
+    const { fence, keys } = event;
+    const found = [...this.#held].find(([, { lease }]) => lease.fence === fence && lease.key === keys[0]);
+    if (found === undefined) return;
+    const [op, held] = found;
+    if (event.type === "extended") {
+      // A holder that was paused past the new validity never saw it, so the old end stands.
+      if (this.#isHeld(held.lease)) held.until = this.#untilOf(held.lease);
+      this.add({ type: "extended", op, ...this.#startOf(event.durationMs), until: held.until });
+      this.#planProbe(op);
+    } else {
+      this.add({ type: "lost", op, cause: event.cause, until: held.until });
+      if (event.cause === "gone") this.#held.delete(op);
+    }
+  }
+
+  /** Only bounds: the process may have paused before or after it measured the duration, which also includes clock jumps. */
+  #startOf(durationMs: number): { startedAt: number; startedBy: number } {
+    const { process, name } = this.#client;
+    const startedAt = process.beginsOf(this.#run.simulation.clock.now(), durationMs, name).earliest;
+    const jumpedMs = this.#jumps.reduce((sum, { at, ms }) => (at >= startedAt ? sum + ms : sum), 0);
+    return { startedAt, startedBy: process.beginsOf(process.localNow, durationMs - jumpedMs, name).latest };
+  }
+
+  #jumped(ms: number): void {
+    this.#jumps.push({ at: this.#client.process.localNow, ms });
+    for (const [op, held] of this.#held) {
+      held.until = Math.min(held.until, this.#untilOf(held.lease));
+      this.add({ type: "shortened", op, until: held.until });
+    }
+  }
+
+  /** A new rate moves the end of each validity, and the catch-up step that comes with it may end some at once. */
+  #paced(rate: number): void {
+    this.#client.process.follow(rate, this.#client.name);
+    for (const [op, held] of this.#held) {
+      const until = this.#untilOf(held.lease);
+      if (until >= held.until && !this.#isHeld(held.lease)) continue;
+      held.until = until;
+      this.add({ type: "shortened", op, until });
+      this.#planProbe(op);
+    }
+  }
+
+  #isHeld(lease: Lease): boolean {
+    return this.#client.process.undisturbed(() => lease.isHeld());
+  }
+
+  #untilOf(lease: Lease): number {
+    const { process, name } = this.#client;
+    return process.localNow + process.undisturbed(() => lease.remainingMs()) / process.rateOf(name);
+  }
+
+  /** S5: just before the validity ends, counts the nodes that could grant the keys to another holder. */
+  #planProbe(op: Operation): void {
+    const { plan, simulation, recorder } = this.#run;
+    const held = this.#held.get(op);
+    // A holder cannot rely on a validity that ended while it was paused.
+    if (held === undefined || held.until - PROBE_LEAD_MS <= this.#client.process.localNow) return;
+    const { until, lease } = held;
+    simulation.clock.at(until - PROBE_LEAD_MS, () => {
+      if (this.#held.get(op)?.until !== until) return;
+      const terms = { clockWindowMs: plan.clockWindowMs, silenceMs: silenceMs(plan) };
+      const home = this.#client.locker.shardOf(lease.key);
+      const [, names = []] = shardsOf(plan).find(([shard]) => plan.shards === 1 || shard === home) ?? [];
+      const keys = this.nodeKeys(lease.keys);
+      const open = names.filter((name) => simulation.server(name).isOpenTo(keys, lease.holder, terms)).length;
+      recorder.add({ type: "open-nodes", op, open, quorum: quorumOf(plan.nodes) });
+    });
+  }
 }

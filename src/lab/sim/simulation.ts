@@ -4,6 +4,7 @@
  */
 import { SystemClock } from "../../clock/system-clock.ts";
 import { VirtualClock } from "../../clock/virtual-clock.ts";
+import type { Environment } from "../../locker/environment.ts";
 import { Locker } from "../../locker/locker.ts";
 import { MemoryNode } from "../../node/memory-node.ts";
 import type { LockerOptions, QuorumOptions } from "../../options/options.ts";
@@ -47,6 +48,11 @@ export interface Client {
   redirect(address: string, server: string): void;
 }
 
+/** @internal A process that runs any number of lockers. They share its adapters and its registry of servers. */
+export interface Host extends Omit<Client, "locker"> {
+  readonly createLocker: (options: Omit<SimLockerOptions, "clockRate">) => Locker;
+}
+
 export class Simulation {
   readonly clock: VirtualClock = new VirtualClock();
   readonly prng: Prng;
@@ -70,51 +76,46 @@ export class Simulation {
   }
 
   /** Starts a process with a locker. A name may be used again when its earlier process has ended. */
-  start(
-    name: string,
-    { mode = "quorum", knows, shards, clockRate = 1, ...options }: SimLockerOptions = {},
-  ): Client {
+  start(name: string, { clockRate, ...options }: SimLockerOptions = {}): Client {
+    const { createLocker, ...host } = this.startHost(name, clockRate);
+    return { ...host, locker: createLocker(options) };
+  }
+
+  /** @internal */
+  startHost(name: string, clockRate = 1): Host {
     const process = new SimProcess(name, this.clock, clockRate);
     const prng = this.prng.fork(`process ${name} at ${this.clock.now()}`);
     const adapters = new Map<string, SimAdapter>();
-    const nodeOf = (server: string): SimAdapter => {
-      const node = new SimAdapter({ process, server: this.server(server), network: this.network, prng });
-      adapters.set(server, node);
+    const nodeOf = (address: string): SimAdapter => {
+      const place = { process, server: this.server(address), network: this.network, prng };
+      const node = adapters.get(address) ?? new SimAdapter(place);
+      adapters.set(address, node);
       return node;
     };
-    const names = knows ?? this.servers.map((server) => server.name);
-    const fleet: SimFleet =
-      shards === undefined
-        ? { nodes: names.map(nodeOf) }
-        : {
-            shards: Object.fromEntries(
-              Object.entries(shards).map(([shard, servers]) => [shard, servers.map(nodeOf)]),
-            ),
-          };
-    const servers = new Servers(new SystemClock(process.clocks()), () => prng.next());
-    const locker = new Locker(optionsOf(mode, { owner: name, ...options }, fleet), {
-      clocks: () => process.clocks(),
-      entropy: entropyFrom(prng),
-      memory: (fenceTtlMs) => new MemoryNode(() => process.micros(), fenceTtlMs),
-      servers: () => servers,
-      warn: () => {},
-      // So that it happens in runs of some seconds.
-      forgetAfterMs: 3 * (options.ttlMs ?? 10_000),
-    });
+    const environment = environmentOf(process, prng);
     return {
       process,
-      locker,
+      createLocker: ({ mode = "quorum", knows, shards, ...options }) => {
+        const sharded = Object.entries(shards ?? {}).map(([shard, names]) => [shard, names.map(nodeOf)]);
+        const names = knows ?? this.servers.map((server) => server.name);
+        const fleet = shards
+          ? { shards: Object.fromEntries(sharded) as object }
+          : { nodes: names.map(nodeOf) };
+        const all = { mode, owner: name, ...options, ...(mode !== "memory" && fleet) } as LockerOptions;
+        // N11: short enough that records are forgotten within a run.
+        return new Locker(all, { ...environment, forgetAfterMs: 3 * (options.ttlMs ?? 10_000) });
+      },
       crash: () => {
         for (const adapter of adapters.values()) adapter.abandon();
         process.kill();
       },
-      disconnect: (server) => adapters.get(server)?.break("asking"),
-      deafen: (server) => adapters.get(server)?.break("hearing"),
+      disconnect: (server) => adapters.get(server)?.break("requests"),
+      deafen: (server) => adapters.get(server)?.break("notices"),
       redirect: (address, server) => {
         const adapter = adapters.get(address);
         adapter?.leadTo(this.server(server));
-        adapter?.break("asking");
-        adapter?.break("hearing");
+        adapter?.break("requests");
+        adapter?.break("notices");
       },
     };
   }
@@ -138,14 +139,14 @@ export class Simulation {
   }
 }
 
-type SimFleet = { readonly nodes: SimAdapter[] } | { readonly shards: Record<string, SimAdapter[]> };
-
-/** Written out for each mode, since the mode decides the types of the other options. */
-function optionsOf(
-  mode: Exclude<LockerOptions["mode"], "cluster">,
-  options: Partial<Omit<QuorumOptions, "nodes" | "mode" | "shards">>,
-  fleet: SimFleet,
-): LockerOptions {
-  if (mode === "memory") return { mode, ...options };
-  return mode === "quorum" ? { mode, ...options, ...fleet } : { mode, ...options, ...fleet };
+function environmentOf(process: SimProcess, prng: Prng): Environment {
+  const servers = new Servers(new SystemClock(process.clocks()), () => prng.next());
+  let memory: MemoryNode | undefined;
+  return {
+    clocks: () => process.clocks(),
+    entropy: entropyFrom(prng),
+    memory: (fenceTtlMs) => (memory ??= new MemoryNode(() => process.micros(), fenceTtlMs)),
+    servers: () => servers,
+    warn: () => {},
+  };
 }

@@ -3,8 +3,9 @@
  * in the end the history is checked.
  */
 import { check, CHECKERS, type Property, UNCONDITIONAL, type Violation } from "../history/checkers.ts";
+import { FencedStore } from "../history/fenced-store.ts";
 import type { History } from "../history/history.ts";
-import { quorumOf } from "../../protocol/tally.ts";
+import { Contender, type Role } from "./contender.ts";
 import { type Hardship, hardened } from "./hardships.ts";
 import { Nemesis } from "./nemesis.ts";
 import {
@@ -15,16 +16,13 @@ import {
   paceOf,
   type Plan,
   recoveryMs,
-  shardsOf,
-  silenceMs,
+  type Trait,
   withoutClockFaults,
 } from "./plan.ts";
 import { Prng } from "./prng.ts";
 import { Recorder } from "./recorder.ts";
-import type { SimServer } from "./server.ts";
-import { type Client, Simulation } from "./simulation.ts";
-import { confirm, type Site, work } from "./workload.ts";
-import { FencedStore } from "../history/fenced-store.ts";
+import { type Host, Simulation } from "./simulation.ts";
+import { type Site, Workload } from "./workload.ts";
 
 export interface Run {
   readonly plan: Plan;
@@ -34,13 +32,18 @@ export interface Run {
 }
 
 /** Checks all properties of a run that keeps the assumptions, and the unconditional ones where the run breaks some on purpose. */
-export async function runSeed(seed: string, hardships: readonly Hardship[] = []): Promise<Run> {
+export function runSeed(
+  seed: string,
+  hardships: readonly Hardship[] = [],
+  fixed?: Partial<Plan>,
+): Promise<Run> {
   const prng = new Prng(seed);
-  const plan = hardened(drawPlan(seed, prng.fork("plan")), hardships, prng.fork("hardships"));
-  const simulation = new Simulation({ seed, nodes: plan.nodes * plan.shards + plan.spares });
-  const { history, trouble } = await new SwarmRun(plan, simulation, prng).run();
-  const violations = [...check(history, propertiesOf(plan)), ...trouble];
-  return { plan, history, violations, virtualMs: simulation.clock.now() };
+  const plan = hardened(
+    { ...drawPlan(seed, prng.fork("plan")), ...fixed },
+    hardships,
+    prng.fork("hardships"),
+  );
+  return new SwarmRun(plan, prng).run();
 }
 
 const ALL = Object.keys(CHECKERS) as readonly Property[];
@@ -54,8 +57,14 @@ function propertiesOf({ broken, unchecked }: Plan): readonly Property[] {
 
 /** After this time all locks have expired, and all pending releases have been given up. */
 const GRACE_MS = 30_000;
-
+/** L2 and L4 apply once the lockers have connected and measured the nodes' clocks. */
 const WARM_UP_MS = 1_000;
+
+/** A process of the run, with the lockers that it has created and those that will join late. */
+interface Member extends Host {
+  readonly lockers: Contender[];
+  readonly late: readonly Role[];
+}
 
 class SwarmRun {
   readonly #plan: Plan;
@@ -63,174 +72,158 @@ class SwarmRun {
   readonly #prng: Prng;
   readonly #recorder: Recorder;
   readonly #site: Site;
-  readonly #clients: Client[] = [];
-  readonly #trouble: Violation[] = [];
-  /** Clients in whose place an operator has put others. */
-  readonly #replaced = new Set<Client>();
-  /** By client: whether it has been ready. */
-  readonly #ready = new Set<Client>();
+  readonly #clients: Member[] = [];
+  /** Processes that were shut down for a new list of nodes. */
+  readonly #retired: Member[] = [];
+  readonly #ready = new Set<Contender>();
+  readonly #errors: Violation[] = [];
   #listChanges = 0;
   #starts = 0;
 
-  constructor(plan: Plan, simulation: Simulation, prng: Prng) {
+  constructor(plan: Plan, prng: Prng) {
+    const simulation = new Simulation({ seed: plan.seed, nodes: plan.nodes * plan.shards + plan.spares });
     this.#plan = plan;
     this.#simulation = simulation;
     this.#prng = prng;
-    this.#recorder = new Recorder(simulation, {
-      clockWindowMs: plan.clockWindowMs,
-      silenceMs: silenceMs(plan),
-      quorum: quorumOf(plan.nodes),
-      fleetOf: (key) => this.#fleetOf(key),
-      permits: plan.permits,
-    });
-    const end = plan.faultyMs;
+    this.#recorder = new Recorder(simulation);
     this.#site = {
       plan,
       simulation,
       recorder: this.#recorder,
       resource: new FencedStore(),
-      clients: () => this.#clients,
-      isOn: () => simulation.clock.now() < end,
-      isReplaced: (client) => this.#replaced.has(client),
+      contenders: () => this.#clients.flatMap(({ lockers }) => lockers.filter(({ isClosed }) => !isClosed)),
+      isFaultyPhase: () => simulation.clock.now() < plan.faultyMs,
     };
   }
 
-  /** The servers that have this key. */
-  #fleetOf(key: string): readonly SimServer[] {
-    const { nodes, shards } = this.#plan;
-    const { servers } = this.#simulation;
-    const home = this.#clients[0]?.locker.shardOf(key);
-    const first =
-      shards === 1 || home === undefined ? 0 : shardsOf(this.#plan).findIndex(([name]) => name === home);
-    return servers.slice(first * nodes, (first + 1) * nodes);
-  }
-
-  async run(): Promise<{ history: History; trouble: readonly Violation[] }> {
-    const simulation = this.#simulation;
-    this.#recorder.add({ at: simulation.clock.now(), type: "promised", promises: propertiesOf(this.#plan) });
-    simulation.network.weather = this.#plan.weather;
-    for (const server of simulation.servers)
-      Object.assign(server, { noticeWeather: this.#plan.noticeWeather, replicas: this.#plan.waitReplicas });
-    for (let index = 0; index < this.#plan.clients; index++) this.#start(index);
-    if (this.#plan.isDeclared) await this.#declare();
-    const nemesis = new Nemesis(
-      {
-        plan: this.#plan,
-        simulation,
-        recorder: this.#recorder,
-        clients: () => this.#clients,
-        replace: (client) => this.#replace(client),
-      },
-      this.#prng.fork("nemesis"),
-    );
-    if (this.#plan.hasPace) this.#setPace();
+  async run(): Promise<Run> {
+    const { plan, simulation, recorder, contenders } = this.#site;
+    const { clock, network, servers } = simulation;
+    recorder.add({ type: "promised", promises: propertiesOf(plan) });
+    network.weather = plan.weather;
+    for (const server of servers) Object.assign(server, { noticeWeather: plan.noticeWeather, replicas: 1 });
+    for (let index = 0; index < plan.clients; index++) this.#start(index);
+    const [first] = contenders();
+    if (plan.isDeclared && first !== undefined) await simulation.run(first.locker.init(), GRACE_MS);
+    const target = { ...this.#site, clients: this.#clients, restart: (host: Host) => this.#restart(host) };
+    const nemesis = new Nemesis(target, this.#prng.fork("nemesis"));
+    if (plan.hasPace) clock.at(clock.now() + WARM_UP_MS, () => recorder.add(paceOf(plan, simulation)));
     nemesis.begin();
-    this.#clients.forEach((client, index) => this.#work(client, index));
+    for (const client of this.#clients) this.#begin(client);
     this.#planNextList();
-    await simulation.pass(this.#plan.faultyMs - simulation.clock.now());
+    await simulation.pass(Math.max(0, plan.faultyMs - clock.now()));
     nemesis.heal();
-    this.#recorder.add({ at: simulation.clock.now(), type: "healed" });
-    await this.#recover();
-    await this.#close();
-    return { history: this.#recorder.events, trouble: this.#trouble };
+    recorder.add({ type: "healed" });
+    await this.#recover().catch(this.#report);
+    await this.#close().catch(this.#report);
+    const violations = [...check(recorder.events, propertiesOf(plan)), ...this.#errors];
+    return { plan, history: recorder.events, violations, virtualMs: clock.now() };
   }
 
-  /** Begins the pace when clients have met their nodes and measured the nodes' clocks. */
-  #setPace(): void {
-    const { clock } = this.#simulation;
-    clock.at(clock.now() + WARM_UP_MS, () => this.#recorder.add(paceOf(this.#plan, this.#simulation)));
-  }
-
-  /** An operator brings the next list to all clients, once every lock of the list before the present one has expired. */
+  /** Rolls out the next list of nodes, once every lock taken under the previous list has expired. */
   #planNextList(): void {
-    const { lists } = this.#plan;
+    const next = this.#plan.lists[this.#listChanges + 1];
     const { clock } = this.#simulation;
-    if (this.#listChanges + 1 >= lists.length) return;
+    if (next === undefined) return;
     clock.at(clock.now() + longestLockMs(this.#plan), () => {
-      if (!this.#site.isOn()) return;
-      if (!this.#clients.every((client) => this.#ready.has(client))) return this.#planNextList();
+      const old = this.#site.contenders();
+      if (!this.#site.isFaultyPhase()) return;
+      if (!old.every((each) => this.#ready.has(each))) return this.#planNextList();
       this.#listChanges++;
-      this.#recorder.fault("change the list", (lists[this.#listChanges] ?? []).join(" "));
-      const ends = this.#clients.map((client, index) => this.#succeed(client, index));
-      void Promise.all(ends).then(() => this.#planNextList());
+      this.#recorder.fault("change the list", next.join(" "));
+      this.#retired.push(...this.#clients);
+      for (const index of this.#clients.keys()) this.#begin(this.#start(index));
+      Promise.all(old.map((each) => each.close())).then(() => this.#planNextList(), this.#report);
     });
   }
 
-  /** The old client takes no new locks, and ends its work under those that it has. */
-  async #succeed(client: Client, index: number): Promise<void> {
-    this.#replaced.add(client);
-    this.#work(this.#start(index), index);
-    await client.locker.close().catch((error: unknown) => this.#report(error));
-  }
-
-  #start(index: number): Client {
+  /** The lockers of process `c1` are named `c1`, `c1b`, `c1c`. */
+  #start(index: number): Member {
+    const plan = this.#plan;
     const prng = this.#prng.fork(`client ${index} start ${this.#starts++}`);
-    // Set below: the observer gets no event before the client's first call.
-    const heard: { by?: Client } = {};
-    const changes = this.#listChanges;
-    const client = this.#simulation.start(`c${index + 1}${changes === 0 ? "" : `.${changes}`}`, {
-      ...optionsOfClient(this.#plan, index, changes),
-      clockRate: clockRateOf(prng.between(-0.003, 0.003), this.#plan),
-      observer: (event) => heard.by && this.#recorder.heard(heard.by.process, event),
+    const name = `c${index + 1}${this.#listChanges === 0 ? "" : `.${this.#listChanges}`}`;
+    const host = this.#simulation.startHost(name, clockRateOf(prng.between(-DRIFT_MAX, DRIFT_MAX), plan));
+    const options = optionsOfClient(plan, index, this.#listChanges);
+    const roles = Array.from({ length: plan.lockersPerClient }, (_, rank): Role => {
+      const suffix = rank === 0 ? "" : (10 + rank).toString(36);
+      // Every process has a locker at the start, and one that stays to the end.
+      const traits = prng
+        .some(plan.traits, 0.35)
+        .filter((each) => each !== ["joins late", "closes early"][rank]);
+      return { name: name + suffix, index, options, traits, prng: prng.fork(suffix) };
     });
-    heard.by = client;
-    this.#clients[index] = client;
-    if (this.#plan.lists.length > 0) this.#noteReady(client);
+    const late = roles.filter(({ traits }) => traits.includes("joins late"));
+    const client = (this.#clients[index] = { ...host, lockers: [], late });
+    for (const role of roles) if (!late.includes(role)) this.#join(client, role);
     return client;
   }
 
-  #noteReady(client: Client): void {
-    const noted = () => this.#ready.add(client);
-    client.locker.ready({ timeoutMs: this.#plan.faultyMs }).then(noted, () => {});
+  #join(client: Member, role: Role): Contender {
+    const contender = new Contender(client, role, this.#site);
+    const { lists, faultyMs } = this.#plan;
+    const noteReady = () => this.#ready.add(contender);
+    client.lockers.push(contender);
+    if (lists.length > 0) contender.locker.ready({ timeoutMs: faultyMs }).then(noteReady, () => {});
+    return contender;
   }
 
-  async #declare(): Promise<void> {
-    const [first] = this.#clients;
-    if (first !== undefined) await this.#simulation.run(first.locker.init(), GRACE_MS);
+  #begin(client: Member): void {
+    for (const contender of client.lockers) this.#work(client, contender);
+    for (const role of client.late)
+      this.#later(client, role, "joins late", () => this.#work(client, this.#join(client, role)));
   }
 
-  #work(client: Client, index: number): void {
-    for (let section = 0; section < this.#plan.sectionsAtOnce; section++) {
-      const prng = this.#prng.fork(`work ${index} section ${section} start ${this.#starts}`);
-      work(client, index, this.#site, prng).catch((error: unknown) => this.#report(error));
+  #work(client: Member, contender: Contender): void {
+    const { role } = contender;
+    // Further lockers run one section at a time, which keeps runs short.
+    const isFirst = contender === client.lockers[0];
+    for (let section = 0; section < (isFirst ? this.#plan.sectionsAtOnce : 1); section++) {
+      const purpose = `work ${role.index} section ${section} start ${this.#starts}`;
+      const prng = (isFirst ? this.#prng : role.prng).fork(purpose);
+      new Workload(contender, this.#site, prng).run().catch(this.#report);
     }
+    if (role.traits.includes("closes early"))
+      this.#later(client, role, "closes early", () => void contender.close().catch(this.#report));
   }
 
-  #replace(client: Client): void {
-    const index = this.#clients.indexOf(client);
+  /** Runs at a random time in the rest of the faulty phase, unless the process has ended. */
+  #later(client: Member, { name, prng }: Role, trait: Trait, run: () => void): void {
+    client.process.after(prng.next() * Math.max(0, this.#plan.faultyMs - client.process.localNow), () => {
+      if (!this.#site.isFaultyPhase() || !this.#clients.includes(client)) return;
+      this.#recorder.fault(`a locker ${trait}`, name);
+      run();
+    });
+  }
+
+  #restart(host: Host): void {
+    const index = this.#clients.findIndex((each) => each === host);
     const { clock } = this.#simulation;
+    for (const { log } of this.#clients[index]?.lockers ?? []) log.add({ type: "crashed" });
+    host.crash();
     const next = this.#start(index);
-    clock.at(clock.now() + 1, () => this.#work(next, index));
+    clock.at(clock.now() + 1, () => this.#begin(next));
   }
 
-  /** L1, L4: every client that lives gets every key. */
   async #recover(): Promise<void> {
     const waitMs = recoveryMs(this.#plan);
-    const confirmations = this.#clients.map((client) => confirm(client, this.#site, waitMs));
-    try {
-      await this.#simulation.run(Promise.all(confirmations), 3 * waitMs * this.#plan.keys.length);
-    } catch (error) {
-      this.#report(error);
-    }
+    const confirm = (each: Contender) => new Workload(each, this.#site, this.#prng).confirm(waitMs);
+    const confirmed = Promise.all(this.#site.contenders().map(confirm));
+    await this.#simulation.run(confirmed, 3 * waitMs * this.#plan.keys.length);
   }
 
-  /** Closed lockers leave no timer behind. */
   async #close(): Promise<void> {
     const { clock } = this.#simulation;
-    await this.#simulation.run(
-      Promise.all([...this.#replaced, ...this.#clients].map(({ locker }) => locker.close())),
-      GRACE_MS,
-    );
+    const all = [...this.#retired, ...this.#clients].flatMap(({ lockers }) => lockers);
+    await this.#simulation.run(Promise.all(all.map((each) => each.close())), GRACE_MS);
     await this.#simulation.pass(GRACE_MS);
-    if (clock.pending > 0)
-      this.#report(new Error(`${clock.pending} timers are left after everything was closed`));
+    if (clock.pending > 0) throw new Error(`${clock.pending} timers are left after all lockers closed`);
   }
 
   /** Reports an error that no property covers, as a violation. */
-  #report(error: unknown): void {
+  readonly #report = (error: unknown): void => {
     const detail = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    this.#trouble.push({ property: "run", at: this.#simulation.clock.now(), detail });
-  }
+    this.#errors.push({ property: "run", at: this.#simulation.clock.now(), detail });
+  };
 }
 
 /**

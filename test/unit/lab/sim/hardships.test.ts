@@ -1,11 +1,17 @@
 /** The swarm with what it may be put through besides: every promise holds under each hardship, and a run without them is as it was. */
-import { describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test, vi } from "vitest";
 
 import { hardened, HARDSHIPS, type Hardship } from "../../../../src/lab/sim/hardships.ts";
 import { drawPlan } from "../../../../src/lab/sim/plan.ts";
 import { Prng } from "../../../../src/lab/sim/prng.ts";
 import { runSeed } from "../../../../src/lab/sim/swarm.ts";
 import { extent, isWhole } from "../../../harness/extent.ts";
+
+// Some observers throw on purpose.
+beforeEach(() => {
+  const warning = vi.spyOn(process, "emitWarning").mockReturnValue();
+  return () => warning.mockRestore();
+});
 
 const SEEDS = extent(1, 6);
 

@@ -1,26 +1,60 @@
 /** The swarm: a fixed set of seeds, and a fresh one that is printed when it finds something. */
 import { randomInt } from "node:crypto";
 
-import { expect, test } from "vitest";
+import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 
+import { TRAITS } from "../../../../src/lab/sim/plan.ts";
 import { runSeed } from "../../../../src/lab/sim/swarm.ts";
+import { Server } from "../../../../src/redis/server.ts";
 import { extent } from "../../../harness/extent.ts";
+
+// Some observers throw on purpose.
+beforeEach(() => {
+  const warning = vi.spyOn(process, "emitWarning").mockReturnValue();
+  return () => warning.mockRestore();
+});
 
 const RUNS = extent(4, 50);
 const FRESH = randomInt(1, 2 ** 40);
 
 test.each([
-  ["fixed seeds", 1],
+  ["fixed seeds", 1, {}],
   // The client's clock catches up with the nodes, and thereby ends a lease.
-  ["seeds that found something", 41000406],
-  ["fresh seeds", FRESH],
-])("%s keep every property", async (_, from) => {
+  ["seeds that found something", 41000406, { lockersPerClient: 1, traits: [] }],
+  ["fresh seeds", FRESH, {}],
+])("%s keep every property", async (_, from, fixed) => {
   let leases = 0;
   for (let seed = from; seed < from + RUNS; seed++) {
-    const { history, violations } = await runSeed(String(seed));
+    const { history, violations } = await runSeed(String(seed), [], fixed);
     expect(violations, `replay: npm run sim -- --seed ${seed}`).toEqual([]);
     leases += history.filter(({ type }) => type === "acquired").length;
   }
   // Runs in which nothing is ever acquired would keep every property, too.
   expect(leases).toBeGreaterThan(5 * RUNS);
+});
+
+test("by default, the lockers of a process share each Server and contend for the same keys", async () => {
+  const join = vi.spyOn(Server.prototype, "join");
+  onTestFinished(() => join.mockRestore());
+  const { plan, history } = await runSeed("2", [], { faults: new Map(), traits: [] });
+  expect(join).toHaveBeenCalledTimes(plan.clients * plan.nodes * plan.lockersPerClient);
+  expect(new Set(join.mock.contexts).size).toBe(plan.clients * plan.nodes);
+  const leases = history.filter((event) => event.type === "acquired");
+  const holders = leases.filter(({ keys }) => keys.includes("red")).map(({ client }) => client);
+  expect(holders).toEqual(expect.arrayContaining(["c1", "c1b"]));
+});
+
+test("lockers with every trait keep every property", async () => {
+  const seen = new Set<string>();
+  for (let seed = 1; seed <= extent(4, 12); seed++) {
+    const { history, violations } = await runSeed(String(seed), [], { lockersPerClient: 3, traits: TRAITS });
+    expect(violations, `seed ${seed}`).toEqual([]);
+    for (const event of history) {
+      if (event.type === "fault") seen.add(event.fault);
+      if (event.type === "acquired") seen.add(event.keys.join());
+    }
+  }
+  const listeners = TRAITS.filter((trait) => /observer|listener/.test(trait));
+  for (const trace of ["app:red", "a locker joins late", "a locker closes early", ...listeners])
+    expect(seen).toContain(trace);
 });
