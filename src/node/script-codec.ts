@@ -156,7 +156,8 @@ export function voteCall(
   provenUntilUs: number = 0,
   callKeys: Wire = CALL_KEYS,
 ): Wire {
-  const { opcodes, keys, keyCount, sets, setCount, fields, fieldCount } = joined(requests);
+  const batch = (requests.length === 1 && requests[0]) || joined(requests);
+  const { opcodes, keys, keyCount, sets, setCount, fields, fieldCount } = batch;
   const allKeys = callKeys.count + keyCount + setCount;
   const rest = bulk(tauUs) + bulk(provenUntilUs) + sized(opcodes, opcodes.length);
   return {

@@ -15,8 +15,7 @@ import type { Marker, Request, Vote } from "../../src/node/lock-node.ts";
 import { knownNode, markerText, parseMarker } from "../../src/node/marker-text.ts";
 import { type AdmitRequest, type ServerFacts } from "../../src/node/node-admission.ts";
 import { NodeState, type NodeTerms, type WriteRefusal } from "../../src/node/node-state.ts";
-import { decodeAdmission, decodeSnapshot } from "../../src/node/replies.ts";
-import { decodeVotes } from "../../src/node/replies.ts";
+import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../src/node/replies.ts";
 import {
   admissionWire,
   admitCall,

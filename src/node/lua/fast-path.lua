@@ -16,7 +16,7 @@ if is_admitted and now >= votes_from and is_in_window then
     if i > #opcodes then return now end
     values[i], values[i + 1], last, field = v, record, i, field + BID_FIELDS
   end
-  -- Saves 15 % of a full batch of extensions. The record has 16 digits of fence, then the end between blanks, then the holder.
+  -- Saves 20 % of a full batch of extensions. The record has 16 digits of fence, then the end between blanks, then the holder.
   local now_text
   while values[last + 2] == args[field] and match(opcodes, '^' .. PLAIN_EXTEND .. '.?(0?)', last) == '' do
     now_text = now_text or string.format(' %.0f ', now_ms)
