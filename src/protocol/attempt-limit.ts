@@ -1,4 +1,5 @@
 import type { Instant } from "../clock/clock.ts";
+import type { Vote } from "../node/lock-node.ts";
 
 /** C8: back-pressure from the servers (redis/limit.ts). An operation enters before it reads the clock. */
 export interface AttemptLimit {
@@ -9,5 +10,5 @@ export interface AttemptLimit {
   entered(): Promise<void>;
   leave(began: Instant): void;
   /** Reports that the operation reached its nodes too late (N8). */
-  narrow(began: Instant): void;
+  narrow(began: Instant, votes: readonly (Vote | undefined)[]): void;
 }

@@ -41,7 +41,7 @@ export class VotingProtocol implements LockProtocol {
         else await extensionLimit.entered();
         const outcome = await extend();
         const { tally } = outcome;
-        if (tally !== undefined && cameTooLate(tally)) extensionLimit.narrow(tally.t0);
+        if (tally !== undefined && cameTooLate(tally)) extensionLimit.narrow(tally.t0, tally.votes);
         extensionLimit.leave(tally?.t0 ?? -Infinity);
         return outcome;
       },
@@ -133,7 +133,7 @@ class Plan implements AttemptPlan<Denial> {
     const isLate = (vote?: Vote) =>
       vote?.kind === "refused" && vote.reason === "clock" && vote.nowUs > tally.tauUs;
     if ((denial.why === "stale" || denial.why === "unreachable") && tally.votes.some(isLate))
-      attemptLimit.narrow(tally.t0);
+      attemptLimit.narrow(tally.t0, tally.votes);
     return denial;
   }
 

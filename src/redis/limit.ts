@@ -8,16 +8,18 @@ import { assert } from "../assert.ts";
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { Fifo } from "../clock/fifo.ts";
 import { patiently } from "../clock/patiently.ts";
+import type { Vote } from "../node/lock-node.ts";
+
+type Kind = "extension" | "release" | "attempt";
 
 /** Slow nodes answer this many operations in about 30 ms. */
 const MAX = 1_024;
 /** `share`: the places of one locker. 256 attempts keep five nearby nodes busy, and 1,024 take 1.3 times the CPU. `min`: the narrowest window. */
-const KINDS = {
+const KINDS: Record<Kind, { readonly share: number; readonly min: number }> = {
   extension: { share: 256, min: 16 },
   release: { share: MAX, min: MAX },
   attempt: { share: 256, min: 4 },
 };
-type Kind = keyof typeof KINDS;
 /** Distant and silent nodes need more attempts to stay busy: this many for each ms of the round trip. */
 const ATTEMPTS_PER_MS = 64;
 /** If no operation ends for 1 s, the window is not the bottleneck, and is doubled. */
@@ -32,7 +34,7 @@ class Window {
   readonly waiting: Set<Share> = new Set();
   readonly clock: Clock;
   readonly #moreUrgent: readonly Window[];
-  size = Infinity;
+  size: number = Infinity;
   underWay = 0;
   ended = 0;
   narrowedAt: Instant = -Infinity;
@@ -152,9 +154,13 @@ class Share {
     for (const window of this.#allWindows) if (window.waiting.size > 0) window.serve();
   }
 
-  narrow(began: Instant): void {
-    for (const window of this.#windows) {
-      if (!window.counts(this.#clock.coarseNow() - began)) continue;
+  /** Spares the servers that answered in time. A lone vote, as in a cluster, stands for all. */
+  narrow(began: Instant, votes: readonly (Vote | undefined)[] = []): void {
+    for (const [index, window] of this.#windows.entries()) {
+      const vote = votes[index];
+      const wasLate =
+        this.#windows.length !== votes.length || (vote?.kind === "refused" && vote.reason === "clock");
+      if (!wasLate || !window.counts(this.#clock.coarseNow() - began)) continue;
       window.narrowedAt = window.clock.coarseNow();
       window.size = Math.min(window.size, Math.max(KINDS[this.#kind].min, Math.floor(window.underWay / 2)));
     }
