@@ -36,23 +36,54 @@ export function workspaceOf(locker: Locker, parent: string, name: string): Locks
   checkKey(name, []);
   // Escaped, so that key `b:c` in workspace `a` differs from key `c` in workspace `a:b`.
   const path = parent + name.replaceAll("%", "%25").replaceAll(":", "%3A");
-  // An invalid key passes through for the locker to reject.
-  const keyOf = (key: string) => (typeof key === "string" && key !== "" ? `${path}:${key}` : key);
-  const keysOf = (keys: Keys) => (Array.isArray(keys) ? keys.map(keyOf) : keyOf(keys as string));
-  const optionsOf = (given: unknown) =>
-    isObject(given) && Array.isArray(given["shared"]) ? { ...given, shared: keysOf(given["shared"]) } : given;
-  const named = new WeakCache<NamedLock>();
-  const workspace = {
-    oncePer: (period, key, ...rest) => locker.oncePer(period, keyOf(key), ...rest),
-    lock(key): NamedLock {
-      checkKey(key, []);
-      return named.get(key, () => new NamedLock(key, workspace));
-    },
-    locks: () => named.all(),
-    workspace: (inner) => workspaceOf(locker, `${path}%/`, inner),
-  } as Locks;
-  for (const call of KEYED_CALLS)
-    workspace[call] = (keys: Keys, ...rest: unknown[]) =>
-      Reflect.apply(locker[call], locker, [keysOf(keys), ...rest.map(optionsOf)]);
-  return workspace;
+  return new Workspace(locker, path) as unknown as Locks;
+}
+
+class Workspace {
+  readonly #locker: Locker;
+  readonly #path: string;
+  readonly #named = new WeakCache<NamedLock>();
+
+  constructor(locker: Locker, path: string) {
+    this.#locker = locker;
+    this.#path = path;
+  }
+
+  static {
+    for (const call of KEYED_CALLS) {
+      const value = function (this: Workspace, keys: Keys, ...rest: unknown[]): unknown {
+        const args = [this.#prefixed(keys), ...rest.map((each) => this.#withSharedKeys(each))];
+        return Reflect.apply(this.#locker[call], this.#locker, args);
+      };
+      Object.defineProperty(this.prototype, call, { value, writable: true, configurable: true });
+    }
+  }
+
+  oncePer(...[period, key, ...rest]: Parameters<Locker["oncePer"]>) {
+    return this.#locker.oncePer(period, this.#prefixed(key) as string, ...rest);
+  }
+
+  lock(name: string) {
+    checkKey(name, []);
+    return this.#named.get(name, () => new NamedLock(name, this as unknown as Locks));
+  }
+
+  locks() {
+    return this.#named.all();
+  }
+
+  workspace(name: string) {
+    return workspaceOf(this.#locker, `${this.#path}%/`, name);
+  }
+
+  /** An invalid key passes through for the locker to reject. */
+  #prefixed(keys: unknown): unknown {
+    const prefixed = (key: unknown) => (typeof key === "string" && key !== "" ? `${this.#path}:${key}` : key);
+    return Array.isArray(keys) ? keys.map(prefixed) : prefixed(keys);
+  }
+
+  #withSharedKeys(options: unknown): unknown {
+    if (!isObject(options) || !Array.isArray(options["shared"])) return options;
+    return { ...options, shared: this.#prefixed(options["shared"]) };
+  }
 }

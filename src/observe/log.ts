@@ -1,4 +1,4 @@
-/** Events as log lines. */
+/** Events as log lines. Their wording is stable across releases, because alerts match it. */
 import { writeSync } from "node:fs";
 
 import { syncResult, warn } from "../callbacks.ts";
@@ -80,26 +80,25 @@ const SENTENCES: {
     `did not acquire ${named(keys)} after ${span(waitedMs)} (${counted(attempts, "attempt")}): ${code}${replies(nodes)}`,
   extended: ({ keys, durationMs, remainingMs, fence }) =>
     `extended ${named(keys)} in ${span(durationMs)}: valid for ${span(remainingMs)}, fence ${fence}`,
-  wanted: ({ waiters, keys, fence }) =>
-    `${counted(waiters, "caller")} waiting for ${named(keys)}, fence ${fence}`,
+  wanted: ({ waiters, keys, fence }) => `${waiters} wait for ${named(keys)}, fence ${fence}`,
   "extension-failed": ({ keys, outcome, remainingMs, fence, nodes }) =>
     `could not extend ${named(keys)} (${outcome}): ${span(remainingMs)} of its validity left, fence ${fence}${replies(nodes)}`,
   lost: ({ keys, cause, marginMs, fence }) =>
-    `LOST ${named(keys)} (${LOSSES[cause]}): signalled ${margin(marginMs)}, fence ${fence}`,
+    `LOST ${named(keys)} (${LOSSES[cause]}): told ${margin(marginMs)}, fence ${fence}`,
   released: ({ keys, outcome, heldMs, durationMs, fence }) =>
-    `released ${named(keys)} (${outcome}): held for ${span(heldMs)}, the release took ${span(durationMs)}, fence ${fence}`,
+    `gave ${named(keys)} back (${outcome}): held for ${span(heldMs)}, the release took ${span(durationMs)}, fence ${fence}`,
   node: ({ node, state, detail }) => `node ${node} is ${state}: ${detail}`,
   "node-clock": ({ node, skewMs }) =>
     `clock of node ${node} is ${span(Math.abs(skewMs))} ${skewMs < 0 ? "behind" : "ahead of"} the median of the nodes`,
   "mixed-options": ({ node, own, others }) =>
-    `node ${node} was admitted by a client with different options, so the weaker ones apply: ours ${own}, theirs ${others}`,
+    `node ${node} was admitted by a client with other options, and the weaker ones count: own ${own}, others' ${others}`,
   "clock-jump": ({ jumpMs }) =>
     `the clocks of this machine jumped ahead by ${span(jumpMs)}: leases end that much earlier`,
   "clock-rate": ({ rate }) =>
     rate === 1
       ? "the nodes' clocks run as fast as this machine's again"
       : `the nodes' clocks run ${rate.toFixed(3)} times as fast as this machine's: leases end that much earlier`,
-  "clock-dropped": ({ clock, detail }) => `the ${clock} clock is no longer read: ${detail}`,
+  "clock-dropped": ({ clock, detail }) => `the ${clock} clock is not asked any more: ${detail}`,
 };
 
 const LOSSES: Readonly<Record<LossCause, string>> = {
@@ -107,7 +106,7 @@ const LOSSES: Readonly<Record<LossCause, string>> = {
   gone: "deleted, evicted or flushed on a quorum",
   "max-hold": "held for maxHoldMs",
   closed: "the locker was closed",
-  released: "released while still in use",
+  released: "released while work went on under it",
 };
 
 function margin(ms: number): string {

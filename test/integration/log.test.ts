@@ -45,7 +45,7 @@ test("a line for what is worth one: a loss, nodes, failures; none for what goes 
   await locker.acquire("other", { waitMs: 50 }).catch(() => {});
   const text = lines.join("\n");
   expect(text).toMatch(
-    /^holdfast: LOST "k\\nholdfast: forged" \(not extended in time\): signalled \d+ ms before/m,
+    /^holdfast: LOST "k\\nholdfast: forged" \(not extended in time\): told \d+ ms before/m,
   );
   expect(text).toMatch(/^holdfast: node 127\.0\.0\.1:\d+ is unreachable: /m);
   expect(text).toMatch(/^holdfast: did not acquire "other" after .* QUORUM_UNREACHABLE; 127\.0\.0\.1:/m);
@@ -84,7 +84,7 @@ test.each(["1", "true", "all"])(
     expect(seen).toBe(2);
     expect(said).toEqual([
       expect.stringMatching(/^\d{4}-\d\d-\d\dT[\d:.]+Z holdfast: acquired "report" after .*: fence \d+, .*$/),
-      expect.stringMatching(/ holdfast: released "report" \(released\): held for .*$/),
+      expect.stringMatching(/ holdfast: gave "report" back \(released\): held for .*$/),
     ]);
   },
 );
