@@ -1,6 +1,6 @@
 /**
  * `npm run demo:cluster`: a lock on a real Redis Cluster. A slot moves under the lock, then the lock's master dies before its replica knows the lock;
- * nobody else gets in while the holder may work. Exits with 0 only if every claim held.
+ * no other client gets in while the holder may work. Exits with 0 only if every claim held.
  */
 import { waitFor } from "../src/lab/chaos/machine/wait-for.ts";
 import { type RedisCluster, startRedisCluster } from "../src/lab/chaos/servers/redis-cluster.ts";
@@ -67,7 +67,7 @@ async function letsNobodyIn(servers: RedisCluster): Promise<void> {
   line.say("chaos", `kills the master of the key, on port ${master.port} (SIGKILL)`);
   const next = await contend(contender, lease);
   line.say("contender", `has the lock: fence ${next.fence}`);
-  line.claim(!lease.isHeld(), "nobody got in while the first holder could still work");
+  line.claim(!lease.isHeld(), "no client got in while the first holder could still work");
   line.claim(lease.signal.aborted, "the first holder was told that its lock ends");
   line.claim(next.fence > lease.fence, "the next fence is larger, so late writes can be refused");
   await next.release();

@@ -65,7 +65,7 @@ const PROCESSES = 10;
 const TOO_MUCH: Figures = [NaN, NaN, NaN];
 const HOLD_MS_MAX = 20_000;
 const MOST_MS = 45_000;
-/** At least so many calls ask whether their locks are free. */
+/** A lower bound on the rate at which calls make their first attempt. */
 const QUESTIONS_PER_MS = 10;
 
 async function holding({ library, number, watchMs }: Terms): Promise<Figures> {

@@ -19,7 +19,7 @@ export interface Served {
 const [name = "holdfast single", urls = "[]", instances = "1"] = process.argv.slice(2);
 const libraries = await Promise.all(
   Array.from({ length: Number(instances) }, () =>
-    // So many calls may wait in this process.
+    // Lifts the limit on waiting calls.
     openLibrary(name as LibraryName, JSON.parse(urls) as string[], { queueLengthMax: 1_000_000 }),
   ),
 );
@@ -56,7 +56,7 @@ serveClient({
     callAll(String(keys), Number(calls), Number(patienceMs)),
 });
 
-/** Takes so many locks, which the library extends from then on. Resolves with KB of memory for each; null if that takes longer than `patienceMs`. */
+/** Takes self-extending locks. Resolves to KB of memory per lock, or null after `patienceMs`. */
 async function hold(keys: unknown, locks: unknown, patienceMs: unknown): Promise<number | null> {
   const library = first();
   // What the first lock brings along is no part of the others.
@@ -73,7 +73,7 @@ async function hold(keys: unknown, locks: unknown, patienceMs: unknown): Promise
   return (memory() - before) / 1_024 / Number(locks);
 }
 
-/** Nobody else wants these locks: a library that gives up has met a busy machine, and tries again. */
+/** These locks are uncontended, so a failure comes from a busy machine and is retried. */
 async function taken(library: Library, key: string): Promise<Held> {
   for (;;)
     try {

@@ -87,7 +87,7 @@ async function openFloor(name: FloorName, urls: readonly string[]): Promise<Cont
   };
 }
 
-/** Settles with the q-th answer; those of dead nodes are nobody's. */
+/** Settles with the q-th reply, without waiting for dead nodes. */
 function majority(answers: readonly Promise<unknown>[], quorum: number): Promise<void> {
   return new Promise((resolve, reject) => {
     let arrived = 0;

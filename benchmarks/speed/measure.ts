@@ -86,7 +86,7 @@ export function latencyOf(times: readonly number[]): Figures {
   return { "p50 µs": 1_000 * quantile(times, 0.5), "p99 µs": 1_000 * quantile(times, 0.99) };
 }
 
-/** So many at once, each with a key of its own, all contestants in turn; the medians of the rounds after the first. */
+/** Throughput with `atOnce` locks on separate keys: the medians of all rounds but the first. */
 export async function loads(
   contestants: readonly Contestant[],
   cluster: Cluster,

@@ -211,7 +211,7 @@ function growth({ title, figure, over = "" }: View, size: number, rows: readonly
   });
 }
 
-/** One chart for each place; one for all places where there is nobody to compare with. */
+/** One chart per setting, or one for all settings if there is a single library. */
 function comparisons(view: View, size: number, rows: readonly Row[], full: number): Content {
   const places = [...new Set(rows.map(({ at }) => at))];
   if (new Set(rows.map(({ name }) => name)).size === 1) {

@@ -146,7 +146,7 @@ export function turnFigures({ turnsPerSecond, slowestShare }: Contention): Row["
   return { "turns/s": turnsPerSecond, "slowest process": slowestShare };
 }
 
-/** Only those that are not stopped by them: whoever waits for all nodes is measured by the chaos comparison. */
+/** The other libraries wait for dead or hung nodes; the chaos comparison measures that. */
 const FAULT_PROOF: readonly Name[] = ["holdfast", "floor"];
 
 async function faults({ rounds, pairs }: Scale, tell: Tell): Promise<void> {

@@ -26,7 +26,7 @@ export async function pairTimes({ pair }: Pairs, keys: string, pairs: number): P
   return times;
 }
 
-/** So many at once, each with a key of its own, for so long. */
+/** Keeps `atOnce` locks on separate keys in flight for `ms`. */
 export async function load({ pair }: Pairs, atOnce: number, ms: number): Promise<Worked> {
   const doneAt: number[] = [];
   const [cpu, began] = [process.cpuUsage(), performance.now()];
@@ -65,7 +65,7 @@ export interface Contended {
   readonly waits: readonly number[];
 }
 
-/** So many contenders for one key, each again and again, with a hold of no time; whoever the library gives up tries again. */
+/** Contenders take and release one key in a loop, and retry when the library gives up. */
 export async function contend({ pair }: Pairs, contenders: number, ms: number): Promise<Contended> {
   const waits: number[] = [];
   let failed = 0;

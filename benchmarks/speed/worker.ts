@@ -1,4 +1,4 @@
-/** One contestant in a process of its own, as it would be deployed: its heap and its compiled code are nobody else's. */
+/** One contestant in its own process, so that it shares no heap or compiled code. */
 import { serveClient } from "../../src/lab/chaos/machine/processes.ts";
 import { type Name, open } from "./contestants.ts";
 import { contend, load, pairTimes } from "./work.ts";

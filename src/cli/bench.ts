@@ -36,7 +36,7 @@ exit codes: 0 measured; ${EXIT.failed} nothing could be measured in time; ${EXIT
 vote, or no server program found`;
 
 const LIMIT_MS = 110_000;
-/** Whoever has nodes of their own measures these. */
+/** If one of these is set, the user's own nodes are measured. */
 const NODES = ["HOLDFAST_NODES", "HOLDFAST_CONFIG"];
 const OF_NODES = ["nodes", "mode", "ttl", "config", "at", "for"];
 

@@ -47,7 +47,7 @@ export const UNITS: Readonly<Record<string, number>> = {
   h: 3_600_000,
 };
 
-/** The columns of a terminal that nobody has made wider. */
+/** The default width of a terminal. */
 const WIDTH = 80;
 
 /** The text in lines that fit into a terminal, those after the first with this indent. */

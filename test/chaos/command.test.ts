@@ -146,7 +146,7 @@ describe("a run", () => {
     const began = performance.now();
     const { status, stderr } = chaos("--scenarios", file, "--time-limit", "5s");
     expect([status, stderr]).toEqual([1, expect.stringContaining("the time limit of the run was over")]);
-    // Nobody waits 20 s for an answer of the sleeper.
+    // The run does not wait 20 s for a reply from the stopped client.
     expect(performance.now() - began).toBeLessThan(20_000);
   });
 

@@ -1,6 +1,6 @@
 /**
  * The pages with pictures in a real browser, in light and dark, on a wide window and on a telephone: nothing is cut off, no label touches
- * another one, every axis has labels and every line looks different. The pages ask nobody for anything.
+ * another one, every axis has labels and every line looks different. The pages load nothing.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -27,7 +27,7 @@ const PAY = moduleOf(
   });`,
 );
 
-/** Whoever has read "free" takes the lock: two can. */
+/** Claims the lock without taking one. */
 const BROKEN = moduleOf(
   "broken",
   `let free = true;
@@ -128,7 +128,7 @@ test("an error of the program fails it, with its line", async () => {
   expect(JSON.stringify(result)).toMatch(/the worker of c1 failed: TypeError: .*wrong\.mjs:1/);
 });
 
-test("whoever never gets a lock is told why", async () => {
+test("a worker that never gets a lock is told why", async () => {
   const module = moduleOf("refused", "export default async () => { throw new Error('WRONGPASS'); };");
   const [result] = await runScenarios([{ ...EMPTIED, work: { module } }], { simulated: true });
   expect(JSON.stringify(result)).toContain("client 1 has acquired; its last error: WRONGPASS");

@@ -35,7 +35,7 @@ describe("a sound history is not refused", () => {
   });
 });
 
-test("the second judge has no code of the first one, nor of anybody else", () => {
+test("the second judge has no code of the first one, nor of a package", () => {
   const folder = import.meta.dirname;
   const programs = readdirSync(folder).filter((name) => name.endsWith(".mjs"));
   const imports = programs.flatMap((name) =>

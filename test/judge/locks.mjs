@@ -57,7 +57,7 @@ export function deedsOfLock(key, leases, facts, isPromised) {
 }
 
 /**
- * A lease ends at one known moment. Only if its client heard of the lease after this moment, nobody relied on it, and the end may be put anywhere
+ * A lease ends at one known moment. Only if its client heard of the lease after this moment, no client relied on it, and the end may be put anywhere
  * between the two.
  *
  * @param {Lease} lease

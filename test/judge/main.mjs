@@ -1,6 +1,6 @@
 /**
  * The second judge of histories: a program of its own that shares no code with the library or with the first judge (`src/lab/history`). It needs
- * Node and nothing else, so whoever can run the tests can run it.
+ * Node and nothing else.
  */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { basename, join } from "node:path";

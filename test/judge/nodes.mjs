@@ -77,7 +77,7 @@ export function deedsOfMemory(facts) {
 }
 
 /**
- * No request takes a lock from somebody else (S7). An exchange may take it from the holder that hands it on.
+ * No request takes a lock from another holder (S7). An exchange may take it from the holder that hands it on.
  *
  * @param {Fact} vote
  * @returns {Finding | undefined}

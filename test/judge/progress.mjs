@@ -6,7 +6,7 @@ import { Refusal } from "./search.mjs";
 /** @typedef {{ at: number, refusal: Refusal }} Finding */
 
 /**
- * After everything was repaired, everybody gets the lock (L1).
+ * After everything was repaired, every client gets the lock (L1).
  *
  * @param {readonly Fact[]} facts
  * @returns {Finding[]}
@@ -21,7 +21,7 @@ export function unheard(facts) {
 /** @typedef {{ at: number, what: string, by: 1 | -1 }} Change something begins or ends; it may have begun several times */
 
 /**
- * A free key that somebody wants is taken soon while a majority of nodes can vote (L2), also after a node came back (L4). Only a history with a
+ * A free key that a client wants is taken soon while a majority of nodes can vote (L2), also after a node came back (L4). Only a history with a
  * fact `pace` has what this needs.
  *
  * @param {readonly Fact[]} facts
@@ -101,7 +101,7 @@ function illnesses(facts, { returnMs }) {
 }
 
 /**
- * When somebody wanted this key and no other: from the call to its answer, or to the end of its process.
+ * When a client wanted this key and no other: from the call to its answer, or to the end of its process.
  *
  * @param {readonly Fact[]} facts
  * @param {string} key

@@ -129,8 +129,6 @@ export function argumentsIn(args: readonly string[]): Arguments {
   const { only, minutes, round, concurrency, nodes, scenarios: file } = values;
   const judgesLocks = values.compare && positionals.length === 0;
   if (values.adapter.length > 0 && !judgesLocks) throw new UsageError("--adapter needs --compare");
-  if (values.baseline !== undefined && positionals.length > 0)
-    throw new UsageError("--baseline takes one folder, and has no effect with those of two runs");
   const names = only?.split(",");
   return {
     ...values,
@@ -147,7 +145,7 @@ export function argumentsIn(args: readonly string[]): Arguments {
     seed: ifGiven(values.seed, (text) => filled("seed", text)) ?? drawnSeed(),
     timeLimitMs: ifGiven(values["time-limit"], (text) => said("time-limit", () => spanIn(text))),
     limits: values["fail-if"].map((text) => said("fail-if", () => limitIn(text))),
-    compare: runsIn(values.compare, positionals, only),
+    compare: runsIn(values.compare, positionals, { only, baseline: values.baseline }),
   };
 }
 
@@ -187,7 +185,7 @@ function isGiven(value: unknown): boolean {
 function runsIn(
   isWanted: boolean,
   positionals: readonly string[],
-  only: string | undefined,
+  others: Readonly<Record<string, string | undefined>>,
 ): Arguments["compare"] {
   const [before, after, ...more] = positionals;
   if (!isWanted && before !== undefined)
@@ -197,7 +195,8 @@ function runsIn(
   if (!isWanted || before === undefined) return undefined;
   if (after === undefined || more.length > 0)
     throw new UsageError("--compare needs the folders of two runs, such as those in reports/chaos/runs");
-  if (only !== undefined) throw new UsageError("--only has no effect with the folders of two runs");
+  for (const [flag, value] of Object.entries(others))
+    if (value !== undefined) throw new UsageError(`--${flag} has no effect with the folders of two runs`);
   return [before, after];
 }
 

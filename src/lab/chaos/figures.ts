@@ -82,7 +82,7 @@ function distribution(times: readonly number[]): Figures["acquireMs"] {
   return { p50: at(0.5), p99: at(0.99), max: at(1) };
 }
 
-/** Measures from the first request while nobody has the lock (or from the end of a lease, if a request waits then) to the next lease. */
+/** The longest time in which a client waited while the lock had no holder. */
 function unavailableMs(history: History, leases: readonly LeaseRecord[]): number {
   const ends = new Map(leases.map(({ op, endedAt }) => [op, endedAt]));
   let [worst, heldUntil, askedAt] = [0, -Infinity, Infinity];

@@ -207,43 +207,43 @@ const CLUSTER_MENU: readonly Draw[] = [
   (_, prng) => ({ do: "take the slot", nodes: [prng.pick([1, 2, 3])] }) satisfies ClusterFault,
 ];
 
-/** Mostly one node, now and then so many that there is no quorum. */
+/** Mostly one node, sometimes enough to break the quorum. */
 function drawNodes({ nodes }: Site, prng: Prng): number[] {
   const count = prng.pick([1, 1, 1, 2, prng.int(1, nodes)]);
   return shuffled(numbers(nodes), prng).slice(0, count);
 }
 
-function nodeFault(deed: NodeFault["do"]): Draw {
-  return (site, prng) => ({ do: deed, nodes: drawNodes(site, prng) });
+function nodeFault(action: NodeFault["do"]): Draw {
+  return (site, prng) => ({ do: action, nodes: drawNodes(site, prng) });
 }
 
-function timedNodeFault(deed: NodeFault["do"]): Draw {
-  return (site, prng) => ({ do: deed, nodes: drawNodes(site, prng), ms: prng.int(100, 2 * site.ttlMs) });
+function timedNodeFault(action: NodeFault["do"]): Draw {
+  return (site, prng) => ({ do: action, nodes: drawNodes(site, prng), ms: prng.int(100, 2 * site.ttlMs) });
 }
 
-function networkFault(deed: NetworkFault["do"]): Draw {
-  return (site, prng) => drawNetwork(deed, site, prng);
+function networkFault(action: NetworkFault["do"]): Draw {
+  return (site, prng) => drawNetwork(action, site, prng);
 }
 
-function drawNetwork(deed: NetworkFault["do"], site: Site, prng: Prng): NetworkFault {
+function drawNetwork(action: NetworkFault["do"], site: Site, prng: Prng): NetworkFault {
   const nodes = drawNodes(site, prng);
   return prng.chance(0.5)
-    ? { do: deed, nodes }
-    : { do: deed, nodes, clients: shuffled(numbers(site.clients), prng).slice(0, prng.int(1, 2)) };
+    ? { do: action, nodes }
+    : { do: action, nodes, clients: shuffled(numbers(site.clients), prng).slice(0, prng.int(1, 2)) };
 }
 
 function clockFault(
   { wrongClocks }: Site,
   prng: Prng,
-  deed: ClockFault["do"],
+  action: ClockFault["do"],
   amount: { ms?: number; rate?: number },
 ): Fault | undefined {
   const [first, ...others] = wrongClocks;
-  return first === undefined ? undefined : { do: deed, nodes: [prng.pick([first, ...others])], ...amount };
+  return first === undefined ? undefined : { do: action, nodes: [prng.pick([first, ...others])], ...amount };
 }
 
-function drawClient(deed: ClientFault["do"], { clients }: Site, prng: Prng): ClientFault {
-  return { do: deed, clients: [prng.int(1, clients)] };
+function drawClient(action: ClientFault["do"], { clients }: Site, prng: Prng): ClientFault {
+  return { do: action, clients: [prng.int(1, clients)] };
 }
 
 function numbers(count: number): number[] {

@@ -113,7 +113,7 @@ export class ReportedRun implements Disposable {
     );
   }
 
-  played(entries: readonly Entry[]): Played[] {
+  played(entries: readonly Entry[] = []): Played[] {
     return entries.flatMap((entry) =>
       this.records.filter(({ name }) => name === entry.scenario.name).map((record) => ({ ...entry, record })),
     );
@@ -122,7 +122,7 @@ export class ReportedRun implements Disposable {
   /** Returns the exit code and the path of the report. */
   finish(comparison?: Comparison): { readonly code: number; readonly report: string } {
     const [folder, about, pictured] = [this.#folder, this.about, this.#pictured.filter(Boolean)];
-    const played = this.played(comparison?.entries ?? []);
+    const played = this.played(comparison?.entries);
     const locks = comparison && verdictsOn(played);
     const versions = played.flatMap(({ contestant, record }) =>
       record.version ? [[contestant.name, record.version]] : [],

@@ -19,14 +19,14 @@ import { Defect } from "./worker.ts";
 /** A step's cue comes within this time, or never; if it waits for a lock of one's own, when that has ended. */
 const CUE_MS = 10_000;
 const AFTER_MS = 300;
-/** What a lock of one's own does wrong comes after the repair: a holder that slept releases the lock of somebody else. */
+/** A user's lock may fail only after the repair, when a resumed holder releases another client's lock. */
 const OWN_MS = 1_000;
 /** The extra time, after the end of the scenario, in which its expectations may still come true. */
 const LATE_MS = 10_000;
 const LOOK_MS = 100;
 /** Pending releases are sent again as soon as a node is back. */
 const SETTLE_MS = 2_000;
-/** Nobody waits for a lock that lasts for longer. */
+/** The expiry of a longer lock is not waited for. */
 const LOCK_MS_MAX = 60_000;
 
 export async function runIn(world: World, scenario: Scenario, seed: string): Promise<PlayedScenario> {

@@ -75,7 +75,7 @@ export interface Work {
   readonly extend?: boolean;
   /** The key is a semaphore with this many permits; default a lock. */
   readonly permits?: number;
-  /** So many of the clients, the first ones, only read, and share the lock; default 0. Not for a semaphore. */
+  /** How many clients, from the first, take a shared lock; default 0. Not for a semaphore. */
   readonly readers?: number;
 }
 

@@ -109,7 +109,7 @@ export class TestNode {
     this.#network.drop(what === "both" ? "both" : what === "requests" ? "up" : "down");
   }
 
-  /** Delays requests and replies by so much each, until `heal`. */
+  /** Delays requests and replies by `ms` each, until `heal`. */
   delay(ms: number): void {
     this.#network.delay(ms);
   }

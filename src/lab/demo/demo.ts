@@ -140,7 +140,7 @@ async function warnsInTime({ line, cluster, holder }: Stage): Promise<void> {
     "holder",
     `its signal aborts (${loss?.cause}), ${ms(loss?.marginMs ?? 0)} before its validity ends`,
   );
-  line.claim((loss?.marginMs ?? 0) > 0, "the holder is told before its lock can be anybody else's");
+  line.claim((loss?.marginMs ?? 0) > 0, "the holder is told before its lock can be granted again");
 }
 
 async function goesToTheNext({ line, cluster, contender }: Stage, oldFence: number): Promise<void> {

@@ -145,7 +145,7 @@ function noOlderWriteAfterNewer(history: History): Violation[] {
   });
 }
 
-/** S5: until the end of a validity, so many nodes hold the lock or are silent that no other client can have a quorum. */
+/** S5: until a validity ends, too few nodes are free to give another client a quorum. */
 function quorumUntilTheEnd(history: History): Violation[] {
   return history.flatMap((event) =>
     event.type === "open-nodes" && event.open >= event.quorum
@@ -263,7 +263,9 @@ function nothingBehindARelease(history: History): Violation[] {
   return history.flatMap((event) => {
     if (event.type === "left-behind") {
       const { at, node, key, holder } = event;
-      return [violation("S9", at, `${key} is still held by ${holder} on ${node}, and nobody works under it`)];
+      return [
+        violation("S9", at, `${key} is still held by ${holder} on ${node}, and no client works under it`),
+      ];
     }
     if (event.type !== "vote") return [];
     const mark = `${event.node} ${event.holder}`;
@@ -369,7 +371,7 @@ function groupedBy<T>(values: readonly T[], keyOf: (value: T) => string): Map<st
   return groups;
 }
 
-/** A moment stands in for the fence of a lock that has none. */
+/** A fractional fence is the timestamp of a lock without fences. */
 function name({ op, fence }: LeaseRecord): string {
   return Number.isInteger(fence) ? `${op} (fence ${fence})` : op;
 }

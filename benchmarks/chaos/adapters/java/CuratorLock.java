@@ -37,7 +37,7 @@ class CuratorLock implements Library {
   CuratorFramework client(long ttlMs) {
     CuratorFramework client =
         CuratorFrameworkFactory.newClient(servers, (int) ttlMs, 15_000, new ExponentialBackoffRetry(1000, 3));
-    // The recipe strongly recommends to watch for SUSPENDED and LOST: from the first on, nobody can be certain of the lock.
+    // The recipe recommends watching for SUSPENDED and LOST: after either, the lock is uncertain.
     client
         .getConnectionStateListenable()
         .addListener((same, state) -> {

@@ -71,7 +71,7 @@ export class AdapterProcess {
     return this.#log.trim();
   }
 
-  /** So many ms a converted time may be wrong: half of the quickest round trip. */
+  /** The error bound of a converted time: half of the quickest round trip. */
   get offsetErrorMs(): number {
     return this.#offsetError;
   }

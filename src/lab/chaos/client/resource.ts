@@ -1,6 +1,6 @@
 /**
  * The resource that the lock of a scenario protects, in the process that runs the scenario: a store that refuses a fence smaller than the
- * largest one seen (S4), and a number that anybody may read and set without a fence.
+ * largest one seen (S4), and a number that any client may read and set without a fence.
  */
 import { Agent, createServer, request, type Server } from "node:http";
 import type { AddressInfo } from "node:net";

@@ -14,7 +14,7 @@ import type { Ledger } from "./ledger.ts";
 export interface Resource {
   /** Stores a write with the largest fence so far, and refuses others. */
   write(write: { readonly op: Operation; readonly key: string; readonly fence: number }): Promise<boolean>;
-  /** A number that anybody may read and set. */
+  /** A counter without a fence. */
   read(key: string): Promise<number>;
   set(key: string, value: number): Promise<void>;
 }
@@ -50,7 +50,7 @@ export const DEFAULTS: Terms = {
 
 /** The pause between two looks or writes of a holder. */
 const PACE_MS = 25;
-/** A late write comes so long after the end of its lease. */
+/** The delay of a late write after its lease has ended. */
 const LATE_MS = 60;
 
 /** Resolves when the work was told to end and has ended. */

@@ -8,7 +8,8 @@ import { DESCRIPTIONS, type Library, type LibraryName, openLibrary, versionOf } 
 import { type Handler, ModuleLock } from "./module-lock.ts";
 
 const [kind, name = "", variant] = process.argv.slice(2);
-const say = (message: object): void => console.log(JSON.stringify({ at: performance.now(), ...message }));
+const say = (message: object): void =>
+  void process.stdout.write(`${JSON.stringify({ at: performance.now(), ...message })}\n`);
 const handler = kind === "module" ? new ModuleLock(name, say) : libraryHandler(name as LibraryName);
 
 // Some libraries reject or throw in the background when a server is down.

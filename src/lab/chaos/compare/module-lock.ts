@@ -117,7 +117,7 @@ export class ModuleLock implements Handler {
 
 function reasonOrExit(error: unknown): string {
   if (isExpected(error)) return String(error);
-  console.error(defectInWords("this module", error));
+  process.stderr.write(defectInWords("this module", error));
   process.exit(1);
 }
 

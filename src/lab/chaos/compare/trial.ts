@@ -138,13 +138,7 @@ export async function runTrial(site: Site): Promise<ReportedScenario> {
     notRun ??= "its lock expires before the fault can be placed";
   if (notRun !== undefined && result.verdict === "passed")
     return { verdict: "not run", scenario: trial, reason: notRun };
-  const overlap = site.clients.length > 1 && { "overlap ms": result.figures.overlapMs };
-  return {
-    ...result,
-    version: world.handles[0]?.contender?.hello?.version,
-    measured: { ...overlap, ...measured },
-    presence: presenceOf(site),
-  };
+  return withMeasurements(result, site, measured);
 }
 
 /** Connections, scripts and compiled code are ready before anything is measured. */
@@ -178,10 +172,13 @@ function missedChance({ world, chances }: Site, startedAt: number): string | und
   return isMissed && longest !== undefined ? stallInWords(longest) : undefined;
 }
 
-function presenceOf(site: Site): NonNullable<PlayedScenario["presence"]> {
-  return [true, false].flatMap((isMajority) =>
+function withMeasurements(result: PlayedScenario, site: Site, measured: Measurements): PlayedScenario {
+  const presence = [true, false].flatMap((isMajority) =>
     site
       .whenServers((holders) => holders.length > 0 && (site.holder(holders) !== undefined) === isMajority)
       .map((span) => ({ ...span, isMajority })),
   );
+  const overlap = site.clients.length > 1 && { "overlap ms": result.figures.overlapMs };
+  const version = site.world.handles[0]?.contender?.hello?.version;
+  return { ...result, version, presence, measured: { ...overlap, ...measured } };
 }

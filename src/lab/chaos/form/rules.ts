@@ -14,7 +14,7 @@ export const text: Rule = (value, place) =>
 export const flag: Rule = (value, place) =>
   typeof value === "boolean" ? [] : [`${place} must be true or false, got ${shown(value)}`];
 
-/** A number of at least so much. */
+/** A finite number with a lower bound. */
 export function amount(least: number = 0): Rule {
   return (value, place) =>
     typeof value === "number" && Number.isFinite(value) && value >= least

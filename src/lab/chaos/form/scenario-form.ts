@@ -1,5 +1,5 @@
 /**
- * What is wrong with a scenario that somebody wrote. The types say most of it to the compiler; whoever writes JavaScript, or reads scenarios from a
+ * Validates a scenario. The types cover most of this, but a user who writes JavaScript, or reads scenarios from a
  * file, would otherwise get a scenario that passes since it checks nothing.
  */
 import type { ClusterPlan, Expectation, LockerPlan, Outcome, Scenario, Step, Work } from "../scenario.ts";

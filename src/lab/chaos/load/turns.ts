@@ -68,7 +68,7 @@ async function turnsOf(locker: Locker, key: string, sectionMs: number, signal: A
       to = monotonicMs();
       waitsMs.push(began - asked);
     } catch {
-      // Whoever still waits at the end has not failed.
+      // A wait that the end of the run aborts is not a failure.
       if (!signal.aborted) failures++;
     }
   }

@@ -24,14 +24,14 @@ export function hasEnded(child: ChildProcess): boolean {
 
 const living = new Set<ChildProcess>();
 /** Further clean-up at exit, synchronous. */
-const debts = new Set<() => void>();
+const cleanUps = new Set<() => void>();
 
 export function killWhenWeExit(child: ChildProcess): void {
-  attend();
+  listenForExit();
   living.add(child);
   child.once("exit", () => {
     living.delete(child);
-    relax();
+    stopListeningIfIdle();
   });
 }
 
@@ -42,11 +42,11 @@ export function removeWhenWeExit(folder: string): () => void {
 
 /** Registers a clean-up for the exit. Answers with a function that runs it earlier. */
 export function undoWhenWeExit(undo: () => void): () => void {
-  attend();
-  debts.add(undo);
+  listenForExit();
+  cleanUps.add(undo);
   return () => {
-    if (debts.delete(undo)) undo();
-    relax();
+    if (cleanUps.delete(undo)) undo();
+    stopListeningIfIdle();
   };
 }
 
@@ -59,19 +59,19 @@ const endings = Object.entries(EXIT_CODES).map(([signal, code]) => {
   return { signal, end };
 });
 
-function attend(): void {
-  if (living.size + debts.size > 0) return;
+function listenForExit(): void {
+  if (living.size + cleanUps.size > 0) return;
   process.on("exit", cleanUp);
   for (const { signal, end } of endings) process.on(signal, end);
 }
 
-function relax(): void {
-  if (living.size + debts.size > 0) return;
+function stopListeningIfIdle(): void {
+  if (living.size + cleanUps.size > 0) return;
   process.off("exit", cleanUp);
   for (const { signal, end } of endings) process.off(signal, end);
 }
 
 function cleanUp(): void {
   for (const child of living) child.kill("SIGKILL");
-  for (const undo of debts) undo();
+  for (const undo of cleanUps) undo();
 }

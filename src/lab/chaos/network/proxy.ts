@@ -36,7 +36,7 @@ class FaultProxy implements AsyncDisposable {
   readonly #lost = new Set<Socket>();
   #server: Server | undefined;
   #blackhole = false;
-  #ambush: Ambush | undefined;
+  #pendingCut: PendingCut | undefined;
   #catch: Catch | undefined;
 
   constructor(port: number, target: { readonly port: number; readonly host: string }) {
@@ -95,15 +95,15 @@ class FaultProxy implements AsyncDisposable {
    * next one after a request that contains the words of `request`.
    */
   cutBeforeReply(request?: string): void {
-    this.#ambush = { request, link: undefined };
+    this.#pendingCut = { request, link: undefined };
   }
 
-  /** Waits once for the bait: holds that direction back from then on, and calls `caught`. `flush` lets the bytes go. */
-  catchNext(bait: Bait, caught: () => void): void {
-    this.#catch = { bait, caught };
+  /** Waits once for the trigger: holds that direction back from then on, and calls `caught`. `flush` lets the bytes go. */
+  catchNext(trigger: Trigger, caught: () => void): void {
+    this.#catch = { trigger, caught };
   }
 
-  /** Stops waiting for the bait. */
+  /** Stops waiting for the trigger. */
   catchNone(): void {
     this.#catch = undefined;
   }
@@ -128,10 +128,10 @@ class FaultProxy implements AsyncDisposable {
     else this.#heal();
   }
 
-  /** Restores a good network. Connections that lost bytes are reset; a refusing proxy listens again in a moment. */
+  /** Restores the network. Connections that lost bytes are reset; a refusing proxy listens again asynchronously. */
   pass(): void {
     this.#blackhole = false;
-    this.#ambush = undefined;
+    this.#pendingCut = undefined;
     this.#catch = undefined;
     this.#change("both", harmlessRules());
     this.#heal();
@@ -167,8 +167,8 @@ class FaultProxy implements AsyncDisposable {
         target: this.#target,
         onRequest: (bytes, from) => this.#watch(bytes, from),
         intercepts: (bytes, from) => {
-          this.#bite("node", bytes);
-          return this.#springs(from);
+          this.#holdIfTriggered("node", bytes);
+          return this.#cutsReply(from);
         },
       },
       () => this.#links.delete(link),
@@ -177,24 +177,25 @@ class FaultProxy implements AsyncDisposable {
   }
 
   #watch(bytes: Buffer, link: Link): void {
-    this.#bite("client", bytes);
-    const { request } = this.#ambush ?? {};
-    if (request !== undefined && bytes.includes(request)) this.#ambush = { request, link };
+    this.#holdIfTriggered("client", bytes);
+    const { request } = this.#pendingCut ?? {};
+    if (request !== undefined && bytes.includes(request)) this.#pendingCut = { request, link };
   }
 
-  #bite(from: Bait["from"], bytes: Buffer): void {
-    if (this.#catch?.bait.from !== from) return;
-    const { bait, caught } = this.#catch;
-    if (!bait.mark.test(bytes.toString("latin1"))) return;
+  #holdIfTriggered(from: Trigger["from"], bytes: Buffer): void {
+    if (this.#catch?.trigger.from !== from) return;
+    const { trigger, caught } = this.#catch;
+    if (!trigger.mark.test(bytes.toString("latin1"))) return;
     this.#catch = undefined;
-    this.hold(bait.keeps);
+    this.hold(trigger.keeps);
     caught();
   }
 
-  #springs(link: Link): boolean {
-    const ambush = this.#ambush;
-    if (ambush === undefined || (ambush.request !== undefined && ambush.link !== link)) return false;
-    this.#ambush = undefined;
+  #cutsReply(link: Link): boolean {
+    const pendingCut = this.#pendingCut;
+    if (pendingCut === undefined || (pendingCut.request !== undefined && pendingCut.link !== link))
+      return false;
+    this.#pendingCut = undefined;
     return true;
   }
 
@@ -217,18 +218,18 @@ class FaultProxy implements AsyncDisposable {
 }
 
 /** A message with this mark, and the direction to hold back: that of the message, or that of its reply. */
-export interface Bait {
+export interface Trigger {
   readonly mark: Pick<RegExp, "test">;
   readonly from: "client" | "node";
   readonly keeps: "up" | "down";
 }
 
 interface Catch {
-  readonly bait: Bait;
+  readonly trigger: Trigger;
   readonly caught: () => void;
 }
 
-interface Ambush {
+interface PendingCut {
   readonly request: string | undefined;
   /** The connection of the request with the mark. */
   readonly link: Link | undefined;

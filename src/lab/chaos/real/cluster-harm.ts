@@ -12,12 +12,12 @@ const HARM: Readonly<Record<ClusterFault["do"], Harm>> = {
 
 /** Answers with the new master of the slot of the lock, or with none where an earlier fault has done the same already. */
 export async function harmCluster(
-  { do: deed }: ClusterFault,
+  { do: action }: ClusterFault,
   ...[cluster, node, slot]: readonly [cluster: RedisCluster, node: ChaosNode, slot: number]
 ): Promise<ChaosNode | undefined> {
   await cluster.healthy();
   const before = await cluster.ownerOf(slot);
-  await HARM[deed](cluster, node, slot);
+  await HARM[action](cluster, node, slot);
   const after = await cluster.ownerOf(slot);
   return after === before ? undefined : after;
 }

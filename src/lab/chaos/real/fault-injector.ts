@@ -11,7 +11,7 @@ import {
 } from "../faults.ts";
 import type { Journal } from "../journal.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
-import type { Bait } from "../network/proxy.ts";
+import type { Trigger } from "../network/proxy.ts";
 import type { ClientFault, ClockFault, ClusterFault, Fault, NetworkFault, NodeFault } from "../scenario.ts";
 import type { RedisCluster } from "../servers/redis-cluster.ts";
 import type { ChaosNode } from "../servers/server-node.ts";
@@ -49,7 +49,7 @@ export class FaultInjector {
   readonly #stage: Stage;
   readonly #swings = new Map<ChaosNode, NodeJS.Timeout>();
   /** By condition: the affected links from client to node. */
-  readonly #badWays = { "cut off": new Set<string>(), slow: new Set<string>() };
+  readonly #faultyLinks = { "cut off": new Set<string>(), slow: new Set<string>() };
   readonly #passing: Promise<void>[] = [];
 
   constructor(stage: Stage) {
@@ -73,13 +73,13 @@ export class FaultInjector {
   intercept(cue: WireCue): Interception {
     const proxy = this.#handle(cue.client).proxies[cue.node - 1];
     if (proxy === undefined) throw new RangeError(`there is no node ${cue.node}`);
-    const bait = baitOf(cue, this.#stage.key);
-    const caught = new Promise<void>((resolve) => proxy.catchNext(bait, resolve));
+    const trigger = triggerOf(cue, this.#stage.key);
+    const caught = new Promise<void>((resolve) => proxy.catchNext(trigger, resolve));
     return {
       caught,
       release: () => {
         proxy.catchNone();
-        proxy.flush(bait.keeps);
+        proxy.flush(trigger.keeps);
       },
     };
   }
@@ -109,15 +109,15 @@ export class FaultInjector {
     if (master !== undefined) this.#memoryLost(this.#nameOf(master), began);
   }
 
-  #setClock(node: ChaosNode, { do: deed, ms = 0, rate = 1 }: ClockFault): void {
+  #setClock(node: ChaosNode, { do: action, ms = 0, rate = 1 }: ClockFault): void {
     const { clock } = node;
     if (clock === undefined) throw new Error("this server has no clock of its own");
     const name = this.#nameOf(node);
     clearInterval(this.#swings.get(node));
-    this.#note(name, "clock off", deed !== "set the clock right");
-    if (deed === "set the clock right") clock.reset();
-    else if (deed === "step the clock") clock.step(ms);
-    else if (deed === "run the clock at") clock.rate(rate);
+    this.#note(name, "clock off", action !== "set the clock right");
+    if (action === "set the clock right") clock.reset();
+    else if (action === "step the clock") clock.step(ms);
+    else if (action === "run the clock at") clock.rate(rate);
     else
       this.#swings.set(
         node,
@@ -133,7 +133,7 @@ export class FaultInjector {
       fault.nodes.flatMap((node) => this.#handle(client).proxies[node - 1] ?? []),
     );
     await Promise.all(proxies.map((proxy) => harmNetwork(proxy, fault)));
-    for (const node of fault.nodes) this.#noteWays(`n${node}`, clients, condition);
+    for (const node of fault.nodes) this.#noteLinks(`n${node}`, clients, condition);
   }
 
   async #losePackets(fault: NetworkFault): Promise<void> {
@@ -143,9 +143,9 @@ export class FaultInjector {
   }
 
   /** A node is cut off as long as one client is cut off from it. */
-  #noteWays(node: string, clients: readonly number[], condition: Condition | undefined): void {
+  #noteLinks(node: string, clients: readonly number[], condition: Condition | undefined): void {
     for (const each of ["cut off", "slow"] as const) {
-      const ways = this.#badWays[each];
+      const ways = this.#faultyLinks[each];
       for (const client of clients) {
         if (each === condition) ways.add(`${node} c${client}`);
         else if (condition === undefined) ways.delete(`${node} c${client}`);
@@ -243,7 +243,7 @@ export class FaultInjector {
 }
 
 /** The mark of a message on the wire: a request is known by its opcode, among the requests of its call. */
-function baitOf(cue: WireCue, key: string): Bait {
+function triggerOf(cue: WireCue, key: string): Trigger {
   if ("hears" in cue) return { mark: /\r\nmessage\r\n/, from: "node", keeps: "down" };
   const letters = { acquire: "aAwWX", extend: "eE", release: "rR" }[cue.request];
   const mark = new RegExp(`\\r\\n[aelrswAELRWX]*[${letters}][aelrswAELRWX]*\\r\\n`);
@@ -256,7 +256,7 @@ function baitOf(cue: WireCue, key: string): Bait {
 }
 
 const OPCODES = /\r\n[aelrswAELRWX]+\r\n/;
-/** So many commands without a SET, and the lock is taken in some other way, such as by a script. */
+/** After this number of commands without a SET, the lock is assumed to be taken by a script. */
 const OTHERS_MAX = 5;
 
 /** Other libraries have no opcodes: most take a lock with SET or SETNX. */

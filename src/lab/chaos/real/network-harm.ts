@@ -2,12 +2,12 @@
 import type { Proxy } from "../network/proxy.ts";
 import type { NetworkFault } from "../scenario.ts";
 
-type ProxyDeed = Exclude<NetworkFault["do"], "lose packets" | "lose no packets">;
+type ProxyAction = Exclude<NetworkFault["do"], "lose packets" | "lose no packets">;
 type Harm = (proxy: Proxy, fault: NetworkFault) => void | Promise<void>;
 
 const DELAY_MS = 100;
 
-const HARM: Readonly<Record<ProxyDeed, Harm>> = {
+const HARM: Readonly<Record<ProxyAction, Harm>> = {
   cut: (proxy) => proxy.drop("both"),
   "drop requests": (proxy) => proxy.drop("up"),
   "drop replies": (proxy) => proxy.drop("down"),
@@ -26,11 +26,11 @@ const HARM: Readonly<Record<ProxyDeed, Harm>> = {
   "heal the network": (proxy) => proxy.pass(),
 };
 
-export async function harmNetwork(proxy: Proxy, fault: NetworkFault & { do: ProxyDeed }): Promise<void> {
+export async function harmNetwork(proxy: Proxy, fault: NetworkFault & { do: ProxyAction }): Promise<void> {
   await HARM[fault.do](proxy, fault);
 }
 
 /** All other faults of the network need the servers' own hosts. */
-export function isForProxies(fault: NetworkFault): fault is NetworkFault & { do: ProxyDeed } {
+export function isForProxies(fault: NetworkFault): fault is NetworkFault & { do: ProxyAction } {
   return fault.do in HARM;
 }

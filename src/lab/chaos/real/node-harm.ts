@@ -56,6 +56,6 @@ const HARM: Readonly<Record<NodeFault["do"], Harm>> = {
 };
 
 /** Resolves when the fault has begun; a slow fault goes on in the background. */
-export async function harmNode(node: ChaosNode, { do: deed, ms = DEFAULT_MS }: NodeFault): Promise<void> {
-  await HARM[deed](node, ms);
+export async function harmNode(node: ChaosNode, { do: action, ms = DEFAULT_MS }: NodeFault): Promise<void> {
+  await HARM[action](node, ms);
 }

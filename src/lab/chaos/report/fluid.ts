@@ -19,7 +19,7 @@ export function markAt(x: number, y: number, attributes: Attributes, ...shapes: 
   return tag("svg", { x: share(x), y, ...attributes }, shapes);
 }
 
-/** The class of a text with so much room, in shares of the width; undefined if the text fits nowhere. */
+/** The CSS class of a text that has `room` percent of the width; undefined if it fits on no screen. */
 export function roomFor(text: string, room: number): "" | "roomy" | undefined {
   const needed = text.length * LETTER + 8;
   if ((room / 100) * NARROW >= needed) return "";

@@ -1,10 +1,10 @@
-/** Compares the scenarios of a run: where it took longest to get a lock, where nobody could get one, and where a loss was told last. */
+/** Ranks the scenarios of a run by unavailability, acquire time and signal margin. */
 import type { PlayedScenario } from "../result.ts";
 import { type Bar, barChart } from "./bars.ts";
 import { type Content, type Markup, tag } from "./markup.ts";
 import { ms, seconds } from "./words.ts";
 
-/** So many bars are shown before somebody asks for the others. */
+/** Further bars are folded away. */
 const SHOWN = 10;
 
 interface Ranking {
@@ -22,7 +22,7 @@ const less = (a: number, b: number): number => a - b;
 
 const RANKINGS: readonly Ranking[] = [
   {
-    title: "Nobody could get the lock",
+    title: "No client could get the lock",
     about: "longest time, in seconds; lower is better",
     valueOf: ({ figures }) => figures.unavailableMs,
     barOf: ({ figures }) => ({ text: `${seconds(figures.unavailableMs)} s`, class: "unavailable" }),

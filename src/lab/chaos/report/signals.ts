@@ -5,7 +5,7 @@ export interface Signal {
   readonly event: HistoryEvent & { readonly type: "lost" };
   /** The validity that was left; negative if the signal came too late. */
   readonly marginMs: number;
-  /** Why nobody could be told in time; undefined if the holder could. */
+  /** Why the signal could not come in time; undefined if it could. */
   readonly hindrance: string | undefined;
 }
 

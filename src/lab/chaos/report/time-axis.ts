@@ -16,12 +16,12 @@ export interface TimeAxis {
 const CUT_SHARE_MIN = 0.25;
 /** The width that is left of a cut. */
 const CUT_WIDTH = 4;
-/** At least so much of the whole counts as busy. */
+/** The least share of the axis that counts as busy. */
 const BUSY_SHARE_MIN = 0.02;
-/** So much of a quiet time stays on both sides of a cut, as a part of the time that is not quiet. */
+/** Idle time kept on each side of a cut, as a share of the busy time. */
 const MARGIN = 0.03;
 
-/** `busy`: the times in which something happens; a moment is a span without length. */
+/** `busy`: the times in which something happens, which may have no length. */
 export function timeAxis({ from, to }: Span, busy: readonly Span[]): TimeAxis {
   const whole = to - from;
   const long = without({ from, to }, joined(busy)).filter((span) => lengthOf(span) > CUT_SHARE_MIN * whole);
@@ -42,7 +42,7 @@ export function timeAxis({ from, to }: Span, busy: readonly Span[]): TimeAxis {
   return { from, to, x, unitMs: 0.1 / scale, cuts };
 }
 
-/** About so many labels on an axis. */
+/** The approximate number of labels on an axis. */
 const TICKS = 8;
 
 /** Labels of the time since the beginning; none within a cut. */

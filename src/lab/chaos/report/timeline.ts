@@ -57,11 +57,11 @@ function activityOf(client: string, { history, endedAt }: PlayedScenario): Activ
   return { client, waits: waitsOf(history, client, endedAt), holds: holdsOf(history, client) };
 }
 
-/** The times in which somebody has or wants a lock, and the moments in which the state of something changes. */
+/** When a client holds or wants a lock, or a condition changes. */
 function busyTimes(activities: readonly Activity[], history: History): Span[] {
   const moments = history.filter(({ type }) => type === "fault" || type === "condition" || type === "healed");
   return [
-    // Nobody answers a client that was killed.
+    // The wait of a killed client never ends.
     ...activities.flatMap(({ waits }) => waits.filter(({ refusedWith }) => refusedWith !== NEVER_ANSWERED)),
     ...activities.flatMap(({ holds }) => holds),
     ...moments.map(({ at }) => ({ from: at, to: at })),
@@ -84,7 +84,7 @@ function cutOut(cut: Span, { x }: TimeAxis, top: number, bottom: number): Markup
   );
 }
 
-/** No bar is so short that nobody sees it. */
+/** Keeps the shortest bars visible. */
 const BAR_SHARE_MIN = 0.1;
 
 function bar(

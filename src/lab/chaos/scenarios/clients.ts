@@ -54,7 +54,7 @@ export const CLIENT_SCENARIOS: readonly Scenario[] = [
   {
     name: "grants-read-too-late",
     title:
-      "Nobody else wants the lock, and its grants are on their way when the client is stopped until they have expired: they are none.",
+      "No other client wants the lock, and its grants are on their way when the client is stopped until they have expired: they are none.",
     rows: [29],
     work: { kind: "mutex", clients: 1, sectionMs: [20, 40], waitMs: 5_000 },
     steps: [1, 2, 3].flatMap((): Step[] => [

@@ -27,12 +27,12 @@ export const CLOCK_SCENARIOS: readonly Scenario[] = [
   {
     name: "clock-there-and-back",
     title:
-      "A holder has two of three nodes, and the clock of one of the two leaps a minute ahead and back five times a second: nobody else gets in.",
+      "A holder has two of three nodes, and the clock of one of the two leaps a minute ahead and back five times a second: no other client gets in.",
     rows: [23],
     work: { kind: "long-hold" },
     steps: [
       { ...HELD, fault: { do: "drop requests", nodes: [3], clients: [1] } },
-      // By now the third node has forgotten the holder, and nobody can tell the node any more.
+      // By now the lock has expired on the third node, and the holder cannot restore it.
       { afterMs: 1_200, fault: { do: "swing the clock", nodes: [2], ms: MINUTE_MS } },
     ],
     afterMs: 1_500,
@@ -41,7 +41,7 @@ export const CLOCK_SCENARIOS: readonly Scenario[] = [
   {
     name: "two-of-five-clocks-there-and-back",
     title:
-      "A holder has three of five nodes, and the clocks of two of the three leap a minute ahead and back: nobody else gets in.",
+      "A holder has three of five nodes, and the clocks of two of the three leap a minute ahead and back: no other client gets in.",
     rows: [23],
     cluster: { nodes: 5 },
     work: { kind: "long-hold" },

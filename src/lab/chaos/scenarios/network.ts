@@ -28,7 +28,7 @@ export const NETWORK_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "requests-dropped",
-    title: "Requests to two nodes disappear: nobody acquires, and nothing is left behind.",
+    title: "Requests to two nodes disappear: no client acquires, and nothing is left behind.",
     rows: [12],
     work: { kind: "mutex", sectionMs: [0, 100] },
     steps: [{ afterMs: 400, fault: { do: "drop requests", nodes: [1, 2] }, forMs: 1_200 }],

@@ -32,12 +32,12 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "restart-empty",
-    title: "A holder has two of three nodes, and one of the two comes back empty: nobody may win with it.",
+    title: "A holder has two of three nodes, and one of the two comes back empty: no client may win with it.",
     rows: [2],
     work: { kind: "long-hold" },
     steps: [
       { ...HELD, fault: { do: "drop requests", nodes: [3], clients: [1] } },
-      // By now the third node has forgotten the holder, and nobody can tell the node any more.
+      // By now the lock has expired on the third node, and the holder cannot restore it.
       { afterMs: 1_200, fault: { do: "restart empty", nodes: [2] } },
     ],
     afterMs: 1_000,
@@ -130,7 +130,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "flushed",
-    title: "Somebody deletes all keys of two nodes mid-hold: they are kept out, the holder is told.",
+    title: "An operator deletes all keys of two nodes mid-hold: they are kept out, the holder is told.",
     rows: [32],
     work: { kind: "long-hold" },
     steps: [{ ...HELD, afterMs: 200, fault: { do: "flush", nodes: [1, 2] } }],
@@ -151,7 +151,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "out-of-memory",
-    title: "All nodes are full: nobody acquires, but whoever holds can extend and release.",
+    title: "All nodes are full: no client acquires, but a holder can extend and release.",
     rows: [34],
     work: { kind: "long-hold" },
     steps: [{ ...SETTLED, afterMs: 200, fault: { do: "fill memory", nodes: [1, 2, 3] } }],
@@ -265,7 +265,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "single-node-restart",
-    title: "One node, the restart guard on: what it forgot stays nobody's until it has expired.",
+    title: "One node, the restart guard on: what it forgot is not granted until it has expired.",
     rows: [2],
     cluster: { nodes: 1 },
     locker: { mode: "single" },

@@ -1,4 +1,4 @@
-/** Many readers, or one writer, under the faults that locks have to bear: never a writer beside anybody else. */
+/** Shared locks under faults: a writer never overlaps with another holder. */
 import type { Scenario } from "../scenario.ts";
 
 /** Four clients read, and two write. */

@@ -8,7 +8,7 @@ export const REDIS_CLUSTER_SCENARIOS: readonly Scenario[] = [
   {
     name: "cluster-master-killed",
     title:
-      "The master of a held lock dies, and a replica is elected that does not know the lock: nobody else gets it before its end.",
+      "The master of a held lock dies, and a replica is elected that does not know the lock: no other client gets it before its end.",
     rows: [51],
     // An election is over before the lock is.
     cluster: { args: ["--cluster-node-timeout", "500"] },

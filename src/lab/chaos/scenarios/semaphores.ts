@@ -1,4 +1,4 @@
-/** Semaphores under the faults that locks have to bear: never more holders than permits, and everybody has a turn. */
+/** Semaphores under faults: never more holders than permits, and every client gets a turn. */
 import type { Scenario } from "../scenario.ts";
 
 /** Contenders that each want one of three permits once, and wait without limit. */
@@ -12,12 +12,12 @@ const ONE_TURN_EACH = {
   permits: 3,
 } as const;
 
-const EVERYBODY = { outcomes: [{ is: "everybody had a turn" }] } as const;
+const ALL_HAVE_TURNS = { outcomes: [{ is: "everybody had a turn" }] } as const;
 
 export const SEMAPHORE_SCENARIOS: readonly Scenario[] = [
   {
     name: "permits-and-an-empty-restart",
-    title: "A node that has granted permits restarts with nothing: nobody gets a permit that is held.",
+    title: "A node that has granted permits restarts with nothing: no client gets a permit that is held.",
     rows: [2],
     work: ONE_TURN_EACH,
     steps: [
@@ -25,7 +25,7 @@ export const SEMAPHORE_SCENARIOS: readonly Scenario[] = [
       { afterMs: 300, fault: { do: "pause", nodes: [2] }, forMs: 300 },
     ],
     afterMs: 6_000,
-    expect: EVERYBODY,
+    expect: ALL_HAVE_TURNS,
   },
   {
     name: "permits-of-a-killed-client",
@@ -38,7 +38,7 @@ export const SEMAPHORE_SCENARIOS: readonly Scenario[] = [
       { afterMs: 300, fault: { do: "start anew", clients: [1] } },
     ],
     afterMs: 6_000,
-    expect: EVERYBODY,
+    expect: ALL_HAVE_TURNS,
   },
   {
     name: "permits-under-different-views",

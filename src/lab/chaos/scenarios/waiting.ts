@@ -1,7 +1,7 @@
 /** Waiting clients, and faults that keep notices from them. */
 import type { Scenario } from "../scenario.ts";
 
-const EVERYBODY = { outcomes: [{ is: "everybody had a turn" }] } as const;
+const ALL_HAVE_TURNS = { outcomes: [{ is: "everybody had a turn" }] } as const;
 /** Contenders that each want one turn, and wait without limit. */
 const ONE_TURN_EACH = {
   kind: "herd",
@@ -28,21 +28,21 @@ export const WAITING_SCENARIOS: readonly Scenario[] = [
       { afterMs: 150, fault: LISTENERS_CUT_OFF },
     ],
     afterMs: 4_000,
-    expect: EVERYBODY,
+    expect: ALL_HAVE_TURNS,
   },
   {
     name: "notices-forbidden",
-    title: "No node may tell anybody anything: waiters look by themselves, and everyone has a turn.",
+    title: "No node may publish notifications: waiters poll, and everyone has a turn.",
     rows: [43],
     work: { ...ONE_TURN_EACH, contenders: 4 },
     steps: [{ once: { client: 1, has: "asked" }, fault: { do: "forbid notices", nodes: [1, 2, 3] } }],
     afterMs: 7_000,
-    expect: EVERYBODY,
+    expect: ALL_HAVE_TURNS,
   },
   {
     name: "notices-forged",
     title:
-      "Everybody who listens is told without end that the lock is free, while one client keeps it: it is kept.",
+      "Every waiter is notified again and again that the lock is free, while one client keeps it: it is kept.",
     work: { kind: "long-hold", clients: 4 },
     steps: [
       { once: { client: 1, has: "extended" }, fault: { do: "forge notices", nodes: [1, 2, 3], ms: 1_500 } },
@@ -60,22 +60,22 @@ export const WAITING_SCENARIOS: readonly Scenario[] = [
       { once: { client: 2, has: "acquired" }, fault: { do: "start anew", clients: [1] } },
     ],
     afterMs: 6_000,
-    expect: EVERYBODY,
+    expect: ALL_HAVE_TURNS,
   },
   {
     name: "node-dies-while-many-wait",
     title:
-      "A node that tells and remembers who waits dies, and comes back with nothing: nobody is forgotten.",
+      "A node that tells and remembers who waits dies, and comes back with nothing: no client is forgotten.",
     rows: [1, 50],
     work: ONE_TURN_EACH,
     steps: [{ once: { client: 2, has: "acquired" }, fault: { do: "kill", nodes: [1] }, forMs: 600 }],
     afterMs: 4_000,
-    expect: EVERYBODY,
+    expect: ALL_HAVE_TURNS,
   },
   {
     name: "contention-while-nodes-hang",
     title:
-      "Six clients contend for one key while one node after the other hangs, shorter than anybody notices: they go on with the others.",
+      "Six clients contend for one key while one node after the other hangs, too briefly to be detected: they go on with the others.",
     rows: [50],
     work: { kind: "mutex", clients: 6, sectionMs: [0, 2], restMs: [0, 2], waitMs: 5_000 },
     steps: [1, 2, 3, 1].map((node) => ({

@@ -89,7 +89,7 @@ export async function forbidNotices(node: ChaosNode): Promise<void> {
   await node.cli("ACL", "SETUSER", "default", "resetchannels");
 }
 
-/** Tells all subscribers for so long, as fast as the server can, that every lock is free. */
+/** Floods all subscribers with false release notifications. */
 export async function forgeNotices(node: ChaosNode, ms: number): Promise<void> {
   await node.connected(async (redis) => {
     const end = Date.now() + ms;
@@ -116,7 +116,7 @@ export async function allowEverybody(node: ChaosNode): Promise<void> {
   await noPassword(node);
 }
 
-/** The server answers BUSY to everybody for so long. */
+/** The server replies BUSY to every client for `ms`. */
 export async function runBusyScript(node: ChaosNode, ms: number): Promise<void> {
   await node.cli("CONFIG", "SET", "busy-reply-threshold", 1);
   // The script ends with the error that it was killed.
@@ -131,7 +131,7 @@ export async function runBusyScript(node: ChaosNode, ms: number): Promise<void> 
 /** Unused keys, so that loading takes time. */
 const FILLERS = 600;
 
-/** The server answers LOADING for about so long, and keeps its memory. */
+/** The server replies LOADING for about `ms`, and keeps its data. */
 export async function loadSlowly(node: ChaosNode, ms: number): Promise<void> {
   await node.cli("DEBUG", "POPULATE", FILLERS, "filler", 2_000);
   const delayUs = Math.ceil((ms * 1_000) / FILLERS);

@@ -147,7 +147,7 @@ function compile(): string {
   return target;
 }
 
-/** The cache folder of the user, so that nobody else can put a library there. */
+/** The user's own cache folder, where other users cannot plant a library. */
 function cacheFolder(): string {
   const folder = join(process.env["XDG_CACHE_HOME"] || join(homedir(), ".cache"), "holdfast");
   mkdirSync(folder, { recursive: true, mode: 0o700 });

@@ -8,10 +8,10 @@ import { together } from "./cluster.ts";
 import { type ChaosNode, type ClusterOptions, ServerNode } from "./server-node.ts";
 
 const SLOTS = 16_384;
-/** A master that is silent for so long is replaced; Redis's default is 15 s. */
+/** A master is replaced after this silence; Redis's default is 15 s. */
 const NODE_TIMEOUT_MS = 1_000;
 const PATIENCE_MS = 60_000;
-/** Redis gives a manual failover up after 5 s, and tells nobody. */
+/** Redis silently abandons a manual failover after 5 s. */
 const FAILOVER_GIVEN_UP_MS = 6_000;
 
 export interface RedisClusterOptions extends ClusterOptions {
@@ -117,7 +117,7 @@ export class RedisCluster implements AsyncDisposable {
       if (String(await replica.cli("INFO", "replication")).includes("role:master")) return true;
       if (performance.now() < askedAt + FAILOVER_GIVEN_UP_MS) return false;
       askedAt = performance.now();
-      // A refusal is no end: the replica may have been promoted a moment ago.
+      // A refusal may mean that the replica has just been promoted.
       await replica.cli("CLUSTER", "FAILOVER").catch(() => undefined);
       return false;
     };

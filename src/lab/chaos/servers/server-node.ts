@@ -30,7 +30,7 @@ export interface ServerPlace {
   readonly host: string;
   /** The command line that runs this one on the host; its process id must be the program's. */
   readonly enter: (program: string, args: readonly string[]) => [string, string[]];
-  /** Loses so many of 100 packets from and to the host; 0 heals. */
+  /** Drops this percentage of the packets from and to the host; 0 heals. */
   readonly losePackets?: (percent: number) => Promise<void>;
 }
 
@@ -191,7 +191,7 @@ export class ServerNode {
     this.#paused = false;
   }
 
-  /** Loses so many of 100 packets from and to this server from now on. Needs a host of its own. */
+  /** Drops this percentage of the server's packets. Needs a network namespace. */
   async losePackets(percent: number): Promise<void> {
     if (this.#place.losePackets === undefined)
       throw new Error("packets are lost between hosts, and this server is here");

@@ -83,7 +83,7 @@ export class SimulatedWorld implements World {
   readonly #prng: Prng;
   readonly #options: PlannedOptions;
   readonly #resource: ResourceState;
-  /** A virtual clock waits for everybody. */
+  /** No process stalls on a virtual clock. */
   readonly stalls: readonly Stall[] = [];
   readonly defects: string[] = [];
   readonly lastErrors: Map<string, string> = new Map<string, string>();

@@ -11,7 +11,7 @@ const TTL_MS = 1_000;
 const RULES = { driftFactor: 0.01, clockWindowMs: 50 };
 const MIN_VALIDITY_MS = 100;
 
-/** A lease that had run out when its client wrote it down, with grants that were read so long after they were asked for. */
+/** A lease that had expired when its client recorded it, with the given latencies of its grants. */
 function historyOf(...latencies: number[]): HistoryEvent[] {
   const history: HistoryEvent[] = [];
   const ledger = new Ledger({

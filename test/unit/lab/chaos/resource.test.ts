@@ -12,7 +12,7 @@ async function served(): Promise<string> {
   return server.url;
 }
 
-test("refuses the fence of an earlier holder, and keeps numbers for everybody", async () => {
+test("refuses the fence of an earlier holder, and keeps numbers without a fence", async () => {
   const resource = remoteResource(await served());
   const write = (fence: number) => resource.write({ op: "a1", key: "k", fence });
   expect([await write(2), await write(2), await write(1), await write(3)]).toEqual([true, true, false, true]);

@@ -162,7 +162,7 @@ test("a stall explains what is late, and never two holders, an error of a progra
   expect(stallBehind({ ...FINDINGS, startedAt: 600 })).toBeUndefined();
   expect(stallBehind({ ...FINDINGS, violations: [{ property: "S1", at: 1, detail: "" }] })).toBeUndefined();
   expect(stallBehind({ ...FINDINGS, defects: ["TypeError"] })).toBeUndefined();
-  // Nobody waits for 10 s in vain because of half a second, however many processes a busy machine lets wait for so long.
+  // Half a second of stalling does not explain a timeout of 10 s, however many processes it hits.
   const all = ["referee", "c1", "c2", "n1", "n2"].map((who) => ({ ...STALL, who }));
   expect(stallBehind({ ...FINDINGS, stalls: all, waits: ["waited 10000 ms"] })).toBeUndefined();
   expect(

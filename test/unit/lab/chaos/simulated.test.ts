@@ -59,7 +59,7 @@ test("a scenario that expects what does not happen fails, in words", async () =>
 test("a cue that never comes fails the scenario, and ends it", async () => {
   const scenario: Scenario = {
     name: "in-vain",
-    title: "Nobody is lost, and somebody waits for it.",
+    title: "A step waits for a loss that never comes.",
     work: { kind: "mutex" },
     steps: [{ once: { client: 1, has: "lost" }, fault: { do: "kill", nodes: [1] } }],
     expect: {},
