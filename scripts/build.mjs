@@ -75,6 +75,9 @@ const EXPORTED =
 
 /** Matches the export list in an entry's declarations. */
 const EXPORT_LIST = /(?<=^export \{ ).*(?= \})/gm;
+const INDENT = /^\t+/gm;
+/** A space next to punctuation that cannot merge with its neighbour into another token. */
+const PADDING = / (?=[=?:{}(|&])|(?<=[=?:{}),;|&]|=>) /g;
 /** The bundler's comment before each module. */
 const MODULE_NAME = /^\/\/ (?:src|node_modules)\/.*\n/gm;
 
@@ -122,8 +125,8 @@ async function writeCode() {
   // Shortens the bundler's long and frequent names for other chunks.
   const short = (/** @type {string} */ code) =>
     code.replaceAll(MODULE_NAME, "").replaceAll(/\brequire_(\w+)\b/g, "$1_");
-  edit(BUILT, ".js", (code) => unindented(late(short(code)), parseAst));
-  edit(join(BUILT, "shared"), ".js", exportedTogether);
+  edit(BUILT, ".js", (code) => stripped(late(short(code)), INDENT, parseAst));
+  edit(join(BUILT, "shared"), ".js", (code) => stripped(exportedTogether(code), PADDING, parseAst));
 }
 
 /**
@@ -153,24 +156,23 @@ function late(code) {
 }
 
 /**
- * Indentation is 5 % of the package. Line numbers and names are kept for stack traces.
+ * Removes white space outside literals: 10 % of the package. Line numbers and names are kept for stack traces.
  *
  * @param {string} code
+ * @param {RegExp} space
  * @param {(code: string) => unknown} parse
  */
-function unindented(code, parse) {
-  /** @type {[from: number, to: number][]} */
-  const texts = [];
+function stripped(code, space, parse) {
+  const isText = new Uint8Array(code.length);
   /** @param {unknown} node */
   const visit = (node) => {
     if (typeof node !== "object" || node === null) return;
     const { type, start, end } = /** @type {{ type?: string, start: number, end: number }} */ (node);
-    if (type === "TemplateElement") texts.push([start, end]);
+    if (type === "TemplateElement" || type === "Literal") isText.fill(1, start, end);
     Object.values(node).forEach(visit);
   };
   visit(parse(code));
-  const isText = (/** @type {number} */ index) => texts.some(([from, to]) => from <= index && index < to);
-  return code.replaceAll(/^\t+/gm, (tabs, /** @type {number} */ index) => (isText(index) ? tabs : ""));
+  return code.replaceAll(space, (found, /** @type {number} */ index) => (isText[index] ? found : ""));
 }
 
 function splitting() {
