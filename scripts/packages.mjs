@@ -69,6 +69,8 @@ export function checkNode() {
  */
 function areInstalled(parts) {
   const { packages: wanted } = read("package-lock.json");
+  if (wanted[""] === undefined)
+    throw new Stop("package-lock.json is missing or damaged: restore it from git.");
   const { packages: there } = read("node_modules/.package-lock.json");
   const names = parts.flatMap((part) =>
     Object.keys({ ...wanted[part].dependencies, ...wanted[part].devDependencies }),

@@ -40,7 +40,14 @@ test.each(extent(["typescript"], ["typescript", "typescript59"]))("with the pack
 /** Builds in a copy of the sources, since other tests may build at the same time. */
 async function buildInto(today: string): Promise<void> {
   const copy = join(folder, "copy");
-  for (const name of ["src", "scripts", "package.json", "tsconfig.json", "tsconfig.build.json"])
+  for (const name of [
+    "src",
+    "scripts",
+    "package.json",
+    "package-lock.json",
+    "tsconfig.json",
+    "tsconfig.build.json",
+  ])
     cpSync(join(root, name), join(copy, name), { recursive: true });
   symlinkSync(join(root, "node_modules"), join(copy, "node_modules"));
   await node(join(copy, "scripts", "build.mjs"));

@@ -54,7 +54,7 @@ export async function classes(build: Build): Promise<Said> {
 const INTERNAL = new Set(
   (
     "discard answers acquiredAt extensions noteWaiter noteWaiters isLate isUnused isOver loss lossOfWork isOf nodeKeys held " +
-    "sharedAmong enter leave vacated close"
+    "sharedAmong enter leave vacated close settle endedAt hasToStay isOpen refuseEnded lossSinceGrant lock lose"
   ).split(" "),
 );
 
