@@ -11,6 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Redis } from "ioredis";
 
+import { argumentsOf } from "../../src/node/commands.ts";
 import { holderOf } from "../../src/node/holder.ts";
 import { MARKER_KEY, WAITING_KEY } from "../../src/node/key-names.ts";
 import type { Request } from "../../src/node/lock-node.ts";
@@ -26,7 +27,7 @@ import {
   voteCall,
 } from "../../src/node/script-codec.ts";
 import { ADMIT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
-import { argumentsOf, type Wire, wireOf } from "../../src/node/wire.ts";
+import { type Wire, wireOf } from "../../src/node/wire.ts";
 
 const ttlMs = 600_000;
 const DAY_MS = 86_400_000;

@@ -7,9 +7,9 @@ import { Redis } from "ioredis";
 import { medianOf } from "../../src/clock/node-time.ts";
 import { createLocker, type Lease } from "../../src/index.ts";
 import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { argumentsOf } from "../../src/node/commands.ts";
 import type { Request } from "../../src/node/lock-node.ts";
 import { callHead, encodeRequest, voteCall } from "../../src/node/script-codec.ts";
-import { argumentsOf } from "../../src/node/wire.ts";
 
 export interface ServerCost {
   readonly request: string;

@@ -4,7 +4,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Redis, RedisOptions } from "ioredis";
 
 import type { NodeInput } from "../index.ts";
-import { fenceKey, queueKey, readersKey } from "../node/key-names.ts";
+import { fenceKey, readersKey } from "../node/key-names.ts";
+import { queueKey } from "../node/key-scan.ts";
 import { FENCE_KEY_PATTERN, lockOfFence, PROBE_PREFIX } from "../node/key-scan.ts";
 import { keySnapshotOf } from "../node/lock-record.ts";
 import { READERS } from "../node/readers.ts";

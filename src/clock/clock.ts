@@ -19,22 +19,12 @@ export interface Clock {
   whenRead(run: () => void): void;
 }
 
-/** The clocks of a machine, in ms, and its timers. */
-export interface ClockSource {
+/** The clocks of a machine, in ms. */
+export interface TimeSource {
   monotonicMs(): number;
   wallMs(): number;
   /** Keeps counting during a suspend; undefined if the platform has no such clock. May throw or return nonsense. */
   bootMs(): number | undefined;
-  alarm(delayMs: number, ring: () => void): Alarm;
-  /** See `Clock.whenRead`. */
-  whenRead?(run: () => void): void;
-  close(): void;
-}
-
-export interface Alarm {
-  cancel(): void;
-  /** Whether this alarm keeps the process alive. */
-  hold(isNeeded: boolean): void;
 }
 
 /** A clock that can run faster than the machine's. */
@@ -51,26 +41,6 @@ export interface Entropy {
   random(): number;
   /** Never repeats, so that every attempt has its own holder value (C1). */
   unique(): string;
-}
-
-/** A timeout that first reads pending socket data. Otherwise a paused process would mistake its own pause for a silent node. */
-export function deadline(clock: Clock, instant: Instant, run: () => void): Timer {
-  return new Deadline(clock, instant, run);
-}
-
-class Deadline implements Timer {
-  readonly #timer: Timer;
-  #run: (() => void) | undefined;
-
-  constructor(clock: Clock, instant: Instant, run: () => void) {
-    this.#run = run;
-    this.#timer = clock.at(instant, () => clock.whenRead(() => this.#run?.()));
-  }
-
-  cancel(): void {
-    this.#run = undefined;
-    this.#timer.cancel();
-  }
 }
 
 const SETTLED = Promise.resolve();

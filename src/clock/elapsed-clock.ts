@@ -3,7 +3,7 @@
  * monotonic clock and adds every forward jump of the wall or boot clock. It is never behind any of them; at worst, leases end early.
  */
 import { assert } from "../assert.ts";
-import type { ClockSource, Instant, Paced } from "./clock.ts";
+import type { TimeSource, Instant, Paced } from "./clock.ts";
 
 /** Date.now() is truncated to 1 ms and the clocks are read up to 1 ms apart: smaller differences are not steps. */
 const WALL_NOISE_MS = 2;
@@ -18,7 +18,7 @@ const READING_TRIES = 3;
 
 export abstract class ElapsedClock implements Paced {
   pace = 1;
-  readonly #source: ClockSource;
+  readonly #source: TimeSource;
   readonly #onJump: ((jumpMs: number) => void) | undefined;
   readonly #onBootDropped: (why: string, error?: unknown) => void;
   #ahead = 0;
@@ -30,7 +30,7 @@ export abstract class ElapsedClock implements Paced {
   #hasWallMovedSinceBoot = true;
 
   constructor(
-    source: ClockSource,
+    source: TimeSource,
     onJump: ((jumpMs: number) => void) | undefined,
     onBootDropped: (why: string, error?: unknown) => void,
   ) {

@@ -1,8 +1,8 @@
 /** The machine's time with its timers, which are captured at load time so that fake timers cannot swallow them. */
 import * as nodeTimers from "node:timers";
 
-import type { Alarm, ClockSource } from "./clock.ts";
-import { isFake, MachineTime } from "./machine-time.ts";
+import { isFake, MachineTime, wallMs } from "./machine-time.ts";
+import type { Alarm, ClockSource } from "./system-clock.ts";
 
 const loaded = { ...nodeTimers };
 /** False if fakes were installed first. Timers then use the current globals, since the fakes may be removed later. */
@@ -46,3 +46,7 @@ export function unlessIdle(delayMs: number, run: () => void): void {
 
 /** Node runs a longer timeout after 1 ms. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
+
+export function wallTime(): string {
+  return new Date(wallMs()).toISOString();
+}

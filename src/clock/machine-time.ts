@@ -57,10 +57,6 @@ export function monotonicMs(): number {
   return performance.now();
 }
 
-export function wallTime(): string {
-  return new Date(wallMs()).toISOString();
-}
-
 /** Epoch µs that never go back, even if the wall clock does. */
 export function processMicros(): number {
   return Math.floor((performance.timeOrigin + performance.now()) * 1_000);

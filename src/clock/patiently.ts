@@ -1,4 +1,5 @@
-import { type Clock, deadline, type Timer } from "./clock.ts";
+import type { Clock, Timer } from "./clock.ts";
+import { deadline } from "./deadline.ts";
 
 /** A pause of the process uses up at most one part. */
 const PARTS = 8;

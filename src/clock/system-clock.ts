@@ -1,9 +1,23 @@
 /** Timers on the elapsed clock. They share one alarm of the machine. */
 import { outside } from "../callbacks.ts";
 import { messageOf } from "../text.ts";
-import type { Alarm, Clock, ClockSource, Instant, Timer } from "./clock.ts";
+import type { Clock, Instant, Timer, TimeSource } from "./clock.ts";
 import { ElapsedClock } from "./elapsed-clock.ts";
 import { TimerQueue } from "./timer-queue.ts";
+
+/** The clocks of a machine, and its timers. */
+export interface ClockSource extends TimeSource {
+  alarm(delayMs: number, ring: () => void): Alarm;
+  /** See `Clock.whenRead`. */
+  whenRead?(run: () => void): void;
+  close(): void;
+}
+
+export interface Alarm {
+  cancel(): void;
+  /** Whether this alarm keeps the process alive. */
+  hold(isNeeded: boolean): void;
+}
 
 /** The longest alarm, so that an idle process notices a suspend or a clock step within this time. */
 const RECHECK_MS = 1_000;

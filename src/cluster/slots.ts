@@ -2,7 +2,7 @@
 import calculateSlot from "cluster-key-slot";
 
 import { OptionRangeError } from "../errors.ts";
-import { canShareSlot } from "../node/key-names.ts";
+import { canShareSlot } from "../node/reserved-names.ts";
 import { shown } from "../text.ts";
 
 export const SLOT_COUNT = 16_384;

@@ -1,4 +1,4 @@
-/** The restart guard's events, and its explanations of why a node may not vote. */
+/** The part of the restart guard that cannot admit a node: events, explanations and delays. */
 import { ConfigError } from "../errors.ts";
 import type { Events } from "../events.ts";
 import { otherVersionDetail } from "../node/marker-text.ts";
@@ -7,6 +7,9 @@ import type { GuardTerms } from "./admission-rules.ts";
 import type { AdmissionContext, AdmissionListener } from "./admission.ts";
 import type { GuardedNode } from "./guarded-node.ts";
 import { objection } from "./server-info.ts";
+
+/** G4: how long a client that missed a node of a new fleet waits for another client to declare it. */
+const DECLARING_MS = 3_000;
 
 export interface AdmissionReport extends AdmissionListener {
   /** G2: the error for two addresses that have led to one server since the first contact. */
@@ -18,7 +21,8 @@ export function admissionReport(
   events: Events,
   settled: () => void,
 ): AdmissionReport {
-  const { nodes, terms, nodeTime } = context;
+  const { nodes, terms, nodeTime, clock } = context;
+  const waitsUntil = terms.restartGuard === "first-use" ? clock.coarseNow() + DECLARING_MS : -Infinity;
   const own = guardWords(terms, nodes.length);
   const duplicates = new Set<GuardedNode>();
   const reportedOptions = new Map<string, string>();
@@ -28,7 +32,14 @@ export function admissionReport(
     objection: (node, server) => objection(server, terms, nodes.length === 1, node.wasAdmitted),
     clockRead: ({ name, index }) =>
       events.emit(() => ({ type: "node-clock", node: name, skewMs: nodeTime.skewMs(index) ?? 0 })),
-    clockDisagrees: (node) => disagreement(node, context),
+    waitsForOthers({ watch, server }) {
+      const isBlank = server?.marker === undefined && watch.incarnation === undefined;
+      return isBlank && clock.coarseNow() < waitsUntil && nodes.every(isBlankOrJustDeclared);
+    },
+    clockDisagrees(node) {
+      const [{ status }, detail] = [node, disagreement(node, context)];
+      if (status.kind === "unadmitted" && status.detail !== detail) node.become({ ...status, detail });
+    },
     admitted({ name }, { options }) {
       // Release af0970db appends its lists of nodes.
       const [others = ""] = options.split(" lists=", 1);
@@ -57,6 +68,12 @@ export function admissionReport(
       return undefined;
     },
   };
+}
+
+function isBlankOrJustDeclared({ status }: GuardedNode): boolean {
+  const { marker, nodeUs = 0 } = status.server ?? {};
+  if (marker === undefined) return true;
+  return marker.declared === "first-use" && nodeUs - marker.sinceUs < DECLARING_MS * 1_000;
 }
 
 function disagreement({ index }: GuardedNode, { nodes, terms, nodeTime, clock }: AdmissionContext): string {

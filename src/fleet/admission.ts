@@ -3,7 +3,7 @@
  * stays in quarantine until every lock that it may have forgotten has expired. The script checks the marker again with every vote.
  */
 import { assert } from "../assert.ts";
-import type { Clock, Instant } from "../clock/clock.ts";
+import type { Clock } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import { unslewed } from "../clock/validity.ts";
 import type { Faulted, Marker } from "../node/lock-node.ts";
@@ -20,16 +20,17 @@ export interface AdmissionTerms extends rules.GuardTerms {
   readonly learnFloor: (floor: number) => void;
 }
 
-/** Events and texts. It can exclude a server, but never admit one. */
+/** Events and texts. It can exclude or delay a server, but never admit one. */
 export interface AdmissionListener {
   /** Stored in new markers, for the `mixed-options` event. */
   readonly options: string;
   objection(node: GuardedNode, server: ServerInfo): { readonly detail: string } | undefined;
   clockRead(node: GuardedNode): void;
   admitted(node: GuardedNode, marker: Marker): void;
+  waitsForOthers(node: GuardedNode): boolean;
   settled(): void;
   duplicate(node: GuardedNode, first: GuardedNode, runId: string): string;
-  clockDisagrees(node: GuardedNode): string;
+  clockDisagrees(node: GuardedNode): void;
   refused(reply: Exclude<AdmitReply, { kind: "admitted" }> | Faulted, tauUs: number): string;
 }
 
@@ -43,9 +44,6 @@ export interface AdmissionContext {
 /** G4: an operator's declaration that no lock is outstanding. */
 type Init = Pick<AdmitRequest, "resetsFloor">;
 
-/** G4: how long a client that missed a node of a new fleet waits for another client to declare it. */
-const DECLARING_MS = 3_000;
-
 export class Admission {
   readonly #context: AdmissionContext;
   readonly #listener: AdmissionListener;
@@ -54,26 +52,20 @@ export class Admission {
   readonly #renewing = new Set<GuardedNode>();
   /** G4: the incarnations that `first-use` may still declare; undefined until decided. */
   #unused: Set<string> | undefined;
-  #waitsForOthersUntil: Instant;
+  #wasUnused = false;
   #isClosed = false;
 
   constructor(context: AdmissionContext, listener: AdmissionListener) {
-    const { nodes, terms, clock } = context;
+    const { nodes, terms } = context;
     assert(2 * terms.quorum > nodes.length, "a quorum is no majority");
     nodes.forEach((node, index) => assert(node.index === index, "a node has the index of another"));
     this.#context = context;
     this.#listener = listener;
-    const isFirstUse = terms.restartGuard === "first-use";
-    this.#unused = isFirstUse ? undefined : new Set();
-    this.#waitsForOthersUntil = isFirstUse ? clock.coarseNow() + DECLARING_MS : -Infinity;
+    this.#unused = terms.restartGuard === "first-use" ? undefined : new Set();
   }
 
   close(): void {
     this.#isClosed = true;
-  }
-
-  isUndecided(node: GuardedNode): boolean {
-    return node.status.kind === "connecting" || this.#admitting.has(node);
   }
 
   isAdmitting(node: GuardedNode): boolean {
@@ -127,9 +119,8 @@ export class Admission {
     const { nodes } = this.#context;
     if (this.#unused !== undefined || nodes.some(({ status }) => status.kind === "connecting")) return false;
     const servers = nodes.flatMap(({ status }) => status.server ?? []);
-    const isUnused = servers.length === nodes.length && servers.every(({ marker }) => marker === undefined);
-    this.#unused = new Set(isUnused ? servers.map(incarnationOf) : []);
-    if (isUnused) this.#waitsForOthersUntil = -Infinity;
+    this.#wasUnused = servers.length === nodes.length && servers.every(({ marker }) => marker === undefined);
+    this.#unused = new Set(this.#wasUnused ? servers.map(incarnationOf) : []);
     return true;
   }
 
@@ -138,12 +129,9 @@ export class Admission {
     const { status } = node;
     if (status.kind !== "admitted" && status.kind !== "unadmitted") return;
     if (!this.#mayWrite(status.kind === "admitted" && init === undefined)) return;
-    if (!this.#clockAgrees(node)) {
-      const detail = this.#listener.clockDisagrees(node);
-      if (status.kind === "unadmitted" && status.detail !== detail) node.become({ ...status, detail });
-      return;
-    }
-    if (this.#admitting.has(node) || (init === undefined && this.#waitsForOthers(node))) return;
+    if (!this.#clockAgrees(node)) return this.#listener.clockDisagrees(node);
+    const declares = init !== undefined || this.#wasUnused;
+    if (this.#admitting.has(node) || (!declares && this.#listener.waitsForOthers(node))) return;
     this.#admitting.add(node);
     try {
       await this.#writeMarker(node, status.server, init);
@@ -281,19 +269,6 @@ export class Admission {
     const { clockWindowMs, quorum } = terms;
     return clockWindowMs === 0 || nodeTime.agreeing(index, clockWindowMs, clock.now()) >= quorum;
   }
-
-  /** G4: whether another client may be about to declare this server new. */
-  #waitsForOthers({ watch, server }: GuardedNode): boolean {
-    const { nodes, clock } = this.#context;
-    const isBlank = server?.marker === undefined && watch.incarnation === undefined;
-    return isBlank && clock.coarseNow() < this.#waitsForOthersUntil && nodes.every(isBlankOrJustDeclared);
-  }
-}
-
-function isBlankOrJustDeclared({ status }: GuardedNode): boolean {
-  const { marker, nodeUs = 0 } = status.server ?? {};
-  if (marker === undefined) return true;
-  return marker.declared === "first-use" && nodeUs - marker.sinceUs < DECLARING_MS * 1_000;
 }
 
 /** Whether this server votes, or waits for its admission, at the node's address. */

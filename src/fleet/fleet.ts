@@ -163,10 +163,13 @@ export class RedisFleet implements Fleet {
     if (resetsFences && node.status.kind === "admitted") await node.resetFences();
   }
 
+  #isUndecided(node: RedisNode): boolean {
+    return node.status.kind === "connecting" || this.#admission.isAdmitting(node);
+  }
+
   #isOpen(): boolean {
     const admitted = this.nodes.filter(({ status }) => status.kind === "admitted").length;
-    const isDecided =
-      admitted >= this.#terms.quorum || !this.nodes.some((node) => this.#admission.isUndecided(node));
+    const isDecided = admitted >= this.#terms.quorum || !this.nodes.some((node) => this.#isUndecided(node));
     return isDecided || this.#isOutOfReach();
   }
 
@@ -177,7 +180,7 @@ export class RedisFleet implements Fleet {
   }
 
   #allDecided(withinMs: number): Promise<void> {
-    return this.#waitWhile((node) => this.#admission.isUndecided(node), withinMs);
+    return this.#waitWhile((node) => this.#isUndecided(node), withinMs);
   }
 
   async #waitWhile(isPending: (node: RedisNode) => boolean, withinMs: number): Promise<void> {

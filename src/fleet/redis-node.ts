@@ -7,7 +7,7 @@ import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } f
 import type { Admission, AdmitRequest } from "../node/node-admission.ts";
 import { decodeAdmission, decodeSnapshot } from "../node/replies.ts";
 import * as codec from "../node/script-codec.ts";
-import { decodeSpent, probeOf, spentCall } from "../node/upkeep-codec.ts";
+import { decodeSpent, forgetCall, probeOf, spentCall } from "../node/upkeep-codec.ts";
 import { type Wire, wireOf } from "../node/wire.ts";
 import { type Connection, type Script, ConnectionEndedError, isMendedByRedial } from "../redis/connection.ts";
 import type { Sender } from "../redis/request-queue.ts";
@@ -65,7 +65,7 @@ export class RedisNode extends GuardedNode implements LockNode {
       forgetAfterMs: terms.forgetAfterMs,
       exchange: (keys, forgetAfterMs) =>
         this.#run(SPENT, spentCall(this.#prefixed(keys), forgetAfterMs, ownKeys.spent)).then(decodeSpent),
-      forget: (request) => this.#run(FORGET, codec.forgetCall(request, this.#markerKey)),
+      forget: (request) => this.#run(FORGET, forgetCall(request, this.#markerKey)),
     });
     this.#pendingReleases = new PendingReleases(
       clock,

@@ -2,9 +2,9 @@
 import { type CallKinds, callKindsOf } from "../acquire/call.ts";
 import { outside } from "../callbacks.ts";
 import type { Entropy } from "../clock/clock.ts";
-import type { ClockSource } from "../clock/clock.ts";
 import { MachineClocks } from "../clock/machine-clocks.ts";
 import { processMicros, systemEntropy } from "../clock/machine-time.ts";
+import type { ClockSource } from "../clock/system-clock.ts";
 import { SystemClock } from "../clock/system-clock.ts";
 import { heldBy, unrefed } from "../clock/unref.ts";
 import { Events, type Observer } from "../events.ts";

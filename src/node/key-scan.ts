@@ -1,5 +1,6 @@
 /** Recognizes the library's keys in the results of SCAN. */
-import { BRACED_PREFIX, FENCE_SUFFIX, fenceKey, hasHashTag, isReserved } from "./key-names.ts";
+import { BRACED_PREFIX, FENCE_SUFFIX, fenceKey, hasHashTag, QUEUE_SUFFIX, taggedKey } from "./key-names.ts";
+import { isReserved } from "./reserved-names.ts";
 
 /** The prefix of the test locks of `serve` and `top`. */
 export const PROBE_PREFIX = "holdfast:probe:";
@@ -18,4 +19,8 @@ export const FENCE_KEY_PATTERN: string = `*${FENCE_SUFFIX}`;
 export function isFenceKey(name: string): boolean {
   const key = name.slice(0, -FENCE_SUFFIX.length);
   return name.endsWith(FENCE_SUFFIX) && (hasHashTag(key) || key.startsWith(BRACED_PREFIX));
+}
+
+export function queueKey(key: string): string {
+  return taggedKey(key) + QUEUE_SUFFIX;
 }

@@ -41,12 +41,8 @@ interface ExchangeRequest extends Pick<AcquireRequest, "keys" | "holder" | "prop
   readonly from: string;
 }
 
-export interface ExtendRequest {
+export interface ExtendRequest extends Pick<AcquireRequest, "keys" | "holder" | "tauUs" | "ttlMs"> {
   readonly op: "extend";
-  readonly keys: readonly string[];
-  readonly holder: string;
-  readonly tauUs: number;
-  readonly ttlMs: number;
   /** Downgrades these keys if they are held exclusively (J6). */
   readonly shared?: SharedKeys;
   /** @internal K3: the single-key locks that this request extends as a batch. */
@@ -60,15 +56,12 @@ export interface Extended {
   wire: EncodedRequest | undefined;
 }
 
-export interface ReleaseRequest {
+export interface ReleaseRequest extends Pick<AcquireRequest, "keys" | "holder" | "shared"> {
   readonly op: "release";
-  readonly keys: readonly string[];
-  readonly holder: string;
   /** The lease's largest proposal, which becomes the tombstone (R2). */
   readonly proposal: number;
   /** Notifies the first waiter (Q3). False after a hand-over, and for stray grants of a failed attempt. */
   readonly wakes: boolean;
-  readonly shared?: SharedKeys;
 }
 
 /** Q4: leaves the queues, and passes on an unused notice. */
@@ -79,10 +72,8 @@ export interface LeaveRequest {
 }
 
 /** Q5: renews the queue of one key. Granted if the waiter is queued behind another holder, otherwise `missing`. */
-export interface StayRequest {
+export interface StayRequest extends Omit<LeaveRequest, "op"> {
   readonly op: "stay";
-  readonly keys: readonly string[];
-  readonly waiter: string;
   /** Joins the queue with this time, which must be even, if the holder sends notices. */
   readonly sinceUs?: number | undefined;
 }

@@ -2,7 +2,8 @@ import { ConfigError } from "../errors.ts";
 import { shown } from "../text.ts";
 import type { Fleet, FleetNodeState, NoticeSource } from "./fleet.ts";
 import type { LockNode } from "./lock-node.ts";
-import { type Memory, MEMORY_VERSION, processMemory } from "./memory-node.ts";
+import type { Memory } from "./memory-node.ts";
+import { MEMORY_VERSION, processMemory } from "./process-memory.ts";
 
 export function sharedMemory(make: () => Memory): Memory {
   return processMemory(make, versionConflict);

@@ -13,12 +13,9 @@ import {
 import type { Extended, Request, SharedKeys } from "./lock-node.ts";
 import type { KnownNode } from "./marker-text.ts";
 import type { AdmitRequest } from "./node-admission.ts";
-import type { ForgetRequest, NodeTerms } from "./node-state.ts";
+import type { NodeTerms } from "./node-state.ts";
 import { ADMIT, BID_FIELDS, CALL_HEAD, type Fields, LETTER } from "./opcodes.ts";
 import { bulk, sized, type Wire, wireOf } from "./wire.ts";
-
-/** A call blocks its server for a few µs per lock; larger calls would delay other clients. */
-export const LOCKS_PER_CALL_MAX = 64;
 
 /** A class, because V8 may allocate literals in the old generation: that cost a waiting client a third of its time. */
 export class EncodedRequest {
@@ -208,9 +205,4 @@ export function admissionWire(
 export function inspectCall(keys: readonly string[], markerKey: string = MARKER_KEY): Wire {
   const names = keys.flatMap((key) => [key, fenceKey(key), readersKey(key)]);
   return wireOf([1 + names.length, markerKey, ...names]);
-}
-
-export function forgetCall({ keys, floor }: ForgetRequest, markerKey: string = MARKER_KEY): Wire {
-  const names = keys.flatMap((key) => [key, fenceKey(key)]);
-  return wireOf([1 + names.length, markerKey, ...names, floor]);
 }

@@ -1,7 +1,10 @@
 /** Calls that touch no lock or fence: probes, and the queue of released keys. */
+import { argumentsOf } from "./commands.ts";
+import { fenceKey, MARKER_KEY } from "./key-names.ts";
+import type { ForgetRequest } from "./node-state.ts";
 import { listOf } from "./replies.ts";
 import { type EncodedRequest, encodeRequest } from "./script-codec.ts";
-import { argumentsOf, type Wire, wireOf } from "./wire.ts";
+import { type Wire, wireOf } from "./wire.ts";
 
 /** A harmless request on the same key, which shows whether the server accepts calls again. */
 export function probeOf({ keys, keyCount }: EncodedRequest): EncodedRequest {
@@ -19,4 +22,9 @@ export function decodeSpent(reply: unknown): { atUs: number; keys: string[] } | 
   const [at, text] = listOf(reply);
   if (typeof text !== "string" || !text.startsWith('["')) return undefined;
   return { atUs: Number(at), keys: JSON.parse(text) as string[] };
+}
+
+export function forgetCall({ keys, floor }: ForgetRequest, markerKey: string = MARKER_KEY): Wire {
+  const names = keys.flatMap((key) => [key, fenceKey(key)]);
+  return wireOf([1 + names.length, markerKey, ...names, floor]);
 }

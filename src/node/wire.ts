@@ -25,26 +25,3 @@ export function bulk(argument: string | number): string {
 export function wireOf(args: readonly (string | number)[]): Wire {
   return { count: args.length, text: args.map(bulk).join("") };
 }
-
-export function commandOf(args: readonly string[]): string {
-  return `*${args.length}\r\n${wireOf(args).text}`;
-}
-
-export function scriptCommand(name: "EVAL" | "EVALSHA", script: string, { count, text }: Wire): string {
-  return `*${count + 2}\r\n$${name.length}\r\n${name}\r\n${bulk(script)}${text}`;
-}
-
-/** The inverse of `wireOf`, for clients that do their own encoding. */
-export function argumentsOf({ text }: Wire): string[] {
-  const bytes = Buffer.from(text);
-  const args: string[] = [];
-  for (let at = 0; at < bytes.length;) {
-    const end = bytes.indexOf(CARRIAGE_RETURN, at);
-    const length = Number(bytes.toString("latin1", at + 1, end));
-    args.push(bytes.toString("utf8", end + 2, end + 2 + length));
-    at = end + 2 + length + 2;
-  }
-  return args;
-}
-
-const CARRIAGE_RETURN = 0x0d;

@@ -2,7 +2,7 @@
 import { writeSync } from "node:fs";
 
 import { syncResult, warn } from "../callbacks.ts";
-import { wallTime } from "../clock/machine-time.ts";
+import { wallTime } from "../clock/machine-clocks.ts";
 import type { LossCause, NodeReport } from "../errors.ts";
 import { type HoldfastEvent, type Observer, ORDINARY_CODES } from "../events.ts";
 import { counted, printable, shown, textOf } from "../text.ts";

@@ -1,6 +1,7 @@
 /** Releases a lock and waits for the confirmations (K5). Nodes that miss it are retried in the background. */
 import { assert } from "../assert.ts";
-import { deadline, type Instant } from "../clock/clock.ts";
+import type { Instant } from "../clock/clock.ts";
+import { deadline } from "../clock/deadline.ts";
 import type { ClientContext } from "./context.ts";
 import type { HeldLock, ReleaseReport } from "./held-lock.ts";
 import { isBusy, wasPaused } from "./silence.ts";

@@ -1,6 +1,6 @@
 /** The timer of one poll: ends it at the verdict, or when the remaining nodes have timed out (C3). */
-import { type Clock, deadline, type Instant, type Timer } from "../clock/clock.ts";
-import { timedOut } from "../node/faults.ts";
+import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import { deadline } from "../clock/deadline.ts";
 import type { Faulted } from "../node/lock-node.ts";
 import type { Poll } from "./context.ts";
 import { type NodePatience, silenceEnds } from "./silence.ts";
@@ -55,4 +55,10 @@ export class Round<Patience extends NodePatience | undefined> {
     if (this.#endsAt > clock.coarseNow()) this.#timer = deadline(clock, this.#endsAt, () => this.#timeOut());
     else this.giveUp(timedOut(poll.timeoutMs));
   }
+}
+
+/** The node may have executed the request, or may still do so. */
+function timedOut(timeoutMs: number): Faulted {
+  const detail = `no answer within ${Math.round(timeoutMs)} ms`;
+  return { kind: "faulted", reason: "timeout", detail, sent: true };
 }

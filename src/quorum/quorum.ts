@@ -2,7 +2,8 @@
  * Quorum mode: asks independent nodes at once, and ends at the verdict, so a dead minority costs no time (L2).
  * This file orders the requests and gives up on slow nodes; protocol/tally.ts counts the votes.
  */
-import { type Clock, deadline, type Instant } from "../clock/clock.ts";
+import type { Clock, Instant } from "../clock/clock.ts";
+import { deadline } from "../clock/deadline.ts";
 import type { LockNode, Vote } from "../node/lock-node.ts";
 import type { Poll, Voters } from "../protocol/context.ts";
 import { Round } from "../protocol/round.ts";

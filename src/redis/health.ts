@@ -3,7 +3,8 @@
  * Only the time since its last reply counts against it.
  */
 import { assert } from "../assert.ts";
-import { type Clock, deadline, type Instant, type Timer } from "../clock/clock.ts";
+import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import { deadline } from "../clock/deadline.ts";
 
 /** Spans two check-ups, so even an idle server is measured in each period. */
 const PERIOD_MS = 10_000;

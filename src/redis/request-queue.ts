@@ -2,9 +2,10 @@
 import { nextMicrotask } from "../clock/clock.ts";
 import type { Fifo } from "../clock/fifo.ts";
 import { type Queued, type Send, sendBatch } from "../node/batch.ts";
+import { LOCKS_PER_CALL_MAX } from "../node/commands.ts";
 import { notAsked } from "../node/faults.ts";
 import type { Vote } from "../node/lock-node.ts";
-import { type EncodedRequest, LOCKS_PER_CALL_MAX } from "../node/script-codec.ts";
+import type { EncodedRequest } from "../node/script-codec.ts";
 import { UNWRITTEN_MAX, WRITTEN_MAX } from "./limit.ts";
 
 /**

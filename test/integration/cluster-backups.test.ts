@@ -7,8 +7,8 @@ import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { type RedisCluster, startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
-import { ownKeysOf } from "../../src/node/key-names.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
+import { ownKeysOf } from "../../src/node/reserved-names.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { replicates } from "../harness/sentinel.ts";
 

@@ -10,6 +10,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
+import { argumentsOf } from "../../src/node/commands.ts";
 import { MARKER_KEY, noticeChannel, WAITING_KEY } from "../../src/node/key-names.ts";
 import type { Marker, Request, Vote } from "../../src/node/lock-node.ts";
 import { knownNode, markerText, parseMarker } from "../../src/node/marker-text.ts";
@@ -21,13 +22,13 @@ import {
   admitCall,
   callHead,
   encodeRequest,
-  forgetCall,
   inspectCall,
   loneReleaseCall,
   voteCall,
 } from "../../src/node/script-codec.ts";
 import { ADMIT_SCRIPT, FORGET_SCRIPT, INSPECT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
-import { argumentsOf, type Wire, wireOf } from "../../src/node/wire.ts";
+import { forgetCall } from "../../src/node/upkeep-codec.ts";
+import { type Wire, wireOf } from "../../src/node/wire.ts";
 import { extent, isWhole } from "../harness/extent.ts";
 import { admissionOf, serverOf } from "../unit/support/admission.ts";
 

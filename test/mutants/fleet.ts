@@ -34,8 +34,8 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     name: "a node renews its marker by a clock that nobody believes",
     rule: "G3",
     file: "src/fleet/admission.ts",
-    find: "if (!this.#clockAgrees(node)) {",
-    replace: 'if (status.kind !== "admitted" && !this.#clockAgrees(node)) {',
+    find: "if (!this.#clockAgrees(node)) return",
+    replace: 'if (status.kind !== "admitted" && !this.#clockAgrees(node)) return',
   },
   {
     name: "a release that owes its tombstone is done",

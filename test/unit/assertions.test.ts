@@ -2,13 +2,13 @@
 import { expect, test } from "vitest";
 
 import { assert } from "../../src/assert.ts";
-import type { ClockSource } from "../../src/clock/clock.ts";
+import type { ClockSource } from "../../src/clock/system-clock.ts";
 import { SystemClock } from "../../src/clock/system-clock.ts";
 import { VirtualClock } from "../../src/clock/virtual-clock.ts";
 import type { LockNode, Request, Vote } from "../../src/node/lock-node.ts";
-import { createShares } from "../../src/redis/limit.ts";
 import { NodeStandings } from "../../src/protocol/node-standings.ts";
 import { Quorum } from "../../src/quorum/quorum.ts";
+import { createShares } from "../../src/redis/limit.ts";
 import { Single } from "../../src/single/single.ts";
 import { pollOf } from "./support/votes.ts";
 

@@ -2,7 +2,7 @@
  * A simulated server as a node: sessions of a simulated process over the simulated network. The rest of a connection is the library's own
  * (redis/dialled-connection.ts). A message that is under way when its session ends arrives or is lost: its sender cannot know.
  */
-import type { Alarm } from "../../clock/clock.ts";
+import type { Alarm } from "../../clock/system-clock.ts";
 import type { Dialler, Session, SessionTerms } from "../../redis/connection.ts";
 import type { Subscriber } from "./channels.ts";
 import type { Network, Stream } from "./network.ts";

@@ -3,7 +3,7 @@
  * deliveries. Its machine has a monotonic clock with a rate, a wall clock that can be stepped, and a clock that counts through suspends.
  * Nothing is delivered to a process that was killed.
  */
-import type { Alarm, ClockSource } from "../../clock/clock.ts";
+import type { Alarm, ClockSource } from "../../clock/system-clock.ts";
 import type { VirtualClock } from "../../clock/virtual-clock.ts";
 
 /** Any wall-clock time would do. */

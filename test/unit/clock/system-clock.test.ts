@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import type { Alarm, ClockSource } from "../../../src/clock/clock.ts";
+import type { Alarm, ClockSource } from "../../../src/clock/system-clock.ts";
 import { SystemClock } from "../../../src/clock/system-clock.ts";
 
 class Clocks implements ClockSource {

@@ -2,7 +2,9 @@
 import { expect, test } from "vitest";
 
 import { checkSlots, SLOT_COUNT, slotOf, tagOf } from "../../../src/cluster/slots.ts";
-import { fenceKey, queueKey, ownKeysOf } from "../../../src/node/key-names.ts";
+import { fenceKey } from "../../../src/node/key-names.ts";
+import { queueKey } from "../../../src/node/key-scan.ts";
+import { ownKeysOf } from "../../../src/node/reserved-names.ts";
 
 // As `CLUSTER KEYSLOT` of a redis-server says.
 test.each([

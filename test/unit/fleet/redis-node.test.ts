@@ -2,11 +2,11 @@
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { RedisNode } from "../../../src/fleet/redis-node.ts";
 import type { ServerInfo } from "../../../src/fleet/node-status.ts";
+import { RedisNode } from "../../../src/fleet/redis-node.ts";
+import { argumentsOf } from "../../../src/node/commands.ts";
 import type { Marker, Vote } from "../../../src/node/lock-node.ts";
 import { CALL_HEAD, CALL_REST } from "../../../src/node/opcodes.ts";
-import { argumentsOf } from "../../../src/node/wire.ts";
 import { type Connection, ConnectionEndedError } from "../../../src/redis/connection.ts";
 import { RequestQueue } from "../../../src/redis/request-queue.ts";
 import { admissionOf } from "../support/admission.ts";

@@ -1,10 +1,10 @@
 /** N11: what is left of locks whose keys nobody uses again. */
 import { expect, test } from "vitest";
 
+import { argumentsOf } from "../../../src/node/commands.ts";
 import { decodeSnapshot } from "../../../src/node/replies.ts";
 import { inspectCall } from "../../../src/node/script-codec.ts";
 import { INSPECT_SCRIPT } from "../../../src/node/scripts.ts";
-import { argumentsOf } from "../../../src/node/wire.ts";
 import { client, reasonOf, TTL_MS, type World, world } from "../support/sim-world.ts";
 
 const MINUTE_MS = 60_000;

@@ -2,8 +2,10 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { fenceKey, isReserved, queueKey, MARKER_KEY, WAITING_KEY } from "../../../src/node/key-names.ts";
+import { fenceKey, MARKER_KEY, WAITING_KEY } from "../../../src/node/key-names.ts";
+import { queueKey } from "../../../src/node/key-scan.ts";
 import { lockOfFence } from "../../../src/node/key-scan.ts";
+import { isReserved } from "../../../src/node/reserved-names.ts";
 import { extent } from "../../harness/extent.ts";
 
 /** The part of a key that Redis Cluster hashes. */

@@ -1,0 +1,26 @@
+/** The names that hold this library's own data, which no lock may have. */
+import * as names from "./key-names.ts";
+
+/** These keys migrate with the tag's slot. */
+export function ownKeysOf(tag: string): names.OwnKeys {
+  const [marker, waiting, spent] = OWN_NAMES.map((name) => `${name}:{${tag}}`) as [string, string, string];
+  return { marker, waiting, spent };
+}
+
+const OWN_NAMES = Object.values(names.OWN_KEYS);
+
+/** A stray `}` would cut the hash tag of the fence and queue short, and put them in another slot. */
+export function canShareSlot(key: string): boolean {
+  return names.hasHashTag(key) || !key.includes("}");
+}
+
+/** `isReserved` in words, for error messages. */
+export const LOCK_NAME_RULE: string = `not be ${names.MARKER_KEY} nor end in ${names.FENCE_SUFFIX}, ${names.QUEUE_SUFFIX} or ${names.READERS_SUFFIX}, nor be ${names.WAITING_KEY} or ${names.SPENT_KEY} or begin with ${names.BRACED_PREFIX}, which hold this library's own data`;
+
+export function isReserved(nodeKey: string): boolean {
+  const suffixes = [names.FENCE_SUFFIX, names.QUEUE_SUFFIX, names.READERS_SUFFIX];
+  if (suffixes.some((suffix) => nodeKey.endsWith(suffix))) return true;
+  if (!nodeKey.startsWith("holdfast:")) return false;
+  if (nodeKey.startsWith(names.BRACED_PREFIX)) return true;
+  return OWN_NAMES.some((name) => nodeKey === name || nodeKey.startsWith(`${name}:{`));
+}
