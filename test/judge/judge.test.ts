@@ -28,9 +28,9 @@ describe("a sound history is not refused", () => {
     expect(await askJudge([promised, ...history])).toBe("");
   });
 
-  const hardships = ["strangers", "semaphores", "readers", "all kinds of work", "pace"] as const;
-  test.each(hardships)("a simulated run with %s", async (hardship) => {
-    const { history } = await runSeed("7", [hardship]);
+  const variants = ["strangers", "semaphores", "readers", "all kinds of work", "pace"] as const;
+  test.each(variants)("a simulated run with %s", async (variant) => {
+    const { history } = await runSeed("7", [variant]);
     expect(await askJudge(history)).toBe("");
   });
 });

@@ -1,7 +1,4 @@
-/**
- * A simulated server as a node: sessions of a simulated process over the simulated network. The rest of a connection is the library's own
- * (redis/dialled-connection.ts). A message that is under way when its session ends arrives or is lost: its sender cannot know.
- */
+/** The client library of a simulated process. Reconnecting is left to the production code (redis/dialled-connection.ts). */
 import type { Alarm } from "../../clock/system-clock.ts";
 import type { Dialler, Session, SessionTerms } from "../../redis/connection.ts";
 import type { Subscriber } from "./channels.ts";
@@ -19,7 +16,7 @@ export interface Place {
 
 export class SimAdapter implements Dialler {
   readonly name: string;
-  /** Keeps the library from sending CLIENT SETNAME, which would delay later messages and serves no reader here. */
+  /** Suppresses CLIENT SETNAME, which would only delay later messages. */
   readonly connectionName = "simulated";
   readonly sharesChannels = true;
   #place: Place;
@@ -36,18 +33,17 @@ export class SimAdapter implements Dialler {
     return session.opened;
   }
 
-  /** From the next session on the address leads to another server. */
+  /** Points the address at another server, from the next session on. */
   leadTo(server: SimServer): void {
     this.#place = { ...this.#place, server };
   }
 
-  /** Breaks the sessions for requests, or the sessions that subscribe to notices. */
   break(kind: "requests" | "notices"): void {
     for (const session of this.#sessions)
       if (session.isSubscriber === (kind === "notices")) session.fail("read ECONNRESET");
   }
 
-  /** Its process was killed: the sessions end without an event, and written messages may still arrive. */
+  /** For a killed process: sessions end without an event, and messages in flight may still arrive. */
   abandon(): void {
     for (const session of this.#sessions) session.abandon();
   }
@@ -58,7 +54,6 @@ interface Pending {
   readonly failed: (error: unknown) => void;
 }
 
-/** One session, from its dial to its end. */
 class SimSession implements Session {
   readonly opened: Promise<Session>;
   isSubscriber = false;
@@ -72,12 +67,12 @@ class SimSession implements Session {
   readonly #subscriptions = new Map<string, Subscriber>();
   readonly #dialling: Alarm;
   #settleOpened: Pending | undefined;
-  /** The number of the server's start that accepted the session. */
+  /** The server's `starts` when it accepted the session. */
   #start: number | undefined;
   #isOpen = true;
-  /** Whether messages that were under way to the server when the client's end closed still arrive. */
+  /** Drawn at random: a client cannot know whether its last messages arrived. */
   #deliversAfterClose = false;
-  /** Whether the client's end is there, as far as the server knows; messages to an end that is gone are lost. */
+  /** As the server sees it, so it stays true for a half-open connection. */
   #isConnected = true;
 
   constructor(place: Place, terms: SessionTerms, onEnd: () => void) {
@@ -116,19 +111,18 @@ class SimSession implements Session {
     return this.#ask(() => ({ value: this.#subscriptions.delete(channel) }));
   }
 
-  /** The session ends by itself, and its process is told. */
+  /** Ends the session and reports it to the process. */
   fail(reason: string): void {
     if (!this.#isOpen) return;
     this.#end(reason, this.#place.prng.chance(0.5));
     this.#terms.ended(reason);
   }
 
-  /** The session ends, and no process is left to be told. */
   abandon(): void {
     this.#close(this.#place.prng.chance(0.5));
   }
 
-  /** The kernel of the server's machine accepts the connection, even while its process is stopped. */
+  /** The kernel accepts connections even while the server is paused. */
   #arriveAtServer(): void {
     const { server } = this.#place;
     if (server.state === "dead") return this.#toProcess(() => this.fail("connect ECONNREFUSED"));
@@ -146,7 +140,6 @@ class SimSession implements Session {
     });
   }
 
-  /** A command has arrived at the server's machine. */
   #deliver(execute: (server: SimServer) => Reply, pending: Pending): void {
     const { server } = this.#place;
     if (!this.#isOpen && !this.#deliversAfterClose) return;
@@ -159,7 +152,6 @@ class SimSession implements Session {
     });
   }
 
-  /** Messages from the server arrive as long as the client's end is open. */
   #toProcess(run: () => void): void {
     const { network, process } = this.#place;
     this.#toClient.send(network.clock.now(), () => process.deliver(() => this.#isOpen && run()));
@@ -181,7 +173,7 @@ class SimSession implements Session {
     this.#pending.clear();
   }
 
-  /** `notifiesServer`: whether the server learns of the end, as soon as the network delivers it; otherwise never. */
+  /** Without `notifiesServer`, the connection stays half-open forever. */
   #close(notifiesServer: boolean): void {
     const { prng, process } = this.#place;
     this.#isOpen = false;

@@ -1,22 +1,22 @@
-/** The channels of a simulated server, on which it notifies waiting clients. */
+/** Pub/sub of a simulated server, which carries the release notices. */
 import type { VirtualClock } from "../../clock/virtual-clock.ts";
 import type { Prng } from "./prng.ts";
 
-/** A connection that is subscribed to a channel; `isConnected` as far as the server knows. */
+/** One subscription. `isConnected` is the server's view, which lags behind the client's. */
 export interface Subscriber {
   readonly isConnected: () => boolean;
   readonly hear: (message: string) => void;
 }
 
 /** Faults of notices inside the server; the network adds its own. */
-export interface NoticeWeather {
+export interface NoticeFaults {
   readonly lossChance: number;
   readonly doublingChance: number;
   /** The longest delay before a notice is sent. */
   readonly delayMsMax: number;
 }
 
-export const CLEAR: NoticeWeather = { lossChance: 0, doublingChance: 0, delayMsMax: 0 };
+export const NO_NOTICE_FAULTS: NoticeFaults = { lossChance: 0, doublingChance: 0, delayMsMax: 0 };
 
 export class Channels {
   readonly #subscribers = new Map<string, Set<Subscriber>>();
@@ -28,7 +28,6 @@ export class Channels {
     this.#prng = prng;
   }
 
-  /** The number of connected subscribers, over all channels. */
   get subscriptions(): number {
     return [...this.#subscribers.values()].flatMap((some) => [...some].filter((each) => each.isConnected()))
       .length;
@@ -43,15 +42,15 @@ export class Channels {
     this.#subscribers.clear();
   }
 
-  /** PUBLISH, or only a look without a message; returns whether the channel has a subscriber that is connected, as far as the server knows. */
-  publish(channel: string, message: string | undefined, weather: NoticeWeather): boolean {
+  /** Returns whether the channel has a connected subscriber. Without a message, it only checks. */
+  publish(channel: string, message: string | undefined, faults: NoticeFaults): boolean {
     const subscribers = [...(this.#subscribers.get(channel) ?? [])].filter((each) => each.isConnected());
     this.#subscribers.set(channel, new Set(subscribers));
-    if (message !== undefined) for (const { hear } of subscribers) this.#send(() => hear(message), weather);
+    if (message !== undefined) for (const { hear } of subscribers) this.#send(() => hear(message), faults);
     return subscribers.length > 0;
   }
 
-  #send(notice: () => void, { lossChance, doublingChance, delayMsMax }: NoticeWeather): void {
+  #send(notice: () => void, { lossChance, doublingChance, delayMsMax }: NoticeFaults): void {
     if (lossChance > 0 && this.#prng.chance(lossChance)) return;
     const copies = doublingChance > 0 && this.#prng.chance(doublingChance) ? 2 : 1;
     for (let copy = 0; copy < copies; copy++) {

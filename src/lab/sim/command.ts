@@ -1,4 +1,4 @@
-/** The command line of the simulation: many seeded runs of the swarm, in one thread a core, or the replay of one run. */
+/** `holdfast sim`: runs many seeds on one thread per core, or replays one seed. */
 import { createHash, randomInt } from "node:crypto";
 import { availableParallelism } from "node:os";
 import { Worker } from "node:worker_threads";
@@ -7,7 +7,7 @@ import { monotonicMs } from "../../clock/machine-time.ts";
 import { linesOf } from "../history/history.ts";
 import { makeFolder } from "../make-folder.ts";
 import { type CommandOutput, exitCodeOrUsage, folded, orUsage, parsedFlags, UsageError } from "../usage.ts";
-import { type Hardship, HARDSHIPS, isHardship } from "./hardships.ts";
+import { type Variant, VARIANTS, isVariant } from "./variants.ts";
 import { added, emptySummary, type Summary } from "./summary.ts";
 import { runSeed } from "./swarm.ts";
 import { timelineOf } from "./timeline.ts";
@@ -22,10 +22,10 @@ every run. The seed of a run decides everything that happens in it.
   --seeds N      how many runs (default 1000)
   --from S       the first seed (default: a new one, which is printed)
   --first        stop at the first violation
-  --out FOLDER   write the history of each run there, as lines of JSON
-  --seed S       show one run, event by event; with --jsonl: as lines of JSON
-  --with A,B     more trouble in every run:
-${folded(`                 ${HARDSHIPS.join(", ")}`, " ".repeat(17))}
+  --out FOLDER   write the history of each run there, as JSON lines
+  --seed S       show one run, event by event; with --jsonl: as JSON lines
+  --with A,B     add these variants to every run:
+${folded(`                 ${VARIANTS.join(", ")}`, " ".repeat(17))}
 
 exit codes: 0 every promise was kept; 1 one was broken; 2 wrong arguments`;
 
@@ -56,44 +56,50 @@ function parse(args: readonly string[]) {
     help: { type: "boolean", default: false },
   });
   if (positionals.length > 0) throw new UsageError(`unexpected ${JSON.stringify(positionals[0])}`);
-  const from = values.from === undefined ? randomInt(1, 2 ** 40) : whole("from", values.from);
-  return { ...values, from, seeds: whole("seeds", values.seeds), hardships: hardshipsIn(values.with) };
+  const from = values.from === undefined ? randomInt(1, 2 ** 40) : positiveInteger("from", values.from);
+  return {
+    ...values,
+    from,
+    seeds: positiveInteger("seeds", values.seeds),
+    variants: variantsIn(values.with),
+  };
 }
 
-function whole(option: string, text: string): number {
+function positiveInteger(option: string, text: string): number {
   const value = Number(text);
   if (Number.isSafeInteger(value) && value > 0) return value;
   throw new UsageError(`--${option} must be a positive integer, got ${JSON.stringify(text)}`);
 }
 
-function hardshipsIn(list: string): Hardship[] {
+function variantsIn(list: string): Variant[] {
   const names = list.split(",").map((name) => name.trim());
   return names
     .filter((name) => name !== "")
     .map((name) => {
-      if (isHardship(name)) return name;
+      if (isVariant(name)) return name;
       throw new UsageError(
-        `--with: there is no hardship ${JSON.stringify(name)}; there are ${HARDSHIPS.join(", ")}`,
+        `--with: unknown variant ${JSON.stringify(name)}; choose from ${VARIANTS.join(", ")}`,
       );
     });
 }
 
 async function runMany(args: Arguments, output: CommandOutput): Promise<number> {
-  const { seeds, from, hardships, first, out } = args;
+  const { seeds, from, variants, first, out } = args;
   const began = monotonicMs();
   output.line(`${seeds} runs from seed ${from}`);
   const threads = Math.max(1, Math.min(availableParallelism(), seeds));
   if (out !== undefined) orUsage(() => makeFolder(out));
-  const common = { end: from + seeds, step: threads, hardships, first, out, stop: new SharedArrayBuffer(4) };
+  const common = { end: from + seeds, step: threads, variants, first, out, stop: new SharedArrayBuffer(4) };
   const parts = await Promise.all(
     Array.from({ length: threads }, (_, thread) => inThread({ ...common, from: from + thread })),
   );
   const summary = parts.reduce(added, emptySummary());
-  print(summary, monotonicMs() - began, withOf(hardships), output);
+  const flags = variants.length === 0 ? "" : ` --with ${JSON.stringify(variants.join(","))}`;
+  print(summary, monotonicMs() - began, flags, output);
   return summary.failures.length > 0 ? 1 : 0;
 }
 
-/** Seeds are dealt to the threads in turn, so that every thread gets its share of the long runs. */
+/** Seeds are assigned round-robin, which spreads the long runs over the threads. */
 function inThread(share: Share): Promise<Summary> {
   const worker = new Worker(new URL("./worker.js", import.meta.url), {
     workerData: share,
@@ -106,11 +112,6 @@ function inThread(share: Share): Promise<Summary> {
     worker.once("message", resolve);
     worker.once("error", reject);
   });
-}
-
-/** The hardships as an argument of the replay. */
-function withOf(hardships: readonly Hardship[]): string {
-  return hardships.length === 0 ? "" : ` --with ${JSON.stringify(hardships.join(","))}`;
 }
 
 function print(summary: Summary, tookMs: number, args: string, { line, name }: CommandOutput): void {
@@ -136,10 +137,10 @@ function print(summary: Summary, tookMs: number, args: string, { line, name }: C
 
 async function replay(
   seed: string,
-  { hardships, jsonl }: Arguments,
+  { variants, jsonl }: Arguments,
   { line }: CommandOutput,
 ): Promise<number> {
-  const { plan, history, violations } = await runSeed(seed, hardships);
+  const { plan, history, violations } = await runSeed(seed, variants);
   if (jsonl) {
     line(linesOf(history).trimEnd());
     return 0;

@@ -1,10 +1,7 @@
-/**
- * The nemesis of a swarm run injects faults at random moments and heals them after a random time. It records the facts that the checkers
- * need: when a node lost its memory, and until when that node must be silent.
- */
+/** Injects and heals faults at random times. Records each data loss and the end of its quarantine for the checkers. */
 import type { Condition } from "../history/history.ts";
 import type { WriteRefusal } from "../../node/node-state.ts";
-import { Misfortunes } from "./misfortunes.ts";
+import { ExtraFaults } from "./extra-faults.ts";
 import type { Path } from "./network.ts";
 import { type Fault, isExtra, silenceMs } from "./plan.ts";
 import type { Prng } from "./prng.ts";
@@ -20,16 +17,16 @@ export interface Target extends RunContext {
   readonly restart: (client: Host) => void;
 }
 
-/** The offset of a right clock, as a part of the window, and its rate. */
+/** The largest errors of a correct clock: its offset as a fraction of the window, and its rate. */
 const RIGHT_CLOCK = 0.25;
 const RIGHT_RATE = 0.0003;
 
 export class Nemesis {
   readonly #target: Target;
   readonly #prng: Prng;
-  readonly #misfortunes: Misfortunes;
+  readonly #extraFaults: ExtraFaults;
   readonly #wrongClocks: WrongClocks;
-  /** The servers that are cut off, and whether they were started meanwhile. */
+  /** The isolated servers, and whether each restarted while isolated. */
   readonly #startedUnseen = new Map<SimServer, boolean>();
   readonly #silentUntil = new Map<SimServer, number>();
   #isOn = true;
@@ -39,11 +36,11 @@ export class Nemesis {
     this.#prng = prng;
     const { wrongClocksAtOnce, ttlMs, clockWindowMs } = target.plan;
     this.#wrongClocks = new WrongClocks(wrongClocksAtOnce, ttlMs / 10 + 3 * clockWindowMs);
-    this.#misfortunes = new Misfortunes({
+    this.#extraFaults = new ExtraFaults({
       ...target,
-      prng: prng.fork("misfortunes"),
+      prng: prng.fork("extra faults"),
       later: (run) => this.#later(run),
-      lostMemory: (server) => this.#lostMemory(server),
+      lostData: (server) => this.#lostData(server),
     });
   }
 
@@ -60,9 +57,9 @@ export class Nemesis {
     this.#isOn = false;
     const { simulation, clients, plan } = this.#target;
     simulation.network.healAll();
-    simulation.network.weather = { ...plan.weather, stormChance: 0 };
+    simulation.network.weather = { ...plan.delays, stormChance: 0 };
     for (const server of simulation.servers) this.#repair(server);
-    this.#misfortunes.heal();
+    this.#extraFaults.heal();
     for (const { process } of clients) process.hesitate = () => 0;
   }
 
@@ -70,8 +67,8 @@ export class Nemesis {
     this.#resume(server);
     this.#reconnect(server);
     server.refuses = undefined;
-    // A right clock is not stepped: even a small step would be one fault more for a client that is slewed at the limit. But its rate is right from now
-    // on, as NTP sees to: where ttls are long, it would leave the window before the end of the run.
+    // Stepping a correct clock would be one fault too many for a client that is slewed to the limit.
+    // Its rate is corrected, or it would drift out of the window in a long run.
     if (this.#wrongClocks.isWrong(server)) server.setClockRight();
     else server.setClockRate(1);
     if (server.state === "dead") this.#start(server, "everything");
@@ -86,7 +83,7 @@ export class Nemesis {
     });
   }
 
-  /** Runs after a random time, unless everything was healed before. */
+  /** Runs after a random delay, unless the run has healed by then. */
   #later(run: () => void): void {
     const { clock } = this.#target.simulation;
     const ms = this.#prng.pick([50, 300, 1_000, 3_000]) * this.#prng.next() * 2;
@@ -94,14 +91,14 @@ export class Nemesis {
   }
 
   #inject(fault: Fault): void {
-    if (isExtra(fault)) this.#misfortunes.inject(fault);
-    else if (fault.includes("client") || fault === "hesitate") this.#harmClient(fault);
+    if (isExtra(fault)) this.#extraFaults.inject(fault);
+    else if (fault.includes("client") || fault === "hesitate") this.#disruptClient(fault);
     else if (fault === "storm") this.#storm();
     else if (fault === "isolate a majority") this.#isolateMajority();
-    else this.#harmServer(fault);
+    else this.#disruptServer(fault);
   }
 
-  #harmServer(fault: Fault): void {
+  #disruptServer(fault: Fault): void {
     const server = this.#prng.pick(this.#target.simulation.servers);
     this.#target.recorder.fault(fault, server.name);
     switch (fault) {
@@ -121,7 +118,7 @@ export class Nemesis {
         return this.#failOver(server, this.#prng.pick(["nothing", "old-snapshot"]));
       case "flush":
         server.flush();
-        return this.#lostMemory(server);
+        return this.#lostData(server);
       case "script flush":
         return server.forgetScripts();
       case "fill the memory":
@@ -129,11 +126,11 @@ export class Nemesis {
       case "refuse all writes":
         return this.#refuse(server, "everything");
       default:
-        return this.#harmNetworkOrClock(fault, server);
+        return this.#disruptNetworkOrClock(fault, server);
     }
   }
 
-  #harmNetworkOrClock(fault: Fault, server: SimServer): void {
+  #disruptNetworkOrClock(fault: Fault, server: SimServer): void {
     const { network } = this.#target.simulation;
     const client = this.#prng.pick(this.#target.clients);
     const { process } = client;
@@ -153,7 +150,7 @@ export class Nemesis {
       case "disconnect a listener":
         return client.deafen(server.name);
       default:
-        return this.#harmClock(fault, server);
+        return this.#disruptClock(fault, server);
     }
   }
 
@@ -162,9 +159,9 @@ export class Nemesis {
     this.#later(() => paths.forEach((path) => path.heal()));
   }
 
-  #harmClock(fault: Fault, server: SimServer): void {
+  #disruptClock(fault: Fault, server: SimServer): void {
     const { clock, servers } = this.#target.simulation;
-    // Of several fleets, the first has wrong clocks.
+    // Only the first shard gets wrong clocks.
     const isOfFirst = servers.indexOf(server) < this.#target.plan.nodes;
     if (!isOfFirst || !this.#wrongClocks.begin(server, clock.now())) {
       if (!this.#wrongClocks.isWrong(server)) this.#setClockNearlyRight(server);
@@ -180,7 +177,7 @@ export class Nemesis {
     });
   }
 
-  #harmClient(fault: Fault): void {
+  #disruptClient(fault: Fault): void {
     const client = this.#prng.pick(this.#target.clients);
     const { process } = client;
     this.#target.recorder.fault(fault, process.name);
@@ -200,7 +197,7 @@ export class Nemesis {
     }
   }
 
-  /** For a while, the process stands still at some of its clock reads. */
+  /** Pauses the process at random clock reads. */
   #hesitate({ process }: Host, ms: number): void {
     const chance = this.#prng.pick([0.001, 0.01, 0.05]);
     process.hesitate = () => (this.#prng.chance(chance) ? ms : 0);
@@ -211,7 +208,7 @@ export class Nemesis {
     const { network } = this.#target.simulation;
     this.#target.recorder.fault("storm", "network");
     network.weather = { ...network.weather, stormChance: 0.3, stormMs: this.#target.plan.ttlMs };
-    this.#later(() => (network.weather = this.#target.plan.weather));
+    this.#later(() => (network.weather = this.#target.plan.delays));
   }
 
   #isolateMajority(): void {
@@ -236,7 +233,7 @@ export class Nemesis {
     });
   }
 
-  /** A quarantine begins when a client meets the server, and not while none can. */
+  /** A quarantine begins only when a client can reach the server. */
   #reconnect(server: SimServer): void {
     this.#condition([server], "cut off", false);
     const isNew = this.#startedUnseen.get(server) === true;
@@ -260,7 +257,7 @@ export class Nemesis {
     this.#condition([server], "hung", false);
   }
 
-  /** Records the conditions of nodes for the checkers of the pace, which need to know whether a node could vote. */
+  /** L2 and L4 need to know when each node could vote. */
   #condition(servers: readonly SimServer[], condition: Condition, isOn: boolean): void {
     const { plan, recorder } = this.#target;
     if (plan.hasPace)
@@ -277,12 +274,12 @@ export class Nemesis {
   #start(server: SimServer, disk: Disk): void {
     if (server.state !== "dead") return;
     server.start(disk);
-    if (disk !== "everything") this.#lostMemory(server);
+    if (disk !== "everything") this.#lostData(server);
     if (this.#startedUnseen.has(server)) this.#startedUnseen.set(server, true);
     this.#quarantined(server);
   }
 
-  /** Strict clients treat a new process as a new memory, whatever is on its disk: silent for the longest ttl. */
+  /** The strict guard quarantines every restarted server, whatever data it kept. */
   #quarantined(server: SimServer): void {
     const { plan, simulation } = this.#target;
     const { clock } = simulation;
@@ -294,7 +291,7 @@ export class Nemesis {
     const end = clock.now() + silentMs;
     this.#silentUntil.set(server, end);
     clock.at(end, () => {
-      // A server that was started again since has a later end.
+      // Another restart may have moved the end.
       if (this.#silentUntil.get(server) === end) this.#condition([server], "quarantined", false);
     });
   }
@@ -302,18 +299,18 @@ export class Nemesis {
   #failOver(server: SimServer, disk: Disk): void {
     if (server.state === "dead") return;
     server.failOver(disk);
-    if (disk !== "everything") this.#lostMemory(server);
+    if (disk !== "everything") this.#lostData(server);
   }
 
-  /** S10: the forgotten locks may be valid for so long. */
-  #lostMemory(server: SimServer): void {
+  /** S10: the node must not vote while a lock that it lost may still be valid. */
+  #lostData(server: SimServer): void {
     const { plan, simulation } = this.#target;
     const now = simulation.clock.now();
     if (plan.isStrict && !this.#wrongClocks.isWrong(server))
       this.#mustBeSilentUntil(server, now + silenceMs(plan) - plan.clockWindowMs);
   }
 
-  /** A node with a wrong clock may vote early, to a client that knows no other clock. The vote then counts with no right clock (C4). */
+  /** A wrong clock cancels the deadline: the node may vote early, but that vote never counts with a correct node's (C4). */
   #mustBeSilentUntil({ name }: SimServer, silentUntil: number): void {
     this.#target.recorder.add({ type: "memory-lost", node: name, silentUntil });
   }

@@ -1,7 +1,6 @@
 /**
- * The network between simulated processes and servers. Messages of one connection arrive in their order, as with TCP, after random times;
- * messages of two connections have no order. A cut path keeps its messages until it heals: so a kernel delivers an old request long after its
- * sender has given up.
+ * The simulated network. Messages have random delays and, as in TCP, keep their order only within a connection.
+ * A cut path buffers its messages until it heals, so a request may arrive long after its sender gave up.
  */
 import type { VirtualClock } from "../../clock/virtual-clock.ts";
 import type { Prng } from "./prng.ts";
@@ -17,7 +16,7 @@ export interface Weather {
 
 export const CALM: Weather = { delayMsMin: 0.1, delayMsMax: 0.5, stormChance: 0, stormMs: 0 };
 
-/** One direction between two places. */
+/** One direction between two hosts. */
 export class Path {
   readonly #clock: VirtualClock;
   #isCut = false;
@@ -42,7 +41,7 @@ export class Path {
     for (const arrive of held) this.#clock.at(this.#clock.now(), () => this.pass(arrive));
   }
 
-  /** A message has arrived at the end of the path, or at the cut. */
+  /** Delivers a message, or buffers it while the path is cut. */
   pass(arrive: () => void): void {
     if (this.#isCut) this.#held.push(arrive);
     else arrive();
@@ -71,7 +70,7 @@ export class Stream {
 export class Network {
   readonly clock: VirtualClock;
   weather: Weather = CALM;
-  /** By process or server: the extra time of every message to it and from it, one way, in ms. */
+  /** Extra one-way delay of all messages to and from a process or server, in ms. */
   readonly distanceMs: Map<string, number> = new Map();
   readonly #prng: Prng;
   readonly #paths = new Map<string, Path>();
@@ -94,7 +93,7 @@ export class Network {
     return new Stream(this, this.path(from, to), [from, to]);
   }
 
-  /** Keeps all messages between the two, both ways, until `heal`. */
+  /** Buffers all messages between two hosts until `heal`. */
   cut(one: string, other: string): void {
     this.path(one, other).cut();
     this.path(other, one).cut();

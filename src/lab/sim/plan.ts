@@ -1,7 +1,4 @@
-/**
- * Draws the plan of a run from its seed: the size of the cluster, the work of its clients, and the kinds and rates of faults. Swarm testing:
- * each run has only some kinds of faults, since all at once hide each other.
- */
+/** Draws a run's fleet, workload and faults from its seed. Swarm testing: each run enables only some faults, because they mask each other. */
 import { DRIFT_FACTOR, leadMs, quarantineMs, type ValidityRules, validityMs } from "../../clock/validity.ts";
 import type { LockerOptions } from "../../options/options.ts";
 import { quorumOf } from "../../protocol/tally.ts";
@@ -9,7 +6,7 @@ import type { Property } from "../history/checkers.ts";
 import type { HistoryEvent } from "../history/history.ts";
 import type { Weather } from "./network.ts";
 import type { Prng } from "./prng.ts";
-import type { NoticeWeather } from "./channels.ts";
+import type { NoticeFaults } from "./channels.ts";
 import type { SimLockerOptions, Simulation } from "./simulation.ts";
 
 const FAULTS = [
@@ -43,7 +40,7 @@ const FAULTS = [
   "crash a client",
 ] as const;
 
-/** The faults of hardships. */
+/** Only variants enable these. */
 const EXTRA_FAULTS = [
   "a stranger comes",
   "flush all",
@@ -85,7 +82,7 @@ export const RIGHT_CLOCKS = "clocks of a majority are right";
 /** The assumption of S2, S3 and S4. */
 export const FENCES = "fences of nodes do not go back";
 
-export const MEMORY_LOSSES: readonly Fault[] = [
+export const DATA_LOSSES: readonly Fault[] = [
   "kill, back with nothing",
   "kill, back with an old snapshot",
   "fail over with loss",
@@ -94,7 +91,7 @@ export const MEMORY_LOSSES: readonly Fault[] = [
   "swap databases",
 ];
 
-/** A client that is slewed at the limit has no allowance left for them: docs/algorithm.md, "When an assumption breaks". */
+/** A client slewed to the limit has no drift allowance left for these. */
 const CLOCK_FAULTS: readonly Fault[] = ["step a clock", "clock there and back", "clock rate"];
 
 export function withoutClockFaults(faults: Plan["faults"]): Plan["faults"] {
@@ -109,14 +106,13 @@ export interface Plan {
   readonly lockersPerClient: number;
   /** Each locker draws its own from these. */
   readonly traits: readonly Trait[];
-  /** The number of critical sections that each client works on at once: they wait for each other in its local queue. */
+  /** Concurrent sections of each process's first locker. They contend in its local queue. */
   readonly sectionsAtOnce: number;
-  /** Whether waiters subscribe to notices. */
   readonly notify: boolean;
-  readonly noticeWeather: NoticeWeather;
+  readonly noticeFaults: NoticeFaults;
   readonly keys: readonly string[];
   readonly ttlMs: number;
-  /** By client: its `maxTtlMs`; the same for all, unless the plan breaks that assumption. */
+  /** Per client. All are equal unless the plan breaks that assumption. */
   readonly maxTtlMs: readonly number[];
   /** Undefined for the library's default: the client's `maxTtlMs`. */
   readonly quarantineTtlMs: number | undefined;
@@ -124,9 +120,9 @@ export interface Plan {
   readonly isStrict: boolean;
   /** Whether the first client declares the fleet new; otherwise all clients wait for the first quarantine. */
   readonly isDeclared: boolean;
-  readonly weather: Weather;
+  readonly delays: Weather;
   readonly faults: ReadonlyMap<Fault, number>;
-  /** How many clocks of servers may be wrong by more than the window at any moment, whichever they are. */
+  /** The most server clocks that may be outside the window at once. */
   readonly wrongClocksAtOnce: number;
   readonly faultyMs: number;
   /** The assumptions that this run breaks on purpose. */
@@ -136,20 +132,20 @@ export interface Plan {
   readonly shards: number;
   /** Servers that no client knows at first. */
   readonly spares: number;
-  /** The lists of nodes that an operator brings to all clients, one after the other; empty where the list stays. */
+  /** The node lists that are rolled out one after another. Empty if the list never changes. */
   readonly lists: readonly (readonly string[])[];
-  /** Whether the clients differ in their ttls, quarantines, notices and numbers of permits. */
+  /** Whether processes differ in ttl, quarantine, `notify` and number of permits. */
   readonly hasOtherOptions: boolean;
   /** Undefined for the library's default. */
   readonly fenceTtlMs: number | undefined;
   readonly waitReplicas: number;
   /** The largest error of a client's clock rate, as a fraction. */
   readonly clockSpread: number;
-  /** Whether clients also use `using`, and hand leases to other processes. */
+  /** Whether clients also call `using`, `detach` and `adopt`. */
   readonly hasAllWork: boolean;
   /** How many permits the clients' semaphore has; 0 for runs without a semaphore. */
   readonly permits: number;
-  /** Whether clients also read: they share keys, and become readers after they have written. */
+  /** Whether clients also take shared locks and call `downgrade`. */
   readonly hasReaders: boolean;
   /** Whether the sections of a client begin together, so that its leases are extended together (K3). */
   readonly isInStep: boolean;
@@ -182,23 +178,23 @@ export function drawPlan(seed: string, prng: Prng): Plan {
     clients,
     sectionsAtOnce: prng.pick([1, 1, 2, 4]),
     notify: prng.chance(NOTIFY_CHANCE),
-    noticeWeather: drawNoticeWeather(prng, ttlMs),
+    noticeFaults: drawNoticeFaults(prng, ttlMs),
     keys: ["red", "green", "blue"].slice(0, prng.int(1, 3)),
     ttlMs,
     maxTtlMs,
     clockWindowMs,
     isStrict,
     isDeclared: prng.chance(0.7),
-    weather: drawWeather(prng, ttlMs, clockWindowMs),
+    delays: drawDelays(prng, ttlMs, clockWindowMs),
     faults,
     wrongClocksAtOnce,
     faultyMs: prng.int(2_000, 9_000),
     broken: [
       ...(hasBrokenClocks ? [RIGHT_CLOCKS] : []),
-      // The floor is above the forgotten fences only if the clock has not gone back meanwhile.
-      ...(hasBrokenClocks && MEMORY_LOSSES.some((fault) => faults.has(fault)) ? [FENCES] : []),
+      // The floor exceeds the lost fences only if the clock has not gone back.
+      ...(hasBrokenClocks && DATA_LOSSES.some((fault) => faults.has(fault)) ? [FENCES] : []),
       ...(isStrict ? [] : ["restart guard is strict"]),
-      // A node that lost its memory is silent for the largest ttl that the admitting client knows of.
+      // A quarantine covers only the largest ttl that the admitting client knows of.
       ...(new Set(maxTtlMs).size > 1 ? ["all clients have one maxTtlMs"] : []),
     ],
     lockersPerClient,
@@ -207,7 +203,7 @@ export function drawPlan(seed: string, prng: Prng): Plan {
   };
 }
 
-/** A run without hardships. */
+/** A run without variants. */
 const PLAIN = {
   mode: "quorum",
   shards: 1,
@@ -226,12 +222,11 @@ const PLAIN = {
   unchecked: [],
 } as const;
 
-/** The validity rules of a run's lockers: the library's defaults, and the run's window. */
 function rulesOf(clockWindowMs: number): ValidityRules {
   return { driftFactor: DRIFT_FACTOR, clockWindowMs };
 }
 
-/** N2: how long, in ms, the least patient client keeps a node out that lost its memory. */
+/** N2: the shortest quarantine that any client of the run imposes. */
 export function silenceMs({ isStrict, maxTtlMs, quarantineTtlMs, clockWindowMs }: Plan): number {
   return isStrict ? quarantineMs(quarantineTtlMs ?? Math.min(...maxTtlMs), rulesOf(clockWindowMs)) : 0;
 }
@@ -250,7 +245,6 @@ export function placesOf(plan: Plan): Pick<SimLockerOptions, "knows" | "shards">
   return plan.shards > 1 ? { shards: Object.fromEntries(shards) } : { knows: shards[0]?.[1] };
 }
 
-/** The options of all clients of a run. */
 function optionsOf(plan: Plan): SimLockerOptions {
   const { ttlMs, notify, mode, fenceTtlMs, quarantineTtlMs, clockWindowMs, isStrict, waitReplicas } = plan;
   const common = { mode, ttlMs, notify, fenceTtlMs };
@@ -259,7 +253,7 @@ function optionsOf(plan: Plan): SimLockerOptions {
   return { ...common, clockWindowMs, restartGuard, quarantineTtlMs, waitReplicas, ...placesOf(plan) };
 }
 
-/** The options of one client, after so many changes of the list of nodes. */
+/** `changes`: how many node lists have been rolled out. */
 export function optionsOfClient(plan: Plan, index: number, changes: number): SimLockerOptions {
   const maxTtlMs = plan.maxTtlMs[index];
   const knows = plan.lists[changes];
@@ -276,7 +270,7 @@ function isOther(index: number): boolean {
   return index % 2 === 1;
 }
 
-/** The bounds of L2 and L4 in a run with few faults: an acquire waits for no node timeout, and for no longer than a node takes to return. */
+/** The bounds of L2 and L4: an acquire never waits for a node timeout, and uses a recovered node within `returnMs`. */
 export function paceOf(plan: Plan, { clock, servers }: Simulation): HistoryEvent {
   const { ttlMs, clockWindowMs, nodes, maxTtlMs } = plan;
   return {
@@ -290,17 +284,17 @@ export function paceOf(plan: Plan, { clock, servers }: Simulation): HistoryEvent
   };
 }
 
-/** The library's longest pauses: before a dial, before it looks at a node that has returned, and between two attempts. */
+/** The library's longest delays before it reconnects, checks a recovered node, and retries. */
 const RECONNECT_MS_MAX = 1_000;
 const CHECKUP_MS = 250;
 const RETRY_MS_MAX = 750;
 
-/** How long after a grant or an extension a lock may be on the nodes, by any clock that counts, in ms. */
+/** How long a lock may stay on a node with a correct clock after its last grant or extension. */
 export function longestLockMs({ maxTtlMs, clockWindowMs }: Plan): number {
   return quarantineMs(Math.max(...maxTtlMs), rulesOf(clockWindowMs));
 }
 
-/** The longest wait of a client after the healing, in ms: for connections, quarantines, locks of dead clients, and the turns of the others. */
+/** The bound of L1. Covers reconnects, quarantines, locks of dead clients and the other clients' turns. */
 export function recoveryMs(plan: Plan): number {
   const { maxTtlMs, clockWindowMs, clients } = plan;
   return 6_000 + 2 * longestLockMs(plan) + Math.max(...maxTtlMs) + leadMs(clockWindowMs) + clients * 1_000;
@@ -321,7 +315,7 @@ function drawMaxTtls(clients: number, ttlMs: number, prng: Prng): number[] {
   return Array.from({ length: clients }, () => (differ ? Math.round(ttlMs * prng.pick([1, 1.5, 2])) : one));
 }
 
-function drawWeather(prng: Prng, ttlMs: number, clockWindowMs: number): Weather {
+function drawDelays(prng: Prng, ttlMs: number, clockWindowMs: number): Weather {
   const delayMsMin = prng.pick([0.05, 0.2, 1, 5]);
   // Nodes rightly refuse messages that travel longer than the window: those delays belong to storms.
   const delayMsMax = Math.min(delayMsMin * prng.pick([1.5, 5, 20]), clockWindowMs / 2);
@@ -329,7 +323,7 @@ function drawWeather(prng: Prng, ttlMs: number, clockWindowMs: number): Weather 
   return { delayMsMin, delayMsMax, stormChance, stormMs: prng.pick([0.1, 0.5, 2]) * ttlMs };
 }
 
-function drawNoticeWeather(prng: Prng, ttlMs: number): NoticeWeather {
+function drawNoticeFaults(prng: Prng, ttlMs: number): NoticeFaults {
   return {
     lossChance: prng.pick([0, 0, 0.05, 0.5, 1]),
     doublingChance: prng.pick([0, 0, 0.3]),

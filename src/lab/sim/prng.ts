@@ -1,7 +1,4 @@
-/**
- * Random numbers from a seed: the same on every machine, since only integer arithmetic is used. A stream made by `fork` does not depend on the
- * numbers drawn from its origin, so a new draw in one place leaves all others as they were.
- */
+/** Seeded random numbers. Integer arithmetic makes them the same on every machine. */
 import { assert } from "../../assert.ts";
 import type { Entropy } from "../../clock/clock.ts";
 
@@ -19,11 +16,11 @@ export class Prng {
     this.#a = hash(`${seed}/a`);
     this.#b = hash(`${seed}/b`);
     this.#c = hash(`${seed}/c`);
-    // The first numbers still show the seed.
+    // The first outputs correlate with the seed.
     for (let i = 0; i < 12; i++) this.uint32();
   }
 
-  /** An independent stream, named by its purpose. */
+  /** An independent stream, unaffected by how many numbers this one has drawn. */
   fork(purpose: string): Prng {
     return new Prng(`${this.#seed}/${purpose}`);
   }
@@ -62,7 +59,7 @@ export class Prng {
     return choices[this.int(0, choices.length - 1)] as T;
   }
 
-  /** Some of the choices, in their order; each with this probability. */
+  /** Keeps each choice with this probability, in order. */
   some<T>(choices: readonly T[], probability: number): T[] {
     return choices.filter(() => this.chance(probability));
   }

@@ -1,14 +1,9 @@
-/**
- * A simulated client process. The process runs only when a message or an alarm is delivered to it, so a stopped process is one with late
- * deliveries. Its machine has a monotonic clock with a rate, a wall clock that can be stepped, and a clock that counts through suspends.
- * Nothing is delivered to a process that was killed.
- */
+/** A simulated client process, with a monotonic, a wall and a boot clock. It runs only on deliveries, so a pause just delays them. */
 import type { Alarm, ClockSource } from "../../clock/system-clock.ts";
 import type { VirtualClock } from "../../clock/virtual-clock.ts";
 
 /** Any wall-clock time would do. */
 const WALL_START_MS = 1_800_000_000_000;
-/** Machines were started before the simulation. */
 const UPTIME_MS = 10_000;
 /** /proc/uptime counts in hundredths of a second. */
 const BOOT_GRID_MS = 10;
@@ -16,7 +11,7 @@ const UNPACED = { pace: 1, before: 1, since: -Infinity };
 
 export class SimProcess {
   readonly name: string;
-  /** A fault to inject: called at every clock read; the process stands still there for the returned time, in ms. */
+  /** Called at every clock read. The process pauses there for the returned time, in ms. */
   hesitate: () => number = () => 0;
   readonly #clock: VirtualClock;
   readonly #rate: number;
@@ -39,7 +34,7 @@ export class SimProcess {
     return this.#isAlive;
   }
 
-  /** The process's own present: ahead of the virtual clock where the process stood still in the middle of a turn. */
+  /** The time inside the process. It is ahead of the virtual clock after a pause in the middle of a turn. */
   get localNow(): number {
     return Math.max(this.#clock.now(), this.#stoppedUntil);
   }
@@ -54,7 +49,7 @@ export class SimProcess {
     return this.#rate * (this.#paces.get(locker) ?? UNPACED).pace;
   }
 
-  /** Runs `run` now, or when the process runs again, in the order of the calls; never in a process that was killed. */
+  /** Runs `run` now, or in call order once the process resumes. Does nothing in a killed process. */
   deliver(run: () => void): void {
     if (!this.#isAlive) return;
     if (this.#waiting.length === 0 && this.#clock.now() >= this.#stoppedUntil) return run();
@@ -62,7 +57,7 @@ export class SimProcess {
     if (this.#waiting.length === 1) this.#planDelivery();
   }
 
-  /** Runs `run` after so much of the machine's monotonic time. */
+  /** Runs `run` after `delayMs` on the machine's monotonic clock. */
   after(delayMs: number, run: () => void): Alarm {
     const timer = this.#clock.at(this.localNow + delayMs / this.#rate, () => this.deliver(run));
     return { cancel: () => timer.cancel(), hold: () => {} };
@@ -72,7 +67,7 @@ export class SimProcess {
     return new Promise((resolve) => this.after(ms, resolve));
   }
 
-  /** Reads clocks without hesitation: for observers, which are not part of the process. */
+  /** Runs `look` with `hesitate` disabled, so that observing the process does not pause it. */
   undisturbed<T>(look: () => T): T {
     const { hesitate } = this;
     this.hesitate = () => 0;
@@ -88,13 +83,13 @@ export class SimProcess {
     this.#stoppedUntil = this.localNow + ms;
   }
 
-  /** SIGCONT, before a stop is over by itself. */
+  /** SIGCONT: ends a stop early. */
   continue(): void {
     this.#stoppedUntil = Math.min(this.#stoppedUntil, this.#clock.now());
     if (this.#waiting.length > 0) this.#planDelivery();
   }
 
-  /** Suspends the whole machine: its monotonic clock stands still meanwhile. */
+  /** Suspends the machine, which also stops its monotonic clock. */
   suspend(ms: number): void {
     this.#suspensions.push({ from: this.localNow, ms });
     this.stop(ms);
@@ -147,7 +142,7 @@ export class SimProcess {
 
   clocks(): ClockSource {
     const elapsed = () => {
-      // Once in a turn: the process's present must not run away from the virtual clock.
+      // At most one pause per turn, so that `localNow` stays close to the virtual clock.
       const ms = this.localNow > this.#clock.now() ? 0 : this.hesitate();
       if (ms > 0) this.stop(ms);
       return this.localNow;
@@ -165,7 +160,7 @@ export class SimProcess {
     this.#clock.at(this.localNow, () => {
       if (this.#clock.now() < this.#stoppedUntil) return this.#planDelivery();
       const run = this.#waiting.shift();
-      // After a stop that was cut short, an earlier plan may have emptied the list.
+      // After `continue`, an earlier timer may have emptied the list.
       if (this.#waiting.length > 0) this.#planDelivery();
       run?.();
     });

@@ -11,7 +11,7 @@ import type { Execution } from "./server.ts";
 import type { Client, Simulation } from "./simulation.ts";
 
 /** The name prefix of processes that use the servers but are not checked. */
-export const STRANGER = "stranger";
+export const FOREIGN_PREFIX = "stranger";
 /** S5 is probed this long before a validity ends. */
 const PROBE_LEAD_MS = 0.01;
 
@@ -37,7 +37,7 @@ export class Recorder {
 
   #executed({ server, request, vote, before, after, readers }: Execution): void {
     const { op, keys, holder } = request;
-    if (holder.startsWith(STRANGER)) return;
+    if (holder.startsWith(FOREIGN_PREFIX)) return;
     this.add({
       type: "vote",
       node: server,

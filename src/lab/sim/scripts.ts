@@ -1,7 +1,4 @@
-/**
- * Decodes the arguments of a script into requests, and encodes the answers of a node as the script's reply: the inverse of
- * node/script-codec.ts, so that clients send a simulated server the same bytes as a real one.
- */
+/** The inverse of node/script-codec.ts, so that clients exchange the same bytes with a simulated server as with a real one. */
 import { createHash } from "node:crypto";
 
 import type { Granted, Marker, ReleaseRequest, Request, NodeSnapshot, Vote } from "../../node/lock-node.ts";
@@ -58,7 +55,7 @@ const READ = {
   flag: (argument: string) => argument === "1",
 };
 
-/** The values of the fields. Those that are not said are empty, NaN or false. */
+/** Omitted fields read as empty, NaN or false. */
 function read<F extends Fields>(fields: F, args: Arguments): ValuesOf<F> {
   const values: Record<string, unknown> = {};
   let index = 0;
@@ -108,14 +105,13 @@ function termsOf(call: ValuesOf<typeof CALL>): NodeTerms {
   };
 }
 
-/** The terms of a vote, which an admission does not have. */
+/** Only votes use these terms. */
 const UNUSED_TERMS = { incarnation: "", fenceTtlMs: 0, lingerMs: 0, silenceMs: 0 };
 
-/** A simulated server has no history, and tells the scripts all they ask for. */
-function admitCall({ windowUs, leadUs, ...said }: ValuesOf<typeof ADMIT>): ScriptCall {
-  const { declared, staleAfterUs, forgotOf, forgotTtlMs } = said;
+function admitCall({ windowUs, leadUs, ...fields }: ValuesOf<typeof ADMIT>): ScriptCall {
+  const { declared, staleAfterUs, forgotOf, forgotTtlMs } = fields;
   const request: AdmitRequest = {
-    ...said,
+    ...fields,
     declared: declared === "init" || declared === "first-use" ? declared : undefined,
     staleAfterMs: staleAfterUs / 1_000,
     forgot: forgotOf === "" ? undefined : { of: forgotOf, ttlMs: forgotTtlMs },
@@ -171,7 +167,7 @@ function releaseOf(of: Keys, [holder, proposal, isQuiet]: Arguments): ReleaseReq
   return { op: "release", ...of, holder: String(holder), proposal: Number(proposal), wakes: !isQuiet };
 }
 
-/** A reply of VOTE. `marker`: the text of the node's marker, where the client is admitted and does not know it. */
+/** `marker` is set only if the client's copy is outdated. */
 export function votesReply(nowUs: number, votes: readonly Vote[], marker: string | undefined): unknown {
   const words = votes.map(wordsOf);
   const statuses = words.map(([status]) => status).join("");
@@ -181,7 +177,6 @@ export function votesReply(nowUs: number, votes: readonly Vote[], marker: string
   return [nowUs, statuses, marker ?? "", ...details];
 }
 
-/** The status, and its detail where it has one. */
 function wordsOf(vote: Vote): readonly [status: string, detail?: unknown] {
   if (vote.kind === "granted")
     return vote.waiting === undefined ? [grantOf(vote)] : [STATUS.awaited, vote.waiting];
@@ -229,7 +224,7 @@ function textOf(marker: Marker | undefined): string | null {
   return marker === undefined ? null : markerText(marker);
 }
 
-/** The value of the lock, its ttl, its record, which has the same end, and its readers. */
+/** The lock's value, ttl, record and readers. */
 function keyReply(
   { holder, remainingMs, fence, readers = [] }: NodeSnapshot["keys"][number],
   nowUs: number,
@@ -242,7 +237,7 @@ function keyReply(
 
 const shas = new Map<string, string>();
 
-/** The digest of a script; kept for the library's scripts, which every server of every simulation gets. */
+/** Caches the digests of the library's scripts, which every simulated server loads. */
 export function shaOf(text: string): string {
   const known = shas.get(text);
   if (known !== undefined) return known;

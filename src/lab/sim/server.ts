@@ -1,6 +1,6 @@
 /**
- * A simulated Redis server: a process with a memory, a wall clock of its own and the commands that this library uses. The server recognises
- * scripts by their text and runs node-state.ts in their place; a test against real servers shows that both do the same.
+ * A simulated Redis server with its own wall clock and the commands that holdfast uses. It recognizes scripts by their text and runs
+ * node-state.ts instead. A test against real servers checks that both behave alike.
  */
 import type { VirtualClock } from "../../clock/virtual-clock.ts";
 import { fenceIn, ownerIn } from "../../node/holder-parts.ts";
@@ -11,7 +11,7 @@ import { type ServerFacts } from "../../node/node-admission.ts";
 import { NodeState, type NodeTerms, type WriteRefusal } from "../../node/node-state.ts";
 import { isHeldBy } from "../../node/readers.ts";
 import type { Notify } from "../../node/wait-queue.ts";
-import { Channels, CLEAR, type NoticeWeather, type Subscriber } from "./channels.ts";
+import { Channels, NO_NOTICE_FAULTS, type NoticeFaults, type Subscriber } from "./channels.ts";
 import type { Prng } from "./prng.ts";
 import {
   admissionReply,
@@ -25,7 +25,7 @@ import {
 
 export type ServerState = "up" | "paused" | "dead";
 
-/** The effect of one request on the locks of a server; a waiter that leaves its line changes no lock. */
+/** The effect of one request on a server's locks. Requests that only touch the queue are not reported. */
 export interface Execution {
   readonly server: string;
   readonly request: Extract<Request, { readonly holder: string }>;
@@ -37,13 +37,13 @@ export interface Execution {
   readonly readers: { readonly before: readonly string[][]; readonly after: readonly string[][] } | undefined;
 }
 
-/** The holders of a request's keys, as its own holder sees them: the other readers of a key leave a shared request alone. */
+/** The holders of a request's keys. For a shared request, other readers do not count as holders. */
 interface Holders {
   readonly holders: readonly (string | undefined)[];
   readonly readers: readonly string[][];
 }
 
-/** The conditions under which a node could grant a lock: a clock inside the window, and a memory so old that the least patient client asks it. */
+/** A node can grant a lock if its clock is within `clockWindowMs` and its incarnation is older than `silenceMs`. */
 export interface OpenTerms {
   readonly clockWindowMs: number;
   readonly silenceMs: number;
@@ -55,7 +55,6 @@ export type Disk = "everything" | "nothing" | "old-snapshot";
 /** Wall clocks start here; any time would do. */
 const EPOCH_MS = 1_800_000_000_000;
 
-/** The errors of real servers. */
 const REFUSALS: Record<WriteRefusal, string> = {
   growth: "OOM command not allowed when used memory > 'maxmemory'.",
   everything: "NOREPLICAS Not enough good replicas to write.",
@@ -90,25 +89,25 @@ export class SimServer {
   state: ServerState = "up";
   /** Called with every request of a script, right after its execution. */
   executed: (execution: Execution) => void = () => {};
-  noticeWeather: NoticeWeather = CLEAR;
+  noticeWeather: NoticeFaults = NO_NOTICE_FAULTS;
   /** The writes that the server refuses now: at maxmemory, or without its replicas or its disk. */
   refuses: WriteRefusal | undefined;
   /** The number of replicas that acknowledge writes (WAIT). */
   replicas = 0;
   /** Whether INFO reports a memory policy that may evict locks. `evict` evicts one in any case. */
   mayEvict = false;
-  /** How long, in ms, a request of a script keeps the process busy; later commands wait meanwhile. 0 for no time at all. */
+  /** How long each script request blocks the server, in ms. Default 0. */
   requestMs = 0;
   readonly #channels: Channels;
   readonly #clock: VirtualClock;
   readonly #prng: Prng;
   readonly #scripts = new Map<string, string>();
-  #memory: NodeState;
+  #data: NodeState;
   #markerText: { readonly of: Marker; readonly text: string } | undefined;
   /** N11 */
   readonly #spent: { readonly names: string; readonly atUs: number }[] = [];
   #snapshot: NodeState;
-  /** The database that SWAPDB exchanges with `#memory`; empty at first. */
+  /** The database that SWAPDB exchanges with `#data`; empty at first. */
   #otherDatabase: NodeState | undefined;
   /** The keys of all requests: candidates for eviction. */
   readonly #locks = new Set<string>();
@@ -125,8 +124,8 @@ export class SimServer {
     this.#prng = prng;
     this.#facts = new Facts(prng);
     this.#channels = new Channels(clock, prng);
-    this.#memory = this.#emptyMemory();
-    this.#snapshot = this.#memory.copy();
+    this.#data = this.#emptyData();
+    this.#snapshot = this.#data.copy();
   }
 
   /** The facts that INFO reports about the process, which outlive a flush. */
@@ -134,7 +133,7 @@ export class SimServer {
     return this.#facts;
   }
 
-  /** The number of starts: connections to an earlier start are gone. */
+  /** The number of restarts. Each one ends all connections. */
   get starts(): number {
     return this.#starts;
   }
@@ -151,18 +150,18 @@ export class SimServer {
 
   /** The holder of the key on this server now. */
   holderOf(key: string): string | undefined {
-    return this.#memory.holders([key], this.nowUs())[0];
+    return this.#data.holders([key], this.nowUs())[0];
   }
 
   /** Whether the holder has the key on this server now, alone or with other readers. */
   isHeldBy(key: string, holder: string): boolean {
-    const [state] = this.#memory.inspect([key], this.nowUs()).keys;
+    const [state] = this.#data.inspect([key], this.nowUs()).keys;
     return state !== undefined && isHeldBy(state, holder);
   }
 
-  /** Whether the server's memory and clock allow a grant of one of these keys to another holder than `holder`. */
+  /** Whether the server could grant one of these keys to a client other than `holder`. */
   isOpenTo(keys: readonly string[], holder: string, { clockWindowMs, silenceMs }: OpenTerms): boolean {
-    const { isAdmitted, marker } = this.#memory;
+    const { isAdmitted, marker } = this.#data;
     if (this.state === "dead" || !isAdmitted || marker === undefined) return false;
     const isOld = marker.declared === "init" || this.nowUs() >= marker.sinceUs + silenceMs * 1_000;
     const isInTime = clockWindowMs === 0 || Math.abs(this.skewMs) <= clockWindowMs;
@@ -179,12 +178,12 @@ export class SimServer {
     this.#channels.clear();
   }
 
-  /** Starts a new process with the data of its disk; a new process is another incarnation, whatever it loads. */
+  /** Restarts the server. This begins a new incarnation, whatever data it loads. */
   start(disk: Disk): void {
     this.#starts++;
     Object.assign(this.#facts, new Facts(this.#prng));
     this.#otherDatabase = undefined;
-    this.#remember(disk);
+    this.#restore(disk);
     this.forgetScripts();
     this.state = "up";
   }
@@ -199,15 +198,15 @@ export class SimServer {
     this.#work();
   }
 
-  /** FLUSHALL: the process and its incarnation stay, all data and the marker go. */
+  /** FLUSHALL: deletes all data, including the marker. The run id stays. */
   flush(): void {
-    this.#memory = this.#emptyMemory();
+    this.#data = this.#emptyData();
     this.#otherDatabase = undefined;
   }
 
   /** SWAPDB: exchanges the database of the locks with another one; a second call brings the first back, marker and all. */
   swapDatabases(): void {
-    [this.#memory, this.#otherDatabase] = [this.#otherDatabase ?? this.#emptyMemory(), this.#memory];
+    [this.#data, this.#otherDatabase] = [this.#otherDatabase ?? this.#emptyData(), this.#data];
   }
 
   /** Evicts one lock that is held, as a memory policy may do. */
@@ -218,7 +217,7 @@ export class SimServer {
     const holder = this.holderOf(victim) ?? "";
     // A release removes a lock as an eviction does; without a proposal it leaves no tombstone.
     const release = { op: "release", keys: [victim], holder, proposal: 0, wakes: false } as const;
-    this.#memory.apply(release, NO_TERMS, this.nowUs());
+    this.#data.apply(release, NO_TERMS, this.nowUs());
     Object.assign(this.#facts, { evictedKeys: this.#facts.evictedKeys + 1 });
   }
 
@@ -231,19 +230,19 @@ export class SimServer {
     this.#channels.subscribe(channel, subscriber);
   }
 
-  /** A replica that lacks the last writes takes over under the same address and on living connections (REPLICAOF … NO ONE). */
+  /** Promotes a replica with the given data, at the same address and without breaking connections. */
   failOver(disk: Disk): void {
     this.promote();
-    this.#remember(disk);
+    this.#restore(disk);
   }
 
-  /** REPLICAOF: the server gets its master's data and replication id, or keeps its data where no master is named, and refuses writes. */
+  /** REPLICAOF: the server refuses writes. If `master` is given, it copies that server's data and replication id. */
   demote(master?: SimServer): void {
     const replicationId = master?.facts.replicationId ?? this.#prng.hex(40);
     const calls = this.#facts.calls + 1;
     Object.assign(this.#facts, { replicationId, wasReplica: false, isReplica: true, calls });
     this.refuses = "everything";
-    if (master !== undefined) this.#memory = master.#memory.copy(this.#facts, this.#tell);
+    if (master !== undefined) this.#data = master.#data.copy(this.#facts, this.#notify);
   }
 
   /** REPLICAOF NO ONE. */
@@ -261,7 +260,7 @@ export class SimServer {
 
   /** Keeps the data for a later start from an old snapshot. */
   takeSnapshot(): void {
-    this.#snapshot = this.#memory.copy();
+    this.#snapshot = this.#data.copy();
   }
 
   stepClock(ms: number): void {
@@ -279,10 +278,10 @@ export class SimServer {
 
   /** Redis's expire cycle: drops keys that have expired by now, even if the clock is set back later. */
   expire(): void {
-    this.#memory.sweep(this.nowUs());
+    this.#data.sweep(this.nowUs());
   }
 
-  /** Executes an arrived command now, or when the process runs again. */
+  /** Executes a command now, or once the server is neither paused nor busy. */
   perform(execute: () => void): void {
     if (this.state === "dead") return;
     this.#backlog.push(execute);
@@ -308,7 +307,7 @@ export class SimServer {
       case "WAIT":
         return { value: this.replicas };
       case "MGET":
-        return { value: [this.#memory.marker === undefined ? null : markerText(this.#memory.marker)] };
+        return { value: [this.#data.marker === undefined ? null : markerText(this.#data.marker)] };
       case "SCRIPT":
         return { value: this.#askForScript(String(args[0]), String(args[1])) };
       case "EVAL":
@@ -321,16 +320,16 @@ export class SimServer {
     }
   }
 
-  #remember(disk: Disk): void {
-    const kept = disk === "old-snapshot" ? this.#snapshot : this.#memory;
-    this.#memory = disk === "nothing" ? this.#emptyMemory() : kept.copy();
+  #restore(disk: Disk): void {
+    const kept = disk === "old-snapshot" ? this.#snapshot : this.#data;
+    this.#data = disk === "nothing" ? this.#emptyData() : kept.copy();
   }
 
-  #emptyMemory(): NodeState {
-    return new NodeState(this.#facts, undefined, this.#tell);
+  #emptyData(): NodeState {
+    return new NodeState(this.#facts, undefined, this.#notify);
   }
 
-  readonly #tell: Notify = (waiter, key) =>
+  readonly #notify: Notify = (waiter, key) =>
     this.#channels.publish(noticeChannel(waiter), key, this.noticeWeather);
 
   #askForScript(command: string, script: string): unknown {
@@ -351,8 +350,7 @@ export class SimServer {
 
   #runScript(text: string, args: readonly (string | number)[]): Reply {
     const script = KNOWN_SCRIPTS.get(text);
-    if (script === undefined)
-      return { error: "ERR this simulated server knows the scripts of this library only" };
+    if (script === undefined) return { error: "ERR this simulated server runs only holdfast's scripts" };
     const call = parseCall(script, args);
     if (call.kind === "admit" && this.refuses !== undefined) return { error: REFUSALS[this.refuses] };
     return { value: this.#apply(call) };
@@ -366,17 +364,17 @@ export class SimServer {
         return votesReply(
           nowUs,
           call.requests.map((request) => this.#vote(request, call.terms, nowUs)),
-          this.#newsFor(call),
+          this.#markerUpdateFor(call),
         );
       case "lone release":
         this.#busyUntil = this.#clock.now() + this.requestMs;
-        if (this.refuses === "everything" || !this.#memory.isPlainRelease(call.request, nowUs)) return 0;
+        if (this.refuses === "everything" || !this.#data.isPlainRelease(call.request, nowUs)) return 0;
         return "woke" in this.#vote(call.request, NO_TERMS, nowUs) ? 2 : 1;
       case "admit":
-        return admissionReply(this.#memory.admit(call.request, call.terms, nowUs));
+        return admissionReply(this.#data.admit(call.request, call.terms, nowUs));
       case "forget":
-        this.#memory.refuses = this.refuses;
-        return this.#memory.forget(call.request, nowUs);
+        this.#data.refuses = this.refuses;
+        return this.#data.forget(call.request, nowUs);
       case "spent": {
         const due = this.#spent[0];
         if (call.names !== "") this.#spent.push({ names: call.names, atUs: nowUs });
@@ -385,15 +383,15 @@ export class SimServer {
         return [String(due.atUs), due.names];
       }
       case "inspect":
-        return inspectionReply(this.#memory.inspect(call.keys, nowUs));
+        return inspectionReply(this.#data.inspect(call.keys, nowUs));
     }
   }
 
-  /** The marker's text, where the client is admitted and does not know it. */
-  #newsFor({ known, terms }: ScriptCall & { kind: "vote" }): string | undefined {
-    const { isAdmitted, marker } = this.#memory;
+  /** The marker's text, if the client knows this incarnation but its copy is outdated. */
+  #markerUpdateFor({ known, terms }: ScriptCall & { kind: "vote" }): string | undefined {
+    const { isAdmitted, marker } = this.#data;
     if (!isAdmitted || marker?.incarnation !== terms.incarnation) return undefined;
-    // A marker never changes; another one takes its place.
+    // Markers are immutable, so identity is a valid cache key.
     if (this.#markerText?.of !== marker) this.#markerText = { of: marker, text: markerText(marker) };
     const { text } = this.#markerText;
     return text === known ? undefined : text;
@@ -402,8 +400,8 @@ export class SimServer {
   #vote(request: Request, terms: NodeTerms, nowUs: number): Vote {
     const before = this.#holdersFor(request, nowUs);
     for (const key of request.keys) this.#locks.add(key);
-    this.#memory.refuses = this.refuses;
-    const vote = this.#memory.apply(request, terms, nowUs);
+    this.#data.refuses = this.refuses;
+    const vote = this.#data.apply(request, terms, nowUs);
     if (!("holder" in request)) return vote;
     const after = vote.kind === "granted" ? this.#holdersFor(request, nowUs) : before;
     const isShared = [before, after].some(({ readers }) => readers.some(({ length }) => length > 0));
@@ -416,7 +414,7 @@ export class SimServer {
   #holdersFor(request: Request, nowUs: number): Holders {
     const holder = "holder" in request ? request.holder : "";
     const shared = "shared" in request ? (request.shared ?? []) : [];
-    const { keys } = this.#memory.inspect(request.keys, nowUs);
+    const { keys } = this.#data.inspect(request.keys, nowUs);
     const holders = keys.map((key, index) => {
       if (isHeldBy(key, holder)) return holder;
       if (key.readers !== undefined && shared.includes(request.keys[index] ?? "")) return undefined;
@@ -441,7 +439,7 @@ export class SimServer {
   }
 }
 
-/** Of a release that leaves no tombstone, or finds it there. */
+/** For releases that write no tombstone. */
 const NO_TERMS: NodeTerms = {
   incarnation: "",
   clockWindowMs: 0,
@@ -451,7 +449,7 @@ const NO_TERMS: NodeTerms = {
   silenceMs: 0,
 };
 
-/** J7: the value is the name of a waiting client. Nobody has the lock. */
+/** J7: the key is reserved for a waiting writer, and has no holder. */
 function isKeptForWriter(holder: string | undefined): boolean {
   return holder !== undefined && ownerIn(holder) !== undefined && fenceIn(holder) === undefined;
 }

@@ -1,7 +1,4 @@
-/**
- * A cluster on a virtual clock: simulated servers, a simulated network and any number of processes that run this library and your
- * code, all decided by one seed. An hour of faults takes about a second, and the same seed gives the same hour again.
- */
+/** Simulated servers, network and processes that run holdfast and your code on a virtual clock. The same seed gives the same run. */
 import { SystemClock } from "../../clock/system-clock.ts";
 import { VirtualClock } from "../../clock/virtual-clock.ts";
 import type { Environment } from "../../locker/environment.ts";
@@ -44,7 +41,7 @@ export interface Client {
   disconnect(server: string): void;
   /** Breaks the process's subscription to notices of this server, if there is one. */
   deafen(server: string): void;
-  /** For this process, the address of one server leads to another one from now on; its connections to that address break. */
+  /** Points an address at another server for this process, and breaks its connections to that address. */
   redirect(address: string, server: string): void;
 }
 
@@ -71,7 +68,9 @@ export class Simulation {
   server(name: string): SimServer {
     const server = this.servers.find((each) => each.name === name);
     if (server === undefined)
-      throw new RangeError(`there is no server ${JSON.stringify(name)} in this simulation`);
+      throw new RangeError(
+        `there is no server ${JSON.stringify(name)} in this simulation; use n1 to n${this.servers.length}`,
+      );
     return server;
   }
 
@@ -129,7 +128,10 @@ export class Simulation {
     // The work's microtasks and due timers run now, not at the next event.
     await this.clock.advance(0);
     while (!isDone && (await this.clock.step(end)));
-    if (!isDone) throw new Error(`the work was not done after ${this.clock.now()} ms of virtual time`);
+    if (!isDone)
+      throw new Error(
+        `the work was not done after ${this.clock.now()} ms of virtual time; raise limitMs, or check what it awaits`,
+      );
     return work;
   }
 

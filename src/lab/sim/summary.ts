@@ -1,4 +1,4 @@
-/** The sums of many runs of the swarm: plain data, since several threads make summaries that are merged. */
+/** Totals of many runs, as plain data that threads can exchange. */
 import type { Violation } from "../history/checkers.ts";
 import type { HistoryEvent } from "../history/history.ts";
 import type { Run } from "./swarm.ts";
@@ -8,30 +8,16 @@ interface Failure {
   readonly violations: readonly Violation[];
 }
 
-export interface Summary {
-  runs: number;
-  /** Runs that break an assumption on purpose. */
-  brokenRuns: number;
-  virtualMs: number;
-  events: number;
-  acquires: number;
-  leases: number;
-  extensions: number;
-  votes: number;
-  losses: number;
-  storedWrites: number;
-  /** Writes that the resource refused for their fence. */
-  refusedWrites: number;
+export interface Summary extends Record<(typeof SUMS)[number], number> {
   /** The longest time from healing to a client's lease, ms. */
   slowestRecoveryMs: number;
   faults: Record<string, number>;
   failures: Failure[];
 }
 
-/** The fields that are added up. */
 const SUMS = [
   "runs",
-  "brokenRuns",
+  "brokenRuns", // Runs that break an assumption on purpose.
   "virtualMs",
   "events",
   "acquires",
@@ -44,11 +30,8 @@ const SUMS = [
 ] as const;
 
 export function emptySummary(): Summary {
-  const numbers = Object.fromEntries(SUMS.map((field) => [field, 0])) as Record<
-    (typeof SUMS)[number],
-    number
-  >;
-  return { ...numbers, slowestRecoveryMs: 0, faults: {}, failures: [] };
+  const zeros = Object.fromEntries(SUMS.map((field) => [field, 0])) as Record<keyof Summary, number>;
+  return { ...zeros, slowestRecoveryMs: 0, faults: {}, failures: [] };
 }
 
 export function summaryOf({ plan, history, violations, virtualMs }: Run): Summary {
@@ -83,7 +66,7 @@ export function added(a: Summary, b: Summary): Summary {
   return sum;
 }
 
-/** From the healing to the first lease of the last client, in ms. */
+/** The time from healing until every client has had a lease, in ms. */
 export function recoveryOf(history: readonly HistoryEvent[]): number {
   const healedAt = history.find(({ type }) => type === "healed")?.at ?? Infinity;
   const firsts = new Map<string, number>();

@@ -1,12 +1,9 @@
-/**
- * One run of the swarm: a cluster, its clients and a nemesis from one seed. After a phase of faults everything is healed and must work again;
- * in the end the history is checked.
- */
+/** One seeded run: a faulty phase, then healing and recovery, then the check of its history. */
 import { check, CHECKERS, type Property, UNCONDITIONAL, type Violation } from "../history/checkers.ts";
 import { FencedStore } from "../history/fenced-store.ts";
 import type { History } from "../history/history.ts";
 import { Contender, type Role } from "./contender.ts";
-import { type Hardship, hardened } from "./hardships.ts";
+import { type Variant, withVariants } from "./variants.ts";
 import { Nemesis } from "./nemesis.ts";
 import {
   drawPlan,
@@ -31,17 +28,17 @@ export interface Run {
   readonly virtualMs: number;
 }
 
-/** Checks all properties of a run that keeps the assumptions, and the unconditional ones where the run breaks some on purpose. */
+/** A run that breaks an assumption is checked only for the unconditional properties. `fixed` overrides parts of the drawn plan. */
 export function runSeed(
   seed: string,
-  hardships: readonly Hardship[] = [],
+  variants: readonly Variant[] = [],
   fixed?: Partial<Plan>,
 ): Promise<Run> {
   const prng = new Prng(seed);
-  const plan = hardened(
+  const plan = withVariants(
     { ...drawPlan(seed, prng.fork("plan")), ...fixed },
-    hardships,
-    prng.fork("hardships"),
+    variants,
+    prng.fork("variants"),
   );
   return new SwarmRun(plan, prng).run();
 }
@@ -100,8 +97,8 @@ class SwarmRun {
     const { plan, simulation, recorder, contenders } = this.#site;
     const { clock, network, servers } = simulation;
     recorder.add({ type: "promised", promises: propertiesOf(plan) });
-    network.weather = plan.weather;
-    for (const server of servers) Object.assign(server, { noticeWeather: plan.noticeWeather, replicas: 1 });
+    network.weather = plan.delays;
+    for (const server of servers) Object.assign(server, { noticeWeather: plan.noticeFaults, replicas: 1 });
     for (let index = 0; index < plan.clients; index++) this.#start(index);
     const [first] = contenders();
     if (plan.isDeclared && first !== undefined) await simulation.run(first.locker.init(), GRACE_MS);
@@ -226,10 +223,7 @@ class SwarmRun {
   };
 }
 
-/**
- * A clock rate from a drift in ±0.3 %. Where the nodes' clocks are left alone, one client in ten, chosen by its drift, is slewed as fast as
- * chrony's default.
- */
+/** In runs without faults of node clocks, one client in ten is slewed at chrony's default maximum rate. */
 function clockRateOf(drift: number, { clockSpread, faults }: Plan): number {
   if (clockSpread > DRIFT_MAX) return 1 + (drift / DRIFT_MAX) * clockSpread;
   const mayBeSlewed = withoutClockFaults(faults).size === faults.size;

@@ -1,4 +1,4 @@
-/** A history as lines for people: the requests of clients, the answers of nodes, leases and losses, with the faults between them. */
+/** Formats a history as a readable timeline. */
 import type { History, HistoryEvent, VoteFact } from "../history/history.ts";
 
 export function timelineOf(history: History): string[] {
@@ -21,15 +21,15 @@ function grouped(history: History): Line[] {
     if (votes === undefined) requests.set(name, [event]);
     else votes.push(event);
   }
-  const isTold = new Set<string>();
+  const printed = new Set<string>();
   return [...history]
     .sort((a, b) => a.at - b.at)
     .flatMap((event) => {
       if (event.type !== "vote") return lineOf(event);
       const name = `${event.request} ${event.holder}`;
-      // A lease is extended again and again; one line for each round would add nothing to `extended`.
-      if (isTold.has(name)) return [];
-      isTold.add(name);
+      // Repeated extensions get no further line: `extended` already shows them.
+      if (printed.has(name)) return [];
+      printed.add(name);
       return [votesLine(event, requests.get(name) ?? [])];
     });
 }
@@ -49,8 +49,8 @@ const ANSWERS_MAX = 12;
 function lineOf(event: Exclude<HistoryEvent, VoteFact>): Line[] {
   const { at } = event;
   const who = "client" in event ? event.client : "";
-  const said = wordsOf(event);
-  return said === undefined ? [] : [{ at, who, what: said }];
+  const what = wordsOf(event);
+  return what === undefined ? [] : [{ at, who, what }];
 }
 
 function wordsOf(event: Exclude<HistoryEvent, VoteFact>): string | undefined {
@@ -60,7 +60,7 @@ function wordsOf(event: Exclude<HistoryEvent, VoteFact>): string | undefined {
     case "acquired":
       return `${event.op} HOLDS ${event.keys.join("+")} as ${event.holder}: fence ${event.fence}, valid until ${seconds(event.until)}`;
     case "not-acquired":
-      return `${event.op} gets nothing: ${event.code}`;
+      return `${event.op} is not granted: ${event.code}`;
     case "extended":
       return `${event.op} extended until ${seconds(event.until)}`;
     case "shortened":
@@ -68,7 +68,7 @@ function wordsOf(event: Exclude<HistoryEvent, VoteFact>): string | undefined {
     case "lost":
       return `${event.op} LOST (${event.cause}), valid until ${seconds(event.until)}`;
     case "releasing":
-      return `${event.op} gives back`;
+      return `${event.op} releases`;
     case "released":
       return `${event.op} ${event.outcome}`;
     case "write":
@@ -77,8 +77,8 @@ function wordsOf(event: Exclude<HistoryEvent, VoteFact>): string | undefined {
       return "is killed";
     case "memory-lost":
       return event.silentUntil <= event.at
-        ? `!! the clock of ${event.node} is wrong: nothing is asked of its silence`
-        : `!! ${event.node} has lost its memory, and must be silent until ${seconds(event.silentUntil)}`;
+        ? `!! the clock of ${event.node} is wrong: its quarantine is not checked`
+        : `!! ${event.node} lost its data, and must not vote until ${seconds(event.silentUntil)}`;
     case "fault":
       return `!! ${event.fault}: ${event.target}`;
     case "healed":
@@ -90,9 +90,9 @@ function wordsOf(event: Exclude<HistoryEvent, VoteFact>): string | undefined {
     case "left-behind":
       return `!! ${event.holder} still has ${event.key} on ${event.node}`;
     case "shared":
-      return `${event.op} only reads from now on, and others may join`;
+      return `${event.op} downgrades to a shared lock`;
     case "detached":
-      return `${event.op} lets go of it`;
+      return `${event.op} detaches its lease`;
     case "asked":
     case "open-nodes":
     case "pace":

@@ -1,10 +1,10 @@
-/** Runs a share of the seeds in a thread of its own. */
+/** A worker thread that runs a share of the seeds. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parentPort, workerData } from "node:worker_threads";
 
 import { linesOf } from "../history/history.ts";
-import type { Hardship } from "./hardships.ts";
+import type { Variant } from "./variants.ts";
 import { added, emptySummary, type Summary, summaryOf } from "./summary.ts";
 import { runSeed } from "./swarm.ts";
 
@@ -12,7 +12,7 @@ export interface Share {
   readonly from: number;
   readonly end: number;
   readonly step: number;
-  readonly hardships: readonly Hardship[];
+  readonly variants: readonly Variant[];
   /** Whether the first violation ends the run of all threads. */
   readonly first: boolean;
   readonly stop: SharedArrayBuffer;
@@ -22,11 +22,11 @@ export interface Share {
 
 void (async () => parentPort?.postMessage(await shareOf(workerData as Share)))();
 
-async function shareOf({ from, end, step, hardships, first, stop, out }: Share): Promise<Summary> {
+async function shareOf({ from, end, step, variants, first, stop, out }: Share): Promise<Summary> {
   const isStopped = new Int32Array(stop);
   let summary = emptySummary();
   for (let seed = from; seed < end && Atomics.load(isStopped, 0) === 0; seed += step) {
-    const run = await runSeed(String(seed), hardships);
+    const run = await runSeed(String(seed), variants);
     if (out !== undefined) writeFileSync(join(out, `${seed}.jsonl`), linesOf(run.history));
     summary = added(summary, summaryOf(run));
     if (first && summary.failures.length > 0) Atomics.store(isStopped, 0, 1);

@@ -119,8 +119,7 @@ export class Workload {
       await section(op);
     } catch (error) {
       const isExpected =
-        error instanceof AcquireTimeoutError ||
-        error instanceof QuorumUnreachableError ||
+        [AcquireTimeoutError, QuorumUnreachableError].some((kind) => error instanceof kind) ||
         (error instanceof LockerClosedError && this.#client.isClosed) ||
         (error instanceof LeaseLostError && plan.hasAllWork) ||
         // G2: two names led to one server when the locker first connected.

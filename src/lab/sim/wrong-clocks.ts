@@ -1,7 +1,4 @@
-/**
- * The account of the clocks that are wrong now. S1 allows f wrong clocks at any moment, whichever they are, and at least the length of an attempt
- * between one fault and the next one elsewhere: otherwise a single attempt could meet more than f of them.
- */
+/** Limits wrong clocks to the f that S1 allows. A repaired clock counts for one more attempt, or that attempt could see more than f. */
 import type { SimServer } from "./server.ts";
 
 export class WrongClocks {
@@ -10,7 +7,7 @@ export class WrongClocks {
   /** By server: until when its fault counts; Infinity while its clock is wrong. */
   readonly #countsUntil = new Map<SimServer, number>();
 
-  /** `pauseMs`: the time for which a clock that was set right still counts as wrong. */
+  /** `pauseMs`: how long a repaired clock still counts as wrong. */
   constructor(atOnce: number, pauseMs: number) {
     this.#atOnce = atOnce;
     this.#pauseMs = pauseMs;
@@ -29,7 +26,6 @@ export class WrongClocks {
     return this.#countsUntil.get(server) === Infinity;
   }
 
-  /** The clock of `server` was set right. */
   end(server: SimServer, now: number): void {
     if (this.isWrong(server)) this.#countsUntil.set(server, now + this.#pauseMs);
   }

@@ -1,4 +1,4 @@
-/** A lease that goes from process to process (rule H1), while nodes die, hang, come back with nothing, and others want the lock. */
+/** H1: a lease moves between processes while nodes die, hang or restart empty, and other clients contend for it. */
 import { expect, test } from "vitest";
 
 import type { Lease, LeaseToken } from "../../../../src/index.ts";
@@ -19,7 +19,7 @@ async function world(seed: string, nodes = 3) {
   return { simulation, a, b, c };
 }
 
-test("never is it held by the one who adopts and by another at once, and fences only grow", async () => {
+test("an adopter and another client never hold the lock at once, and fences only grow", async () => {
   const outcomes = { adopted: 0, lost: 0, unknown: 0 };
   for (let seed = 1; seed <= extent(30, 150); seed++) {
     const { simulation, a, b, c } = await world(`adopt ${seed}`, seed % 2 === 0 ? 3 : 5);
@@ -43,7 +43,7 @@ test("never is it held by the one who adopts and by another at once, and fences 
     outcomes[kindOf(adopted)]++;
     await simulation.run(Promise.all([a, b, c].map(({ locker }) => locker.close())));
   }
-  // All three are reached, or the story says nothing.
+  // The test proves nothing unless all three outcomes occur.
   for (const count of Object.values(outcomes)) expect(count).toBeGreaterThan(5);
 });
 
@@ -63,7 +63,7 @@ function isLease(value: unknown): value is Lease {
   return typeof value === "object" && value !== null && "remainingMs" in value;
 }
 
-test("needs a quorum of nodes that hold it, and puts it back on none before it is adopted", async () => {
+test("adoption needs a quorum that holds the lock, and tops up no node before it succeeds", async () => {
   const { simulation, a, b } = await world("minority");
   const lease = await simulation.run(a.locker.acquire("k"));
   const token = await simulation.run(lease.detach());
@@ -71,11 +71,11 @@ test("needs a quorum of nodes that hold it, and puts it back on none before it i
   simulation.servers[1]?.flush();
   await expect(simulation.run(b.locker.adopt(token))).rejects.toMatchObject({ code: "LEASE_LOST" });
   await simulation.pass(50);
-  // What was left on the third is gone too: it would only be in the way.
+  // The leftover on the third node is released too.
   expect(simulation.servers.map((server) => server.holderOf("k"))).toEqual([undefined, undefined, undefined]);
 });
 
-test("counts no node on which it would have to be put back: it has been free there in between", async () => {
+test("adoption does not count a node that needs a top-up, because the key was free there", async () => {
   const { simulation, a, b } = await world("put back");
   const lease = await simulation.run(a.locker.acquire("k"));
   await simulation.pass(500);
@@ -92,7 +92,7 @@ test("counts no node on which it would have to be put back: it has been free the
   await expect(simulation.run(b.locker.adopt(token))).rejects.toMatchObject({ code: "LEASE_LOST" });
 });
 
-test("where a quorum cannot be asked, nothing is known and nothing is taken away", async () => {
+test("without a quorum, the outcome is unknown and the lock stays", async () => {
   const { simulation, a, b } = await world("unreachable");
   const lease = await simulation.run(a.locker.acquire("k"));
   const token = await simulation.run(lease.detach());
@@ -107,7 +107,7 @@ test("where a quorum cannot be asked, nothing is known and nothing is taken away
   expect(await simulation.run(adopted.verify())).toBe("held");
 });
 
-test("an extension in flight is waited for before it is let go of", async () => {
+test("detach waits for an extension in flight", async () => {
   const { simulation, a } = await world("in flight");
   const lease = await simulation.run(a.locker.acquire("k"));
   const extending = lease.extend();

@@ -1,6 +1,4 @@
-/**
- * What attacks on real servers broke, as the shortest simulated story of each. All of them failed before the rule they name was changed.
- */
+/** Minimal reproductions of failures found on real servers. Each failed before the rule that it names was changed. */
 import { describe, expect, it, vi } from "vitest";
 
 import { ADMIT } from "../../../../src/fleet/node-scripts.ts";
@@ -11,7 +9,7 @@ import { extent } from "../../../harness/extent.ts";
 const TTL_MS = 2_000;
 const FENCE_TTL_MS = 2 * TTL_MS;
 const HOUR_MS = 3_600_000;
-/** What holdfast/redlock asks a quorum for. */
+/** The options of holdfast/redlock in quorum mode. */
 const FACADE: SimLockerOptions = {
   ttlMs: 10_000,
   maxTtlMs: 365 * 86_400_000,
@@ -47,7 +45,7 @@ async function outcomeOf(acquiring: Promise<Lease>): Promise<Lease | string> {
   return acquiring.catch((error: unknown) => (error as { code?: string }).code ?? String(error));
 }
 
-/** Nobody may get the key while this lease is held. */
+/** The key must not be granted while `held` is valid. */
 async function expectExclusion(here: Here, held: Lease, acquiring: Promise<Lease>): Promise<void> {
   const got = await here.simulation.run(outcomeOf(acquiring));
   if (typeof got === "string") return;
@@ -56,7 +54,7 @@ async function expectExclusion(here: Here, held: Lease, acquiring: Promise<Lease
 }
 
 describe("G2: one server gets one vote", () => {
-  /** Twins are looked for when a locker opens; this one has opened. */
+  /** This locker is already past its initial check for duplicate servers. */
   async function open({ simulation }: Here, { locker }: Client): Promise<void> {
     await simulation.run((await simulation.run(locker.acquire("warm"))).release());
   }
@@ -99,7 +97,7 @@ describe("G2: one server gets one vote", () => {
 });
 
 describe("N2: no client shortens another one's quarantine", () => {
-  /** a holds n1 and n2; n1 comes back empty, and for a moment only others can reach it. */
+  /** a holds n1 and n2. n1 restarts empty, and at first only other clients can reach it. */
   async function emptied(seed: string): Promise<Here & { held: Lease }> {
     const here = await fleet(seed, 3, { ttlMs: 10_000 });
     const { simulation, a, b } = here;
@@ -127,7 +125,7 @@ describe("N2: no client shortens another one's quarantine", () => {
     await expectGuarded(here);
   });
 
-  it("somebody who only looks", async () => {
+  it("a client that only inspects", async () => {
     const here = await emptied("inspect");
     const reader = here.simulation.start("reader", { mode: "single", knows: ["n1"] });
     await here.simulation.run(reader.locker.inspect("k"));
@@ -146,7 +144,7 @@ describe("N2: no client shortens another one's quarantine", () => {
   });
 });
 
-describe("G1: what lost nothing is not quarantined", () => {
+describe("G1: a node that lost no data is not quarantined", () => {
   it("a backup attaches as a first replica: a lease goes on, and others are granted", async () => {
     const here = await fleet("backup");
     const { simulation, a, b } = here;
@@ -199,7 +197,7 @@ describe("R2: nothing is left where a release was executed", () => {
       const here = await fleet(`${refusal} ${seed}`, 1, { mode: "single", ttlMs: 30_000 });
       const { simulation, a } = here;
       const only = server(here, "n1");
-      // The acquire is long under way, and its connection ends behind it.
+      // The acquire is delayed, and its connection breaks before it arrives.
       simulation.network.weather = { ...CALM, delayMsMin: 3_000, delayMsMax: 3_000 };
       const attempt = outcomeOf(a.locker.acquire("k", { waitMs: 0 }));
       await simulation.pass(1);
@@ -277,7 +275,7 @@ describe("K6: a client whose clock is slewed", () => {
   });
 });
 
-describe("names, lines and what was asked for", () => {
+describe("key names, queues and requested validity", () => {
   it("adopt gives back what has less validity left than was asked for", async () => {
     const here = await fleet("adopt", 3, { ttlMs: 1_000, nodeTimeoutMs: 900, clockWindowMs: 0 });
     const { simulation, a, b } = here;
@@ -342,7 +340,7 @@ describe("A1: a clock that was ahead and is set right", () => {
     expect(a.locker.nodes()).toMatchObject([{ node: "n1", state: "admitted" }]);
   });
 
-  // That its floor lies in the future is for an operator to decide on: test/integration/guard.test.ts.
+  // A floor in the future is left to the operator: see test/integration/guard.test.ts.
   it("is not asked in a busy loop", async () => {
     const { simulation, a, votes } = await wasAhead("busy");
     const before = votes();
@@ -366,18 +364,18 @@ describe("G6: a name that leads there and back", () => {
     await expectExclusion(here, held, b.locker.acquire("k", { waitMs: 1_000 }));
   }
 
-  it("a client that saw it takes the first memory for a new one", () =>
+  it("a client that saw the change treats the first server as a new incarnation", () =>
     flapped("seen", ({ a, b }) => [a, b]));
 
-  it("nor does a client get in that did not see it, once one is back that did", () =>
+  it("a client that missed the change is refused too, once a client that saw it reconnects", () =>
     flapped("unseen", ({ a }) => [a]));
 });
 
-describe("N2: what others granted for longer than this client may ask", () => {
+describe("N2: a lock with a ttl above this client's maximum", () => {
   const LONG_MS = 60_000;
   const TERMS = { ttlMs: TTL_MS, maxTtlMs: LONG_MS, quarantineTtlMs: TTL_MS } as const;
 
-  /** a holds the key for a minute on n1 and n2; n1 comes back empty, and n2 cannot be reached by who starts then. */
+  /** a holds the key for a minute on n1 and n2. n1 restarts empty, and new clients cannot reach n2. */
   async function forgotten(seed: string, start: (here: Here) => Client): Promise<Here & { held: Lease }> {
     const here = await fleet(seed, 3, TERMS);
     const { simulation, a } = here;
@@ -392,7 +390,7 @@ describe("N2: what others granted for longer than this client may ask", () => {
     return { ...here, held, b: client };
   }
 
-  it("is waited for by a client that starts and cannot ask those who know of it", async () => {
+  it("is waited for by a new client that cannot reach the nodes that noted it", async () => {
     const here = await forgotten("starts late", ({ simulation }) => simulation.start("c", TERMS));
     await expectExclusion(here, here.held, here.b.locker.acquire("k", { waitMs: 20_000 }));
   });
@@ -405,7 +403,7 @@ describe("N2: what others granted for longer than this client may ask", () => {
     const began = simulation.clock.now();
     server(here, "n3").kill();
     await simulation.run(b.locker.acquire("other", { waitMs: 3 * LONG_MS }));
-    // n1 and n2 have to vote: n1 is silent for what n2 noted, and n3 was asked before it died.
+    // The quorum needs n1, which is quarantined for the ttl that n2 noted. n3 was read before it died.
     expect(simulation.clock.now() - began).toBeLessThan(LONG_MS + 5_000);
   });
 
@@ -423,7 +421,7 @@ describe("N2: what others granted for longer than this client may ask", () => {
 describe("E3: an extension that arrives late does not shorten what a later one promised", () => {
   const TERMS = { ttlMs: 2_000, maxTtlMs: 20_000 } as const;
 
-  /** An extension by the usual ttl is held up on its way to `nodes`; then those connections end, and the next ones are quick. */
+  /** Delays an extension with the default ttl on its way to `nodes`, then replaces those connections with fast ones. */
   async function shortened(here: Here, nodes: readonly string[], delayMs: number): Promise<void> {
     const { simulation, a, b } = here;
     const held = await simulation.run(a.locker.acquire("k", { autoExtend: false }));
@@ -441,7 +439,7 @@ describe("E3: an extension that arrives late does not shorten what a later one p
     await expectExclusion(here, held, b.locker.acquire("k", { waitMs: 1_000 }));
   }
 
-  // Whether what was written on a connection arrives after its end is chance: several seeds.
+  // Several seeds, because delivery after a disconnect is random.
   it.each([0, 1, 2, 3, 4, 5, 6, 7])("single mode, %i", async (seed) => {
     const options = { ...TERMS, mode: "single", restartGuard: "strict" } as const;
     await shortened(await fleet(`late extend ${seed}`, 1, options), ["n1"], 500);
@@ -464,7 +462,7 @@ describe("S9: a lease that moves, with a top-up still under way", () => {
     await simulation.pass(400);
     simulation.server("n3").resume();
     await simulation.pass(100);
-    // n3 was found without it, and is given it again.
+    // n3 lacks the lock and gets a top-up.
     await simulation.run(held.extend());
     await simulation.pass(100);
     expect(simulation.server("n3").holderOf("k")).toBeUndefined();
@@ -489,7 +487,7 @@ describe("S9: several keys, one of which is gone", () => {
     const { simulation, a } = here;
     const held = await simulation.run(a.locker.acquire(["x", "y"], { autoExtend: false }));
     await simulation.pass(100);
-    // By hand, or by a policy that is allowed to.
+    // As by DEL or an eviction.
     for (const server of simulation.servers)
       while (server.holderOf("x") !== undefined && server.holderOf("y") !== undefined) server.evict();
     await simulation.run(held.extend().catch(() => {}));
@@ -505,7 +503,7 @@ describe("S9: several keys, one of which is gone", () => {
 
 describe("S10: SWAPDB with a database that has a marker of its own", () => {
   /** `swapped`: exchanges the databases of n1 while a client has a lock. */
-  async function expectAnotherMemory(swapped: (simulation: Simulation) => Promise<void>): Promise<void> {
+  async function expectNewIncarnation(swapped: (simulation: Simulation) => Promise<void>): Promise<void> {
     const simulation = new Simulation({ seed: "swapped", nodes: 3 });
     const options = { ttlMs: 20_000 };
     // Another application has locks in another database of the same servers.
@@ -521,14 +519,14 @@ describe("S10: SWAPDB with a database that has a marker of its own", () => {
     simulation.server("n3").pause();
     const held = await simulation.run(a.locker.acquire("k", { autoExtend: false }));
     await swapped(simulation);
-    // One node of three has lost what these clients knew of it.
+    // For these clients, one node of three has lost its data.
     await expectExclusion({ simulation, a, b }, held, b.locker.acquire("k", { waitMs: 3_000 }));
   }
 
   it.each([0, 0.2, 0.4, 0.6, 0.8, 1, 1.5])(
-    "is another memory to who knew the one before: after %d ms",
+    "is a new incarnation to a client that knew the previous one: after %d ms",
     (afterMs) =>
-      expectAnotherMemory(async (simulation) => {
+      expectNewIncarnation(async (simulation) => {
         await simulation.pass(400);
         simulation.server("n3").resume();
         await simulation.pass(afterMs);
@@ -536,8 +534,8 @@ describe("S10: SWAPDB with a database that has a marker of its own", () => {
       }),
   );
 
-  it("also in the moment in which a client asks the node to renew its marker", () =>
-    expectAnotherMemory(async (simulation) => {
+  it("even while a client renews the node's marker", () =>
+    expectNewIncarnation(async (simulation) => {
       const server = simulation.server("n1");
       const execute = server.execute.bind(server);
       let isSwapped = false;
@@ -564,7 +562,7 @@ describe("S9: a release that is owed, and a client whose wall clock is set right
     a.disconnect("n3");
     await simulation.run(held.release());
     await simulation.pass(500);
-    // By NTP; its leases end early, which is safe.
+    // An NTP step. Its leases end early, which is safe.
     a.process.stepWall(60_000);
     await simulation.pass(500);
     simulation.network.healAll();
@@ -573,7 +571,7 @@ describe("S9: a release that is owed, and a client whose wall clock is set right
   });
 });
 
-describe("G3: what a memory may have forgotten is noted on it", () => {
+describe("G3: the ttl that a node may have lost is noted in its marker", () => {
   const TERMS = { ttlMs: 2_000, maxTtlMs: 60_000, quarantineTtlMs: 2_000 } as const;
 
   it("is waited for after two nodes have forgotten it, one after the other", async () => {
@@ -590,7 +588,7 @@ describe("G3: what a memory may have forgotten is noted on it", () => {
     simulation.server("n1").kill();
     simulation.server("n1").start("nothing");
     await simulation.pass(300);
-    // Who was there from the beginning, and who starts now and reads all three markers.
+    // An existing client, and a new one that reads all three markers.
     await expectExclusion(here, held, here.b.locker.acquire("k", { waitMs: 10_000 }));
     const c = simulation.start("c", TERMS);
     await expectExclusion(here, held, c.locker.acquire("k", { waitMs: 10_000 }));
@@ -605,7 +603,7 @@ describe("G3: what a memory may have forgotten is noted on it", () => {
     simulation.server("n2").resume();
     simulation.server("n1").kill();
     simulation.server("n1").start("nothing");
-    // Until the others have read on n3 what n1 has forgotten.
+    // Lets the other clients read from n3 which ttl n1 may have lost.
     await simulation.pass(10_000);
     simulation.server("n3").kill();
     const c = simulation.start("c", TERMS);
@@ -618,7 +616,7 @@ describe("G3: what a memory may have forgotten is noted on it", () => {
     simulation.server("n1").kill();
     simulation.server("n1").start("nothing");
     await simulation.pass(3_600_000);
-    // All is well for an hour: every lock that was ever asked for was one of 10 s.
+    // An hour without faults, in which no lock had a ttl above 10 s.
     await simulation.run((await simulation.run(b.locker.acquire("k"))).release());
     simulation.server("n3").kill();
     await simulation.run((await simulation.run(b.locker.acquire("k"))).release());
@@ -627,7 +625,7 @@ describe("G3: what a memory may have forgotten is noted on it", () => {
     expect(got).toBeTypeOf("object");
   });
 
-  it("and locks that were taken later keep nobody out who starts then", async () => {
+  it("and locks taken later do not delay a new client", async () => {
     const here = await fleet("rolling restart", 3, { ...TERMS, maxTtlMs: HOUR_MS });
     const { simulation, a } = here;
     for (const each of simulation.servers) {
@@ -655,7 +653,7 @@ describe("G3: what a memory may have forgotten is noted on it", () => {
     expect(got).toBeTypeOf("object");
   });
 
-  /** A lock for a minute on two of three nodes, whose holder nobody can ask any more. */
+  /** A one-minute lock on two of three nodes, whose holder is unreachable. */
   async function heldByTwoOfThree(seed: string): Promise<{ here: Here; held: Lease }> {
     const here = await fleet(seed, 3, TERMS);
     const { simulation, a } = here;
@@ -669,7 +667,7 @@ describe("G3: what a memory may have forgotten is noted on it", () => {
     return { here, held };
   }
 
-  it("and no other node without memory is asked what that may be", async () => {
+  it("and is never read from another node that lost its data", async () => {
     const here = await fleet("two at once", 5, TERMS);
     const { simulation, a } = here;
     await simulation.pass(200_000);
@@ -678,7 +676,7 @@ describe("G3: what a memory may have forgotten is noted on it", () => {
     await simulation.pass(500);
     for (const name of ["n4", "n5"]) simulation.server(name).resume();
     await simulation.pass(1_000);
-    // Nobody is left who knows what n1 and n2 had noted.
+    // No remaining client knows the ttls that n1 and n2 had noted.
     for (const { name } of simulation.servers)
       for (const who of ["a", "b"]) simulation.network.cut(who, name);
     simulation.server("n3").pause();
@@ -690,7 +688,7 @@ describe("G3: what a memory may have forgotten is noted on it", () => {
     await expectExclusion(here, held, c.locker.acquire("k", { waitMs: 20_000 }));
   });
 
-  it("and is not over because the clock of the node that noted it is ahead", async () => {
+  it("and does not expire early if the clock of the node that noted it is ahead", async () => {
     const { here, held } = await heldByTwoOfThree("witness ahead");
     const { simulation } = here;
     simulation.server("n1").stepClock(120_000);
@@ -700,8 +698,8 @@ describe("G3: what a memory may have forgotten is noted on it", () => {
     await expectExclusion(here, held, c.locker.acquire("k", { waitMs: 20_000 }));
   });
 
-  it("and is not over because the clock of the node that forgot it was ahead for a moment", async () => {
-    const { here, held } = await heldByTwoOfThree("ahead for a moment");
+  it("and does not expire early if the clock of the node that lost it jumps ahead and back", async () => {
+    const { here, held } = await heldByTwoOfThree("ahead briefly");
     const { simulation } = here;
     simulation.server("n1").pause();
     simulation.server("n2").kill();
@@ -729,7 +727,7 @@ describe("N2: a vote that is on its way while the markers are read", () => {
       const here = await fleet(`on its way ${seed}`, 3, terms);
       const { simulation, a, b } = here;
       await simulation.pass(1_000);
-      // n3 is out of a's reach; n1 grants, and loses its memory before the same request has come to n2.
+      // a cannot reach n3. n1 grants and loses its data before the same request reaches n2.
       simulation.network.cut("a", "n3");
       simulation.network.distanceMs.set("n2", 380);
       const acquiring = outcomeOf(a.locker.acquire("k", { ttlMs: 60_000, autoExtend: false }));
@@ -747,8 +745,8 @@ describe("N2: a vote that is on its way while the markers are read", () => {
   });
 });
 
-describe("found by the swarm, at a pace", () => {
-  it("who waits for one key is told of it, although its process waits for that and another one", async () => {
+describe("found by the swarm's pace variant", () => {
+  it("a waiter for one key is notified, although its process also waits for that key together with another", async () => {
     const here = await fleet("one of two", 3, { ttlMs: 20_000 });
     const { simulation, a, b } = here;
     await simulation.run(a.locker.acquire("red"));
@@ -757,7 +755,7 @@ describe("found by the swarm, at a pace", () => {
     await simulation.pass(100);
     const one = b.locker.acquire("green", { waitMs: 10_000 });
     await simulation.pass(100);
-    // Until the first of them has looked again whether it can have both.
+    // Lets the first call retry for both keys.
     let looks = 0;
     for (const each of simulation.servers)
       each.executed = ({ request }) => {
@@ -788,7 +786,7 @@ describe("a client that reaches one node alone, while the clock of that node is 
     return simulation.start("lone", options);
   }
 
-  it("makes no young memory old (G3)", async () => {
+  it("does not shorten a quarantine (G3)", async () => {
     const options = { ttlMs: 20_000 };
     const here = await fleet("young memory", 3, options);
     const { simulation, a, b } = here;
@@ -810,7 +808,7 @@ describe("a client that reaches one node alone, while the clock of that node is 
     await expectExclusion(here, lease, late.locker.acquire("k", { waitMs: 300 }));
   });
 
-  it("leaves a fence that keeps others out until the lock is over (N4)", async () => {
+  it("leaves a fence that excludes other clients until the lock expires (N4)", async () => {
     const [windowMs, ttlMs] = [1_000, 10_000];
     const options = { ttlMs, clockWindowMs: windowMs };
     const here = await fleet("short fence", 3, options);
@@ -828,7 +826,7 @@ describe("a client that reaches one node alone, while the clock of that node is 
     const leapTo = (us: number) => n1.stepClock((us - n1.nowUs()) / 1_000);
     leapTo(endUs - 940 * windowMs);
     for (let time = 0; time < 2; time++) await simulation.run(locker.attempt("other"));
-    // What this client proposes is as far behind the end as a request may be.
+    // This client's proposal is as far past the lock's end as a node accepts.
     leapTo(endUs + 20_000);
     await simulation.run(locker.attempt("k"));
     n1.setClockRight();
@@ -840,8 +838,8 @@ describe("a client that reaches one node alone, while the clock of that node is 
   });
 });
 
-it("a node whose clock was ahead during an extension is told of the release (C5)", async () => {
-  const here = await fleet("ended for a moment", 3, { ttlMs: 20_000 });
+it("a node whose clock was ahead during an extension gets the release (C5)", async () => {
+  const here = await fleet("ended briefly", 3, { ttlMs: 20_000 });
   const lease = await here.simulation.run(here.a.locker.acquire("k"));
   for (const name of ["n1", "n2"]) {
     server(here, name).stepClock(60_000);

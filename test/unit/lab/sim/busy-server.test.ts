@@ -1,4 +1,4 @@
-/** A server that has more to do than it can: it answers late, and is not dead. */
+/** An overloaded server replies late, but must not be treated as dead. */
 import { expect, test } from "vitest";
 
 import { CALM } from "../../../../src/lab/sim/index.ts";

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { world, type World } from "../../support/sim-world.ts";
 
-/** Lockers that have met three servers, which need time for each request. */
+/** Lockers connected to three servers on which each request takes time. */
 async function crowd(lockers: number): Promise<World> {
   const names = Array.from({ length: lockers }, (_, index) => `c${index}`);
   const here = await world(names.join(" "), {}, 3);
@@ -24,14 +24,14 @@ async function turns(here: World): Promise<number> {
   return here.now() - began;
 }
 
-test("hundreds let each other through (C7)", async () => {
+test("hundreds of contenders all get their turn (C7)", async () => {
   const here = await crowd(400);
-  // They need 0.5 s, and four thousand refusals. If all who lost at the probed node ask again as soon: 3 s, and forty thousand.
+  // Takes 0.5 s and 4,000 refusals. If the losers at the probed node did not back off: 3 s and 40,000.
   expect(await turns(here)).toBeLessThan(1_500);
   expect(here.votes.get("acquire held")).toBeLessThan(10_000);
 });
 
-test.each([0, 1, 2])("a vote that a dead client left at server %i keeps nobody waiting", async (index) => {
+test.each([0, 1, 2])("a vote that a dead client left at server %i delays no contender", async (index) => {
   const here = await crowd(30);
   const { simulation } = here;
   const { name } = simulation.servers[index] ?? { name: "" };

@@ -1,10 +1,10 @@
-/** `restartGuard: "first-use"` (rule G4): a new fleet votes at once, and a node that lost its memory later does not. */
+/** `restartGuard: "first-use"` (rule G4): a new fleet votes at once, and a node that lost its data later does not. */
 import { describe, expect, test } from "vitest";
 
 import { Simulation, type SimLockerOptions } from "../../../../src/lab/sim/index.ts";
 
 const TTL_MS = 2_000;
-/** So long a client that could not meet all nodes leaves a new fleet to others. */
+/** How long a client that cannot reach all nodes waits for another client to declare the fleet. */
 const DECLARING_MS = 4_500;
 const OPTIONS: SimLockerOptions = { ttlMs: TTL_MS, restartGuard: "first-use" };
 
@@ -21,7 +21,7 @@ describe("a fleet none of whose nodes was ever admitted", () => {
     expect(states(client)).toEqual({ n1: "admitted", n2: "admitted", n3: "admitted" });
   });
 
-  test("by several clients at once, whoever comes first to which node", async () => {
+  test("by several clients at once, in any order of arrival", async () => {
     for (let seed = 0; seed < 50; seed++) {
       const simulation = new Simulation({ seed: `together ${seed}`, nodes: 5 });
       const clients = ["a", "b", "c"].map((name) => simulation.start(name, OPTIONS));
@@ -31,14 +31,14 @@ describe("a fleet none of whose nodes was ever admitted", () => {
     }
   });
 
-  test("but waits for its nodes' first chance, and where one cannot be met, nothing is taken for granted", async () => {
+  test("is not assumed to be new while a node is unreachable", async () => {
     const simulation = new Simulation({ seed: "one dead", nodes: 3 });
     simulation.servers[2]?.kill();
     const client = simulation.start("a", OPTIONS);
     await expect(simulation.run(client.locker.acquire("k", { waitMs: 100 }))).rejects.toMatchObject({
       code: "QUORUM_UNREACHABLE",
     });
-    // Another client may meet all of them.
+    // Another client may reach all nodes.
     expect(states(client)).toMatchObject({ n1: "unadmitted", n2: "unadmitted" });
     while (states(client)["n1"] === "unadmitted" && simulation.clock.now() < DECLARING_MS)
       await simulation.pass(50);
@@ -127,7 +127,7 @@ describe("a fleet that is in use", () => {
     expect(states(client)["n1"]).toBe("quarantined");
   });
 
-  test("is not taken for a new one by a client that meets only its forgetful nodes", async () => {
+  test("is not assumed to be new by a client that reaches only its emptied nodes", async () => {
     const { simulation } = await inUse("majority");
     for (const server of simulation.servers.slice(0, 2)) server.flush();
     const other = simulation.start("b", OPTIONS);
@@ -139,7 +139,7 @@ describe("a fleet that is in use", () => {
   });
 });
 
-test("a new quorum's first lock is had with no option set: who waits by default waits longer than the quarantine it imposes", async () => {
+test("a new quorum grants its first lock with default options: the default wait outlasts the quarantine", async () => {
   const simulation = new Simulation({ seed: "first minute", nodes: 3 });
   const client = simulation.start("a", {});
   const began = simulation.clock.now();

@@ -1,4 +1,4 @@
-/** Contenders for one key while nodes hang: they cost no more than a few round trips, and a node that is slow but regular is waited for. */
+/** Hung nodes cost contenders only a few round trips, while a consistently slow node is waited for. */
 import { describe, expect, test } from "vitest";
 
 import { extent, isWhole } from "../../../harness/extent.ts";
@@ -6,17 +6,17 @@ import { client, NODE_TIMEOUT_MS, ROUND_TRIP_MS, timed, type World, world } from
 
 const SEEDS = extent(4, 20);
 
-/** As many clients as asked for, which have all met before. */
+/** Clients that have already connected to all nodes. */
 async function contenders(count: number, nodes: number, seed: number): Promise<World> {
   const names = Array.from({ length: count }, (_, index) => `c${index}.${seed}`);
   const here = await world(names.join(" "), {}, nodes);
-  await here.simulation.pass(100); // Everybody has met every node.
+  await here.simulation.pass(100); // Lets every client connect to every node.
   const { network } = here.simulation;
   network.weather = { delayMsMin: ROUND_TRIP_MS / 4, delayMsMax: ROUND_TRIP_MS, stormChance: 0, stormMs: 0 };
   return here;
 }
 
-/** Everybody asks at once, and gives it back at once: how long until the first and until the last one has had it. */
+/** All clients acquire at once and release immediately. Returns the times to the first and the last grant. */
 async function turns(here: World): Promise<{ readonly firstMs: number; readonly lastMs: number }> {
   const began = here.now();
   const at: number[] = [];
@@ -52,8 +52,8 @@ describe("a node that has just hung", () => {
       }
       const firstMs = sorted(all);
       const meanMs = all.reduce((sum, each) => sum + each, 0) / SEEDS;
-      // Nobody can tell a split before a few round trips, a ms of jitter and a turn of the event loop; then they meet at one node. The median
-      // of a few seeds says nothing. Ten on five nodes need another turn in half of the runs, so that only their mean is steady.
+      // Detecting a split takes a few round trips, 1 ms of jitter and an event-loop turn. Then contenders probe one node.
+      // Ten contenders on five nodes need a second round in half of the runs, so only the mean is stable.
       if (isWhole && count === 10 && nodes === 5) expect(meanMs).toBeLessThan(5 * ROUND_TRIP_MS + 7);
       else if (isWhole) expect(firstMs[SEEDS / 2]).toBeLessThan(5 * ROUND_TRIP_MS + 5);
       expect(firstMs.at(-1)).toBeLessThan(NODE_TIMEOUT_MS / 3);
@@ -70,7 +70,7 @@ describe("a node that has just hung", () => {
     for (const server of [first, second]) server?.start("everything");
     await here.simulation.pass(5_000);
     third?.pause();
-    // Those that never had the lock are no reason to wait for the third one, although they answer.
+    // Replies from nodes that never had the lock must not prolong the wait for the third node.
     let isOver = false;
     const others = (async () => {
       while (!isOver) {
@@ -85,7 +85,7 @@ describe("a node that has just hung", () => {
     expect(tookMs).toBeLessThan(1.1 * (10 * NODE_TIMEOUT_MS));
   });
 
-  test("or is dead: who asks after a release gets the lock at once, however late some nodes heard of it (K5)", async () => {
+  test("or died does not delay an acquire after a release, however late some nodes got the release (K5)", async () => {
     const here = await contenders(2, 3, 1);
     here.simulation.servers[0]?.kill();
     await here.simulation.pass(1_000);
@@ -99,8 +99,8 @@ describe("a node that has just hung", () => {
     }
   });
 
-  test("is not met at, even by those who met there a moment ago (C7)", async () => {
-    // Everybody splits again and again while one node after the other hangs: one of them is the one they meet at.
+  test("is not probed, even by contenders that probed it last (C7)", async () => {
+    // Votes keep splitting while each node hangs in turn, including the one that contenders probe.
     for (let seed = 0; seed < SEEDS; seed++) {
       const here = await contenders(6, 3, seed);
       const ask = turns(here);
@@ -111,7 +111,7 @@ describe("a node that has just hung", () => {
     }
   });
 
-  test("does not make the lock forget itself: what it grants after it wakes up is undone (C5)", async () => {
+  test("has its late grants released when it resumes (C5)", async () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const here = await contenders(5, 3, seed);
       const [server] = here.simulation.servers.slice(seed % 3);
@@ -138,13 +138,13 @@ describe("a node that has just hung", () => {
 });
 
 describe("a node that is slow and regular", () => {
-  test("is waited for: who holds the key there and on another one holds it, and no split is seen", async () => {
+  test("is waited for, so a holder on it and one other node is not mistaken for a split vote", async () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const here = await world(`a${seed} b${seed}`, {}, 3);
       const { network, servers } = here.simulation;
       [1, 1.5, 20].forEach((ms, index) => network.distanceMs.set(servers[index]?.name ?? "", ms));
       network.weather = { delayMsMin: 0.2, delayMsMax: 1, stormChance: 0, stormMs: 0 };
-      await here.simulation.pass(40_000); // Some check-ups have seen how long it takes.
+      await here.simulation.pass(40_000); // Lets several check-ups measure its round trip.
       const [a, b] = here.clients;
       network.cut(`a${seed}`, "n2");
       const lease = await here.simulation.run(

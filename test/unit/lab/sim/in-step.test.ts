@@ -1,4 +1,4 @@
-/** Many leases of one process, which are extended by one request (K3): what happens to one of them happens to no other. */
+/** K3: one request extends many leases, and the failure of one does not affect the others. */
 import { expect, test } from "vitest";
 
 import type { Lease } from "../../../../src/index.ts";
@@ -76,7 +76,7 @@ test("without a quorum none outlives its validity", async () => {
   expect(lostOf(leases)).toHaveLength(LEASES);
 });
 
-test("the holder of the one that is wanted hears of it with its next extension", async () => {
+test("a holder learns of waiters for its key with its next extension", async () => {
   const here = await world("a b", {}, 3);
   const leases = await manyOf(here);
   const waiting = client(here, 1).locker.acquire("k7", { waitMs: 20 * TTL_MS });
@@ -100,7 +100,7 @@ test("a release waits for the extension that is under way, and leaves nothing", 
   expect(await here.simulation.run(reasonOf(client(here, 0).locker.close()))).toBeUndefined();
 });
 
-test("answers that are read when the old validities are over extend nothing (K3)", async () => {
+test("replies that are read after the old validities expired extend nothing (K3)", async () => {
   const here = await world("a", {}, 3);
   const leases = await manyOf(here);
   while (!here.votes.has("extend granted")) await here.simulation.pass(0.05);
@@ -133,7 +133,7 @@ test("a listener that extends one of them in the same beat does not disturb the 
   short.signal.addEventListener("abort", () => {
     for (const lease of leases.slice(0, 20)) extended.push(lease.extend());
   });
-  // The short one is over when the process goes on, and all are due.
+  // When the process resumes, the short lease has expired and all are due.
   process.stop(0.6 * TTL_MS);
   await here.simulation.pass(4 * TTL_MS);
   expect(short.isHeld()).toBe(false);

@@ -22,7 +22,7 @@ test("leases whose common request came too late are extended in time all the sam
   for (const server of simulation.servers) server.requestMs = 0.5;
   await simulation.pass(20 * TTL_MS);
   expect(votes.get("extend clock")).toBeGreaterThan(0);
-  // Only a lease that is extended alone says so: alone, since a beat had no other one.
+  // Only a lease that was alone in its batch reports a failed extension.
   expect(failed.length).toBeLessThan(KEYS / 20);
   expect(leases.every((lease) => lease.isHeld())).toBe(true);
 });

@@ -1,4 +1,4 @@
-/** Q5: calls that wait for hundreds of keys, for which their process asks together. */
+/** Q5: a process that waits for hundreds of keys polls them in batches. */
 import { beforeEach, describe, expect, test } from "vitest";
 
 import { type Lease, LockerClosedError } from "../../../../src/index.ts";
@@ -67,10 +67,10 @@ describe.each([1, 3])("on %i nodes", (nodes) => {
     expect(Math.max(...served)).toBeLessThan(ROUND_MS_MAX + 100);
   });
 
-  test("they are found as soon after the process stood still with a question open", async () => {
+  test("they are found as quickly after the process paused with a poll in flight", async () => {
     client(here, 0).crash();
     for (const server of here.simulation.servers) server.requestMs = 1;
-    await here.simulation.pass(200); // A round has begun by then, and its questions take longer.
+    await here.simulation.pass(200); // A round has begun, and its requests are still in flight.
     for (const server of here.simulation.servers) server.requestMs = 0;
     client(here, 1).process.stop(5 * TTL_MS);
     releasedAt = here.now() + 5 * TTL_MS;
@@ -88,7 +88,7 @@ describe.each([1, 3])("on %i nodes", (nodes) => {
     expect(refusals[0]).toBeInstanceOf(LockerClosedError);
   });
 
-  test.runIf(nodes === 3)("a slow node holds up nobody", async () => {
+  test.runIf(nodes === 3)("a slow node delays no call", async () => {
     const [slow] = here.simulation.servers;
     if (slow) slow.requestMs = 5;
     client(here, 0).crash();
@@ -98,7 +98,7 @@ describe.each([1, 3])("on %i nodes", (nodes) => {
     expect(Math.max(...served)).toBeLessThan(ROUND_MS_MAX + 500);
   });
 
-  test("a server that comes back without its data ends no lock, and keeps nobody waiting", async () => {
+  test("a server that restarts empty ends no lock and delays no call", async () => {
     const [first] = here.simulation.servers;
     first?.kill();
     first?.start("nothing");
@@ -110,9 +110,9 @@ describe.each([1, 3])("on %i nodes", (nodes) => {
   });
 });
 
-describe("where hundreds wait, further calls begin with a place in the line", () => {
+describe("when hundreds wait, further calls start in the queue", () => {
   const COUNT = 1_600;
-  /** C8: 256 ask for their lock at a time, and so the second portion is the first with which 500 wait. */
+  /** C8: attempts run 256 at a time, so the second batch brings the waiters above 500. */
   const ASKING = 2 * 256;
 
   async function crowd(nodes = 1) {
@@ -132,9 +132,9 @@ describe("where hundreds wait, further calls begin with a place in the line", ()
     return { here, simulation, held, waiter, other, served, settled, patience };
   }
 
-  test.each([1, 3])("on %i nodes they make no attempt, and are told of the release", async (nodes) => {
+  test.each([1, 3])("on %i nodes they make no attempt, and are notified of the release", async (nodes) => {
     const { here, simulation, held, settled } = await crowd(nodes);
-    // Those that came first ask again, and once more when the client listens, for a place in the line.
+    // The first calls retry once, and again to join the queue when the client has subscribed.
     expect(here.votes.get("acquire held")).toBeLessThanOrEqual(3 * ASKING * nodes);
     const [before, releasedAt] = [here.votes.get("acquire held"), here.now()];
     await simulation.run(Promise.all(held.map((lease) => lease.release())));
@@ -152,7 +152,7 @@ describe("where hundreds wait, further calls begin with a place in the line", ()
     expect(here.now() - before).toBeLessThan(100);
   });
 
-  test("they come before others that came later, and leave the line when they give up", async () => {
+  test("they come before others that came later, and leave the queue when they give up", async () => {
     const { here, simulation, held, served, other, patience, settled } = await crowd();
     const [passed, given] = [held.at(-1), held.at(-2)];
     const later = [passed, given].map((lease) => other.acquire(lease?.key ?? "", { waitMs: 60 * TTL_MS }));
@@ -190,7 +190,7 @@ describe("where hundreds wait, further calls begin with a place in the line", ()
       expect((await simulation.run(waiter.acquire(`free${waitMs}`, { waitMs }))).isHeld()).toBe(true);
   });
 
-  test("one whose time is over says what it was waiting for", async () => {
+  test("one that times out reports what it was waiting for", async () => {
     const { simulation, held, waiter, patience } = await crowd();
     const { key = "" } = held[0] ?? {};
     const { signal } = patience;
@@ -199,7 +199,7 @@ describe("where hundreds wait, further calls begin with a place in the line", ()
   });
 });
 
-test("nobody listens for notices any more when all calls are over, however they ended", async () => {
+test("no subscription remains after all calls have ended, however they ended", async () => {
   const here = await world("a b", {}, 1);
   const [holder, waiter] = [client(here, 0).locker, client(here, 1).locker];
   const { simulation } = here;
@@ -210,7 +210,7 @@ test("nobody listens for notices any more when all calls are over, however they 
   const options = { waitMs: 60 * TTL_MS };
   const served = held.map(async ({ key }) => (await waiter.acquire(key, options)).release());
   await simulation.pass(100);
-  // By now, calls expect to wait, and ask for a place in the line at once.
+  // By now, new calls join the queue without an attempt.
   const free = Array.from({ length: 50 }, async (_, index) =>
     (await waiter.acquire(`free${index}`, options)).release(),
   );

@@ -1,4 +1,4 @@
-/** Clients whose lists of nodes differ: while an operator changes the list by single steps, and in programs that share some servers. */
+/** Clients with different node lists: during a stepwise change, and in programs that share some servers. */
 import { expect, test } from "vitest";
 
 import { type Client, Simulation, type SimLockerOptions } from "../../../../src/lab/sim/index.ts";
@@ -66,7 +66,7 @@ test("programs that share some servers take no notice of each other, also while 
   }
 });
 
-test("G3: a node that lost its memory waits for the lock of a program that knows one node less", async () => {
+test("G3: a node that lost its data waits for the lock of a program that knows one node less", async () => {
   const here = await world("three and four", 4);
   const { simulation, start } = here;
   const short = { quarantineTtlMs: 10_000 };

@@ -1,4 +1,4 @@
-/** No busy loop: whatever the nodes answer, and whatever a retry strategy wants, attempts on a key are few a second, and errors say why. */
+/** Attempts on a key are rate-limited whatever the nodes reply or the retry strategy returns, and errors give the cause. */
 import { describe, expect, test } from "vitest";
 
 import { QuorumUnreachableError } from "../../../../src/index.ts";
@@ -8,10 +8,10 @@ import { client, reasonOf, TTL_MS, type World, world } from "../../support/sim-w
 
 const HOUR_MS = 3_600_000;
 const WAIT_MS = extent(2_000, 4_000);
-/** A burst, 50 attempts a second, and each of them once more where it has learnt something (C6). */
+/** A burst plus 50 attempts per second, each of which may be repeated once (C6). */
 const ATTEMPTS_A_SECOND_MAX = 2 * (50 + 16);
 
-/** Acquires that came to any node, whatever it said: the largest number of one node. */
+/** The most acquires that any one node received. */
 async function asked(here: World, ms: number, during: Promise<unknown>): Promise<number> {
   const counts = new Map<string, number>();
   for (const server of here.simulation.servers) {
@@ -48,7 +48,7 @@ describe("nodes whose fences lie in the future", () => {
     expect(reasons.filter((reason) => reason === "fence-ahead").length).toBeGreaterThan(nodes / 2);
   });
 
-  test("are no other's lock: one try says that nothing is known", async () => {
+  test("are not reported as contention: tryAcquire's outcome is unknown", async () => {
     const here = await world("a b", {}, 3);
     await setRight(here);
     const attempt = await here.simulation.run(client(here, 1).locker.attempt("k"));
@@ -57,19 +57,19 @@ describe("nodes whose fences lie in the future", () => {
   });
 });
 
-/** What makes every attempt fail at once, and for good. */
-const TROUBLES: Record<string, (here: World) => Promise<void> | void> = {
+/** Conditions under which every attempt fails immediately. */
+const FAILURES: Record<string, (here: World) => Promise<void> | void> = {
   "fences of the future": (here) => setRight(here),
   "clocks that disagree": (here) =>
     here.simulation.servers.forEach((server, index) => server.stepClock(index * HOUR_MS)),
-  "no memory": (here) => here.simulation.servers.forEach((server) => server.flush()),
-  "a new life in quarantine": (here) =>
+  "flushed servers": (here) => here.simulation.servers.forEach((server) => server.flush()),
+  "quarantine after a restart": (here) =>
     here.simulation.servers.forEach((server) => {
       server.kill();
       server.start("nothing");
     }),
   "dead servers": (here) => here.simulation.servers.forEach((server) => server.kill()),
-  "a lock of somebody else": async (here) => {
+  "another client's lock": async (here) => {
     const { locker } = client(here, 0);
     await here.simulation.run(locker.acquire("k", { autoExtend: true }));
   },
@@ -81,10 +81,10 @@ const STRATEGIES: Record<string, SimLockerOptions> = {
 };
 
 describe.each(Object.keys(STRATEGIES))("with %s", (strategy) => {
-  describe.each(Object.keys(TROUBLES))("%s", (trouble) => {
+  describe.each(Object.keys(FAILURES))("%s", (failure) => {
     const ready = async (): Promise<World> => {
       const here = await world("a b", { maxTtlMs: 10 * TTL_MS, ...STRATEGIES[strategy] }, 3);
-      await TROUBLES[trouble]?.(here);
+      await FAILURES[failure]?.(here);
       return here;
     };
 
@@ -119,7 +119,7 @@ describe.each(Object.keys(STRATEGIES))("with %s", (strategy) => {
   });
 });
 
-test("a grant that is always too late is asked for as seldom", async () => {
+test("attempts whose grants always come too late are rate-limited too", async () => {
   const here = await world("a", { minValidityMs: 1_678 }, 3);
   const waiting = reasonOf(client(here, 0).locker.acquire("k", { waitMs: WAIT_MS }));
   expect(await asked(here, WAIT_MS, waiting)).toBeLessThan(ATTEMPTS_A_SECOND_MAX);

@@ -14,7 +14,7 @@ test("J5: a writer that has its lock keeps no reader out of a node that refused 
     ReturnType<typeof client>,
     ReturnType<typeof client>,
   ];
-  // The writer goes on listening, since it also waits for something else.
+  // The writer stays subscribed, because it also waits for another key.
   await simulation.run(reader.locker.acquire("other", { autoExtend: true }));
   writer.locker.acquire("other", { waitMs: 100_000 }).catch(() => {});
   const left = await simulation.run(dead.locker.acquire("k"));

@@ -1,4 +1,4 @@
-/** What may happen to a simulated server, as the library sees it: events that lose nothing, and others that lose all or a part. */
+/** How the library sees events of a simulated server, with and without data loss. */
 import { describe, expect, test } from "vitest";
 
 import {
@@ -33,14 +33,14 @@ function stateOf({ a }: Here): string | undefined {
   return a.locker.nodes()[0]?.state;
 }
 
-/** As the server has told it by now. */
+/** The state that the server last reported. */
 async function stateSoon(here: Here): Promise<string | undefined> {
   await here.simulation.run(here.a.locker.tryAcquire("other").catch(() => undefined));
   await here.simulation.pass(100);
   return stateOf(here);
 }
 
-describe("of a server", () => {
+describe("a simulated server", () => {
   test("another replication id alone changes nothing, and its locks stay", async () => {
     const here = await holding("attach");
     here.server.renewReplicationId();
@@ -49,7 +49,7 @@ describe("of a server", () => {
     expect(here.server.holderOf("k")).toBeDefined();
   });
 
-  test("a master's data replaces its own, and after its promotion it is a new memory", async () => {
+  test("a master's data replaces its own, and after its promotion it is a new incarnation", async () => {
     const here = await holding("replica");
     here.server.demote(here.other);
     expect(here.server.holderOf("k")).toBeUndefined();
@@ -57,7 +57,7 @@ describe("of a server", () => {
     expect(stateOf(here)).toBe("excluded");
     here.server.promote();
     expect(here.server.facts).toMatchObject({ wasReplica: true, history: "2" });
-    // By the next dial, a second later at most.
+    // The next reconnect comes within 1 s.
     await here.simulation.pass(1_500);
     expect(stateOf(here)).toBe("quarantined");
     await here.simulation.pass(2 * TTL_MS);
@@ -79,7 +79,7 @@ describe("of a server", () => {
     expect(server.refuses).toBe("growth");
   });
 
-  test("one lock that is evicted is gone and counted, and the node waits as for a new memory", async () => {
+  test("one lock that is evicted is gone and counted, and the node waits as for a new incarnation", async () => {
     const here = await holding("evicted");
     here.server.evict();
     expect(here.server.holderOf("k")).toBeUndefined();
@@ -96,7 +96,7 @@ describe("of a server", () => {
     expect(stateOf(here)).toBe("excluded");
   });
 
-  test("another database is a new memory, and the first one comes back with its marker and its locks", async () => {
+  test("another database is a new incarnation, and the first one comes back with its marker and its locks", async () => {
     const here = await holding("swap");
     here.server.swapDatabases();
     expect(here.server.holderOf("k")).toBeUndefined();

@@ -22,13 +22,13 @@ async function twoLockers(options: SimLockerOptions = {}) {
   events.length = 0;
   const connections = () => mock.calls.filter(([{ signal }]) => !signal.aborted).length;
   /** For one ttl, each lock of `second` takes two round trips, a held lease survives, and only its own calls are reported. */
-  const expectUndisturbed = async () => {
+  const expectUndisturbed = async (...otherEvents: string[]) => {
     const held = await simulation.run(second.acquire("held", { autoExtend: true }));
     for (const end = here.now() + TTL_MS; here.now() < end; await simulation.pass(20))
       expect((await timed(here, lockOnce(second, "own"))).tookMs).toBeCloseTo(2 * ROUND_TRIP_MS);
     expect(held.signal.aborted).toBe(false);
     const subjects = events.map((event) => ("keys" in event ? event.keys.join() : event.type));
-    expect(new Set(subjects)).toEqual(new Set(["held", "own"]));
+    expect(new Set(subjects)).toEqual(new Set(["held", "own", ...otherEvents]));
   };
   const remote = client(here, 0).locker;
   return { here, simulation, host, add, first, second, remote, connections, expectUndisturbed };
@@ -140,4 +140,29 @@ test("lockers that come and go affect no other locker", async () => {
   await expectUndisturbed();
   await simulation.run(Promise.all(visits));
   expect(connections()).toBe(3);
+});
+
+test("a locker whose keyPrefix the ACL forbids fails alone", async () => {
+  const { simulation, first, expectUndisturbed } = await twoLockers({ keyPrefix: "app:" });
+  for (const server of simulation.servers) {
+    const execute = server.execute.bind(server);
+    server.execute = (command, args) =>
+      args.includes("app:k") ? { error: "NOPERM No permissions to access a key" } : execute(command, args);
+  }
+  const failure = reasonOf(first.acquire("k", { waitMs: TTL_MS }));
+  // NOPERM replaces the shared session, in case the credentials have changed, so each locker reads the clocks again.
+  await expectUndisturbed("node-clock");
+  expect(String(await simulation.run(failure))).toContain("NOPERM");
+});
+
+test("a locker whose other servers are slow does not hold up the server that it shares", async () => {
+  const { here, simulation, first, add } = await twoLockers();
+  const single = add({ mode: "single", knows: ["n1"] });
+  await simulation.run(single.ready());
+  for (const name of ["n2", "n3"]) simulation.network.distanceMs.set(name, 150);
+  for (let index = 0; index < 100; index++) void reasonOf(lockOnce(first, `k${index}`));
+  for (let turn = 0; turn < 30; turn++) {
+    await simulation.pass(100);
+    expect((await timed(here, lockOnce(single, "own"))).tookMs).toBeCloseTo(2 * ROUND_TRIP_MS);
+  }
 });

@@ -1,4 +1,4 @@
-/** The simulated world itself, and what simulation found in the library: each bug pinned as the shortest story that shows it. */
+/** Tests of the simulation, and minimal reproductions of the bugs that it found. */
 import { describe, expect, test, vi } from "vitest";
 
 import { AcquireTimeoutError, LeaseLostError, QuorumUnreachableError } from "../../../../src/index.ts";
@@ -12,7 +12,7 @@ const TTL_MS = 2_000;
 const HOUR_MS = 3_600_000;
 
 /** Three servers that were declared new, and a client that is ready. */
-async function pioneer(seed: string, nodes = 3, options: SimLockerOptions = {}) {
+async function firstClient(seed: string, nodes = 3, options: SimLockerOptions = {}) {
   const simulation = new Simulation({ seed, nodes });
   const client = simulation.start("a", { ttlMs: TTL_MS, ...options });
   await simulation.run(client.locker.init());
@@ -29,8 +29,8 @@ describe("a simulation", () => {
     expect(once.history.length).toBeGreaterThan(100);
   });
 
-  test("lets a killed process hear nothing any more", async () => {
-    const { simulation, client } = await pioneer("killed");
+  test("delivers nothing to a killed process", async () => {
+    const { simulation, client } = await firstClient("killed");
     const lease = await simulation.run(client.locker.acquire("k", { autoExtend: true }));
     client.crash();
     await simulation.pass(3 * TTL_MS);
@@ -39,12 +39,12 @@ describe("a simulation", () => {
   });
 
   test("says so when the work can never be done", async () => {
-    const { simulation } = await pioneer("never");
+    const { simulation } = await firstClient("never");
     await expect(simulation.run(new Promise(() => {}), 1_000)).rejects.toThrow("not done");
   });
 
   test("delivers late what was on the way when a path was cut", async () => {
-    const { simulation, client } = await pioneer("late", 1);
+    const { simulation, client } = await firstClient("late", 1);
     simulation.network.cut("a", "n1");
     await expect(simulation.run(client.locker.acquire("k", { waitMs: 200 }))).rejects.toThrow(
       QuorumUnreachableError,
@@ -57,7 +57,7 @@ describe("a simulation", () => {
 
 describe("calls of many requests", () => {
   test("that a server executed and could not answer are undone on a new connection, long before their ttl", async () => {
-    const { simulation, client } = await pioneer("half", 3, { ttlMs: 20_000 });
+    const { simulation, client } = await firstClient("half", 3, { ttlMs: 20_000 });
     const { network, servers } = simulation;
     for (const server of servers.slice(0, 2)) network.path(server.name, "a").cut();
     const keys = Array.from({ length: 100 }, (_, index) => `k${index}`);
@@ -76,7 +76,7 @@ describe("calls of many requests", () => {
 
 describe("found by simulation", () => {
   test("a wall clock that is stepped by an hour does not shut its client out for the hour (proposals)", async () => {
-    const { simulation, client } = await pioneer("step");
+    const { simulation, client } = await firstClient("step");
     client.process.stepWall(HOUR_MS);
     const lease = await simulation.run(client.locker.acquire("k", { waitMs: 1_000 }));
     await simulation.run(lease.release());
@@ -84,7 +84,7 @@ describe("found by simulation", () => {
   });
 
   test("an extension that is answered after the loss was signalled does not bring the lease back (K3)", async () => {
-    const { simulation, client } = await pioneer("back", 1, { clockWindowMs: 20, nodeTimeoutMs: 250 });
+    const { simulation, client } = await firstClient("back", 1, { clockWindowMs: 20, nodeTimeoutMs: 250 });
     const lease = await simulation.run(client.locker.acquire("k"));
     // The signal comes 100 ms before the end: let an extension be under way then, and succeed before the end.
     await simulation.pass(lease.remainingMs() - 101);
@@ -100,8 +100,8 @@ describe("found by simulation", () => {
     expect(lease.isHeld()).toBe(false);
   });
 
-  test("waiting ends when its time is over, though no node can be asked and no time passes in asking", async () => {
-    const { simulation, client } = await pioneer("nobody");
+  test("waiting times out even if no node is reachable and attempts take no time", async () => {
+    const { simulation, client } = await firstClient("unreachable");
     for (const server of simulation.servers) server.kill();
     await simulation.pass(100);
     const began = simulation.clock.now();
@@ -114,7 +114,7 @@ describe("found by simulation", () => {
 
 describe("the rules of time", () => {
   test("K3: an extension counts from the moment it was asked, not from its answer", async () => {
-    const { simulation, client } = await pioneer("slow", 3, { nodeTimeoutMs: 250 });
+    const { simulation, client } = await firstClient("slow", 3, { nodeTimeoutMs: 250 });
     simulation.network.weather = { delayMsMin: 40, delayMsMax: 40, stormChance: 0, stormMs: 0 };
     const lease = await simulation.run(client.locker.acquire("k"));
     const granted = lease.remainingMs();
@@ -130,7 +130,7 @@ describe("the rules of time", () => {
     const client = simulation.start("a", { ttlMs: TTL_MS });
     await simulation.pass(1_000);
     expect(client.locker.nodes()[2]).toMatchObject({ state: "unadmitted" });
-    // Nor when the others are there, and show how wrong it is.
+    // Nor once the other nodes are reachable and show that its clock is wrong.
     for (const name of ["n1", "n2"]) simulation.network.heal("a", name);
     await simulation.pass(10_000);
     expect(client.locker.nodes().map(({ state }) => state)).toEqual(["admitted", "admitted", "unadmitted"]);
@@ -152,19 +152,19 @@ test("G3: a node whose admission comes later than the clock window says by how m
   await simulation.run(client.locker.ready());
 });
 
-test("a client that waits for a node asks less often where all answers take long: a busy process would have no time for anything else", async () => {
+test("a client polls an unadmitted node less often when all replies are slow", async () => {
   const simulation = new Simulation({ seed: "slow", nodes: 3 });
   simulation.network.weather = { ...CALM, delayMsMin: 400, delayMsMax: 400 };
   simulation.start("a", { ttlMs: TTL_MS });
   await simulation.pass(10_000);
   const asked = simulation.servers.map((server) => vi.spyOn(server, "execute"));
   await simulation.pass(24_000);
-  // The time is a part of every introduction.
+  // Every introduction of a node sends TIME.
   for (const { mock } of asked)
     expect(mock.calls.filter(([command]) => command === "TIME").length).toBeLessThanOrEqual(10);
 });
 
-test("while a node is in quarantine, a client asks all for little, and learns within a second that another one ended it", async () => {
+test("during a quarantine a client polls rarely, yet notices within 1 s that another client ended it", async () => {
   const simulation = new Simulation({ seed: "back", nodes: 3 });
   const { locker } = simulation.start("a", { ttlMs: 20_000 });
   await simulation.run(locker.init());
@@ -199,7 +199,7 @@ test("G4: a declaration counts, however long the client was idle before", async 
 
 describe("liveness", () => {
   test("L2: dead and hung nodes add no latency while a quorum answers", async () => {
-    const { simulation, client } = await pioneer("minority", 5);
+    const { simulation, client } = await firstClient("minority", 5);
     const timed = async () => {
       const began = simulation.clock.now();
       const lease = await simulation.run(client.locker.acquire("k"));
@@ -213,8 +213,8 @@ describe("liveness", () => {
       expect(await timed()).toBeLessThan(2 * 2 * simulation.network.weather.delayMsMax);
   });
 
-  test("L2: a node that hangs since the start costs the first acquire a moment, and the others nothing", async () => {
-    const { simulation, client } = await pioneer("warm", 5);
+  test("L2: a node that hangs from the start delays only the first acquire", async () => {
+    const { simulation, client } = await firstClient("warm", 5);
     simulation.servers[4]?.pause();
     const late = simulation.start("b", { ttlMs: TTL_MS });
     await simulation.run(late.locker.ready());
@@ -226,8 +226,8 @@ describe("liveness", () => {
     await simulation.run(client.locker.close());
   });
 
-  test("L1: after a holder's crash somebody else has the lock within ttl, margin and one backoff", async () => {
-    const { simulation, client } = await pioneer("crash", 5);
+  test("L1: after a holder crashes, another client has the lock within ttl, margin and one backoff", async () => {
+    const { simulation, client } = await firstClient("crash", 5);
     await simulation.run(client.locker.acquire("k", { autoExtend: true }));
     const other = simulation.start("b", { ttlMs: TTL_MS });
     await simulation.run(other.locker.ready());
@@ -238,7 +238,7 @@ describe("liveness", () => {
   });
 
   test("L4: when the quorum is back an acquire succeeds within the reconnect cap", async () => {
-    const { simulation, client } = await pioneer("back", 3, { restartGuard: "trust" });
+    const { simulation, client } = await firstClient("back", 3, { restartGuard: "trust" });
     for (const server of simulation.servers.slice(0, 2)) server.kill();
     await simulation.pass(20_000);
     for (const server of simulation.servers) if (server.state === "dead") server.start("everything");
@@ -256,7 +256,7 @@ describe("liveness", () => {
       );
       await simulation.run(Promise.resolve(herd[0]?.locker.init()));
       await simulation.run(Promise.all(herd.map(({ locker }) => locker.ready())));
-      // Each key has a herd of its own: nobody knows anything of it.
+      // A fresh key each time, so that no client has state for it.
       for (let key = 0; key < extent(2, 8); key++) {
         const ending = new AbortController();
         const began = simulation.clock.now();
@@ -275,8 +275,8 @@ describe("liveness", () => {
   });
 });
 
-test("an attempt that is refused is an error that tells, in simulation as on servers", async () => {
-  const { simulation, client } = await pioneer("told");
+test("the error of a refused attempt names the nodes, as on real servers", async () => {
+  const { simulation, client } = await firstClient("told");
   await simulation.run(client.locker.acquire("k"));
   const other = simulation.start("b", { ttlMs: TTL_MS });
   const error = await simulation.run(
@@ -287,15 +287,15 @@ test("an attempt that is refused is an error that tells, in simulation as on ser
 });
 
 test.for([0, 1, 2, 3])(
-  "a minority says who has it, one is dead, and the last one's late answer is that it cannot vote: unknown (call %i)",
+  "one node reports a holder, one is dead, and one replies late that it cannot vote: unknown (call %i)",
   async (index) => {
-    const { simulation, client } = await pioneer("late answer");
+    const { simulation, client } = await firstClient("late answer");
     const { locker } = simulation.start("b", { ttlMs: TTL_MS });
     await simulation.run(client.locker.acquire("key"));
     await simulation.run(locker.ready());
     simulation.server("n2").kill();
     await simulation.pass(10);
-    // It loses its memory, which only its answer tells; and that comes when the others have decided.
+    // Only n3's reply reveals its data loss, and it arrives after the other votes.
     simulation.server("n3").flush();
     simulation.network.distanceMs.set("n3", 1);
     expect(await simulation.run(CALLS[index]?.(locker) ?? Promise.reject(new Error("no call")))).toBe(

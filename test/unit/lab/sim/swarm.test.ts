@@ -1,4 +1,4 @@
-/** The swarm: a fixed set of seeds, and a fresh one that is printed when it finds something. */
+/** Runs fixed and fresh seeds. A failure prints the seed. */
 import { randomInt } from "node:crypto";
 
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
@@ -45,16 +45,16 @@ test("by default, the lockers of a process share each Server and contend for the
 });
 
 test("lockers with every trait keep every property", async () => {
-  const seen = new Set<string>();
-  for (let seed = 1; seed <= extent(4, 12); seed++) {
+  const listeners = TRAITS.filter((trait) => /observer|listener/.test(trait));
+  const unseen = new Set(["app:red", "a locker joins late", "a locker closes early", ...listeners]);
+  // Runs until each trait has left a trace: a signal listener runs only when a lease is lost.
+  for (let seed = 1; seed <= (unseen.size > 0 ? 40 : extent(4, 12)); seed++) {
     const { history, violations } = await runSeed(String(seed), [], { lockersPerClient: 3, traits: TRAITS });
     expect(violations, `seed ${seed}`).toEqual([]);
     for (const event of history) {
-      if (event.type === "fault") seen.add(event.fault);
-      if (event.type === "acquired") seen.add(event.keys.join());
+      if (event.type === "fault") unseen.delete(event.fault);
+      if (event.type === "acquired") unseen.delete(event.keys.join());
     }
   }
-  const listeners = TRAITS.filter((trait) => /observer|listener/.test(trait));
-  for (const trace of ["app:red", "a locker joins late", "a locker closes early", ...listeners])
-    expect(seen).toContain(trace);
+  expect([...unseen]).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** Waiting, told as stories on a virtual clock: who gets the lock when, and what it costs, with servers, networks and processes that fail. */
+/** The order and cost of waiting for a lock while servers, networks and processes fail. */
 import { describe, expect, test } from "vitest";
 
 import {
@@ -20,10 +20,10 @@ import {
   world,
 } from "../../support/sim-world.ts";
 
-/** Whoever waits looks by itself after this time at the latest. */
+/** The longest time between two polls of a waiter. */
 const RECHECK_MS_MAX = 750;
 
-/** `client` has it, and `other` has waited long enough to be in line. */
+/** `client` holds the lock, and `other` has joined the queue. */
 async function heldAndWaitedFor(
   here: World,
   waitMs = 10 * TTL_MS,
@@ -66,7 +66,7 @@ describe("calls of one process", () => {
     });
   });
 
-  test("leave the line at once when they are aborted, and those behind them move up", async () => {
+  test("leave the queue at once when they are aborted, and those behind them move up", async () => {
     const here = await world("a");
     const { locker } = client(here, 0);
     const lease = await here.simulation.run(locker.acquire("k"));
@@ -81,7 +81,7 @@ describe("calls of one process", () => {
     expect((await here.simulation.run(third)).fence).toBeGreaterThan(lease.fence);
   });
 
-  test("wait exactly as long as they were told to, in line and at the nodes", async () => {
+  test("wait exactly waitMs, in the local queue and at the nodes", async () => {
     const here = await world("a b");
     await here.simulation.run(client(here, 0).locker.acquire("k", { autoExtend: true }));
     for (const waitMs of [7, 250, 1_234]) {
@@ -94,7 +94,7 @@ describe("calls of one process", () => {
     }
   });
 
-  test("say who has it, and how many were before them", async () => {
+  test("report the holder and their position in the queue", async () => {
     const here = await world("a");
     const { locker } = client(here, 0);
     const lease = await here.simulation.run(locker.acquire("k", { owner: "first" }));
@@ -124,7 +124,7 @@ describe("calls of one process", () => {
     const { value, tookMs } = await timed(here, reasonOf(locker.acquire("k")));
     expect(value).toMatchObject({ code: "QUEUE_FULL" });
     expect(tookMs).toBe(0);
-    // Other keys, and one attempt without waiting, are no matter of the line.
+    // The queue limit does not apply to other keys or to a single attempt.
     await here.simulation.run(locker.acquire("other"));
     expect(await here.simulation.run(locker.tryAcquire("k"))).toBeUndefined();
     await here.simulation.run(lease.release());
@@ -143,7 +143,7 @@ describe("calls of one process", () => {
     };
     const all = [section("x", "y"), section("y", "z"), section("z", "x"), section("w"), section("y")];
     await here.simulation.run(Promise.all(all), 1_000);
-    // Each waits for those before it that share a key with it, and for nobody else.
+    // Each call waits only for earlier calls that share a key with it.
     expect(done).toEqual(["xy", "w", "yz", "y", "zx"]);
   });
 
@@ -219,7 +219,7 @@ describe("a hand-over in one process", () => {
     expect(second.isHeld()).toBe(true);
   });
 
-  test("to somebody who gives up meanwhile frees the lock", async () => {
+  test("to a call that gives up meanwhile frees the lock", async () => {
     const here = await world("a b");
     const { locker } = client(here, 0);
     const lease = await here.simulation.run(locker.acquire("k"));
@@ -251,7 +251,7 @@ describe("a hand-over in one process", () => {
 });
 
 describe("between processes", () => {
-  test("a release is told to the one who waits longest, which then has it in a round trip", async () => {
+  test("a release notifies the longest waiter, which has the lock one round trip later", async () => {
     const here = await world("a b c");
     const { lease, waiting } = await heldAndWaitedFor(here);
     const third = client(here, 2).locker.acquire("k", { waitMs: 10 * TTL_MS });
@@ -271,7 +271,7 @@ describe("between processes", () => {
     const here = await world("a b");
     await heldAndWaitedFor(here);
     const asked = (here.votes.get("acquire held") ?? 0) / 5;
-    expect(asked).toBeLessThanOrEqual(4); // One when it came, one to get into line; the rest while the listeners connect.
+    expect(asked).toBeLessThanOrEqual(4); // One at first, one to join the queue, and the rest while subscribing.
     here.votes.clear();
     await here.simulation.pass(1_000);
     expect((here.votes.get("acquire held") ?? 0) / 5).toBeLessThanOrEqual(4);
@@ -290,7 +290,7 @@ describe("between processes", () => {
     expect(value.isHeld()).toBe(true);
   });
 
-  test("a waiter whose listening connections broke is told by the next ones, or looks by itself", async () => {
+  test("a waiter whose subscriptions broke is notified on new ones, or polls", async () => {
     const here = await world("a b");
     const { lease, waiting } = await heldAndWaitedFor(here);
     for (const { name } of here.simulation.servers) client(here, 1).deafen(name);
@@ -304,13 +304,13 @@ describe("between processes", () => {
     const third = client(here, 2).locker.acquire("k", { waitMs: 10 * TTL_MS });
     await here.simulation.pass(50);
     client(here, 1).crash();
-    // A server that has not seen the end of the connection yet tells it all the same.
+    // A server that has not noticed the disconnect still notifies the dead waiter.
     await here.simulation.pass(5);
     const [{ tookMs }] = await Promise.all([timed(here, third), lease.release()]);
     expect(tookMs).toBeLessThan(RECHECK_MS_MAX + 5);
   });
 
-  test("a waiter that is told while it stands still keeps the others waiting for less than a second", async () => {
+  test("a waiter that is notified while paused delays the others by less than 1 s", async () => {
     const here = await world("a b c");
     const { lease } = await heldAndWaitedFor(here);
     const third = client(here, 2).locker.acquire("k", { waitMs: 10 * TTL_MS });
@@ -318,14 +318,14 @@ describe("between processes", () => {
     client(here, 1).process.stop(5_000);
     const [{ value, tookMs }] = await Promise.all([timed(here, third), lease.release()]);
     expect(tookMs).toBeLessThan(RECHECK_MS_MAX + 5);
-    // It was told once; whoever waits after it is not kept waiting again.
+    // It is notified only once, so it does not delay later waiters.
     const fourth = client(here, 0).locker.acquire("k", { waitMs: 10 * TTL_MS });
     await here.simulation.pass(50);
     const [{ tookMs: next }] = await Promise.all([timed(here, fourth), value.release()]);
     expect(next).toBeLessThan(2 * ROUND_TRIP_MS + 0.001);
   });
 
-  test("who stood still in the middle of an attempt tries again as soon as anybody, not by the measure of its pause", async () => {
+  test("a pause in the middle of an attempt does not lengthen the backoff", async () => {
     for (let seed = 0; seed < 30; seed++) {
       const here = await world(`a${seed}`);
       const { locker, process } = client(here, 0);
@@ -337,7 +337,7 @@ describe("between processes", () => {
     }
   });
 
-  test("one try is made again where nobody won because the process stood still", async () => {
+  test("tryAcquire repeats an attempt that failed only because the process paused", async () => {
     const here = await world("a");
     const { locker, process } = client(here, 0);
     const lease = locker.tryAcquire("k");
@@ -346,7 +346,7 @@ describe("between processes", () => {
     expect((await here.simulation.run(lease))?.isHeld()).toBe(true);
   });
 
-  test("one try that is always granted too late is no other's lock: nothing is known", async () => {
+  test("tryAcquire reports an unknown outcome, not contention, if every grant comes too late", async () => {
     const here = await world("a", { nodeTimeoutMs: 400, minValidityMs: 1_550 });
     here.simulation.network.weather = { delayMsMin: 90, delayMsMax: 90, stormChance: 0, stormMs: 0 };
     const { locker } = client(here, 0);
@@ -361,7 +361,7 @@ describe("between processes", () => {
     expect(here.simulation.servers.map((server) => server.holderOf("k"))).toEqual(Array(5).fill(undefined));
   });
 
-  test("a waiter that gives up when it is told passes it on", async () => {
+  test("a waiter that gives up when notified passes the notice on", async () => {
     const here = await world("a b c");
     const giveUp = new AbortController();
     const lease = await here.simulation.run(client(here, 0).locker.acquire("k", { autoExtend: true }));
@@ -392,12 +392,12 @@ describe("between processes", () => {
     client(here, 0).crash();
     const expiresAt = here.now() + lease.remainingMs();
     const at = (await here.simulation.run(Promise.all(turns))).sort((a, b) => a - b);
-    // What the validity leaves out of the ttl, and a look around.
+    // The ttl's safety margin, plus one poll.
     expect((at[0] ?? 0) - expiresAt).toBeLessThan(600);
     expect((at.at(-1) ?? 0) - (at[0] ?? 0)).toBeLessThan(20 * 10 * ROUND_TRIP_MS);
   });
 
-  test("somebody who takes and gives back in a loop does not keep the others out", async () => {
+  test("a client that acquires and releases in a loop does not starve the others", async () => {
     const here = await world("a b c d e");
     const turns = here.clients.map(() => 0);
     let longestMs = 0;
@@ -429,7 +429,7 @@ describe("between processes", () => {
     expect(requests).toBeLessThan(12);
   });
 
-  test("a herd that is cut in two and healed is served on", async () => {
+  test("a herd is still served after a partition heals", async () => {
     const names = Array.from({ length: 20 }, (_, index) => `p${index}`);
     const here = await world(names.join(" "));
     const { network, servers } = here.simulation;
@@ -444,14 +444,14 @@ describe("between processes", () => {
     for (const name of names.slice(0, 10))
       for (const server of servers.slice(0, 3)) network.cut(name, server.name);
     await here.simulation.pass(TTL_MS + 1_000);
-    // Those who reach a quorum are served, once the lock of a holder who does not has expired.
+    // Clients that reach a quorum are served once the isolated holder's lock has expired.
     expect(served).toBeGreaterThanOrEqual(10);
     network.healAll();
     await here.simulation.run(Promise.all(turns), 10_000);
     expect(served).toBe(20);
   });
 
-  test("one of several keys that is told of and not used is left to the others", async () => {
+  test("a multi-key waiter passes on a notice that it cannot use", async () => {
     const here = await world("a b c d");
     const [a, b, c, d] = [0, 1, 2, 3].map((index) => client(here, index).locker);
     const x = await here.simulation.run(a?.acquire("x", { autoExtend: true }) ?? Promise.reject(new Error()));
@@ -468,7 +468,7 @@ describe("between processes", () => {
   });
 });
 
-describe("whoever releases a lock that others wait for", () => {
+describe("a client that releases a lock with waiters", () => {
   test("lets them go first, though it wants it again at once and is nearer to the nodes", async () => {
     const here = await world("a b", {}, 1);
     here.simulation.network.weather = { delayMsMin: 0.1, delayMsMax: 0.3, stormChance: 0, stormMs: 0 };
@@ -510,7 +510,7 @@ describe("without notices", () => {
     expect(tookMs).toBeCloseTo(3 * 50 + 4 * ROUND_TRIP_MS, 1);
   });
 
-  test("a strategy that gives nonsense rejects the call, and nobody is kept waiting for it", async () => {
+  test("a strategy that returns an invalid delay rejects its call, and delays no other", async () => {
     const here = await world("a b", { notify: false });
     const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
     const { locker } = client(here, 1);
@@ -526,8 +526,8 @@ describe("the end", () => {
   test("of a locker ends all who wait, and leaves no lock, connection or timer", async () => {
     const here = await world("a b");
     const { lease, waiting } = await heldAndWaitedFor(here);
-    const inLine = client(here, 1).locker.acquire("k");
-    const reasons = [waiting, inLine].map(reasonOf);
+    const queued = client(here, 1).locker.acquire("k");
+    const reasons = [waiting, queued].map(reasonOf);
     await here.simulation.pass(10);
     await here.simulation.run(client(here, 1).locker.close());
     for (const reason of await here.simulation.run(Promise.all(reasons)))

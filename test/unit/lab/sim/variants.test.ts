@@ -1,7 +1,7 @@
-/** The swarm with what it may be put through besides: every promise holds under each hardship, and a run without them is as it was. */
+/** Every promise holds in every variant of the swarm. */
 import { beforeEach, describe, expect, test, vi } from "vitest";
 
-import { hardened, HARDSHIPS, type Hardship } from "../../../../src/lab/sim/hardships.ts";
+import { withVariants, VARIANTS, type Variant } from "../../../../src/lab/sim/variants.ts";
 import { drawPlan } from "../../../../src/lab/sim/plan.ts";
 import { Prng } from "../../../../src/lab/sim/prng.ts";
 import { runSeed } from "../../../../src/lab/sim/swarm.ts";
@@ -15,8 +15,8 @@ beforeEach(() => {
 
 const SEEDS = extent(1, 6);
 
-/** What shows that the hardship was there at all. */
-const TRACES: Partial<Record<Hardship, string>> = {
+/** The history event that proves a variant took effect. */
+const TRACES: Partial<Record<Variant, string>> = {
   strangers: "a stranger comes",
   backups: "renew a replication id",
   "swapped databases": "swap databases",
@@ -29,55 +29,52 @@ const TRACES: Partial<Record<Hardship, string>> = {
   pace: "pace",
 };
 
-/**
- * `npm test` has the usual runs in swarm.test.ts, and every third hardship beside them. All of them come two at a time: that costs half as much, and
- * meets what only both do together.
- */
-const HALF = Math.ceil(HARDSHIPS.length / 2);
-const tried: Hardship[][] = isWhole
-  ? HARDSHIPS.slice(0, HALF).map((name, index) => [name, ...HARDSHIPS.slice(HALF).slice(index, index + 1)])
-  : // A free key is had soon by those who want it alone.
-    HARDSHIPS.filter((_, index) => index % 3 === 0).map((name) =>
+/** `npm test` runs every third variant. The full suite runs all in pairs, which halves the cost and covers interactions. */
+const HALF = Math.ceil(VARIANTS.length / 2);
+const tried: Variant[][] = isWhole
+  ? VARIANTS.slice(0, HALF).map((name, index) => [name, ...VARIANTS.slice(HALF).slice(index, index + 1)])
+  : // L2 holds only for single-key calls.
+    VARIANTS.filter((_, index) => index % 3 === 0).map((name) =>
       name === "pace" ? [name, "one key"] : [name],
     );
 
-test.each(tried.map((hardships) => ({ name: hardships.join(" and "), hardships })))(
+test.each(tried.map((variants) => ({ name: variants.join(" and "), variants })))(
   "$name: every property holds",
-  async ({ hardships }) => {
+  async ({ variants }) => {
     const seen = new Set<string>();
     let [leases, permits] = [0, 0];
     for (let seed = 1; seed <= SEEDS; seed++) {
-      const { history, violations } = await runSeed(String(seed), hardships);
-      expect(violations, `replay: npm run sim -- --seed ${seed} --with "${hardships.join(",")}"`).toEqual([]);
+      const { history, violations } = await runSeed(String(seed), variants);
+      expect(violations, `replay: npm run sim -- --seed ${seed} --with "${variants.join(",")}"`).toEqual([]);
       leases += history.filter(({ type }) => type === "acquired").length;
       permits += history.filter((event) => event.type === "acquired" && event.semaphore !== undefined).length;
       for (const event of history) seen.add(event.type === "fault" ? event.fault : event.type);
     }
     expect(leases).toBeGreaterThan(5 * SEEDS);
-    for (const name of hardships) {
+    for (const name of variants) {
       const trace = TRACES[name];
       if (trace !== undefined) expect([...seen]).toContain(trace);
     }
-    if (hardships.includes("semaphores")) expect(permits).toBeGreaterThan(3 * SEEDS);
+    if (variants.includes("semaphores")) expect(permits).toBeGreaterThan(3 * SEEDS);
   },
 );
 
 describe("a plan", () => {
   const drawn = (seed: number) => drawPlan(String(seed), new Prng(`plan ${seed}`));
 
-  test("without hardships is the one that was drawn", () => {
-    expect(hardened(drawn(1), [], new Prng("any"))).toEqual(drawn(1));
+  test("without variants is the one that was drawn", () => {
+    expect(withVariants(drawn(1), [], new Prng("any"))).toEqual(drawn(1));
   });
 
-  test("does not depend on what else it is put through", () => {
-    const alone = hardened(drawn(1), ["backups"], new Prng("same"));
-    const behind = hardened(drawn(1), ["one key", "backups"], new Prng("same"));
+  test("draws the same faults for a variant whatever other variants apply", () => {
+    const alone = withVariants(drawn(1), ["backups"], new Prng("same"));
+    const behind = withVariants(drawn(1), ["one key", "backups"], new Prng("same"));
     expect(behind.faults).toEqual(alone.faults);
   });
 
-  test("has wrong clocks on a minority of the servers that are there, whatever shrank", () => {
+  test("has wrong clocks on a minority only, even if a variant shrinks the fleet", () => {
     for (let seed = 1; seed < 200; seed++) {
-      const { wrongClocksAtOnce, nodes, broken } = hardened(
+      const { wrongClocksAtOnce, nodes, broken } = withVariants(
         drawn(seed),
         ["shards", "pace"],
         new Prng(`${seed}`),

@@ -1,16 +1,13 @@
-/**
- * Hardships: optional changes of a swarm run's plan. Each hardship draws from a random stream of its own, so that a run without hardships
- * stays the same when a hardship is added.
- */
+/** The variants of `--with`, which modify a plan. Each has its own random stream, so adding one changes no other run. */
 import { quorumOf } from "../../protocol/tally.ts";
-import { type Fault, FENCES, MEMORY_LOSSES, type Plan, RIGHT_CLOCKS, withoutClockFaults } from "./plan.ts";
-import { CLEAR } from "./channels.ts";
+import { type Fault, FENCES, DATA_LOSSES, type Plan, RIGHT_CLOCKS, withoutClockFaults } from "./plan.ts";
+import { NO_NOTICE_FAULTS } from "./channels.ts";
 import { CALM } from "./network.ts";
 import type { Prng } from "./prng.ts";
 
 type Change = (plan: Plan, prng: Prng) => Partial<Plan>;
 
-export const HARDSHIPS = [
+export const VARIANTS = [
   "in step",
   "strangers",
   "all kinds of work",
@@ -34,10 +31,10 @@ export const HARDSHIPS = [
   "changing lists",
 ] as const;
 
-export type Hardship = (typeof HARDSHIPS)[number];
+export type Variant = (typeof VARIANTS)[number];
 
-const CHANGES: Readonly<Record<Hardship, Change>> = {
-  /** Clients hold several leases that are extended by one request. With this ttl, those are due together that begin within 50 ms. */
+const CHANGES: Readonly<Record<Variant, Change>> = {
+  /** K3: one request extends several leases. With this ttl, leases that begin within 50 ms are due together. */
   "in step": ({ nodes }) => ({
     isInStep: true,
     sectionsAtOnce: 8,
@@ -52,27 +49,24 @@ const CHANGES: Readonly<Record<Hardship, Change>> = {
 
   /** Other processes use the same servers with other guards, modes, windows and ttls, or only read. */
   strangers: (plan, prng) => ({
-    // Where memory is lost, and only there, they could do harm.
+    // They can only do harm after a data loss.
     faults: withFaults(plan, prng, "a stranger comes", "flush all", "kill, back with nothing"),
   }),
 
-  /** Locks in bodies, locks that go from process to process, and grants that wait for replicas. */
+  /** Adds `using`, `detach` and `adopt`, and `waitReplicas`. */
   "all kinds of work": (plan, prng) => ({
     hasAllWork: true,
     waitReplicas: prng.pick([0, 1]),
     faults: withFaults(plan, prng, "lose the replicas"),
   }),
 
-  /** Clients also use a semaphore, beside their locks. */
   semaphores: (_, prng) => ({ permits: prng.pick([1, 2, 3, 5]) }),
 
-  /** Most clients only read, and share their keys. */
   readers: () => ({ hasReaders: true }),
 
-  /** The keys are spread over two fleets. */
   shards: ({ nodes }) => ({ shards: 2, nodes: Math.min(nodes, 3) }),
 
-  /** Without a window nobody notices a wrong clock. */
+  /** Wrong clocks cannot be detected without a window, so none are injected. */
   "no window": () => ({ clockWindowMs: 0, wrongClocksAtOnce: 0 }),
 
   "one node": (_, prng) => ({
@@ -82,7 +76,7 @@ const CHANGES: Readonly<Record<Hardship, Change>> = {
     clockWindowMs: prng.pick([0, 50]),
   }),
 
-  /** One process and its own memory. The history has none of its votes, and the locks end with the process. */
+  /** Memory mode has no votes to record, and its locks end with the process. */
   "memory mode": ({ faults, traits }) => ({
     traits: without(traits, "waits for replicas"),
     mode: "memory",
@@ -94,7 +88,7 @@ const CHANGES: Readonly<Record<Hardship, Change>> = {
     unchecked: ["S5", "S6", "S7", "S8", "S9", "S10", "L2", "L4"],
   }),
 
-  /** A backup gives a server another replication id, which looks like a lost memory and loses nothing. */
+  /** A backup changes the replication id, which looks like a data loss but is none. */
   backups: (plan, prng) => ({ faults: withFaults(plan, prng, "renew a replication id") }),
 
   "swapped databases": (plan, prng) => ({ faults: withFaults(plan, prng, "swap databases") }),
@@ -104,11 +98,11 @@ const CHANGES: Readonly<Record<Hardship, Change>> = {
     broken: [...plan.broken, "no lock is evicted"],
   }),
 
-  /** The address of one node leads to another one for a while. */
+  /** G2: two addresses temporarily lead to one server. */
   twins: (plan, prng) =>
     plan.nodes > 1 ? { faults: withFaults(plan, prng, "lead to a twin") } : { faults: plan.faults },
 
-  /** For all clients, a name leads to one server, to another one for long enough to be trusted, and back. */
+  /** G6: an address leads to a second server until its quarantine has ended, then back to the first. */
   "there and back": ({ ttlMs, traits }, prng) => ({
     // G6 protects only lockers that saw the name lead elsewhere.
     traits: without(traits, "joins late"),
@@ -121,22 +115,22 @@ const CHANGES: Readonly<Record<Hardship, Change>> = {
     isStrict: true,
     faults: new Map([["lead elsewhere", prng.pick([4_000, 8_000])]]),
     faultyMs: 40_000,
-    // No client asks the other server while the name leads to this one.
+    // S5 would probe a server that no client can reach.
     unchecked: ["S5"],
   }),
 
-  /** Clocks of clients run fast or slow by as much as a time service slews them. */
+  /** Client clocks run up to 8.4% fast or slow, as when chrony slews them. */
   "slewed clients": ({ faults }) => ({ clockSpread: 0.084, faults: withoutClockFaults(faults) }),
 
-  /** All clocks of nodes step together, by less than the time for which fences are kept. */
+  /** All node clocks step together, by less than `fenceTtlMs`. */
   "short fences": (plan, prng) => ({
     fenceTtlMs: 2 * Math.max(...plan.maxTtlMs),
-    faults: new Map([...withoutMemoryLoss(plan), ["step all clocks", prng.pick([1_000, 3_000])]]),
+    faults: new Map([...withoutDataLoss(plan), ["step all clocks", prng.pick([1_000, 3_000])]]),
     wrongClocksAtOnce: 0,
     broken: [...plan.broken, "clocks of nodes do not step together"],
   }),
 
-  /** Most locks are short, and the quarantines rely on the notes of the other nodes for the long ones. */
+  /** N3: the quarantine covers only short locks, and relies on the other nodes' notes for long ones. */
   "short quarantines": (plan, prng) => ({
     quarantineTtlMs: plan.ttlMs,
     maxTtlMs: Array.from({ length: 5 }, () => 4 * plan.ttlMs),
@@ -145,7 +139,7 @@ const CHANGES: Readonly<Record<Hardship, Change>> = {
     faults: withFaults(plan, prng, "kill, back with nothing"),
   }),
 
-  /** Few faults of known nodes, and a calm network: clients must get free keys soon. */
+  /** L2, L4: with a calm network and only recorded node faults, a free key must be granted promptly. */
   pace: ({ traits }, prng) => ({
     traits: without(traits, "other notify", "joins late", "observer blocks", "signal listener blocks"),
     hasPace: true,
@@ -156,18 +150,18 @@ const CHANGES: Readonly<Record<Hardship, Change>> = {
     isStrict: true,
     isDeclared: true,
     notify: true,
-    noticeWeather: CLEAR,
-    weather: { ...CALM, delayMsMax: 1 },
+    noticeFaults: NO_NOTICE_FAULTS,
+    delays: { ...CALM, delayMsMax: 1 },
     wrongClocksAtOnce: 0,
     broken: [],
     faultyMs: 9_000,
     faults: new Map(prng.some(PACED, 0.5).map((fault) => [fault, prng.pick([500, 1_500, 4_000])] as const)),
   }),
 
-  /** A waiter for several keys may keep other clients waiting; with one key nobody does. */
+  /** Excludes multi-key calls, which may keep other clients waiting for a free key. */
   "one key": () => ({ keys: ["red"] }),
 
-  /** Clients of several programs: their ttls, quarantines, notices and numbers of permits differ. */
+  /** Processes differ in ttl, quarantine, `notify` and number of permits. */
   "other options": (plan, prng) => ({
     hasOtherOptions: true,
     permits: prng.pick([0, 2, 3, 5]),
@@ -187,7 +181,7 @@ const CHANGES: Readonly<Record<Hardship, Change>> = {
     isDeclared: true,
     faultyMs: 20_000,
     broken: plan.broken.filter((each) => each === RIGHT_CLOCKS || each === FENCES),
-    // The nodes of a lock are those of its client.
+    // S5 needs one fixed list of nodes.
     unchecked: ["S5"],
   }),
 };
@@ -214,26 +208,25 @@ const PACED = [
   "script flush",
 ] as const;
 
-export function isHardship(name: string): name is Hardship {
-  return HARDSHIPS.some((each) => each === name);
+export function isVariant(name: string): name is Variant {
+  return VARIANTS.some((each) => each === name);
 }
 
-/** Applies the hardships to a plan, in their order. */
-export function hardened(plan: Plan, hardships: readonly Hardship[], prng: Prng): Plan {
-  return hardships.reduce<Plan>((before, name) => {
+export function withVariants(plan: Plan, variants: readonly Variant[], prng: Prng): Plan {
+  return variants.reduce<Plan>((before, name) => {
     const after = { ...before, ...CHANGES[name](before, prng.fork(name)) };
-    return { ...after, wrongClocksAtOnce: fewWrong(after), broken: brokenIn(after) };
+    return { ...after, wrongClocksAtOnce: allowedWrongClocks(after), broken: brokenIn(after) };
   }, plan);
 }
 
-/** The broken assumptions, with the fences where the changed plan loses fences. */
+/** Wrong clocks combined with data loss also break the assumption about fences. */
 function brokenIn({ broken, faults }: Plan): readonly string[] {
-  const losesFences = broken.includes(RIGHT_CLOCKS) && MEMORY_LOSSES.some((fault) => faults.has(fault));
+  const losesFences = broken.includes(RIGHT_CLOCKS) && DATA_LOSSES.some((fault) => faults.has(fault));
   return losesFences ? [...broken, FENCES] : broken;
 }
 
 /** The number of wrong clocks: at most a minority, unless the plan breaks that assumption on purpose. */
-function fewWrong({ nodes, wrongClocksAtOnce, broken }: Plan): number {
+function allowedWrongClocks({ nodes, wrongClocksAtOnce, broken }: Plan): number {
   return Math.min(wrongClocksAtOnce, broken.includes(RIGHT_CLOCKS) ? nodes : nodes - quorumOf(nodes));
 }
 
@@ -248,6 +241,6 @@ function withFaults({ faults }: Plan, prng: Prng, ...more: readonly Fault[]): Pl
   ]);
 }
 
-function withoutMemoryLoss({ faults }: Plan): [Fault, number][] {
-  return [...faults].filter(([fault]) => !MEMORY_LOSSES.includes(fault));
+function withoutDataLoss({ faults }: Plan): [Fault, number][] {
+  return [...faults].filter(([fault]) => !DATA_LOSSES.includes(fault));
 }
