@@ -235,9 +235,9 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     });
 
     test("AutoRefresh: extended until released, or until its own end", async ({ client, key }) => {
-      const [mine, theirs] = [await client(), await client()];
+      const [mine, theirs] = [await client({ ttlMs: 4 * TTL_MS }), await client()];
       // The long ttl leaves a starved machine 6 s for the extension. Without one, the cause would be "expired".
-      const lease = await mine.acquire(key, { autoExtend: true, ttlMs: 4 * TTL_MS, maxHoldMs: 4.5 * TTL_MS });
+      const lease = await mine.acquire(key, { autoExtend: true, maxHoldMs: 4.5 * TTL_MS });
       await waitFor(() => controlOf(lease).extensions > 0, { what: "an extension" });
       expect(lease.isHeld()).toBe(true);
       expect(await theirs.tryAcquire(key)).toBeUndefined();
