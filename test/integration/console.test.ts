@@ -70,7 +70,8 @@ test("docs/cli.md", async () => {
       );
       if (command.startsWith("export ")) exports.push(command);
       const script = [HOLDFAST, ...exports, `${command} 2>&1`].join("\n");
-      const { stdout } = spawnSync("bash", ["-c", script], { cwd: folder, encoding: "utf8" });
+      const env = { PATH: process.env["PATH"] }; // The test run's HOLDFAST_ variables would cause warnings.
+      const { stdout } = spawnSync("bash", ["-c", script], { cwd: folder, env, encoding: "utf8" });
       const seen = places.reduce((text, [printed = "", real = ""]) => text.replaceAll(real, printed), stdout);
       expect(inGeneral(seen), typed).toBe(inGeneral(shown));
     }

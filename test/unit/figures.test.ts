@@ -74,7 +74,7 @@ test("SECURITY.md", async () => {
 
 /** Reads a private constant from the source, so that it needn't be exported for this test. */
 function constant(file: string, name: string): number {
-  const [, value = ""] = new RegExp(`const ${name} = ([\\d_.]+);`).exec(read(`src/${file}`)) ?? [];
+  const [, value = ""] = new RegExp(`\\b${name} = ([\\d_.]+)[;,]`).exec(read(`src/${file}`)) ?? [];
   expect(value, `${name} in src/${file}`).not.toBe("");
   return Number(value.replaceAll("_", ""));
 }
@@ -92,6 +92,7 @@ const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
     `more than ${constant("locker/semaphore/waiting-calls.ts", "FOREIGN_SLOTS_MAX")} permits`,
     `up to ${constant("options/call-options.ts", "KEYS_MAX")} permits`,
     `${100 * oncePer("KEPT")}% of the period`,
+    `defaults to ${days(constant("locker/compute-once.ts", "MAX_HOLD_MS"))}`,
     `${oncePer("PERIODS_MAX")} periods or ${oncePer("MAX_HOLD_MS_MIN") / HOUR_MS} hours`,
   ],
   "faq.md": () => [`key for ${days(DEFAULTS.single.lingerMs)}`],
@@ -103,7 +104,7 @@ const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
   "migrating.md": () => [
     `can wait ${days(DEFAULTS.single.lingerMs)}`,
     `at least ${TTL_MS_MIN} ms`,
-    `sits out for ${constant("redlock/index.ts", "USUAL_TTL_MS_MAX") / 1_000} s`,
+    `sits out for ${constant("redlock/settings.ts", "quarantineTtlMs") / 1_000} s`,
     `up to ${days(QUARANTINE_TTL_MS_MAX)}`,
   ],
   "once.md": () => [
