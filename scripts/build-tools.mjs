@@ -22,6 +22,7 @@ const PROGRAMS = [
   "test/harness/lock-client",
   "test/harness/scratch-user",
   ...["chaos", "model", "mutants", "projects", "sim"].map((name) => `test/${name}/main`),
+  "test/mutants/random",
   "demo/main",
   "demo/cluster",
 ];

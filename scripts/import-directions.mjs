@@ -1,11 +1,12 @@
-// Holds the rooms of src/ apart: every import points to a lower layer, and the rooms of one layer do not know
-// each other. It knows relative imports only; which package may be imported where is
-// said in .oxlintrc.json.
+// Checks the relative imports of src/: each points to a lower layer, and the kernel imports only itself.
+// .oxlintrc.json says which packages may be imported where.
 
-import { readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, posix, relative, resolve, sep } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+
+import { KERNEL_LINES_MAX, kernelFiles } from "./kernel.mjs";
 
 /**
  * The house, from the ground up. A room is a folder ("quorum/") or one file of src/ itself. A room may import itself and
@@ -42,15 +43,56 @@ const TYPES_ONLY = ["protocol/contract.ts", "protocol/context.ts"];
 main();
 
 function main() {
-  const root = resolve(dirname(fileURLToPath(import.meta.url)), "..", "src");
-  const lines = violations(root);
+  const repository = process.argv[2] ?? resolve(dirname(fileURLToPath(import.meta.url)), "..");
+  const root = resolve(repository, "src");
+  const files = kernelFiles(repository);
+  const kernel = checkKernel(root, files);
+  const lines = [...violations(root), ...kernel.violations];
   for (const line of lines) console.error(line);
   if (lines.length > 0) {
     console.error(`\nimport directions: ${lines.length} ${lines.length === 1 ? "violation" : "violations"}`);
     process.exitCode = 1;
   } else {
     console.log("import directions: every import of src points downwards");
+    console.log(`kernel: ${files.length} files, ${kernel.lines} lines, no import from the rest`);
   }
+}
+
+/**
+ * Counts every line, blank lines and comments included.
+ *
+ * @param {string} root folder of the sources
+ * @param {string[]} files
+ */
+function checkKernel(root, files) {
+  const found = files.length === 0 ? ["docs/audit.md: lists no kernel file"] : [];
+  let lines = 0;
+  for (const file of files) {
+    if (!existsSync(resolve(root, file))) {
+      found.push(`docs/audit.md: lists src/${file}, which does not exist`);
+      continue;
+    }
+    const source = readFileSync(resolve(root, file), "utf8");
+    lines += source.split("\n").length - 1;
+    for (const { specifier, line } of file.endsWith(".lua") ? includes(source) : relativeImports(source))
+      if (!files.includes(posix.join(posix.dirname(file), specifier)))
+        found.push(
+          `src/${file}:${line}: must not import "${specifier}": it is outside the kernel (docs/audit.md)`,
+        );
+  }
+  if (lines > KERNEL_LINES_MAX)
+    found.push(
+      `the kernel has ${lines} lines, more than ${KERNEL_LINES_MAX}: move out what cannot break S1 to S3`,
+    );
+  return { lines, violations: found };
+}
+
+/** @param {string} lua */
+function includes(lua) {
+  return lua.split("\n").flatMap((text, index) => {
+    const [, specifier] = /^\s*-- include (\S+)/.exec(text) ?? [];
+    return specifier === undefined ? [] : [{ specifier, line: index + 1 }];
+  });
 }
 
 /**

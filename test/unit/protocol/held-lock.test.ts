@@ -87,3 +87,10 @@ test("a common extension, which names one key per lock, skips a lock of several 
   await settle(Promise.resolve(protocol.extendTogether?.(() => [lock], TTL_MS)), clock);
   expect(lock.validUntil).toBe(validUntil);
 });
+
+test("no lease comes from a part of a fleet, or outlasts maxTtlMs", async () => {
+  const partial = await acquire();
+  for (const node of partial.nodes) Object.assign(node, { fleetSize: 4 });
+  expect(partial.lease).toThrow("part of a fleet");
+  expect((await acquire({ ...REQUEST, ttlMs: 1e9 })).lease).toThrow("outlast");
+});

@@ -1,0 +1,160 @@
+/**
+ * Short simulated runs in which three processes compete for the same keys through one fault. Where they can, their quorums
+ * share only n2, and the fault hits n2 or the holder. That finds two holders far sooner than `npm run sim` does.
+ */
+import { HoldfastError } from "../../src/errors.ts";
+import { type Client, type SimLockerOptions, Simulation } from "../../src/lab/sim/simulation.ts";
+import { Referee } from "./referee.ts";
+import { type Caller, MAX_TTL_MS, probe, TTL_MS, USES } from "./uses.ts";
+
+export interface Outcome {
+  /** The first violation of S1, S2, S3 or S12. */
+  readonly violation: string | undefined;
+  /** The first error that correct code never gives. */
+  readonly failure: string | undefined;
+}
+
+const LAYOUTS = {
+  bare: {},
+  full: { keyPrefix: "p:" },
+  single: { mode: "single", knows: ["n2"], restartGuard: "strict" },
+  replicated: { mode: "single", knows: ["n2"], waitReplicas: 1 },
+  shards: { mode: "single", shards: { x: ["n1"], y: ["n2"], z: ["n3"] } },
+  memory: { mode: "memory" },
+} satisfies Record<string, SimLockerOptions>;
+
+type Fault = (world: Simulation, holder: Client, rivals: readonly Client[]) => void;
+
+const isolate: Fault = ({ network, servers }, { process }) => {
+  for (const { name } of servers) network.cut(process.name, name);
+};
+
+const FAULTS = {
+  none: () => {},
+  isolate,
+  restart: (world, holder, rivals) => {
+    world.server("n2").kill();
+    world.server("n2").start("nothing");
+    for (const client of [holder, ...rivals]) client.disconnect("n2");
+  },
+  flush: (world) => world.server("n2").flush(),
+  failover: (world) => world.server("n2").failOver("old-snapshot"),
+  "clock ahead": (world, holder, rivals) => {
+    isolate(world, holder, rivals);
+    world.server("n2").stepClock(world.prng.pick([90, 5_000]));
+  },
+  "clock ahead and back": (world) => {
+    world.server("n2").stepClock(5_000);
+    world.server("n2").expire();
+    world.clock.at(world.clock.now() + 100, () => world.server("n2").setClockRight());
+  },
+  "late replies": ({ network, clock }, { process }) => {
+    network.path("n2", process.name).cut();
+    clock.at(clock.now() + 600, () => network.path("n2", process.name).heal());
+  },
+  "lost replica": (world) => {
+    const server = world.server("n2");
+    server.takeSnapshot();
+    server.replicas = 0;
+    world.clock.at(world.clock.now() + MAX_TTL_MS, () => {
+      server.failOver("old-snapshot");
+      server.replicas = 1;
+    });
+  },
+  "same server twice": (_, _holder, rivals) => rivals.forEach((rival) => rival.redirect("n2", "n3")),
+  "another server": (_, holder, rivals) =>
+    [holder, ...rivals].forEach((client) => client.redirect("n2", "n3")),
+  suspend: (_, { process }) => process.suspend(1.2 * TTL_MS),
+  close: (_, { locker }) => void locker.close({ withinMs: 100 }),
+} satisfies Record<string, Fault>;
+
+/** Each stays within the assumptions of docs/safety.md. */
+export const CONTESTS: readonly (readonly [keyof typeof LAYOUTS, keyof typeof USES, keyof typeof FAULTS])[] =
+  [
+    ["memory", "handOver", "none"],
+    ["memory", "nested", "none"],
+    ["memory", "readers", "none"],
+    ["single", "expiring", "flush"],
+    ["single", "expiring", "another server"],
+    ["single", "extending", "suspend"],
+    ["single", "handOver", "late replies"],
+    ["single", "manyLeases", "isolate"],
+    ["single", "readers", "none"],
+    ["single", "expiring", "none"],
+    ["single", "severalKeys", "none"],
+    ["single", "semaphore", "none"],
+    ["single", "limited", "none"],
+    ["single", "nested", "close"],
+    ["replicated", "expiring", "lost replica"],
+    ["shards", "severalKeys", "none"],
+    ["bare", "expiring", "restart"],
+    ["bare", "expiring", "clock ahead"],
+    ["bare", "expiring", "clock ahead and back"],
+    ["bare", "expiring", "same server twice"],
+    ["bare", "extending", "failover"],
+    ["bare", "extending", "late replies"],
+    ["bare", "adopting", "flush"],
+    ["full", "adopting", "none"],
+    ["full", "readers", "isolate"],
+    ["full", "handOver", "restart"],
+    ["full", "extending", "close"],
+  ];
+
+const RUN_MS = 2_500;
+
+export async function contest(run: number, seed: string, isStopped = () => false): Promise<Outcome> {
+  const [layout, use, fault] = CONTESTS[run % CONTESTS.length] ?? ["full", "expiring", "none"];
+  const world = new Simulation({ seed: `${seed} ${run}`, nodes: 3 });
+  const { clock, prng } = world;
+  const referee = new Referee();
+  let failure: string | undefined;
+  const fail = (error: unknown) => void (failure ??= String(error));
+  // An exception in a timer would end a real process. Running on gives a mutant more chances.
+  const pass = async (ms: number) => {
+    const end = clock.now() + ms;
+    await clock.advance(0);
+    while (!isStopped() && referee.violation === undefined && (await clock.step(end).catch(fail)) !== false);
+    clock.skip(end - clock.now());
+  };
+  const work = async (caller: Caller) => {
+    for (;;) {
+      await USES[use](caller).catch((error: unknown) => error instanceof HoldfastError || fail(error));
+      await caller.process.sleep(prng.between(1, 300));
+    }
+  };
+  try {
+    const [a, b, prober] = clientsOf(world, layout);
+    a.locker.init().catch(fail);
+    await pass(300);
+    world.server("n2").takeSnapshot();
+    if (layout === "bare")
+      for (const [name, node] of Object.entries({ a: "n3", b: "n1", c: "n1" })) world.network.cut(name, node);
+    referee.onGrant = (lease) => void probe({ ...prober, other: a, prng, referee }, lease).catch(fail);
+    for (const client of [a, a, b]) {
+      void work({ ...client, other: client === a ? b : a, prng, referee });
+      await pass(20);
+    }
+    await pass(prng.between(50, 400));
+    FAULTS[fault](world, a, [b, prober]);
+    await pass(RUN_MS);
+  } catch (error) {
+    fail(error);
+  }
+  if (!referee.hasGrants) fail("no lease was granted");
+  return { violation: referee.violation && `${referee.violation} (${layout}, ${use}, ${fault})`, failure };
+}
+
+function clientsOf(world: Simulation, layout: keyof typeof LAYOUTS): [Client, Client, Client] {
+  const options: SimLockerOptions = {
+    ttlMs: TTL_MS,
+    maxTtlMs: MAX_TTL_MS,
+    observer: () => {},
+    ...LAYOUTS[layout],
+  };
+  world.server("n2").replicas = options.waitReplicas ?? 0;
+  // As slow as NTP makes a clock; with a node's clock jump on top, it would break the assumptions.
+  const a = world.start("a", { ...options, clockRate: layout === "single" ? 0.92 : 1 });
+  const shards = options.shards && Object.fromEntries(Object.entries(options.shards).reverse());
+  const start = (name: string) => (layout === "memory" ? a : world.start(name, { ...options, shards }));
+  return [a, start("b"), start("c")];
+}

@@ -1,0 +1,84 @@
+/** Finds every place in a source file where a statement can be removed, a condition negated or a constant changed. */
+import { parseAst } from "rolldown/parseAst";
+
+export interface Site {
+  /** `file:line:column change`, which `--only` matches. */
+  readonly name: string;
+  readonly file: string;
+  readonly start: number;
+  readonly end: number;
+  readonly text: string;
+  /** The code to put around `text`, so that it is mutated whenever the expression `isOn` is true. */
+  readonly wrap: (isOn: string) => readonly [before: string, after: string];
+}
+
+interface Syntax {
+  readonly type: string;
+  readonly start: number;
+  readonly end: number;
+  readonly [field: string]: unknown;
+}
+
+const STATEMENT = /^(Expression|If|Return|Throw|Break|Continue|ForOf)Statement$/;
+const COMPARISON = /^([=!]==|[<>]=?|!|in|instanceof)$/;
+const TYPE = /^TS(?!(As|Satisfies|NonNull)Expression)/;
+
+/** Outer sites come before the sites within them. */
+export function sitesIn(file: string, source: string): Site[] {
+  const sites: Site[] = [];
+  const visit = (node: Syntax, isCondition: boolean): void => {
+    if (TYPE.test(node.type)) return;
+    const { start, end } = node;
+    const text = source.slice(start, end);
+    for (const [change, wrap] of changesOf(node, text, isCondition)) {
+      const lines = source.slice(0, start).split("\n");
+      const name = `${file}:${lines.length}:${(lines.at(-1)?.length ?? 0) + 1} ${change}`;
+      sites.push({ name, file, start, end, text, wrap });
+    }
+    const hasConditions = isCondition && node.type === "LogicalExpression" && node["operator"] !== "??";
+    for (const [field, value] of Object.entries(node))
+      for (const child of field === "key" ? [] : [value].flat().filter(isSyntax))
+        visit(child, hasConditions || (field === "test" && node.type !== "SwitchCase"));
+  };
+  visit({ ...parseAst(source, { lang: "ts" }) }, false);
+  return sites;
+}
+
+function isSyntax(value: unknown): value is Syntax {
+  return typeof value === "object" && value !== null && "type" in value;
+}
+
+function changesOf(
+  { type, value, operator }: Syntax,
+  text: string,
+  isCondition: boolean,
+): [string, Site["wrap"]][] {
+  if (STATEMENT.test(type))
+    return text.startsWith("super(") ? [] : [["removed", (on) => [`{if (!${on}) `, "}"]]];
+  if (type === "Literal" && typeof value === "number") {
+    const others = value === 0 ? [1, 1_000] : [0, 10 * value];
+    return others.map((other) => [`to ${other}`, (on) => [`(${on} ? ${other} : `, ")"]]);
+  }
+  const isBoolean = typeof value === "boolean" || (typeof operator === "string" && COMPARISON.test(operator));
+  return isCondition || isBoolean ? [["negated", (on) => [`(${on} === !(`, "))"]]] : [];
+}
+
+/** The source with a switch at each of these sites, which must be in the order of `sitesIn`. */
+export function withSwitches(
+  source: string,
+  sites: readonly Site[],
+  isOn: (index: number) => string,
+): string {
+  const insertions = sites.flatMap((site, index) => {
+    const [before, after] = site.wrap(isOn(index));
+    return [
+      { at: site.start, order: index + 1, code: before },
+      { at: site.end, order: -index - 1, code: after },
+    ];
+  });
+  insertions.sort((a, b) => a.at - b.at || a.order - b.order);
+  const parts = insertions.map(
+    ({ at, code }, index) => source.slice(insertions[index - 1]?.at ?? 0, at) + code,
+  );
+  return parts.join("") + source.slice(insertions.at(-1)?.at ?? 0);
+}

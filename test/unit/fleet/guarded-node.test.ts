@@ -1,0 +1,126 @@
+/** The guard holds even under a subclass that sends every request. */
+import { expect, test } from "vitest";
+
+import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { type Decode, GuardedNode, type VoteTerms } from "../../../src/fleet/guarded-node.ts";
+import type { ServerInfo } from "../../../src/fleet/node-status.ts";
+import { failed } from "../../../src/node/faults.ts";
+import type { Marker, Request, Vote } from "../../../src/node/lock-node.ts";
+import { CALL_HEAD, CALL_REST } from "../../../src/node/opcodes.ts";
+import { argumentsOf } from "../../../src/node/commands.ts";
+import { encodeRequest } from "../../../src/node/script-codec.ts";
+import type { Wire } from "../../../src/node/wire.ts";
+
+const BID = { keys: ["k"], holder: "o#1", proposal: 1, tauUs: 0, ttlMs: 1_000, wakes: true };
+const FIELDS = Object.keys({ ...CALL_HEAD, ...CALL_REST });
+
+class BareNode extends GuardedNode {
+  readonly name = "n1";
+  override lacksInfo = false;
+  reply: unknown = 1;
+  sent: Record<string, string | undefined> = {};
+  meet(): void {}
+  redial(): void {}
+  admit = () => Promise.resolve(failed("unused"));
+  protected onStatus(): void {}
+  protected faultOf = () => failed("ended");
+
+  protected runVote(call: Wire, _requests: unknown, _answer: unknown, decode: Decode): void {
+    const [keys, ...rest] = argumentsOf(call);
+    this.sent = Object.fromEntries(FIELDS.map((name, index) => [name, rest[Number(keys) + index]]));
+    decode(this.reply);
+  }
+
+  admitted(votesFrom = -Infinity, votesUntil = Infinity): this {
+    const marker = { incarnation: "i" } as Marker;
+    const server = { runId: "r", replicas: 2 } as ServerInfo;
+    this.countReplicas(server);
+    this.become({ kind: "admitted", server, marker, silenceMs: 0, votesFrom, votesUntil });
+    return this;
+  }
+
+  ask(...ops: ("acquire" | "extend" | "release")[]): Promise<readonly Vote[]> {
+    const requests = ops.map((op) => encodeRequest({ ...BID, op } satisfies Request, 1_000));
+    return new Promise((resolve) => this.vote(requests, resolve));
+  }
+
+  sends(field: string): string | undefined {
+    void this.ask("acquire");
+    return this.sent[field];
+  }
+}
+
+function nodeOf(more: Partial<VoteTerms> = {}, replies: Record<string, unknown> = {}) {
+  const clock = new VirtualClock();
+  const transport = { session: 1, hasMandate: false, call: (name: string) => Promise.resolve(replies[name]) };
+  const nodeTime = { estimateUs: () => 0, observe: () => {} };
+  const times = {
+    usualTtlMs: 1_000,
+    nodeTimeoutMs: 50,
+    clockWindowMs: 0,
+    leadMs: 1,
+    fenceTtlMs: 1,
+    lingerMs: 0,
+  };
+  const terms = { index: 0, fleetSize: 1, waitReplicas: 0, nodeTime, ...times, ...more };
+  return { clock, transport, node: new BareNode(transport, terms, clock) };
+}
+
+test("N2, G7: a call names the incarnation only while the node may vote", () => {
+  const { clock, node } = nodeOf();
+  expect(node.sends("marker")).toBe("");
+  node.admitted(10, 20);
+  const named = [9, 1, 10, 1].map((ms) => {
+    clock.skip(ms);
+    return node.sends("marker");
+  });
+  expect(named).toEqual(["", "i", "i", ""]);
+  expect([node.admitted(99).sends("marker"), node.sends("marker")]).toEqual(["", ""]);
+  expect(node.admitted().sends("marker")).toBe("i");
+  node.become({ kind: "unreachable", detail: "" });
+  expect(node.sends("marker")).toBe("");
+});
+
+test("D1: and only with a mandate", () => {
+  const { transport, node } = nodeOf({ mandateMs: 2_000 });
+  expect(node.admitted().sends("marker")).toBe("");
+  transport.hasMandate = true;
+  expect(node.sends("marker")).toBe("i");
+});
+
+test.each<[Partial<VoteTerms>, boolean]>([
+  [{ restartGuard: "trust" }, true],
+  [{ restartGuard: "trust", fleetSize: 3 }, false],
+  [{ restartGuard: "strict" }, false],
+  [{ restartGuard: "strict", infoInScripts: false }, true],
+])("G1: with %j, a server without INFO is exempt from the check: %s", (terms, isExempt) => {
+  const { node } = nodeOf(terms);
+  node.lacksInfo = true;
+  expect(node.admitted().sends("provenUntilUs") !== "0").toBe(isExempt);
+});
+
+test("G11: only a vote on a lock proves the incarnation, for 100 ms", async () => {
+  const { clock, node } = nodeOf({ restartGuard: "trust" });
+  await node.admitted().ask("release");
+  for (node.reply of [
+    [1, "U"],
+    [1, "E", "", "failed"],
+    [1, "C"],
+  ])
+    expect(node.sends("provenUntilUs")).toBe("0");
+  clock.skip(99);
+  expect(node.sends("provenUntilUs")).toBe("100001");
+  clock.skip(1);
+  expect(node.sends("provenUntilUs")).toBe("0");
+});
+
+test.each([
+  [1, 2, ["granted", "granted", "granted"]],
+  [1, 1, ["faulted", "granted", "granted"]],
+  [0, 2, ["faulted", "faulted", "granted"]],
+  ["OK", 2, ["faulted", "faulted", "granted"]],
+])("G10: WAIT replies %j, and %d of 2 replicas are online", async (WAIT, online, kinds) => {
+  const { node } = nodeOf({ waitReplicas: 1 }, { WAIT, INFO: "slave0:state=online\n".repeat(online) });
+  const votes = await node.admitted().ask("acquire", "extend", "release");
+  expect(votes.map(({ kind }) => kind)).toEqual(kinds);
+});

@@ -1,0 +1,22 @@
+import { expect, test } from "vitest";
+
+import { assertCovers, lockKeysOf } from "../../../src/lease/lock-keys.ts";
+
+test.each([
+  [undefined, undefined],
+  [false, undefined],
+  [[], undefined],
+  [["b"], ["p:b"]],
+  [true, ["p:a", "p:b"]],
+])("shared: %j shares %j", (shared, sharedKeys) => {
+  expect(lockKeysOf(["a", "b"], shared, "p:")).toEqual({ nodeKeys: ["p:a", "p:b"], sharedKeys });
+});
+
+test("a lease covers its own keys, and a shared key only for readers", () => {
+  const held = lockKeysOf(["write", "read"], ["read"], "");
+  const enter = (key: string, shared: boolean) => () => assertCovers(held, lockKeysOf([key], shared, ""));
+  for (const covered of [enter("write", false), enter("write", true), enter("read", true)])
+    expect(covered).not.toThrow();
+  for (const uncovered of [enter("read", false), enter("other", true)])
+    expect(uncovered).toThrow("not cover");
+});
