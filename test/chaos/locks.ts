@@ -19,6 +19,7 @@ export default async ({ servers, key, sleep, holds }) => {
 };`;
 const SET = 'redis.set(name, value, "PX", 3_000, "NX")';
 const RELEASE = "redis.eval(IF_OURS, 1, name, value, 0)";
+const GET_DEL = SOUND.replace(RELEASE, "(await redis.get(name)) === value && redis.del(name)");
 const QUORUM = SOUND.replace(".slice(0, 1)", "");
 const KEEPER = SOUND.replace(
   /const over = [^]*over\(\);/,
@@ -43,11 +44,12 @@ export const LOCKS: readonly (readonly [name: string, scenario: string, sentence
   ["two-of-three", "far-nodes", HOLDS, QUORUM.replace("> clients.length / 2", ">= 2")],
   ["half", "far-nodes", "took the lock without a majority", QUORUM.replace("votes >", "votes >=")],
   ["silent-keeper", "holder-paused", "did not report in time", KEEPER.replace('over("lost")', "return")],
+  ["get-del", "release-stalled", DELETED, GET_DEL],
   [
-    "get-del",
+    "get-del-timeout",
     "release-stalled",
     DELETED,
-    SOUND.replace(RELEASE, "(await redis.get(name)) === value && redis.del(name)"),
+    GET_DEL.replace("{ maxRet", "{ commandTimeout: 1_500, maxRet"),
   ],
   [
     "get-set",

@@ -247,7 +247,9 @@ function took(answer: Answer | undefined, from?: number): number | string {
 
 function outcome(answer: Pick<Answer, "ok" | "why"> | undefined, success = "acquired"): string {
   if (answer === undefined) return "hung";
-  return answer.ok === true ? success : `refused: ${answer.why?.slice(0, 44) ?? ""}`;
+  return answer.ok === true
+    ? success
+    : `refused: ${answer.why?.replace(/chaos:[\w:-]+/, "key").slice(0, 44) ?? ""}`;
 }
 
 /** The first signal of client 1 after `since`, counted from `lostAt`: late is positive. */

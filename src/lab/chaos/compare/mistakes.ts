@@ -239,32 +239,41 @@ async function holdWithout(site: Site, nodes: readonly number[]): Promise<void> 
 }
 
 async function stallEachCommand(site: Site, mark: string, call: () => Promise<unknown>): Promise<void> {
-  for (let commands = 1; commands <= COMMANDS_MAX; commands++) {
+  const stalled = async (commands: number, from: Sender): Promise<boolean> => {
     await site.hold(1);
     const until = site.client(1).claim?.until ?? 0;
-    const resume = await stall(site, commands, call);
-    if (resume === undefined) return;
-    site.chances.push({ client: "c1", from: site.mark(mark), to: until });
-    await takeOver(site);
-    await resume();
-    await site.challenge(3, 2);
+    const resume = await stall(site, commands, call, from);
+    if (resume !== undefined) {
+      site.chances.push({ client: "c1", from: site.mark(mark), to: until });
+      await takeOver(site);
+      await resume();
+      await site.challenge(3, 2);
+    }
     if (site.client(1).claim !== undefined) await site.release(1);
+    return resume !== undefined;
+  };
+  for (let commands = 1; commands <= COMMANDS_MAX; commands++) {
+    if (!(await stalled(commands, "node"))) return;
+    // A client with a timeout gives up on a late reply, but cannot recall a request that is on its way.
+    if (!(await stalled(commands + 1, "client"))) return;
   }
 }
 
-/** Holds back the replies to a call of client 1, from the `count`-th on. Resolves to the function that delivers them; undefined if the call ended first. */
+type Sender = "node" | "client";
+
+/** Holds back the messages of a call of client 1, from the `count`-th on. Resolves to the function that delivers them; undefined if there were fewer. */
 async function stall(
   site: Site,
   count: number,
   call: () => Promise<unknown>,
+  from: Sender = "node",
 ): Promise<(() => Promise<unknown>) | undefined> {
   const caught = site.proxies(1).map(
     (proxy) =>
       new Promise<boolean>((resolve) => {
-        let replies = 0;
-        proxy.catchNext({ mark: { test: () => ++replies === count }, from: "node", keeps: "down" }, () =>
-          resolve(true),
-        );
+        let messages = 0;
+        const mark = { test: () => ++messages === count };
+        proxy.catchNext({ mark, from, keeps: from === "node" ? "down" : "up" }, () => resolve(true));
       }),
   );
   const called = call();
@@ -272,7 +281,9 @@ async function stall(
     for (const proxy of site.proxies(1)) proxy.pass();
     return called;
   };
-  return (await Promise.race([...caught, called.then(() => false)]))
-    ? resume
-    : resume().then(() => undefined);
+  // A call may return before its first reply: it timed out, or does not wait.
+  const ended = called.then(() => site.sleep(count === 1 ? site.ttlMs : 0));
+  if ((await Promise.race([...caught, ended])) === true) return resume;
+  await resume();
+  return undefined;
 }
