@@ -11,7 +11,7 @@ import { validityMs } from "../clock/validity.ts";
 import { Slot } from "../cluster/slot-node.ts";
 import { Events } from "../events.ts";
 import { RedisNode } from "../fleet/redis-node.ts";
-import type { LockerOptions } from "../index.ts";
+import type { LockerOptions, NodeReport } from "../index.ts";
 import { machine } from "../locker/environment.ts";
 import { Shard } from "../locker/shard.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
@@ -72,7 +72,7 @@ export async function tryNodes(
     );
     const found = trials.nodes();
     const notices = await Promise.all(
-      subscribers.map((each) => (settings.notify ? each.notice() : SWITCHED_OFF)),
+      subscribers.map((each) => (settings.notify ? each.notice() : Promise.resolve(SWITCHED_OFF))),
     );
     return subscribers.map(({ node: name }, place) => {
       const health = isCluster ? found.find(({ node }) => node === name) : found[place];
@@ -230,11 +230,7 @@ export class Trials implements AsyncDisposable {
     if (first.kind === "denied" && first.isSilent === true)
       first = await protocol.attempt(request, { silences: 2 });
     const tookMs = performance.now() - asked;
-    if (first.kind === "denied") {
-      const [report] = first.reports();
-      const refused = refusing(state, report?.detail ?? "the node did not grant the test lock");
-      return report?.reason === "timeout" ? { ...refused, state: "unreachable" } : refused;
-    }
+    if (first.kind === "denied") return denying(state, first.reports());
     if (subscriber?.isListening === true) {
       const queuePlace = { id: subscriber.waiter, since: this.#clock.now(), leavesOthers: false };
       const second = await protocol.attempt(request, { queuePlace: () => queuePlace });
@@ -316,6 +312,11 @@ interface Tried {
 function redisNodeOf(node: LockNode | undefined): RedisNode | undefined {
   const server = node instanceof Slot ? node.fleet.nodes[0] : node;
   return server instanceof RedisNode ? server : undefined;
+}
+
+function denying(state: FleetNodeState, [report]: readonly NodeReport[]): NodeHealth {
+  const refused = refusing(state, report?.detail ?? "the node did not grant the test lock");
+  return report?.reason === "timeout" ? { ...refused, state: "unreachable" } : refused;
 }
 
 function refusing(state: FleetNodeState, detail: string): NodeHealth {

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
+import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 
 const servers = serversFor(afterEachTest());
@@ -17,7 +17,10 @@ test.each([
   /** Stands for a short-lived program. */
   const use = async (name: string, count: number, before = async () => {}) => {
     await using locker = createLocker({ mode: "quorum", nodes: cluster.urls, restartGuard: "first-use" });
-    await locker.ready();
+    // `ready` waits only for a quorum, and the records are counted on every node.
+    await waitFor(() => locker.nodes().every(({ state }) => state === "admitted"), {
+      what: "all nodes vote",
+    });
     const keys = Array.from({ length: count }, (__, index) => `${name}:${index}`);
     await Promise.all(keys.map((key) => locker.using(key, () => {})));
     await before();

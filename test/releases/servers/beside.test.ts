@@ -74,7 +74,12 @@ describe.concurrent.each(CASES)("%s and today's code in %s mode", (release, _, m
     const key = keyFor(mode.mode, `${first} ${name}`);
     const options = () => optionsFor(mode, servers);
     const world: Omit<World, "one" | "other"> = {
-      ...{ release, mode, servers, key, buildOf, options },
+      release,
+      mode,
+      servers,
+      key,
+      buildOf,
+      options,
       async start(which, more) {
         const locker = await start(buildOf(which), more);
         await locker.ready();

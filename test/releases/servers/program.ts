@@ -35,7 +35,7 @@ export class Program {
   async said(): Promise<unknown> {
     const { value, done } = await this.#lines.next();
     if (done === true) throw new Error("the program has ended");
-    return JSON.parse(value as string) as unknown;
+    return JSON.parse(value) as unknown;
   }
 
   async end(by: "SIGTERM" | "SIGKILL"): Promise<{ code: number | null; signal: string | null }> {
