@@ -2,7 +2,7 @@
  * BullMQ: runs each customer's jobs one at a time. A job whose customer is locked is postponed, which frees
  * the worker for other customers.
  */
-import { DelayedError, type Job, Worker } from "bullmq";
+import { DelayedError, type Job, Queue, Worker } from "bullmq";
 
 import { createLocker, loadConfig } from "holdfast";
 
@@ -22,8 +22,6 @@ async function processJob(job: Job<{ customer: string; invoice: number }>, token
 const worker = new Worker("charges", processJob, { connection, concurrency: 4 });
 
 // From here on: a second worker, and twelve jobs, two for each invoice. The payment is a stub.
-import { Queue } from "bullmq";
-
 const atWork = new Set<string>();
 const charged = new Set<number>();
 let [most, charges] = [0, 0];
