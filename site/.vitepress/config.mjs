@@ -50,6 +50,7 @@ const sidebar = [
     text: "Verify",
     items: [
       { text: "Promises and rules", link: "/docs/algorithm" },
+      { text: "How to audit holdfast", link: "/docs/audit" },
       { text: "Security", link: "/SECURITY" },
     ],
   },
