@@ -26,11 +26,16 @@ const KEYED_CALLS = [
 /** All calls that lockers and workspaces share. */
 export type Locks = Pick<Locker, (typeof KEYED_CALLS)[number] | "oncePer" | "lock" | "locks" | "workspace">;
 
+/** Typed in `WorkspaceLocks`. Only `any` lets older fakes omit these while their callers still compile. */
+// oxlint-disable-next-line typescript/no-explicit-any
+type LaterCalls = Partial<Record<"oncePer" | "computeOnce" | "whenFree", any>>;
+
 /** The calls for a fake or a wrapper to implement. New calls are added only to `WorkspaceLocks`. */
-export type CommonLocks = Omit<Locks, "oncePer" | "computeOnce" | "whenFree" | "workspace"> & {
-  /** The same calls for one tenant. */
-  workspace(name: string): CommonLocks;
-};
+export type CommonLocks = Omit<Locks, keyof LaterCalls | "workspace"> &
+  LaterCalls & {
+    /** The same calls for one tenant. */
+    workspace(name: string): CommonLocks;
+  };
 
 export function workspaceOf(locker: Locker, parent: string, name: string): Locks {
   checkKey(name, []);

@@ -3,19 +3,18 @@ import { differences, type Reviewed, type Said } from "./program/differences.ts"
 import type { Release } from "./released.ts";
 
 export const REVIEWED: Readonly<Record<Release, readonly Reviewed[]>> = {
-  "73e5bcb": [
+  "73e5bcb": [],
+  af0970db: [
     {
-      promise: "holdfast: Locks of a program's own",
+      promise: "holdfast: Locks is not what it was: Property 'oncePer' is optional",
       reason:
-        "TypeScript programs that implement `Locks` themselves also need `oncePer`, `computeOnce` and `whenFree`.",
+        "TypeScript: `oncePer`, `computeOnce` and `whenFree` are optional and untyped in `Locks`; call them through `WorkspaceLocks`.",
     },
     {
-      promise: "holdfast: NodeInspection of a program's own",
-      reason:
-        "TypeScript programs that make a `NodeInspection` themselves, as in tests, also need its `fence`.",
+      promise: "holdfast: NodeInspection is not what it was: Property 'fence' is optional",
+      reason: "TypeScript: `NodeInspection.fence` is optional and untyped; read `largestFence`.",
     },
   ],
-  af0970db: [],
 };
 
 export function unexpected(release: Release, released: Said, today: Said): readonly string[] {
