@@ -48,6 +48,7 @@ let last: { request: Request; usualTtlMs: number; encoded: EncodedRequest } | un
 export function encodeRequest(request: Request, usualTtlMs: number): EncodedRequest {
   if (last?.request === request && last.usualTtlMs === usualTtlMs) return last.encoded;
   const locks = request.op === "extend" ? request.others : undefined;
+  assert(!locks || ("ttlMs" in request && request.ttlMs === usualTtlMs), "a batch would get another ttl");
   const encoded = locks ? joined(locks.map(encodeExtension)) : encode(request, usualTtlMs);
   last = { request, usualTtlMs, encoded };
   return encoded;

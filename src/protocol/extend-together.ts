@@ -1,4 +1,5 @@
 /** For thousands of leases: one request extends many locks (K3), at a tenth of the client's cost per lock. */
+import { assert } from "../assert.ts";
 import { validityMs } from "../clock/validity.ts";
 import { extendRequest, extensionPoll, renew, renewLate } from "./extend.ts";
 import type { VotedLock } from "./held-lock.ts";
@@ -11,6 +12,7 @@ export async function extendTogether(due: readonly VotedLock[], ttlMs: number): 
   const [first] = locks;
   if (first === undefined) return {};
   const { clock, rules, voters } = first.context;
+  for (const node of voters.nodes) assert(node.extendsTogether === true, "a node would extend only one lock");
   const t0 = clock.now();
   const ends = locks.map(({ validUntil }) => validUntil);
   const remainingMs = Math.min(...ends) - t0;

@@ -1,5 +1,5 @@
 /**
- * Short simulated runs in which three processes compete for the same keys through one fault. Where they can, their quorums
+ * Short simulated runs in which three lockers in two processes compete for the same keys through one fault. Where they can, their quorums
  * share only n2, and the fault hits n2 or the holder. That finds two holders far sooner than `npm run sim` does.
  */
 import { HoldfastError } from "../../src/errors.ts";
@@ -8,7 +8,7 @@ import { Referee } from "./referee.ts";
 import { type Caller, MAX_TTL_MS, probe, TTL_MS, USES } from "./uses.ts";
 
 export interface Outcome {
-  /** The first violation of S1, S2, S3 or S12. */
+  /** The first violation of S1, S2 or S3. */
   readonly violation: string | undefined;
   /** The first error that correct code never gives. */
   readonly failure: string | undefined;
@@ -74,6 +74,7 @@ export const CONTESTS: readonly (readonly [keyof typeof LAYOUTS, keyof typeof US
     ["memory", "handOver", "none"],
     ["memory", "nested", "none"],
     ["memory", "readers", "none"],
+    ["memory", "manyLeases", "none"],
     ["single", "expiring", "flush"],
     ["single", "expiring", "another server"],
     ["single", "extending", "suspend"],
@@ -128,7 +129,7 @@ export async function contest(run: number, seed: string, isStopped = () => false
     await pass(300);
     world.server("n2").takeSnapshot();
     if (layout === "bare")
-      for (const [name, node] of Object.entries({ a: "n3", b: "n1", c: "n1" })) world.network.cut(name, node);
+      for (const [name, node] of Object.entries({ a: "n3", b: "n1" })) world.network.cut(name, node);
     referee.onGrant = (lease) => void probe({ ...prober, other: a, prng, referee }, lease).catch(fail);
     for (const client of [a, a, b]) {
       void work({ ...client, other: client === a ? b : a, prng, referee });
@@ -153,8 +154,9 @@ function clientsOf(world: Simulation, layout: keyof typeof LAYOUTS): [Client, Cl
   };
   world.server("n2").replicas = options.waitReplicas ?? 0;
   // As slow as NTP makes a clock; with a node's clock jump on top, it would break the assumptions.
-  const a = world.start("a", { ...options, clockRate: layout === "single" ? 0.92 : 1 });
+  const a = world.startHost("a", layout === "single" ? 0.92 : 1);
+  const b = layout === "memory" ? a : world.startHost("b");
   const shards = options.shards && Object.fromEntries(Object.entries(options.shards).reverse());
-  const start = (name: string) => (layout === "memory" ? a : world.start(name, { ...options, shards }));
-  return [a, start("b"), start("c")];
+  const rival = () => ({ ...b, locker: b.createLocker({ ...options, shards }) });
+  return [{ ...a, locker: a.createLocker(options) }, rival(), rival()];
 }

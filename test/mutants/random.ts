@@ -1,4 +1,4 @@
-/** `npm run mutants:random`: tests the kernel's border (docs/audit.md). Fails if a mutant outside it breaks S1, S2, S3 or S12. */
+/** `npm run mutants:random`: tests the kernel's border (docs/audit.md). Fails if a mutant outside it breaks S1, S2 or S3. */
 import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 
@@ -46,6 +46,9 @@ for (const name of ["outside", "inside", "seeded", "rounds"] as const) {
   if (!/^\d+$/.test(values[name]) || Number(values[name]) < least)
     usage(`--${name} must be an integer of at least ${least}, got "${values[name]}"`);
 }
+
+/** An endless run costs as much as ten others. */
+const ENDLESS_RUNS_MAX = 2;
 
 type Side = "outside" | "inside" | "seeded";
 
@@ -139,10 +142,12 @@ async function simulateAndTest(site: Site): Promise<Outcome> {
 
 async function outcomeOf(sandbox: Sandbox, chosen: readonly number[]): Promise<Outcome> {
   let failure: string | undefined;
+  let endless = 0;
   for (const run of chosen) {
     const outcome = await sandbox.run(run, values.seed);
     if (outcome.violation !== undefined) return outcome;
     failure ??= outcome.failure;
+    if (sandbox.isEndless && ++endless === ENDLESS_RUNS_MAX) break;
   }
   return { violation: undefined, failure };
 }

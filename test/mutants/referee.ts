@@ -1,11 +1,10 @@
-/** Judges S1 to S3 and S12 by what callers asked for and what their leases say. It reads no events, since a mutant can falsify them. */
+/** Judges S1 to S3 by what callers asked for and what their leases say. It reads no events, since a mutant can falsify them. */
 import type { Lease } from "../../src/index.ts";
 
 export interface Wanted {
+  /** Empty for a semaphore, which chooses its slots. */
   readonly keys: readonly string[];
   shared?: readonly string[] | undefined;
-  /** For a semaphore: the share of its permits that this call takes. */
-  readonly share?: number;
   /** The lease that this call adopts or re-enters. */
   readonly continues?: Lease;
 }
@@ -28,7 +27,7 @@ export class Referee {
   expect(wanted: Wanted): (lease: Lease) => Lease {
     const earlier = this.#grants.length;
     return (lease) => {
-      const grant = { wanted: wanted.share === undefined ? wanted : { ...wanted, keys: lease.keys }, lease };
+      const grant = { wanted: wanted.keys.length > 0 ? wanted : { ...wanted, keys: lease.keys }, lease };
       this.#grants.forEach((other, index) => {
         if (!conflict(grant, other) || wanted.continues !== undefined) return;
         if (lease.fence === other.lease.fence) this.violation ??= "S3: the same fence twice";
@@ -46,8 +45,6 @@ export class Referee {
     const held = this.#grants.filter(({ lease }) => claimsLock(lease));
     if (held.some((one, index) => held.slice(0, index).some((other) => conflict(one, other))))
       this.violation ??= "S1: two holders";
-    if (held.reduce((sum, { wanted }) => sum + (wanted.share ?? 0), 0) > 1)
-      this.violation ??= "S12: too many permits";
   }
 }
 

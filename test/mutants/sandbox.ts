@@ -87,15 +87,19 @@ export class Sandbox {
     }
   }
 
+  get isEndless(): boolean {
+    return this.#steps > STEPS_MAX;
+  }
+
   async run(run: number, seed: string): Promise<Outcome> {
     this.#steps = 0;
     let uncaught: string | undefined;
     const note = (error: unknown) => void (uncaught ??= String(error));
     process.on("unhandledRejection", note).on("uncaughtException", note);
     try {
-      const { violation, failure } = await this.#exports.contest(run, seed, () => this.#steps > STEPS_MAX);
+      const { violation, failure } = await this.#exports.contest(run, seed, () => this.isEndless);
       await nextTurn();
-      if (this.#steps > STEPS_MAX) note(ENDLESS);
+      if (this.isEndless) note(ENDLESS);
       return { violation, failure: failure ?? uncaught };
     } finally {
       process.off("unhandledRejection", note).off("uncaughtException", note);

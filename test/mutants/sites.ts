@@ -2,7 +2,7 @@
 import { parseAst } from "rolldown/parseAst";
 
 export interface Site {
-  /** `file:line:column change`, which `--only` matches. */
+  /** `file:line:column+length change`, which `--only` matches. */
   readonly name: string;
   readonly file: string;
   readonly start: number;
@@ -32,7 +32,7 @@ export function sitesIn(file: string, source: string): Site[] {
     const text = source.slice(start, end);
     for (const [change, wrap] of changesOf(node, text, isCondition)) {
       const lines = source.slice(0, start).split("\n");
-      const name = `${file}:${lines.length}:${(lines.at(-1)?.length ?? 0) + 1} ${change}`;
+      const name = `${file}:${lines.length}:${(lines.at(-1)?.length ?? 0) + 1}+${text.length} ${change}`;
       sites.push({ name, file, start, end, text, wrap });
     }
     const hasConditions = isCondition && node.type === "LogicalExpression" && node["operator"] !== "??";

@@ -37,8 +37,9 @@ export const USES = {
 
   /** Requests share a script call, and extensions a request (K3). */
   async manyLeases(caller) {
+    const options = { autoExtend: true, ttlMs: caller.prng.pick([TTL_MS, TTL_MS, MAX_TTL_MS]) };
     const use = async (key: string) =>
-      finish(caller, await acquire(caller, { keys: [key] }, { autoExtend: true }), 2 * MAX_TTL_MS);
+      finish(caller, await acquire(caller, { keys: [key] }, options), 2 * MAX_TTL_MS);
     await Promise.all(caller.prng.some(["k", "l", "m", "{k}n"], 0.75).map(use));
   },
 
@@ -65,7 +66,7 @@ export const USES = {
 
   async semaphore(caller) {
     const all = caller.prng.chance(0.1);
-    const granted = caller.referee.expect({ keys: [], share: all ? 1 : 0.5 });
+    const granted = caller.referee.expect({ keys: [] });
     await finish(caller, granted(await semaphoreOf(caller.locker, "s", 2).acquire({ all })), 1_200);
   },
 

@@ -1,6 +1,7 @@
 /** A semaphore has one slot per permit, and each slot is an ordinary lock, so the nodes need no extra rule. */
 import { type AcquireCall, type CallKind, checkKey, isSingleTry } from "../../acquire/call.ts";
 import type { AcquireFailure, Attempt } from "../../acquire/failures.ts";
+import { assert } from "../../assert.ts";
 import { type NodeReport, OptionRangeError } from "../../errors.ts";
 import { Lease } from "../../lease/lease.ts";
 import { type Inspection, readAll } from "../../node/inspection.ts";
@@ -214,6 +215,7 @@ export class Semaphore {
   }
 
   async #acquireSlot(call: AcquireCall, slot: number): Promise<Lease | AcquireFailure> {
+    assert(slot >= 0 && slot < this.permits, "a semaphore would exceed its permits");
     const outcome = await this.#acquire(call, [slotKey(this.key, slot)]);
     if (outcome instanceof Lease || outcome.kind !== "denied") return outcome;
     const named = (report: NodeReport): NodeReport =>

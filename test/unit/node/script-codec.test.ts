@@ -26,3 +26,10 @@ test("each key has an opcode and its length in bytes, and trailing defaults are 
   });
   expect(encodeRequest(request, 10).opcodes).toBe("e2E0");
 });
+
+test("a batch of extensions has the ttl of its call, or the client would count on a longer one", () => {
+  const others = [{ nodeKeys: ["a"], holder: "o#1", wire: undefined }];
+  const batch = { op: "extend", keys: ["a"], holder: "o#1", tauUs: 1, ttlMs: 2_000, others } as const;
+  expect(encodeRequest(batch, 2_000).letter).toBe("e");
+  expect(() => encodeRequest(batch, 1_000)).toThrow("another ttl");
+});

@@ -2,7 +2,8 @@
 import { expect, test } from "vitest";
 
 import { type Cause, type LeaseLimits, LeaseState } from "../../../src/lease/lease-state.ts";
-import type { Grant } from "../../../src/protocol/held-lock.ts";
+import { extendTogether } from "../../../src/protocol/extend-together.ts";
+import type { Grant, VotedLock } from "../../../src/protocol/held-lock.ts";
 import { holders, REQUEST, settle, setUp, TTL_MS } from "../support/attempts.ts";
 import { testProtocol } from "../support/test-nodes.ts";
 
@@ -93,4 +94,11 @@ test("no lease comes from a part of a fleet, or outlasts maxTtlMs", async () => 
   for (const node of partial.nodes) Object.assign(node, { fleetSize: 4 });
   expect(partial.lease).toThrow("part of a fleet");
   expect((await acquire({ ...REQUEST, ttlMs: 1e9 })).lease).toThrow("outlast");
+});
+
+test("no batch of extensions goes to a node that would extend only its first lock", async () => {
+  const { clock, nodes, lock } = await acquire();
+  await clock.advance(100);
+  for (const node of nodes) Object.assign(node, { extendsTogether: false });
+  await expect(extendTogether([lock as VotedLock], TTL_MS)).rejects.toThrow("only one lock");
 });
