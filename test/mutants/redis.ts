@@ -17,11 +17,11 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     replace: "",
   },
   {
-    name: "lockers with different inputs share a server",
+    name: "lockers with different timeouts share a server",
     rule: "sharing",
-    file: "src/redis/servers.ts",
-    find: "each.identity === identity",
-    replace: "each.identity !== ''",
+    file: "src/redis/link.ts",
+    find: "this.name, times, ",
+    replace: "this.name, ",
   },
   {
     name: "lockers that wait for replicas share a connection",
