@@ -74,8 +74,8 @@ export function createLimit(clock: Clock): Limit {
 
 /** One locker's part of the limits of its servers. */
 export interface Shares extends Record<`${Kind}Limit`, Share> {
-  /** Names the locker's servers. Without any, it counts alone. */
-  readonly countAt: (links: readonly { readonly server: { readonly limit: Limit } | undefined }[]) => void;
+  /** Names the locker's servers, and follows a link that moves to another. Without any, it counts alone. */
+  readonly countAt: (links: readonly { server: { limit: Limit } | undefined; moved?: () => void }[]) => void;
 }
 
 /** `roundTripMs`: of the slowest server. A `closing` locker returns its places, since the timers that end its operations will stop. */
@@ -87,10 +87,13 @@ export function createShares(
   const extensionLimit = new Share("extension", clock, [], () => 0);
   const releaseLimit = new Share("release", clock, [extensionLimit], () => 0);
   const attemptLimit = new Share("attempt", clock, [extensionLimit, releaseLimit], roundTripMs);
+  let recount: () => void; // With the latest links: a former master of a cluster may move too.
   const countAt: Shares["countAt"] = (links) => {
     const limits = closing?.aborted === true ? [] : links.flatMap(({ server }) => server?.limit ?? []);
     if (limits.length === 0) limits.push(createLimit(clock));
     for (const share of [extensionLimit, releaseLimit, attemptLimit]) share.moveTo(limits);
+    recount = () => countAt(links);
+    for (const link of links) link.moved = () => recount();
   };
   countAt([]);
   closing?.addEventListener("abort", () => countAt([]), { once: true });

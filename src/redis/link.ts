@@ -34,6 +34,8 @@ export class Link implements Connection, ServerUser {
   isReady = false;
   lastError: string = NOT_CONNECTED_YET;
   session = 0;
+  /** Called after `rejoin` has changed the server. */
+  moved?: () => void;
   readonly #servers: Servers;
   #events: ConnectionEvents | undefined;
   #channel: Channel | undefined;
@@ -77,6 +79,7 @@ export class Link implements Connection, ServerUser {
     void this.close();
     this.server = this.#servers.join(this);
     if (this.#channel !== undefined) this.server.notices.add(this.#channel);
+    this.moved?.();
     if (wasReady) this.down("its options have changed, connecting again");
   }
 

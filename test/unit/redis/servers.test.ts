@@ -10,6 +10,7 @@ import {
   type SessionTerms,
 } from "../../../src/redis/connection.ts";
 import { identityOf, madeFrom } from "../../../src/redis/identity.ts";
+import { createShares } from "../../../src/redis/limit.ts";
 import { Link } from "../../../src/redis/link.ts";
 import { Servers } from "../../../src/redis/servers.ts";
 
@@ -211,4 +212,19 @@ test("notices reconnect once for 20 lockers: when the name leads to another serv
   await clock.advance(1_000);
   expect(redis.dials).toBe(5);
   expect(links.every(({ isListening }) => isListening)).toBe(true);
+});
+
+test("a locker whose credentials change takes its places in the limit to its new server", async () => {
+  const { clock, dialler, link } = setUp();
+  const options = { password: "old" };
+  const stays = link({}, madeFrom([{ ...options }], { ...dialler }));
+  const moves = link({}, madeFrom([options], { ...dialler }));
+  const { countAt, attemptLimit } = createShares(clock);
+  countAt([moves]);
+  attemptLimit.enter();
+  const places = () => [stays, moves].map(({ server }) => server?.limit.attempt.underWay);
+  expect(places()).toEqual([1, 1]);
+  options.password = "new";
+  await clock.advance(1);
+  expect(places()).toEqual([0, 1]);
 });
