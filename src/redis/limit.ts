@@ -20,6 +20,8 @@ const KINDS: Record<Kind, { readonly share: number; readonly min: number }> = {
   release: { share: MAX, min: MAX },
   attempt: { share: 256, min: 4 },
 };
+/** K5: releases that never wait for extensions, whose queue may not drain for seconds. They fit in one script call. */
+const RESERVED_RELEASES = 64;
 /** Distant and silent nodes need more attempts to stay busy: this many for each ms of the round trip. */
 const ATTEMPTS_PER_MS = 64;
 /** If no operation ends for 1 s, the window is not the bottleneck, and is doubled. */
@@ -34,6 +36,7 @@ class Window {
   readonly waiting: Set<Share> = new Set();
   readonly clock: Clock;
   readonly #moreUrgent: readonly Window[];
+  reserved = 0;
   size: number = Infinity;
   underWay = 0;
   ended = 0;
@@ -45,6 +48,7 @@ class Window {
   }
 
   get hasRoom(): boolean {
+    if (this.underWay < this.reserved) return true;
     for (const each of this.#moreUrgent)
       if (each.underWay >= each.size && each.waiting.size > 0) return false;
     return this.underWay < this.size;
@@ -69,6 +73,7 @@ export type Limit = Readonly<Record<Kind, Window>>;
 export function createLimit(clock: Clock): Limit {
   const extension = new Window(clock);
   const release = new Window(clock, extension);
+  release.reserved = RESERVED_RELEASES;
   return { extension, release, attempt: new Window(clock, extension, release) };
 }
 
@@ -121,8 +126,9 @@ class Share {
   }
 
   get hasRoom(): boolean {
-    for (const share of this.#moreUrgent) if (share.#queue.size > 0) return false;
     for (const window of this.#windows) if (!window.hasRoom) return false;
+    if (this.#kind === "release" && this.#underWay < RESERVED_RELEASES) return true;
+    for (const share of this.#moreUrgent) if (share.#queue.size > 0) return false;
     if (this.#underWay < KINDS[this.#kind].share) return true;
     return this.#underWay < Math.min(MAX, ATTEMPTS_PER_MS * this.#roundTripMs());
   }

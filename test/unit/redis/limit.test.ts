@@ -35,7 +35,8 @@ test("a slot that is given back goes to the first that waits", async () => {
 test("extensions go first, then releases, then attempts", async () => {
   const { extensionLimit, releaseLimit, attemptLimit } = createShares(new VirtualClock());
   while (extensionLimit.hasRoom) extensionLimit.enter();
-  expect(attemptLimit.hasRoom).toBe(true);
+  for (let each = 0; each < 64; each++) releaseLimit.enter();
+  expect([releaseLimit.hasRoom, attemptLimit.hasRoom]).toEqual([true, true]);
   const served: string[] = [];
   const extension = extensionLimit.entered().then(() => served.push("extension"));
   expect([releaseLimit.hasRoom, attemptLimit.hasRoom]).toEqual([false, false]);
@@ -44,6 +45,19 @@ test("extensions go first, then releases, then attempts", async () => {
   extensionLimit.leave(0);
   await Promise.all([extension, attempt, release]);
   expect(served).toEqual(["extension", "release", "attempt"]);
+});
+
+test.each([false, true])("waiting extensions never starve releases (overloaded: %s)", async (isLate) => {
+  const { extensionLimit, releaseLimit } = createShares(new VirtualClock());
+  while (extensionLimit.hasRoom) extensionLimit.enter();
+  void extensionLimit.entered();
+  if (isLate) extensionLimit.narrow(0);
+  let room = 0;
+  for (; releaseLimit.hasRoom; room++) releaseLimit.enter();
+  expect(room).toBe(64);
+  const next = releaseLimit.entered().then(() => "served");
+  releaseLimit.leave(0);
+  expect(await next).toBe("served");
 });
 
 test("another locker's extensions hold attempts back only if the server is overloaded", () => {
