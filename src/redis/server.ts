@@ -2,8 +2,14 @@
  * One Redis server, as all lockers of a process with equal inputs share it: a connection for requests, one for notices while a call
  * waits, one queue, one limit and one reading of each fact. Lockers use it through a `Link`; it closes with the last one.
  */
-import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
-import type { ConnectionEvents, ConnectionTimes, Dialler, Reading } from "./connection.ts";
+import type { Clock, Instant } from "../clock/clock.ts";
+import {
+  ConnectionEndedError,
+  type ConnectionEvents,
+  type ConnectionTimes,
+  type Dialler,
+  type Reading,
+} from "./connection.ts";
 import { DialledConnection } from "./dialled-connection.ts";
 import { createLimit, type Limit } from "./limit.ts";
 import { Notices } from "./notices.ts";
@@ -18,6 +24,9 @@ export interface ServerUser extends ConnectionEvents {
   rejoin(): void;
 }
 
+/** PING is not in the documented ACL. */
+const PROBE: Reading<unknown> = { name: "probe", ask: (server) => server.call("SCRIPT", "EXISTS", 0) };
+
 export class Server {
   readonly connection: DialledConnection;
   readonly notices: Notices;
@@ -29,6 +38,8 @@ export class Server {
   readonly #dialledIdentity: () => string;
   readonly #clock: Clock;
   readonly #readings = new Map<string, { sentAt: Instant; readonly result: Promise<unknown> }>();
+  /** Users that joined an open session, and await its next reply. */
+  readonly #probing = new Set<ServerUser>();
   #runId: string | undefined;
 
   constructor({ dialler, times, identity }: ServerUser, clock: Clock, chance: () => number) {
@@ -42,21 +53,24 @@ export class Server {
     this.connection = connect({
       up: () => {
         this.#readings.clear();
+        this.#probing.clear();
         for (const user of this.regroup()) user.up();
       },
       down: (detail) => {
         this.identify(undefined);
-        for (const user of this.regroup()) user.down(detail);
+        for (const user of this.regroup()) if (!this.#probing.delete(user)) user.down(detail);
       },
     });
   }
 
-  /** A new locker never waits for the backoff that earlier ones have built up. */
+  /** A new locker inherits neither the backoff of earlier ones, nor the failure of a session that died unnoticed. */
   join(user: ServerUser): void {
     const { connection, users } = this;
     users.add(user);
-    if (connection.isReady) nextMicrotask(() => users.has(user) && connection.isReady && user.up());
-    else connection.open();
+    if (!connection.isReady) return connection.open();
+    this.#probing.add(user);
+    const replied = () => this.#probing.delete(user) && users.has(user) && user.up();
+    this.read(PROBE).then(replied, (error) => error instanceof ConnectionEndedError || replied());
   }
 
   /** Sends away the users whose options no longer equal those that are dialled, and returns the others. */

@@ -52,6 +52,13 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     replace: "void 0;",
   },
   {
+    name: "a new locker inherits the failure of a dead session",
+    rule: "sharing",
+    file: "src/redis/server.ts",
+    find: "this.#probing.add(user);",
+    replace: "user.up();",
+  },
+  {
     name: "notices stay with the former server",
     rule: "sharing",
     file: "src/redis/server.ts",

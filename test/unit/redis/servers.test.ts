@@ -56,6 +56,7 @@ test("100 lockers have one connection, which ends with the last of them", async 
   await clock.advance(1);
   const late = link();
   await Promise.all(early.map((each) => each.close()));
+  await clock.advance(0);
   expect([live(), late.isReady, late.events]).toEqual([1, true, ["up"]]);
   await late.close();
   expect([live(), clock.pending]).toEqual([0, 0]);
@@ -101,6 +102,20 @@ test("30 lockers dial a dead server as often as one, and a new locker skips thei
   links.push(many.link());
   await many.clock.advance(0);
   expect(links.every(({ isReady }) => isReady)).toBe(true);
+});
+
+test.each([
+  [false, "up"],
+  [true, "refused"],
+])("a locker that joins a dead session hears only of the next dial (down: %s)", async (isDown, event) => {
+  const { clock, redis, link } = setUp();
+  const early = link();
+  await clock.advance(1);
+  const late = link();
+  redis.isDown = isDown;
+  redis.sessions[0]?.ended("reset");
+  await clock.advance(60);
+  expect([early.events, late.events]).toEqual([["up", "reset", event], [event]]);
 });
 
 test("lockers of one turn share a reading, and none gets a reading from before its question", async () => {
