@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 
 import { ReleaseNotices } from "../../../src/acquire/release-notices.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { client, world } from "../support/sim-world.ts";
 
 const listening = { isListening: true, listen: () => {}, deafen: () => {}, ask: () => {} };
 
@@ -35,4 +36,20 @@ test("the place of a process stays while another call of it waits for one of the
   expect(several?.join()?.leavesOthers).toBe(false);
   one?.close({ isGranted: false });
   expect(several?.join()?.leavesOthers).toBe(true);
+});
+
+test("a call that held back for a waiter stops listening when its first attempt is granted (Q2, Q6)", async () => {
+  const here = await world("a b", {}, 1);
+  const { simulation } = here;
+  const [first, second] = [client(here, 0).locker, client(here, 1).locker];
+  const lease = await simulation.run(first.acquire("k"));
+  const reader = second.acquire("k", { shared: true });
+  await simulation.pass(100);
+  await simulation.run(
+    Promise.all([reader, lease.release().then(() => first.acquire("k", { shared: true }))]),
+  );
+  await simulation.pass(100);
+  expect(simulation.servers[0]?.subscriptions).toBe(2);
+  await simulation.pass(6_000);
+  expect(simulation.servers[0]?.subscriptions).toBe(0);
 });

@@ -135,6 +135,42 @@ describe("an extension", () => {
     expect(lock.validUntil).toBe(validUntil);
   });
 
+  test("of many leases notes a node that lost one, so that the next extension puts it back (K4)", async () => {
+    const { clock, nodes } = setUp(3);
+    for (const node of nodes) Object.assign(node, { extendsTogether: true });
+    const protocol = testProtocol(nodes, clock);
+    const lock = await granted(protocol.attempt(REQUEST), clock);
+    await clock.advance(10);
+    nodes[0]?.forget();
+    await settle(Promise.resolve(protocol.extendTogether?.(() => [lock], TTL_MS)), clock);
+    expect(lock.isPlain).toBe(false);
+    await settle(lock.extend(TTL_MS), clock);
+    expect(holders(nodes)).toEqual([lock.holder, lock.holder, lock.holder]);
+  });
+
+  test("of many leases needs a quorum for each, and a lock that is gone is not put back (K3, E2)", async () => {
+    const { clock, nodes } = setUp(3);
+    const protocol = testProtocol(nodes, clock);
+    const kept = await granted(protocol.attempt(REQUEST), clock);
+    const gone = await granted(protocol.attempt({ ...REQUEST, nodeKeys: ["l"] }), clock);
+    await clock.advance(10);
+    const missing = { kind: "refused", reason: "missing", key: 0, holder: undefined, nowUs: 0 } as const;
+    const vote = { ...missing, each: [{ kind: "granted", nowUs: 0 }, missing] } as const;
+    const asked: string[] = [];
+    for (const node of nodes) {
+      Object.assign(node, { extendsTogether: true });
+      node.ask = ({ op }, reply) => {
+        asked.push(op);
+        clock.at(clock.now() + 1, () => reply(vote));
+      };
+    }
+    const expected = [clock.now(), gone.extendedAt];
+    await settle(Promise.resolve(protocol.extendTogether?.(() => [kept, gone], TTL_MS)), clock);
+    expect([kept.extendedAt, gone.extendedAt]).toEqual(expected);
+    expect(await settle(gone.extend(TTL_MS), clock)).toMatchObject({ kind: "lost", cause: "gone" });
+    expect(asked).toEqual(["extend", "extend", "extend"]);
+  });
+
   test("of many leases leaves out those that are released before it is sent (K3, K5)", async () => {
     const { clock, nodes } = setUp(1);
     for (const node of nodes) Object.assign(node, { extendsTogether: true });
