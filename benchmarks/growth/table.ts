@@ -11,7 +11,7 @@ export interface Found {
 
 const LABEL = 32;
 /** Of the three figures, the first with a gap before it. */
-const WIDTHS = [9, 7, 8] as const;
+const WIDTHS = [8, 8, 8] as const;
 const WIDTH = 24;
 
 export function growthTable(

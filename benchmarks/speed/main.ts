@@ -35,7 +35,7 @@ ${Object.entries(SUITES)
   .join("\n")}`;
 
 /** Three minutes, with the start of everything and a last round that takes longer than the one before. */
-const [OVERVIEW_MS, QUICK_OVERVIEW_MS] = [150_000, 45_000];
+const [OVERVIEW_MS, QUICK_OVERVIEW_MS] = [150_000, 75_000];
 
 const FULL: Scale = {
   nodes: [1, 3, 5],

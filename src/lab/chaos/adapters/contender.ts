@@ -75,9 +75,12 @@ export class Contender {
     return answer;
   }
 
-  async extend(ttlMs: number): Promise<Reply | undefined> {
+  /** `isReplyLate`: without an `until`, the TTL counts from the request, as a careful caller would count it. */
+  async extend(ttlMs: number, isReplyLate = false): Promise<Reply | undefined> {
+    const askedAt = monotonicMs();
     const reply = await within(this.ask({ do: "extend", ttlMs }), REPLY_MS + ttlMs);
-    if (reply?.ok === true) this.#begin(reply, ttlMs, this.claim?.fence);
+    const leftMs = isReplyLate ? askedAt + ttlMs - monotonicMs() : ttlMs;
+    if (reply?.ok === true) this.#begin(reply, leftMs, this.claim?.fence);
     return reply;
   }
 

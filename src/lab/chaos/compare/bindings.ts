@@ -121,8 +121,9 @@ export const redlockUniversal: Binding = (module, clients) => {
     return {
       remainingMs: () => until - Date.now(),
       extend: async (ms) => {
+        const askedAt = Date.now();
         if (!(await lock.extend(handle, ms))) throw new Error("extend returned false");
-        until = Date.now() + ms;
+        until = askedAt + ms;
       },
       release: () => lock.release(handle),
     };

@@ -47,12 +47,12 @@ export const MISTAKES: readonly Script[] = [
     title: "A holder releases after its lock has expired and another process has taken it. A third one asks.",
     mistake: DELETED,
     clients: 3,
+    ttlMs: 3_000,
     async play(site) {
       await site.hold(1);
       await takeOver(site);
       site.mark("a late release");
-      await site.release(1);
-      await site.challenge(3, 2);
+      await challengeAfter(site, site.release(1));
     },
   },
   {
@@ -60,6 +60,7 @@ export const MISTAKES: readonly Script[] = [
     title: "A holder stalls between the commands of its release until another process has the lock.",
     mistake: DELETED,
     clients: 3,
+    ttlMs: 3_000,
     uses: ["break connections"],
     play: (site) => stallEachCommand(site, "its release stood still", () => site.release(1)),
   },
@@ -68,16 +69,15 @@ export const MISTAKES: readonly Script[] = [
     title: "A holder extends after another process has taken the lock, then stalls within an extension.",
     mistake: "extended a lock that it no longer held",
     clients: 3,
+    ttlMs: 3_000,
     needs: ["extend"],
     uses: ["break connections"],
     async play(site) {
-      const extend = () => site.client(1).extend(site.ttlMs);
+      const extend = (held?: Sender) => site.client(1).extend(site.ttlMs, held === "node");
       await site.hold(1);
       await takeOver(site);
       site.mark("a late extension");
-      await extend();
-      await site.challenge(3, 2);
-      await site.release(1);
+      await challengeAfter(site, extend());
       await stallEachCommand(site, "its extension stood still", extend);
     },
   },
@@ -86,15 +86,16 @@ export const MISTAKES: readonly Script[] = [
     title: "A holder is stopped until another process has the lock. Then it extends, and releases.",
     mistake: "used its lock after it had expired",
     clients: 3,
+    ttlMs: 3_000,
     async play(site) {
       await site.hold(1);
       await site.inflict({ do: "stop", clients: [1] });
       await site.hold(2);
       await site.inflict({ do: "continue", clients: [1] });
-      if (site.client(1).can("extend")) await site.client(1).extend(site.ttlMs);
-      await site.sleep(300);
-      await site.release(1);
-      await site.challenge(3, 2);
+      await challengeAfter(
+        site,
+        site.client(1).can("extend") ? site.client(1).extend(site.ttlMs) : site.sleep(0),
+      );
     },
   },
   {
@@ -102,16 +103,17 @@ export const MISTAKES: readonly Script[] = [
     title: "A holder releases in time, but its requests arrive when another process has the lock.",
     mistake: DELETED,
     clients: 3,
+    ttlMs: 3_000,
     uses: ["break connections"],
     async play(site) {
       const path = { nodes: site.nodes, clients: [1] };
       await site.hold(1);
       await site.inflict({ do: "hold requests", ...path });
-      await Promise.all([
-        site.release(1),
-        takeOver(site).then(() => site.inflict({ do: "heal the network", ...path })),
-      ]);
-      await site.challenge(3, 2);
+      const released = site.release(1);
+      released.catch(() => {});
+      await takeOver(site);
+      await site.inflict({ do: "heal the network", ...path });
+      await challengeAfter(site, released);
     },
   },
   {
@@ -222,6 +224,14 @@ async function takeOver(site: Site): Promise<void> {
   throw new NotRun("its lock does not expire while its holder lives");
 }
 
+/** Client 1 finishes a late call and releases, while client 3 asks for the lock of client 2. Some libraries retry such a call for longer than a TTL. */
+async function challengeAfter(site: Site, call: Promise<unknown>): Promise<void> {
+  site.chances.push({ client: "c1", from: site.now(), to: site.client(2).claim?.until ?? 0 });
+  const released = call.then(() => site.client(1).claim && site.sleep(400).then(() => site.release(1)));
+  await within(released, site.ttlMs / 6);
+  await Promise.all([released, site.challenge(3, 2)]);
+}
+
 async function killHolder(site: Site): Promise<Record<string, number>> {
   const killedAt = await site.inflict({ do: "kill a client", clients: [1] });
   return { "contender ms": (await site.hold(2)).at - killedAt };
@@ -238,18 +248,20 @@ async function holdWithout(site: Site, nodes: readonly number[]): Promise<void> 
   await held;
 }
 
-async function stallEachCommand(site: Site, mark: string, call: () => Promise<unknown>): Promise<void> {
+async function stallEachCommand(
+  site: Site,
+  mark: string,
+  call: (held: Sender) => Promise<unknown>,
+): Promise<void> {
   const stalled = async (commands: number, from: Sender): Promise<boolean> => {
     await site.hold(1);
     const until = site.client(1).claim?.until ?? 0;
-    const resume = await stall(site, commands, call, from);
+    const resume = await stall(site, commands, () => call(from), from);
     if (resume !== undefined) {
       site.chances.push({ client: "c1", from: site.mark(mark), to: until });
       await takeOver(site);
-      await resume();
-      await site.challenge(3, 2);
-    }
-    if (site.client(1).claim !== undefined) await site.release(1);
+      await challengeAfter(site, resume());
+    } else if (site.client(1).claim !== undefined) await site.release(1);
     return resume !== undefined;
   };
   for (let commands = 1; commands <= COMMANDS_MAX; commands++) {
