@@ -141,7 +141,7 @@ class Share {
   /** Needs no timeout: each operation ahead ends within a node timeout. */
   entered(): Promise<void> {
     for (const window of this.#windows) window.waiting.add(this);
-    this.#watch ??= this.#watchForStall();
+    if (this.#watch === undefined) this.#watch = this.#watchForStall();
     return new Promise((resolve) => this.#queue.push(resolve));
   }
 
