@@ -156,7 +156,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
       const refused = await Promise.all(
         this.#metMasters().map((master) => declareSlots(master, this.#context.terms, resetsFences)),
       );
-      if (refused.flat().length === 0) return;
+      if (refused.flat().length === 0 || this.#isClosed) return;
       this.#topology.noteMove();
       await this.#nextChange();
     }
