@@ -55,9 +55,9 @@ export function warn(message: string, code: string): void {
   outside(() => process.emitWarning(message, { code }));
 }
 
-/** Node stores a resource's context and its two ids under symbols. */
+/** Node stores a resource's context and its two ids under symbols. Deno has no `triggerAsyncId`. */
 function withoutContext(resource: AsyncResource): AsyncResource {
-  const kept: unknown[] = [resource.asyncId(), resource.triggerAsyncId()];
+  const kept: unknown[] = [resource.asyncId(), resource.triggerAsyncId?.()];
   const stores = resource as unknown as Record<symbol, unknown>;
   for (const name of Object.getOwnPropertySymbols(resource))
     if (!kept.includes(stores[name])) Reflect.deleteProperty(resource, name);
