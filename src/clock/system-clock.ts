@@ -59,6 +59,11 @@ export class SystemClock extends ElapsedClock implements Clock {
     else this.#source.whenRead(run);
   }
 
+  /** Cancels the alarm that is kept for the next timer, which a test runner would report as a leak. */
+  rest(): void {
+    if (this.#queue.size === 0) this.#cancelAlarm();
+  }
+
   /** Drops all timers; the clock can still be read. */
   close(): void {
     while (this.#queue.takeDue(Infinity) !== undefined);

@@ -3,15 +3,17 @@ import type { Clock, Instant } from "../clock/clock.ts";
 import { unrefed } from "../clock/unref.ts";
 import { Server, type ServerUser } from "./server.ts";
 
+type ProcessClock = Clock & { rest?(): void };
+
 export class Servers {
   readonly #open = new Set<Server>();
-  readonly #clock: Clock;
+  readonly #clock: ProcessClock;
   readonly #chance: () => number;
   #openedAt: Instant = 0;
   #phase = 0;
 
   /** `clock` outlives every locker. It times connections and check-ups, never a validity. */
-  constructor(clock: Clock, chance: () => number) {
+  constructor(clock: ProcessClock, chance: () => number) {
     this.#clock = clock;
     this.#chance = chance;
   }
@@ -42,6 +44,6 @@ export class Servers {
     server.users.delete(user);
     if (server.users.size > 0) return server.connection.drained();
     this.#open.delete(server);
-    return server.connection.close();
+    return server.connection.close().then(() => this.#clock.rest?.());
   }
 }

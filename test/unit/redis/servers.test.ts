@@ -1,6 +1,7 @@
 /** What the lockers of a process share of a server, and what they keep to themselves. */
 import { expect, test } from "vitest";
 
+import { SystemClock } from "../../../src/clock/system-clock.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import {
   ConnectionEndedError,
@@ -63,6 +64,26 @@ test("100 lockers have one connection, which ends with the last of them", async 
   const next = link();
   await clock.advance(1);
   expect(next.isReady).toBe(true);
+});
+
+test.each([false, true])("the last locker leaves no alarm of the machine (unref: %s)", async (unref) => {
+  const alarms = new Set<() => void>();
+  const clock = new SystemClock({
+    monotonicMs: () => 0,
+    wallMs: () => 0,
+    bootMs: () => undefined,
+    alarm: (_, ring) => {
+      alarms.add(ring);
+      return { cancel: () => void alarms.delete(ring), hold: () => {} };
+    },
+    close: () => {},
+  });
+  const times = { connectTimeoutMs: 100, silenceMs: 1_000, unref };
+  const link = new Link(new Servers(clock, () => 0), setUp().dialler, times);
+  await new Promise<void>((up) => link.open({ up, down: () => {} }));
+  expect(alarms.size).toBe(1);
+  await link.close();
+  expect(alarms.size).toBe(0);
 });
 
 test.each([
