@@ -18,7 +18,7 @@ export interface Votes {
 
 export function decodeVotes(reply: unknown, requests: number, tookMs?: number): Votes | undefined {
   if (typeof reply !== "number") return votesIn(listOf(reply), requests, tookMs);
-  const votes = Array<Vote>(requests).fill({ kind: "granted", nowUs: reply, tookMs });
+  const votes = Array<Vote>(requests).fill({ kind: "granted", nowUs: reply, tookMs } as Vote);
   return { nowUs: reply, votes, marker: undefined };
 }
 
@@ -29,7 +29,7 @@ function votesIn(reply: unknown[], requests: number, tookMs?: number): Votes | u
     const detail = status in WITH_DETAIL ? details.shift() : undefined;
     const vote = PLAIN[status]?.() ?? WITH_DETAIL[status]?.(detail);
     if (!vote) return failed(`unexpected reply ${JSON.stringify([status, detail]).slice(0, 80)}`);
-    return vote.kind === "faulted" ? vote : Object.assign(vote, { nowUs, tookMs });
+    return vote.kind === "faulted" ? vote : (Object.assign(vote, { nowUs, tookMs }) as Vote);
   });
   return { nowUs, votes, marker: typeof marker === "string" && marker !== "" ? marker : undefined };
 }
