@@ -77,7 +77,7 @@ const EXPORTED =
 const EXPORT_LIST = /(?<=^export \{ ).*(?= \})/gm;
 const INDENT = /^\t+/gm;
 /** A space next to punctuation that cannot merge with its neighbour into another token. */
-const PADDING = / (?=[=?:{}(|&])|(?<=[=?:{}),;|&]|=>) /g;
+const PADDING = / (?=[=?:{}(|&"`[*<>]|!=)|(?<=\w) (?=[+-] )|(?<=[=?:{}),;|&>]) |(?<= [*<+-]) (?=\w)/g;
 /** The bundler's comment before each module. */
 const MODULE_NAME = /^\/\/ (?:src|node_modules)\/.*\n/gm;
 
