@@ -5,8 +5,7 @@ import type { Redis, RedisOptions } from "ioredis";
 
 import type { NodeInput } from "../index.ts";
 import { fenceKey, readersKey } from "../node/key-names.ts";
-import { queueKey } from "../node/key-scan.ts";
-import { FENCE_KEY_PATTERN, lockOfFence, PROBE_PREFIX } from "../node/key-scan.ts";
+import { FENCE_KEY_PATTERN, lockOfFence, PROBE_PREFIX, queueKey } from "../node/key-scan.ts";
 import { keySnapshotOf } from "../node/lock-record.ts";
 import { READERS } from "../node/readers.ts";
 import { keyPrefixOf } from "../redis/ioredis-dialler.ts";

@@ -101,7 +101,7 @@ export async function withTrials<T>(
 }
 
 /** Takes test locks on each node of a locker with these settings. */
-export class Trials implements AsyncDisposable {
+class Trials implements AsyncDisposable {
   readonly #settings: Settings;
   readonly #keyPrefix: string;
   readonly #shards: readonly Shard[];

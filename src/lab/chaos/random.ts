@@ -117,7 +117,7 @@ function drawSteps(site: Site, prng: Prng): Step[] {
   if (menu.length === 0) menu.push(...whole);
   for (let [at, before] = [0, 0]; at < FAULTY_MS;) {
     at += prng.int(300, 3_000);
-    const fault = prng.pick(menu as [Draw, ...Draw[]])(site, prng);
+    const fault = prng.pick(menu)(site, prng);
     const forMs = prng.int(500, 8_000);
     if (fault === undefined || !busy.take(fault, at, forMs)) continue;
     steps.push({ afterMs: at - before, fault, ...(remedyOf(fault) !== undefined && { forMs }) });

@@ -3,8 +3,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { fenceKey, MARKER_KEY, WAITING_KEY } from "../../../src/node/key-names.ts";
-import { queueKey } from "../../../src/node/key-scan.ts";
-import { lockOfFence } from "../../../src/node/key-scan.ts";
+import { lockOfFence, queueKey } from "../../../src/node/key-scan.ts";
 import { isReserved } from "../../../src/node/reserved-names.ts";
 import { extent } from "../../harness/extent.ts";
 
