@@ -20,8 +20,10 @@ const KEY = "checked";
 const TTL_MS = 10_000;
 const SHORT_TTL_MS = 1_000;
 const WAIT_MS = 500;
-/** Some languages start slowly, and some libraries try for seconds before they give up. */
+/** Some libraries retry for seconds before they give up. */
 const PATIENCE_MS = 20_000;
+/** On a busy machine, Java takes more than 20 s to compile and start. */
+const HELLO_MS = 60_000;
 const LOSS_MS = 10 * SHORT_TTL_MS;
 const CLOCK_GAP_MS = 200;
 const END_MS = 5_000;
@@ -95,8 +97,8 @@ class Examination {
       const both = Promise.all(
         [this.#first, this.#second].map((each) => each.hello({ servers: this.#cluster.urls, fresh: true })),
       );
-      const [hello] = (await within(both, PATIENCE_MS)) ?? [];
-      if (hello === undefined) return [`it did not answer in ${PATIENCE_MS / 1_000} s`];
+      const [hello] = (await within(both, HELLO_MS)) ?? [];
+      if (hello === undefined) return [`it did not answer in ${HELLO_MS / 1_000} s`];
       const problems = problemsOfHello(hello);
       if (problems.length > 0) return problems;
       this.#can = hello.can;

@@ -1,4 +1,5 @@
 /** Inflicts faults on real servers, clients and proxies, and writes each into the journal. */
+import { LETTER } from "../../../node/opcodes.ts";
 import type { Condition } from "../../history/history.ts";
 import {
   factsOf,
@@ -245,8 +246,8 @@ export class FaultInjector {
 /** The mark of a message on the wire: a request is known by its opcode, among the requests of its call. */
 function triggerOf(cue: WireCue, key: string): Trigger {
   if ("hears" in cue) return { mark: /\r\nmessage\r\n/, from: "node", keeps: "down" };
-  const letters = { acquire: "aAwWX", extend: "eE", release: "rR" }[cue.request];
-  const mark = new RegExp(`\\r\\n[aelrswAELRWX]*[${letters}][aelrswAELRWX]*\\r\\n`);
+  const opcodes = `\\r\\n(?:${OPCODE})*${LETTER[cue.request]}\\d(?:${OPCODE})*\\r\\n`;
+  const mark = new RegExp(cue.request === "release" ? `${opcodes}|${LONE_RELEASE.source}` : opcodes, "i");
   const asks = cue.request === "acquire" ? askingFor(key) : undefined;
   return {
     mark: { test: (text) => mark.test(text) || asks?.(text) === true },
@@ -255,17 +256,18 @@ function triggerOf(cue: WireCue, key: string): Trigger {
   };
 }
 
-const OPCODES = /\r\n[aelrswAELRWX]+\r\n/;
+const OPCODE = `[${Object.values(LETTER).join("")}]\\d`;
+const OPCODES = new RegExp(`\\r\\n(?:${OPCODE})+\\r\\n`, "i");
+/** A release that is sent alone has no opcode: it is the script call with four keys and two fields. */
+const LONE_RELEASE = /\*9\r\n\$7\r\nevalsha\r\n\$40\r\n\w+\r\n\$1\r\n4\r\n/;
 /** After this number of commands without a SET, the lock is assumed to be taken by a script. */
 const OTHERS_MAX = 5;
 
 /** Other libraries have no opcodes: most take a lock with SET or SETNX. */
 function askingFor(key: string): (text: string) => boolean {
-  // Names of scenarios may have letters that are other bytes here.
-  const unique = key.slice(key.lastIndexOf(":"));
   let others = 0;
   return (text) =>
-    text.includes(unique) && !OPCODES.test(text) && (/\r\nset(nx)?\r\n/i.test(text) || ++others > OTHERS_MAX);
+    text.includes(key) && !OPCODES.test(text) && (/\r\nset(nx)?\r\n/i.test(text) || ++others > OTHERS_MAX);
 }
 
 function swing(step: (sign: number) => void): NodeJS.Timeout {
