@@ -37,7 +37,7 @@ const LAB = [
   { rooms: ["demo/"] },
 ];
 
-/** Contracts: files of types, in which nothing runs. */
+/** These files may contain only types. */
 const TYPES_ONLY = ["protocol/contract.ts", "protocol/context.ts"];
 
 main();
@@ -159,7 +159,7 @@ function withoutComments(source) {
 }
 
 /**
- * Every line of the report, empty when the house is in order.
+ * One line for each violation.
  *
  * @param {string} root folder of the sources
  * @returns {string[]}

@@ -27,7 +27,7 @@ export interface Voters {
 
 export interface ClientContext {
   readonly voters: Voters;
-  readonly rules: ValidityRules & { readonly nodeTimeoutMs: number; readonly maxTtlMs: number };
+  readonly rules: ValidityRules & Readonly<{ nodeTimeoutMs: number; maxTtlMs: number; mode?: string }>;
   readonly clock: Clock;
   readonly entropy: Entropy;
   /** C2. The nodes check τ and the proposal (N7, N8), so a wrong one only costs a round trip. */

@@ -110,7 +110,9 @@ export class VotedLock implements Extended {
   attach(lease: LockLease): void {
     assert(this.lease === undefined && this.state === "open", "a grant would be used twice");
     const { voters, rules } = this.context;
-    assert(voters.nodes.length >= (voters.nodes[0]?.fleetSize ?? 1), "a part of a fleet would grant a lease");
+    const first = voters.nodes[0];
+    assert(first?.identity !== "memory" || rules.mode === "memory", "memory would stand in for a server");
+    assert(voters.nodes.length >= (first?.fleetSize ?? 1), "a part of a fleet would grant a lease");
     assert(this.ttlMs <= rules.maxTtlMs, "a lease would outlast the quarantine");
     this.lease = lease;
   }

@@ -54,6 +54,8 @@ type Side = "outside" | "inside" | "seeded";
 
 // Every lost lease makes an error, and no stack is ever read.
 Error.stackTraceLimit = 0;
+// Mutants leak listeners, and Node would warn of each.
+process.removeAllListeners("warning");
 
 const kernel = new Set(kernelFiles().map((file) => `src/${file}`));
 const runs = Array.from({ length: Number(values.rounds) * CONTESTS.length }, (_, run) => run);

@@ -189,7 +189,7 @@ describe("the largest ttl of what an incarnation forgot counts (N3, G3)", () => 
     [0, 5_000, 1_000, 5_000, "it forgot nothing"],
     [60_000, 5_000, 1_000, 60_000, "what it forgot may be outstanding, and is longer"],
     [3_000, 5_000, 1_000, 5_000, "and is shorter than its own"],
-    [60_000, 5_000, 59_999, 60_000, "until the ttl is over since the memory began"],
+    [60_000, 5_000, 59_999, 60_000, "until the incarnation is as old as that ttl"],
     [60_000, 5_000, 60_000, 5_000, "and no longer"],
   ])("forgot %s ms, noted %d ms, after %d ms: %d ms, %s", (forgotTtlMs, ttlMs, agoMs, expected) => {
     const nowUs = MARKER.sinceUs + 1_000 * agoMs;

@@ -148,7 +148,7 @@ const PROOF_AT = Object.keys({ ...CALL_HEAD, ...CALL_REST }).indexOf("provenUnti
 test.each([
   ["trust", "once in 100 ms, and anew on every connection", [0, 1_100_000, 0]],
   ["strict", "with every call", [0, 0, 0]],
-] as const)("G11: with %s, a memory is proven %s", async (restartGuard, _, expected) => {
+] as const)("G11: with %s, an incarnation is proven %s", async (restartGuard, _, expected) => {
   const proofs: number[] = [];
   let session = 1;
   const node = nodeOver(
@@ -177,7 +177,7 @@ test.each([
 
 test("what a server said of itself, whose place another took meanwhile, is not the other's", async () => {
   let session = 1;
-  const told: string[] = [];
+  const runIds: string[] = [];
   const answers: (() => void)[] = [];
   const node = nodeOver(
     {
@@ -190,12 +190,12 @@ test("what a server said of itself, whose place another took meanwhile, is not t
       },
     },
     0,
-    ({ runId }) => told.push(runId),
+    ({ runId }) => runIds.push(runId),
   );
   node.meet();
   session = 2;
   node.meet();
   for (const answer of answers) answer();
   await new Promise((resolve) => setTimeout(resolve, 0));
-  expect(told).toEqual(["2".repeat(40)]);
+  expect(runIds).toEqual(["2".repeat(40)]);
 });
