@@ -1,4 +1,5 @@
 /** The library's side of a lease: errors, events and the release. lease-state.ts decides whether it is valid. */
+import { assert } from "../assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import { LeaseLostError, type NodeReport } from "../errors.ts";
 import type { Grant, ReleaseReport } from "../protocol/held-lock.ts";
@@ -29,6 +30,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     super(grant, terms.call, terms.home.clock);
     this.terms = terms;
     this.grant = grant;
+    assert(this.lease.fence === grant.lock.fence, "a lease would show another fence than its lock");
     if (terms.call.autoExtend) this.extender.schedule();
   }
 
