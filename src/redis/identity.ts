@@ -28,7 +28,13 @@ export function identityOf(value: unknown, depth = 0): string {
     return `{${fields.sort().join()}}`;
   }
   if (!serials.has(value)) serials.set(value, serial++);
-  return `#${serials.get(value)}`;
+  return `#${serials.get(value)}${loginOf(value)}`;
+}
+
+/** A client with new credentials must not inherit the login of its earlier lockers. */
+function loginOf({ options }: { options?: object }): string {
+  const { username, password } = Object.getOwnPropertyDescriptors(options ?? {});
+  return JSON.stringify([username?.value, password?.value]);
 }
 
 /** An adapter or client written as a literal may keep state in its fields. */

@@ -24,8 +24,7 @@ export interface ServerUser extends ConnectionEvents {
   rejoin(): void;
 }
 
-/** PING is not in the documented ACL. */
-const PROBE: Reading<unknown> = { name: "probe", ask: (server) => server.call("SCRIPT", "EXISTS", 0) };
+const ROLE: Reading<unknown> = { name: "role", ask: (server) => server.call("INFO", "replication") };
 
 export class Server {
   readonly connection: DialledConnection;
@@ -38,7 +37,7 @@ export class Server {
   readonly #dialledIdentity: () => string;
   readonly #clock: Clock;
   readonly #readings = new Map<string, { sentAt: Instant; readonly result: Promise<unknown> }>();
-  /** Users that joined an open session, and await its next reply. */
+  /** Users that joined an open session, and await its next reply or the next dial. */
   readonly #probing = new Set<ServerUser>();
   #runId: string | undefined;
 
@@ -63,14 +62,17 @@ export class Server {
     });
   }
 
-  /** A new locker inherits neither the backoff of earlier ones, nor the failure of a session that died unnoticed. */
+  /** A new locker inherits neither the backoff of earlier ones, nor a session whose server died or was demoted unnoticed. */
   join(user: ServerUser): void {
     const { connection, users } = this;
     users.add(user);
     if (!connection.isReady) return connection.open();
     this.#probing.add(user);
     const replied = () => this.#probing.delete(user) && users.has(user) && user.up();
-    this.read(PROBE).then(replied, (error) => error instanceof ConnectionEndedError || replied());
+    this.read(ROLE).then(
+      (info) => (String(info).includes("role:slave") ? connection.open() : replied()),
+      (error) => error instanceof ConnectionEndedError || replied(),
+    );
   }
 
   /** Sends away the users whose options no longer equal those that are dialled, and returns the others. */

@@ -21,7 +21,13 @@ const TIME: Reading<unknown> = { name: "TIME", ask: (server) => server.call("TIM
 function setUp(sharesChannels = true) {
   const clock = new VirtualClock();
   const servers = new Servers(clock, () => 0);
-  const redis = { isDown: false, dials: 0, sessions: [] as SessionTerms[], asked: [] as string[] };
+  const redis = {
+    isDown: false,
+    role: "master",
+    dials: 0,
+    sessions: [] as SessionTerms[],
+    asked: [] as string[],
+  };
   const dialler: Dialler = {
     name: "n1",
     sharesChannels,
@@ -32,6 +38,7 @@ function setUp(sharesChannels = true) {
       return {
         send: async ([command = ""]) => {
           if (command === "SCRIPT") return [0];
+          if (command === "INFO") return `role:${redis.role}`;
           redis.asked.push(command);
           const at = clock.now();
           return new Promise((resolve) => clock.at(at + 10, () => resolve(at)));
@@ -137,6 +144,23 @@ test.each([
   redis.sessions[0]?.ended("reset");
   await clock.advance(60);
   expect([early.events, late.events]).toEqual([["up", "reset", event], [event]]);
+});
+
+test("a locker that joins the session of a demoted server starts on a new one", async () => {
+  const { clock, redis, link, live } = setUp();
+  const early = link();
+  await clock.advance(1);
+  redis.role = "slave";
+  const late = link();
+  await clock.advance(1);
+  expect([redis.dials, live(), early.events, late.events]).toEqual([2, 1, ["up", "up"], ["up"]]);
+});
+
+test.each(["username", "password"])("a client with another %s is another input", (name) => {
+  const client = { options: { [name]: "old" }, duplicate: () => ({}) };
+  const before = identityOf(client);
+  client.options[name] = "new";
+  expect(identityOf(client)).not.toBe(before);
 });
 
 test("lockers of one turn share a reading, and none gets a reading from before its question", async () => {
