@@ -441,7 +441,7 @@ function ownMembersOf(symbol) {
       .flatMap((base) => membersOf(base))
       .map(({ name }) => name?.getText()),
   );
-  const own = objects.flatMap((each) => [...each.members]).filter(isPublic);
+  const own = objects.flatMap((each) => [...each.members, ...pickedBy(each)]).filter(isPublic);
   if (
     isError(symbol) &&
     !symbol.declarations?.some((each) => ts.getCombinedModifierFlags(each) & ts.ModifierFlags.Abstract)
@@ -458,11 +458,25 @@ function ownMembersOf(symbol) {
  */
 function membersOf(symbol) {
   const objects = (symbol.declarations ?? []).filter(isObject);
-  const own = objects.flatMap((each) => [...each.members]).filter(isPublic);
+  const own = objects.flatMap((each) => [...each.members, ...pickedBy(each)]).filter(isPublic);
   const names = new Set(objects.flatMap((each) => [...each.members]).map((each) => each.name?.getText()));
   const bases = objects.flatMap((each) => basesOf(each)).filter(isOurs);
   const inherited = bases.flatMap((base) => membersOf(base));
   return [...own, ...inherited.filter((each) => each.name !== undefined && !names.has(each.name.getText()))];
+}
+
+/**
+ * The members inherited through `Pick` or `Omit`.
+ *
+ * @param {ts.ClassDeclaration | ts.InterfaceDeclaration} declaration
+ */
+function pickedBy({ heritageClauses }) {
+  return (heritageClauses ?? [])
+    .flatMap(({ token, types }) => (token === ts.SyntaxKind.ExtendsKeyword ? [...types] : []))
+    .filter(({ expression }) => ["Pick", "Omit"].includes(expression.getText()))
+    .flatMap((base) => checker.getTypeAtLocation(base).getProperties())
+    .flatMap(({ declarations = [] }) => declarations)
+    .filter((each) => ts.isTypeElement(each) || ts.isClassElement(each));
 }
 
 /**
