@@ -7,7 +7,7 @@ export type { Attempt } from "./acquire/failures.ts";
 export type { Lease } from "./lease/lease.ts";
 export type { LeaseToken, ReleaseOptions } from "./lease/terms.ts";
 export type { NamedLock } from "./locker/named-lock.ts";
-export type { CommonLocks as Locks, Locks as WorkspaceLocks } from "./locker/workspace.ts";
+export type { Locks, WorkspaceLocks } from "./locker/workspace.ts";
 export type { OncePer, OncePerOptions } from "./locker/once-per.ts";
 export type { Term } from "./locker/leader/lead.ts";
 export type { Leader } from "./locker/leader/leader-of.ts";

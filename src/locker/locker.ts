@@ -37,7 +37,7 @@ import type { Shards } from "./shards.ts";
 import { type Body, outerLeaseOf, scopesOf, usingArguments, workUnder, workWithin } from "./using.ts";
 import { WeakCache } from "./weak-cache.ts";
 import { FreeWaits } from "./when-free.ts";
-import { type Keys, type Locks, workspaceOf } from "./workspace.ts";
+import { type Keys, type WorkspaceLocks, workspaceOf } from "./workspace.ts";
 
 /**
  * Creates a locker, which connects in the background (see `ready`). Throws `ConfigError` or `OptionRangeError`.
@@ -311,7 +311,7 @@ export class Locker implements AsyncDisposable {
    * const tenant = locker.workspace("tenant-7");
    * await tenant.using("invoice:42", ({ key }) => console.log(key)); // tenant-7:invoice:42
    */
-  workspace(name: string): Locks {
+  workspace(name: string): WorkspaceLocks {
     return workspaceOf(this, "", name);
   }
 

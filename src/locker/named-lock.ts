@@ -3,17 +3,17 @@ import type { Lease } from "../lease/lease.ts";
 import type { Inspection } from "../node/inspection.ts";
 import type { AcquireOptions, UsingOptions } from "../options/options.ts";
 import { type Body, usingArguments } from "./using.ts";
-import type { Locks } from "./workspace.ts";
+import type { WorkspaceLocks } from "./workspace.ts";
 
 /** A lock with a fixed key, made by `locker.lock(name)`. */
 export class NamedLock {
   /** The name, as given to `lock`. */
   readonly name: string;
-  readonly #locks: Locks;
+  readonly #locks: WorkspaceLocks;
   #lease: Lease | undefined;
 
   /** @internal */
-  constructor(name: string, locks: Locks) {
+  constructor(name: string, locks: WorkspaceLocks) {
     this.name = name;
     this.#locks = locks;
   }

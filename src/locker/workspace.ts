@@ -24,24 +24,27 @@ const KEYED_CALLS = [
 ] as const;
 
 /** All calls that lockers and workspaces share. */
-export type Locks = Pick<Locker, (typeof KEYED_CALLS)[number] | "oncePer" | "lock" | "locks" | "workspace">;
+export type WorkspaceLocks = Pick<
+  Locker,
+  (typeof KEYED_CALLS)[number] | "oncePer" | "lock" | "locks" | "workspace"
+>;
 
 /** Typed in `WorkspaceLocks`. Only `any` lets older fakes omit these while their callers still compile. */
 // oxlint-disable-next-line typescript/no-explicit-any
 type LaterCalls = Partial<Record<"oncePer" | "computeOnce" | "whenFree", any>>;
 
 /** The calls for a fake or a wrapper to implement. New calls are added only to `WorkspaceLocks`. */
-export type CommonLocks = Omit<Locks, keyof LaterCalls | "workspace"> &
+export type Locks = Omit<WorkspaceLocks, keyof LaterCalls | "workspace"> &
   LaterCalls & {
     /** The same calls for one tenant. */
-    workspace(name: string): CommonLocks;
+    workspace(name: string): Locks;
   };
 
-export function workspaceOf(locker: Locker, parent: string, name: string): Locks {
+export function workspaceOf(locker: Locker, parent: string, name: string): WorkspaceLocks {
   checkKey(name, []);
   // Escaped, so that key `b:c` in workspace `a` differs from key `c` in workspace `a:b`.
   const path = parent + name.replaceAll("%", "%25").replaceAll(":", "%3A");
-  return new Workspace(locker, path) as unknown as Locks;
+  return new Workspace(locker, path) as unknown as WorkspaceLocks;
 }
 
 class Workspace {
@@ -70,7 +73,7 @@ class Workspace {
 
   lock(name: string) {
     checkKey(name, []);
-    return this.#named.get(name, () => new NamedLock(name, this as unknown as Locks));
+    return this.#named.get(name, () => new NamedLock(name, this as unknown as WorkspaceLocks));
   }
 
   locks() {

@@ -1,7 +1,7 @@
 /** `holdfast/node-cron`: elects one process to run each occurrence of a distributed task. */
 import type { Lease } from "../lease/lease.ts";
 import { maxHoldMsOf, type OncePerOptions } from "../locker/once-per.ts";
-import type { Locks } from "../locker/workspace.ts";
+import type { WorkspaceLocks } from "../locker/workspace.ts";
 
 /** The `runCoordinator` interface of node-cron 4.4 and later. */
 export interface RunCoordinator {
@@ -38,7 +38,7 @@ const PERIOD_MS_MIN = 1_000;
  * await task.destroy();
  */
 export function runCoordinator(
-  locker: Pick<Locks, "oncePer"> & Partial<Pick<Locks, "whenFree">>,
+  locker: Pick<WorkspaceLocks, "oncePer"> & Partial<Pick<WorkspaceLocks, "whenFree">>,
   options?: OncePerOptions,
 ): Required<RunCoordinator> {
   maxHoldMsOf(options ?? {}, PERIOD_MS_MIN); // Fails at startup instead of at the first run.
