@@ -47,7 +47,7 @@ interface VotingPeriod {
 type Read = (command: string, ...args: string[]) => Promise<unknown>;
 
 export async function readMarker(read: Read, clock: Clock, markerKey: string): Promise<MarkerReading> {
-  const askedAt = clock.coarseNow();
+  const askedAt = clock.now(); // K6: an idle locker has no timer that would notice a suspend.
   const time = read("TIME").then((reply) => ({ reply, answeredAt: clock.coarseNow() }));
   // MGET treats a key of another type as absent, as the scripts do.
   const [{ reply, answeredAt }, texts] = await Promise.all([time, read("MGET", markerKey)]);

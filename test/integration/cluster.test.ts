@@ -247,6 +247,13 @@ describe("trust, the default", () => {
     await cluster.healthy();
   });
 
+  test("init settles if its locker closes meanwhile", async () => {
+    const operator = await client();
+    const states = operator.init();
+    await operator.close({ withinMs: 0 });
+    expect(await states).toHaveLength(3);
+  });
+
   test("keys of one lock must be in one slot, and the error says how", async () => {
     const locker = await client();
     expect((await failure(locker.acquire(["a", "b"]))).message).toBe(
