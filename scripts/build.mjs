@@ -59,7 +59,7 @@ const LATE = "servers";
 const SHARED = {
   ground:
     /^(?:text|assert|errors|callbacks|events|variables|clock\/(?!virtual-clock).*|options\/suggestion|locker\/stop-requests)$/,
-  [LATE]: /^(?:cluster|fleet|redis(?!\/redis-url))\/|^node\/(?:scripts|script-codec)$/,
+  [LATE]: /^(?:cluster|fleet|redis(?!\/redis-url|\/limit))\/|^node\/(?:scripts|script-codec)$/,
   lock: /^(?!index$|lab\/|cli\/|clients\/|plugins\/|redlock\/|testing\/|observe\/(?!log$))/,
   people:
     /^(?:lab\/(?:usage|make-folder|chaos\/machine\/.*|sim\/(?:prng|semaphores)|history\/fenced-store|chaos\/client\/resource)|cli\/(?:exit|layout))$/,
