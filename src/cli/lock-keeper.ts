@@ -3,7 +3,7 @@
  * command. The lease's own signal (K2) only covers the second.
  */
 import { messageOf, printableJson } from "../text.ts";
-import type { Lease } from "../index.ts";
+import { type Lease, QuorumUnreachableError } from "../index.ts";
 import { span } from "./flags.ts";
 import { extensionPauseMs, killMarginMs } from "./grace.ts";
 
@@ -42,6 +42,7 @@ export class LockKeeper {
   #checkTimer: NodeJS.Timeout | undefined;
   #extendTimer: NodeJS.Timeout | undefined;
   #trouble = "";
+  #killAt = Infinity;
   #isTerminating = false;
   #isStopped = false;
 
@@ -66,7 +67,8 @@ export class LockKeeper {
 
   /** The time until the command must be killed. */
   get #leftMs(): number {
-    return this.#lease.signal.aborted ? 0 : this.#lease.remainingMs() - killMarginMs(this.#terms.ttlMs);
+    const validMs = this.#lease.remainingMs() - killMarginMs(this.#terms.ttlMs);
+    return this.#lease.signal.aborted ? 0 : Math.min(validMs, this.#killAt - performance.now());
   }
 
   /** The time until --max is reached. */
@@ -119,7 +121,18 @@ export class LockKeeper {
       this.#trouble = "";
     } catch (error) {
       this.#trouble = `: ${messageOf(error)}`;
+      if (hasLostItsQuorum(error))
+        this.#killAt = Math.min(this.#killAt, performance.now() + this.#terms.graceMs);
     }
     if (!this.#isStopped) this.check();
   }
+}
+
+/**
+ * G3: if a majority has lost its data, no marker may be left with this command's long ttl, and other clients wait only for their own
+ * quarantine. The grace period must then begin at once.
+ */
+function hasLostItsQuorum(error: unknown): boolean {
+  if (!(error instanceof QuorumUnreachableError) || error.nodes.length <= 1) return false;
+  return 2 * error.nodes.filter(({ reason }) => reason === "quarantined").length >= error.nodes.length;
 }

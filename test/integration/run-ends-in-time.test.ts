@@ -8,6 +8,7 @@ import { join } from "node:path";
 
 import { expect, test } from "vitest";
 
+import { createLocker } from "../../src/index.ts";
 import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
@@ -92,6 +93,18 @@ test("with the defaults, a command outlives a server that is silent for ten seco
   cli.child.kill("SIGTERM");
   // The code would be 74 if the command had been stopped earlier.
   expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "begins\n" });
+});
+
+test("with the defaults, a command ends before an application's quarantine if a whole quorum loses its data", async () => {
+  const cluster = await startFleet(3);
+  cleanUp(() => cluster.stop());
+  const flags = ["--key", "job", "--nodes", cluster.urls.join()];
+  const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
+  await new Promise((resolve) => cli.child.stdout?.once("data", resolve));
+  await Promise.all(cluster.nodes.map((node) => node.cli("FLUSHALL")));
+  await using application = createLocker({ mode: "quorum", nodes: cluster.urls });
+  await using _lease = await application.acquire("job", { waitMs: 60_000 });
+  expect(cli.child.exitCode).toBe(74);
 });
 
 test("the whole grace comes before the end of the lock, also where it is longer than the ttl", async () => {
