@@ -179,6 +179,8 @@ export class RedisNode extends GuardedNode implements LockNode {
   look(): void {
     const { status } = this;
     if (status.kind !== "admitted" && status.kind !== "unadmitted") return this.meet();
+    // A slot's admission may have failed on a reused INFO.
+    if (status.kind === "unadmitted" && this.#terms.serverMode === "cluster") return this.meet();
     const { session } = this.#connection;
     const isPresent = (): boolean =>
       this.#readingOn !== session && this.#connection.session === session && this.#connection.isReady;

@@ -27,8 +27,9 @@ export async function readServerInfo(
   clock: Clock,
   markerKey: string,
   serverMode: ServerMode = "standalone",
+  maxAgeMs: number = serverMode === "cluster" ? SLOT_INFO_MS : 0,
 ): Promise<ServerInfo> {
-  const reading = connection.read(INFO, serverMode === "cluster" ? SLOT_INFO_MS : 0);
+  const reading = connection.read(INFO, maxAgeMs);
   // For a Sentinel or a cluster node, the mode explains more than the refused command.
   const [info, moment] = await Promise.all([reading, readMoment(connection, clock, markerKey)]).catch(
     async (error: unknown) => {
@@ -45,6 +46,13 @@ export async function readServerInfo(
       return [known, nothing] as const;
     },
   );
+  // The marker may be newer than a reused INFO, whose id ADMIT would refuse.
+  if (maxAgeMs > 0 && moment.marker && moment.marker.replicationId !== identityIn(info).replicationId)
+    return readServerInfo(connection, clock, markerKey, serverMode, 0);
+  return serverInfoOf(info, moment);
+}
+
+function serverInfoOf(info: Fields, moment: MarkerReading): ServerInfo {
   return {
     ...identityIn(info),
     evictedKeys: Number(info.get("evicted_keys") ?? 0),

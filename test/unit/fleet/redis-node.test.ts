@@ -16,6 +16,7 @@ function nodeOver(
   waitReplicas = 0,
   met: (server: ServerInfo) => void = () => {},
   restartGuard?: "strict" | "trust",
+  serverMode?: "standalone" | "cluster",
 ): RedisNode {
   const whole: Connection = {
     name: "n1",
@@ -46,6 +47,7 @@ function nodeOver(
       fenceTtlMs: 86_400_000,
       forgetAfterMs: Infinity,
       lingerMs: 0,
+      serverMode,
       ...(restartGuard && { restartGuard }),
     },
     new VirtualClock(),
@@ -198,4 +200,16 @@ test("what a server said of itself, whose place another took meanwhile, is not t
   for (const answer of answers) answer();
   await new Promise((resolve) => setTimeout(resolve, 0));
   expect(runIds).toEqual(["2".repeat(40)]);
+});
+
+test.each([
+  ["cluster", true],
+  ["standalone", false],
+] as const)("the check-up of an unadmitted %s node reads INFO again: %s", (mode, readsInfo) => {
+  const asked: string[] = [];
+  const call = (command: string) => new Promise(() => asked.push(command));
+  const node = nodeOver({ call }, 0, undefined, "strict", mode);
+  node.become({ kind: "unadmitted", server: {} as ServerInfo, detail: "its id has changed" });
+  node.look();
+  expect(asked.includes("INFO")).toBe(readsInfo);
 });

@@ -1,9 +1,11 @@
 /** Who must not vote, by what it says of itself (G2), and what of it may pass without an operator. */
 import { expect, test } from "vitest";
 
+import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import type { ServerInfo } from "../../../src/fleet/node-status.ts";
-import { objection } from "../../../src/fleet/server-info.ts";
+import { objection, readServerInfo } from "../../../src/fleet/server-info.ts";
 import { remedyFor, withRemedy } from "../../../src/fleet/remedies.ts";
+import type { Connection, Reading } from "../../../src/redis/connection.ts";
 
 const MET: ServerInfo = {
   runId: "a".repeat(40),
@@ -130,4 +132,15 @@ test.each([
 ])("%j may pass", (detail) => {
   expect(remedyFor(detail)).toBeUndefined();
   expect(withRemedy(detail)).toBe(detail);
+});
+
+test.each(["b", "c"])("a slot reuses an INFO only if its marker has the same id (%s)", async (digit) => {
+  const marker = `1|master_replid:${digit.repeat(40)}|${MET.runId}||1||1|0|0|0|0|1||`;
+  const read = ({ ask }: Reading<unknown>, maxAgeMs = 0) => {
+    const INFO = `master_replid:${(maxAgeMs > 0 ? "b" : "c").repeat(40)}`;
+    const replies: Record<string, unknown> = { INFO, TIME: [1, 0], MGET: [marker] };
+    return ask({ call: async (command) => replies[command] });
+  };
+  const server = await readServerInfo({ read } as Connection, new VirtualClock(), "marker", "cluster");
+  expect(server.replicationId).toBe(digit.repeat(40));
 });
