@@ -1,6 +1,6 @@
 /**
- * `npm run demo:cluster`: a lock on a real Redis Cluster. A slot moves under the lock, then the lock's master dies before its replica knows the lock;
- * no other client gets in while the holder may work. Exits with 0 only if every claim held.
+ * `npm run demo:cluster`: moves the slot of a held lock on a real Redis Cluster, then kills its master. Exits with 0 only if the
+ * lock stayed exclusive throughout.
  */
 import { waitFor } from "../src/lab/chaos/machine/wait-for.ts";
 import { type RedisCluster, startRedisCluster } from "../src/lab/chaos/servers/redis-cluster.ts";
@@ -20,7 +20,7 @@ try {
   const names = cluster.nodes.map(({ port }) => port);
   line.say("servers", `three masters on the ports ${names.slice(0, 3).join(", ")}, with a replica each`);
   await followsItsSlot(cluster);
-  await letsNobodyIn(cluster);
+  await staysExclusiveInFailover(cluster);
 } finally {
   await Promise.all(lockers.map((locker) => locker.close({ withinMs: 0 })));
   await cluster.stop();
@@ -40,7 +40,6 @@ async function masterOfKey(servers: RedisCluster): Promise<ServerNode> {
   return owner;
 }
 
-/** With the default guard a lease goes with its slot. */
 async function followsItsSlot(servers: RedisCluster): Promise<void> {
   const lease = await (await client("holder", "trust")).acquire(KEY, { autoExtend: true });
   const from = await masterOfKey(servers);
@@ -51,13 +50,12 @@ async function followsItsSlot(servers: RedisCluster): Promise<void> {
   line.say("operator", `moves the hash slot of the key to port ${to.port}`);
   await new Promise((resolve) => setTimeout(resolve, 1.5 * TTL_MS));
   line.say("holder", `has the lock for ${Math.round(lease.remainingMs())} ms more`);
-  line.claim(lease.isHeld(), "the lock goes with its slot, and is extended there");
+  line.claim(lease.isHeld(), "the lock follows its slot and is extended there");
   await lease.release();
 }
 
-/** With the guard `strict`, a failover that loses the lock lets no second holder in. */
-async function letsNobodyIn(servers: RedisCluster): Promise<void> {
-  // No lock is outstanding now. Without this, strict clients would wait for the first quarantine.
+async function staysExclusiveInFailover(servers: RedisCluster): Promise<void> {
+  // Safe while no lock is held, and spares the strict clients their first quarantine.
   await (await client("operator", "trust")).init();
   const [holder, contender] = [await client("holder", "strict"), await client("contender", "strict")];
   const lease = await holder.acquire(KEY, { autoExtend: true, waitMs: PATIENCE_MS });
@@ -67,14 +65,14 @@ async function letsNobodyIn(servers: RedisCluster): Promise<void> {
   line.say("chaos", `kills the master of the key, on port ${master.port} (SIGKILL)`);
   const next = await contend(contender, lease);
   line.say("contender", `has the lock: fence ${next.fence}`);
-  line.claim(!lease.isHeld(), "no client got in while the first holder could still work");
-  line.claim(lease.signal.aborted, "the first holder was told that its lock ends");
+  line.claim(!lease.isHeld(), "no client acquired the lock while the first holder could still work");
+  line.claim(lease.signal.aborted, "the first holder was notified of the loss");
   line.claim(next.fence > lease.fence, "the next fence is larger, so late writes can be refused");
   await next.release();
 }
 
 async function contend(contender: Locker, former: Lease): Promise<Lease> {
-  former.signal.addEventListener("abort", () => line.say("holder", "is told that its lock ends"));
+  former.signal.addEventListener("abort", () => line.say("holder", "is notified of the loss"));
   let lease: Lease | undefined;
   await waitFor(
     async () => {

@@ -1,4 +1,4 @@
-/** `npm run demo`: the demo of the package (src/lab/demo), from the sources. Exits with 0 only if every claim held. */
+/** `npm run demo`: runs src/lab/demo from the sources. Exits with 0 only if every claim held. */
 import { handleBrokenPipes } from "../src/cli/broken-pipe.ts";
 import { demo } from "../src/lab/demo/demo.ts";
 

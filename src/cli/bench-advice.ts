@@ -1,16 +1,16 @@
-/** Which mode a load should take, by what was measured: one recommendation, its reason, and a picture. Pure. */
+/** Recommends a mode from the measurements of a load. */
 import type { Load, LoadMode, LoadRun, Measured } from "../lab/chaos/load/measure.ts";
 import { padded } from "./layout.ts";
 
 interface ModeFigures {
   readonly mode: LoadMode;
-  /** How much longer a key is taken for each turn than the work lasts: the median of the runs. */
+  /** Time that locking adds to a turn: the median of the runs. */
   readonly lockMs: number;
   readonly turnsPerSecond: number;
   readonly waitP50Ms: number;
   readonly waitP99Ms: number;
   readonly failed: number;
-  /** How far the runs are from each other, as a part of a turn. */
+  /** The range of the runs, as a fraction of a turn. */
   readonly spread: number;
 }
 
@@ -18,7 +18,7 @@ export interface Advice {
   readonly mode: LoadMode;
   readonly reason: string;
   readonly modes: readonly ModeFigures[];
-  /** Why the figures may be wrong; undefined on a calm machine. */
+  /** Set if the machine was noisy. */
   readonly warning: string | undefined;
   /** The noise may have decided `mode`, so it is not a recommendation. */
   readonly isTooNoisy: boolean;
@@ -26,13 +26,13 @@ export interface Advice {
 
 export const TOO_NOISY = "This machine is too noisy to recommend a mode.";
 
-/** The share of its turns that a load may give up for a quorum. */
+/** The largest loss of throughput at which a quorum is still recommended. */
 const PRICE_MAX = 0.25;
 /** Above these, a machine is noisy. */
 const STALLED_SHARE = 0.02;
 const SPREAD_MAX = 0.2;
 
-/** Undefined if a mode that it takes was not measured. */
+/** Undefined unless both single and quorum mode were measured. */
 export function adviceOn(load: Load, measured: Measured): Advice | undefined {
   const modes = (["memory", "single", "quorum"] as const).flatMap((mode) => {
     const runs = measured.runs.filter((run) => run.mode === mode && Number.isFinite(run.lockMs));
@@ -47,7 +47,7 @@ export function adviceOn(load: Load, measured: Measured): Advice | undefined {
       ? among(single, quorum)
       : { mode: memory.mode, reason: memoryReason(memory, quorum) };
   const warning = warningOf(modes, measured);
-  // Noise only adds cost. A quorum that is cheap even beside a free lock is a safe choice.
+  // Noise only adds cost, so a quorum that is cheap even against a zero-cost lock is a safe choice.
   const isClear = memory !== undefined || quorum.lockMs / (load.sectionMs + quorum.lockMs) <= PRICE_MAX;
   const isTooNoisy = warning !== undefined && !isClear;
   return { ...chosen, ...(isTooNoisy && { reason: TOO_NOISY }), modes, warning, isTooNoisy };
@@ -112,7 +112,7 @@ function warningOf(modes: readonly ModeFigures[], { stalledMs, tookMs }: Measure
 
 const BAR = 40;
 
-/** A turn in each mode, all by one scale: the work, and what the lock adds to it. */
+/** One bar per mode, on a common scale: the work plus the lock's overhead. */
 export function pictureOf({ sectionMs }: Load, { modes, mode: chosen, isTooNoisy }: Advice): string[] {
   const longest = Math.max(...modes.map(({ lockMs }) => sectionMs + lockMs));
   const places = (time: number): number => Math.round((BAR * time) / longest);

@@ -1,4 +1,4 @@
-/** The load that `holdfast bench` is asked about: from flags, or from the answers of a person. */
+/** Reads the load for `holdfast bench` from flags or interactive prompts. */
 import { createInterface } from "node:readline/promises";
 
 import type { Load } from "../lab/chaos/load/measure.ts";
@@ -17,7 +17,6 @@ export const LOAD_FLAGS = {
 type LoadFlag = keyof typeof LOAD_FLAGS;
 type LoadWords = { readonly [flag in LoadFlag]?: string | undefined };
 
-/** What stands for an answer that is not given. */
 export const USUAL: Readonly<Record<LoadFlag, string>> = {
   processes: "4",
   section: "20ms",
@@ -58,7 +57,7 @@ export function loadOf(words: LoadWords): Load {
   };
 }
 
-/** Asks until each answer can be used; undefined if the person has had enough. */
+/** Repeats a question until its answer is valid. Undefined if the user cancels. */
 export async function askedLoad(out: Terminal): Promise<Load | undefined> {
   const dialogue = createInterface({ input: process.stdin, output: process.stdout });
   const enough = new AbortController();

@@ -41,7 +41,7 @@ export async function benchNodes(flags: NodesFlags, out: Terminal): Promise<numb
       throw error;
     }
     const all: Figures[] = [];
-    const measuring = tellingOfRuns(locker, out, ms);
+    const measuring = runProgress(locker, out, ms);
     try {
       for (const atOnce of counts) {
         if (signal.aborted) return EXIT.interrupted;
@@ -58,28 +58,28 @@ export async function benchNodes(flags: NodesFlags, out: Terminal): Promise<numb
 }
 
 const FIRST_KEY = "holdfast-bench:first";
-const TELL_EVERY_MS = 250;
+const PROGRESS_EVERY_MS = 250;
 
-/** What is measured, and when it takes longer than it should, why. */
-function tellingOfRuns(
+/** Shows the current run and any nodes that cannot vote. */
+function runProgress(
   locker: Locker,
   out: Terminal,
   ms: number,
 ): { readonly begin: (atOnce: number) => void; readonly end: () => void } {
   const progress = out.progress();
   let [began, count] = [0, 0];
-  const tell = (passedMs = performance.now() - began): void => {
+  const update = (passedMs = performance.now() - began): void => {
     const trouble = votersOf(locker.nodes());
     const time = `${span(passedMs)} of ${span(ms)}`;
     progress.update(
       `holdfast: measures ${count} at once (${time})${trouble === undefined ? "" : `: ${trouble}`}`,
     );
   };
-  const timer = setInterval(() => tell(), TELL_EVERY_MS);
+  const timer = setInterval(() => update(), PROGRESS_EVERY_MS);
   return {
     begin: (atOnce) => {
       [began, count] = [performance.now(), atOnce];
-      tell(0);
+      update(0);
     },
     end: () => {
       clearInterval(timer);

@@ -1,4 +1,4 @@
-/** `holdfast bench`: which mode a load should take; and what a lock costs on nodes that are there already (bench-nodes.ts). */
+/** `holdfast bench`: recommends a mode for a load, or measures existing nodes (bench-nodes.ts). */
 import { findRedisServer } from "../lab/chaos/servers/redis-binary.ts";
 import { type Load, measureLoad, SECTION_MS_MAX } from "../lab/chaos/load/measure.ts";
 import { messageOf, printableJson } from "../text.ts";
@@ -50,7 +50,7 @@ export const benchCommand: Command = {
       for: { type: "string", default: "3s" },
     });
     if (positionals.length > 0) throw new UsageError(`unexpected ${argument(positionals[0])}`);
-    // By the words themselves: a default is no wish.
+    // Checks the raw arguments, since `values` includes defaults.
     const ofNodes = OF_NODES.find((name) => args.some((word) => word.split("=")[0] === `--${name}`));
     if (isLoad(values)) {
       if (ofNodes !== undefined)

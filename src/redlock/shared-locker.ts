@@ -1,12 +1,12 @@
 /**
- * One locker for all Redlock instances over the same clients. Some programs make an instance for every request, which is free in redlock and
- * would cost connections here. The locker lives as long as any of its clients.
+ * Redlock instances over the same clients share one locker. Some programs create an instance per request, which is free in
+ * redlock but would cost connections here.
  *
- * When the user has ended all clients, the locker closes too, since the program is to exit. A client also ends when its retry strategy gives
- * up during an outage: then the locker keeps its held locks, and new calls connect anew, but nothing connects without a call or a lock.
+ * The locker closes once the user has ended all clients, so that the program can exit. If a client gives up during an outage
+ * instead, held locks are kept, and the locker reconnects only for a call or a lock.
  *
- * A client that the user ends between two dials of an outage sends no event, and its status stays `reconnecting`. So this file looks at such clients
- * from time to time: the locker would dial for ever, and keep the process alive.
+ * A client ended between two reconnection attempts emits no event and stays `reconnecting`. Such clients are polled;
+ * otherwise the locker would reconnect forever and keep the process alive.
  */
 import { outside } from "../callbacks.ts";
 import { unlessIdle } from "../clock/machine-clocks.ts";
@@ -15,10 +15,10 @@ import { LockerClosedError } from "../errors.ts";
 import type { Locker } from "../locker/locker.ts";
 import type { RedlockClient } from "./errors.ts";
 
-/** Between two looks at clients that have lost their servers. */
+/** Polling interval for reconnecting clients. */
 const LOOK_MS = 250;
 
-/** By the first client. */
+/** Keyed by the first client. */
 const known = new WeakMap<RedlockClient, SharedLocker[]>();
 
 export class SharedLocker {
@@ -31,7 +31,7 @@ export class SharedLocker {
   #calls = 0;
   #isLooking = false;
 
-  /** Makes the locker at once, and throws a wrong configuration. `options` are equal where `make` makes equal lockers; undefined shares with nobody. */
+  /** Throws on an invalid configuration. Callers with equal `options` share a locker; undefined disables sharing. */
   static over(
     clients: readonly RedlockClient[],
     options: string | undefined,
@@ -65,12 +65,12 @@ export class SharedLocker {
     return (this.#locker ??= this.#make());
   }
 
-  /** The names of the nodes, in the order of the clients. */
+  /** Node names, in client order. */
   get names(): readonly string[] {
     return this.#locker?.nodes().map(({ node }) => node) ?? [];
   }
 
-  /** Runs a user's call, which keeps the locker open until the call has settled. */
+  /** Keeps the locker open until the call settles. */
   async during<T>(call: () => Promise<T>): Promise<T> {
     this.#calls++;
     try {
@@ -107,14 +107,14 @@ export class SharedLocker {
     return this.#clients.every((client) => client.status === "end" || wasLeftAlone(client));
   }
 
-  /** Whether the user has ended the clients: `quit` and `disconnect` leave no count of attempts to reconnect, which a client that gave up has. */
+  /** `quit` and `disconnect` leave no retry count, unlike a client that gave up. */
   #wereEndedByHand(): boolean {
     return !this.#clients.some(
       (client) => !wasLeftAlone(client) && "retryAttempts" in client && client.retryAttempts !== 0,
     );
   }
 
-  /** Looks at the clients for as long as one of them has lost its server. */
+  /** Polls while any client is reconnecting. */
   #lookAgain(): void {
     if (this.#isLooking) return;
     this.#isLooking = true;
@@ -132,20 +132,19 @@ export class SharedLocker {
     else this.#closeIfIdle();
   }
 
-  /** Closes the locker if no call, no lease and no client needs it any more. */
   #closeIfIdle(): void {
     if (this.#locker === undefined || this.#calls > 0 || !this.#areEnded()) return;
     const leases = this.#locker.leases();
     if (leases.length === 0) return void this.close();
-    // The signals may be made here, in the context of any call.
+    // Signals are created lazily and must not retain the caller's async context.
     outside(() => leases.forEach(({ signal }) => signal.addEventListener("abort", this.#leaseLost)));
   }
 
-  /** One function object, so that a signal never has two such listeners. */
+  /** A single function object, so that signals deduplicate the listener. */
   readonly #leaseLost = (): void => this.#closeIfIdle();
 }
 
-/** Whether the user has ended a client that had lost its server: the client dials no more, and says nothing of it. */
+/** Detects a client that was ended while reconnecting, which emits no event. */
 function wasLeftAlone(client: RedlockClient): boolean {
   return client.status === "reconnecting" && "manuallyClosing" in client && client.manuallyClosing === true;
 }

@@ -1,4 +1,4 @@
-/** `holdfast bench` on a load: real processes and servers, for a moment; its advice is tested by forged figures. */
+/** A short `holdfast bench` run with real processes and servers. Its advice is tested separately, with fixed figures. */
 import { expect, test } from "vitest";
 
 import { measureLoad } from "../../src/lab/chaos/load/measure.ts";
@@ -16,7 +16,7 @@ test("each mode is measured by turns of all processes, and nothing is left when 
   for (const { lockMs, waitsMs, failures } of runs) {
     expect(waitsMs.length).toBeGreaterThan(0);
     expect(failures).toBe(0);
-    // A lock is taken and given back through a proxy that delays each reply.
+    // The proxy delays the replies to both acquire and release.
     expect(lockMs).toBeGreaterThan(1);
   }
   const late = await measureLoad(load, { signal: AbortSignal.abort(), tell: () => {} });

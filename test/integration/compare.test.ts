@@ -1,4 +1,4 @@
-/** The comparison from end to end, on its two quickest scenarios; what it measures is its own affair. */
+/** Runs the comparison end to end on its two quickest scenarios, without asserting timings. */
 import { execFile, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -61,7 +61,7 @@ interface Compared {
 async function compareAdapter(command: string): Promise<Compared["scenarios"]> {
   const [json, html] = [join(folder, "adapter.json"), join(folder, "adapter.html")];
   const what = ["--only", "minority-dead,failed-extend", "--adapter", command, "--repeat", "1"];
-  // An adapter that breaks, or that no scenario could judge, is exit code 1.
+  // A broken or unjudged adapter exits with 1.
   await promisify(execFile)(process.execPath, [script, ...what, "--json", json, "--html", html]).catch(
     (error: { readonly code: unknown }) => expect(error.code).toBe(1),
   );
@@ -84,7 +84,7 @@ test("an adapter that ends when the servers are up is a finding, and the compari
   });
 });
 
-/** It cannot work with several servers. */
+/** Supports only one server. */
 const WEAK = `
 import { createInterface } from "node:readline";
 for await (const line of createInterface({ input: process.stdin })) {

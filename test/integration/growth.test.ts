@@ -1,4 +1,4 @@
-/** A small form of each case of `npm run bench:growth`: nothing fails or is lost. How long anything takes decides nothing. */
+/** Runs each case of `npm run bench:growth` at a small size, without asserting timings. */
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Servers of other kinds in the comparison: how they are broken, and how they are asked who has the lock. Neither etcd nor ZooKeeper is needed. */
+/** Fault injection and lock inspection for etcd and ZooKeeper, tested against stubs. */
 import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer, type Server as Listener } from "node:net";
@@ -64,7 +64,7 @@ async function listening(server: Listener): Promise<Member> {
   return memberOf({ port: (server.address() as AddressInfo).port });
 }
 
-/** As ZooKeeper 3.9 answers to "dump": every candidate has a node with a number. */
+/** ZooKeeper 3.9's reply to "dump": one sequential znode per contender. */
 const DUMP = `ephemeral nodes dump:
 Sessions with Ephemerals (2):
 0x100000a:
@@ -78,7 +78,7 @@ Connections dump:
 test("the lowest number of ZooKeeper's candidates has the lock; a server that does not answer has nothing", async () => {
   const node = await listening(createServer((socket) => socket.once("data", () => socket.end(DUMP))));
   const inspector = ZOOKEEPER.inspect([node, await memberOf()], "compared");
-  // A busy machine may be late with an answer.
+  // The inspector may time out on a busy machine.
   await expect.poll(() => inspector.holders()).toEqual(["0000000011"]);
 });
 
@@ -89,7 +89,7 @@ test("the oldest of etcd's keys has the lock, and each server is asked for its o
     request.on("end", () => response.end(JSON.stringify({ kvs: [{ key: "Zmlyc3Q=" }] })));
   });
   const inspector = ETCD.inspect([await listening(server), await memberOf()], "compared");
-  // A busy machine may be late with an answer.
+  // The inspector may time out on a busy machine.
   await expect.poll(() => inspector.holders()).toEqual(["Zmlyc3Q="]);
   const range = { key: btoa("compared/"), range_end: btoa("compared0") };
   const oldest = { sort_order: "ASCEND", sort_target: "CREATE", limit: 1 };

@@ -1,4 +1,4 @@
-/** Assertions that stay on: a caller that breaks the contract of a class gets an error, and no lock that is silently wrong. */
+/** Assertions stay on in production: a broken internal contract throws instead of producing an unsafe lock. */
 import { expect, test } from "vitest";
 
 import { assert } from "../../src/assert.ts";
@@ -12,12 +12,11 @@ import { createShares } from "../../src/redis/limit.ts";
 import { Single } from "../../src/single/single.ts";
 import { pollOf } from "./support/votes.ts";
 
-/** No round trip is known. */
 const UNKNOWN = { roundTripMs: () => undefined };
 
 const GRANT: Vote = { kind: "granted", nowUs: 0 };
 
-/** A node whose every request is answered when the test says so, as often as it says so. */
+/** The test decides when, and how often, each request gets a reply. */
 function answeredNode(): { readonly node: LockNode; readonly answer: () => void } {
   let reply: ((vote: Vote) => void) | undefined;
   const ask = (_request: Request, heard: (vote: Vote) => void) => (reply = heard);

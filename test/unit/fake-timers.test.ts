@@ -1,13 +1,10 @@
-/**
- * Programs under test replace the timers and clocks of the process, for a while. A locker goes on by the machine's: memory mode settles
- * under them, and no locker is left without its alarm when they are gone.
- */
+/** Lockers use the real clock under fake timers: memory mode still settles, and alarms still fire once real timers are restored. */
 import { afterEach, expect, test, vi } from "vitest";
 
 import { createLocker, type Locker } from "../../src/index.ts";
 import { failure } from "../harness/failure.ts";
 
-/** All that fake timers can take of what a locker could use, as Jest does by default; here the test runner needs `nextTick`. */
+/** Jest's default set, except `nextTick`, which the test runner needs. */
 const EVERYTHING = [
   "Date",
   "clearImmediate",
@@ -123,7 +120,7 @@ test("a DOM's timers, which are numbers, are no way to break a locker", async ()
   vi.unstubAllGlobals();
 });
 
-/** Waits end, leases are extended, losses are told. */
+/** Checks wait timeouts, extension and loss notification. */
 async function everythingWorks(locker: Locker, key: string): Promise<void> {
   const [kept, unkept] = [
     await locker.acquire(key, { ttlMs: 500, autoExtend: true }),

@@ -22,7 +22,7 @@ const DEFAULTS = {
   memory: resolveOptions({ mode: "memory" }),
 };
 
-/** Without programs, pictures, commands and addresses. */
+/** Strips code, images, commands and URLs. */
 const proseOf = (page: string): string =>
   read(page)
     .replaceAll(/^```[^]*?^```$/gm, "")

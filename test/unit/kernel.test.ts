@@ -1,4 +1,4 @@
-/** The border of docs/audit.md: lint holds it, and random mutants outside it are harmless. */
+/** Lint enforces the kernel boundary of docs/audit.md, and random mutants outside it are harmless. */
 import { spawnSync } from "node:child_process";
 import { appendFileSync, cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,4 @@
-/** The seeded bugs of `npm run mutants` can still be put in: their texts stand where they stood. Whether they are found takes half an hour. */
+/** Every pattern of `npm run mutants` still matches its source. Running the mutants takes half an hour and is not done here. */
 import { existsSync, readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";

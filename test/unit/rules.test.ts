@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
-/** How a number is defined: its anchor, then the number. */
+/** A definition is an anchor followed by the rule's number. */
 const DEFINITION = /^<a id="([^"]*)"><\/a>\*\*([A-Z]\d+)\.\*\*/gm;
 const PAGE = "docs/algorithm.md";
 
@@ -23,13 +23,13 @@ function definitions(text = textOf(PAGE)): Definition[] {
   return [...text.matchAll(DEFINITION)].map(([, anchor = "", number = ""]) => ({ anchor, number }));
 }
 
-/** Without the tags of pictures, whose coordinates look like numbers of rules. */
+/** Strips SVG tags, whose coordinates look like rule numbers. */
 function textOf(file: string): string {
   const text = readFileSync(join(root, file), "utf8");
   return file.endsWith(".svg") ? text.replaceAll(/<[^>]*>/g, " ") : text;
 }
 
-/** What is between the ends of a range is cited, too. */
+/** A range cites every rule in it. */
 function citationsIn(text: string, letters: string): string[] {
   const cited = new RegExp(String.raw`\b([${letters}])(\d+)(?:[–-]\1(\d+))?\b`, "g");
   return [...text.matchAll(cited)].flatMap(([, letter = "", first = "", last = first]) =>

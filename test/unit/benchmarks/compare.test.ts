@@ -135,7 +135,7 @@ function documentedRow(contestant: (typeof CONTESTANTS)[number]): string {
   return `| ${name} | ${language} | ${link(settings, settingsFrom)} | ${link(promise, promiseFrom)} |`;
 }
 
-/** Pages of this project, as a page in benchmarks/ names them. */
+/** Makes a project path relative to benchmarks/. */
 function fromBenchmarks(address: string): string {
   return address.startsWith("https:") ? address : `../${address}`;
 }

@@ -1,4 +1,4 @@
-/** Axes and names of the lines on the benchmark page. */
+/** Axes and labels of the line charts. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 

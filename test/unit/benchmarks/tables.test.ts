@@ -1,4 +1,4 @@
-/** The tables of the benchmarks: what is better is above 1, holdfast comes first, and 80 columns are enough. */
+/** Benchmark tables put holdfast first, show better results as ratios above 1, and fit in 80 columns. */
 import { expect, test } from "vitest";
 
 import { type Case } from "../../../benchmarks/growth/measure.ts";
@@ -9,7 +9,7 @@ import { LEGEND, smallCurve, summaryOf } from "../../../benchmarks/speed/summary
 
 const names = [...librariesFor(1), ...PIPELINED];
 
-/** The first has `first`, and each other one a tenth more than the one before. */
+/** The figures start at `first` and grow by 10 % of it per library. */
 function rowsOf(suite: string, nodes: number, at: string, first: Row["figures"]): Row[] {
   return names.map((name, index) => {
     const figures = Object.entries(first).map(([figure, value]) => [figure, value * (1 + index / 10)]);

@@ -1,4 +1,4 @@
-/** What servers of a cluster say of it: of Redis 6 to 8, of services that hide addresses, and of something else. */
+/** Parsing of slot maps from Redis 6 to 8 and from services that hide addresses, and of malformed replies. */
 import { expect, test } from "vitest";
 
 import { rangesIn, viewIn } from "../../../src/cluster/slot-map.ts";

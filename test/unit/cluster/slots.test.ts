@@ -1,4 +1,4 @@
-/** Hash slots: every client must compute the same ones, and the same names for the library's own keys. */
+/** All clients must compute the same hash slots and the same names for internal keys. */
 import { expect, test } from "vitest";
 
 import { checkSlots, SLOT_COUNT, slotOf, tagOf } from "../../../src/cluster/slots.ts";
@@ -6,7 +6,7 @@ import { fenceKey } from "../../../src/node/key-names.ts";
 import { queueKey } from "../../../src/node/key-scan.ts";
 import { ownKeysOf } from "../../../src/node/reserved-names.ts";
 
-// As `CLUSTER KEYSLOT` of a redis-server says.
+// Expected values are from `CLUSTER KEYSLOT` on a real server.
 test.each([
   ["", 0],
   ["a", 15495],

@@ -1,4 +1,4 @@
-/** Which master a client asks, as the masters say, and when it stops asking one that may have been replaced (D1). */
+/** Routing to masters, and when a client stops using one that may have been replaced (D1). */
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
@@ -9,10 +9,9 @@ import { Servers } from "../../../src/redis/servers.ts";
 
 const MANDATE_MS = 2_000;
 
-/** What the servers know of each other, and what becomes of a question to them. */
 class FakeCluster {
   readonly clock = new VirtualClock();
-  /** By server: the last election it knows of, its own, and who serves all slots in its eyes. */
+  /** Each server's view: the latest epoch, its own epoch, and the owner of the slots. */
   readonly views = new Map<string, { epoch: number; own: number; owner: string }>();
   readonly silent = new Set<string>();
 
@@ -20,7 +19,7 @@ class FakeCluster {
     names.forEach((name, index) => this.views.set(name, { epoch: 3, own: index + 1, owner: "a" }));
   }
 
-  /** The first thirds of the slots belong to the other masters, so that all of them count. */
+  /** The other masters get slots too, since only masters with slots count. */
   answer(name: string, [, question]: readonly string[]): unknown {
     const { epoch = 0, own = 0, owner = "" } = this.views.get(name) ?? {};
     if (question === "INFO")
@@ -45,7 +44,7 @@ class FakeCluster {
     };
   }
 
-  /** A client that knows the first server. */
+  /** Seeded with the first server. */
   async client(mandateMs: number): Promise<Topology> {
     const times = { connectTimeoutMs: 500, silenceMs: 60_000 };
     const servers = new Servers(this.clock, () => 0);
@@ -95,7 +94,7 @@ test("D1: a client that slept has no mandate when it wakes up", async () => {
 test("D1: an election that the map may lack ends the mandate until the map was read again, later", async () => {
   const servers = new FakeCluster("a", "b", "c");
   const topology = await servers.client(MANDATE_MS);
-  // b and c have voted for d, and have not heard that d has won.
+  // b and c voted for d, but don't know yet that it won.
   for (const name of ["b", "c"]) servers.views.set(name, { epoch: 4, own: 2, owner: "a" });
   await servers.clock.advance(600);
   const until = servers.clock.now();
@@ -108,7 +107,7 @@ test("D1: an election that the map may lack ends the mandate until the map was r
 test("D1: an election that is won long after its votes is seen", async () => {
   const servers = new FakeCluster("a", "b", "c");
   const topology = await servers.client(MANDATE_MS);
-  // b and c have voted for d, which counts the votes seconds later. a is alone, and does not know.
+  // b and c voted for d, which counts the votes seconds later. a is partitioned and misses the election.
   for (const name of ["b", "c"]) servers.views.set(name, { epoch: 4, own: 2, owner: "a" });
   await servers.clock.advance(3_000);
   expect([ownerOf(topology), topology.mandate.isValid]).toEqual(["a:1", true]);

@@ -1,4 +1,4 @@
-/** When a connection is dialled again, and what becomes of the session it had. */
+/** When a connection reconnects, and what happens to its previous session. */
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
@@ -7,13 +7,12 @@ import { DialledConnection } from "../../../src/redis/dialled-connection.ts";
 
 const CONNECT_TIMEOUT_MS = 100;
 
-/** A server that is under the test's control: what is asked is answered when the test says so. */
+/** Replies only when the test triggers it. */
 class Server {
   dials: number[] = [];
-  /** Why dials fail; undefined while they do not. */
+  /** If set, connecting fails with this message. */
   refuses: string | undefined;
   isHung = false;
-  /** Of each session, whether it goes on. */
   readonly sessions: { readonly terms: SessionTerms; readonly answers: ((answer: string) => void)[] }[] = [];
 
   open(clock: VirtualClock, terms: SessionTerms): Promise<Session> {
@@ -141,7 +140,7 @@ test("a dial that hangs is given up, and the next one made", async () => {
   const { clock, server, heard, connection } = setUp();
   server.isHung = true;
   connection.open();
-  await clock.advance(2 * CONNECT_TIMEOUT_MS + 10); // And the turns in which sockets are read.
+  await clock.advance(2 * CONNECT_TIMEOUT_MS + 10);
   expect(heard).toEqual(["down: connect timed out"]);
   server.isHung = false;
   await clock.advance(50);

@@ -1,4 +1,4 @@
-/** What a server says arrives in pieces of any size; every command gets its own reply. */
+/** Each command gets its own reply, however the bytes are split into chunks. */
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
 

@@ -1,4 +1,4 @@
-/** When a connection is given up because nothing is answered any more, and when it only looks so. */
+/** A silent connection is dropped; one that only appears silent is kept. */
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
@@ -6,7 +6,7 @@ import { DialledConnection } from "../../../src/redis/dialled-connection.ts";
 
 const SILENCE_MS = 1_000;
 
-/** A connection to a server that answers what it is asked when the test says so, from the first question after its login on. */
+/** After the login, the server replies only when the test triggers it. */
 async function setUp() {
   const clock = new VirtualClock();
   const gaveUp: string[] = [];
@@ -57,7 +57,7 @@ test("an answer to anything is a sign of life", async () => {
 test("a process that stood still first reads what it was answered meanwhile", async () => {
   const { clock, gaveUp, ask, answer } = await setUp();
   ask();
-  // The timer is first in the event loop's turn, the socket second.
+  // The event loop runs timers before it reads sockets.
   clock.at(clock.now() + SILENCE_MS + 0.5, answer);
   await clock.advance(3 * SILENCE_MS);
   expect(gaveUp).toEqual([]);

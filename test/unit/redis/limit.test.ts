@@ -1,4 +1,4 @@
-/** Back-pressure (C8): who gets the next place at a server. */
+/** Back-pressure (C8): the order in which attempts are admitted to a server. */
 import { expect, test, vi } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
@@ -106,7 +106,7 @@ test("what comes too late narrows the limit once a burst, and what comes in time
   expect(roomOf()).toBe(64);
 });
 
-/** Two lockers with unrelated clocks on one server. Both had `each` attempts under way when the limit was narrowed. */
+/** Two lockers with unrelated clocks share a server. Both had `each` attempts in flight when the limit dropped. */
 async function crowd(each: number) {
   const [here, there] = [new VirtualClock(), new VirtualClock()];
   await there.advance(1_000_000);
@@ -240,7 +240,7 @@ test("where all nodes hang, those that wait for a slot are denied too, with the 
       minValidityMs: 0,
     }),
   );
-  await clock.advance(900); // Three portions, each for one node timeout.
+  await clock.advance(900); // Three batches, each taking one node timeout.
   const outcomes = await Promise.all(attempts);
   const reasons = outcomes.map((outcome) => outcome.kind === "denied" && outcome.reports()[0]?.reason);
   expect(outcomes.every((outcome) => outcome.kind === "denied" && outcome.why === "unreachable")).toBe(true);

@@ -1,4 +1,4 @@
-/** A name that a silent resolver keeps waiting has one look-up at a time, and never both threads that Node has for look-ups. */
+/** With a silent resolver, each name has one lookup in flight, and slow names never occupy both of Node's lookup threads. */
 import dns from "node:dns";
 
 import { Redis as Valkey } from "iovalkey";
@@ -15,7 +15,6 @@ import { resolvable, withResolvableNames } from "../../../src/redis/name-lookups
 
 type Answer = (error: NodeJS.ErrnoException | null, addresses: dns.LookupAddress[]) => void;
 
-/** The look-ups that were begun and have no answer yet. */
 let open: { name: string; answer: Answer }[] = [];
 
 beforeEach(() => {
@@ -31,7 +30,6 @@ afterEach(async () => {
 
 const names = () => open.map(({ name }) => name);
 
-/** Lets everything run that waits for nothing but its turn. */
 const settled = () => new Promise<void>((resolve) => setImmediate(resolve));
 
 async function answer(name: string, code?: string): Promise<void> {
@@ -89,7 +87,7 @@ test("names that were late once are looked up one after the other, and other nam
   await answer("late-1.test");
   await answer("late-2.test");
   expect([first.outcome, second.outcome]).toEqual(["goes on", "goes on"]);
-  // Both were answered in time, so they are like all others again.
+  // Both resolved in time, so they no longer count as slow.
   await dial("late-1.test");
   await dial("late-2.test");
   expect(names()).toEqual(["late-1.test", "late-2.test"]);

@@ -1,4 +1,4 @@
-/** What one call carries: as many requests as a script can take, in their order, each answered with its own vote. */
+/** Batches respect the script's size limit, keep requests in order, and return each request's own vote. */
 import { describe, expect, test } from "vitest";
 
 import type { Vote } from "../../../src/node/lock-node.ts";

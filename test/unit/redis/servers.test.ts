@@ -1,4 +1,4 @@
-/** What the lockers of a process share of a server, and what they keep to themselves. */
+/** Which per-server state the lockers of a process share. */
 import { expect, test } from "vitest";
 
 import { SystemClock } from "../../../src/clock/system-clock.ts";
@@ -17,7 +17,7 @@ import { Servers } from "../../../src/redis/servers.ts";
 
 const TIME: Reading<unknown> = { name: "TIME", ask: (server) => server.call("TIME") };
 
-/** A process, and a server that answers TIME after 10 ms with the instant at which it was asked. */
+/** The server replies to TIME after 10 ms, with the time of the request. */
 function setUp(sharesChannels = true) {
   const clock = new VirtualClock();
   const servers = new Servers(clock, () => 0);
