@@ -28,3 +28,18 @@ export function wholeNumber(flag: string, text: string, least = 1): number {
   const range = least === 0 ? "of at least 0" : `above ${least - 1}`;
   return usage(`--${flag} must be a whole number ${range}, got ${JSON.stringify(text)}`);
 }
+
+export function wholeNumbers(flag: string, text: string, most: number): number[] {
+  const all = text.split(",").map(Number);
+  if (all.every((value) => Number.isInteger(value) && value >= 1 && value <= most)) return all;
+  return usage(`--${flag} must be numbers from 1 to ${most}, got ${JSON.stringify(text)}`);
+}
+
+/** The names in a comma-separated list; all known names without one. */
+export function chosen<T extends string>(flag: string, list: string | undefined, known: readonly T[]): T[] {
+  const unknown = (name: string) =>
+    `--${flag}: there is no ${JSON.stringify(name)}; there are ${known.join(", ")}`;
+  return (list?.split(",") ?? known).map(
+    (name) => known.find((each) => each === name) ?? usage(unknown(name)),
+  );
+}

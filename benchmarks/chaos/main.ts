@@ -1,12 +1,12 @@
 /** `npm run chaos:compare`: the comparison of `holdfast chaos --compare`, with more libraries, repetitions, and tables of figures. */
-import { copyFileSync, writeFileSync } from "node:fs";
+import { copyFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 import { entriesOf, type Entry, SCRIPTS, verdictsOn } from "../../src/lab/chaos/compare/comparison.ts";
 import { type Contestant, isPath, userContestant } from "../../src/lab/chaos/compare/contestants.ts";
 import { tableAsText, tablesOf } from "../../src/lab/chaos/compare/table.ts";
 import { ReportedRun } from "../../src/lab/chaos/reported-run.ts";
-import { minuteOf } from "../columns.ts";
+import { environmentWith, save } from "../output.ts";
 import { flagsOf, orUsage, usage, wholeNumber } from "../usage.ts";
 import { CONTESTANTS } from "./contestants.ts";
 
@@ -90,7 +90,7 @@ async function compare(entries: readonly Entry[]): Promise<void> {
   process.exitCode = code;
   copyFileSync(report, flags.html);
   if (flags.json === undefined) return;
-  const environment = { measured: minuteOf(new Date()), ...run.about.environment };
+  const environment = { ...environmentWith(), ...run.about.environment };
   const verdicts = verdictsOn(run.played(entries)).map(({ lock, seed, ...rest }) => ({
     library: lock,
     seed: seed && Number(seed),
@@ -103,5 +103,5 @@ async function compare(entries: readonly Entry[]): Promise<void> {
     libraries: Object.fromEntries(rows.map((row) => [row.name, row.notRun ? undefined : row.figures])),
     notRun: Object.fromEntries(rows.map((row) => [row.name, row.notRun])),
   }));
-  writeFileSync(flags.json, `${JSON.stringify({ environment, seeds, verdicts, scenarios }, undefined, 2)}\n`);
+  save(flags.json, { environment, seeds, verdicts, scenarios });
 }

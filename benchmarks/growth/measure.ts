@@ -1,11 +1,14 @@
 /** What grows with a number, each measured on a server and in processes of its own. */
+import type { LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
 import { monotonicMs } from "../../src/lab/chaos/machine/monotonic.ts";
-import { type ClientProcess, spawnClient } from "../../src/lab/chaos/machine/processes.ts";
 import { sleep, within } from "../../src/lab/chaos/machine/wait-for.ts";
 import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import type { LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
-import { serverCpuUs } from "../speed/measure.ts";
-import type { Served } from "./worker.ts";
+import { cpuPercent, serverCpuUs } from "../counters.ts";
+import { sum } from "../output.ts";
+import { startWorkers, type Worker } from "../workers.ts";
+import type { methods, Served } from "./worker.ts";
+
+type Client = Worker<typeof methods>;
 
 interface Terms {
   readonly library: LibraryName;
@@ -62,43 +65,43 @@ export const CASES: readonly Case[] = [
 const PROCESSES = 10;
 
 /** What a library does not come to in the time that there is. */
-const TOO_MUCH: Figures = [NaN, NaN, NaN];
+const TIMED_OUT: Figures = [NaN, NaN, NaN];
 const HOLD_MS_MAX = 20_000;
 const MOST_MS = 45_000;
 /** A lower bound on the rate at which calls make their first attempt. */
-const QUESTIONS_PER_MS = 10;
+const ATTEMPTS_PER_MS = 10;
 
 async function holding({ library, number, watchMs }: Terms): Promise<Figures> {
-  return withClients(library, 1, 1, async ({ one: holder }) => {
-    const kbEach = (await holder.call("hold", "held:*", number, HOLD_MS_MAX)) as number | null;
-    if (kbEach === null) return TOO_MUCH;
-    const share = (await holder.call("watch", watchMs)) as number;
-    return [share, kbEach, (await holder.call("lost")) as number];
+  return withClients(library, 1, 1, async ([holder]) => {
+    const kbEach = await holder.call("hold", "held:*", number, HOLD_MS_MAX);
+    if (kbEach === null) return TIMED_OUT;
+    const share = await holder.call("watch", watchMs);
+    return [share, kbEach, await holder.call("lost")];
   });
 }
 
 /** CPU of the process that waits, while nothing is released; then the time from the releases until all have had their lock. */
 async function waiting({ library, number, watchMs, patienceMs }: Terms): Promise<Figures> {
-  return withClients(library, 2, 1, async ({ one: holder, other: waiter }) => {
-    if ((await holder.call("hold", "held:*", number, HOLD_MS_MAX)) === null) return TOO_MUCH;
+  return withClients(library, 2, 1, async ([holder, waiter = holder]) => {
+    if ((await holder.call("hold", "held:*", number, HOLD_MS_MAX)) === null) return TIMED_OUT;
     // The first question of each call is no part of the waiting.
-    const asksMs = watchMs + number / QUESTIONS_PER_MS;
-    const served = waiter.call("call", "held:*", number, asksMs + watchMs + patienceMs) as Promise<Served>;
+    const asksMs = watchMs + number / ATTEMPTS_PER_MS;
+    const served = waiter.call("call", "held:*", number, asksMs + watchMs + patienceMs);
     served.catch(() => {});
     await sleep(asksMs);
-    const share = (await waiter.call("watch", watchMs)) as number;
+    const share = await waiter.call("watch", watchMs);
     return afterRelease(share, holder, [served]);
   });
 }
 
 /** CPU time of the process for each call, and the time until all have had their lock. */
 async function calling(keys: string, { library, number, patienceMs }: Terms): Promise<Figures> {
-  return withClients(library, 1, 1, async ({ one: client }) => {
+  return withClients(library, 1, 1, async ([client]) => {
     await client.call("call", "warm:*", 1, patienceMs);
     const began = monotonicMs();
-    const cpuMs = (await client.call("cpuMs")) as number;
-    const { failed, lastAt } = (await client.call("call", keys, number, patienceMs)) as Served;
-    const us = (1_000 * (((await client.call("cpuMs")) as number) - cpuMs)) / number;
+    const before = await client.call("cpuUs");
+    const { failed, lastAt } = await client.call("call", keys, number, patienceMs);
+    const us = ((await client.call("cpuUs")) - before) / number;
     return [us, (lastAt - began) / 1_000, failed];
   });
 }
@@ -106,38 +109,24 @@ async function calling(keys: string, { library, number, patienceMs }: Terms): Pr
 /** CPU of the server while all wait; then the time from the release until all have had their turn. */
 async function crowding({ library, number, watchMs, patienceMs }: Terms): Promise<Figures> {
   const each = Math.ceil(number / PROCESSES);
-  return withClients(library, PROCESSES, each, async ({ one: holder, all: clients }, cluster) => {
+  return withClients(library, PROCESSES, each, async (clients, cluster) => {
+    const [holder] = clients;
     await Promise.all(clients.map((client) => client.call("call", "warm:*", each, patienceMs)));
     await holder.call("hold", "one", 1, HOLD_MS_MAX);
-    const served = clients.map(
-      (client) => client.call("call", "one", each, watchMs + patienceMs) as Promise<Served>,
-    );
+    const served = clients.map((client) => client.call("call", "one", each, watchMs + patienceMs));
     for (const each of served) each.catch(() => {});
-    const [before, began] = [await serverCpuUs(cluster), monotonicMs()];
-    await sleep(watchMs);
-    const share = ((await serverCpuUs(cluster)) - before) / 10 / (monotonicMs() - began);
+    const share = await cpuPercent(watchMs, () => serverCpuUs(cluster));
     return afterRelease(share, holder, served);
   });
 }
 
-async function afterRelease(
-  share: number,
-  holder: ClientProcess,
-  serving: readonly Promise<Served>[],
-): Promise<Figures> {
-  const releasedAt = (await holder.call("giveBack")) as number;
+async function afterRelease(share: number, holder: Client, serving: Promise<Served>[]): Promise<Figures> {
+  const releasedAt = await holder.call("releaseAll");
   const all = await Promise.all(serving);
-  const failed = all.reduce((sum, each) => sum + each.failed, 0);
+  const failed = sum(all.map((each) => each.failed));
   const isAnyServed = all.some(({ served }) => served > 0);
   const lastAt = isAnyServed ? Math.max(...all.map((each) => each.lastAt)) : NaN;
   return [share, (lastAt - releasedAt) / 1_000, failed];
-}
-
-interface Clients {
-  readonly one: ClientProcess;
-  /** The same if there is only one. */
-  readonly other: ClientProcess;
-  readonly all: readonly ClientProcess[];
 }
 
 /** A process that is too busy to answer in time is ended. */
@@ -145,19 +134,11 @@ async function withClients(
   library: LibraryName,
   processes: number,
   instances: number,
-  measure: (clients: Clients, cluster: Cluster) => Promise<Figures>,
+  measure: (clients: [Client, ...Client[]], cluster: Cluster) => Promise<Figures>,
 ): Promise<Figures> {
   await using cluster = await startCluster(1);
-  const script = new URL("./worker.js", import.meta.url).pathname;
-  const start = (): ClientProcess =>
-    spawnClient(script, [library, JSON.stringify(cluster.urls), String(instances)]);
-  const one = start();
-  const other = processes > 1 ? start() : one;
-  const all = [...new Set([one, other]), ...Array.from({ length: Math.max(0, processes - 2) }, start)];
-  try {
-    await one.call("prepare");
-    return (await within(measure({ one, other, all }, cluster), MOST_MS)) ?? TOO_MUCH;
-  } finally {
-    await Promise.all(all.map((client) => client.kill()));
-  }
+  const names = Array<string>(processes).fill(library);
+  await using clients = startWorkers<typeof methods>("growth", names, cluster.urls, instances);
+  await clients[0]?.call("prepare");
+  return (await within(measure([clients[0]!, ...clients.slice(1)], cluster), MOST_MS)) ?? TIMED_OUT;
 }

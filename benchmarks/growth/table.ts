@@ -1,6 +1,6 @@
 /** The growth table: a line for each number, three figures for each library, in 80 columns of a terminal. */
 import type { Case } from "./measure.ts";
-import { grouped } from "../columns.ts";
+import { grouped } from "../output.ts";
 
 export interface Found {
   readonly title: string;
@@ -9,36 +9,22 @@ export interface Found {
   readonly figures: readonly number[];
 }
 
-const LABEL = 32;
-/** Of the three figures, the first with a gap before it. */
-const WIDTHS = [8, 8, 8] as const;
-const WIDTH = 24;
+const [LABEL, CELL] = [32, 8];
 
-export function growthTable(
-  cases: readonly Case[],
-  libraries: readonly string[],
-  all: readonly Found[],
-): string {
-  const group = (texts: readonly string[]): string =>
-    texts.map((text, index) => text.padStart(WIDTHS[index] ?? 0)).join("");
-  const lines = cases.flatMap(({ title, figures: names }) => {
+export function growthTable(cases: readonly Case[], libraries: string[], all: readonly Found[]): string {
+  const line = (label: string, cellsOf: (library: string) => readonly string[], width = CELL): string =>
+    [label.padStart(LABEL), ...libraries.flatMap(cellsOf).map((text) => text.padStart(width))].join("");
+  const blocks = cases.map(({ title, figures: names }) => {
     const here = all.filter((found) => found.title === title);
-    const numbers = [...new Set(here.map(({ number }) => number))];
-    return [
-      "",
-      title.padEnd(LABEL) + libraries.map(() => group(names)).join(""),
-      ...numbers.map((number) => {
-        const figuresOf = (library: string): readonly string[] =>
-          here.find((found) => found.library === library && found.number === number)?.figures.map(rounded) ??
-          names.map(() => "–");
-        return (
-          grouped(number).padStart(LABEL) + libraries.map((library) => group(figuresOf(library))).join("")
-        );
+    const lines = [...new Set(here.map(({ number }) => number))].map((number) =>
+      line(grouped(number), (library) => {
+        const found = here.find((each) => each.library === library && each.number === number);
+        return names.map((_, index) => rounded(found?.figures[index] ?? NaN));
       }),
-    ];
+    );
+    return [line(title.padEnd(LABEL), () => names), ...lines].join("\n");
   });
-  const heads = libraries.map((library) => library.padStart(WIDTH)).join("");
-  return [" ".repeat(LABEL) + heads, ...lines.slice(1)].join("\n");
+  return `${line("", (library) => [library], 3 * CELL)}\n${blocks.join("\n\n")}`;
 }
 
 function rounded(value: number): string {

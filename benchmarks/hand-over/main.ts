@@ -2,20 +2,14 @@
  * `npm run bench:hand-over`: how soon a waiting process has the lock that another one gave back, and what many who want the same lock
  * get of it, for this library and the others with the settings of their own documentation. Each on fresh servers, in turn.
  */
-import { writeFileSync } from "node:fs";
+import { LIBRARIES, type LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
+import { counted } from "../../src/text.ts";
+import { columns, environmentWith, quantile, rounded, save, tableOf } from "../output.ts";
+import { isOurs, oursFor } from "../speed/contestants.ts";
+import { chosen, flagsOf, wholeNumber } from "../usage.ts";
+import { contention, type Contention, type Crowd, handOvers } from "./measure.ts";
 
-import { environmentOf } from "../../src/lab/chaos/environment-of.ts";
-import { columns, quantile } from "../columns.ts";
-import { LIBRARIES, type LibraryName, versionOf } from "../../src/lab/chaos/compare/libraries.ts";
-import { flagsOf, usage, wholeNumber } from "../usage.ts";
-import { contention, type Contention, type Crowd, handOvers, type HandOvers } from "./measure.ts";
-
-interface Measured {
-  readonly library: LibraryName;
-  readonly nodes: number;
-  readonly handOvers: HandOvers;
-  readonly contentions: readonly Contention[];
-}
+type Measured = Awaited<ReturnType<typeof measure>>;
 
 const HELP = `npm run bench:hand-over -- [--library A,B] [--nodes 1,5] [--times N] [--ms N] [--json FILE]
 
@@ -35,50 +29,18 @@ const CROWDS: readonly Crowd[] = [
   { processes: 5, instances: 10, sectionMs: 0 },
 ];
 
-const CONTENTION_HEAD = [
-  "",
-  "turns/s",
-  "slowest process",
-  "longest wait",
-  "first lock",
-  "given up",
-  "requests/turn",
-];
-
-const chosen = chosenLibraries(values.library);
+const libraries = chosen("library", values.library, LIBRARIES);
 const sizes = values.nodes.split(",").map((text) => wholeNumber("nodes", text));
 const [times, contendedMs] = [wholeNumber("times", values.times), wholeNumber("ms", values.ms)];
-await measureAll();
-
-function chosenLibraries(list = LIBRARIES.join(",")): readonly LibraryName[] {
-  const names = list.split(",");
-  const unknown = names.find((name) => !LIBRARIES.some((library) => library === name));
-  if (unknown === undefined) return LIBRARIES.filter((library) => names.includes(library));
-  return usage(`--library: there is no ${JSON.stringify(unknown)}; there are ${LIBRARIES.join(", ")}`);
+const measured: Measured[] = [];
+for (const nodes of sizes) {
+  const names = new Set(libraries.map((name) => (isOurs(name) ? oursFor(nodes) : name)));
+  for (const library of names) measured.push(await measure(library, nodes));
+  show(nodes, measured.slice(-names.size));
 }
+save(values.json, { environment: environmentWith(measured.map(({ library }) => library)), measured });
 
-async function measureAll(): Promise<void> {
-  const measured: Measured[] = [];
-  for (const nodes of sizes) {
-    const here: Measured[] = [];
-    for (const library of new Set(chosen.map((name) => onNodes(name, nodes))))
-      here.push(await measure(library, nodes));
-    measured.push(...here);
-    show(nodes, here);
-  }
-  if (values.json === undefined) return;
-  const versions = Object.fromEntries(measured.map(({ library }) => [library, versionOf(library)]));
-  const environment = { ...environmentOf(), ...versions };
-  writeFileSync(values.json, `${JSON.stringify({ environment, measured }, undefined, 2)}\n`);
-}
-
-/** This library has a name for each of its modes. */
-function onNodes(name: LibraryName, nodes: number): LibraryName {
-  if (name !== "holdfast" && name !== "holdfast single") return name;
-  return nodes === 1 ? "holdfast single" : "holdfast";
-}
-
-async function measure(library: LibraryName, nodes: number): Promise<Measured> {
+async function measure(library: LibraryName, nodes: number) {
   process.stderr.write(`${nodes} nodes: ${library}\n`);
   const passed = await handOvers(library, nodes, times);
   const contentions: Contention[] = [];
@@ -97,32 +59,27 @@ function show(nodes: number, rows: readonly Measured[]): void {
     requests.toFixed(0),
     waitingRequests.toFixed(0),
   ]);
-  console.log(
-    `\n${nodes === 1 ? "1 node" : `${nodes} nodes`}: a lock goes from one process to another that waits for it`,
-  );
+  console.log(`\n${counted(nodes, "node")}: hand-over of a lock to a waiting process`);
   console.log(columns([["", "median", "", "p99", "requests", "requests/s of a waiter"], ...table]));
   CROWDS.forEach(({ processes, instances, sectionMs }, index) => {
     const sections = sectionMs === 0 ? "empty sections" : `sections of ${sectionMs} ms`;
     console.log(`\n${processes * instances} contenders in ${processes} processes, ${sections}`);
-    console.log(columns([CONTENTION_HEAD, ...rows.map((row) => contentionRow(row, index))]));
+    console.log(tableOf(rows.map(({ library, contentions }) => contentionRow(library, contentions[index]!))));
   });
 }
 
-function contentionRow({ library, contentions }: Measured, index: number): string[] {
-  const found = contentions[index];
-  if (found === undefined) return [library];
-  return [
-    library,
-    found.turnsPerSecond.toFixed(found.turnsPerSecond < 10 ? 1 : 0),
-    found.turnsPerSecond === 0 ? "-" : `${found.slowestShare.toFixed(2)} of the mean`,
-    ms(found.longestWaitMs),
-    ms(found.firstMs),
-    String(found.failures),
-    Number.isFinite(found.requestsPerTurn) ? found.requestsPerTurn.toFixed(0) : "-",
-  ];
+function contentionRow(library: LibraryName, found: Contention): Record<string, string> {
+  return {
+    "": library,
+    "turns/s": rounded(found.turnsPerSecond),
+    "slowest process": found.turnsPerSecond === 0 ? "-" : `${found.slowestShare.toFixed(2)} of the mean`,
+    "longest wait": ms(found.longestWaitMs),
+    "first lock": ms(found.firstMs),
+    "given up": String(found.failures),
+    "requests/turn": Number.isFinite(found.requestsPerTurn) ? found.requestsPerTurn.toFixed(0) : "-",
+  };
 }
 
 function ms(value: number): string {
-  if (!Number.isFinite(value)) return "-";
-  return `${value < 10 ? value.toFixed(1) : value.toFixed(0)} ms`;
+  return Number.isFinite(value) ? `${rounded(value)} ms` : "-";
 }

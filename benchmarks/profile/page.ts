@@ -1,8 +1,8 @@
 /** Flame graphs: width is time, and callees are below their callers. */
 import { barChart } from "../../src/lab/chaos/report/bars.ts";
 import { type Content, type Markup, tag } from "../../src/lab/chaos/report/markup.ts";
-import { facts, pageOf, sideways } from "../../src/lab/chaos/report/page.ts";
-import { STYLE } from "../../src/lab/chaos/report/style.ts";
+import { sideways } from "../../src/lab/chaos/report/page.ts";
+import { page, section } from "../page.ts";
 import { type Flame, WAITING } from "./profile.ts";
 
 export interface Run {
@@ -14,6 +14,8 @@ export interface Run {
 }
 
 const TITLE = "Where the time of a lock goes";
+const INTRODUCTION =
+  "In the flame graphs, width is time and callees are below their callers. Blue: holdfast. Red: garbage collection. Grey: Node and ioredis. Hover over a box for its full name.";
 const [WIDTH, ROW] = [1_200, 17];
 /** Narrower frames are omitted, with their callees. */
 const WIDTH_MIN = 1.5;
@@ -30,39 +32,11 @@ svg text.t { font-size: 10px; pointer-events: none; stroke: none; fill: var(--in
 const PARTS = 12;
 
 export function flamePage(runs: readonly Run[], environment: Readonly<Record<string, string>>): string {
-  return pageOf(
-    TITLE,
-    STYLE + OWN_STYLE,
-    tag(
-      "header",
-      {},
-      tag("h1", {}, TITLE),
-      facts(environment),
-      tag(
-        "p",
-        { class: "title" },
-        "In the lower picture of each section, the width of a box is its part of the time, and the functions that it calls are below it. Blue: holdfast. Red: garbage collection. Grey: Node and ioredis. The full name of a box appears under the mouse.",
-      ),
-    ),
-    tag(
-      "main",
-      {},
-      runs.map((run) =>
-        tag(
-          "section",
-          { class: "scenario" },
-          tag("h2", {}, run.title),
-          tag(
-            "p",
-            { class: "title" },
-            `${Math.round(run.pairsPerSecond).toLocaleString("en")} pairs a second`,
-          ),
-          sharesChart(run),
-          sideways(flameGraph(run.flames)),
-        ),
-      ),
-    ),
-  );
+  const sections = runs.map((run) => {
+    const rate = `${Math.round(run.pairsPerSecond).toLocaleString("en")} pairs a second`;
+    return section(run.title, rate, sharesChart(run), sideways(flameGraph(run.flames)));
+  });
+  return page(TITLE, OWN_STYLE, INTRODUCTION, environment, sections);
 }
 
 function sharesChart({ shares }: Run): Markup {
@@ -94,16 +68,8 @@ function flameGraph(root: Flame): Markup {
     }
   };
   draw(root, 0, 0);
-  return tag(
-    "svg",
-    {
-      viewBox: `0 0 ${WIDTH} ${(deepest + 1) * ROW}`,
-      role: "img",
-      class: "plots",
-      "aria-label": "flame graph",
-    },
-    boxes,
-  );
+  const viewBox = `0 0 ${WIDTH} ${(deepest + 1) * ROW}`;
+  return tag("svg", { viewBox, role: "img", class: "plots", "aria-label": "flame graph" }, boxes);
 }
 
 function boxOf({ name, part }: Flame, percent: number, left: number, width: number, depth: number): Content {

@@ -4,26 +4,19 @@
  */
 import { Redis } from "ioredis";
 
-import { medianOf } from "../../src/clock/node-time.ts";
 import { createLocker, type Lease } from "../../src/index.ts";
 import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { argumentsOf } from "../../src/node/commands.ts";
 import type { Request } from "../../src/node/lock-node.ts";
 import { callHead, encodeRequest, voteCall } from "../../src/node/script-codec.ts";
-
-export interface ServerCost {
-  readonly request: string;
-  readonly us: number;
-  /** The cost of an empty script with the same keys and arguments. */
-  readonly emptyUs: number;
-}
+import { median, tableOf } from "../output.ts";
 
 const REQUESTS = 1_000;
 const ROUNDS = 9;
 const TTL_MS = 10_000;
 
-/** Medians of interleaved rounds. */
-export async function serverCosts(): Promise<readonly ServerCost[]> {
+/** A table of the medians of interleaved rounds. */
+export async function serverCosts(): Promise<string> {
   await using cluster = await startCluster(1);
   await using locker = createLocker({
     mode: "single",
@@ -51,11 +44,16 @@ export async function serverCosts(): Promise<readonly ServerCost[]> {
       });
   }
   redis.disconnect();
-  return ["acquire", "release"].map((request) => ({
-    request,
-    us: medianOf(rounds[request] ?? []) ?? NaN,
-    emptyUs: medianOf(rounds[`empty ${request}`] ?? []) ?? NaN,
-  }));
+  const rows = ["acquire", "release"].map((request) => {
+    const [us, emptyUs] = [median(rounds[request] ?? []), median(rounds[`empty ${request}`] ?? [])];
+    return {
+      "": request,
+      request: us.toFixed(1),
+      empty: emptyUs.toFixed(1),
+      ratio: (us / emptyUs).toFixed(1),
+    };
+  });
+  return tableOf(rows);
 }
 
 /** Mean server time in µs of the scripts that run during the work. */

@@ -18,7 +18,6 @@ export const PEERS: readonly LibraryName[] = LIBRARIES.filter((name) => !isOurs(
 export const PIPELINED: readonly Name[] = PEERS.map((name) => `${name}, pipelined` as const);
 
 export interface Contestant {
-  readonly name: Name;
   /** Takes the lock and gives it back. */
   readonly pair: (key: string) => Promise<void>;
   readonly prepare: () => Promise<unknown>;
@@ -29,10 +28,8 @@ const TTL_MS = 10_000;
 const COMPARE_AND_DELETE =
   "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0";
 
-/** Holdfast in the mode for this number of nodes, and the other libraries. */
-export function librariesFor(nodes: number): LibraryName[] {
-  return [nodes === 1 ? "holdfast single" : "holdfast", ...PEERS];
-}
+export const oursFor = (nodes: number): LibraryName => (nodes === 1 ? "holdfast single" : "holdfast");
+export const librariesFor = (nodes: number): LibraryName[] => [oursFor(nodes), ...PEERS];
 
 export function namesFor(nodes: number): Name[] {
   return [...librariesFor(nodes), ...FLOORS];
@@ -47,14 +44,10 @@ export function isOurs(name: Name): boolean {
 }
 
 export async function open(name: Name, urls: readonly string[]): Promise<Contestant> {
-  return isFloor(name) ? openFloor(name, urls) : openPeer(name, urls);
-}
-
-async function openPeer(name: Name, urls: readonly string[]): Promise<Contestant> {
+  if (isFloor(name)) return openFloor(name, urls);
   const client = { enableAutoPipelining: PIPELINED.includes(name) };
   const library = await openLibrary(name.replace(", pipelined", "") as LibraryName, urls, { client });
   return {
-    name,
     pair: async (key) => {
       const held = await library.acquire({ key, ttlMs: TTL_MS, automatic: false });
       await held.release();
@@ -67,20 +60,12 @@ async function openPeer(name: Name, urls: readonly string[]): Promise<Contestant
 async function openFloor(name: FloorName, urls: readonly string[]): Promise<Contestant> {
   const enableAutoPipelining = name === "floor, pipelined";
   const clients = urls.map((url) => new Redis(url, { enableAutoPipelining }).on("error", () => {}));
-  const quorum = quorumOf(clients.length);
   const [sha] = await Promise.all(clients.map((client) => client.script("LOAD", COMPARE_AND_DELETE)));
   return {
-    name,
     pair: async (key) => {
       const value = randomUUID();
-      await majority(
-        clients.map((client) => client.set(key, value, "PX", TTL_MS, "NX")),
-        quorum,
-      );
-      await majority(
-        clients.map((client) => client.evalsha(String(sha), 1, key, value)),
-        quorum,
-      );
+      await majority(clients.map((client) => client.set(key, value, "PX", TTL_MS, "NX")));
+      await majority(clients.map((client) => client.evalsha(String(sha), 1, key, value)));
     },
     prepare: () => Promise.resolve(),
     close: () => clients.forEach((client) => client.disconnect()),
@@ -88,14 +73,15 @@ async function openFloor(name: FloorName, urls: readonly string[]): Promise<Cont
 }
 
 /** Settles with the q-th reply, without waiting for dead nodes. */
-function majority(answers: readonly Promise<unknown>[], quorum: number): Promise<void> {
+function majority(replies: readonly Promise<unknown>[]): Promise<void> {
+  const quorum = quorumOf(replies.length);
   return new Promise((resolve, reject) => {
     let arrived = 0;
     let failed = 0;
-    for (const answer of answers) {
-      answer.then(
+    for (const reply of replies) {
+      reply.then(
         () => ++arrived === quorum && resolve(),
-        (error: unknown) => ++failed > answers.length - quorum && reject(error as Error),
+        (error: unknown) => ++failed > replies.length - quorum && reject(error as Error),
       );
     }
   });

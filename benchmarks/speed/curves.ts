@@ -114,37 +114,14 @@ function names(curves: readonly Curve[], y: Scale): Content {
 
 function numbers(places: readonly number[], curves: readonly Curve[]): Markup {
   const last = ({ points }: Curve): number => points.at(-1)?.y ?? 0;
-  return tag(
-    "table",
-    { class: "numbers" },
-    tag(
-      "thead",
-      {},
-      tag(
-        "tr",
-        {},
-        tag("th", { scope: "col" }),
-        places.map((place) => tag("th", { scope: "col" }, grouped(place))),
-      ),
-    ),
-    tag(
-      "tbody",
-      {},
-      curves
-        .toSorted((a, b) => last(b) - last(a))
-        .map(({ name, style, marker, points }) =>
-          tag(
-            "tr",
-            { class: style },
-            tag("th", { scope: "row" }, keyOf(marker), name),
-            places.map((place) => {
-              const value = points.find((point) => point.x === place)?.y;
-              return tag("td", {}, value === undefined ? "–" : grouped(value));
-            }),
-          ),
-        ),
-    ),
-  );
+  const heads = ["", ...places.map(grouped)].map((text) => tag("th", { scope: "col" }, text));
+  const rowOf = ({ name, style, marker, points }: Curve): Markup => {
+    const values = places.map((place) => points.find(({ x }) => x === place)?.y);
+    const cells = values.map((value) => tag("td", {}, value === undefined ? "–" : grouped(value)));
+    return tag("tr", { class: style }, tag("th", { scope: "row" }, keyOf(marker), name), cells);
+  };
+  const rows = curves.toSorted((a, b) => last(b) - last(a)).map(rowOf);
+  return tag("table", { class: "numbers" }, tag("thead", {}, tag("tr", {}, heads)), tag("tbody", {}, rows));
 }
 
 function keyOf(marker: string): Markup {

@@ -2,21 +2,19 @@
  * `npm run bench`: what a lock costs, for this library and the others, each in a process of its own, on the same nodes, in interleaved rounds
  * of one run. Nothing here decides a test.
  */
-import { mkdirSync, writeFileSync } from "node:fs";
 import { availableParallelism, loadavg } from "node:os";
-import { dirname } from "node:path";
 
-import { environmentOf } from "../../src/lab/chaos/environment-of.ts";
-import { columns, minuteOf } from "../columns.ts";
-import { LIBRARIES, versionOf } from "../../src/lab/chaos/compare/libraries.ts";
-import { flagsOf, usage } from "../usage.ts";
-import { leftOut, overview } from "./overview.ts";
-import { benchPage } from "./page.ts";
-import { type Rated, rated } from "./ratios.ts";
-import { type Row, type Scale, SUITES } from "./suites.ts";
-import { LEGEND, smallCurve, summaryOf } from "./summary.ts";
+import { LIBRARIES } from "../../src/lab/chaos/compare/libraries.ts";
 import { watchOwnStalls } from "../../src/lab/chaos/machine/stalls.ts";
 import { lengthOf, type Span } from "../../src/lab/history/spans.ts";
+import { columns, environmentWith, rounded, save } from "../output.ts";
+import { chosen, flagsOf, usage, wholeNumbers } from "../usage.ts";
+import type { Report } from "./measure.ts";
+import { leftOut, overview } from "./overview.ts";
+import { benchPage } from "./page.ts";
+import { rated } from "./ratios.ts";
+import { type Row, type Scale, SUITES } from "./suites.ts";
+import { LEGEND, smallCurve, summaryOf } from "./summary.ts";
 
 const HELP = `npm run bench -- [--quick] [--json FILE] [--html FILE]
     compares all libraries in one table, within three minutes
@@ -38,7 +36,6 @@ ${Object.entries(SUITES)
 const [OVERVIEW_MS, QUICK_OVERVIEW_MS] = [150_000, 75_000];
 
 const FULL: Scale = {
-  nodes: [1, 3, 5],
   concurrencies: [1, 3, 10, 50, 200, 1_000],
   rounds: 10,
   pairs: 300,
@@ -47,7 +44,6 @@ const FULL: Scale = {
   shardCounts: [1, 2, 4, 8, 16],
 };
 const QUICK: Scale = {
-  ...FULL,
   concurrencies: [1, 200],
   rounds: 3,
   pairs: 100,
@@ -63,76 +59,58 @@ const values = flagsOf(HELP, {
   json: { type: "string" },
   html: { type: "string", default: "reports/bench.html" },
 });
-await bench();
+if (values.suite === undefined && values.nodes !== undefined) usage("--nodes needs --suite");
+const environment = environmentWith(LIBRARIES);
+const results = await (values.suite === undefined ? compare() : runSuites());
+save(values.html, benchPage(results, environment));
+console.log(`\npage: ${values.html}`);
+save(values.json, { environment, rows: rated(results) });
 // Some libraries leave timers and reconnecting clients behind.
 process.exit();
 
-async function bench(): Promise<void> {
-  if (values.suite === undefined && values.nodes !== undefined) usage("--nodes needs --suite");
-  const names = values.suite === "all" ? Object.keys(SUITES) : values.suite?.split(",");
-  const unknown = names?.find((name) => !(name in SUITES));
-  if (unknown !== undefined) usage(`--suite: there is no ${JSON.stringify(unknown)}`);
-  const nodes = (values.nodes ?? "1,3,5").split(",").map(Number);
-  if (!nodes.every((size) => Number.isInteger(size) && size >= 1 && size <= 15))
-    usage(`--nodes must be numbers from 1 to 15, got ${JSON.stringify(values.nodes)}`);
-  const environment = { measured: minuteOf(new Date()), ...environmentOf(), ...versions() };
+async function compare(): Promise<readonly Row[]> {
   const [loadBefore = 0] = loadavg();
+  // This process is idle, so its stalls come from other programs.
   const stalls: Span[] = [];
   watchOwnStalls((stall) => stalls.push(stall));
-  const rows = await (names === undefined
-    ? compare()
-    : runSuites(names, { ...(values.quick ? QUICK : FULL), nodes }, environment));
-  // Without a suite this process is idle, so its stalls come from other programs.
-  const isNoisy =
-    names === undefined &&
-    (lengthOf(...stalls) > 0.01 * performance.now() || loadBefore > availableParallelism());
-  const warning = "This machine is too noisy to recommend a library. Measure again when it is idle.";
-  if (isNoisy) console.log(`\n${warning}`);
-  write(rows, { ...environment, ...(isNoisy && { warning }) });
-}
-
-async function compare(): Promise<readonly Row[]> {
-  const rows: Row[] = [];
   const budgetMs = values.quick ? QUICK_OVERVIEW_MS : OVERVIEW_MS;
-  process.stderr.write(`measures for about ${Math.round(budgetMs / 1_000)} s\n`);
-  const rounds = await overview(budgetMs, (row) => rows.push(row));
+  process.stderr.write(`measuring for about ${Math.round(budgetMs / 1_000)} s\n`);
+  const { rows, rounds } = await overview(budgetMs);
   const method =
     rounds === 0 ? "Not everything could be measured in time." : `Rounds of each: ${rounds} or more.`;
   console.log(`${summaryOf(rows)}\n\n${LEGEND}\n${method}\n\n${smallCurve(rows)}`);
-  return rows;
-}
-
-async function runSuites(
-  names: readonly string[],
-  scale: Scale,
-  environment: Readonly<Record<string, string>>,
-): Promise<readonly Row[]> {
-  console.log(
-    Object.entries(environment)
-      .map(([name, value]) => `${name} ${value}`)
-      .join(" · "),
-  );
-  const rows: Row[] = [];
-  for (const name of names) {
-    process.stderr.write(`${name}\n`);
-    const found: Row[] = [];
-    await SUITES[name]?.run(scale, (row) => found.push(row)).catch(leftOut);
-    console.log(`\n${name}: ${SUITES[name]?.title ?? ""}\n${tableOf(rated(found))}`);
-    rows.push(...found);
+  if (lengthOf(...stalls) > 0.01 * performance.now() || loadBefore > availableParallelism()) {
+    environment["warning"] =
+      "This machine is too noisy to recommend a library. Measure again when it is idle.";
+    console.log(`\n${environment["warning"]}`);
   }
   return rows;
 }
 
-function versions(): Record<string, string> {
-  return Object.fromEntries(LIBRARIES.map((name) => [name, versionOf(name)]));
+async function runSuites(): Promise<readonly Row[]> {
+  const suites = chosen("suite", values.suite === "all" ? undefined : values.suite, Object.keys(SUITES));
+  const sizes = wholeNumbers("nodes", values.nodes ?? "1,3,5", 15);
+  const facts = Object.entries(environment).map((fact) => fact.join(" "));
+  console.log(facts.join(" · "));
+  const rows: Row[] = [];
+  for (const suite of suites) {
+    process.stderr.write(`${suite}\n`);
+    const { title, nodes: fixed, run } = SUITES[suite]!;
+    for (const nodes of fixed === undefined ? sizes : [fixed]) {
+      const report: Report = (name, at, figures) => rows.push({ suite, nodes, name, at: `${at}`, figures });
+      await run({ ...(values.quick ? QUICK : FULL), nodes, report }).catch(leftOut);
+    }
+    console.log(`\n${suite}: ${title}\n${suiteTable(rows.filter((row) => row.suite === suite))}`);
+  }
+  return rows;
 }
 
-function tableOf(rows: readonly Rated[]): string {
-  const figures = [...new Set(rows.flatMap(({ row }) => Object.keys(row.figures)))];
+function suiteTable(rows: readonly Row[]): string {
+  const figures = [...new Set(rows.flatMap((row) => Object.keys(row.figures)))];
   const head = ["", "nodes", "at", ...figures, "÷ best peer", "÷ floor", "÷ pipelined floor"];
   return columns([
     head,
-    ...rows.map(({ row, toBestPeer, toFloor, toPipelinedFloor }) => [
+    ...rated(rows).map(({ row, toBestPeer, toFloor, toPipelinedFloor }) => [
       row.name,
       String(row.nodes),
       row.at,
@@ -140,17 +118,4 @@ function tableOf(rows: readonly Rated[]): string {
       ...[toBestPeer, toFloor, toPipelinedFloor].map((ratio) => ratio?.toFixed(2) ?? ""),
     ]),
   ]);
-}
-
-function rounded(value: number | undefined): string {
-  if (value === undefined || Number.isNaN(value)) return "";
-  return value < 10 ? value.toFixed(1) : value.toFixed(0);
-}
-
-function write(rows: readonly Row[], environment: Readonly<Record<string, string>>): void {
-  mkdirSync(dirname(values.html), { recursive: true });
-  writeFileSync(values.html, benchPage(rows, environment));
-  console.log(`\npage: ${values.html}`);
-  if (values.json !== undefined)
-    writeFileSync(values.json, `${JSON.stringify({ environment, rows: rated(rows) }, undefined, 2)}\n`);
 }

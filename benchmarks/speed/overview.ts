@@ -3,87 +3,64 @@
  * Of each figure the best round counts, and of pairs a second its best moment: whatever else the machine does makes them worse and never better.
  */
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { contention } from "../hand-over/measure.ts";
-import { librariesFor, type Name, PIPELINED } from "./contestants.ts";
-import { type Contestant, figuresOf, firstLatencies, loaded, loadWith, withContestants } from "./measure.ts";
-import { CROWD, FIRST_PAIRS, type Row, turnFigures } from "./suites.ts";
+import { librariesFor, PIPELINED } from "./contestants.ts";
+import {
+  combined,
+  type Contestants,
+  firstLatencies,
+  loadWith,
+  type Report,
+  withContestants,
+} from "./measure.ts";
+import { bestOf } from "./ratios.ts";
+import { type Row, turns } from "./suites.ts";
 
-type Tell = (row: Row) => void;
-type Figures = Row["figures"];
-
-/** What is measured one after the other, and its part of the time. */
-const PARTS: readonly (readonly [part: number, run: (until: number, tell: Tell) => Promise<number>])[] = [
-  [0.39, (until, tell) => throughput(1, [1, 3, 10, 50, 200], until, tell)],
-  [0.13, (until, tell) => throughput(3, [1, 10], until, tell)],
-  [0.2, (until, tell) => throughput(5, [1, 10, 200], until, tell)],
-  [0.08, first],
-  [0.2, processes],
-];
+/** `share` is the part's fraction of the time budget. */
+export const PARTS = [
+  { suite: "throughput", nodes: 1, share: 0.39, concurrencies: [1, 3, 10, 50, 200] },
+  { suite: "throughput", nodes: 3, share: 0.13, concurrencies: [1, 10] },
+  { suite: "throughput", nodes: 5, share: 0.2, concurrencies: [1, 10, 200] },
+  { suite: "first", nodes: 1, share: 0.08 },
+  { suite: "processes", nodes: 1, share: 0.2 },
+] as const;
 
 const LOAD_MS = 250;
 const WARM_UP_MS = 500;
 const CROWD_MS = 2_500;
 
-/** Answers with the least rounds that a figure is the best of; 0 if some could not be measured in time. */
-export async function overview(ms: number, tell: Tell): Promise<number> {
+/** `rounds` is the fewest that any part completed. */
+export async function overview(ms: number): Promise<{ rows: Row[]; rounds: number }> {
+  const best = new Map<string, Row>();
   let until = performance.now();
-  let fewest = Infinity;
-  for (const [part, run] of PARTS) {
-    until += part * ms;
-    fewest = Math.min(fewest, await run(until, tell).catch(leftOut));
+  let rounds = Infinity;
+  for (const part of PARTS) {
+    const { suite, nodes, share } = part;
+    const keepBest: Report = (name, at, found) => {
+      const key = [suite, nodes, name, at].join();
+      const figures = combined([found, best.get(key)?.figures ?? found], bestOf);
+      best.set(key, { suite, nodes, name, at: String(at), figures });
+    };
+    until += share * ms;
+    rounds = Math.min(rounds, await measure(part, until, keepBest).catch(leftOut));
   }
-  return fewest;
+  return { rows: [...best.values()], rounds };
 }
 
-async function throughput(
-  nodes: number,
-  concurrencies: readonly number[],
-  until: number,
-  tell: Tell,
-): Promise<number> {
-  await using cluster = await startCluster(nodes);
-  const best = new Best();
-  const measure = async (contestants: readonly Contestant[]): Promise<number> => {
-    const all = concurrencies.flatMap((atOnce) =>
-      contestants.map((contestant) => ({ atOnce, ...contestant })),
-    );
-    return inRounds(all, until, async ({ atOnce, name, process }) => {
-      const load = await loadWith(cluster, () => loaded(process, atOnce, LOAD_MS));
-      best.add(name, String(atOnce), { ...figuresOf(load), "pairs/s": load.bestPerSecond });
+async function measure(part: (typeof PARTS)[number], until: number, report: Report): Promise<number> {
+  const names = librariesFor(part.nodes);
+  if (part.suite === "processes")
+    return inRounds(names, until, (name) => turns(name, part.nodes, report, CROWD_MS, WARM_UP_MS));
+  await using cluster = await startCluster(part.nodes);
+  if (part.suite === "first")
+    return await inRounds(names, until, (name) => firstLatencies([name], cluster.urls, 1, report));
+  const throughput = (contestants: Contestants): Promise<number> => {
+    const all = part.concurrencies.flatMap((at) => [...contestants].map((each) => [at, ...each] as const));
+    return inRounds(all, until, async ([atOnce, name, worker]) => {
+      const { figures, bestPerSecond } = await loadWith(cluster, () => worker.call("load", atOnce, LOAD_MS));
+      report(name, atOnce, { ...figures, "pairs/s": bestPerSecond });
     });
   };
-  const rounds = await withContestants(
-    [...librariesFor(nodes), ...PIPELINED],
-    cluster.urls,
-    measure,
-    WARM_UP_MS,
-  );
-  best.tell("throughput", nodes, tell);
-  return rounds;
-}
-
-async function first(until: number, tell: Tell): Promise<number> {
-  await using cluster = await startCluster(1);
-  const best = new Best();
-  const rounds = await inRounds(librariesFor(1), until, async (name) => {
-    for (const [, figures] of await firstLatencies([name], cluster.urls, 1, FIRST_PAIRS))
-      best.add(name, "1", figures);
-  });
-  best.tell("first", 1, tell);
-  return rounds;
-}
-
-async function processes(until: number, tell: Tell): Promise<number> {
-  const best = new Best();
-  const rounds = await inRounds(librariesFor(1), until, async (name) => {
-    best.add(
-      name,
-      String(CROWD.processes),
-      turnFigures(await contention(name, 1, CROWD, CROWD_MS, WARM_UP_MS)),
-    );
-  });
-  best.tell("processes", 1, tell);
-  return rounds;
+  return await withContestants([...names, ...PIPELINED], cluster.urls, throughput, WARM_UP_MS);
 }
 
 /** On a busy machine a server or a library may time out. The rest is still measured. */
@@ -114,32 +91,4 @@ async function inRounds<T>(
     rounds++;
   }
   return rounds;
-}
-
-/** Figures of which more is better; of all others, less is. */
-const MORE_IS_BETTER: ReadonlySet<string> = new Set(["pairs/s", "turns/s", "slowest process"]);
-
-export function isMoreBetter(figure: string): boolean {
-  return MORE_IS_BETTER.has(figure);
-}
-
-/** The best of each figure, by contestant and place. */
-class Best {
-  readonly #found = new Map<
-    string,
-    { readonly name: Name; readonly at: string; readonly figures: Figures }
-  >();
-
-  add(name: Name, at: string, figures: Figures): void {
-    const before = this.#found.get(`${name} ${at}`)?.figures ?? {};
-    const better = Object.entries(figures).map(([figure, value]) => {
-      const choose = isMoreBetter(figure) ? Math.max : Math.min;
-      return [figure, choose(value, before[figure] ?? value)] as const;
-    });
-    this.#found.set(`${name} ${at}`, { name, at, figures: Object.fromEntries(better) });
-  }
-
-  tell(suite: string, nodes: number, tell: Tell): void {
-    for (const each of this.#found.values()) tell({ suite, nodes, ...each });
-  }
 }

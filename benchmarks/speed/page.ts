@@ -1,13 +1,20 @@
 /** The figures as a page: every chart says what is measured, in which unit, and whether less is better. */
 import { type Bar, barChart } from "../../src/lab/chaos/report/bars.ts";
 import { type Content, type Markup, tag } from "../../src/lab/chaos/report/markup.ts";
-import { facts, pageOf } from "../../src/lab/chaos/report/page.ts";
-import { STYLE } from "../../src/lab/chaos/report/style.ts";
+import { counted } from "../../src/text.ts";
+import { page, paragraph, section } from "../page.ts";
 import { type Name, FLOORS, isFloor, isOurs, PEERS, PIPELINED } from "./contestants.ts";
 import { type Curve, CURVE_STYLE, curveChart, grouped } from "./curves.ts";
+import { isMoreBetter } from "./ratios.ts";
 import { type Row, SUITES } from "./suites.ts";
 
 const TITLE = "What a lock costs";
+const INTRODUCTION = [
+  "All libraries took turns on the same servers. The best is on top. ",
+  tag("strong", {}, "The floor"),
+  " is the minimum that any lock needs: a bare SET NX PX to acquire, and a small script to release. ",
+  "It has no retries, validity or fences. “Pipelined” adds the auto-pipelining of ioredis.",
+];
 
 /** A figure of a suite, and how it is shown. */
 interface View {
@@ -15,7 +22,6 @@ interface View {
   readonly about: string;
   readonly figure: string;
   readonly unit: string;
-  readonly isLessBetter: boolean;
   /** Another figure beside each bar, in words. */
   readonly note?: (figures: Row["figures"]) => string | undefined;
   /** What the places of the suite are. Lines run over them where there are enough. */
@@ -24,16 +30,12 @@ interface View {
   readonly at?: string;
 }
 
-const p99 = (unit: string) => (figures: Row["figures"]) =>
-  `99 of 100: ${grouped(figures[`p99 ${unit}`] ?? 0)}`;
-
 const LATENCY: View = {
   title: "Time for one lock",
-  about: "from the call until it is given back; the median, in microseconds; lower is better",
+  about: "from the call to the end of the release; the median, in microseconds; lower is better",
   figure: "p50 µs",
   unit: "µs",
-  isLessBetter: true,
-  note: p99("µs"),
+  note: (figures) => `p99: ${grouped(figures["p99 µs"] ?? 0)}`,
 };
 
 const RATE: View = {
@@ -41,7 +43,6 @@ const RATE: View = {
   about: "higher is better; both scales are logarithmic",
   figure: "pairs/s",
   unit: "a second",
-  isLessBetter: false,
 };
 
 const VIEWS: Readonly<Record<string, readonly View[]>> = {
@@ -57,7 +58,6 @@ const VIEWS: Readonly<Record<string, readonly View[]>> = {
       about: "of the client, in microseconds; lower is better",
       figure: "client CPU µs",
       unit: "µs",
-      isLessBetter: true,
       note: (figures) => `all servers: ${grouped(figures["server CPU µs"] ?? 0)}`,
       at: "200",
     },
@@ -66,10 +66,9 @@ const VIEWS: Readonly<Record<string, readonly View[]>> = {
     { ...RATE, title: "Turns in a second", over: "calls that want one key" },
     {
       title: "Waiting for a turn, 200 calls want one key",
-      about: "99 of 100 turns are shorter, in milliseconds; lower is better",
+      about: "p99, in milliseconds; lower is better",
       figure: "p99 ms",
       unit: "ms",
-      isLessBetter: true,
       note: ({ "given up %": givenUp = 0 }) => (givenUp > 0 ? `gives up ${givenUp.toFixed(0)} %` : undefined),
       at: "200",
     },
@@ -80,7 +79,6 @@ const VIEWS: Readonly<Record<string, readonly View[]>> = {
       about: "of all processes together; higher is better",
       figure: "turns/s",
       unit: "a second",
-      isLessBetter: false,
       note: (figures) => `slowest process: ${(figures["slowest process"] ?? 0).toFixed(2)} of the mean`,
     },
   ],
@@ -90,7 +88,6 @@ const VIEWS: Readonly<Record<string, readonly View[]>> = {
       about: "in bytes; lower is better",
       figure: "heap bytes per lease",
       unit: "bytes",
-      isLessBetter: true,
       note: (figures) => `processor: ${(figures["client CPU %"] ?? 0).toFixed(1)} %`,
     },
   ],
@@ -130,43 +127,12 @@ ${PEER_COLOURS.map(([light], index) => `.peer-${index} { color: ${light}; }`).jo
 ${CURVE_STYLE}`;
 
 export function benchPage(rows: readonly Row[], environment: Readonly<Record<string, string>>): string {
-  const suites = [...new Set(rows.map(({ suite }) => suite))];
-  return pageOf(
-    TITLE,
-    STYLE + OWN_STYLE,
-    tag("header", {}, tag("h1", {}, TITLE), facts(environment), reading()),
-    tag(
-      "main",
-      {},
-      suites.map((suite) =>
-        sectionOf(
-          suite,
-          rows.filter((row) => row.suite === suite),
-        ),
-      ),
-    ),
-  );
-}
-
-function reading(): Markup {
-  return tag(
-    "p",
-    { class: "title" },
-    "All libraries ran in turn, on the same servers, in this run. The best is on top. ",
-    tag("strong", {}, "The floor"),
-    " is no library. It is the least that any lock needs: a bare SET NX PX to take it, and a small script to give it back. ",
-    "It does not try again, and has no validity and no fence. “Pipelined” is the same with the automatic pipelining of ioredis.",
-  );
-}
-
-function sectionOf(suite: string, rows: readonly Row[]): Markup {
-  return tag(
-    "section",
-    { class: "scenario" },
-    tag("h2", {}, suite),
-    tag("p", { class: "title" }, SUITES[suite]?.title ?? ""),
-    (VIEWS[suite] ?? []).map((view) => viewOf(view, rows)),
-  );
+  const sections = [...new Set(rows.map(({ suite }) => suite))].map((suite) => {
+    const here = rows.filter((row) => row.suite === suite);
+    const views = VIEWS[suite]?.map((view) => viewOf(view, here));
+    return section(suite, SUITES[suite]?.title ?? "", views);
+  });
+  return page(TITLE, OWN_STYLE, INTRODUCTION, environment, sections);
 }
 
 function viewOf(view: View, all: readonly Row[]): Content {
@@ -174,28 +140,20 @@ function viewOf(view: View, all: readonly Row[]): Content {
   if (rows.length === 0) return undefined;
   const sizes = [...new Set(rows.map(({ nodes }) => nodes))];
   const isGrowth = view.over !== undefined && new Set(rows.map(({ at }) => at)).size >= LINE_POINTS_MIN;
-  return [
-    tag("h3", {}, view.title),
-    tag("p", { class: "title" }, view.about),
-    tag(
-      "div",
-      { class: isGrowth ? undefined : "charts" },
-      sizes.map((size) => {
-        const here = rows.filter(({ nodes }) => nodes === size);
-        return isGrowth ? growth(view, size, here) : comparisons(view, size, here, largest(view, rows));
-      }),
-    ),
-  ];
+  const largest = Math.max(...rows.map(({ figures }) => figures[view.figure] ?? 0));
+  const charts = sizes.map((size) => {
+    const here = rows.filter(({ nodes }) => nodes === size);
+    const title = counted(size, "server");
+    return isGrowth ? growth(view, title, here) : comparisons(view, title, here, largest);
+  });
+  const layout = { class: isGrowth ? undefined : "charts" };
+  return [tag("h3", {}, view.title), paragraph(view.about), tag("div", layout, charts)];
 }
 
 /** Fewer points are no line. */
 const LINE_POINTS_MIN = 3;
 
-function largest({ figure }: View, rows: readonly Row[]): number {
-  return Math.max(...rows.map(({ figures }) => figures[figure] ?? 0));
-}
-
-function growth({ title, figure, over = "" }: View, size: number, rows: readonly Row[]): Markup {
+function growth({ title: what, figure, over = "" }: View, title: string, rows: readonly Row[]): Markup {
   const names = [...new Set(rows.map(({ name }) => name))];
   const curves = names.map((name): Curve => {
     const points = rows
@@ -203,32 +161,27 @@ function growth({ title, figure, over = "" }: View, size: number, rows: readonly
       .map(({ at, figures }) => ({ x: Number(at), y: figures[figure] ?? 0 }));
     return { name: labelOf(name), style: styleOf(name), marker: markerOf(name), points };
   });
-  return curveChart({
-    title: servers(size),
-    about: `${title.toLowerCase()}, over the ${over}`,
-    over,
-    curves,
-  });
+  return curveChart({ title, about: `${what.toLowerCase()}, over the ${over}`, over, curves });
 }
 
 /** One chart per setting, or one for all settings if there is a single library. */
-function comparisons(view: View, size: number, rows: readonly Row[], full: number): Content {
+function comparisons(view: View, title: string, rows: readonly Row[], full: number): Content {
   const places = [...new Set(rows.map(({ at }) => at))];
   if (new Set(rows.map(({ name }) => name)).size === 1) {
     const bars = rows.map((row) => ({
       ...barOf(view, row),
       name: row.at === "1" ? labelOf(row.name) : row.at,
     }));
-    return barChart({ title: servers(size), about: "", bars, full });
+    return barChart({ title, about: "", bars, full });
   }
   return places.map((at) => {
-    const better = view.isLessBetter ? 1 : -1;
+    const better = isMoreBetter(view.figure) ? -1 : 1;
     const bars = rows
       .filter((row) => row.at === at)
       .map((row) => barOf(view, row))
       .toSorted((a, b) => better * (a.value - b.value));
     const about = places.length === 1 ? "" : [at, view.over].join(" ").trim();
-    return barChart({ title: servers(size), about, bars, full });
+    return barChart({ title, about, bars, full });
   });
 }
 
@@ -241,10 +194,6 @@ function barOf({ figure, unit, note }: View, { name, figures }: Row): Bar {
     note: note?.(figures),
     class: styleOf(name),
   };
-}
-
-function servers(size: number): string {
-  return size === 1 ? "1 server" : `${size} servers`;
 }
 
 function labelOf(name: Name): string {

@@ -1,43 +1,33 @@
-/** What the figures say beside each other: against the best of the other libraries, and against the floor. */
-import { FLOORS, isFloor, isOurs } from "./contestants.ts";
+/** Compares a figure with the best other library and with the floor. */
+import { FLOORS, isFloor, isOurs, type Name } from "./contestants.ts";
 import type { Row } from "./suites.ts";
 
-export interface Rated {
-  readonly row: Row;
-  /** Of throughput, how many times as much; of latency, how many times as long. Undefined where there is nothing to compare with. */
-  readonly toBestPeer: number | undefined;
-  readonly toFloor: number | undefined;
-  readonly toPipelinedFloor: number | undefined;
+export const isMoreBetter = (figure: string) => ["pairs/s", "turns/s", "slowest process"].includes(figure);
+
+export function bestOf(values: readonly number[], figure: string): number {
+  if (values.length === 0) return NaN;
+  return isMoreBetter(figure) ? Math.max(...values) : Math.min(...values);
 }
 
-const MORE_IS_BETTER = ["pairs/s", "turns/s"] as const;
-const LESS_IS_BETTER = "p50 µs";
+/** Every contestant's value of a figure in the same suite, cluster size and setting. */
+export function valuesOf(rows: readonly Row[], like: Omit<Row, "name" | "figures">, figure: string) {
+  const here = rows.filter(
+    (row) => row.suite === like.suite && row.nodes === like.nodes && row.at === like.at,
+  );
+  return new Map(here.map(({ name, figures }) => [name, figures[figure] ?? NaN]));
+}
 
-/** Rows of one suite, size and place are beside each other. */
-export function rated(rows: readonly Row[]): Rated[] {
+/** Ratios of throughput or of median latency; undefined if there is nothing to compare with. */
+export function rated(rows: readonly Row[]) {
   return rows.map((row) => {
-    const beside = rows.filter(
-      ({ suite, nodes, at }) => suite === row.suite && nodes === row.nodes && at === row.at,
-    );
-    const peers = beside.filter(({ name }) => !isOurs(name) && !isFloor(name)).map(valueOf);
-    const best = MORE_IS_BETTER.some((figure) => figure in row.figures)
-      ? Math.max(...peers)
-      : Math.min(...peers);
-    const floorOf = (name: string) => beside.find((each) => each.name === name);
-    return {
-      row,
-      toBestPeer: peers.length === 0 ? undefined : ratio(valueOf(row), best),
-      toFloor: ratio(valueOf(row), valueOf(floorOf(FLOORS[0]))),
-      toPipelinedFloor: ratio(valueOf(row), valueOf(floorOf(FLOORS[1]))),
+    const figure = ["pairs/s", "turns/s"].find((name) => name in row.figures) ?? "p50 µs";
+    const values = valuesOf(rows, row, figure);
+    const ratioTo = (names: readonly Name[]): number | undefined => {
+      const others = names.flatMap((name) => values.get(name) ?? []);
+      const ratio = (row.figures[figure] ?? NaN) / bestOf(others, figure);
+      return Number.isFinite(ratio) ? ratio : undefined;
     };
+    const toBestPeer = ratioTo([...values.keys()].filter((name) => !isOurs(name) && !isFloor(name)));
+    return { row, toBestPeer, toFloor: ratioTo([FLOORS[0]]), toPipelinedFloor: ratioTo([FLOORS[1]]) };
   });
-}
-
-function valueOf(row: Row | undefined): number {
-  const figures = [...MORE_IS_BETTER, LESS_IS_BETTER].map((figure) => row?.figures[figure]);
-  return figures.find((value) => value !== undefined) ?? Number.NaN;
-}
-
-function ratio(value: number, other: number): number | undefined {
-  return Number.isFinite(value / other) ? value / other : undefined;
 }

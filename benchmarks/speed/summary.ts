@@ -1,14 +1,13 @@
 /** The table of the default run: a line for each figure, a column for each library, in 80 columns of a terminal. */
+import { counted } from "../../src/text.ts";
+import { grouped, rounded } from "../output.ts";
 import { isOurs, type Name, PEERS, PIPELINED } from "./contestants.ts";
-import { isMoreBetter } from "./overview.ts";
+import { PARTS } from "./overview.ts";
+import { bestOf, isMoreBetter, valuesOf } from "./ratios.ts";
 import type { Row } from "./suites.ts";
-import { grouped } from "../columns.ts";
 
-interface Line {
+interface Line extends Pick<Row, "suite" | "nodes" | "at"> {
   readonly label: string;
-  readonly suite: string;
-  readonly nodes: number;
-  readonly at: string;
   readonly figure: string;
   /** Default: with the default settings of ioredis. */
   readonly peers?: readonly Name[];
@@ -16,13 +15,13 @@ interface Line {
 }
 
 const perSecond = (value: number): string => `${grouped(value)}/s`;
-const us = (value: number): string => `${value.toFixed(value < 10 ? 1 : 0)} µs`;
+const us = (value: number): string => `${rounded(value)} µs`;
 const ms = (value: number): string => `${(value / 1_000).toFixed(1)} ms`;
 const share = (value: number): string => value.toFixed(2);
 
 const pairs = (nodes: number, atOnce: readonly number[]): Line[] =>
   atOnce.flatMap((at) => {
-    const label = `${nodes === 1 ? "1 node" : `${nodes} nodes`}, ${at} at once`;
+    const label = `${counted(nodes, "node")}, ${at} at once`;
     const line = { label, suite: "throughput", nodes, at: String(at), figure: "pairs/s", shown: perSecond };
     return at < 10 ? [line] : [line, { ...line, label: "  others pipelined", peers: PIPELINED }];
   });
@@ -35,24 +34,16 @@ const cpu = (whose: string, at: string): Line => ({
   shown: us,
 });
 
+const PROCESSES = { suite: "processes", nodes: 1, at: "5" };
 const LINES: readonly Line[] = [
-  ...pairs(1, [1, 3, 10, 50, 200]),
-  ...pairs(3, [1, 10]),
-  ...pairs(5, [1, 10, 200]),
+  ...PARTS.flatMap((part) => (part.suite === "throughput" ? pairs(part.nodes, part.concurrencies) : [])),
   cpu("client", "1"),
   cpu("client", "200"),
   cpu("server", "1"),
   cpu("server", "200"),
   { label: "first 2,000, p99", suite: "first", nodes: 1, at: "1", figure: "p99 µs", shown: ms },
-  { label: "5 processes, turns", suite: "processes", nodes: 1, at: "5", figure: "turns/s", shown: perSecond },
-  {
-    label: "the slowest of them",
-    suite: "processes",
-    nodes: 1,
-    at: "5",
-    figure: "slowest process",
-    shown: share,
-  },
+  { ...PROCESSES, label: "5 processes, turns", figure: "turns/s", shown: perSecond },
+  { ...PROCESSES, label: "the slowest of them", figure: "slowest process", shown: share },
 ];
 
 /** Names over two lines, so that all fit beside each other. */
@@ -74,46 +65,20 @@ of each library to the best of the others: above 1 is better, in every line.
 export function summaryOf(rows: readonly Row[]): string {
   const heads = PEERS.map((name) => HEADS[name] ?? ["", name]);
   const widths = heads.map((head) => 1 + Math.max(...head.map(({ length }) => length)));
-  const lineOf = (label: string, figure: string, ratio: string, others: readonly string[]): string =>
-    [
-      label.padEnd(LABEL),
-      figure.padStart(FIGURE),
-      ratio.padStart(RATIO),
-      ...others.map((text, index) => text.padStart(widths[index] ?? 0)),
-    ]
-      .join("")
-      .trimEnd();
-  const headOf = (own: string, line: 0 | 1): string =>
-    `${own.padStart(LABEL + FIGURE + RATIO)}${heads.map((head, index) => head[line].padStart(widths[index] ?? 0)).join("")}`;
-  return [
-    headOf("", 0),
-    headOf("holdfast", 1),
-    ...LINES.map((line) => {
-      const values = valuesOf(line, rows);
-      const { peers = PEERS } = line;
-      const others = peers.flatMap((name) => values.get(name) ?? []);
-      const best = others.length === 0 ? NaN : bestOf(line.figure, others);
-      const ratio = (value: number | undefined): string =>
-        value === undefined ? "–" : ratioText(isMoreBetter(line.figure) ? value / best : best / value);
-      const own = [...values].find(([name]) => isOurs(name))?.[1];
-      const figure = own === undefined ? "–" : line.shown(own);
-      return lineOf(
-        line.label,
-        figure,
-        ratio(own),
-        peers.map((name) => ratio(values.get(name))),
-      );
-    }),
-  ].join("\n");
-}
-
-function valuesOf({ suite, nodes, at, figure }: Line, rows: readonly Row[]): Map<Name, number> {
-  const here = rows.filter((row) => row.suite === suite && row.nodes === nodes && row.at === at);
-  return new Map(here.map(({ name, figures }) => [name, figures[figure] ?? Number.NaN]));
-}
-
-function bestOf(figure: string, values: readonly number[]): number {
-  return isMoreBetter(figure) ? Math.max(...values) : Math.min(...values);
+  const lineOf = (left: string, others: readonly string[]): string =>
+    left.padStart(LABEL + FIGURE + RATIO) + others.map((text, i) => text.padStart(widths[i] ?? 0)).join("");
+  const lines = LINES.map(({ label, figure, shown, peers = PEERS, ...setting }) => {
+    const values = valuesOf(rows, setting, figure);
+    const others = peers.map((name) => values.get(name));
+    const measured = others.filter((value) => value !== undefined);
+    const best = bestOf(measured, figure);
+    const ratio = (value = NaN): string => ratioText(isMoreBetter(figure) ? value / best : best / value);
+    const own = [...values].find(([name]) => isOurs(name))?.[1];
+    const left = label.padEnd(LABEL) + (own === undefined ? "–" : shown(own)).padStart(FIGURE);
+    return lineOf(left + ratio(own).padStart(RATIO), others.map(ratio));
+  });
+  const headings = (line: 0 | 1): string[] => heads.map((head) => head[line]);
+  return [lineOf("", headings(0)), lineOf("holdfast", headings(1)), ...lines].join("\n");
 }
 
 function ratioText(ratio: number): string {

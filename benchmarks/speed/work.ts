@@ -1,18 +1,8 @@
 /** What a contestant does while it is measured. */
+import { cpuUs } from "../counters.ts";
+import type { Contestant } from "./contestants.ts";
 
-export interface Pairs {
-  /** Takes the lock and gives it back. */
-  readonly pair: (key: string) => Promise<void>;
-}
-
-export interface Worked {
-  readonly pairs: number;
-  readonly tookMs: number;
-  /** Of this process. */
-  readonly cpuUs: number;
-  /** In the best moment, which other work of the machine has disturbed least. */
-  readonly bestPerSecond: number;
-}
+type Pairs = Pick<Contestant, "pair">;
 
 /** One pair after the other: ms of each. */
 export async function pairTimes({ pair }: Pairs, keys: string, pairs: number): Promise<number[]> {
@@ -27,9 +17,9 @@ export async function pairTimes({ pair }: Pairs, keys: string, pairs: number): P
 }
 
 /** Keeps `atOnce` locks on separate keys in flight for `ms`. */
-export async function load({ pair }: Pairs, atOnce: number, ms: number): Promise<Worked> {
+export async function load({ pair }: Pairs, atOnce: number, ms: number) {
   const doneAt: number[] = [];
-  const [cpu, began] = [process.cpuUsage(), performance.now()];
+  const [cpu, began] = [cpuUs(), performance.now()];
   const end = began + ms;
   const work = async (index: number): Promise<void> => {
     while (performance.now() < end) {
@@ -41,32 +31,24 @@ export async function load({ pair }: Pairs, atOnce: number, ms: number): Promise
     }
   };
   await Promise.all(Array.from({ length: atOnce }, (_, index) => work(index)));
-  const { user, system } = process.cpuUsage(cpu);
+  const usedUs = cpuUs() - cpu;
   const tookMs = performance.now() - began;
   const bestPerSecond =
-    bestMoment(doneAt, Math.max(MOMENT_PAIRS, 2 * atOnce)) ?? (1_000 * doneAt.length) / tookMs;
-  return { pairs: doneAt.length, tookMs, cpuUs: user + system, bestPerSecond };
+    bestWindow(doneAt, Math.max(WINDOW_PAIRS, 2 * atOnce)) ?? (1_000 * doneAt.length) / tookMs;
+  return { pairs: doneAt.length, tookMs, cpuUs: usedUs, bestPerSecond };
 }
 
 /** The size of a window. Pairs end in bursts, so it also covers two for each lock in flight. */
-const MOMENT_PAIRS = 50;
+const WINDOW_PAIRS = 50;
 
 /** The rate of the fastest window of `pairs` pairs; undefined if the run had fewer. */
-function bestMoment(doneAt: readonly number[], pairs: number): number | undefined {
+function bestWindow(doneAt: readonly number[], pairs: number): number | undefined {
   const times = doneAt.slice(pairs).map((at, index) => at - (doneAt[index] ?? 0));
   return times.length === 0 ? undefined : (1_000 * pairs) / times.reduce((least, ms) => Math.min(least, ms));
 }
 
-export interface Contended {
-  readonly pairs: number;
-  readonly failed: number;
-  readonly tookMs: number;
-  /** From the call to the lock, in ms. */
-  readonly waits: readonly number[];
-}
-
 /** Contenders take and release one key in a loop, and retry when the library gives up. */
-export async function contend({ pair }: Pairs, contenders: number, ms: number): Promise<Contended> {
+export async function contend({ pair }: Pairs, contenders: number, ms: number) {
   const waits: number[] = [];
   let failed = 0;
   const began = performance.now();

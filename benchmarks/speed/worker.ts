@@ -1,16 +1,14 @@
-/** One contestant in its own process, so that it shares no heap or compiled code. */
-import { serveClient } from "../../src/lab/chaos/machine/processes.ts";
+/** The process of one contestant. */
+import { serve } from "../workers.ts";
 import { type Name, open } from "./contestants.ts";
 import { contend, load, pairTimes } from "./work.ts";
 
-const [name = "holdfast", urls = "[]"] = process.argv.slice(2);
-const contestant = await open(name as Name, JSON.parse(urls) as string[]);
-// What a library rejects without being asked must not end a measurement.
-process.on("unhandledRejection", () => {});
+const [name, , ...urls] = process.argv.slice(2);
+const contestant = await open(name as Name, urls);
 
-serveClient({
+export const methods = serve({
   prepare: () => contestant.prepare(),
-  times: (keys: unknown, pairs: unknown) => pairTimes(contestant, String(keys), Number(pairs)),
-  contend: (contenders: unknown, ms: unknown) => contend(contestant, Number(contenders), Number(ms)),
-  load: (atOnce: unknown, ms: unknown) => load(contestant, Number(atOnce), Number(ms)),
+  times: (keys: string, pairs: number) => pairTimes(contestant, keys, pairs),
+  contend: (contenders: number, ms: number) => contend(contestant, contenders, ms),
+  load: (atOnce: number, ms: number) => load(contestant, atOnce, ms),
 });
