@@ -1,13 +1,12 @@
-/** The command lines of the benchmarks. */
+/** Command-line parsing for the benchmarks. */
 import { type ParseArgsConfig, parseArgs } from "node:util";
 
-/** Wrong arguments, said in a line; exit code 2. */
 export function usage(message: string): never {
   console.error(`${message}\nTry --help.`);
   process.exit(2);
 }
 
-/** What `parse` answers, or its error as a word about usage. */
+/** Reports an exception as a usage error. */
 export function orUsage<T>(parse: () => T): T {
   try {
     return parse();
@@ -16,7 +15,7 @@ export function orUsage<T>(parse: () => T): T {
   }
 }
 
-/** The flags of this process. With --help, prints the text and exits. */
+/** With --help, prints the text and exits. */
 export function flagsOf<const O extends NonNullable<ParseArgsConfig["options"]>>(help: string, options: O) {
   if (!process.argv.includes("--help")) return orUsage(() => parseArgs({ options }).values);
   console.log(help);

@@ -1,6 +1,5 @@
-// `npm run chaos:libraries`: installs what this machine can have of the lock libraries that are compared, with the versions that are named in
-// benchmarks/chaos/adapters. Everything but Debian's packages goes to build/adapters. What cannot be installed is left out of comparisons, with
-// the reason. `-- python go` installs only these.
+// `npm run chaos:libraries`: installs the library versions pinned in ./adapters into build/adapters; Debian packages go to the
+// system. Comparisons skip a library that failed to install, and give the reason. `-- python go` installs only those.
 import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import process from "node:process";
@@ -15,7 +14,7 @@ const REASON_CHARACTERS = 200;
 const INSTALLERS = {
   javascript() {
     cpSync(`${sources}javascript`, `${target}javascript`, { recursive: true });
-    // ioredis-lock asks for another major version of ioredis than verrou, and gets its own by another name.
+    // ioredis-lock and verrou need different major versions of ioredis, so one is aliased.
     run(`${target}javascript`, "npm", "install", "--no-audit", "--no-fund", "--legacy-peer-deps");
   },
   python() {
@@ -42,7 +41,7 @@ const INSTALLERS = {
   go() {
     run(`${sources}go`, "go", "build", "-o", `${target}go/adapter`, ".");
   },
-  // Unpacked and not installed: Debian would start a server at once.
+  // Only unpacked, because installing the package would start a server.
   etcd() {
     if (works("etcd", "--version")) return;
     if (!works("apt-get", "--version")) throw new Error("a program etcd on the path is needed");

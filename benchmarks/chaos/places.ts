@@ -1,7 +1,7 @@
-/** Where the adapters of other languages are, and what `npm run chaos:libraries` has installed. */
+/** Paths of the adapters and of the packages that `npm run chaos:libraries` installs. */
 import { fileURLToPath } from "node:url";
 
-/** The repository, also from build/, which mirrors it. */
+/** Resolves from both the sources and build/. */
 export const ROOT = fileURLToPath(
   new URL(import.meta.url.includes("/build/benchmarks/") ? "../../../" : "../../", import.meta.url),
 );

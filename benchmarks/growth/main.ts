@@ -1,6 +1,6 @@
 /**
- * `npm run bench:growth`: what many locks, calls and lockers cost, over their number, beside redis-semaphore, which extends locks and waits for
- * them, too. The libraries take turns; each figure has a server and processes of its own.
+ * `npm run bench:growth`: how cost scales with locks, calls and lockers. redis-semaphore is the reference, since it also extends
+ * and waits.
  */
 import { versionOf } from "../../src/lab/chaos/compare/libraries.ts";
 import { environmentWith, save } from "../output.ts";

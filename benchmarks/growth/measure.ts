@@ -1,4 +1,4 @@
-/** What grows with a number, each measured on a server and in processes of its own. */
+/** The growth cases. Each measurement gets a fresh server and fresh processes. */
 import type { LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
 import { monotonicMs } from "../../src/lab/chaos/machine/monotonic.ts";
 import { sleep, within } from "../../src/lab/chaos/machine/wait-for.ts";
@@ -14,22 +14,21 @@ interface Terms {
   readonly library: LibraryName;
   /** Locks, calls or lockers. */
   readonly number: number;
-  /** How long CPU time is counted while nothing changes. */
+  /** How long to sample CPU time in the steady state. */
   readonly watchMs: number;
-  /** How long calls wait at most. */
+  /** The wait limit of a call. */
   readonly patienceMs: number;
 }
 
-/** What one number came to: three figures, which the case names. */
 type Figures = readonly [number, number, number];
 
 export interface Case {
   readonly title: string;
   readonly figures: readonly [string, string, string];
   readonly measure: (terms: Terms) => Promise<Figures>;
-  /** With more, no library comes to an end in the time that there is. */
+  /** Above this number, no library finishes in time. */
   readonly most?: number;
-  /** Lockers of other processes have connections of their own, and a server takes 10,000: a tenth as many are measured. */
+  /** Measures a tenth of the number: each locker has its own connection, and a server accepts only 10,000. */
   readonly areLockers?: true;
   /** Whether locks are extended while they are watched. */
   readonly holds?: true;
@@ -64,7 +63,6 @@ export const CASES: readonly Case[] = [
 
 const PROCESSES = 10;
 
-/** What a library does not come to in the time that there is. */
 const TIMED_OUT: Figures = [NaN, NaN, NaN];
 const HOLD_MS_MAX = 20_000;
 const MOST_MS = 45_000;
@@ -80,11 +78,11 @@ async function holding({ library, number, watchMs }: Terms): Promise<Figures> {
   });
 }
 
-/** CPU of the process that waits, while nothing is released; then the time from the releases until all have had their lock. */
+/** The waiter's CPU usage while all keys are held, then the time from the release to the last acquire. */
 async function waiting({ library, number, watchMs, patienceMs }: Terms): Promise<Figures> {
   return withClients(library, 2, 1, async ([holder, waiter = holder]) => {
     if ((await holder.call("hold", "held:*", number, HOLD_MS_MAX)) === null) return TIMED_OUT;
-    // The first question of each call is no part of the waiting.
+    // Excludes each call's first attempt from the sample.
     const asksMs = watchMs + number / ATTEMPTS_PER_MS;
     const served = waiter.call("call", "held:*", number, asksMs + watchMs + patienceMs);
     served.catch(() => {});
@@ -94,7 +92,7 @@ async function waiting({ library, number, watchMs, patienceMs }: Terms): Promise
   });
 }
 
-/** CPU time of the process for each call, and the time until all have had their lock. */
+/** Client CPU time per call, and the time to the last acquire. */
 async function calling(keys: string, { library, number, patienceMs }: Terms): Promise<Figures> {
   return withClients(library, 1, 1, async ([client]) => {
     await client.call("call", "warm:*", 1, patienceMs);
@@ -106,7 +104,7 @@ async function calling(keys: string, { library, number, patienceMs }: Terms): Pr
   });
 }
 
-/** CPU of the server while all wait; then the time from the release until all have had their turn. */
+/** The server's CPU usage while all lockers wait, then the time from the release to the last acquire. */
 async function crowding({ library, number, watchMs, patienceMs }: Terms): Promise<Figures> {
   const each = Math.ceil(number / PROCESSES);
   return withClients(library, PROCESSES, each, async (clients, cluster) => {
@@ -129,7 +127,6 @@ async function afterRelease(share: number, holder: Client, serving: Promise<Serv
   return [share, (lastAt - releasedAt) / 1_000, failed];
 }
 
-/** A process that is too busy to answer in time is ended. */
 async function withClients(
   library: LibraryName,
   processes: number,

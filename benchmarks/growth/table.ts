@@ -1,4 +1,4 @@
-/** The growth table: a line for each number, three figures for each library, in 80 columns of a terminal. */
+/** The growth table, in 80 columns: a row per number, and three figures per library. */
 import type { Case } from "./measure.ts";
 import { grouped } from "../output.ts";
 

@@ -1,4 +1,4 @@
-/** A process with some instances of one library, each with a connection of its own, that holds many locks or makes many calls at once. */
+/** A process that holds many locks or makes many concurrent calls. */
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
@@ -25,7 +25,7 @@ export const methods = serve({
   prepare: () => first.prepare?.(),
   hold,
   lost: () => lost + held.filter(({ lease }) => lease?.isHeld() === false).length,
-  /** Resolves with when it began to give them back. */
+  /** Returns the time at which the releases began. */
   async releaseAll(): Promise<number> {
     const at = monotonicMs();
     await Promise.all(held.splice(0).map((lock) => lock.release().catch(() => {})));
@@ -38,7 +38,7 @@ export const methods = serve({
 
 /** Takes self-extending locks. Resolves to KB of memory per lock, or null after `patienceMs`. */
 async function hold(keys: string, locks: number, patienceMs: number): Promise<number | null> {
-  // What the first lock brings along is no part of the others.
+  // Excludes one-time allocations.
   await (await taken("first")).release();
   const before = memory();
   const until = monotonicMs() + patienceMs;
@@ -61,7 +61,7 @@ async function taken(key: string): Promise<Held> {
     }
 }
 
-/** All in one moment; who has the lock gives it back at once. */
+/** Starts all calls together; each releases immediately. */
 async function callAll(keys: string, calls: number, patienceMs: number) {
   let [served, failed, lastAt] = [0, 0, monotonicMs()];
   const call = async (_: unknown, index: number): Promise<void> => {
@@ -80,7 +80,7 @@ async function callAll(keys: string, calls: number, patienceMs: number) {
   return { served, failed, lastAt };
 }
 
-/** `each:*` is a key of its own for each; everything else is one key. */
+/** A trailing `*` gives each call its own key. */
 function keyOf(keys: string, index: number): string {
   return keys.endsWith("*") ? `${keys}${index}` : keys;
 }

@@ -1,7 +1,4 @@
-/**
- * `npm run bench:hand-over`: how soon a waiting process has the lock that another one gave back, and what many who want the same lock
- * get of it, for this library and the others with the settings of their own documentation. Each on fresh servers, in turn.
- */
+/** `npm run bench:hand-over`: hand-over latency and fairness between processes, for each library with its documented settings. */
 import { LIBRARIES, type LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
 import { counted } from "../../src/text.ts";
 import { columns, environmentWith, quantile, rounded, save, tableOf } from "../output.ts";

@@ -1,4 +1,4 @@
-/** What is measured of one library on one cluster: how soon a waiting process has a lock that another gave back, and who gets how many turns. */
+/** Measures hand-overs and contention for one library, on fresh servers. */
 import type { LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
 import { monotonicMs } from "../../src/lab/chaos/machine/monotonic.ts";
 import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
@@ -10,16 +10,15 @@ import type { methods } from "./worker.ts";
 
 export type Contention = Awaited<ReturnType<typeof contention>>;
 
-/** Who wants the one lock. */
 export interface Crowd {
   readonly processes: number;
-  /** Of the library in each process, with connections of their own. */
+  /** Library instances per process. */
   readonly instances: number;
-  /** How long each turn keeps the lock. */
+  /** How long each turn holds the lock. */
   readonly sectionMs: number;
 }
 
-/** Between asking and giving back: longer than any library needs to ask once, and not the same each time. */
+/** The hold time varies, and always exceeds the waiter's first attempt. */
 const HELD_MS_MIN = 25;
 const HELD_MS_MAX = 75;
 const WARM_MS = 1_500;
@@ -54,7 +53,7 @@ export async function handOvers(library: LibraryName, nodes: number, times: numb
   return { latenciesMs, requests, waitingRequests };
 }
 
-/** All take the same lock again and again. */
+/** `slowestShare` is the slowest process's turns divided by the mean; `firstMs` is the time to the first lock. */
 export async function contention(
   library: LibraryName,
   nodes: number,

@@ -1,4 +1,4 @@
-/** A process with some instances of one library, each with connections of its own: what the benchmark of hand-overs measures with. */
+/** A contending process of the hand-over benchmark. */
 import type { Held } from "../../src/lab/chaos/compare/bindings.ts";
 import type { Library } from "../../src/lab/chaos/compare/libraries.ts";
 import { monotonicMs } from "../../src/lab/chaos/machine/monotonic.ts";
@@ -10,13 +10,13 @@ let held: Held | undefined;
 
 export const methods = serve({
   prepare: () => libraries[0]?.prepare?.(),
-  /** Resolves with when it had the lock. */
+  /** Returns the time of the grant. */
   async take(key: string): Promise<number> {
     held = await acquire(libraries[0]!, key, monotonicMs() + PATIENCE_MS);
     if (held === undefined) throw new Error(`a free lock was not acquired within ${PATIENCE_MS} ms`);
     return monotonicMs();
   },
-  /** Resolves with when it began to give it back. */
+  /** Returns the time at which the release began. */
   async give(): Promise<number> {
     const at = monotonicMs();
     await held?.release();
@@ -31,7 +31,7 @@ export const methods = serve({
 const TTL_MS = 10_000;
 const PATIENCE_MS = 30_000;
 
-/** Again and again, until it has it or the time is over: some libraries give up after a while. */
+/** Retries until `end`, since some libraries give up earlier. */
 async function acquire(library: Library, key: string, end: number, failed = (): void => {}) {
   while (monotonicMs() < end) {
     try {
@@ -43,7 +43,6 @@ async function acquire(library: Library, key: string, end: number, failed = (): 
   return undefined;
 }
 
-/** Asks again as soon as a section is over. */
 async function contend(library: Library, key: string, end: number, sectionMs: number) {
   let turns = 0;
   let failures = 0;

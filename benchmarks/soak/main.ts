@@ -1,6 +1,6 @@
 /**
- * `npm run soak`: many clients for a long time, on keys that come and go, while one node after the other is killed and comes back empty: does
- * anything grow? Heap, sockets, timers and listeners are counted every five seconds, after a full collection; the most of each minute counts.
+ * `npm run soak`: looks for leaks while many clients lock changing keys and nodes restart empty in turn. Samples heap, sockets,
+ * timers and listeners every five seconds, after a full collection, and keeps each minute's maximum.
  */
 import { EventEmitter } from "node:events";
 
@@ -58,7 +58,7 @@ async function soak(minutes: number, clients: number, restartSeconds: number): P
   save(values.json, { samples, last });
 }
 
-/** Short holds and long ones, contended and not, given up and handed on. */
+/** Mixes short and long holds, shared and private keys, and aborted waits. */
 async function churn(locker: Locker, index: number, end: number): Promise<void> {
   for (let turn = 0; performance.now() < end; turn++) {
     const key =
@@ -112,7 +112,7 @@ function sampleOf(minute: number) {
   };
 }
 
-/** Sockets above all. Not documented, but there in every version this runs on; where it is gone, only the process is counted. */
+/** Mostly sockets. The API is undocumented; without it, only the listeners of the process are counted. */
 function handles(): readonly EventEmitter[] {
   const { _getActiveHandles: active } = process as unknown as { _getActiveHandles?: () => unknown[] };
   return (active?.call(process) ?? []).filter((each) => each instanceof EventEmitter);
@@ -126,10 +126,7 @@ function rowOf({ minute, heapMb, rssMb, ...rest }: Sample) {
   return { minute, "heap MB": heapMb.toFixed(1), "rss MB": rssMb.toFixed(0), ...rest };
 }
 
-/**
- * The last quarter against the second: what grows goes on growing, what warms up does not. The median of the minutes' maxima, since whether
- * a sample falls into the moment in which a node is just down is chance.
- */
+/** Compares the last quarter with the second, to exclude the warm-up. Medians ignore samples that hit a node's restart. */
 function judge(samples: readonly Sample[]): void {
   if (samples.length < 8) return console.log("too short to judge: at least 8 minutes");
   const quarter = Math.floor(samples.length / 4);

@@ -1,7 +1,4 @@
-/**
- * Who is measured: the libraries, and the floor below all of them, which is a bare SET NX PX and a compare-and-delete with ioredis,
- * counted as a quorum, without retries, validity, fences or anything else.
- */
+/** The libraries, and the floor: a bare SET NX PX and compare-and-delete on a quorum, without retries, validity or fences. */
 import { randomUUID } from "node:crypto";
 
 import { Redis } from "ioredis";
@@ -18,7 +15,7 @@ export const PEERS: readonly LibraryName[] = LIBRARIES.filter((name) => !isOurs(
 export const PIPELINED: readonly Name[] = PEERS.map((name) => `${name}, pipelined` as const);
 
 export interface Contestant {
-  /** Takes the lock and gives it back. */
+  /** One acquire and release. */
   readonly pair: (key: string) => Promise<void>;
   readonly prepare: () => Promise<unknown>;
   readonly close: () => void;

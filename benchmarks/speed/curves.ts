@@ -1,14 +1,11 @@
-/**
- * Growth as lines, each told apart by colour and marker, with its name at its end. A table below has all numbers; on a narrow page, where
- * names do not fit beside the lines, the markers in the table say which line is whose.
- */
+/** Line charts with a table of their values. On narrow pages, the table's markers replace the labels at the line ends. */
 import { caption } from "../../src/lab/chaos/report/bars.ts";
 import { markAt, share, spaced } from "../../src/lab/chaos/report/fluid.ts";
 import { type Content, type Markup, tag } from "../../src/lab/chaos/report/markup.ts";
 
 export interface Curve {
   readonly name: string;
-  /** The class of everything that belongs to the curve. */
+  /** A CSS class. */
   readonly style: string;
   readonly marker: string;
   readonly points: readonly { readonly x: number; readonly y: number }[];
@@ -17,7 +14,7 @@ export interface Curve {
 export interface CurveChart {
   readonly title: string;
   readonly about: string;
-  /** What the lines run over. */
+  /** The label of the x axis. */
   readonly over: string;
   readonly curves: readonly Curve[];
 }
@@ -40,7 +37,7 @@ svg .y { text-anchor: end; } svg .over { text-anchor: middle; fill: var(--ink); 
 `;
 
 export function curveChart({ title, about, over, curves: all }: CurveChart): Markup {
-  // A logarithmic axis has no place for 0.
+  // A logarithmic axis cannot show 0.
   const curves = all.map((curve) => ({
     ...curve,
     points: curve.points.filter(({ y }) => y > 0 && y < Infinity),
@@ -98,7 +95,7 @@ function lineOf({ style, marker, points }: Curve, x: Scale, y: Scale): Markup {
   );
 }
 
-/** The names beside the ends of their lines. A name that had to make room for another one has a thin line to its own. */
+/** Labels at the line ends, with a leader line in case they had to move. */
 function names(curves: readonly Curve[], y: Scale): Content {
   const ends = curves.map(({ points }) => y(points.at(-1)?.y ?? 1));
   return apart(ends, NAME_HEIGHT, HEIGHT - AXIS).map((at, index) => {
@@ -132,14 +129,14 @@ function keyOf(marker: string): Markup {
   );
 }
 
-/** `25 500`: spaces between thousands, which do not break. */
+/** `25 500`, with a non-breaking space. */
 export function grouped(value: number): string {
   const text = value < 10 && !Number.isInteger(value) ? value.toFixed(1) : value.toFixed(0);
   return text.replace(/\B(?=(\d{3})+$)/g, "\u202f");
 }
 
 const [TICKS_MIN, TICKS_MAX] = [3, 9];
-/** Round numbers within a power of ten. The first of these that makes neither too few nor too many is taken. */
+/** Ticks per decade. The first set that gives an acceptable number of ticks is used. */
 const ROUND = [
   [1, 2, 5],
   [1],
@@ -147,7 +144,7 @@ const ROUND = [
   Array.from({ length: 90 }, (_, index) => 1 + index / 10),
 ];
 
-/** Round numbers from below the least value to above the largest one. */
+/** Round numbers that enclose all values. */
 export function logTicks(values: readonly number[]): number[] {
   const [from, to] = [Math.min(...values), Math.max(...values)];
   const found = ROUND.map((factors) => roundNumbers(factors, from, to));
@@ -164,14 +161,14 @@ function roundNumbers(factors: readonly number[], from: number, to: number): num
   return all.filter((number) => number >= below && number <= above);
 }
 
-/** Logarithmic, from the first to the last of these. */
+/** Logarithmic, from the first mark to the last. */
 function scale(marks: readonly number[], start: number, end: number): Scale {
   const [least, most] = [marks[0] ?? 1, marks.at(-1) ?? 1];
   const span = Math.log(most / least) || 1;
   return (value) => start + ((end - start) * Math.log(value / least)) / span;
 }
 
-/** Moves places apart until none is nearer than this to the next, and none is beyond the end. */
+/** Spreads positions at least `distance` apart, without passing `end`. */
 export function apart(places: readonly number[], distance: number, end: number): number[] {
   const order = places.map((place, index) => ({ place, index })).sort((a, b) => a.place - b.place);
   let above = -Infinity;

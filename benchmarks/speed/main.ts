@@ -1,7 +1,4 @@
-/**
- * `npm run bench`: what a lock costs, for this library and the others, each in a process of its own, on the same nodes, in interleaved rounds
- * of one run. Nothing here decides a test.
- */
+/** `npm run bench`: latency and throughput of all libraries, on the same nodes and in interleaved rounds. */
 import { availableParallelism, loadavg } from "node:os";
 
 import { LIBRARIES } from "../../src/lab/chaos/compare/libraries.ts";
@@ -20,7 +17,7 @@ const HELP = `npm run bench -- [--quick] [--json FILE] [--html FILE]
     compares all libraries in one table, within three minutes
 
 npm run bench -- --suite A,B|all [--nodes 1,3,5] [--quick] [--json FILE] [--html FILE]
-    measures some suites, or all in half an hour, also beside bare commands
+    runs the named suites (all: half an hour), and compares with bare commands
 
   --quick      fewer rounds
   --nodes N,M  the numbers of servers
@@ -32,7 +29,7 @@ ${Object.entries(SUITES)
   .map(([name, { title }]) => `  ${name.padEnd(12)} ${title}`)
   .join("\n")}`;
 
-/** Three minutes, with the start of everything and a last round that takes longer than the one before. */
+/** Leaves 30 s of the three minutes for startup and a slow last round. */
 const [OVERVIEW_MS, QUICK_OVERVIEW_MS] = [150_000, 75_000];
 
 const FULL: Scale = {

@@ -1,6 +1,6 @@
 /**
- * What `npm run bench` measures without `--suite`: every library on the same servers, in rounds that all take in turn, for a given time.
- * Of each figure the best round counts, and of pairs a second its best moment: whatever else the machine does makes them worse and never better.
+ * The default run of `npm run bench`, within a time budget. Noise only makes figures worse, so each is the best of its rounds;
+ * throughput is that of the fastest window.
  */
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { librariesFor, PIPELINED } from "./contestants.ts";
@@ -69,10 +69,10 @@ export function leftOut(error: unknown): 0 {
   return 0;
 }
 
-/** A part is abandoned this long after its time. */
+/** A part is abandoned this long after its deadline. */
 const LATE_MS = 20_000;
 
-/** Another one goes first in each round. One round if possible, and then as many as there is time for. */
+/** Runs one round, then more while time remains, rotating which entry goes first. */
 async function inRounds<T>(
   all: readonly T[],
   until: number,

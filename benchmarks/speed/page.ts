@@ -1,4 +1,4 @@
-/** The figures as a page: every chart says what is measured, in which unit, and whether less is better. */
+/** The HTML page of `npm run bench`. */
 import { type Bar, barChart } from "../../src/lab/chaos/report/bars.ts";
 import { type Content, type Markup, tag } from "../../src/lab/chaos/report/markup.ts";
 import { counted } from "../../src/text.ts";
@@ -16,17 +16,16 @@ const INTRODUCTION = [
   "It has no retries, validity or fences. “Pipelined” adds the auto-pipelining of ioredis.",
 ];
 
-/** A figure of a suite, and how it is shown. */
 interface View {
   readonly title: string;
   readonly about: string;
   readonly figure: string;
   readonly unit: string;
-  /** Another figure beside each bar, in words. */
+  /** A secondary figure beside each bar. */
   readonly note?: (figures: Row["figures"]) => string | undefined;
-  /** What the places of the suite are. Lines run over them where there are enough. */
+  /** The label of the x axis, for a line chart. */
   readonly over?: string;
-  /** Only the place with most at once that has this figure for all. */
+  /** Shows only this setting. */
   readonly at?: string;
 }
 
@@ -94,7 +93,7 @@ const VIEWS: Readonly<Record<string, readonly View[]>> = {
   shards: [{ ...RATE, over: "shards" }],
 };
 
-/** Colours that are told apart with colour blindness, too, by their lightness and by the markers; light and dark. */
+/** For light and dark pages. Lightness and markers keep them distinct for colour-blind readers. */
 const PEER_COLOURS = [
   ["#c2410c", "#fb923c"],
   ["#0f766e", "#2dd4bf"],
@@ -150,7 +149,6 @@ function viewOf(view: View, all: readonly Row[]): Content {
   return [tag("h3", {}, view.title), paragraph(view.about), tag("div", layout, charts)];
 }
 
-/** Fewer points are no line. */
 const LINE_POINTS_MIN = 3;
 
 function growth({ title: what, figure, over = "" }: View, title: string, rows: readonly Row[]): Markup {

@@ -1,4 +1,4 @@
-/** What is measured: each suite starts servers of its own and answers with rows of figures. */
+/** The suites of `npm run bench`. Each starts its own servers. */
 import { createLocker } from "../../src/index.ts";
 import type { LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
 import { proxied } from "../../src/lab/chaos/network/proxy.ts";
@@ -22,12 +22,11 @@ import {
 } from "./measure.ts";
 import { pairTimes } from "./work.ts";
 
-/** A figure of one contestant at one place of a suite. */
 export interface Row {
   readonly suite: string;
   readonly nodes: number;
   readonly name: Name;
-  /** What it was measured at, e.g. `200` at once. */
+  /** The setting, e.g. `200` locks in flight. */
   readonly at: string;
   readonly figures: Figures;
 }
@@ -45,13 +44,13 @@ type Run = Scale & { readonly nodes: number; readonly report: Report };
 
 /** A suite with its own `nodes` ignores `--nodes`. */
 export const SUITES: Record<string, { title: string; nodes?: number; run: (run: Run) => Promise<void> }> = {
-  latency: { title: "one pair of acquire and release after the other, uncontended", run: latency },
-  first: { title: "the first 2,000 pairs of a new process, one after the other", run: first },
-  delayed: { title: "the same with a round trip of 1 ms to every node", run: delayed },
+  latency: { title: "sequential acquire-release pairs, uncontended", run: latency },
+  first: { title: "the first 2,000 sequential pairs of a new process", run: first },
+  delayed: { title: "latency with a round trip of 1 ms to every node", run: delayed },
   throughput: { title: "many locks at once, each with a key of its own", run: throughput },
-  contended: { title: "many contenders of one process for one key", run: contended },
+  contended: { title: "many calls in one process contend for one key", run: contended },
   processes: { title: "five processes contend for one key, with sections of 5 ms", run: processes },
-  faults: { title: "the same latency with nodes that are dead or hung", nodes: 5, run: faults },
+  faults: { title: "latency with dead or hung nodes", nodes: 5, run: faults },
   "multi-key": { title: "several keys, all or nothing", nodes: 5, run: multiKey },
   held: { title: "leases that are held and extend themselves", nodes: 5, run: held },
   shards: {
@@ -174,13 +173,12 @@ async function multiKey({ rounds, pairs, nodes, report }: Run): Promise<void> {
 
 const HELD_MS = 10_000;
 
-/** CPU and memory of leases that keep themselves alive, nothing else going on. */
 async function held({ leases, nodes, report }: Run): Promise<void> {
   await using cluster = await startCluster(nodes);
   await using locker = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: 10_000 });
   await locker.init();
   await locker.ready();
-  // What the first lock brings along is no part of the others.
+  // Excludes one-time allocations.
   await (await locker.acquire("first")).release();
   globalThis.gc?.();
   const before = process.memoryUsage().heapUsed;
@@ -201,7 +199,7 @@ async function held({ leases, nodes, report }: Run): Promise<void> {
 
 const BATCH = 200;
 
-/** In virtual time: what the quorums allow, whatever the machine that simulates them does. */
+/** Runs in virtual time, so the result does not depend on this machine. */
 async function shards({ shardCounts, report }: Run): Promise<void> {
   for (const count of shardCounts) report("holdfast", count, { "pairs/s": await pairsOnShards(count) });
 }

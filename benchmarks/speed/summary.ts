@@ -1,4 +1,4 @@
-/** The table of the default run: a line for each figure, a column for each library, in 80 columns of a terminal. */
+/** The table of the default run, in 80 columns: a row per figure and a column per library. */
 import { counted } from "../../src/text.ts";
 import { grouped, rounded } from "../output.ts";
 import { isOurs, type Name, PEERS, PIPELINED } from "./contestants.ts";
@@ -9,7 +9,7 @@ import type { Row } from "./suites.ts";
 interface Line extends Pick<Row, "suite" | "nodes" | "at"> {
   readonly label: string;
   readonly figure: string;
-  /** Default: with the default settings of ioredis. */
+  /** Default: `PEERS`. */
   readonly peers?: readonly Name[];
   readonly shown: (value: number) => string;
 }
@@ -46,7 +46,7 @@ const LINES: readonly Line[] = [
   { ...PROCESSES, label: "the slowest of them", figure: "slowest process", shown: share },
 ];
 
-/** Names over two lines, so that all fit beside each other. */
+/** Two-line headings, to fit the width. */
 const HEADS: Readonly<Record<string, readonly [string, string]>> = {
   "redlock 5": ["redlock", "5"],
   "redlock 4": ["redlock", "4"],
@@ -56,10 +56,10 @@ const HEADS: Readonly<Record<string, readonly [string, string]>> = {
 };
 const [LABEL, FIGURE, RATIO] = [20, 9, 6];
 
-export const LEGEND = `Pairs of acquire and release a second, CPU time of a pair, and the p99 of a new
-process. 5 processes contend for one key, with sections of 5 ms; the slowest
-has this part of the mean turns. holdfast's figure comes first, then the ratio
-of each library to the best of the others: above 1 is better, in every line.
+export const LEGEND = `Acquire-release pairs per second, CPU time per pair, and a new process's p99.
+5 processes contend for one key and hold it for 5 ms; "slowest" is that
+process's turns divided by the mean. After holdfast's figure comes each
+library's ratio to the best library other than holdfast: above 1 is better.
 "others pipelined": their ioredis clients have enableAutoPipelining: true.`;
 
 export function summaryOf(rows: readonly Row[]): string {
@@ -89,7 +89,7 @@ function ratioText(ratio: number): string {
 
 const STEPS = "▁▂▃▄▅▆▇█";
 
-/** Pairs a second on one node over the locks at once, both logarithmic. */
+/** Throughput on one node by concurrency, on a logarithmic scale. */
 export function smallCurve(rows: readonly Row[]): string {
   const here = rows.filter(
     ({ suite, nodes, name }) => suite === "throughput" && nodes === 1 && !PIPELINED.includes(name),

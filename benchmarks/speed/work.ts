@@ -1,10 +1,10 @@
-/** What a contestant does while it is measured. */
+/** The measured loops. */
 import { cpuUs } from "../counters.ts";
 import type { Contestant } from "./contestants.ts";
 
 type Pairs = Pick<Contestant, "pair">;
 
-/** One pair after the other: ms of each. */
+/** The duration in ms of each of `pairs` sequential pairs. */
 export async function pairTimes({ pair }: Pairs, keys: string, pairs: number): Promise<number[]> {
   const times: number[] = [];
   for (let i = 0; i < pairs; i++) {
@@ -23,7 +23,7 @@ export async function load({ pair }: Pairs, atOnce: number, ms: number) {
   const end = began + ms;
   const work = async (index: number): Promise<void> => {
     while (performance.now() < end) {
-      // What a library gives up under load is time lost to it, and no error of the benchmark's.
+      // A failed pair costs the library time but does not end the run.
       await pair(`load:${index}`).then(
         () => doneAt.push(performance.now()),
         () => {},

@@ -92,7 +92,7 @@ function among(single: ModeFigures, quorum: ModeFigures): Pick<Advice, "mode" | 
       : `it costs this load ${percent(price)} of its turns: ${three} a second, and ${one} on one server`;
   return {
     mode: "quorum",
-    reason: `With three servers, locks go on when one of them dies or loses its data, and ${cost}.`,
+    reason: `With three servers, locking continues when one of them dies or loses its data, and ${cost}.`,
   };
 }
 
@@ -107,7 +107,7 @@ function warningOf(modes: readonly ModeFigures[], { stalledMs, tookMs }: Measure
   ];
   return signs.length === 0
     ? undefined
-    : `This machine is noisy: it ${signs.join(", and ")}. Measure again when it is calm.`;
+    : `This machine is noisy: it ${signs.join(", and ")}. Measure again when it is idle.`;
 }
 
 const BAR = 40;

@@ -28,7 +28,7 @@ const QUESTIONS: Readonly<Record<LoadFlag, string>> = {
   processes: "How many processes want locks?",
   section: "How long does each keep its lock?",
   keys: "How many keys do they share?",
-  distance: "How far away are the Redis servers, there and back?",
+  distance: "What is the round-trip time to the Redis servers?",
 };
 
 const COUNT_MAX = 100_000;

@@ -72,7 +72,7 @@ function runProgress(
     const trouble = votersOf(locker.nodes());
     const time = `${span(passedMs)} of ${span(ms)}`;
     progress.update(
-      `holdfast: measures ${count} at once (${time})${trouble === undefined ? "" : `: ${trouble}`}`,
+      `holdfast: measuring ${count} at once (${time})${trouble === undefined ? "" : `: ${trouble}`}`,
     );
   };
   const timer = setInterval(() => update(), PROGRESS_EVERY_MS);

@@ -80,11 +80,11 @@ async function recommend(load: Load, isJson: boolean, out: Terminal): Promise<nu
   const unlisten = whenStopped(() => interrupted.abort());
   const signal = AbortSignal.any([interrupted.signal, AbortSignal.timeout(LIMIT_MS)]);
   const progress = out.progress();
-  progress.update("holdfast: starts servers and processes");
+  progress.update("holdfast: starting servers and processes");
   try {
     const measured = await measureLoad(load, {
       signal,
-      tell: (mode, run, runs) => progress.update(`holdfast: measures "${mode}" (run ${run} of ${runs})`),
+      tell: (mode, run, runs) => progress.update(`holdfast: measuring "${mode}" (run ${run} of ${runs})`),
     });
     progress.close();
     if (interrupted.signal.aborted) return EXIT.interrupted;
@@ -116,7 +116,7 @@ function print(load: Load, advice: NonNullable<ReturnType<typeof adviceOn>>, out
   out.line("");
   for (const line of pictureOf(load, advice)) out.line(line);
   out.line("");
-  if (!advice.isTooNoisy) out.line(paint.strong(`Take mode: "${advice.mode}".`));
+  if (!advice.isTooNoisy) out.line(paint.strong(`Use mode: "${advice.mode}".`));
   say(advice.reason);
   if (load.sectionMs > SECTION_MS_MAX)
     say(

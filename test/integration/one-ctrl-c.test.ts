@@ -25,7 +25,7 @@ test("bench gives its locks back, run tells its command once, hold and watch end
     start("hold", "held", "--wait", "60s"),
     start("run", "--key", "job", "--wait", "60s", "--", "sh", "-c", job),
   ];
-  await waitFor(() => bench.err.includes("measures 3"), { what: "bench measures" });
+  await waitFor(() => bench.err.includes("measuring 3"), { what: "bench measures" });
   await waitFor(() => [watch, hold].every(({ out }) => out !== "") && run.out.includes("up"), {
     what: "the others work",
   });

@@ -79,7 +79,7 @@ test("bench says what it measures", async () => {
   const { urls } = await servers(1);
   const { code, out, err } = await start(urls, "bench", "--at", "1,2", "--for", "300ms", "--json").end();
   expect([code, (JSON.parse(out) as { runs: unknown[] }).runs.length]).toEqual([0, 2]);
-  expect(err).toMatch(/^holdfast: measures 1 at once \(0 ms of 300 ms\)\n$/);
+  expect(err).toMatch(/^holdfast: measuring 1 at once \(0 ms of 300 ms\)\n$/);
 });
 
 test.skipIf(!hasTmux)(

@@ -1,4 +1,4 @@
-/** etcd: each member says what it has itself, without a question to the others. */
+/** Starts etcd, and reads each member's local state without a quorum. */
 import { existsSync } from "node:fs";
 
 import { freePort } from "../../../src/lab/chaos/machine/ports.ts";
@@ -90,7 +90,7 @@ class EtcdInspector implements Inspector {
     return answersOf(this.#nodes.map((node) => this.#oldestAt(node)));
   }
 
-  /** Messages of clients; one stream can carry many. */
+  /** Counts messages, since one stream can carry many. */
   async requests(): Promise<number> {
     const pages = await Promise.all(
       this.#nodes.map(async ({ port }) => (await fetch(`${address(port)}/metrics`)).text()),
@@ -107,7 +107,7 @@ class EtcdInspector implements Inspector {
     const answer = await fetch(`${address(port)}/v3/kv/range`, {
       method: "POST",
       body: this.#question,
-      // Otherwise questions to a server that hangs would pile up.
+      // Otherwise requests to a hung server would pile up.
       signal: AbortSignal.timeout(ANSWER_MS),
     });
     const { kvs = [] } = (await answer.json()) as { kvs?: readonly { readonly key: string }[] };

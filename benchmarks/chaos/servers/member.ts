@@ -1,7 +1,4 @@
-/**
- * One server of a cluster that is not Redis: a process with a port and a folder of its own, which it keeps over restarts. What only Redis has is
- * "not run".
- */
+/** An etcd or ZooKeeper process that keeps its port and folder across restarts. Redis-specific faults are reported as "not run". */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, rmSync } from "node:fs";
@@ -16,13 +13,12 @@ import type { ChaosNode, ServerState } from "../../../src/lab/chaos/servers/serv
 import { NotRun } from "../../../src/lab/chaos/compare/server-kind.ts";
 
 export interface MemberPlan {
-  /** Of the system, in words. */
   readonly system: string;
-  /** For clients. */
+  /** The client port. */
   readonly port: number;
-  /** Writes into the new folder what the server needs there, and answers with its command line. */
+  /** Writes the server's configuration and returns its command line. */
   readonly prepare: (dataFolder: string) => readonly string[];
-  /** Why it cannot come back without its data. */
+  /** Why it cannot restart empty. */
   readonly needsItsData?: string;
 }
 
@@ -93,7 +89,7 @@ export class Member implements ChaosNode {
     return this.#log;
   }
 
-  /** Resolves when it listens. It may work only when a majority of the members does. */
+  /** Resolves once it listens; serving clients may also need a majority. */
   async start(): Promise<void> {
     const [program = "", ...args] = this.#command;
     const child = spawn(...diesWithUs(program, args), { stdio: ["ignore", "pipe", "pipe"] });

@@ -1,4 +1,4 @@
-/** ZooKeeper: each server says what it has itself, in its answers to words of four letters. */
+/** Starts ZooKeeper, and reads each server's local state with four-letter commands. */
 import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
@@ -22,10 +22,7 @@ export const ZOOKEEPER: ServerKind = {
   inspect: (nodes, key) => new ZooKeeperInspector(nodes, key),
 };
 
-/**
- * The times are those of the example in ZooKeeper's guide, in shorter ticks. A session lasts at least two ticks: with ticks of 2 s there would be no
- * lock of 2 s.
- */
+/** The timeouts of ZooKeeper's guide, in shorter ticks: a session lasts at least two ticks, and the scenarios need a TTL of 2 s. */
 const SETTINGS = `tickTime=500
 initLimit=20
 syncLimit=8
@@ -62,10 +59,10 @@ async function isServing(node: GivenNode): Promise<boolean> {
 
 const PATIENCE_MS = 10_000;
 
-/** The server answers, and ends the connection. */
+/** The server closes the connection after its reply. */
 async function ask({ port }: GivenNode, word: string, timeoutMs = PATIENCE_MS): Promise<string> {
   const socket = connect(port, "127.0.0.1");
-  // Otherwise questions to a server that hangs would pile up.
+  // Otherwise requests to a hung server would pile up.
   socket.setTimeout(timeoutMs, () => socket.destroy());
   socket.write(word);
   return text(socket);
@@ -94,7 +91,7 @@ class ZooKeeperInspector implements Inspector {
 
   close(): void {}
 
-  /** Every candidate has a node with a number; the lowest has the lock. */
+  /** The lowest sequential znode holds the lock. */
   async #firstAt(node: GivenNode): Promise<string | undefined> {
     const numbers = [...(await ask(node, "dump", ANSWER_MS)).matchAll(this.#candidates)].map(
       ([, number = ""]) => number,

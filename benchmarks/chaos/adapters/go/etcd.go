@@ -9,8 +9,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
-// A lock belongs to a session. The session renews its lease for as long as the process lives, also where the scenario wants no extension: so
-// the lock names an end that is far away.
+// The session renews its lease while the process lives, even if the scenario wants no extension, so the reported expiry is far away.
 const farAway = 24 * time.Hour
 
 type etcdLock struct {

@@ -1,4 +1,4 @@
-// The adapter of the Go libraries: one process with one of them, by its name. It speaks as docs/testing.md says.
+// The adapter of the Go libraries; the argument selects one. Protocol: docs/testing.md.
 package main
 
 import (
@@ -29,7 +29,7 @@ type request struct {
 func (r request) ttl() time.Duration  { return time.Duration(r.TTLMs) * time.Millisecond }
 func (r request) wait() time.Duration { return time.Duration(r.WaitMs) * time.Millisecond }
 
-// When the lock ends, and its fencing token: zero where the library does not say so.
+// Expiry and fencing token; zero if the library has none.
 type grant struct {
 	until time.Time
 	fence int64
@@ -50,7 +50,7 @@ func clientOf(server string) (*redis.Client, error) {
 	return redis.NewClient(options), nil
 }
 
-// README, "Usage". The lock says until when it is valid.
+// README, "Usage". The lock reports its expiry.
 type redsyncLock struct {
 	all   *redsync.Redsync
 	mutex *redsync.Mutex
@@ -91,7 +91,7 @@ func refused(ok bool, err error) error {
 	return err
 }
 
-// Its example "Retry": a linear backoff of 100 ms, for as long as the caller waits. Without a strategy it asks once.
+// Its example "Retry": a linear backoff of 100 ms, for as long as the caller waits. Without a strategy it tries once.
 type redislockLock struct {
 	client *redislock.Client
 	lock   *redislock.Lock

@@ -8,10 +8,7 @@ import org.apache.zookeeper.Version;
 
 /** Curator's InterProcessMutex on ZooKeeper. */
 class CuratorLock implements Library {
-  /**
-   * A lock belongs to a session, which lives for as long as its process does, also where the scenario wants no extension: so the lock names an end
-   * that is far away.
-   */
+  /** The session lasts as long as the process, even if the scenario wants no extension, so the reported expiry is far away. */
   static final double FAR_AWAY_MS = 24 * 3_600_000;
 
   String servers;
@@ -19,7 +16,7 @@ class CuratorLock implements Library {
   /** The ttl is the session's, so each ttl has a client of its own. */
   final Map<Long, CuratorFramework> clients = new HashMap<>();
 
-  /** The recipe asks to use an instance again, and not to create a new one every time. */
+  /** The recipe recommends reusing the instance. */
   final Map<String, InterProcessMutex> mutexes = new HashMap<>();
 
   InterProcessMutex held;

@@ -1,4 +1,4 @@
-// The adapter of the Java libraries: one process with one of them, by its name. It speaks as docs/testing.md says.
+// The adapter of the Java libraries; the argument selects one. Protocol: docs/testing.md.
 import java.util.*;
 import java.util.stream.Collectors;
 import org.yaml.snakeyaml.Yaml;
@@ -38,7 +38,7 @@ public class Main {
     System.out.println(json(message));
   }
 
-  /** Redisson brings a reader of YAML, which reads JSON, too. Nothing that it brings writes JSON. */
+  /** Redisson's YAML dependency parses JSON, but none of its dependencies writes it. */
   static String json(Object value) {
     if (value instanceof Map<?, ?> map)
       return map.entrySet().stream()

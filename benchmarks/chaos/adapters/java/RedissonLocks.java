@@ -14,7 +14,7 @@ class RedissonLocks implements Library {
   final String name;
   List<String> servers;
 
-  /** The watchdog's time belongs to a client, so each time has clients of its own. */
+  /** The watchdog's timeout is a client setting, so each TTL has its own clients. */
   final Map<Long, List<RedissonClient>> clients = new HashMap<>();
 
   RLock held;

@@ -1,11 +1,11 @@
-// The adapter of more libraries for Node.js: one process with one of them, by its name. It speaks as docs/testing.md says.
+// The adapter of more libraries for Node.js; the argument selects one. Protocol: docs/testing.md.
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 
 /** Without a listener, a connection that fails would end the process. */
 const ignore = () => {};
 
-/** Documentation, "Quick setup": the Redis driver. It says how long a lock lasts. */
+/** Documentation, "Quick setup": the Redis driver. It reports the remaining time. */
 async function verrou([server]) {
   const [{ Verrou }, { redisStore }, { Redis }] = await Promise.all([
     import("@verrou/core"),

@@ -1,5 +1,5 @@
 <?php
-// The adapter of Symfony Lock: stores on one server, or on several with a majority. It speaks as docs/testing.md says.
+// The adapter of Symfony Lock: stores on one server, or on several with a majority. Protocol: docs/testing.md.
 require_once 'Symfony/Component/Lock/autoload.php';
 
 use Symfony\Component\Lock\LockFactory;
@@ -24,7 +24,7 @@ final class Symfony
         $this->factory = new LockFactory(new CombinedStore($stores, new ConsensusStrategy()));
     }
 
-    // The blocking call has no time limit, so this asks again as that call does, every 100 ms.
+    // The blocking call has no time limit, so this polls at the same interval, 100 ms.
     public function acquire(string $key, int $ttlMs, int $waitMs): array
     {
         $this->lock = $this->factory->createLock($key, $ttlMs / 1000);
@@ -63,7 +63,7 @@ function version(): string
     return trim((string) shell_exec("dpkg-query -W -f '\${Version}' php-symfony-lock")) ?: 'unknown';
 }
 
-// Warnings of lost connections belong to standard error.
+// Sends connection warnings to standard error.
 ini_set('display_errors', 'stderr');
 while (($line = fgets(STDIN)) !== false) {
     $request = json_decode($line, true);

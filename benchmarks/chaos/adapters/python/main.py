@@ -1,4 +1,4 @@
-"""The adapter of the Python libraries: one process with one of them, by its name. It speaks as docs/testing.md says."""
+"""The adapter of the Python libraries; the argument selects one. Protocol: docs/testing.md."""
 
 import asyncio
 import json
@@ -58,7 +58,7 @@ class Pottery:
 
 
 class RedlockPy:
-    """README, "Usage". The lock says how long it is valid."""
+    """README, "Usage". The lock reports its validity."""
 
     package, can = "redlock-py", ["quorum"]
 
@@ -78,7 +78,7 @@ class RedlockPy:
 
 
 class Aioredlock:
-    """README, "Basic Usage". Without a `lock_timeout` it extends the lock by itself, which lasts `internal_lock_timeout`."""
+    """README, "Basic Usage". Without a `lock_timeout` it extends the lock automatically, with a TTL of `internal_lock_timeout`."""
 
     package, can = "aioredlock", ["extend", "keep", "quorum"]
 

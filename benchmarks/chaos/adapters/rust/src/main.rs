@@ -1,4 +1,4 @@
-//! The adapter of rslock. It speaks as docs/testing.md says.
+//! The adapter of rslock. Protocol: docs/testing.md.
 use rslock::{Lock, LockManager};
 use serde_json::{json, Value};
 use std::io::BufRead;
@@ -15,7 +15,7 @@ impl Adapter {
         self.started.elapsed().as_secs_f64() * 1e3
     }
 
-    /// README, "Usage". `acquire` asks for ever, so the caller's time ends it.
+    /// README, "Usage". `acquire` retries forever, so it is cancelled at the caller's deadline.
     async fn answer(&mut self, request: &Value) -> Result<Value, String> {
         let millis = |name: &str| Duration::from_millis(request[name].as_u64().unwrap_or(0));
         match request["do"].as_str().unwrap_or("") {
