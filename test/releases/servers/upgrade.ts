@@ -48,7 +48,7 @@ export async function told(
   for (const build of order) {
     const locker = await start(build);
     // The first client runs `init`. All others must be able to read its marker.
-    if (running.length === 0 && restartGuard === "strict") await locker.init();
+    if (running.length === 0 && restartGuard === "strict") await initialize(locker);
     // Two processes may start on new servers at the same time.
     const twin = running.length === 0 ? await start(build) : undefined;
     await Promise.all([locker.ready(), twin?.ready()]);
@@ -62,6 +62,12 @@ export async function told(
   for (const locker of running)
     expect(locker.nodes().filter(({ state }) => state !== "admitted")).toEqual([]);
   await Promise.all(running.map((locker) => locker.close({ withinMs: 0 })));
+}
+
+/** A paused process may miss nodes, which `init` reports. Their quarantine would last an hour here. */
+async function initialize(locker: Locker): Promise<void> {
+  const isDeclared = async () => (await locker.init()).every(({ state }) => state === "admitted");
+  await waitFor(isDeclared, { what: "init has reached every node" });
 }
 
 /** Passes a key between two lockers in every possible way, checks that fences increase, and returns the last one. */
