@@ -3,10 +3,7 @@ import { dirname } from "node:path";
 
 import { messageOf, shown } from "../text.ts";
 
-/**
- * Makes a folder and those above it, one by one. `mkdirSync` with `recursive` never returns where a system refuses a folder as if the one above it were
- * missing, as Linux does below /proc.
- */
+/** Creates each parent in turn: recursive `mkdirSync` loops forever where mkdir keeps failing with ENOENT, as under /proc. */
 export function makeFolder(path: string): void {
   if (isFolder(path)) return;
   const above = dirname(path);

@@ -1,23 +1,19 @@
-/** Shared by the command lines of several rooms: their output, the report of a wrong argument, and how a signal ends them. */
+/** Output, usage errors and signal handling shared by the commands. */
 import { constants } from "node:os";
 import { type ParseArgsConfig, parseArgs } from "node:util";
 
 import { StopRequests } from "../locker/stop-requests.ts";
 import { flagFault } from "../options/suggestion.ts";
 
-/** Where a command writes. */
 export interface CommandOutput {
-  /** One line. */
   readonly line: (text: string) => void;
   readonly error: (text: string) => void;
   /** The name of the command, for the line that repeats the call. */
   readonly name: string;
 }
 
-/** A wrong command line; the message says what is wrong. */
 export class UsageError extends Error {}
 
-/** Returns the result of `parse`; throws its error as a UsageError. */
 export function orUsage<T>(parse: () => T): T {
   try {
     return parse();
@@ -26,7 +22,6 @@ export function orUsage<T>(parse: () => T): T {
   }
 }
 
-/** Parsed strictly; what is wrong is a word about usage. */
 export function parsedFlags<const O extends NonNullable<ParseArgsConfig["options"]>>(
   args: readonly string[],
   options: O,
@@ -50,7 +45,7 @@ export const UNITS: Readonly<Record<string, number>> = {
 /** The default width of a terminal. */
 const WIDTH = 80;
 
-/** The text in lines that fit into a terminal, those after the first with this indent. */
+/** Wraps text to the terminal width, indenting continuation lines. */
 export function folded(text: string, indent = "  "): string {
   const [first = "", ...words] = text.split(" ");
   const lines: string[] = [];
@@ -79,13 +74,10 @@ export async function exitCodeOrUsage(
   }
 }
 
-/** They end a program that does not listen. */
+/** Signals that terminate a process by default. */
 export const ENDING: readonly NodeJS.Signals[] = ["SIGTERM", "SIGHUP", "SIGINT", "SIGQUIT", "SIGUSR2"];
 
-/**
- * Calls `stop` when this process is told to end. A second decision ends the process at once, for a command that hangs. Answers with a function that
- * takes the listeners away.
- */
+/** Calls `stop` on a termination signal; a later signal exits immediately. Returns a function that removes the listeners. */
 export function whenStopped(stop: (signal: NodeJS.Signals) => void): () => void {
   const decisions = new StopRequests();
   let isStopping = false;

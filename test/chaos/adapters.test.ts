@@ -1,4 +1,4 @@
-/** Adapters: the templates work in every language that is at hand, the page shows real messages, and the checker finds each mistake. */
+/** Tests the adapter templates in each installed language, the documented messages and the adapter checker. */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -19,7 +19,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 const template = (name: string): string => join(docs, "adapters", name);
 const LINES_MAX = 60;
 
-/** How each template is started. Go makes a program first, which needs nothing but Go. */
+/** The Go template is compiled first. */
 const STARTS: readonly [name: string, program: string, start: () => string[]][] = [
   ["adapter.mjs", "node", () => ["node", template("adapter.mjs")]],
   ["adapter.py", "python3", () => ["python3", template("adapter.py")]],
@@ -74,7 +74,7 @@ test("every message on the page is one that the referee takes", () => {
   }
 });
 
-/** A change that makes the template wrong, and a part of what must be said about it. */
+/** A bug to insert into the template, and the expected message. */
 const MISTAKES: readonly [mistake: string, from: string, to: string, words: string][] = [
   ["seconds", "=> performance.now()", "=> performance.now() / 1000", "it must be milliseconds"],
   [

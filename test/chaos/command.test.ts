@@ -1,4 +1,4 @@
-/** The command line of chaos: what it says to wrong arguments, what it leaves in its folder, and that Ctrl-C leaves nothing else. */
+/** The `chaos` command: usage errors, output files and clean-up after Ctrl-C. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";

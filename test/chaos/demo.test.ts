@@ -1,4 +1,4 @@
-/** The demo is the main job on real servers, and exits with 0 only if each of its claims held. */
+/** The demo on real servers. */
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
@@ -14,7 +14,7 @@ const CLI = fileURLToPath(new URL("../../build/src/cli/main.js", import.meta.url
 
 const withoutFigures = (text: string): string => text.replaceAll(/ *\d+(?:\.\d+)?/g, " 0");
 const README = readFileSync(new URL("../../README.md", import.meta.url), "utf8");
-/** What the README shows of it. */
+/** The output quoted in the README. */
 const shown = withoutFigures(/^```text\n([^]*?)\n```$/m.exec(README)?.[1] ?? "nothing").split("\n");
 
 test.concurrent.each([

@@ -1,4 +1,4 @@
-/** The worker and the scenario of docs/testing.md, as they stand there. `documented.ts` is the same scenario, for the compiler. */
+/** Runs the example in docs/testing.md. `documented.ts` repeats it for type checking. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -21,7 +21,7 @@ test("the worker runs in the scenario", async () => {
   try {
     const [, worker = ""] = /```javascript\n(.*?)```/s.exec(page) ?? [];
     writeFileSync(join(folder, "pay.mjs"), worker);
-    // On simulated servers, so that no busy machine can spoil it; worker.test.ts has real ones.
+    // Simulated, to be independent of machine load; worker.test.ts uses real servers.
     const simulated = scenario
       .replace(
         "holdfast/chaos",

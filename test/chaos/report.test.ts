@@ -1,7 +1,4 @@
-/**
- * The pages with pictures in a real browser, in light and dark, on a wide window and on a telephone: nothing is cut off, no label touches
- * another one, every axis has labels and every line looks different. The pages load nothing.
- */
+/** Checks the layout of reports in a browser, in both colour schemes, at desktop and phone widths. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,7 +1,4 @@
-/**
- * The standard suite on real servers. Which faults hit, and when, is said by the scenarios; how long sections last comes from the seed.
- * A failure leaves its history behind: `npm run chaos -- --seed S --only NAME` runs it again, with a picture.
- */
+/** The standard suite on real servers. Repeat a failure with `npm run chaos -- --seed S --only NAME`. */
 import { execFileSync } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -83,7 +80,7 @@ test("a scenario that is given up while it begins leaves no process behind", asy
   expect(execFileSync("ps", ["-eo", "args"], { encoding: "utf8" })).not.toContain(name);
 });
 
-/** What a stalled machine may have spoilt runs again, as in `npm run chaos`. */
+/** Repeats a run that a stall may have spoiled, as `npm run chaos` does. */
 async function judged(scenario: Scenario, seed: string): Promise<PlayedScenario> {
   const play = () => runIn(new RealWorld(scenario, seed), scenario, seed);
   let result = await play();

@@ -39,7 +39,7 @@ export default async ({ holds, sleep }) => {
 };`,
 );
 
-/** A busy machine may leave it open, which is no failure. */
+/** A busy machine may prevent a verdict. */
 const notFailed: unknown = expect.stringMatching(/^(passed|not run)$/);
 
 const EMPTIED: Omit<OwnScenario, "work"> = {

@@ -1,4 +1,4 @@
-/** Gives a history to the second judge, which is a process of its own. */
+/** Runs the second judge on a history, in a separate process. */
 import { spawn } from "node:child_process";
 import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";

@@ -1,4 +1,4 @@
-/** Reads the facts of a history, and puts together what they say of each lease. `src/lab/history/history.ts` describes the facts. */
+/** Derives leases from the facts described in `src/lab/history/history.ts`. */
 
 /** @typedef {{ at: number, type: string, [field: string]: any }} Fact */
 
@@ -72,7 +72,7 @@ function concerns({ type, op, client, target, condition }, lease) {
 }
 
 /**
- * Writes into the lease what a later fact says of it.
+ * Applies a later fact to the lease, and returns whether the lease has ended.
  *
  * @param {Lease} lease
  * @param {Fact} fact

@@ -1,7 +1,4 @@
-/**
- * The objects that clients see, each as if one machine kept it and did one thing at a time: a lock, a semaphore, and a store that refuses old
- * fences.
- */
+/** Sequential models of a lock, a semaphore and a fenced store. */
 import { Refusal } from "./search.mjs";
 
 /** @typedef {import("./leases.mjs").Lease} Lease */
@@ -19,7 +16,7 @@ import { Refusal } from "./search.mjs";
 export const FREE = { holders: [], written: 0, largest: 0 };
 
 /**
- * Everything that happened to the lock of one key.
+ * -
  *
  * @param {string} key
  * @param {readonly Lease[]} leases
@@ -57,8 +54,7 @@ export function deedsOfLock(key, leases, facts, isPromised) {
 }
 
 /**
- * A lease ends at one known moment. Only if its client heard of the lease after this moment, no client relied on it, and the end may be put anywhere
- * between the two.
+ * A lease that expired before its client received it was never used, so it may end anywhere between those times.
  *
  * @param {Lease} lease
  */

@@ -44,7 +44,7 @@ function filesOf(path) {
 }
 
 /**
- * A pipe that has nothing to read yet fails where it is read at once.
+ * A synchronous read fails on a pipe that is still empty.
  * @param {string} path
  */
 async function read(path) {

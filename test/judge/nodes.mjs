@@ -1,4 +1,4 @@
-/** What the nodes did: each node as an object of its own, and the majority that every lease needs. */
+/** Checks the votes of each node, and the quorum behind each lease. */
 import { Refusal } from "./search.mjs";
 
 /** @typedef {import("./leases.mjs").Fact} Fact */
@@ -27,7 +27,7 @@ function deedsOfHolder(holder, votes) {
 }
 
 /**
- * Every pair of a node and a holder.
+ * -
  *
  * @param {readonly Fact[]} votes
  */
@@ -46,8 +46,7 @@ export function deedsOfHolders(votes) {
 }
 
 /**
- * One node that loses its memory: it gives nothing away until its quarantine is over (S10). A later loss takes the place of an earlier one, also
- * where its clock is wrong, and no quarantine is asked of it.
+ * S10: a node grants nothing while quarantined after data loss. A later loss overrides an earlier one, even with no quarantine.
  *
  * @param {readonly Fact[]} facts the votes and losses of memory of one node
  * @returns {import("./search.mjs").Deed<number>[]} the state: the number of the quarantine that goes on, or 0
@@ -137,7 +136,7 @@ export function thinGrant({ at, quorum, remainingMs, minValidityMs }, lease, vot
  * @returns {Finding | undefined}
  */
 export function thinExtension({ at, startedAt, startedBy }, { op, acquiredAt }, quorum, votes) {
-  // A client that was stopped may tell of a beginning before its lease.
+  // A paused client may report a start earlier than its lease.
   const begunBy = Math.max(startedBy, acquiredAt);
   const inTime = votes.filter((vote) => vote.vote === "granted" && vote.at >= startedAt && vote.at <= at);
   const kept = inTime.filter(({ request, before, holder }) => request === "extend" && isAll(before, holder));

@@ -1,4 +1,4 @@
-/** Whether clients got their locks in time: a clock goes through the history once, and knows at each moment who waits and what stands in the way. */
+/** Checks liveness in one sweep over the history. */
 import { Refusal } from "./search.mjs";
 
 /** @typedef {import("./leases.mjs").Fact} Fact */

@@ -1,8 +1,6 @@
 /**
- * The search of a linearizability checker. A deed happened at one moment between two bounds, and nobody knows at which. The search looks for
- * an order of all deeds that their bounds allow and that an object with one state would have allowed, too. This is the method of Wing and
- * Gong; Lowe's addition is to remember the pairs of done deeds and state, and to look at each pair once. A refusal that no later state would take back
- * ends a path at once; without this, a hundred calls that wait at the same time have more orders than a computer can try.
+ * A linearizability search (Wing and Gong, with Lowe's memoisation): finds an order of operations that fits their time bounds and
+ * a sequential model. A permanent refusal prunes a path immediately; otherwise 100 concurrent calls would be intractable.
  */
 
 /**
@@ -13,7 +11,7 @@
  * @property {(state: State) => State | Refusal} on The next state, or the reason why the object does not allow the deed in this state.
  */
 
-/** Why an object does not allow a deed: the number of the promise that the deed would break, and the words. */
+/** Why the model rejects an operation, and which property it would violate. */
 export class Refusal {
   /**
    * @param {string} promise
@@ -28,7 +26,7 @@ export class Refusal {
 }
 
 /**
- * Looks for an allowed order. Answers with nothing if there is one. Otherwise with the refusal where the search came furthest, and its time.
+ * Returns undefined if a valid order exists, or else the deepest refusal and its time.
  *
  * @template State
  * @param {readonly Deed<State>[]} deeds
@@ -59,7 +57,7 @@ export function whyNoOrder(deeds, start) {
       if (count > furthest.count) furthest = { count, at: deed.to, refusal: after };
     }
     if (isHopeless) continue;
-    // The last one is looked at first: it is the deed that had to happen soonest.
+    // Reversed, so that the earliest deadline is popped first.
     for (const place of next.toReversed()) {
       const name = JSON.stringify(place);
       if (!seen.has(name)) places.push(place);
@@ -72,7 +70,7 @@ export function whyNoOrder(deeds, start) {
 /** @typedef {{ below: number, also: number[] }} Done all deeds below a place in the list, and some others */
 
 /**
- * The deeds that can be next: no other deed that is left had to happen before they could begin. Those that had to happen soonest come first.
+ * The operations that no pending one must precede, earliest deadline first.
  *
  * @param {readonly { from: number, to: number }[]} list
  * @param {Done} done

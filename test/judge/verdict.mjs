@@ -1,4 +1,4 @@
-/** Splits a history into its objects, and asks of each object whether one machine could have done what it did. */
+/** Splits a history by object and checks each for linearizability. */
 import { factsIn, leasesIn } from "./leases.mjs";
 import { deedsOfLock, deedsOfSemaphore, deedsOfStore, FREE } from "./locks.mjs";
 import { deedsOfHolders, deedsOfMemory, robbery, thinExtension, thinGrant } from "./nodes.mjs";
@@ -90,7 +90,7 @@ function holders(facts) {
 }
 
 /**
- * What one fact and the votes around it show, without a search.
+ * Checks that need no search.
  *
  * @param {readonly Fact[]} facts
  * @param {readonly Lease[]} leases

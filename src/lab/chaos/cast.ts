@@ -6,7 +6,6 @@ export interface Cast {
   readonly clients: number;
 }
 
-/** The parts of a scenario that say so. */
 interface Plan {
   readonly cluster?: Scenario["cluster"] | undefined;
   readonly locker?: Scenario["locker"] | undefined;

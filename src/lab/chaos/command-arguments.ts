@@ -1,4 +1,4 @@
-/** The arguments of the command line of chaos. Options that have no effect together are refused: a job would be green for the wrong reason. */
+/** Parses the arguments of `chaos`. Conflicting options are rejected, so that a CI job cannot pass for the wrong reason. */
 import { join } from "node:path";
 
 import { didYouMean } from "../../options/suggestion.ts";
@@ -81,7 +81,7 @@ const OPTIONS = {
   help: { type: "boolean", default: false },
 } as const;
 
-/** Pairs of which one would be ignored. */
+/** Mutually exclusive options. */
 const RIVALS: readonly (readonly [keyof typeof OPTIONS, keyof typeof OPTIONS])[] = [
   ["only", "minutes"],
   ["only", "round"],
@@ -163,7 +163,6 @@ function comparedIn(
   };
 }
 
-/** Those with these names, or all. */
 export function namedIn(all: readonly Scenario[], names: readonly string[] | undefined): readonly Scenario[] {
   const known = all.map(({ name }) => name);
   const unknown = names?.find((name) => !known.includes(name));
@@ -200,7 +199,6 @@ function runsIn(
   return [before, after];
 }
 
-/** The error of a value, with the option that has it. */
 function said<T>(option: string, parse: () => T): T {
   try {
     return parse();

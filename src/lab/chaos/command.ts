@@ -1,7 +1,4 @@
-/**
- * The command line of chaos: runs the standard suite, a part of it, or a long random run. Prints a line for each finished scenario, then a
- * table, and writes a report. `command-arguments.ts` has the options and the exit codes.
- */
+/** The `chaos` command: runs the standard suite, a selection or random scenarios, and writes a report. */
 import { printableJson } from "../../text.ts";
 import { type CommandOutput, exitCodeOrUsage, folded, orUsage } from "../usage.ts";
 import { checkAdapterCommand } from "./adapters/command.ts";

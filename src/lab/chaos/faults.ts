@@ -1,7 +1,4 @@
-/**
- * The facts of each fault: the ability that a world needs for it, the fault that undoes it, the condition of its targets, and whether a node
- * loses its memory.
- */
+/** For each fault: the ability it needs, its repair, the condition it causes, and whether it loses data. */
 import type { Condition } from "../history/history.ts";
 import type { ClientFault, ClockFault, ClusterFault, Fault, NetworkFault, Scenario } from "./scenario.ts";
 
@@ -123,14 +120,12 @@ export function remedyOf(fault: Fault): Fault | undefined {
   return undoneBy === undefined ? undefined : ({ ...fault, do: undoneBy } as Fault);
 }
 
-/** The abilities that a scenario's faults and cues need. */
 export function needsOf({ steps }: Scenario): ReadonlySet<Ability> {
   const needs = new Set<Ability>(steps.map(({ fault }) => factsOf(fault).needs));
   for (const { once } of steps) if (once !== undefined && "node" in once) needs.add("break connections");
   return needs;
 }
 
-/** Type guards, since the faults of one kind share their fields. */
 export function isAboutClients(fault: Fault): fault is ClientFault {
   return "clients" in fault && !("nodes" in fault);
 }
@@ -148,7 +143,7 @@ export function isAboutClocks(fault: Fault): fault is ClockFault {
   return factsOf(fault).needs === "set clocks of servers";
 }
 
-/** The fault in words, for the history: `delay 200 ms`. */
+/** For example `delay 200 ms`. */
 export function wordsOf(fault: Fault): string {
   // A repair has the amounts of its fault.
   if (REPAIRS.has(fault.do)) return fault.do;
@@ -158,7 +153,7 @@ export function wordsOf(fault: Fault): string {
   return `${fault.do}${ms}${rate}${percent}`;
 }
 
-/** The targets in words: `n1+n2 for c1`. */
+/** For example `n1+n2 for c1`. */
 export function targetOf(fault: Fault): string {
   const clients = "clients" in fault ? (fault.clients ?? []).map((client) => `c${client}`) : [];
   const nodes = "nodes" in fault ? fault.nodes.map((node) => `n${node}`) : [];

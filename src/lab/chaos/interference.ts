@@ -10,9 +10,9 @@ import { type Stall, STALL_MS } from "./machine/stalls.ts";
 
 /** The properties that are about time. */
 const TIMELY: ReadonlySet<string> = new Set(["S9", "L1", "L2", "L4"]);
-/** A timeout of 10 s needs this much stalling of one process to be explained, */
+/** One process must stall for this long to explain a 10 s timeout. */
 const LONG_MS = 1_000;
-/** and a lock that stayed free needs this share of its free time. */
+/** Stalls must cover this share of the time a lock stayed free to explain it. */
 const STARVED_SHARE = 0.25;
 /** A round trip waits for a processor in the client, the proxy, the server and the client again. */
 const HOPS = 4;

@@ -1,4 +1,4 @@
-/** The history of a run in progress: keeps all events, and tells waiting callers of each. */
+/** Collects the history of a run and notifies listeners of each event. */
 import type { Condition, History, HistoryEvent } from "../history/history.ts";
 import { ResourceState } from "./client/resource.ts";
 
@@ -7,7 +7,7 @@ export class Journal {
   readonly #conditions = new Set<string>();
   readonly #listeners = new Set<() => void>();
 
-  /** The number of events so far: a position from which to search on. */
+  /** Also serves as a cursor for reading later events. */
   get length(): number {
     return this.#events.length;
   }
@@ -46,13 +46,13 @@ export class Journal {
     return count;
   }
 
-  /** Calls back at every event from now on, until it is cancelled. */
+  /** Returns a function that removes the listener. */
   listen(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** In the order of time: processes report events with a delay. */
+  /** Sorted by time, since processes report events late. */
   history(): History {
     return this.#events.toSorted((a, b) => a.at - b.at);
   }

@@ -1,4 +1,4 @@
-/** Limits that a user sets for the figures of a run, such as `overlap > 0 ms`: a job fails when one of them is true. */
+/** User-defined failure conditions, such as `overlap > 0 ms`. */
 import { shown } from "../../text.ts";
 import { didYouMean } from "../../options/suggestion.ts";
 import { UNITS } from "../usage.ts";
@@ -8,11 +8,11 @@ import type { Figures } from "./result.ts";
 export interface Limit {
   /** As the user wrote it. */
   readonly text: string;
-  /** Why the run is beyond the limit, in words; undefined if it is not. */
+  /** Describes how the limit was exceeded; undefined if it was not. */
   readonly exceededIn: (records: readonly ScenarioRecord[]) => string | undefined;
 }
 
-/** Of one scenario. */
+/** Measured per scenario. */
 const MEASURES: Readonly<
   Record<string, { readonly unit: "ms" | ""; readonly of: (figures: Figures) => number }>
 > = {
@@ -26,7 +26,7 @@ const MEASURES: Readonly<
   leases: { unit: "", of: ({ leases }) => leases },
 };
 
-/** Of the whole run. */
+/** Counted per run. */
 const COUNTS: readonly ScenarioRecord["verdict"][] = ["passed", "failed", "not run", "not judged"];
 
 export const LIMIT_NAMES: readonly string[] = [...Object.keys(MEASURES), ...COUNTS];
@@ -38,7 +38,6 @@ const COMPARISONS: Readonly<Record<string, (value: number, limit: number) => boo
   "<=": (value, limit) => value <= limit,
 };
 
-/** `overlap > 0 ms` in its parts. */
 function partsOf(text: string): { name: string; unit: string; isBeyond: (value: number) => boolean } {
   const [, name = "", sign = "", amount = "", unit = ""] =
     /^\s*([a-z][a-z0-9 ]*?)\s*(>=|<=|>|<)\s*(-?\d+(?:\.\d+)?)\s*(ms|s|min|m)?\s*$/i.exec(text) ?? [];
@@ -51,7 +50,7 @@ function partsOf(text: string): { name: string; unit: string; isBeyond: (value: 
   return { name, unit, isBeyond: (value) => compare(value, limit) };
 }
 
-/** Throws a `RangeError` that says how a limit is written. */
+/** Throws a `RangeError` that explains the syntax. */
 export function limitIn(text: string): Limit {
   const { name, unit, isBeyond } = partsOf(text);
   const measure = Object.hasOwn(MEASURES, name) ? MEASURES[name] : undefined;
@@ -71,7 +70,7 @@ export function limitIn(text: string): Limit {
   return { text, exceededIn };
 }
 
-/** A scenario that breaks an assumption on purpose is no reason. */
+/** Skips scenarios that deliberately break an assumption. */
 function worstOf(
   records: readonly ScenarioRecord[],
   { unit, of }: (typeof MEASURES)[string],

@@ -1,4 +1,4 @@
-/** The options of a scenario's lockers: short times, so that a ttl takes a second. */
+/** The default locker options of scenarios, scaled to a TTL of one second. */
 import { DRIFT_FACTOR, quarantineMs, type ValidityRules } from "../../clock/validity.ts";
 import type { LockerPlan } from "./scenario.ts";
 
@@ -19,7 +19,7 @@ export function lockerOptionsOf(plan: LockerPlan = {}): PlannedOptions {
   return { mode, ttlMs, maxTtlMs, clockWindowMs, nodeTimeoutMs, restartGuard, rules };
 }
 
-/** How long a node grants nothing, at least, after a loss of memory; its own clock may be off by the window. */
+/** The minimum quarantine after data loss, allowing for a clock that is off by the window. */
 export function silentMs({ maxTtlMs, clockWindowMs, rules }: PlannedOptions): number {
   return quarantineMs(maxTtlMs, rules) - clockWindowMs;
 }

@@ -11,18 +11,18 @@ export interface Course {
   readonly stepsAt: readonly number[];
 }
 
-/** The expectations that were not met, in words: all, or those that matter. */
+/** Describes the unmet expectations among those selected by `matters`. */
 export function unmet(course: Course, matters: (outcome: Outcome) => boolean = () => true): string[] {
   const outcomes = (course.scenario.expect.outcomes ?? []).filter(matters);
   return outcomes.flatMap((outcome) => objectionTo(outcome, course) ?? []);
 }
 
-/** Whether it may come true later, and has been waited for. */
+/** Whether waiting longer could still satisfy it. */
 export function isPatient(outcome: Outcome): boolean {
   return PATIENT.has(outcome.is) && !("atMost" in outcome);
 }
 
-/** Whether it is about the turns of one client, which are chance with most locks. */
+/** Whether it depends on one client getting a turn, which unfair locks leave to chance. */
 export function isLuck(outcome: Outcome): boolean {
   return outcome.is === "leases" && outcome.client !== undefined && outcome.atMost === undefined;
 }

@@ -1,7 +1,6 @@
 /**
- * Draws scenarios from a seed, for long runs: some work with a lock, a semaphore or a shared lock, in one of the modes, while faults come and
- * go, each for some seconds. The times are such that locks do expire while they are held. No drawn scenario breaks an assumption: at most f
- * clocks are wrong, and a wrong clock is never just set right.
+ * Generates scenarios from a seed, timed so that locks expire while held. None breaks an assumption: at most f clocks are wrong,
+ * and a wrong clock is never simply reset.
  */
 import { quorumOf } from "../../protocol/tally.ts";
 import { Prng } from "../sim/prng.ts";
@@ -150,7 +149,7 @@ function targetsOf(fault: Fault): string[] {
 
 type Draw = (site: Site, prng: Prng) => Fault | undefined;
 
-/** Faults of clients, and of servers that come back as the members of a Redis Cluster that they were. */
+/** Faults that are also valid in a Redis Cluster. */
 const COMMON: readonly Draw[] = [
   nodeFault("kill"),
   nodeFault("restart"),
@@ -199,7 +198,7 @@ const MENU: readonly Draw[] = [
   (site, prng) => clockFault(site, prng, "run the clock at", { rate: prng.between(0.5, 2) }),
 ];
 
-/** Clients find the servers of a Redis Cluster by themselves, so no proxy can stand in their way. */
+/** Clients discover cluster nodes themselves, bypassing any proxy. */
 const CLUSTER_MENU: readonly Draw[] = [
   ...COMMON,
   // Master 1 and its replica 4 change places.

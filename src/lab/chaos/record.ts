@@ -1,4 +1,4 @@
-/** One scenario of a run as a program wants it: what was judged, why, and how to repeat it. Plain data, in `summary.json`. */
+/** One scenario's entry in `summary.json`. */
 import type { Figures, Measurements, ReportedScenario } from "./result.ts";
 import { worstMomentOf } from "./worst.ts";
 
@@ -6,12 +6,12 @@ export interface ScenarioRecord {
   readonly name: string;
   readonly title: string;
   readonly verdict: ReportedScenario["verdict"];
-  /** What is wrong, the worst moment first, or why there is no verdict; empty if the scenario passed. */
+  /** The failures, worst first, or why there is no verdict. Empty if the scenario passed. */
   readonly reasons: readonly string[];
-  /** Of the scenario alone; the seed of the run repeats it. */
+  /** The scenario's own seed. Use the run's seed to repeat it. */
   readonly seed?: string;
   readonly ms?: number;
-  /** The assumption that the scenario breaks on purpose, so that its overlap is no fault. */
+  /** The assumption that the scenario deliberately breaks, which permits an overlap. */
   readonly breaks?: string;
   readonly figures?: Figures;
   /** The worst moment, in a sentence. */

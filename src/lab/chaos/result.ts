@@ -21,12 +21,12 @@ export interface FinishedScenario {
   /** The names of the nodes (`n1` …) and clients (`c1` …), as in the history. */
   readonly nodes: readonly string[];
   readonly clients: readonly string[];
-  /** By the clock of the history, in ms. */
+  /** In ms on the history's clock. */
   readonly startedAt: number;
   readonly endedAt: number;
   readonly history: History;
   readonly violations: readonly Violation[];
-  /** Expectations that were not met, and other failures, in words. */
+  /** Unmet expectations and other failures. */
   readonly failures: readonly string[];
   readonly figures: Figures;
   readonly worst?: Moment | undefined;
@@ -50,10 +50,7 @@ export interface Moment {
 /** Milliseconds, counts or words, by name. */
 export type Measurements = Readonly<Record<string, number | string | undefined>>;
 
-/**
- * It failed, and the lock may not be the reason: this machine stood still, or a client got no turn. `runScenarios` gives it as "not run", with the
- * reason; reports show what happened.
- */
+/** A failure that a stall or an unlucky client may explain. `runScenarios` reports it as "not run", with the reason. */
 export type UnjudgedScenario = Omit<FinishedScenario, "verdict"> & {
   readonly verdict: "not judged";
   readonly reason: string;

@@ -1,7 +1,4 @@
-/**
- * Where the files of a run are: each run has a folder of its own under `runs/`, which later runs leave alone. Above it are the files of the last run, at
- * names that a job can upload.
- */
+/** Each run has a folder under `runs/`. The latest files are also copied to fixed paths for CI to upload. */
 import { copyFileSync, cpSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -14,7 +11,7 @@ export class RunFolder {
   readonly path: string;
   readonly #above: string;
   readonly #names = new Set<string>();
-  /** Why a file is missing, such as a full disk, which ends no run: its verdicts count. */
+  /** Why a write failed, such as a full disk. The run continues. */
   trouble: string | undefined;
 
   /** `startedAt` as ISO 8601. */
@@ -32,7 +29,7 @@ export class RunFolder {
     this.#attempt(() => writeFileSync(join(this.path, HISTORIES, `${taken}.jsonl`), lines));
   }
 
-  /** Answers with the path of the file of the last run, which the next run replaces. */
+  /** Returns the fixed path, which the next run overwrites. */
   write(name: string, text: string): string {
     const latest = join(this.#above, name);
     this.#attempt(() => {
@@ -42,7 +39,7 @@ export class RunFolder {
     return latest;
   }
 
-  /** The histories of the last run, as a link where the system has such. */
+  /** Links to the latest histories, where the system supports links. */
   close(): void {
     this.#attempt(() => this.#link());
   }

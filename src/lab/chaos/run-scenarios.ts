@@ -1,4 +1,4 @@
-/** Runs given scenarios: the common part of the command line and of users' programs. */
+/** Runs scenarios, for both the command line and the API. */
 import { randomInt } from "node:crypto";
 import { availableParallelism } from "node:os";
 
@@ -17,7 +17,7 @@ import { runIn } from "./runner.ts";
 import { checked } from "./user-check.ts";
 
 export interface RunOptions {
-  /** The seed of chance, which decides how long sections and rests last. Default: drawn at random; every result has the seed. */
+  /** Seeds the lengths of sections and rests. Default: random; each result includes its seed. */
   readonly seed?: string | undefined;
   /** How many scenarios run at once. At least 1; default one more than there are cores, since scenarios mostly wait. */
   readonly concurrency?: number | undefined;
@@ -28,20 +28,20 @@ export interface RunOptions {
   readonly nodes?: readonly string[] | undefined;
   /** Whether to run on simulated servers and a virtual clock. Default false. */
   readonly simulated?: boolean | undefined;
-  /** Hears of each scenario when it has ended. `index`: the position among the scenarios. */
+  /** Called when a scenario ends, with its position in the list. */
   readonly finished?: ((result: ScenarioResult, index: number) => void) | undefined;
 }
 
 /**
- * Resolves to the results in the order of the scenarios. A result lists what the scenario found wrong. The promise rejects with a
- * `RangeError` where a scenario or an option is not written as it must be, such as with a field that does not exist.
+ * Resolves to the results in the order of the scenarios, including failed ones. Rejects with a `RangeError` if a scenario or
+ * option is invalid.
  */
 export async function runScenarios(
   scenarios: Iterable<Scenario | OwnScenario>,
   options: RunOptions = {},
 ): Promise<ScenarioResult[]> {
   checkOptions(options);
-  // Before anything starts. Scenarios that are drawn one by one are checked as they come.
+  // Arrays are validated up front, generated scenarios as they arrive.
   if (Array.isArray(scenarios))
     for (const scenario of scenarios as readonly Scenario[]) checkScenario(scenario);
   const results: ScenarioResult[] = [];
@@ -56,7 +56,7 @@ export async function runScenarios(
   return results;
 }
 
-/** A program that knows three verdicts gets no fourth one. */
+/** The public API has only three verdicts. */
 function withoutDoubt(result: ReportedScenario): ScenarioResult {
   if (result.verdict !== "not judged") return result;
   return { verdict: "not run", scenario: result.scenario, reason: `not judged: ${result.reason}` };
@@ -84,7 +84,7 @@ export async function runEach(
       finished(await judged(next.value as Scenario, seed, options), index);
     }
   };
-  // After an error no other scenario begins, and those that run are waited for.
+  // After an error, running scenarios finish but no new ones start.
   await Promise.all(
     Array.from({ length: concurrency }, () => work().catch((error: unknown) => errors.push(error))),
   );

@@ -16,7 +16,6 @@ export interface RunSummary extends Record<
   readonly scenarios: readonly ScenarioRecord[];
 }
 
-/** The figures that are summed up. */
 const SUMS = [
   "acquires",
   "leases",

@@ -1,7 +1,4 @@
-/**
- * Runs a scenario in a world: starts the clients' work, inflicts the faults at their moments, heals all faults, checks that all clients work
- * again, and judges the history.
- */
+/** Runs a scenario: starts the work, injects the faults, heals them, checks recovery and judges the history. */
 import { leadMs, quarantineMs } from "../../clock/validity.ts";
 import { CHECKERS, type Property, UNCONDITIONAL } from "../history/checkers.ts";
 import type { History, HistoryEvent } from "../history/history.ts";
@@ -16,7 +13,7 @@ import { type EventCue, type Interception, NoServers, type WireCue, type World }
 import { judge } from "./verdict.ts";
 import { Defect } from "./worker.ts";
 
-/** A step's cue comes within this time, or never; if it waits for a lock of one's own, when that has ended. */
+/** The timeout for a cue, in addition to the time left on a user's lock. */
 const CUE_MS = 10_000;
 const AFTER_MS = 300;
 /** A user's lock may fail only after the repair, when a resumed holder releases another client's lock. */
@@ -51,7 +48,7 @@ class Run {
   readonly #world: World;
   readonly #scenario: Scenario;
   readonly #stepsAt: number[] = [];
-  /** Faults that nothing has undone yet. */
+  /** Faults not yet repaired. */
   readonly #standing = new Set<Fault>();
   #undoing: Promise<void>[] = [];
   #startedAt: number;
@@ -89,7 +86,7 @@ class Run {
     return module !== undefined || command !== undefined;
   }
 
-  /** On a slow machine an expectation comes true later, which is no failure; a failure that can only get worse is not waited for. */
+  /** Gives a slow machine time to meet the expectations that can still be met. */
   async #untilMet(): Promise<void> {
     const { journal } = this.#world;
     const end = this.#world.now() + LATE_MS;
@@ -134,7 +131,7 @@ class Run {
     const remedy = remedyOf(fault);
     if (forMs === undefined || remedy === undefined) return;
     const undoing = this.#undoLater(fault, remedy, forMs);
-    // `play` hears of a failure when it waits for this; until then it must not end the process.
+    // `play` awaits this later; avoid an unhandled rejection until then.
     undoing.catch(() => {});
     this.#undoing.push(undoing);
   }
@@ -245,7 +242,7 @@ class Run {
     return Math.max(0, ...ends) - now;
   }
 
-  /** Those that rest on nothing that the scenario breaks. */
+  /** The properties whose assumptions the scenario respects. */
   #promises(): readonly Property[] {
     const isBroken = this.#scenario.expect.breaks !== undefined;
     return isBroken ? UNCONDITIONAL : (Object.keys(CHECKERS) as Property[]).filter(isObserved);

@@ -1,4 +1,4 @@
-/** Scenarios that a user keeps in a file, so that a job runs them as it runs the suite: with limits, JUnit and a folder for each run. */
+/** Loads a user's scenarios from a module or JSON file. */
 
 import { dataInFile, flagIn, numberIn, withTexts } from "../../options/data-file.ts";
 import { messageOf, shown } from "../../text.ts";
@@ -7,7 +7,7 @@ import { checkScenario } from "./form/scenario-form.ts";
 import type { Scenario } from "./scenario.ts";
 import { defaultExportOf } from "./user-module.ts";
 
-/** What a text is, in a file with data: these are for people and programs, and every other one is a number, a flag or a word in lower case. */
+/** Free-text fields. Other strings are normalised to a number, a boolean or a lower-case word. */
 const FREE: readonly string[] = ["name", "title", "breaks", "code", "module", "command", "check", "args"];
 
 function meantBy(text: string, field: string): unknown {
@@ -22,7 +22,7 @@ export async function scenariosInFile(file: string): Promise<readonly Scenario[]
   try {
     list = /\.jsonc?$/i.test(file) ? withTexts(dataInFile(file), meantBy) : await defaultExportOf(file);
   } catch (error) {
-    // Node also says which file of this package asked for it.
+    // Drops the importing file from Node's message.
     const why = messageOf(error).replace(/ imported from .*/, "");
     throw new UsageError(`--scenarios: ${shown(file)} cannot be read: ${why}`);
   }

@@ -110,8 +110,8 @@ export type Cue =
 export type Fault = NodeFault | ClusterFault | ClockFault | NetworkFault | ClientFault;
 
 /**
- * `kill` is SIGKILL, `pause` SIGSTOP. `hang up on listeners` ends the connections on which waiters hear notices, `forbid notices` blocks all
- * notices, and `forge notices` tells all listeners, again and again, that the key is free.
+ * `kill` is SIGKILL and `pause` is SIGSTOP. `hang up on listeners` closes subscriber connections, `forbid notices` blocks release
+ * notifications, and `forge notices` floods subscribers with false ones.
  */
 export interface NodeFault {
   readonly do:
@@ -147,7 +147,7 @@ export interface NodeFault {
   readonly ms?: number;
 }
 
-/** Only with the mode `cluster`: a replica becomes the master, in agreement with the old one; or another master gets the slot of the lock. */
+/** In `cluster` mode only: a manual failover, or a migration of the lock's slot. */
 export interface ClusterFault {
   readonly do: "take the master's place" | "take the slot";
   /** The new master. */
@@ -159,7 +159,7 @@ export interface ClockFault {
   readonly nodes: readonly number[];
   /** For `step` and `swing`: the step; with `swing`, there and back five times a second. */
   readonly ms?: number;
-  /** For `run the clock at`: 1 is right. */
+  /** For `run the clock at`: 1 is normal speed. */
   readonly rate?: number;
 }
 
@@ -182,10 +182,10 @@ export interface NetworkFault {
   readonly nodes: readonly number[];
   /** The clients whose network is affected; default all. Lost packets always affect all. */
   readonly clients?: readonly number[];
-  /** For `delay`: the least delay, and how much longer it may be. */
+  /** For `delay`: the minimum delay, to which up to `jitterMs` is added. */
   readonly ms?: number;
   readonly jitterMs?: number;
-  /** For `lose packets`: how many of 100. */
+  /** For `lose packets`: the percentage lost. */
   readonly percent?: number;
 }
 

@@ -14,7 +14,7 @@ export interface TestNodesOptions {
   readonly clocks?: boolean | undefined;
 }
 
-/** The servers, as an array that ends them: `await using nodes = await startNodes(3)`. */
+/** A disposable array of servers: `await using nodes = await startNodes(3)`. */
 export interface TestNodes extends ReadonlyArray<TestNode>, AsyncDisposable {
   /** The addresses, for `createLocker({ nodes: nodes.urls })`. */
   readonly urls: string[];
@@ -129,12 +129,12 @@ export class TestNode {
     this.#clock.step(ms);
   }
 
-  /** Sets the server's wall clock right. */
+  /** Restores the server's wall clock. */
   resetClock(): void {
     this.#clock.reset();
   }
 
-  /** Runs a command, past the broken network. */
+  /** Runs a command directly, bypassing network faults. */
   command(name: string, ...args: (string | number)[]): Promise<unknown> {
     return this.#server.cli(name, ...args);
   }

@@ -1,4 +1,4 @@
-/** A user's own program as the client of a scenario: the contract of its module, and how it is found. */
+/** Loads and runs a user's worker as a scenario's client. */
 
 import type { Locker } from "../../locker/locker.ts";
 import { messageOf } from "../../text.ts";
@@ -8,20 +8,20 @@ export type { HoldTerms } from "./client/witness.ts";
 import { defaultExportOf } from "./user-module.ts";
 
 /**
- * The default export of a worker's module: one turn of your work. It is called again and again until the faults are over, in a process for each client,
- * or in one process on simulated servers. Refused and lost locks may end it with their error; any other error fails the scenario.
+ * The default export of a worker module: one turn of your work, called repeatedly until the faults end. Each client has its own
+ * process, except in a simulation. Errors from refused or lost locks are expected; any other error fails the scenario.
  */
 export type Worker = (world: WorkerWorld) => Promise<unknown>;
 
-/** What a worker works with. */
+/** The argument passed to a worker. */
 export interface WorkerWorld {
   /** `c1`, `c2` … */
   readonly name: string;
   /** The key that all clients contend for. You may use others, too. */
   readonly key: string;
-  /** The addresses of the servers, by this client's own network, which the scenario can break. Names without an address in a simulation. */
+  /** The server addresses, routed through this client's faulty network. In a simulation they are only names. */
   readonly servers: readonly string[];
-  /** A locker of holdfast for these servers. Every lock of holdfast in this process is watched, also those of your own lockers. */
+  /** A locker for these servers. Locks from lockers that you create in this process are also recorded. */
   readonly locker: Locker;
   /** Aborts when the work should end. */
   readonly signal: AbortSignal;
@@ -47,7 +47,7 @@ const REST_MS = 10;
  */
 const LONG_REST = { ms: 600, everyMs: 3_000 };
 
-/** An error of the program under test, which comes on every machine. */
+/** A bug in the program under test, independent of machine load. */
 export class Defect extends Error {}
 
 /** Errors of a lock that was refused or lost, or of a connection, which faults cause. */
@@ -63,7 +63,7 @@ export function isExpected(error: unknown): boolean {
   );
 }
 
-/** The error in words, with the line of the program that it comes from. */
+/** Includes the source line that threw. */
 export function defectInWords(name: string, error: unknown): string {
   const [, where = ""] = /\n\s+at (.*)/.exec((error as Error | undefined)?.stack ?? "") ?? [];
   const message = error instanceof Error ? `${error.name}: ${error.message}` : String(error);

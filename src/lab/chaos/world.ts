@@ -1,26 +1,21 @@
-/**
- * The world of a scenario: real processes, containers, a user's own nodes, or a simulation. The runner knows a world by this interface only,
- * and a world knows no scenarios.
- */
+/** The interface between the runner and its environment: real processes, containers, a user's nodes or a simulation. */
 import type { Journal } from "./journal.ts";
 import type { Stall } from "./machine/stalls.ts";
 import type { Cue, Fault } from "./scenario.ts";
 
-/** No server could be started, which says nothing of a lock. */
+/** The servers failed to start, so the lock cannot be judged. */
 export class NoServers extends Error {}
 
 export interface World {
-  /** The names of the nodes: `n1`, `n2` … */
   readonly nodes: readonly string[];
-  /** The names of the clients: `c1`, `c2` … */
   readonly clients: readonly string[];
   readonly journal: Journal;
   /** Whether the clients run a user's worker, which must stop when its lock expires. */
   readonly judgesWork: boolean;
-  /** The current time by the clock of the history, in ms. */
+  /** In ms on the history's clock. */
   now(): number;
   sleep(ms: number): Promise<void>;
-  /** Lets time pass until the work is done: on a virtual clock, time does not pass by itself. */
+  /** Advances a virtual clock until the work is done. */
   run<T>(work: Promise<T>): Promise<T>;
   /** Starts nodes and clients, and lets every client work. */
   begin(): Promise<void>;
@@ -36,15 +31,15 @@ export interface World {
   confirm(waitMs: number): Promise<void>;
   /** Who holds the lock on each node that decides about it, by the node's own records. */
   holders(): Promise<readonly (string | undefined)[]>;
-  /** Waits until no node has a lock of a living client any more, for a limited time; remaining locks go into the journal. */
+  /** Waits up to `waitMs` for the locks of live clients to disappear, and records any that remain. */
   settle(waitMs: number): Promise<void>;
-  /** Failures that are no violated property, such as a client that crashed, in words. */
+  /** Failures other than violations, such as a crashed client. */
   readonly troubles: readonly string[];
-  /** Errors of the programs under test, such as a TypeError, in words. No machine is to blame for them. */
+  /** Bugs in the programs under test, which machine load cannot explain. */
   readonly defects: string[];
   /** By client: the last error that ended a turn of its worker, for the end of a sentence. */
   readonly lastErrors: ReadonlyMap<string, string>;
-  /** When processes of this run stood still, also those that a fault has stopped. */
+  /** Includes pauses caused by faults. */
   readonly stalls: readonly Stall[];
   close(): Promise<void>;
 }

@@ -1,7 +1,4 @@
-/**
- * A client process of the demo: one locker, told by its parent what to do. It knows the public interface of the library and
- * nothing else.
- */
+/** A demo client, controlled by its parent process. It uses only the public API. */
 import {
   AcquireTimeoutError,
   createLocker,
@@ -58,7 +55,7 @@ serveClient({
 
   nodes: (): NodeLine[] => locker.nodes().map(({ node, state }) => ({ node, state })),
 
-  /** Writes with the fence of its lease, held or not: what a holder does that was paused and does not know. */
+  /** Writes without checking the lease, as a holder would after an unnoticed pause. */
   write: () =>
     remoteResource(terms.resource).write({ op: terms.owner, key: terms.key, fence: lease?.fence ?? 0 }),
 
@@ -67,7 +64,7 @@ serveClient({
   close: () => locker.close({ withinMs: 0 }),
 });
 
-/** The moment the signal aborts: how much of the validity is left is what counts. */
+/** Records the validity left when the signal aborts. */
 function noteLoss(lost: Lease | undefined): void {
   const reason: unknown = lost?.signal.reason;
   if (lost === undefined || !(reason instanceof LeaseLostError)) return;

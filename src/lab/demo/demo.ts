@@ -1,7 +1,4 @@
-/**
- * The main job on real servers: a quorum lock that outlives dead nodes, tells its holder in time when it cannot, and leaves behind a
- * fence that stops late writes. Five redis-server processes, two client processes, real kills.
- */
+/** Shows on five real servers that a lock survives dead nodes, signals its loss in time, and fences off late writes. */
 import { createLocker } from "../../index.ts";
 import { type Cluster, startCluster } from "../chaos/servers/cluster.ts";
 import { builtScript, type ClientProcess, spawnClient } from "../chaos/machine/processes.ts";
@@ -22,7 +19,7 @@ interface Stage {
   readonly contender: ClientProcess;
 }
 
-/** Resolves to whether every claim held. `write` gets its lines; rejects where no server is found to start. */
+/** Resolves to whether every claim held. Rejects if no server binary is found. */
 export async function demo(write: (line: string) => void, hasColours: boolean): Promise<boolean> {
   const line = new Timeline(write, hasColours);
   const cluster = await startCluster(5);

@@ -1,4 +1,4 @@
-/** What the processes of the demo say to each other. Types only. */
+/** The messages between the demo's processes. */
 import type { NodeReport } from "../../index.ts";
 
 export interface Terms {

@@ -1,4 +1,4 @@
-/** The demo's output: one line an event, with the time it was measured at, and one verdict a claim. */
+/** The demo's output: a timed line per event and a verdict per claim. */
 
 const GREEN = 32;
 const RED = 31;
@@ -16,18 +16,15 @@ export class Timeline {
     this.#isColoured = isColoured;
   }
 
-  /** Who did what. */
   say(who: string, what: string): void {
     const seconds = ((performance.now() - this.#start) / 1_000).toFixed(3);
     this.#write(`${this.#paint(DIM, `${seconds.padStart(7)} s`)}  ${who.padEnd(10)} ${what}`);
   }
 
-  /** More of the line before. */
   detail(text: string): void {
     this.#write(this.#paint(DIM, `${" ".repeat(22)}${text}`));
   }
 
-  /** One thing the demo is to show; the exit code depends on it. */
   claim(isTrue: boolean, what: string): void {
     this.#claims++;
     if (!isTrue) this.#failed++;
@@ -36,7 +33,6 @@ export class Timeline {
     );
   }
 
-  /** True if every claim held. */
   finish(): boolean {
     const verdict = this.#failed === 0 ? "every one held" : `${this.#failed} did not hold`;
     this.#write(`${this.#claims} claims, ${this.#paint(this.#failed === 0 ? GREEN : RED, verdict)}.`);

@@ -1,7 +1,4 @@
-/**
- * The properties of every history, one pure function each, from a history to its violations. The names are those of docs/algorithm.md; a test
- * gives each checker a forged history that it must refuse.
- */
+/** One checker per property of docs/algorithm.md. Each is tested against a forged history that violates it. */
 import {
   eventsOf,
   type History,
@@ -20,13 +17,12 @@ export interface Violation {
   /** `run`: a failure outside the properties, such as an unexpected error. */
   readonly property: Property | "run";
   readonly at: number;
-  /** The violation in words, with the names of the operations. */
   readonly detail: string;
 }
 
 type Checker = (history: History) => Violation[];
 
-/** Times of different clients are computed from clocks with rates: a µs is no violation. */
+/** Tolerates rounding in times converted from drifting clocks. */
 const NOISE_MS = 0.001;
 
 export const CHECKERS: Readonly<Record<Property, Checker>> = {
@@ -47,7 +43,7 @@ export const CHECKERS: Readonly<Record<Property, Checker>> = {
   L4: promptAfterReturn,
 };
 
-/** The properties that hold even where clocks and memory break the assumptions of the others. */
+/** The properties that hold even when the assumptions about clocks and data loss are broken. */
 export const UNCONDITIONAL: readonly Property[] = ["S2", "S3", "S4", "S6", "S7", "S9", "S11"];
 
 export function check(history: History, properties: readonly Property[]): Violation[] {
@@ -63,7 +59,7 @@ function noOverlap(history: History): Violation[] {
     );
 }
 
-/** The first lease by some order, among those that a lease of the key must not meet: all of them for a writer, and the writers for a reader. */
+/** Tracks the highest-ranked conflicting lease per key: writers conflict with all leases, readers only with writers. */
 class Rivals {
   readonly #key: string;
   readonly #isFirst: (one: LeaseRecord, other: LeaseRecord) => boolean;
@@ -126,7 +122,7 @@ function neverTheSameFence(history: History): Violation[] {
 
 /** S4: at a resource that refuses smaller fences, no write of an older holder lands after one of a newer. */
 function noOlderWriteAfterNewer(history: History): Violation[] {
-  // Of a writer that became a reader, the first record counts.
+  // For a downgraded writer, the first record counts.
   const leases = new Map(
     leasesOf(history)
       .map((lease) => [lease.op, lease] as const)
@@ -278,7 +274,7 @@ function nothingBehindARelease(history: History): Violation[] {
   });
 }
 
-/** S10: a node that lost its memory grants nothing until its quarantine is over. */
+/** S10: a node that lost its data grants nothing until its quarantine ends. */
 function silentAfterMemoryLoss(history: History): Violation[] {
   const silentUntil = new Map<string, number>();
   return history.flatMap((event) => {

@@ -1,7 +1,4 @@
-/**
- * A history: a list of facts in the order of one clock that all processes share (a simulation's, or CLOCK_MONOTONIC of a machine). Each fact
- * is one JSON line; the checkers read nothing else. Times are ms of that clock.
- */
+/** A history is a list of facts, one JSON line each, timed in ms on a shared clock (virtual, or CLOCK_MONOTONIC). */
 import { common, joined, lengthOf, type Span, without } from "./spans.ts";
 
 /** The name of one call of acquire and of its lease, if it got one; unique in a history. */
@@ -27,10 +24,10 @@ export type HistoryEvent =
       /** The operation whose lease this one adopts, with the same holder and fence (H1). */
       readonly adopts?: Operation;
       readonly semaphore?: SemaphoreFact;
-      /** Those of the keys that others may hold at the same time; none where it is missing. */
+      /** The keys held in shared mode; default none. */
       readonly shared?: readonly string[];
     })
-  /** The holder only reads from now on, and others may hold all keys of the lease, too (J6). */
+  /** The lease was downgraded to shared mode (J6). */
   | (ClientFact & { readonly type: "shared" })
   /** The client detached the lease for another client to adopt, and no longer works under it. */
   | (ClientFact & { readonly type: "detached" })
@@ -67,7 +64,7 @@ export type HistoryEvent =
       readonly quorum: number;
     }
   | VoteFact
-  /** The node is silent from `at` to `silentUntil`, whatever an earlier loss said; if that is no later, its clock is wrong, and no silence is asked of it. */
+  /** The node must not grant from `at` to `silentUntil`, overriding earlier losses. An empty span means that its clock is wrong. */
   | { readonly at: number; readonly type: "memory-lost"; readonly node: string; readonly silentUntil: number }
   | { readonly at: number; readonly type: "fault"; readonly fault: string; readonly target: string }
   /** A condition of a node or a client begins or ends; a target without a condition is healthy. */
@@ -103,7 +100,7 @@ export type HistoryEvent =
     }
   /** From here on no fault is injected, and every earlier fault was healed. */
   | { readonly at: number; readonly type: "healed" }
-  /** The numbers of the promises of docs/algorithm.md that can be checked here: the run breaks nothing that they rely on. All, without this fact. */
+  /** The properties whose assumptions this run respects. Without this fact, all are checked. */
   | { readonly at: number; readonly type: "promised"; readonly promises: readonly string[] };
 
 /**
@@ -128,7 +125,7 @@ export type Condition =
 /** The lease is one permit of a semaphore. */
 export interface SemaphoreFact {
   readonly key: string;
-  /** How many may hold it at once, as the holder was told. */
+  /** The number of permits, as configured by this holder. */
   readonly permits: number;
 }
 
@@ -216,7 +213,7 @@ export interface LeaseRecord {
   /** A claim is known only from the report of a worker or adapter, not from the events of a locker. */
   readonly isClaim: boolean;
   readonly semaphore?: SemaphoreFact | undefined;
-  /** Those of the keys that others may hold at the same time. */
+  /** The keys held in shared mode. */
   readonly shared: readonly string[];
 }
 
@@ -250,7 +247,7 @@ type Draft = { -readonly [field in keyof LeaseRecord]: LeaseRecord[field] };
 class LeaseBook {
   readonly #invokedAt = new Map<Operation, number>();
   readonly #drafts = new Map<Operation, Draft>();
-  /** Leases while their holder could still write; each has a later draft of its own. */
+  /** The exclusive phases of downgraded leases. */
   readonly #formerWriters: Draft[] = [];
   /** The leases under which a client may still work. */
   readonly #living = new Map<Operation, Draft>();

@@ -29,12 +29,12 @@ export function longWaits(history: History): Wait[] {
   );
 }
 
-/** Whether a quorum began at this very moment: the wait then began with the return of a node. */
+/** Whether the wait began with the return of the node that completed the quorum. */
 function hasJustReturned(quorate: readonly Span[], at: number, { at: began }: Pace): boolean {
   return quorate.some(({ from }) => from > began && from === at);
 }
 
-/** When at least a quorum of nodes could vote: in no condition, for long enough that every client has reached them again. */
+/** When a quorum of nodes had been healthy long enough for every client to reconnect. */
 function quorateSpans(events: readonly HistoryEvent[], { at, nodes, quorum, returnMs }: Pace): Span[] {
   const unable = nodes.map((node) => unableSpans(events, node, returnMs));
   const bounds = [...new Set([at, ...unable.flat().flatMap(({ from, to }) => [from, to])])]

@@ -1,7 +1,4 @@
-/**
- * A running adapter: one process, one request at a time. Its times are of a clock that only this process knows, so the referee measures once
- * how far that clock is from its own, and gives out nothing but its own times.
- */
+/** A running adapter: one process, one request at a time. The offset of its clock is measured once, to convert its times. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
@@ -22,7 +19,7 @@ import {
 export interface AdapterOptions {
   /** Added to the environment of this process. */
   readonly env?: Readonly<Record<string, string>>;
-  /** A line that breaks the protocol, in words. Default: such lines are ignored. */
+  /** Receives protocol violations, which are otherwise ignored. */
   readonly onProblem?: (problem: string) => void;
 }
 
@@ -56,7 +53,7 @@ export class AdapterProcess {
     killWhenWeExit(child);
     createInterface({ input: child.stdout }).on("line", (line) => this.#hear(line));
     child.stderr.on("data", (chunk) => (this.#log = (this.#log + String(chunk)).slice(-STDERR_CHARACTERS)));
-    // A write to a program that has just ended: its end rejects the request.
+    // A write fails if the program has just exited; the exit rejects the request.
     child.stdin.on("error", () => {});
     child.on("error", (error) => this.#end(`could not be started: ${error.message}`));
     child.on("close", (code, signal) => this.#end(`ended (${signal ?? `exit code ${code}`})`));
@@ -66,7 +63,7 @@ export class AdapterProcess {
     return hasEnded(this.#child) ? undefined : this.#child.pid;
   }
 
-  /** The end of what it wrote to standard error. */
+  /** The tail of its standard error. */
   get log(): string {
     return this.#log.trim();
   }
@@ -90,7 +87,7 @@ export class AdapterProcess {
     });
   }
 
-  /** Finds how far the adapter's clock is from this process's: from the sample with the quickest round trip. */
+  /** Measures the clock offset, using the sample with the shortest round trip. */
   async calibrate(): Promise<void> {
     for (let sample = 0; sample < CLOCK_SAMPLES; sample++) {
       const sent = monotonicMs();
@@ -101,7 +98,7 @@ export class AdapterProcess {
     }
   }
 
-  /** A time of the adapter's clock, as one of this process's. */
+  /** Converts an adapter time to this process's clock. */
   toOurs(at: number): number {
     return at + this.#offset;
   }

@@ -1,14 +1,10 @@
-/**
- * Examines an adapter: plays a short game with two of its processes on real servers, and says in words what the adapter does wrong. It judges
- * how the adapter speaks, not how good its library is.
- */
+/** Checks that an adapter follows the protocol, using two of its processes on real servers. The lock itself is not judged. */
 import { monotonicMs } from "../machine/monotonic.ts";
 import { sleep, within } from "../machine/wait-for.ts";
 import { type Cluster, startCluster } from "../servers/cluster.ts";
 import { AdapterProcess } from "./adapter-process.ts";
 import { type Ability, problemsOfAnswer, problemsOfHello, type Reply } from "./messages.ts";
 
-/** One thing that was looked at. */
 export interface Finding {
   readonly what: string;
   readonly problems: readonly string[];
@@ -27,11 +23,11 @@ const HELLO_MS = 60_000;
 const LOSS_MS = 10 * SHORT_TTL_MS;
 const CLOCK_GAP_MS = 200;
 const END_MS = 5_000;
-/** Clocks of one machine have one rate, but for this. */
+/** Tolerance when comparing clocks on one machine. */
 const NOISE_MS = 1;
 const QUORUM_SERVERS = 3;
 
-/** Tells every finding as it is made. Resolves to whether the adapter did nothing wrong. */
+/** Prints each finding as it is made. Resolves to whether all checks passed. */
 export async function checkAdapter(command: readonly string[], tell: Tell): Promise<boolean> {
   const cluster = await startCluster(QUORUM_SERVERS);
   const examination = new Examination(command, cluster, tell);
@@ -50,7 +46,7 @@ class Examination {
   readonly #tell: Tell;
   readonly #first: AdapterProcess;
   readonly #second: AdapterProcess;
-  /** What the adapters said against the protocol since the last finding. */
+  /** Protocol violations since the last finding. */
   #noise: string[] = [];
   #can: readonly Ability[] = [];
   #redisKey = KEY;
@@ -228,7 +224,6 @@ class Examination {
     return this.#ask(adapter, { do: "acquire", key: KEY, ttlMs, waitMs: WAIT_MS, keep });
   }
 
-  /** An answer, whose form is checked on the way. */
   async #ask(adapter: AdapterProcess, request: Parameters<AdapterProcess["request"]>[0]): Promise<Reply> {
     const reply = await within(adapter.request(request), PATIENCE_MS);
     if (reply === undefined) throw new Error(`it did not answer ${request.do} in ${PATIENCE_MS / 1_000} s`);
@@ -236,7 +231,7 @@ class Examination {
     return reply;
   }
 
-  /** Resolves to whether nothing was wrong. */
+  /** Resolves to whether the check passed. */
   async #find(what: string, look: () => Promise<string[]>): Promise<boolean> {
     const problems = await look().catch((error: unknown) => [
       error instanceof Error ? error.message : String(error),

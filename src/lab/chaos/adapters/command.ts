@@ -1,4 +1,4 @@
-/** `holdfast chaos check-adapter -- CMD`: the words around the examination. */
+/** The `holdfast chaos check-adapter -- CMD` command. */
 import { type CommandOutput, UsageError } from "../../usage.ts";
 import { checkAdapter, type Finding } from "./check.ts";
 
@@ -11,7 +11,7 @@ docs/testing.md describes every message.
 
 Exit codes: 0 nothing is wrong, 1 something is wrong, 2 a wrong argument.`;
 
-/** The arguments after the word check-adapter. Resolves to the exit code. */
+/** Resolves to the exit code. */
 export async function checkAdapterCommand(args: readonly string[], { line }: CommandOutput): Promise<number> {
   if (args[0] === "--help") {
     line(HELP);

@@ -1,7 +1,4 @@
-/**
- * The messages between the referee and an adapter: a small program that lets one lock library, in any language, take part in a comparison.
- * One JSON object a line, on the adapter's standard input and output. docs/testing.md describes every message.
- */
+/** The adapter protocol, which lets a lock in any language be tested: JSON lines on standard input and output (docs/testing.md). */
 export const PROTOCOL = 1;
 
 const ABILITIES = ["extend", "keep", "loss", "fence", "quorum", "work"] as const;
@@ -34,11 +31,11 @@ export type Request =
 
 export interface Reply {
   readonly id: number;
-  /** Ms of the adapter's own monotonic clock, when the library had answered. */
+  /** When the library returned, in ms on the adapter's monotonic clock. */
   readonly at: number;
   readonly ok?: boolean;
   readonly why?: string;
-  /** Ms of the same clock: when the lock ends, by the library's own word. */
+  /** The expiry that the library reports, on the same clock. */
   readonly until?: number;
   readonly fence?: number;
 }
@@ -66,7 +63,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const SHOWN_CHARACTERS = 80;
 
-/** What a line of an adapter is, or what is wrong with it, in words. */
+/** Returns the parsed message, or a description of what is wrong with the line. */
 export function messageIn(line: string): Message {
   const fields = objectIn(line);
   if (fields === undefined)
@@ -81,7 +78,6 @@ export function messageIn(line: string): Message {
     : { problem: `a reply needs the "id" of its request, in ${quoted(line)}` };
 }
 
-/** What is wrong with the answer to hello; empty if nothing is. */
 export function problemsOfHello(reply: Reply): string[] {
   const { name, version, can, redisKey, servers = 1 } = reply as Reply & Fields;
   const problems: string[] = [];
@@ -100,7 +96,7 @@ export function problemsOfHello(reply: Reply): string[] {
   return problems;
 }
 
-/** What is wrong with the answer to acquire, extend or release. */
+/** Validates a reply to acquire, extend or release. */
 export function problemsOfAnswer({ ok, why, until, fence }: Reply): string[] {
   const problems: string[] = [];
   if (typeof ok !== "boolean") problems.push('"ok" must be true or false');

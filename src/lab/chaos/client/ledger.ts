@@ -1,21 +1,18 @@
-/**
- * Records the requests, answers and actions of one client as facts of the history. The ledger knows every lease under which work may still
- * go on, since an extension, a loss or a jump of the client's clock moves the end of its validity.
- */
+/** Records one client's history. Open leases are tracked because an extension, a loss or a clock jump moves their expiry. */
 import { validityMs, type ValidityRules } from "../../../clock/validity.ts";
 import type { NodeReport } from "../../../errors.ts";
 import type { HoldfastEvent } from "../../../events.ts";
 import type { HistoryEvent, Operation, SemaphoreFact } from "../../history/history.ts";
 import type { Lease } from "../../../lease/lease.ts";
 
-/** Two looks at a clock that are no further apart count as one moment. */
+/** Clock readings this close together count as simultaneous. */
 const CLOSE_MS = 1;
 
 export interface LedgerTerms {
   readonly client: string;
-  /** From 1: a client that was killed and restarted has another number. */
+  /** Starts at 1 and increases with each restart of the client. */
   readonly life: number;
-  /** By the clock of the history, in ms. */
+  /** The history's clock, in ms. */
   readonly now: () => number;
   readonly record: (event: HistoryEvent) => void;
   /** How many grants a lease needs. */
@@ -29,10 +26,7 @@ export interface LedgerTerms {
 export class Ledger {
   readonly #terms: LedgerTerms;
   readonly #held = new Map<Operation, Lease>();
-  /**
-   * The nodes' answers by holder: they come right before the lease is handed out. Two permits of one moment may have one fence, since each slot has
-   * fences of its own.
-   */
+  /** Keyed by holder, since permits in different slots can have the same fence. */
   readonly #grants = new Map<string, readonly NodeReport[]>();
   #operations = 0;
 
@@ -94,7 +88,6 @@ export class Ledger {
     this.#record({ ...this.#fact(op), type: "released", outcome });
   }
 
-  /** The observer for the client's locker. */
   heard(event: HoldfastEvent): void {
     if (event.type === "acquired") this.#grants.set(event.holder, event.nodes);
     else if (event.type === "clock-jump" || event.type === "clock-rate") this.#jumped();
@@ -131,7 +124,7 @@ export class Ledger {
     }
   }
 
-  /** When the validity ends. A process can stand still between two looks at a clock: then it looks again. */
+  /** Retries if the process stalled between the two clock readings. */
   #endOf(lease: Lease): number {
     for (;;) {
       const now = this.#terms.now();
@@ -140,10 +133,7 @@ export class Ledger {
     }
   }
 
-  /**
-   * The validity that was left when the q-th grant was read. A process can be stopped between its last look at the clock and this line: the
-   * time of the decision counts, not the time after the pause.
-   */
+  /** The validity left when the q-th grant was read, so that a pause after the decision is not held against the lock. */
   #leftWhenReadMs(holder: string): number {
     const { quorum, ttlMs, rules } = this.#terms;
     const latencies = (this.#grants.get(holder) ?? []).flatMap(({ verdict, latencyMs }) =>
@@ -153,7 +143,7 @@ export class Ledger {
     return decisive === undefined ? 0 : validityMs(ttlMs, rules) - decisive;
   }
 
-  /** The node executed the request after the beginning of the attempt, which is the beginning of the validity, and before now. */
+  /** Each node executed the request between the start of the attempt and now. */
   #recordGrants({ keys, holder }: Lease, at: number, until: number): void {
     const { ttlMs, rules, nameOf } = this.#terms;
     const beganAt = Math.min(at, until - validityMs(ttlMs, rules));

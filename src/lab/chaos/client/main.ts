@@ -1,7 +1,4 @@
-/**
- * A client process of a scenario: one locker that works until it is told to stop. Its times are CLOCK_MONOTONIC, which is one clock for all
- * processes of a machine and which no fake wall clock changes.
- */
+/** A scenario's client process. It records CLOCK_MONOTONIC, which all processes share and fake wall clocks do not affect. */
 import { subscribe } from "node:diagnostics_channel";
 
 import { CHANNEL_NAME, type HoldfastEvent } from "../../../events.ts";
@@ -66,7 +63,7 @@ const client = participant(
 // The channel also carries the events of lockers that a worker creates, from any copy of the package.
 if (worker !== undefined) subscribe(CHANNEL_NAME, (event) => client.heard(event as HoldfastEvent));
 
-/** A section that never yields: meanwhile no timer fires and no signal is heard. */
+/** Blocks the event loop, so timers and signal handlers cannot run. */
 function block(ms: number): void {
   const end = performance.now() + ms;
   while (performance.now() < end);

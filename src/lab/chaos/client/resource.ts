@@ -1,7 +1,4 @@
-/**
- * The resource that the lock of a scenario protects, in the process that runs the scenario: a store that refuses a fence smaller than the
- * largest one seen (S4), and a number that any client may read and set without a fence.
- */
+/** The resource that a scenario's lock protects: a fenced store (S4) and an unfenced counter. */
 import { Agent, createServer, request, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 
@@ -15,7 +12,6 @@ export interface Write {
   readonly fence: number;
 }
 
-/** The rules of the resource, without a network. */
 export class ResourceState implements Resource {
   readonly #store = new FencedStore();
   readonly #numbers = new Map<string, number>();
@@ -87,7 +83,6 @@ function end(server: Server): void {
   server.closeAllConnections();
 }
 
-/** The resource as a client process sees it. */
 export function remoteResource(url: string): Resource {
   const agent = new Agent({ keepAlive: true });
   const call = (question: Call): Promise<unknown> => post(url, agent, JSON.stringify(question));

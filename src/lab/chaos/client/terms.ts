@@ -1,12 +1,11 @@
-/** The instructions for a client process at its start. Types only. */
+/** The start-up settings of a client process. */
 import type { ClusterOptions, QuorumOptions, SingleOptions } from "../../../options/options.ts";
 import type { Work } from "../scenario.ts";
 
 export interface ClientTerms {
   readonly name: string;
-  /** From 1. */
   readonly number: number;
-  /** From 1: how often the client was started. */
+  /** Starts at 1 and increases with each restart. */
   readonly life: number;
   readonly seed: string;
   readonly key: string;
@@ -19,7 +18,6 @@ export interface ClientTerms {
   readonly work: Work;
 }
 
-/** The state of a node, as a client sees it. */
 export interface NodeSighting {
   readonly node: string;
   readonly state: string;

@@ -5,7 +5,7 @@ import type { Worker } from "../worker.ts";
 
 export interface WitnessTerms {
   readonly client: string;
-  /** From 1: a client that was killed and restarted has another number. */
+  /** Starts at 1 and increases with each restart of the client. */
   readonly life: number;
   readonly now: () => number;
   readonly record: (event: HistoryEvent) => void;
@@ -51,7 +51,6 @@ export class Witness {
     this.#terms = terms;
   }
 
-  /** How many locks the client has had. */
   get locks(): number {
     return this.#locks;
   }
@@ -73,7 +72,6 @@ export class Witness {
     return this.#operationsByFence.get(fence) ?? `${this.#terms.client}#unknown`;
   }
 
-  /** The observer of a locker. */
   heard(event: HoldfastEvent): void {
     const now = this.#terms.now();
     if (event.type === "acquired") {

@@ -1,7 +1,4 @@
-/**
- * The work of a scenario's clients under locks. Any client with a locker, a resource and a sense of time can do this work, so that real and
- * simulated clients do the same.
- */
+/** The built-in workloads, shared by real and simulated clients. */
 import { AcquireTimeoutError, LockerClosedError, QuorumUnreachableError } from "../../../errors.ts";
 import type { Operation } from "../../history/history.ts";
 import type { Lease } from "../../../lease/lease.ts";
@@ -10,7 +7,6 @@ import { semaphoreOf } from "../../sim/semaphores.ts";
 import type { Work } from "../scenario.ts";
 import type { Ledger } from "./ledger.ts";
 
-/** The resource that the lock protects. */
 export interface Resource {
   /** Stores a write with the largest fence so far, and refuses others. */
   write(write: { readonly op: Operation; readonly key: string; readonly fence: number }): Promise<boolean>;
@@ -20,7 +16,6 @@ export interface Resource {
 }
 
 export interface Actor {
-  /** From 1. */
   readonly number: number;
   readonly locker: Locker;
   readonly ledger: Ledger;
@@ -34,7 +29,7 @@ export interface Actor {
   sleep(ms: number): Promise<void>;
   /** In [0, 1). */
   random(): number;
-  /** False when the work is to end. */
+  /** False once the client should stop. */
   isOn(): boolean;
 }
 
@@ -48,12 +43,12 @@ export const DEFAULTS: Terms = {
   extend: true,
 };
 
-/** The pause between two looks or writes of a holder. */
+/** The interval between a holder's checks or writes. */
 const PACE_MS = 25;
 /** The delay of a late write after its lease has ended. */
 const LATE_MS = 60;
 
-/** Resolves when the work was told to end and has ended. */
+/** Resolves once the work has stopped. */
 export async function doWork(work: Work, actor: Actor): Promise<void> {
   const terms: Terms = { ...DEFAULTS, ...work };
   switch (work.kind) {
@@ -117,7 +112,6 @@ interface Got {
   readonly lease: Lease;
 }
 
-/** Undefined without a grant; the history has the reason. */
 export async function take(
   actor: Actor,
   options: { waitMs: number; autoExtend?: boolean },
@@ -162,7 +156,7 @@ async function countOneMore(op: Operation, lease: Lease, actor: Actor, ms: numbe
   ledger.counted(op, key, read);
 }
 
-/** Acts as a client that does not know of its loss: the resource must refuse the last of these writes. */
+/** Simulates a client that missed its loss: the resource must refuse the last write. */
 async function writeOnAndOn(op: Operation, lease: Lease, actor: Actor, ms: number): Promise<void> {
   const { resource, ledger, key } = actor;
   const { fence } = lease;
@@ -180,7 +174,6 @@ export function between([least, most]: readonly [number, number], actor: Pick<Ac
   return least + (most - least) * actor.random();
 }
 
-/** An acquire was refused, or the work is over; any other error is a bug. */
 function isRefusal(error: unknown): error is Error & { code: string } {
   return (
     error instanceof AcquireTimeoutError ||

@@ -11,7 +11,6 @@ import { TURNS } from "./turns.ts";
 
 export const SCRIPTS: readonly Script[] = [...MISTAKES, ...MEASUREMENTS, ...TURNS];
 
-/** One planned run of a lock. */
 export interface Entry {
   readonly contestant: Contestant;
   /** The contestant's name, with its client setting if that is not the default. */

@@ -46,7 +46,7 @@ export function tablesOf(played: readonly Played[]): Table[] {
   );
 }
 
-/** The median of the numbers, with their range where there are several; words as they are, with how often they came. */
+/** Numbers become a median and range; words are counted. */
 export function shown(runs: readonly Measurements[], name: string): string {
   const values = runs.map((figures) => figures[name]);
   const numbers = values.filter((value): value is number => typeof value === "number");

@@ -1,11 +1,11 @@
-/** Rules for the form of plain data that people write by hand: each answers with what is wrong, in words, and with the nearest right name. */
+/** Validation rules for hand-written data. Messages suggest the closest valid name. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 
 import { printable, shown } from "../../../text.ts";
 import { didYouMean } from "../../../options/suggestion.ts";
 
-/** What is wrong with the value at this place, such as `steps[0].fault`; nothing if it is right. */
+/** Returns the problems with the value. `place` is a path such as `steps[0].fault`. */
 export type Rule = (value: unknown, place: string) => string[];
 
 export const text: Rule = (value, place) =>
@@ -14,7 +14,6 @@ export const text: Rule = (value, place) =>
 export const flag: Rule = (value, place) =>
   typeof value === "boolean" ? [] : [`${place} must be true or false, got ${shown(value)}`];
 
-/** A finite number with a lower bound. */
 export function amount(least: number = 0): Rule {
   return (value, place) =>
     typeof value === "number" && Number.isFinite(value) && value >= least
@@ -50,7 +49,6 @@ export const file: Rule = (value, place) => {
   return isMissing ? [`${place}: there is no file ${printable(resolve(value))}`] : text(value, place);
 };
 
-/** The least and the most of something. */
 export const range: Rule = (value, place) => {
   const isRange =
     Array.isArray(value) && value.length === 2 && value.every((each) => amount()(each, "").length === 0);
@@ -67,7 +65,7 @@ export function listOf(rule: Rule, least: number = 0): Rule {
   };
 }
 
-/** An object with these fields and no others. A field that is undefined is not there. */
+/** Rejects unknown fields. An undefined field counts as absent. */
 export function fields(known: Readonly<Record<string, Rule>>, needed: readonly string[] = []): Rule {
   return (value, place) => {
     if (!isObject(value)) return [`${place || "this"} must be an object, got ${shown(value)}`];
@@ -86,7 +84,7 @@ export function fields(known: Readonly<Record<string, Rule>>, needed: readonly s
   };
 }
 
-/** An object whose other fields depend on what this field says. */
+/** A union discriminated by `tag`. */
 export function byName(tag: string, rules: Readonly<Record<string, Rule>>): Rule {
   return (value, place) => {
     const name = isObject(value) ? value[tag] : undefined;

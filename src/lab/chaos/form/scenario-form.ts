@@ -1,7 +1,4 @@
-/**
- * Validates a scenario. The types cover most of this, but a user who writes JavaScript, or reads scenarios from a
- * file, would otherwise get a scenario that passes since it checks nothing.
- */
+/** Validates scenarios at run time: a typo in JavaScript or JSON could otherwise pass by checking nothing. */
 import type { ClusterPlan, Expectation, LockerPlan, Outcome, Scenario, Step, Work } from "../scenario.ts";
 import { type Cast, castOf } from "../cast.ts";
 import { FACTS, remedyOf } from "../faults.ts";
@@ -127,7 +124,7 @@ function scenarioRule(cast: Cast, steps: number): Rule {
   return fields(scenario, ["name", "title", "work", "steps", "expect"]);
 }
 
-/** Every objection in words; empty if the scenario can be run as it is meant. */
+/** Empty if the scenario is valid. */
 export function objectionsTo(scenario: unknown): string[] {
   const form = (isObject(scenario) ? scenario : {}) as Partial<Scenario>;
   const planned = castOf({
@@ -135,7 +132,7 @@ export function objectionsTo(scenario: unknown): string[] {
     locker: form.locker,
     work: form.work ?? {},
   });
-  // What is no number is an objection of its own.
+  // Invalid counts are reported separately.
   const cast = { nodes: numberOr(planned.nodes, Infinity), clients: numberOr(planned.clients, Infinity) };
   const steps = Array.isArray(form.steps) ? form.steps.length : 0;
   const wrong = scenarioRule(cast, steps)(scenario, "");
@@ -146,13 +143,13 @@ function numberOr(value: unknown, otherwise: number): number {
   return Number.isSafeInteger(value) ? (value as number) : otherwise;
 }
 
-/** What a worker decides for itself. */
+/** Fields that a worker ignores. */
 const IGNORED: Readonly<Record<string, readonly (keyof Work)[]>> = {
   module: ["contenders", "sectionMs", "restMs", "waitMs", "extend", "permits", "readers"],
   command: ["contenders", "restMs", "permits", "readers"],
 };
 
-/** Fields that are right by themselves, and do nothing beside the others. */
+/** Finds valid fields that have no effect in this combination. */
 function withoutEffect(scenario: Scenario, cast: Cast): string[] {
   const { kind, module, command } = scenario.work;
   const [way, ...others] = Object.entries({ kind, module, command }).filter(

@@ -1,4 +1,4 @@
-/** What a lock costs a load in each mode: on servers of its own, as far away as they are said to be, by processes that all want their turns. */
+/** Measures the overhead of each mode under a given load, on temporary servers with simulated latency. */
 import type { LockerOptions } from "../../../options/options.ts";
 import { builtScript, type ClientProcess, spawnClient } from "../machine/processes.ts";
 import { watchOwnStalls } from "../machine/stalls.ts";
@@ -13,16 +13,15 @@ export interface Load {
   /** How long a turn keeps its lock. */
   readonly sectionMs: number;
   readonly keys: number;
-  /** There and back. */
+  /** The round-trip time. */
   readonly distanceMs: number;
 }
 
 export type LoadMode = "memory" | "single" | "quorum";
 
-/** One run in one mode. */
 export interface LoadRun {
   readonly mode: LoadMode;
-  /** How much longer a key is taken for each turn than the work lasts. */
+  /** The time that locking adds to each turn. */
   readonly lockMs: number;
   readonly waitsMs: readonly number[];
   readonly failures: number;
@@ -31,12 +30,12 @@ export interface LoadRun {
 export interface Measured {
   readonly runs: readonly LoadRun[];
   readonly tookMs: number;
-  /** How long processes of this tool stood still, at the most. */
+  /** The longest total stall of any process. */
   readonly stalledMs: number;
 }
 
 export interface MeasureTerms {
-  /** Ends the measurement; what has been measured until then counts. */
+  /** Stops the measurement and keeps the results so far. */
   readonly signal: AbortSignal;
   readonly tell: (mode: LoadMode, run: number, runs: number) => void;
   /** How long each run takes; default 4 000. */
@@ -46,7 +45,7 @@ export interface MeasureTerms {
 const ROUNDS = 3;
 const ROUND_MS = 4_000;
 const WARM_MS = 1_000;
-/** What a lock costs does not depend on the work, so that long work need not be waited for. */
+/** The overhead does not depend on the length of the work, so long work is shortened. */
 export const SECTION_MS_MAX = 100;
 /** More lockers than this would measure the machine. */
 const LOCKERS_MAX = 64;
@@ -66,7 +65,7 @@ export async function measureLoad(
   try {
     for (const mode of modes) await raced(stage.run(mode, WARM_MS), signal);
     stage.stalls.clear();
-    // In turn, so that a busy moment does not hit one mode alone.
+    // Modes alternate, so that background load affects them equally.
     for (let round = 0; round < ROUNDS; round++)
       for (const mode of modes) {
         tell(mode, runs.length + 1, total);
@@ -79,7 +78,7 @@ export async function measureLoad(
 }
 
 async function raced<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
-  // The stage closes at the end of the time, which fails the work.
+  // Closing the stage at the time limit rejects the work.
   work.catch(() => {});
   signal.throwIfAborted();
   let stop = (): void => {};
@@ -94,7 +93,6 @@ async function raced<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   }
 }
 
-/** Servers, the way to them, and the processes. */
 class Stage implements AsyncDisposable {
   /** The stalled time of each process, in ms. */
   readonly stalls = new Map<string, number>();

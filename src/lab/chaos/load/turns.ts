@@ -1,10 +1,9 @@
-/** Turns of work under locks, as a load measures them: in a client process, by some lockers that have connections of their own. */
+/** The client side of a load measurement: lockers with separate connections take turns. */
 import { createLocker, type Locker } from "../../../locker/locker.ts";
 import type { LockerOptions } from "../../../options/options.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { sleep } from "../machine/wait-for.ts";
 
-/** What one process is to do. */
 export interface TurnsPlan {
   readonly locker: LockerOptions;
   /** One locker for each; several may want the same key. */
@@ -14,20 +13,19 @@ export interface TurnsPlan {
   readonly forMs: number;
 }
 
-/** What one locker came to. Times of the clock that all processes share. */
+/** One locker's result, on the shared monotonic clock. */
 export interface Turns {
   readonly key: string;
   readonly from: number;
   /** The end of its last turn. */
   readonly to: number;
-  /** How long it worked under the lock, all turns together. */
+  /** The total time spent under the lock. */
   readonly workedMs: number;
-  /** How long each turn waited for the lock. */
   readonly waitsMs: readonly number[];
   readonly failures: number;
 }
 
-/** By the options and the place: what has connected once is used again. */
+/** Cached by options and index, to reuse connections. */
 const lockers = new Map<string, Locker>();
 
 export async function takeTurns(plan: TurnsPlan): Promise<Turns[]> {

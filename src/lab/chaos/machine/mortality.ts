@@ -1,15 +1,10 @@
-/**
- * No process may outlive the test run that started it. On exit, this process kills its children; if it is killed itself, the kernel kills
- * them, if `setpriv` can request that.
- */
+/** Kills child processes on exit. If this process is killed, the kernel does it instead, provided `setpriv` is installed. */
 import type { ChildProcess } from "node:child_process";
 import { rmSync } from "node:fs";
 
 import { onPath } from "./on-path.ts";
 
-/**
- * A command line with which the kernel ends the program together with this process. setpriv execs, so that the process id is the program's.
- */
+/** Wraps a command so that it dies with this process. setpriv execs, so the process id is the program's. */
 export function diesWithUs(program: string, args: readonly string[]): [string, string[]] {
   const setpriv = onPath("setpriv");
   return setpriv === undefined
@@ -17,13 +12,13 @@ export function diesWithUs(program: string, args: readonly string[]): [string, s
     : [setpriv, ["--pdeathsig", "KILL", "--", program, ...args]];
 }
 
-/** Whether the process has ended, or never began: a program that cannot be started has no process id. */
+/** Also true for a program that failed to start, which has no process id. */
 export function hasEnded(child: ChildProcess): boolean {
   return child.exitCode !== null || child.signalCode !== null || child.pid === undefined;
 }
 
 const living = new Set<ChildProcess>();
-/** Further clean-up at exit, synchronous. */
+/** Must be synchronous: they run on exit. */
 const cleanUps = new Set<() => void>();
 
 export function killWhenWeExit(child: ChildProcess): void {
@@ -35,12 +30,12 @@ export function killWhenWeExit(child: ChildProcess): void {
   });
 }
 
-/** Makes a temporary folder, removed at exit. Answers with a function that removes it earlier. */
+/** Returns a function that removes the folder early. */
 export function removeWhenWeExit(folder: string): () => void {
   return undoWhenWeExit(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
 }
 
-/** Registers a clean-up for the exit. Answers with a function that runs it earlier. */
+/** Returns a function that runs the clean-up early. */
 export function undoWhenWeExit(undo: () => void): () => void {
   listenForExit();
   cleanUps.add(undo);
@@ -53,7 +48,7 @@ export function undoWhenWeExit(undo: () => void): () => void {
 /** Shells exit with 128 + the number of the signal. */
 const EXIT_CODES = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 } as const;
 
-/** A signal would end this process without an exit event. A program with its own listeners for the signal ends in its own way. */
+/** Signals skip the exit event. A program that has its own signal listeners decides for itself when to exit. */
 const endings = Object.entries(EXIT_CODES).map(([signal, code]) => {
   const end = () => process.listenerCount(signal) === 1 && process.exit(code);
   return { signal, end };

@@ -1,7 +1,6 @@
 /**
- * Ports for servers that die and come back. Listening on port 0 would give a port from the range of the local ports of outgoing connections.
- * While the server is dead, an outgoing connection can occupy its port, and a client that reconnects again and again can even connect to
- * itself. So the ports come from below that range.
+ * Picks ports below the ephemeral range. An ephemeral port could be taken by an outgoing connection while its server is down, and
+ * a reconnecting client could even connect to itself.
  */
 import { randomInt } from "node:crypto";
 import { once } from "node:events";
@@ -11,7 +10,7 @@ const FIRST = 12_000;
 const END = 32_000;
 const TRIES = 50;
 
-/** With `alsoAbove`, the port that is so far above it is free, too. */
+/** The port at offset `alsoAbove` is also free. */
 export async function freePort(alsoAbove = 0): Promise<number> {
   for (let tries = 0; tries < TRIES; tries++) {
     const port = randomInt(FIRST, END - alsoAbove);

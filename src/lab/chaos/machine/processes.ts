@@ -1,14 +1,11 @@
-/**
- * Clients in processes of their own, controlled by messages: a client's fault in its clock, its event loop or itself must not touch other
- * clients. A client ends when its parent does.
- */
+/** Runs each client in a child process, so that its faults affect no other client. A client exits with its parent. */
 import { type ChildProcess, fork } from "node:child_process";
 import { EventEmitter, once } from "node:events";
 import { fileURLToPath } from "node:url";
 
 import { diesWithUs, hasEnded, killWhenWeExit } from "./mortality.ts";
 
-/** A script beside this one, as a program: compiled sources are in build/, which mirrors the tree. */
+/** The compiled path of a script; build/ mirrors the source tree. */
 export function builtScript(path: string, from: string): string {
   const file = fileURLToPath(new URL(path, from));
   const js = file.replace(/\.ts$/, ".js");
@@ -43,11 +40,9 @@ export interface ClientProcess {
   readonly pid: number | undefined;
   /** Calls a method. Rejects with the error of the method, or when the process ends first. */
   call(method: string, ...args: unknown[]): Promise<unknown>;
-  /** Hears the events of the other process. */
   on(event: string, listener: (value: unknown) => void): void;
   pause(): void;
   resume(): void;
-  /** Sends SIGKILL. */
   kill(): Promise<void>;
 }
 
@@ -112,7 +107,7 @@ async function kill(child: ChildProcess): Promise<void> {
   await gone;
 }
 
-/** The client's side: answers the calls of the parent until the parent is gone. Returns `emit`, which sends an event to the parent. */
+/** Serves the parent's calls until it disconnects. Returns a function that sends it events. */
 export function serveClient(methods: Methods): (event: string, value?: unknown) => void {
   process.on("disconnect", () => process.exit());
   process.on("message", (message) => void answer(methods, message as Question));

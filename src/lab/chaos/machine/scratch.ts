@@ -1,7 +1,4 @@
-/**
- * Temporary folders for servers and tests, removed in every case: one by one after use; together at the exit of this process; by a watcher
- * process if this process is killed; and by the next run if the watcher was killed, too.
- */
+/** Temporary folders. They are removed after use, on exit, by a watcher if this process is killed, or else by the next run. */
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { mkdtempSync, readdirSync, readlinkSync, rmSync } from "node:fs";
@@ -26,7 +23,6 @@ interface Run {
 let run: Run | undefined;
 const open = new Set<string>();
 
-/** `purpose`: the beginning of the folder's name. */
 export function makeScratch(purpose: string): Scratch {
   run ??= beginRun();
   const folder = mkdtempSync(join(run.folder, `${purpose}-`));
@@ -50,9 +46,8 @@ function beginRun(): Run {
 }
 
 /**
- * Removes the folder when this process dies. A pipe ends with the last process that has its other end, which is this process: the watcher
- * then removes the folder, and once more for late writes of a dying server. The watcher has its own session, so that signals to this process
- * group do not end it. Answers with a function that ends the watcher.
+ * The watcher waits for our pipe to close, then removes the folder twice, in case a dying server writes late. It is detached to
+ * survive signals to our process group. Returns a function that stops it.
  */
 export function removeWhenWeDie(folder: string): () => void {
   const watcher = spawn("sh", ["-c", 'cat; rm -rf "$1"; sleep 1; rm -rf "$1"', "sh", folder], {

@@ -1,7 +1,4 @@
-/**
- * Times in which a process of this tool did not run although it wanted to: the machine was busy, or stood still as a whole. A process notices its
- * own by a timer that comes late. Of a server, the kernel counts the time in which it was ready and got no processor.
- */
+/** Detects stalls caused by a busy machine: from late timers in our processes, and from scheduler statistics for servers. */
 import { readFileSync } from "node:fs";
 
 import { monotonicMs } from "./monotonic.ts";
@@ -9,18 +6,18 @@ import { monotonicMs } from "./monotonic.ts";
 export interface Stall {
   /** The name in the history (`c1`, `n1`), or `referee`. */
   readonly who: string;
-  /** By the clock of the history, in ms. */
+  /** In ms on the history's clock. */
   readonly from: number;
   readonly to: number;
 }
 
-/** A shorter one spoils nothing: a lock tells of its loss 50 ms early, and a timer may be some ms late anywhere. */
+/** Shorter stalls are harmless: a loss is signalled 50 ms early. */
 export const STALL_MS = 40;
 const LOOK_MS = 20;
 
 type Heard = (stall: Omit<Stall, "who">) => void;
 
-/** Notes when this process stands still. Answers with a function that ends the watch. */
+/** Returns a function that stops watching. */
 export function watchOwnStalls(heard: Heard): () => void {
   let last = monotonicMs();
   const timer = setInterval(() => {
@@ -34,7 +31,7 @@ export function watchOwnStalls(heard: Heard): () => void {
 
 const SERVER_LOOK_MS = 100;
 
-/** Notes when another process waits for a processor. Where the kernel does not count this, nothing is heard. */
+/** Reports nothing if the kernel has no scheduler statistics. */
 export function watchStallsOf(pidOf: () => number | undefined, heard: Heard): () => void {
   let known: { readonly pid: number; readonly waitedMs: number } | undefined;
   const timer = setInterval(() => {
@@ -53,7 +50,7 @@ export function watchStallsOf(pidOf: () => number | undefined, heard: Heard): ()
   return () => clearInterval(timer);
 }
 
-/** Linux: the time on a processor, the time that the process waited for one, and the number of turns. */
+/** The fields of schedstat are run time, wait time and time slices. */
 function waitedMsOf(pid: number): number | undefined {
   try {
     const [, waited] = readFileSync(`/proc/${pid}/schedstat`, "utf8").split(" ");

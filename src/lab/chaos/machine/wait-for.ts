@@ -1,7 +1,6 @@
-/** Waits for a condition instead of a time: the caller names the condition, and the error after a timeout repeats that name. */
+/** Waits for a condition, with a timeout error that names it. */
 
 export interface Patience {
-  /** The condition in words, for the error. */
   readonly what: string;
   /** The timeout in ms; default 60 000: on a busy machine a process may need many seconds to start. */
   readonly timeoutMs?: number;

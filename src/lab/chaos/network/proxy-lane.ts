@@ -1,9 +1,6 @@
-/**
- * One direction of one proxied connection: bytes leave in the order of their arrival, as late and in as small pieces as the rules of the
- * direction say at the moment.
- */
+/** One direction of a proxied connection. Bytes stay in order, and are delayed or split by the current rules. */
 
-/** Each piece takes a turn of the event loop. On a busy machine, thousands of them take longer than a timeout, and no line would ever be ready. */
+/** Each piece takes an event-loop turn; thousands would exceed the connect timeout on a busy machine. */
 const MOST_PIECES = 50;
 /** Timers round up to whole milliseconds, so shorter delays than this are polled. */
 const POLLED_MS = 3;
@@ -16,7 +13,7 @@ export interface LaneRules {
   holding: boolean;
   /** Incoming bytes disappear. */
   dropping: boolean;
-  /** Bytes leave in pieces of this size, and what came together in `MOST_PIECES` at most. */
+  /** The size of a piece, raised if needed to stay within `MOST_PIECES`. */
   chunkBytes: number;
 }
 
@@ -28,7 +25,7 @@ export function harmlessRules(): LaneRules {
 export type Parcel = Buffer | "end" | "gone";
 
 export class Lane {
-  /** Bytes were swallowed: the receiver could not make sense of later bytes. */
+  /** Set once bytes were dropped, which corrupts the stream. */
   broken = false;
   readonly #rules: LaneRules;
   readonly #deliver: (parcel: Parcel) => void;
@@ -48,14 +45,14 @@ export class Lane {
       this.broken = true;
       return;
     }
-    // Never before earlier bytes: TCP keeps the order with any delay.
+    // TCP preserves order whatever the delay.
     const due = Math.max(this.#lastDue, performance.now() + delayMs + Math.random() * jitterMs);
     this.#lastDue = due;
     for (const piece of pieces(parcel, this.#rules.chunkBytes)) this.#queue.push({ due, parcel: piece });
     this.run();
   }
 
-  /** Delivers all bytes that are due; called when some may have become due. */
+  /** Delivers the bytes that are due. */
   run(): void {
     this.#unschedule();
     for (let head = this.#queue[0]; head !== undefined && !this.#rules.holding; head = this.#queue[0]) {

@@ -1,7 +1,4 @@
-/**
- * One connection through the proxy: a socket to the client, one to the server, and a lane for each direction. The end of one socket
- * reaches the other only by its lane, so that behind a broken network neither side learns that the other has gone.
- */
+/** One proxied connection. A close travels through the lane like data, so a partition hides it from the other side. */
 import { connect, type Socket } from "node:net";
 
 import { Lane, type LaneRules, type Parcel } from "./proxy-lane.ts";
@@ -52,7 +49,7 @@ export class Link {
     this.#server.destroySoon();
   }
 
-  /** Without regard for what is on its way. */
+  /** Discards bytes in flight. */
   destroy(): void {
     this.up.clear();
     this.down.clear();
@@ -62,7 +59,7 @@ export class Link {
 }
 
 function carryEnd(from: Socket, lane: Lane): void {
-  // "close" follows, and "gone" with it.
+  // The "close" event follows and handles it.
   from.on("error", () => {});
   from.on("end", () => lane.put("end"));
   from.on("close", () => lane.put("gone"));
@@ -83,7 +80,7 @@ function toClient(client: Socket, parcel: Parcel): void {
   else if (client.writable) client.write(parcel);
 }
 
-/** After an orderly end nothing is left to be said; otherwise the server was not there, or not any more. */
+/** Without an orderly end, the server is down, so the client gets a reset. */
 function goneForClient(client: Socket): void {
   if (client.writableEnded) client.destroySoon();
   else client.resetAndDestroy();

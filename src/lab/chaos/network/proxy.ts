@@ -1,7 +1,4 @@
-/**
- * A bad network in front of one server, without root: a TCP proxy that delays, holds back, swallows and splits the bytes of each direction.
- * Clients connect to the proxy instead of to the server; a test with proxies for each client gives each client its own view of the network.
- */
+/** A TCP proxy that delays, holds, drops or splits traffic without root. One proxy per client and server allows partial partitions. */
 import { once } from "node:events";
 import { createServer, type Server, type Socket } from "node:net";
 
@@ -21,7 +18,6 @@ export async function startProxy(targetPort: number, targetHost = "127.0.0.1"): 
   return proxy;
 }
 
-/** One proxy in front of each node, in the order of the nodes. */
 export function proxied(cluster: Cluster): Promise<Proxy[]> {
   return Promise.all(cluster.nodes.map(({ port, host }) => startProxy(port, host)));
 }
@@ -32,7 +28,7 @@ class FaultProxy implements AsyncDisposable {
   readonly #rules = { up: harmlessRules(), down: harmlessRules() };
   #target: { readonly port: number; readonly host: string };
   readonly #links = new Set<Link>();
-  /** Connected to the proxy and, behind a black hole, to nothing. */
+  /** Accepted during a black hole, and not connected to the server. */
   readonly #lost = new Set<Socket>();
   #server: Server | undefined;
   #blackhole = false;
@@ -62,7 +58,7 @@ class FaultProxy implements AsyncDisposable {
     this.#change(direction, { holding: true });
   }
 
-  /** Delivers the bytes that were held back, and holds back no more. */
+  /** Delivers held bytes and stops holding. */
   flush(direction: Direction = "both"): void {
     this.#change(direction, { holding: false });
     for (const lane of this.#lanes(direction)) lane.flush();
@@ -73,7 +69,6 @@ class FaultProxy implements AsyncDisposable {
     this.#change(direction, { dropping: true });
   }
 
-  /** Sends all bytes in pieces of this size. */
   chunk(bytes: number): void {
     this.#change("both", { chunkBytes: bytes });
   }
@@ -103,7 +98,6 @@ class FaultProxy implements AsyncDisposable {
     this.#catch = { trigger, caught };
   }
 
-  /** Stops waiting for the trigger. */
   catchNone(): void {
     this.#catch = undefined;
   }

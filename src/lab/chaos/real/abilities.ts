@@ -1,11 +1,11 @@
-/** The abilities of this machine towards real servers, and the reasons for missing ones. */
+/** Which faults this machine can inflict on real servers. */
 import { castOf } from "../cast.ts";
 import { type Ability, needsOf } from "../faults.ts";
 import type { Scenario } from "../scenario.ts";
 import { namespacesUnavailable } from "../servers/namespaces.ts";
 import { clockShimUnavailable } from "../servers/node-clock.ts";
 
-/** Why this machine cannot run the scenario, in words; undefined if it can. `given`: the number of given nodes. */
+/** Why the scenario cannot run here, if it cannot. `given` is the number of user-supplied nodes. */
 export function obstacleTo(scenario: Scenario, given?: number): string | undefined {
   const reasons = [...needsOf(scenario)].flatMap(
     (ability) => (given === undefined ? undefined : obstacleOfOthers(ability)) ?? obstacleHere(ability) ?? [],
@@ -36,7 +36,7 @@ function obstaclesOfMode(scenario: Scenario): string[] {
   return isOnTheWay ? ["it breaks the network, and clients of a Redis Cluster find their own ways"] : [];
 }
 
-/** Nothing may be done to given nodes. */
+/** User-supplied nodes must not be harmed. */
 function obstacleOfOthers(ability: Ability): string | undefined {
   const isAboutServers =
     ability.endsWith("servers") || ability === "change data folders" || ability === "lose packets";

@@ -21,9 +21,8 @@ export interface ClientPlan {
   readonly terms: Omit<ClientTerms, "life" | "quorum" | "nodeNames" | "locker"> & {
     readonly locker: Omit<ClientTerms["locker"], "nodes">;
   };
-  /** The addresses of the nodes for this client. */
   readonly urls: readonly string[];
-  /** The addresses of the nodes themselves. */
+  /** Direct addresses, bypassing the proxies. */
   readonly servers: readonly string[];
   /** One proxy per node, if the scenario can break the network. */
   readonly proxies: readonly Proxy[];
@@ -32,11 +31,10 @@ export interface ClientPlan {
   readonly fresh: boolean;
   readonly heard: (event: HistoryEvent) => void;
   readonly saw: (sighting: NodeSighting) => void;
-  /** Hears when the process stood still. */
   readonly stalled: (stall: Omit<Stall, "who">) => void;
-  /** Hears of an error of the user's worker, in words. */
+  /** Receives unexpected errors from the user's worker. */
   readonly defective: (words: string) => void;
-  /** Hears of a turn of the worker that had no lock, or lost it, in words. */
+  /** Receives the error of a turn whose lock was refused or lost. */
   readonly refused: (words: string) => void;
 }
 
@@ -50,7 +48,7 @@ export class ClientHandle {
   readonly #removeClock: () => void;
   #lives = 0;
   #process: Omit<ClientProcess, "on">;
-  /** SIGKILL has hit the client, and nothing has restarted it. */
+  /** Killed and not yet restarted. */
   #isGone = false;
 
   constructor(plan: ClientPlan) {
@@ -67,7 +65,7 @@ export class ClientHandle {
     return !this.#isGone;
   }
 
-  /** An error names the servers as the user does, and not the proxies of this tool. */
+  /** Replaces proxy addresses in errors with those of the servers. */
   async call(method: string, ...args: unknown[]): Promise<unknown> {
     try {
       return await this.#process.call(method, ...args);
@@ -128,7 +126,7 @@ export class ClientHandle {
       nodeNames,
       quorum: mode === "quorum" ? quorumOf(urls.length) : 1,
     };
-    // A locker warns of servers that do not answer, which are away on purpose, and have the names of proxies.
+    // Suppresses warnings about servers that the scenario took down.
     const quiet = { NODE_NO_WARNINGS: "1" };
     const env = this.clock === undefined ? quiet : { ...quiet, ...clockShimEnv(this.clock.controlFile) };
     if (terms.work.command !== undefined) {

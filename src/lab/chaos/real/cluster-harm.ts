@@ -1,4 +1,4 @@
-/** Faults of a Redis Cluster, as steps of its operator. */
+/** Redis Cluster faults: manual failover and slot migration. */
 import type { ClusterFault } from "../scenario.ts";
 import type { RedisCluster } from "../servers/redis-cluster.ts";
 import type { ChaosNode } from "../servers/server-node.ts";
@@ -10,7 +10,7 @@ const HARM: Readonly<Record<ClusterFault["do"], Harm>> = {
   "take the slot": takeSlot,
 };
 
-/** Answers with the new master of the slot of the lock, or with none where an earlier fault has done the same already. */
+/** Returns the new master of the lock's slot, or undefined if it did not change. */
 export async function harmCluster(
   { do: action }: ClusterFault,
   ...[cluster, node, slot]: readonly [cluster: RedisCluster, node: ChaosNode, slot: number]
@@ -22,7 +22,7 @@ export async function harmCluster(
   return after === before ? undefined : after;
 }
 
-/** The node takes the slot, or its master does, where an earlier fault has made it a replica. */
+/** If an earlier fault made the node a replica, its master takes the slot. */
 async function takeSlot(cluster: RedisCluster, node: ChaosNode, slot: number): Promise<void> {
   const master = await cluster.masterOf(node);
   if (master !== (await cluster.ownerOf(slot))) await cluster.moveSlot(slot, master);

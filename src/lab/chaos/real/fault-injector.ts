@@ -32,15 +32,14 @@ export interface Stage {
   /** The servers as a Redis Cluster, and the slot of the lock; undefined if they are independent. */
   readonly redisCluster: { readonly cluster: RedisCluster; readonly slot: number } | undefined;
   readonly handles: readonly ClientHandle[];
-  /** The key that the clients contend for. */
   readonly key: string;
   readonly journal: Journal;
   readonly sightings: Sightings;
-  /** Whether servers have files, and what the files held after a restart. */
+  /** Whether servers keep their data across a restart. */
   readonly hasDisk: boolean;
-  /** How long a node without memory must grant nothing; undefined if the clients trust every node. */
+  /** The quarantine after data loss; undefined if the restart guard is off. */
   readonly silentMs: number | undefined;
-  /** Failures of faults in the background, in words. */
+  /** Receives errors from faults that run in the background. */
   readonly failed: (trouble: string) => void;
 }
 
@@ -195,10 +194,7 @@ export class FaultInjector {
     for (const condition of factsOf(fault).cures ?? []) this.#note(target, condition, false);
   }
 
-  /**
-   * A node without memory grants nothing until every forgotten lock has expired, unless the clients trust every node. Only the node knows
-   * when it forgot, between `began` and now.
-   */
+  /** The data was lost between `began` and now, so only the quarantine common to both bounds is required. */
   #memoryLost(node: string, began: number): void {
     const { journal, silentMs } = this.#stage;
     if (silentMs === undefined) return;
@@ -219,7 +215,7 @@ export class FaultInjector {
     });
   }
 
-  /** Runs a fault in the background, which may fail. */
+  /** Tracks a background fault and reports its failure. */
   #own(work: Promise<void>): void {
     this.#passing.push(work.catch((error: unknown) => this.#stage.failed(String(error))));
   }
@@ -243,7 +239,7 @@ export class FaultInjector {
   }
 }
 
-/** The mark of a message on the wire: a request is known by its opcode, among the requests of its call. */
+/** Recognises a request on the wire by its opcode. */
 function triggerOf(cue: WireCue, key: string): Trigger {
   if ("hears" in cue) return { mark: /\r\nmessage\r\n/, from: "node", keeps: "down" };
   const opcodes = `\\r\\n(?:${OPCODE})*${LETTER[cue.request]}\\d(?:${OPCODE})*\\r\\n`;

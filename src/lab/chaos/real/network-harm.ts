@@ -14,7 +14,7 @@ const HARM: Readonly<Record<ProxyAction, Harm>> = {
   "hold requests": (proxy) => proxy.hold("up"),
   "hold replies": (proxy) => proxy.hold("down"),
   delay: (proxy, { ms = DELAY_MS, jitterMs = 0 }) => proxy.delay(ms, jitterMs),
-  // So small that it parts every word; single bytes take a busy machine longer than a node has to answer.
+  // Small enough to split most tokens. Single bytes would exceed the node timeout on a busy machine.
   chop: (proxy) => proxy.chunk(7),
   "reset connections": (proxy) => proxy.cut(),
   "reset before the reply": (proxy) => proxy.cutBeforeReply(),
@@ -30,7 +30,7 @@ export async function harmNetwork(proxy: Proxy, fault: NetworkFault & { do: Prox
   await HARM[fault.do](proxy, fault);
 }
 
-/** All other faults of the network need the servers' own hosts. */
+/** The other network faults need namespaces. */
 export function isForProxies(fault: NetworkFault): fault is NetworkFault & { do: ProxyAction } {
   return fault.do in HARM;
 }

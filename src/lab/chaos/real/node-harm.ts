@@ -1,4 +1,4 @@
-/** Faults of servers, as actions on a real server. */
+/** Applies node faults to a real server. */
 import type { NodeFault } from "../scenario.ts";
 import {
   clientPauseWrite,
@@ -31,7 +31,7 @@ const HARM: Readonly<Record<NodeFault["do"], Harm>> = {
   "lose power": (node) => node.powerLoss(),
   "keep a snapshot": (node) => node.keepSnapshot(),
   "restore the snapshot": (node) => node.restoreSnapshot(),
-  // Another process at the same address, with a memory of its own.
+  // A new incarnation at the same address.
   "replace by another server": (node) => node.restartEmpty(),
   "load slowly": loadSlowly,
   pause: (node) => node.pause(),

@@ -31,7 +31,7 @@ import { FaultInjector, type Stage } from "./fault-injector.ts";
 import { Sightings } from "./sightings.ts";
 import { within } from "../machine/wait-for.ts";
 
-/** A client that does not answer within this time will never answer. */
+/** After this time a client is considered hung. */
 const ANSWER_MS = 20_000;
 /** A client that has not released its locks by then is killed. */
 const CLOSE_MS = 3_000;
@@ -42,7 +42,7 @@ export type StartServers = (size: number, options: ClusterOptions) => Promise<Se
 export interface RealWorldOptions {
   /** URLs of existing nodes; by default the world starts servers. */
   readonly urls?: readonly string[] | undefined;
-  /** Starts the servers. Default: as processes of this machine, on hosts of their own where packets are to be lost. */
+  /** Default: local processes, in network namespaces if the scenario loses packets. */
   readonly start?: StartServers | undefined;
   /** The address of a port, for servers other than Redis. */
   readonly address?: ((port: number) => string) | undefined;
@@ -64,7 +64,6 @@ export class RealWorld implements World {
   readonly #options: PlannedOptions;
   readonly key: string;
   readonly #sightings: Sightings = new Sightings(this.journal, monotonicMs);
-  /** URLs of given servers; undefined if the world starts its own. */
   readonly #given: readonly GivenNode[] | undefined;
   readonly #start: StartServers;
   readonly #address: RealWorldOptions["address"];
@@ -91,7 +90,7 @@ export class RealWorld implements World {
     const cast = castOf(scenario);
     this.nodes = numbered("n", urls?.length ?? cast.nodes);
     this.clients = numbered("c", cast.clients);
-    // Every pause of the scenario listens.
+    // Every `sleep` adds a listener.
     setMaxListeners(0, this.#closing.signal);
   }
 
@@ -130,7 +129,7 @@ export class RealWorld implements World {
     );
   }
 
-  /** Rejects when the world closes meanwhile, which then ends what has been started. */
+  /** Rejects if the world closes meanwhile; closing stops whatever has started. */
   async #startAll(): Promise<void> {
     const { signal } = this.#closing;
     if (this.#given === undefined)
@@ -214,7 +213,6 @@ export class RealWorld implements World {
     return this.#start(this.nodes.length, { aof, args, clockShim });
   }
 
-  /** The nodes, started here or given. */
   get servers(): readonly GivenNode[] {
     return this.#given ?? this.#cluster?.nodes ?? [];
   }
@@ -279,7 +277,7 @@ export class RealWorld implements World {
     return this.clients.includes(client) && !this.#injector.killed.has(client);
   }
 
-  /** By every node that decides about the lock: in a Redis Cluster, the others refuse to speak of its slot. */
+  /** In a Redis Cluster, only the master of the slot replies. */
   async #views(): Promise<{ node: string; holder: string | undefined }[]> {
     const views = this.servers.map(async (server, index) => {
       try {
@@ -292,7 +290,7 @@ export class RealWorld implements World {
     return (await Promise.all(views)).flat();
   }
 
-  /** Redis keeps a lock that has ended (N10). */
+  /** An expired lock can still be stored (N10). */
   async #holderOn(node: GivenNode): Promise<string | undefined> {
     const [seconds] = (await node.cli("TIME")) as [string];
     const [value, record] = (await node.cli("MGET", this.key, fenceKey(this.key))) as unknown[];

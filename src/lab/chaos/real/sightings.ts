@@ -1,4 +1,4 @@
-/** The clients' views of the nodes, combined: a node is in quarantine as long as one client is told so. */
+/** Merges the clients' views: a node counts as quarantined while any client sees it so. */
 import type { Condition } from "../../history/history.ts";
 import type { NodeSighting } from "../client/terms.ts";
 import type { Journal } from "../journal.ts";

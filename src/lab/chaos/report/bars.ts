@@ -1,4 +1,4 @@
-/** Bars with their names and numbers in plain sight, on pages of any width. */
+/** Responsive bar charts with visible labels. */
 import { type Content, type Markup, tag } from "./markup.ts";
 
 export interface Bar {

@@ -1,10 +1,7 @@
-/**
- * Drawings that are as wide as the page, whatever its width: places to the right are shares of the width, all other lengths are pixels. So
- * text has one size on every screen. What fits only where there is room has the class `roomy`, and style.ts hides it on a narrow page.
- */
+/** Responsive SVG: x is a percentage and other lengths are pixels, so text never scales. Narrow pages hide the class `roomy`. */
 import { type Attributes, type Content, type Markup, tag } from "./markup.ts";
 
-/** The least widths that a drawing has on a wide page and on a telephone, in pixels. */
+/** The minimum drawing widths on a desktop and a phone, in pixels. */
 const WIDE = 700;
 const NARROW = 290;
 const LETTER = 6;
@@ -14,7 +11,7 @@ export function share(x: number): string {
   return `${Math.round(x * 100) / 100}%`;
 }
 
-/** Shapes around a place of their own, since paths cannot have shares of a width. */
+/** Nests the shapes, since paths cannot use percentages. */
 export function markAt(x: number, y: number, attributes: Attributes, ...shapes: readonly Content[]): Markup {
   return tag("svg", { x: share(x), y, ...attributes }, shapes);
 }

@@ -1,4 +1,4 @@
-/** The verdicts as JUnit XML, which every system for continuous integration reads. */
+/** The verdicts as JUnit XML. */
 import { printable } from "../../../text.ts";
 import type { ScenarioRecord } from "../record.ts";
 import { type Content, type Markup, tag } from "./markup.ts";

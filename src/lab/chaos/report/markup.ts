@@ -1,6 +1,5 @@
-/** Markup as text. All other text is escaped, since names and messages come from users and servers. */
+/** Builds markup, escaping all text: names and messages come from users and servers. */
 
-/** Text that is markup already. */
 export class Markup {
   readonly text: string;
 

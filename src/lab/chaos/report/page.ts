@@ -14,7 +14,6 @@ export function pageOf(title: string, style: string, ...body: readonly Content[]
   return `<!doctype html>\n${tag("html", { lang: "en" }, head, tag("body", {}, body)).text}\n`;
 }
 
-/** Names and values in a row. */
 export function facts(values: Readonly<Record<string, string>>): Markup {
   const entries = Object.entries(values);
   return tag(
@@ -24,12 +23,12 @@ export function facts(values: Readonly<Record<string, string>>): Markup {
   );
 }
 
-/** Content wider than the page scrolls sideways on its own, by keyboard, too. A shadow shows where more of it is. */
+/** Wide content scrolls horizontally, also by keyboard. */
 export function sideways(content: Markup): Markup {
   return tag("div", { class: "scroll", tabindex: 0 }, content);
 }
 
-/** On a narrow page, each row becomes a paragraph, and each figure brings its name (`figureCell`). */
+/** On a narrow page, each row becomes a paragraph of labelled figures. */
 export function wideTable(headings: readonly Content[], rows: readonly Markup[]): Markup {
   const head = headings.map((name) => tag("th", { scope: "col" }, name));
   return tag("table", { class: "figures" }, tag("thead", {}, tag("tr", {}, head)), tag("tbody", {}, rows));

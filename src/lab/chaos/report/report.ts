@@ -1,7 +1,4 @@
-/**
- * The report of a run: one self-contained page, readable in light and dark, on paper and on a telephone. The page shows the expectations,
- * the outcomes and their times.
- */
+/** The HTML report of a run, as one self-contained page. */
 import { recordOf } from "../record.ts";
 import type { PlayedScenario, ReportedScenario } from "../result.ts";
 import { legend } from "./legend.ts";
@@ -57,7 +54,7 @@ export function reportOf(
   return pageOf(`${headline} (${title})`, STYLE, tag("header", {}, header), tag("main", {}, main));
 }
 
-/** The longest bad moment of the failed scenarios; if none failed, the scenario in which the lock was unavailable longest. */
+/** The worst moment of any failure, or else the longest unavailability. */
 function worstOf(finished: readonly PlayedScenario[]): Content {
   const failed = finished.filter(({ verdict }) => verdict === "failed");
   const [result] =

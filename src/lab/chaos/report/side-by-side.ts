@@ -1,4 +1,4 @@
-/** Two runs beside each other: what has changed in every scenario that one of them has. */
+/** Compares two runs, scenario by scenario. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -60,7 +60,7 @@ export function sideBySide(before: Summary, after: Summary): string {
   ].join("\n");
 }
 
-/** Texts to the left, figures to the right, and every column as wide as what is in it; names have the rest of a terminal. */
+/** Columns fit their content; names get the remaining terminal width. */
 function aligned(rows: readonly (readonly string[])[]): string[] {
   const widths = HEAD.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
   const [longest = 0, ...others] = widths;
@@ -73,7 +73,7 @@ function aligned(rows: readonly (readonly string[])[]): string[] {
   return rows.map((row) => row.map(cell).join(" ".repeat(GAP)).trimEnd());
 }
 
-/** Without its middle: names of one family differ at their ends. */
+/** Elides the middle, since related names differ at the end. */
 function inside(text: string, width: number): string {
   if (text.length <= width) return text;
   const head = Math.floor((width - 1) / 3);
@@ -92,7 +92,7 @@ function figure(
   return changed(text(one?.figures?.[name]), text(other?.figures?.[name]));
 }
 
-/** JSON has null for a figure that there was nothing to measure for. */
+/** JSON stores NaN as null. */
 function text(value: number | null | undefined): string {
   return ms(value ?? NaN);
 }

@@ -1,4 +1,4 @@
-/** When holders were told of a loss, and how long before its end: the table and the pictures say the same. */
+/** Loss signals and their margins, shared by the table and the timelines. */
 import type { History, HistoryEvent } from "../../history/history.ts";
 
 export interface Signal {
@@ -10,7 +10,7 @@ export interface Signal {
 }
 
 export function signalsOf(history: History): Signal[] {
-  /** Those that were stopped or blocked, or whose clock has jumped to the end. */
+  /** Clients that were stopped or blocked, or whose clock jumped past the expiry. */
   const away = new Set<string>();
   return history.flatMap((event) => {
     if (event.type === "condition" && (event.condition === "stopped" || event.condition === "blocked"))

@@ -19,7 +19,6 @@ export function holdsOf(history: History, client: string): Hold[] {
   const validUntil = new Map<string, number>();
   for (const event of history) {
     if ("until" in event) validUntil.set(event.op, event.until);
-    // A released lease is valid no longer.
     if (event.type === "releasing")
       validUntil.set(event.op, Math.min(event.at, validUntil.get(event.op) ?? Infinity));
   }

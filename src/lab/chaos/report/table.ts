@@ -28,7 +28,7 @@ export function cellsOf(result: ReportedScenario): readonly string[] | undefined
   ];
 }
 
-/** Those that a terminal has room for, with heads of two lines. */
+/** The columns that fit in a terminal, with two-line headings. */
 const NARROW: readonly (readonly [column: number, width: number, above: string, below: string])[] = [
   [0, 7, "", "leases"],
   [1, 8, "overlap", "ms"],

@@ -1,4 +1,4 @@
-/** The axis of a timeline. Long times in which nothing happens are cut out, so that the rest has the width of the page. */
+/** A time axis that cuts out long idle periods. */
 import { joined, lengthOf, type Span, without } from "../../history/spans.ts";
 import type { Label } from "./fluid.ts";
 
@@ -12,7 +12,7 @@ export interface TimeAxis {
   readonly cuts: readonly Span[];
 }
 
-/** A shorter quiet time, as a part of the whole, stays. */
+/** Idle periods below this share of the run are kept. */
 const CUT_SHARE_MIN = 0.25;
 /** The width that is left of a cut. */
 const CUT_WIDTH = 4;
@@ -21,7 +21,7 @@ const BUSY_SHARE_MIN = 0.02;
 /** Idle time kept on each side of a cut, as a share of the busy time. */
 const MARGIN = 0.03;
 
-/** `busy`: the times in which something happens, which may have no length. */
+/** The `busy` spans are never cut, and may be empty. */
 export function timeAxis({ from, to }: Span, busy: readonly Span[]): TimeAxis {
   const whole = to - from;
   const long = without({ from, to }, joined(busy)).filter((span) => lengthOf(span) > CUT_SHARE_MIN * whole);
@@ -60,7 +60,7 @@ function inWords(time: number, step: number): string {
     : `${Number((time / 1_000).toFixed(2))} s`;
 }
 
-/** 1, 2 or 5 times a power of ten, and no less than this. */
+/** Rounds up to 1, 2 or 5 times a power of ten. */
 function niceStep(least: number): number {
   const power = 10 ** Math.floor(Math.log10(least));
   return ([1, 2, 5].find((factor) => factor * power >= least) ?? 10) * power;

@@ -16,7 +16,7 @@ const CLIENT_LANE = 40;
 const NODE_LANE = 22;
 const AXIS = 22;
 const FLAG_WIDTH = 14;
-/** The least distance between two flags of faults in one row, as a share of the width of a telephone. */
+/** The minimum gap between fault flags in a row, in percent of a phone's width. */
 const FLAG_SHARE = 5;
 /** Names of lanes stand left of the drawing. */
 const LANE_NAME = -8;
@@ -196,7 +196,7 @@ function besideLine(place: number, y: number): Attributes {
 }
 
 const BESIDE_MAX = 82;
-/** Two stored writes that are nearer to each other are drawn once. */
+/** Stored writes closer than this are drawn as one. */
 const WRITE_SHARE = 0.15;
 
 /** A stored write is a tick, a refused one a cross. */

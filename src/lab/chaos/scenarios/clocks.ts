@@ -55,7 +55,7 @@ export const CLOCK_SCENARIOS: readonly Scenario[] = [
   {
     name: "clocks-there-and-back",
     title: "Two of three clocks jump there and back five times a second: exclusion may fail, fences hold.",
-    // With files: most clocks are wrong here, and no memory may be lost as well (docs/algorithm.md).
+    // Most clocks are wrong here, so data must not be lost as well (docs/algorithm.md).
     cluster: { aof: true },
     rows: [23],
     work: { kind: "register", sectionMs: [100, 600] },

@@ -1,13 +1,10 @@
-/** Moments that many scenarios wait for. */
+/** Cues shared by many scenarios. */
 import type { Step } from "../scenario.ts";
 
 type Moment = Pick<Step, "once">;
 
-/** Client 1 has the lock, perhaps on a mere quorum, if others have asked at the same time. */
+/** Client 1 has the lock, possibly on a bare quorum. */
 export const HELD: Moment = { once: { client: 1, has: "acquired" } };
 
-/**
- * Client 1 has the lock on every node, so that it can do without any minority of them. Extensions restore missing copies (rule K4), at the
- * first chance: an attempt of another client may have a node briefly.
- */
+/** Client 1 has the lock on every node, so it survives the loss of any minority. Extensions restore missing copies (K4). */
 export const SETTLED: Moment = { once: { client: 1, has: "every node" } };

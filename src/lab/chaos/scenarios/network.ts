@@ -1,4 +1,4 @@
-/** Networks that part, lose, delay or deliver late. */
+/** Partitions, packet loss and delays. */
 import type { Scenario } from "../scenario.ts";
 import { HELD, SETTLED } from "./moments.ts";
 

@@ -1,4 +1,4 @@
-/** Servers that die, hang, refuse or lose their memory. */
+/** Servers that crash, hang, refuse commands or lose data. */
 import type { Scenario } from "../scenario.ts";
 import { HELD, SETTLED } from "./moments.ts";
 

@@ -10,7 +10,7 @@ export const REDIS_CLUSTER_SCENARIOS: readonly Scenario[] = [
     title:
       "The master of a held lock dies, and a replica is elected that does not know the lock: no other client gets it before its end.",
     rows: [51],
-    // An election is over before the lock is.
+    // The election must finish before the lock expires.
     cluster: { args: ["--cluster-node-timeout", "500"] },
     locker: { ...CLUSTER, ttlMs: 3_000 },
     work: { kind: "long-hold" },
@@ -32,7 +32,7 @@ export const REDIS_CLUSTER_SCENARIOS: readonly Scenario[] = [
     name: "cluster-failover-by-hand",
     title: "An operator makes the replica the master of a held lock: it is silent until the lock has ended.",
     rows: [52],
-    // Right after the failover, all clients look after thousands of slots.
+    // After the failover, every client refreshes thousands of slots.
     locker: { ...CLUSTER, ttlMs: 2_000 },
     work: { kind: "long-hold" },
     steps: [{ ...HELD, afterMs: 300, fault: { do: "take the master's place", nodes: [4] } }],
@@ -78,7 +78,6 @@ export const REDIS_CLUSTER_SCENARIOS: readonly Scenario[] = [
       // The client's request is in the master's socket when the master wakes up: it is executed before the master hears of the election.
       { afterMs: 300, fault: { do: "resume", nodes: [1] } },
       { afterMs: 100, fault: { do: "resume", nodes: [2, 3, 4, 5, 6] } },
-      // The work goes on.
       { once: { client: 3, has: "acquired" }, fault: { do: "resume", nodes: [1] } },
     ],
     expect: {},

@@ -1,7 +1,6 @@
 /** Semaphores under faults: never more holders than permits, and every client gets a turn. */
 import type { Scenario } from "../scenario.ts";
 
-/** Contenders that each want one of three permits once, and wait without limit. */
 const ONE_TURN_EACH = {
   kind: "herd",
   clients: 4,

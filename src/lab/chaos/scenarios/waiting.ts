@@ -2,7 +2,6 @@
 import type { Scenario } from "../scenario.ts";
 
 const ALL_HAVE_TURNS = { outcomes: [{ is: "everybody had a turn" }] } as const;
-/** Contenders that each want one turn, and wait without limit. */
 const ONE_TURN_EACH = {
   kind: "herd",
   clients: 4,

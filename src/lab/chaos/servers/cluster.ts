@@ -33,7 +33,7 @@ export async function together<Node extends ChaosNode>(
   return { nodes, urls: nodes.map(({ url }) => url), stop, [Symbol.asyncDispose]: stop };
 }
 
-/** Another process may take a free port before the server does; the start is then tried with another port. */
+/** Retries if another process takes the port first. */
 async function startNode(options: ClusterOptions): Promise<ServerNode> {
   for (let tries = 1; ; tries++) {
     const node = new ServerNode(await freePort(), options);

@@ -1,12 +1,9 @@
-/**
- * Faults of a running Redis server that commands can cause, as an operator, a memory limit or another server would. A counterpart here, or a
- * restart of the node, undoes each of them.
- */
+/** Faults caused by Redis commands. Each is undone by its counterpart here or by a restart. */
 import { noticeChannel } from "../../../node/key-names.ts";
 import { sleep } from "../machine/wait-for.ts";
 import type { ChaosNode } from "./server-node.ts";
 
-/** Longer than the command itself may take, so that a sleeping server is no error. */
+/** Added to the command timeout, so that a deliberate sleep does not trip it. */
 const MARGIN_MS = 10_000;
 const FORGERY_PAUSE_MS = 1;
 
@@ -16,7 +13,7 @@ export async function replicaOfCycle(node: ChaosNode): Promise<void> {
   await node.cli("REPLICAOF", "NO", "ONE");
 }
 
-/** A replica refuses: it has what its master has. */
+/** A replica refuses the command. */
 export async function flushAll(node: ChaosNode): Promise<void> {
   await node.cli("FLUSHALL").catch((error: unknown) => {
     if (!String(error).includes("READONLY")) throw error;
@@ -31,7 +28,7 @@ export async function scriptFlush(node: ChaosNode): Promise<void> {
 export async function fillMemory(node: ChaosNode): Promise<void> {
   const used = /used_memory:(\d+)/.exec(String(await node.cli("INFO", "memory")))?.[1];
   if (used === undefined) throw new Error(`the server on port ${node.port} does not tell its used memory`);
-  // A tenth below the use, since connections that end free some memory.
+  // 10 % below current usage, since closing connections frees memory.
   await evictionPolicy(node, "noeviction", Math.floor(Number(used) * 0.9));
 }
 
@@ -52,7 +49,7 @@ export async function evictionPolicy(node: ChaosNode, policy: string, maxmemory:
   await configure(node, { "maxmemory-policy": policy, maxmemory });
 }
 
-/** Writes, and scripts that may write, wait in the server until the time is over. */
+/** The server holds writes, and scripts that may write, for `ms`. */
 export async function clientPauseWrite(node: ChaosNode, ms: number): Promise<void> {
   await node.cli("CLIENT", "PAUSE", ms, "WRITE");
 }
@@ -69,12 +66,12 @@ export async function noPassword(node: ChaosNode): Promise<void> {
   node.password = undefined;
 }
 
-/** Resolves when the server is awake again; until then it does nothing at all. */
+/** Resolves when the server wakes up. */
 export async function debugSleep(node: ChaosNode, seconds: number): Promise<void> {
   await node.connected((redis) => redis.call("DEBUG", "SLEEP", seconds), seconds * 1_000 + MARGIN_MS);
 }
 
-/** Existing connections stay, but may run no script any more. */
+/** Keeps existing connections open. */
 export async function forbidScripts(node: ChaosNode): Promise<void> {
   await node.cli("ACL", "SETUSER", "default", "-@scripting");
 }
@@ -119,7 +116,7 @@ export async function allowEverybody(node: ChaosNode): Promise<void> {
 /** The server replies BUSY to every client for `ms`. */
 export async function runBusyScript(node: ChaosNode, ms: number): Promise<void> {
   await node.cli("CONFIG", "SET", "busy-reply-threshold", 1);
-  // The script ends with the error that it was killed.
+  // SCRIPT KILL makes this call reject.
   const script = node
     .connected((redis) => redis.eval("while true do end", 0), ms + MARGIN_MS)
     .catch(() => {});

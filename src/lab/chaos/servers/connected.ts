@@ -1,7 +1,6 @@
-/** Commands to a server that may be paused, asleep or gone: on a connection of their own, with a time limit. */
+/** Runs commands on a separate connection with a timeout, since the server may be paused or down. */
 import { Redis } from "ioredis";
 
-/** The time limit: a command to a paused or sleeping node fails instead of hanging the test. */
 export const CLI_TIMEOUT_MS = 10_000;
 
 export interface DumpedKey {
@@ -15,11 +14,10 @@ interface Address {
   readonly host: string;
   readonly port: number;
   readonly password: string | undefined;
-  /** The name for the error. */
   readonly state: string;
 }
 
-/** Runs work on a connection that ends with the work or with the time. */
+/** Closes the connection when the work ends or times out. */
 export async function connectedTo<T>(
   { host, port, password, state }: Address,
   work: (redis: Redis) => Promise<T>,

@@ -1,7 +1,4 @@
-/**
- * Given servers, such as a user's staging nodes. This code reads their locks and does nothing else to them; only the network to them can be
- * broken.
- */
+/** User-supplied servers, such as staging nodes. They are only read; faults affect only the network path to them. */
 import { Redis } from "ioredis";
 
 import { escapedUrl } from "../../../redis/redis-url.ts";

@@ -1,7 +1,4 @@
-/**
- * Servers on hosts of their own, on one machine: a network namespace for each server, and a bridge to this process. Such a network can lose
- * single packets; a proxy cannot, since it sees only bytes that have arrived. Needs Linux, root, `ip` and `nft`.
- */
+/** A bridged network namespace per server, to drop individual packets, which a TCP proxy cannot. Needs Linux, root, `ip` and `nft`. */
 import { spawnSync } from "node:child_process";
 import { randomInt } from "node:crypto";
 
@@ -97,7 +94,7 @@ function host(name: string, bridge: string, address: string, index: number): Ser
 
 /** Loses packets in both directions; the table is made anew each time. */
 function lose(name: string, percent: number): void {
-  // nft refuses a comparison that is always true, such as a number below a hundred with 100.
+  // nft rejects a comparison that is always true.
   const which = percent < 100 ? `numgen random mod 100 < ${percent}` : "";
   const rule = (chain: string, hook: string, way: string) =>
     `chain ${chain} { type filter hook ${hook} priority 0; ${way} eth0 ${which} drop; }`;
@@ -118,7 +115,7 @@ function run(program: string, args: readonly string[], input = ""): void {
   if (status !== 0) throw new Error(`${program} ${args.join(" ")}: ${error?.message ?? stderr.trim()}`);
 }
 
-/** Why namespaces are impossible here, in words; undefined if they are possible. */
+/** Why namespaces are unavailable, if they are. */
 export function namespacesUnavailable(): string | undefined {
   return (unavailable ??= { why: reason() }).why;
 }

@@ -1,7 +1,4 @@
-/**
- * Wrong wall clocks: the time of a running server or client can be stepped, frozen, set, sped up and slowed down, and no other process
- * notices. A preloaded library (clockshim.c, compiled on first use) answers instead of the system.
- */
+/** Fakes the wall clock of one running process through a preloaded library (clockshim.c, compiled on first use). */
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import {
@@ -46,7 +43,7 @@ export class NodeClock {
     this.#write();
   }
 
-  /** Sets the rate: 1 is right, 2 is twice as fast, 0 stands still. */
+  /** 1 is normal speed, and 0 freezes the clock. */
   rate(factor: number): void {
     this.#rebase();
     this.#rate = BigInt(Math.round(factor * 1e9));
@@ -64,13 +61,11 @@ export class NodeClock {
     this.#write();
   }
 
-  /** Freezes the clock at exactly this time. */
   freezeAt(micros: number | bigint): void {
     this.#rate = 0n;
     this.setMicros(BigInt(micros));
   }
 
-  /** Restores the real time. */
   reset(): void {
     this.#baseReal = this.#baseFake = 0n;
     this.#rate = REAL_RATE;
@@ -110,7 +105,7 @@ export function clockShimEnv(controlFile: string): Record<string, string> {
   return { LD_PRELOAD: compiledShim(), HOLDFAST_CLOCK_FILE: controlFile };
 }
 
-/** Why clocks cannot be faked here, in words, so that tests can be skipped; undefined if they can. */
+/** Why clocks cannot be faked here, if they cannot. */
 export function clockShimUnavailable(): string | undefined {
   try {
     compiledShim();
@@ -154,7 +149,7 @@ function cacheFolder(): string {
   return folder;
 }
 
-/** The compiler of the tools copies no C files: a program in build/ uses the C file of the source tree. */
+/** tsc does not copy C files, so build/ falls back to the source tree. */
 function sourceFile(): string {
   const places = ["clockshim.c", "../../../../../src/lab/chaos/servers/clockshim.c"];
   const files = places.map((place) => fileURLToPath(new URL(place, import.meta.url)));

@@ -21,7 +21,7 @@ export function findRedisServer(): string {
   return found;
 }
 
-/** Why this machine cannot start servers, in words; undefined if it can. */
+/** Why servers cannot be started here, if they cannot. */
 export function serversUnavailable(): string | undefined {
   try {
     findRedisServer();
@@ -33,7 +33,7 @@ export function serversUnavailable(): string | undefined {
 
 let debugArguments: readonly string[] | undefined;
 
-/** The arguments that allow DEBUG: Redis 6.2 knows none of them, and allows it by itself. */
+/** Redis 6.2 lacks these options and allows DEBUG by default. */
 export function allowDebug(): readonly string[] {
   const isOld = (): boolean =>
     / v=[56]\./.test(spawnSync(findRedisServer(), ["--version"], { encoding: "utf8" }).stdout);

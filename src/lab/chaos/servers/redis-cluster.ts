@@ -1,7 +1,4 @@
-/**
- * A real Redis Cluster of processes on this machine: masters that share the slots, with replicas. Its servers can be harmed like any other;
- * here are the steps of an operator besides: moving a slot, and a failover by hand.
- */
+/** A local Redis Cluster with replicas, supporting slot migration and manual failover. */
 import { freePort } from "../machine/ports.ts";
 import { waitFor } from "../machine/wait-for.ts";
 import { together } from "./cluster.ts";
@@ -15,7 +12,7 @@ const PATIENCE_MS = 60_000;
 const FAILOVER_GIVEN_UP_MS = 6_000;
 
 export interface RedisClusterOptions extends ClusterOptions {
-  /** Default 3, the least with which a failover can be elected. */
+  /** Default 3, the minimum for an election. */
   readonly masters?: number;
   /** For each master; default 1. */
   readonly replicas?: number;
@@ -43,7 +40,7 @@ export class RedisCluster implements AsyncDisposable {
     return this.#stop();
   }
 
-  /** The master that serves the slot now, as the servers that answer say; undefined while they name none that is up. */
+  /** The slot's current master; undefined while no live server owns it. */
   async ownerOf(slot: number): Promise<ServerNode | undefined> {
     const views = await Promise.all(
       this.nodes
@@ -79,7 +76,7 @@ export class RedisCluster implements AsyncDisposable {
     return found;
   }
 
-  /** Waits until all slots are served, in the eyes of every server that is up. */
+  /** Waits until every live server reports all slots as served. */
   async healthy(): Promise<void> {
     await waitFor(
       async () => {
@@ -110,7 +107,7 @@ export class RedisCluster implements AsyncDisposable {
     for (const node of [to, from]) await node.cli("CLUSTER", "SETSLOT", slot, "NODE", target ?? "");
   }
 
-  /** Makes this replica the master, in agreement with its master, which loses nothing. */
+  /** A coordinated failover, which loses no data. */
   async failOverTo(replica: ChaosNode): Promise<void> {
     let askedAt = -Infinity;
     const isPromoted = async (): Promise<boolean> => {
@@ -125,7 +122,7 @@ export class RedisCluster implements AsyncDisposable {
   }
 }
 
-/** The ranges that a server serves, by its own word. */
+/** The slot ranges that the server claims. */
 async function ownSlots(node: ServerNode): Promise<[number, number][]> {
   const lines = String(await node.cli("CLUSTER", "NODES").catch(() => "")).split("\n");
   const own = lines.find((line) => line.includes("myself,master"));
@@ -164,16 +161,16 @@ export async function startRedisCluster(options: RedisClusterOptions = {}): Prom
 const MEMBER = [
   ["--cluster-enabled", "yes"],
   ["--cluster-node-timeout", String(NODE_TIMEOUT_MS)],
-  // A replica may take its master's place however old its data are: what is lost then is what tests are about.
+  // Lets stale replicas be promoted: the tests are about that data loss.
   ["--cluster-replica-validity-factor", "0"],
   ["--repl-diskless-sync-delay", "0"],
 ].flat();
 
 const PORT_TRIES = 5;
-/** Where a server listens to the other servers, above its own port: Redis 6.2 knows no other place. */
+/** The offset of the cluster bus port, which is fixed in Redis 6.2. */
 const BUS_ABOVE = 10_000;
 
-/** Another process may take a free port before the server does; the start is then tried with other ports. */
+/** Retries if another process takes a port first. */
 async function startMember(options: ClusterOptions): Promise<ServerNode> {
   for (let tries = 1; ; tries++) {
     const node = new ServerNode(await freePort(BUS_ABOVE), options);

@@ -1,7 +1,4 @@
-/**
- * One real redis-server that can be killed, stopped and robbed of its data. The server keeps its port and folder over restarts, and ends
- * with the test process in every case.
- */
+/** A redis-server process that can be killed, paused and wiped. It keeps its port and folder across restarts. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, readdirSync, rmSync, statSync, truncateSync } from "node:fs";
@@ -28,7 +25,7 @@ export interface ClusterOptions {
 /** The host of a server: this machine, or a host of its own. */
 export interface ServerPlace {
   readonly host: string;
-  /** The command line that runs this one on the host; its process id must be the program's. */
+  /** Wraps a command to run on the host, preserving its process id. */
   readonly enter: (program: string, args: readonly string[]) => [string, string[]];
   /** Drops this percentage of the packets from and to the host; 0 heals. */
   readonly losePackets?: (percent: number) => Promise<void>;
@@ -42,7 +39,7 @@ export type ServerState = "up" | "paused" | "dead";
 const START_TIMEOUT_MS = 10_000;
 const LOG_CHARACTERS = 4_000;
 
-/** A server of a scenario of any kind: a process here, a process on a host of its own, or a container. */
+/** A local process, a process in a namespace, or a container. */
 export type ChaosNode = Pick<ServerNode, Exclude<keyof ServerNode, "pause" | "resume">> & {
   /** Asynchronous, since pausing a container takes a request. */
   pause(): void | Promise<void>;
@@ -59,9 +56,9 @@ export class ServerNode {
   readonly port: number;
   readonly host: string;
   readonly url: string;
-  /** The wall clock of the server's machine: restarts do not set it right. */
+  /** Keeps its offset across restarts. */
   readonly clock: NodeClock | undefined;
-  /** The password of `cli`. A restart forgets a password that was set by command, and this one, too. */
+  /** Used by `cli`. Cleared on restart, like a password set with CONFIG. */
   password: string | undefined;
   readonly #folder: string;
   readonly #removeFolder: () => void;
@@ -81,7 +78,7 @@ export class ServerNode {
     this.#folder = scratch.folder;
     this.#removeFolder = scratch.remove;
     mkdirSync(this.dataFolder);
-    // Beside the data, which restartEmpty deletes: the running server has the file mapped.
+    // Outside the data folder, which restartEmpty deletes.
     if (options.clockShim === true) this.clock = new NodeClock(join(this.#folder, "clock"));
   }
 
@@ -102,7 +99,6 @@ export class ServerNode {
     return this.state === "dead" ? undefined : this.#process?.pid;
   }
 
-  /** The last lines of the server's log, for error messages. */
   get log(): string {
     return this.#log;
   }
@@ -114,7 +110,7 @@ export class ServerNode {
     const child = spawn(command, args, {
       stdio: ["ignore", "pipe", "pipe"],
       env: { ...process.env, ...env },
-      // A session of its own: Linux shares processors among sessions, and a server would get as little as one of its many clients.
+      // Linux schedules by session; sharing ours would starve the server among its many clients.
       detached: true,
     });
     this.#process = child;
@@ -131,7 +127,6 @@ export class ServerNode {
     await this.#answers(child);
   }
 
-  /** Sends SIGKILL: the server flushes nothing. */
   async kill(): Promise<void> {
     const child = this.#process;
     if (child === undefined || hasEnded(child)) return;
@@ -146,7 +141,6 @@ export class ServerNode {
     await this.start();
   }
 
-  /** Restarts the server with a new disk. */
   async restartEmpty(): Promise<void> {
     await this.kill();
     rmSync(this.dataFolder, { recursive: true, force: true });
@@ -172,7 +166,6 @@ export class ServerNode {
     cpSync(this.dataFolder, this.#snapshotFolder, { recursive: true });
   }
 
-  /** Restarts the server with the saved snapshot. */
   async restoreSnapshot(): Promise<void> {
     await this.kill();
     rmSync(this.dataFolder, { recursive: true, force: true });
@@ -198,17 +191,14 @@ export class ServerNode {
     await this.#place.losePackets(percent);
   }
 
-  /** Runs one command on a connection of its own. */
   cli(command: string, ...args: (string | number)[]): Promise<unknown> {
     return this.connected((redis) => redis.call(command, ...args));
   }
 
-  /** All keys of database 0, read one after the other: not a snapshot while others write. */
   dump(): Promise<Record<string, DumpedKey>> {
     return this.connected(dumpOf);
   }
 
-  /** Runs the work on a connection of its own, which ends with the work or with the time. */
   connected<T>(work: (redis: Redis) => Promise<T>, timeoutMs: number = CLI_TIMEOUT_MS): Promise<T> {
     return connectedTo(this, work, timeoutMs);
   }
@@ -231,7 +221,7 @@ export class ServerNode {
   async #answers(child: ChildProcess): Promise<void> {
     const deadline = performance.now() + START_TIMEOUT_MS;
     while (!(await this.#isAnsweredBy(child, deadline - performance.now()))) {
-      // `kill` came while it started.
+      // Killed during start-up.
       if (child.killed && child.signalCode === "SIGKILL") return;
       if (hasEnded(child)) throw new Error(`redis-server on port ${this.port} ended at once:\n${this.#log}`);
       if (performance.now() > deadline) {

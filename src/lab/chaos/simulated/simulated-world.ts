@@ -1,7 +1,4 @@
-/**
- * A world on a virtual clock: the same scenarios, clients and locks over simulated servers, in milliseconds of real time. The simulation
- * does not run scenarios that it cannot show, such as memory limits.
- */
+/** Runs scenarios on simulated servers and a virtual clock. Unsupported faults, such as memory limits, are not run. */
 import { quorumOf } from "../../../protocol/tally.ts";
 import { Prng } from "../../sim/prng.ts";
 import type { SimServer } from "../../sim/server.ts";
@@ -19,7 +16,7 @@ import type { Worker } from "../worker.ts";
 
 const KEY = "chaos";
 const POLL_MS = 50;
-/** Longer than any scenario: a scenario that is not over then will never be. */
+/** A scenario that exceeds this is stuck. */
 const LIMIT_MS = 600_000;
 /** Until `continue`. */
 const STOP_MS = 3_600_000;
@@ -63,7 +60,7 @@ const CLIENT_ACTIONS: Partial<Record<Fault["do"], ClientAction>> = {
   "start anew": (world, index) => world.startAnew(index),
 };
 
-/** Of network faults, the simulation has only those that hold everything back until they heal: simulated messages are late, or never come. */
+/** The only simulated network faults are those that block a direction until healed. */
 const DIRECTIONS: Partial<Record<Fault["do"], readonly ("up" | "down")[]>> = {
   cut: ["up", "down"],
   "drop requests": ["up"],
@@ -298,7 +295,6 @@ function amountOf(fault: Fault): number {
   return "ms" in fault ? (fault.ms ?? 0) : 0;
 }
 
-/** Why a simulation cannot show this scenario, in words. */
 export function simulationObstacleTo({ steps, locker, work }: Scenario): string | undefined {
   if (work.command !== undefined) return "an adapter is a real process, which no virtual clock reaches";
   if (locker?.mode === "single") return "simulated clients use a quorum";

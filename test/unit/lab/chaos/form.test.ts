@@ -1,4 +1,4 @@
-/** Scenarios as people write them: whatever would check nothing is refused, with the nearest right word. */
+/** Validation of hand-written scenarios. */
 import { expect, test } from "vitest";
 
 import { objectionsTo } from "../../../../src/lab/chaos/form/scenario-form.ts";

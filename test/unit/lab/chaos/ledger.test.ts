@@ -1,4 +1,4 @@
-/** What a client writes down of itself, where it stood still: whose fault a lease without time is. */
+/** The ledger distinguishes a late grant from a pause after the grant. */
 import { expect, test } from "vitest";
 
 import { Ledger } from "../../../../src/lab/chaos/client/ledger.ts";

@@ -1,4 +1,4 @@
-/** Where things stand in pictures: long quiet times are cut out of a timeline, and labels of an axis never touch. */
+/** The layout of time axes and their labels. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 

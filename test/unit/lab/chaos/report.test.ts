@@ -1,4 +1,4 @@
-/** The report, from histories made by hand: what is drawn where, and that nothing a user or a server says becomes markup. */
+/** Rendering and escaping of reports, from hand-written histories. */
 import { describe, expect, test } from "vitest";
 
 import { figuresOf } from "../../../../src/lab/chaos/figures.ts";
@@ -43,7 +43,7 @@ function lease(op: string, { asked, from, until, released, fence }: LeaseTimes):
   ];
 }
 
-/** c1 holds from 100 to 500, c2 from 400 to 700: a hundred ms of both. */
+/** c1 holds from 100 to 500 and c2 from 400 to 700: an overlap of 100 ms. */
 const OVERLAPPING: HistoryEvent[] = [
   ...lease("c1#1", { asked: 90, from: 100, until: 500, fence: 1 }),
   ...lease("c2#1", { asked: 150, from: 400, until: 900, released: 700, fence: 2 }),

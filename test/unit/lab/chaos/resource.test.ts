@@ -1,4 +1,4 @@
-/** The resource of a scenario, behind its own small server. */
+/** The fenced resource over HTTP. */
 import { expect, test } from "vitest";
 
 import { remoteResource, ResourceState, serveResource } from "../../../../src/lab/chaos/client/resource.ts";

@@ -1,4 +1,4 @@
-/** What a run says at its end: limits, JUnit, two runs beside each other, and what a machine that stood still explains. */
+/** The verdict on a run: limits, JUnit, baselines and stalls. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -206,6 +206,6 @@ test("a stall between question and answer explains a claim that is as much too l
   expect(stallBehind(withNext(5_200))).toStrictEqual(STALL);
   // The next lock is as short, but came while the first one was surely held.
   expect(stallBehind(withNext(3_000))).toBeUndefined();
-  // It stood still before it asked.
+  // The stall came before the request.
   expect(stallBehind(withNext(5_200, 590))).toBeUndefined();
 });

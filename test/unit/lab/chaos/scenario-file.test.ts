@@ -1,4 +1,4 @@
-/** Scenario files as people save them: the same scenarios, or a message that says where the fault is. */
+/** Scenario files in various formats either load identically or give an error with a location. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -20,7 +20,7 @@ function saved(text: string, name = "scenarios.json"): string {
 // Without the fields that are undefined, which JSON does not have.
 const CLEAN: unknown = JSON.parse(JSON.stringify(SCENARIOS));
 const TEXT = JSON.stringify(CLEAN, undefined, 2);
-/** The words of a scenario: other texts are for people, servers and programs. */
+/** Matches keywords but not free text. */
 const WORDS = /(?<!"(?:name|title|breaks|code)": )(?<=": )"([a-z' -]+)"/g;
 
 test.each<[string, (text: string) => string]>([

@@ -1,4 +1,4 @@
-/** The standard suite on simulated servers: what it says of a lock does not depend on a machine, and the same seed says it again. */
+/** The standard suite on simulated servers, where a seed determines the result. */
 import { getEventListeners } from "node:events";
 
 import { describe, expect, test } from "vitest";

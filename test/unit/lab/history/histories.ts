@@ -67,7 +67,6 @@ export function extended(op: string, startedAt: number, at: number): HistoryEven
   ];
 }
 
-/** Two leases of one key after each other, with everything a history has. */
 const SOUND: readonly HistoryEvent[] = [
   { at: 0, type: "pace", nodes: NODES, quorum: QUORUM, promptMs: 2, returnMs: 1, lockMs: 5 },
   ...lease("a#1", 0, 10),
@@ -99,7 +98,7 @@ const SOUND: readonly HistoryEvent[] = [
   ...permit("c#6", 330, 0),
 ];
 
-/** The second lease was asked for when its key had been free for some ms, and was granted no earlier. */
+/** The second lease is requested at 55, shortly after its key became free. */
 function askedAt55(history: readonly HistoryEvent[]): HistoryEvent[] {
   return history.map((event) =>
     event.type === "acquiring" && event.op === "b#2" ? { ...event, at: 55 } : event,
@@ -110,9 +109,9 @@ const without = (matches: (event: HistoryEvent) => boolean) => SOUND.filter((eve
 const changed = (change: (event: HistoryEvent) => HistoryEvent) => SOUND.map(change);
 const plus = (...events: HistoryEvent[]) => [...SOUND, ...events].sort((a, b) => a.at - b.at);
 
-/** For each promise a history that breaks it; `also`: what cannot be broken without others. */
+/** A violating history per property. `also` lists the properties that necessarily break with it. */
 export const DOCTORED: Record<Property, { history: History; also?: Property[] }> = {
-  // The first lease was never given back, so it went on into the second one's time.
+  // The first lease is never released, so it overlaps the second.
   S1: { history: without((event) => event.type === "releasing" && event.op === "a#1") },
   S2: {
     history: changed((event) =>
@@ -155,7 +154,7 @@ export const DOCTORED: Record<Property, { history: History; also?: Property[] }>
     history: changed((event) => (event.type === "memory-lost" ? { ...event, silentUntil: 65 } : event)),
   },
   S11: { history: plus({ at: 162, type: "asked", client: "b", op: "b#2", isHeld: true }) },
-  // A third slot, of a process that thinks of as many permits as the others.
+  // A third slot, although every process agrees on two permits.
   S12: { history: plus(...permit("d#7", 340, 2)) },
   L1: {
     history: [
@@ -166,7 +165,7 @@ export const DOCTORED: Record<Property, { history: History; also?: Property[] }>
   },
   // One node is silent, the other two could have granted it.
   L2: { history: askedAt55(SOUND) },
-  // Two nodes hang, and are able again at 58.
+  // Two nodes hang until 58.
   L4: {
     history: askedAt55(SOUND).concat(
       ...["n1", "n2"].flatMap((target): HistoryEvent[] => [
@@ -178,7 +177,7 @@ export const DOCTORED: Record<Property, { history: History; also?: Property[] }>
 };
 
 const wanted = askedAt55(SOUND);
-/** A free key was wanted for long, and L2 and L4 ask nothing, since … */
+/** Long waits for a free key that L2 and L4 permit, each with its reason. */
 export const EXCUSED: readonly (readonly [string, History])[] = [
   ["no pace was set", wanted.filter(({ type }) => type !== "pace")],
   [
@@ -209,7 +208,7 @@ const taker = { client: "b", op: "b#9" };
 const terms = { quorum: QUORUM, until: 142, remainingMs: 100, minValidityMs: 10 };
 const holder = "holder of a#1";
 const extension = { request: "extend" as const, before: [holder], after: [holder], holder };
-/** One client lets go of a lease, and another one goes on with it. */
+/** One client detaches a lease and another adopts it. */
 const ADOPTED: readonly HistoryEvent[] = [
   ...lease("a#1", 0, 10),
   { at: 30, type: "detached", ...giver },
@@ -222,7 +221,7 @@ const ADOPTED: readonly HistoryEvent[] = [
 
 const reading = (op: string, at: number, fence: number) =>
   lease(op, at, fence).map((event) => (event.type === "acquired" ? { ...event, shared: ["k"] } : event));
-/** A writer that lets readers in, and a writer after them. */
+/** A writer downgrades, readers join, and another writer follows. */
 const SHARED: readonly HistoryEvent[] = [
   ...lease("a#1", 0, 10),
   { at: 10, type: "shared", client: "a", op: "a#1" },
@@ -234,7 +233,6 @@ const SHARED: readonly HistoryEvent[] = [
 const withFence = (op: string, fence: number) =>
   SHARED.map((event) => (event.type === "acquired" && event.op === op ? { ...event, fence } : event));
 
-/** Histories that break no promise. */
 export const KEPT: readonly (readonly [string, History])[] = [
   ["leases after each other", SOUND],
   ["an adoption, which goes on with the same lock under the same fence", ADOPTED],
@@ -263,7 +261,6 @@ export const KEPT: readonly (readonly [string, History])[] = [
   ["a third permit for a process that counts three", [...SOUND, ...permit("d#7", 340, 2, 3)]],
 ];
 
-/** More doctored histories, and the promises that they break. */
 export const MORE_DOCTORED: readonly (readonly [string, History, readonly Property[]])[] = [
   [
     "a lock that was put back during its extension",

@@ -52,7 +52,7 @@ function kindOf(adopted: unknown): "adopted" | "lost" | "unknown" {
   return (adopted as { code: string }).code === "LEASE_LOST" ? "lost" : "unknown";
 }
 
-/** Both are leases, and both held now; the fence of the one that came second must be larger. */
+/** If both leases are held, the later one must have the larger fence. */
 function setOfHolds(_: Simulation, adopted: unknown, acquired: unknown): boolean {
   if (!isLease(adopted) || !isLease(acquired)) return false;
   expect(acquired.fence).toBeGreaterThan(adopted.fence);

@@ -40,7 +40,6 @@ function server({ simulation }: Here, name: string) {
   return simulation.server(name);
 }
 
-/** A lease, or the code of the error. */
 async function outcomeOf(acquiring: Promise<Lease>): Promise<Lease | string> {
   return acquiring.catch((error: unknown) => (error as { code?: string }).code ?? String(error));
 }

@@ -15,7 +15,6 @@ async function manyOf(here: World): Promise<Lease[]> {
   return here.simulation.run(Promise.all(keys.map((key) => locker.acquire(key, { autoExtend: true }))));
 }
 
-/** The keys of the leases that are lost. */
 function lostOf(leases: readonly Lease[]): string[] {
   return leases.filter((lease) => !lease.isHeld()).map(({ key }) => key);
 }
@@ -34,7 +33,7 @@ test.each([1, 3])("they are extended by one request to each of %i nodes", async 
   await here.simulation.pass(3 * TTL_MS);
   expect(lostOf(leases)).toEqual([]);
   expect(Math.min(...leases.map(controlOf).map(({ extensions }) => extensions))).toBeGreaterThanOrEqual(8);
-  // Nine extensions, and not 50 times as many.
+  // Nine batches, rather than nine calls per lease.
   expect(calls).toBeLessThan(nodes * 12);
 });
 
@@ -89,7 +88,7 @@ test("a holder learns of waiters for its key with its next extension", async () 
 test("a release waits for the extension that is under way, and leaves nothing", async () => {
   const here = await world("a", {}, 3);
   const leases = await manyOf(here);
-  // The answers of the nodes are on their way.
+  // Stops while the replies are in flight.
   while (!here.votes.has("extend granted")) await here.simulation.pass(0.05);
   expect(leases.map(controlOf).map(({ extensions }) => extensions)).toEqual(leases.map(() => 0));
   const { value } = await timed(here, Promise.all(leases.map((lease) => lease.release())));

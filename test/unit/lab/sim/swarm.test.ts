@@ -29,7 +29,7 @@ test.each([
     expect(violations, `replay: npm run sim -- --seed ${seed}`).toEqual([]);
     leases += history.filter(({ type }) => type === "acquired").length;
   }
-  // Runs in which nothing is ever acquired would keep every property, too.
+  // A run without leases would pass trivially.
   expect(leases).toBeGreaterThan(5 * RUNS);
 });
 
