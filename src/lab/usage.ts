@@ -4,6 +4,7 @@ import { type ParseArgsConfig, parseArgs } from "node:util";
 
 import { StopRequests } from "../locker/stop-requests.ts";
 import { flagFault } from "../options/suggestion.ts";
+import { messageOf } from "../text.ts";
 
 export interface CommandOutput {
   readonly line: (text: string) => void;
@@ -14,11 +15,11 @@ export interface CommandOutput {
 
 export class UsageError extends Error {}
 
-export function orUsage<T>(parse: () => T): T {
+export function orUsage<T>(parse: () => T, option?: string): T {
   try {
     return parse();
   } catch (error) {
-    throw new UsageError(error instanceof Error ? error.message : String(error));
+    throw new UsageError(option === undefined ? messageOf(error) : `--${option}: ${messageOf(error)}`);
   }
 }
 

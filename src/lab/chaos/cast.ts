@@ -13,10 +13,14 @@ interface Plan {
 }
 
 /** Three masters with a replica each. */
-const REDIS_CLUSTER_SIZE = 6;
+export const REDIS_CLUSTER_SIZE = 6;
 
 export function castOf({ cluster, locker, work }: Plan): Cast {
   const { clients = 3 } = work;
   if (locker?.mode === "cluster") return { nodes: REDIS_CLUSTER_SIZE, clients };
   return { nodes: cluster?.nodes ?? (locker?.mode === "single" ? 1 : 3), clients };
+}
+
+export function numbered(prefix: string, count: number): string[] {
+  return Array.from({ length: count }, (_, index) => `${prefix}${index + 1}`);
 }

@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 import { didYouMean } from "../../options/suggestion.ts";
 import { addressesIn } from "../../redis/redis-url.ts";
-import { folded, parsedFlags, UsageError } from "../usage.ts";
+import { folded, orUsage, parsedFlags, UsageError } from "../usage.ts";
 import { type Limit, LIMIT_NAMES, limitIn, spanIn } from "./limits.ts";
 import { drawnSeed } from "./run-scenarios.ts";
 import type { OwnScenario, Scenario } from "./scenario.ts";
@@ -96,7 +96,7 @@ const RIVALS: readonly (readonly [keyof typeof OPTIONS, keyof typeof OPTIONS])[]
 
 export interface Arguments {
   readonly only: string | undefined;
-  /** With a file of one's own, those are in it. */
+  /** Empty until `file` has been read, if one is given. */
   readonly scenarios: readonly (Scenario | OwnScenario)[];
   readonly file: string | undefined;
   readonly list: boolean;
@@ -133,7 +133,7 @@ export function argumentsIn(args: readonly string[]): Arguments {
   return {
     ...values,
     ...(judgesLocks ? comparedIn(names, values.adapter) : { locks: [], scripts: [] }),
-    baseline: ifGiven(values.baseline, (path) => said("baseline", () => summaryIn(path).scenarios)),
+    baseline: ifGiven(values.baseline, (path) => orUsage(() => summaryIn(path).scenarios, "baseline")),
     only,
     scenarios: file === undefined && !judgesLocks ? namedIn(SCENARIOS, names) : [],
     file,
@@ -141,10 +141,12 @@ export function argumentsIn(args: readonly string[]): Arguments {
     minutes: ifGiven(minutes, (text) => positive("minutes", text)),
     round: ifGiven(round, (text) => whole("round", text)),
     concurrency: ifGiven(concurrency, (text) => whole("concurrency", text)),
-    nodes: ifGiven(nodes, (text) => addressesIn(text).map(address)),
-    seed: ifGiven(values.seed, (text) => filled("seed", text)) ?? drawnSeed(),
-    timeLimitMs: ifGiven(values["time-limit"], (text) => said("time-limit", () => spanIn(text))),
-    limits: values["fail-if"].map((text) => said("fail-if", () => limitIn(text))),
+    nodes: ifGiven(nodes, (text) =>
+      addressesIn(text).map((url) => orUsage(() => givenNode(url).url, "nodes")),
+    ),
+    seed: seedIn(values.seed),
+    timeLimitMs: ifGiven(values["time-limit"], (text) => orUsage(() => spanIn(text), "time-limit")),
+    limits: values["fail-if"].map((text) => orUsage(() => limitIn(text), "fail-if")),
     compare: runsIn(values.compare, positionals, { only, baseline: values.baseline }),
   };
 }
@@ -156,7 +158,7 @@ function comparedIn(
 ): Pick<Arguments, "locks" | "scripts"> {
   const scripts = SCRIPTS.filter(({ name }) => only.includes(name));
   const names = only.filter((name) => !scripts.some((script) => script.name === name));
-  const locks = said("only", () => locksOfProject(names.length + adapters.length > 0 ? names : undefined));
+  const locks = orUsage(() => locksOfProject(names.length + adapters.length > 0 ? names : undefined), "only");
   return {
     locks: [...locks, ...adapters.map((adapter) => ({ adapter }))],
     scripts: scripts.length > 0 ? scripts : SCRIPTS,
@@ -199,21 +201,9 @@ function runsIn(
   return [before, after];
 }
 
-function said<T>(option: string, parse: () => T): T {
-  try {
-    return parse();
-  } catch (error) {
-    throw new UsageError(`--${option}: ${error instanceof Error ? error.message : String(error)}`);
-  }
-}
-
-function address(url: string): string {
-  return said("nodes", () => givenNode(url).url);
-}
-
-function filled(option: string, text: string): string {
+function seedIn(text = drawnSeed()): string {
   if (text !== "") return text;
-  throw new UsageError(`--${option} is empty`);
+  throw new UsageError("--seed is empty");
 }
 
 function positive(option: string, text: string): number {

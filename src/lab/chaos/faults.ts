@@ -30,6 +30,11 @@ interface FaultFacts {
 }
 
 const RESTARTED: readonly Condition[] = ["down", "hung", "demoted", "full", "locked"];
+const CUT_OFF: FaultFacts = {
+  needs: "break connections",
+  undoneBy: "heal the network",
+  condition: "cut off",
+};
 const WRONG_CLOCK: FaultFacts = {
   needs: "set clocks of servers",
   condition: "clock off",
@@ -72,22 +77,17 @@ export const FACTS: Readonly<Record<Fault["do"], FaultFacts>> = {
   "run the clock at": { ...WRONG_CLOCK, amounts: ["rate"] },
   "set the clock right": { needs: "set clocks of servers", cures: ["clock off"] },
 
-  cut: { needs: "break connections", condition: "cut off", undoneBy: "heal the network" },
-  "drop requests": { needs: "break connections", condition: "cut off", undoneBy: "heal the network" },
-  "drop replies": { needs: "break connections", condition: "cut off", undoneBy: "heal the network" },
-  "hold requests": { needs: "break connections", condition: "cut off", undoneBy: "heal the network" },
-  "hold replies": { needs: "break connections", condition: "cut off", undoneBy: "heal the network" },
-  delay: {
-    needs: "break connections",
-    amounts: ["ms", "jitterMs"],
-    condition: "slow",
-    undoneBy: "heal the network",
-  },
-  chop: { needs: "break connections", condition: "slow", undoneBy: "heal the network" },
+  cut: CUT_OFF,
+  "drop requests": CUT_OFF,
+  "drop replies": CUT_OFF,
+  "hold requests": CUT_OFF,
+  "hold replies": CUT_OFF,
+  delay: { ...CUT_OFF, condition: "slow", amounts: ["ms", "jitterMs"] },
+  chop: { ...CUT_OFF, condition: "slow" },
   "reset connections": { needs: "break connections" },
   "reset before the reply": { needs: "break connections" },
-  "refuse connections": { needs: "break connections", condition: "cut off", undoneBy: "heal the network" },
-  "swallow connections": { needs: "break connections", condition: "cut off", undoneBy: "heal the network" },
+  "refuse connections": CUT_OFF,
+  "swallow connections": CUT_OFF,
   "lose packets": {
     needs: "lose packets",
     condition: "slow",

@@ -1,6 +1,6 @@
 /** The figures of a run, counted from its history. */
-import { type History, type HistoryEvent, type LeaseRecord, leasesOf } from "../history/history.ts";
-import { recoveryOf } from "../sim/summary.ts";
+import { eventsOf, type History, type HistoryEvent, type LeaseRecord, leasesOf } from "../history/history.ts";
+import { faultsOf, recoveryOf } from "../sim/summary.ts";
 import { overlapsOf } from "../history/overlaps.ts";
 import { signalsOf } from "./report/signals.ts";
 import type { Figures } from "./result.ts";
@@ -27,13 +27,6 @@ export function figuresOf(history: History): Figures {
   };
 }
 
-function faultsOf(history: History): Record<string, number> {
-  const faults: Record<string, number> = {};
-  for (const event of history)
-    if (event.type === "fault") faults[event.fault] = (faults[event.fault] ?? 0) + 1;
-  return faults;
-}
-
 function signalMarginMs(history: History): number {
   const margins = signalsOf(history).flatMap(({ marginMs, hindrance }) =>
     hindrance === undefined ? [marginMs] : [],
@@ -56,15 +49,8 @@ function staleWrites(history: History): WriteEvent[] {
 
 /** Two clients that counted from the same number have lost one update. */
 function lostUpdates(history: History): number {
-  const read = new Set<string>();
-  let lost = 0;
-  for (const event of history) {
-    if (event.type !== "counted") continue;
-    const from = `${event.key} ${event.read}`;
-    if (read.has(from)) lost++;
-    read.add(from);
-  }
-  return lost;
+  const reads = eventsOf(history, "counted").map(({ key, read }) => `${key} ${read}`);
+  return reads.length - new Set(reads).size;
 }
 
 function acquireTimes(history: History): number[] {

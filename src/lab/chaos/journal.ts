@@ -1,6 +1,8 @@
 /** Collects the history of a run and notifies listeners of each event. */
 import type { Condition, History, HistoryEvent } from "../history/history.ts";
 import { ResourceState } from "./client/resource.ts";
+import { targetOf, wordsOf } from "./faults.ts";
+import type { Fault } from "./scenario.ts";
 
 export class Journal {
   readonly #events: HistoryEvent[] = [];
@@ -15,6 +17,10 @@ export class Journal {
   add(event: HistoryEvent): void {
     this.#events.push(event);
     for (const listener of this.#listeners) listener();
+  }
+
+  fault(at: number, fault: Fault): void {
+    this.add({ at, type: "fault", fault: wordsOf(fault), target: targetOf(fault) });
   }
 
   /** Records a fact once, however often it is reported. */
@@ -38,12 +44,7 @@ export class Journal {
   }
 
   countSince(place: number, matches: (event: HistoryEvent) => boolean): number {
-    let count = 0;
-    for (let index = place; index < this.#events.length; index++) {
-      const event = this.#events[index];
-      if (event !== undefined && matches(event)) count++;
-    }
-    return count;
+    return this.#events.slice(place).filter(matches).length;
   }
 
   /** Returns a function that removes the listener. */

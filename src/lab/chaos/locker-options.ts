@@ -2,13 +2,8 @@
 import { DRIFT_FACTOR, quarantineMs, type ValidityRules } from "../../clock/validity.ts";
 import type { LockerPlan } from "./scenario.ts";
 
-export interface PlannedOptions {
-  readonly mode: "quorum" | "single" | "cluster";
-  readonly ttlMs: number;
-  readonly maxTtlMs: number;
-  readonly clockWindowMs: number;
+export interface PlannedOptions extends Required<Omit<LockerPlan, "nodeTimeoutMs">> {
   readonly nodeTimeoutMs: number | undefined;
-  readonly restartGuard: "strict" | "trust";
   readonly rules: ValidityRules;
 }
 

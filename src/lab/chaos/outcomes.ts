@@ -1,5 +1,5 @@
 /** Checks a history against a scenario's expectations, besides the properties. */
-import type { History, HistoryEvent } from "../history/history.ts";
+import { eventsOf, type History } from "../history/history.ts";
 import { figuresOf } from "./figures.ts";
 import type { Outcome, Scenario } from "./scenario.ts";
 
@@ -37,37 +37,30 @@ const PATIENT: ReadonlySet<Outcome["is"]> = new Set<Outcome["is"]>([
 function objectionTo(outcome: Outcome, course: Course): string | undefined {
   switch (outcome.is) {
     case "kept":
-      return notKept(nameOf(outcome.client), course);
+      return notKept(`c${outcome.client}`, course);
     case "told in time":
-      return notToldInTime(nameOf(outcome.client), course);
+      return notToldInTime(`c${outcome.client}`, course);
     case "leases":
       return wrongNumberOfLeases(outcome, course);
     case "nothing granted":
-      return grantedInSpite(outcome, course);
+      return earlyGrant(outcome, course);
     case "refused with":
-      return neverRefused(outcome.code, course);
+      if (eventsOf(course.history, "not-acquired").some(({ code }) => code === outcome.code))
+        return undefined;
+      return `no client was refused with ${outcome.code}`;
     case "everybody had a turn":
       return withoutTurn(course);
-    case "no lost update":
-      return lostUpdates(course);
+    case "no lost update": {
+      const { lostUpdates } = figuresOf(course.history);
+      return lostUpdates === 0 ? undefined : `${lostUpdates} updates were lost`;
+    }
     case "late writes refused":
       return tooFewLateWrites(outcome.atLeast, course);
   }
 }
 
-function nameOf(client: number): string {
-  return `c${client}`;
-}
-
-function of<T extends HistoryEvent["type"]>(
-  { history }: Course,
-  type: T,
-  client?: string,
-): (HistoryEvent & { type: T })[] {
-  return history.filter(
-    (event): event is HistoryEvent & { type: T } =>
-      event.type === type && (client === undefined || ("client" in event && event.client === client)),
-  );
+function of<T extends "acquired" | "lost">({ history }: Course, type: T, client?: string) {
+  return eventsOf(history, type).filter((event) => client === undefined || event.client === client);
 }
 
 function momentOf(step: number, { stepsAt }: Course): number {
@@ -93,7 +86,7 @@ function wrongNumberOfLeases(
   { atLeast = 0, atMost = Infinity, client, afterStep }: Outcome & { is: "leases" },
   course: Course,
 ): string | undefined {
-  const who = client === undefined ? "all clients" : nameOf(client);
+  const who = client === undefined ? "all clients" : `c${client}`;
   const from = afterStep === undefined ? -Infinity : momentOf(afterStep, course);
   const leases = of(course, "acquired", client === undefined ? undefined : who);
   const count = leases.filter(({ at }) => at > from).length;
@@ -101,7 +94,7 @@ function wrongNumberOfLeases(
   return count > atMost ? `${who}: ${count} leases, expected at most ${atMost}` : undefined;
 }
 
-function grantedInSpite(
+function earlyGrant(
   { afterStep, forMs }: Outcome & { is: "nothing granted" },
   course: Course,
 ): string | undefined {
@@ -112,22 +105,12 @@ function grantedInSpite(
     : `${granted.op} was granted ${(granted.at - from).toFixed(1)} ms after step ${afterStep}, expected none for ${forMs} ms`;
 }
 
-function neverRefused(code: string, course: Course): string | undefined {
-  const isIt = of(course, "not-acquired").some((event) => event.code === code);
-  return isIt ? undefined : `no client was refused with ${code}`;
-}
-
 function withoutTurn(course: Course): string | undefined {
   const { clients = 3, contenders = 10 } = course.scenario.work;
   const turns = of(course, "acquired").length;
   return turns >= clients * contenders
     ? undefined
     : `${turns} of ${clients * contenders} contenders had a turn`;
-}
-
-function lostUpdates({ history }: Course): string | undefined {
-  const lost = figuresOf(history).lostUpdates;
-  return lost === 0 ? undefined : `${lost} updates were lost`;
 }
 
 /** Property S4 checks that none of these writes was stored after a newer one. */

@@ -8,7 +8,6 @@ import { factsOf, isAboutNetwork, isAboutRedisCluster, remedyOf } from "./faults
 import type {
   ClientFault,
   ClockFault,
-  ClusterFault,
   Fault,
   LockerPlan,
   NetworkFault,
@@ -17,6 +16,7 @@ import type {
   Step,
   Work,
 } from "./scenario.ts";
+import { numbered, REDIS_CLUSTER_SIZE } from "./cast.ts";
 
 /** From the first fault to the healing, roughly. */
 const FAULTY_MS = 20_000;
@@ -24,10 +24,8 @@ const FAULTY_MS = 20_000;
 /** Time for slow faults, such as the start of a server. */
 const MARGIN_MS = 1_000;
 
-type Mode = NonNullable<LockerPlan["mode"]>;
-
 interface Site {
-  readonly mode: Mode;
+  readonly mode: NonNullable<LockerPlan["mode"]>;
   readonly nodes: number;
   readonly clients: number;
   readonly aof: boolean;
@@ -36,19 +34,14 @@ interface Site {
   readonly wrongClocks: readonly number[];
 }
 
-/** Three masters with a replica each. */
-const CLUSTER_SIZE = 6;
-
-const LAYOUTS: readonly [Layout, ...Layout[]] = [
+const LAYOUTS: readonly Pick<Site, "mode" | "nodes">[] = [
   { mode: "quorum", nodes: 3 },
   { mode: "quorum", nodes: 3 },
   { mode: "quorum", nodes: 5 },
   { mode: "quorum", nodes: 5 },
   { mode: "single", nodes: 1 },
-  { mode: "cluster", nodes: CLUSTER_SIZE },
+  { mode: "cluster", nodes: REDIS_CLUSTER_SIZE },
 ];
-
-type Layout = Pick<Site, "mode" | "nodes">;
 
 /** `round`: from 1; the same seed and round give the same scenario. */
 export function drawScenario(seed: string, round: number): Scenario {
@@ -85,7 +78,7 @@ function drawSite(prng: Prng): Site {
     clients: prng.int(3, 5),
     aof: prng.chance(0.5),
     ttlMs: prng.int(1_000, 3_000),
-    wrongClocks: shuffled(numbers(nodes), prng).slice(0, prng.int(0, spare)),
+    wrongClocks: shuffled(nodes, prng).slice(0, prng.int(0, spare)),
   };
 }
 
@@ -109,7 +102,8 @@ function wordsOf({ kind, permits, readers }: Use): string {
 
 function drawSteps(site: Site, prng: Prng): Step[] {
   const steps: Step[] = [];
-  const busy = new Busy();
+  // A target has one fault at a time: a server that is down or hung takes no commands.
+  const busyUntil = new Map<string, number>();
   // Swarm testing: a round has only some kinds of faults, since all kinds at once hide each other.
   const whole = site.mode === "cluster" ? CLUSTER_MENU : MENU;
   const menu = whole.filter(() => prng.chance(0.4));
@@ -118,31 +112,23 @@ function drawSteps(site: Site, prng: Prng): Step[] {
     at += prng.int(300, 3_000);
     const fault = prng.pick(menu)(site, prng);
     const forMs = prng.int(500, 8_000);
-    if (fault === undefined || !busy.take(fault, at, forMs)) continue;
+    if (fault === undefined || targetsOf(fault).some((each) => at < (busyUntil.get(each) ?? 0))) continue;
+    for (const target of targetsOf(fault)) busyUntil.set(target, at + durationOf(fault, forMs) + MARGIN_MS);
     steps.push({ afterMs: at - before, fault, ...(remedyOf(fault) !== undefined && { forMs }) });
     before = at;
   }
   return steps;
 }
 
-/** A target has one fault at a time: a server that is down or hangs takes no commands. */
-class Busy {
-  readonly #until = new Map<string, number>();
-
-  take(fault: Fault, at: number, forMs: number): boolean {
-    const targets = targetsOf(fault);
-    if (targets.some((target) => at < (this.#until.get(target) ?? 0))) return false;
-    const ms = "ms" in fault && factsOf(fault).passes ? (fault.ms ?? 0) : 0;
-    const end = at + Math.max(ms, remedyOf(fault) === undefined ? 0 : forMs) + MARGIN_MS;
-    for (const target of targets) this.#until.set(target, end);
-    return true;
-  }
+function durationOf(fault: Fault, forMs: number): number {
+  if (remedyOf(fault) !== undefined) return forMs;
+  return "ms" in fault && factsOf(fault).passes ? (fault.ms ?? 0) : 0;
 }
 
 function targetsOf(fault: Fault): string[] {
   if (isAboutNetwork(fault)) return [];
   // All servers agree on a new master.
-  if (isAboutRedisCluster(fault)) return numbers(CLUSTER_SIZE).map((node) => `n${node}`);
+  if (isAboutRedisCluster(fault)) return numbered("n", REDIS_CLUSTER_SIZE);
   if ("nodes" in fault) return fault.nodes.map((node) => `n${node}`);
   return fault.clients.map((client) => `c${client}`);
 }
@@ -165,10 +151,7 @@ const COMMON: readonly Draw[] = [
   (site, prng) => drawClient("stop", site, prng),
   (site, prng) => ({ ...drawClient("block", site, prng), ms: prng.int(100, 2 * site.ttlMs) }),
   (site, prng) => drawClient("kill a client", site, prng),
-  (site, prng) => ({
-    ...drawClient("step a client's clock", site, prng),
-    ms: prng.pick([-1, 1]) * prng.int(100, 3_600_000),
-  }),
+  (site, prng) => ({ ...drawClient("step a client's clock", site, prng), ms: drawStep(100, prng) }),
 ];
 
 const MENU: readonly Draw[] = [
@@ -193,23 +176,22 @@ const MENU: readonly Draw[] = [
     ms: prng.int(1, 50),
     jitterMs: prng.int(0, site.ttlMs),
   }),
-  (site, prng) =>
-    clockFault(site, prng, "step the clock", { ms: prng.pick([-1, 1]) * prng.int(200, 3_600_000) }),
-  (site, prng) => clockFault(site, prng, "run the clock at", { rate: prng.between(0.5, 2) }),
+  (site, prng) => clockFault(site, prng, { do: "step the clock", ms: drawStep(200, prng) }),
+  (site, prng) => clockFault(site, prng, { do: "run the clock at", rate: prng.between(0.5, 2) }),
 ];
 
 /** Clients discover cluster nodes themselves, bypassing any proxy. */
 const CLUSTER_MENU: readonly Draw[] = [
   ...COMMON,
   // Master 1 and its replica 4 change places.
-  (_, prng) => ({ do: "take the master's place", nodes: [prng.pick([1, 4])] }) satisfies ClusterFault,
-  (_, prng) => ({ do: "take the slot", nodes: [prng.pick([1, 2, 3])] }) satisfies ClusterFault,
+  (_, prng) => ({ do: "take the master's place", nodes: [prng.pick([1, 4])] }),
+  (_, prng) => ({ do: "take the slot", nodes: [prng.pick([1, 2, 3])] }),
 ];
 
 /** Mostly one node, sometimes enough to break the quorum. */
 function drawNodes({ nodes }: Site, prng: Prng): number[] {
   const count = prng.pick([1, 1, 1, 2, prng.int(1, nodes)]);
-  return shuffled(numbers(nodes), prng).slice(0, count);
+  return shuffled(nodes, prng).slice(0, count);
 }
 
 function nodeFault(action: NodeFault["do"]): Draw {
@@ -228,30 +210,23 @@ function drawNetwork(action: NetworkFault["do"], site: Site, prng: Prng): Networ
   const nodes = drawNodes(site, prng);
   return prng.chance(0.5)
     ? { do: action, nodes }
-    : { do: action, nodes, clients: shuffled(numbers(site.clients), prng).slice(0, prng.int(1, 2)) };
+    : { do: action, nodes, clients: shuffled(site.clients, prng).slice(0, prng.int(1, 2)) };
 }
 
-function clockFault(
-  { wrongClocks }: Site,
-  prng: Prng,
-  action: ClockFault["do"],
-  amount: { ms?: number; rate?: number },
-): Fault | undefined {
-  const [first, ...others] = wrongClocks;
-  return first === undefined ? undefined : { do: action, nodes: [prng.pick([first, ...others])], ...amount };
+function clockFault({ wrongClocks }: Site, prng: Prng, fault: Omit<ClockFault, "nodes">): Fault | undefined {
+  return wrongClocks.length === 0 ? undefined : { ...fault, nodes: [prng.pick(wrongClocks)] };
+}
+
+function drawStep(leastMs: number, prng: Prng): number {
+  return prng.pick([-1, 1]) * prng.int(leastMs, 3_600_000);
 }
 
 function drawClient(action: ClientFault["do"], { clients }: Site, prng: Prng): ClientFault {
   return { do: action, clients: [prng.int(1, clients)] };
 }
 
-function numbers(count: number): number[] {
-  return Array.from({ length: count }, (_, index) => index + 1);
-}
-
-function shuffled<T>(values: readonly T[], prng: Prng): T[] {
-  return values
-    .map((value) => ({ value, place: prng.next() }))
-    .sort((a, b) => a.place - b.place)
-    .map(({ value }) => value);
+/** The numbers from 1 to `count`, in random order. */
+function shuffled(count: number, prng: Prng): number[] {
+  const drawn = Array.from({ length: count }, (_, index) => ({ value: index + 1, place: prng.next() }));
+  return drawn.sort((a, b) => a.place - b.place).map(({ value }) => value);
 }

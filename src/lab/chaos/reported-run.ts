@@ -12,7 +12,7 @@ import { environmentOf } from "./environment-of.ts";
 import { recordOf, type ScenarioRecord } from "./record.ts";
 import { junitOf } from "./report/junit.ts";
 import { reportOf, type ReportAbout } from "./report/report.ts";
-import { renderTable } from "./report/table.ts";
+import { MARKS, renderTable } from "./report/table.ts";
 import type { ReportedScenario } from "./result.ts";
 import { RunFolder } from "./run-folder.ts";
 import { runEach, type RunOptions } from "./run-scenarios.ts";
@@ -151,12 +151,6 @@ export class ReportedRun implements Disposable {
 /** Lines of reasons that are printed for one scenario. */
 const SHOWN_MAX = 5;
 const INDENT = " ".repeat(24);
-const SIGNS: Readonly<Record<ReportedScenario["verdict"], string>> = {
-  passed: "✓ passed",
-  failed: "✗ FAILED",
-  "not judged": "? not judged",
-  "not run": "– not run",
-};
 
 function progressLine(
   { name, verdict, figures, warning, reasons: all }: ScenarioRecord,
@@ -166,10 +160,11 @@ function progressLine(
     text.split("\n"),
   );
   const more = reasons.length > SHOWN_MAX ? [`and ${reasons.length - SHOWN_MAX} more`] : [];
+  const sign = `${MARKS[verdict]} ${verdict === "failed" ? "FAILED" : verdict}`;
   const leases = figures === undefined ? "" : ` ${counted(figures.leases, "lease")}`;
   const seconds = `${(elapsedMs / 1_000).toFixed(1)} s`.padStart(9);
   return [
-    `${seconds}  ${SIGNS[verdict].padEnd(13)}${printable(name).padEnd(42)}${leases}`.trimEnd(),
+    `${seconds}  ${sign.padEnd(13)}${printable(name).padEnd(42)}${leases}`.trimEnd(),
     ...[...reasons.slice(0, SHOWN_MAX), ...more].map((text) => folded(INDENT + printable(text), INDENT)),
   ].join("\n");
 }

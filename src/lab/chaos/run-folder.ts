@@ -1,6 +1,6 @@
 /** Each run has a folder under `runs/`. The latest files are also copied to fixed paths for CI to upload. */
 import { copyFileSync, cpSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 
 import { messageOf } from "../../text.ts";
 import { makeFolder } from "../make-folder.ts";
@@ -41,7 +41,15 @@ export class RunFolder {
 
   /** Links to the latest histories, where the system supports links. */
   close(): void {
-    this.#attempt(() => this.#link());
+    const latest = join(this.#above, HISTORIES);
+    this.#attempt(() => {
+      rmSync(latest, { recursive: true, force: true });
+      try {
+        symlinkSync(join("runs", basename(this.path), HISTORIES), latest);
+      } catch {
+        cpSync(join(this.path, HISTORIES), latest, { recursive: true });
+      }
+    });
   }
 
   #attempt(write: () => void): void {
@@ -51,24 +59,10 @@ export class RunFolder {
       this.trouble ??= messageOf(error);
     }
   }
-
-  #link(): void {
-    const [own, latest] = [join(this.path, HISTORIES), join(this.#above, HISTORIES)];
-    rmSync(latest, { recursive: true, force: true });
-    try {
-      symlinkSync(join("runs", this.path.slice(join(this.#above, "runs").length + 1), HISTORIES), latest);
-    } catch {
-      cpSync(own, latest, { recursive: true });
-    }
-  }
 }
 
 /** Names and seeds come from users. */
 function fileName(text: string): string {
-  return (
-    text
-      .replaceAll(/[^\w.-]+/g, "-")
-      .slice(0, 100)
-      .replace(/^\.+/, "") || "unnamed"
-  );
+  const safe = text.replaceAll(/[^\w.-]+/g, "-").slice(0, 100);
+  return safe.replace(/^\.+/, "") || "unnamed";
 }

@@ -128,15 +128,25 @@ interface Stage {
 
 /** A string says why the scenario cannot run. */
 async function stageFor(scenario: Scenario, seed: string, options: RunOptions): Promise<Stage | string> {
+  const missingServers = (urls?: readonly string[]) => (urls ? undefined : serversUnavailable());
   if (isTrial(scenario)) {
-    const obstacle = (scenario.urls ? undefined : serversUnavailable()) ?? obstacleToTrial(scenario);
+    const obstacle = missingServers(scenario.urls) ?? obstacleToTrial(scenario);
     const site = siteOf(scenario);
     return obstacle ?? { world: site.world, play: () => runTrial(site) };
   }
-  const world = await worldFor(scenario, seed, options);
-  return typeof world === "string"
-    ? world
-    : { world, play: () => world.run(runIn(world, scenario, seed)).then(checked) };
+  checkScenario(scenario);
+  const { simulated, nodes } = options;
+  const { module } = scenario.work;
+  // Loaded up front: a virtual clock cannot wait for an import, and a broken module should fail early.
+  const worker = module === undefined ? undefined : await workerIn(module);
+  const obstacle = simulated
+    ? simulationObstacleTo(scenario)
+    : (missingServers(nodes) ?? obstacleTo(scenario, nodes?.length));
+  if (obstacle !== undefined) return obstacle;
+  const world = simulated
+    ? new SimulatedWorld(scenario, seed, worker)
+    : new RealWorld(scenario, seed, { urls: nodes });
+  return { world, play: () => world.run(runIn(world, scenario, seed)).then(checked) };
 }
 
 const OPTIONS: Readonly<Record<keyof RunOptions, Rule>> = {
@@ -156,18 +166,4 @@ function checkOptions(options: RunOptions): void {
 
 export function drawnSeed(): string {
   return String(randomInt(1, 2 ** 40));
-}
-
-async function worldFor(
-  scenario: Scenario,
-  seed: string,
-  { simulated, nodes }: RunOptions,
-): Promise<World | string> {
-  checkScenario(scenario);
-  const { module } = scenario.work;
-  // A module that cannot be loaded is an error before anything starts. A virtual clock could not wait for the import.
-  const worker = module === undefined ? undefined : await workerIn(module);
-  if (simulated === true) return simulationObstacleTo(scenario) ?? new SimulatedWorld(scenario, seed, worker);
-  const obstacle = nodes === undefined ? serversUnavailable() : undefined;
-  return obstacle ?? obstacleTo(scenario, nodes?.length) ?? new RealWorld(scenario, seed, { urls: nodes });
 }

@@ -2,10 +2,7 @@
 import type { ScenarioRecord } from "./record.ts";
 import { tally } from "./report/words.ts";
 
-export interface RunSummary extends Record<
-  (typeof SUMS)[number] | "passed" | "failed" | "notRun" | "notJudged",
-  number
-> {
+export interface RunSummary extends Record<Sum | "passed" | "failed" | "notRun" | "notJudged", number> {
   readonly minutes: number;
   /** By scenario name. */
   readonly overlaps: Readonly<Record<string, number>>;
@@ -15,6 +12,8 @@ export interface RunSummary extends Record<
   readonly faults: Readonly<Record<string, number>>;
   readonly scenarios: readonly ScenarioRecord[];
 }
+
+type Sum = (typeof SUMS)[number];
 
 const SUMS = [
   "acquires",
@@ -33,7 +32,7 @@ export function summaryOf(scenarios: readonly ScenarioRecord[]): RunSummary {
     figures ? [{ name, ms, ...figures }] : [],
   );
   const count = (verdict: string) => scenarios.filter((each) => each.verdict === verdict).length;
-  const sum = (field: (typeof SUMS)[number] | "ms") => played.reduce((total, each) => total + each[field], 0);
+  const sum = (field: Sum | "ms") => played.reduce((total, each) => total + each[field], 0);
   const most = (field: "unavailableMs" | "recoveryMs") =>
     played.reduce((ms, each) => Math.max(ms, each[field] || 0), 0);
   const margins = played.map(({ signalMarginMs }) => signalMarginMs).filter(Number.isFinite);
@@ -49,10 +48,7 @@ export function summaryOf(scenarios: readonly ScenarioRecord[]): RunSummary {
     notRun: count("not run"),
     notJudged: count("not judged"),
     minutes: sum("ms") / 60_000,
-    ...(Object.fromEntries(SUMS.map((field) => [field, sum(field)])) as Record<
-      (typeof SUMS)[number],
-      number
-    >),
+    ...(Object.fromEntries(SUMS.map((field) => [field, sum(field)])) as Record<Sum, number>),
     worstUnavailableMs: most("unavailableMs"),
     longestRecoveryMs: most("recoveryMs"),
     overlaps: Object.fromEntries(

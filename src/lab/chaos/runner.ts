@@ -1,7 +1,7 @@
 /** Runs a scenario: starts the work, injects the faults, heals them, checks recovery and judges the history. */
 import { leadMs, quarantineMs } from "../../clock/validity.ts";
 import { CHECKERS, type Property, UNCONDITIONAL } from "../history/checkers.ts";
-import type { History, HistoryEvent } from "../history/history.ts";
+import { eventsOf, type History, type HistoryEvent } from "../history/history.ts";
 import { remedyOf } from "./faults.ts";
 import { lockerOptionsOf } from "./locker-options.ts";
 import { type Course, isLuck, isPatient, unmet } from "./outcomes.ts";
@@ -12,6 +12,7 @@ import type { Cue, Fault, Scenario, Step } from "./scenario.ts";
 import { type EventCue, type Interception, NoServers, type WireCue, type World } from "./world.ts";
 import { judge } from "./verdict.ts";
 import { Defect } from "./worker.ts";
+import { messageOf } from "../../text.ts";
 
 /** The timeout for a cue, in addition to the time left on a user's lock. */
 const CUE_MS = 10_000;
@@ -32,9 +33,7 @@ export async function runIn(world: World, scenario: Scenario, seed: string): Pro
     await run.play();
   } catch (error) {
     if (error instanceof NoServers) run.obstacle = error.message;
-    (error instanceof Defect ? world.defects : run.failures).push(
-      error instanceof Error ? error.message : String(error),
-    );
+    (error instanceof Defect ? world.defects : run.failures).push(messageOf(error));
   } finally {
     await world.close();
   }
@@ -78,7 +77,9 @@ class Run {
     await this.#untilMet();
     await world.passed();
     await this.#heal();
-    await this.#comeToRest();
+    await world.rest();
+    await world.confirm(this.#recoveryMs());
+    await this.#settle();
   }
 
   get #hasOwnWork(): boolean {
@@ -144,7 +145,10 @@ class Run {
     try {
       await this.#within(happening, client, `client ${cue.client} has ${cue.has}`);
     } catch (error) {
-      if (cue.has === "acquired" && this.#world.journal.countSince(place, isAcquired) > 0)
+      if (
+        cue.has === "acquired" &&
+        this.#world.journal.countSince(place, ({ type }) => type === "acquired") > 0
+      )
         this.#isUnlucky = true;
       throw error;
     }
@@ -153,8 +157,8 @@ class Run {
 
   async #hasEveryNode(client: number): Promise<void> {
     const end = this.#world.now() + CUE_MS;
-    const isHis = (holder: string | undefined) => holder !== undefined && clientOf(holder) === `c${client}`;
-    while (this.#world.now() < end && !(await this.#world.holders()).every(isHis))
+    const isOwn = (holder: string | undefined) => holder !== undefined && clientOf(holder) === `c${client}`;
+    while (this.#world.now() < end && !(await this.#world.holders()).every(isOwn))
       await this.#world.sleep(LOOK_MS);
   }
 
@@ -217,10 +221,13 @@ class Run {
     this.#world.journal.add({ at: this.#healedAt, type: "healed" });
   }
 
-  async #comeToRest(): Promise<void> {
-    await this.#world.rest();
-    await this.#world.confirm(this.#recoveryMs());
-    await this.#world.settle(SETTLE_MS);
+  async #settle(): Promise<void> {
+    const world = this.#world;
+    const end = world.now() + SETTLE_MS;
+    let left = await world.locksLeft();
+    for (; left.length > 0 && world.now() < end; left = await world.locksLeft())
+      await world.sleep(LOOK_MS / 2);
+    for (const lock of left) world.journal.add({ at: world.now(), type: "left-behind", ...lock });
   }
 
   /** The longest wait of a client after the healing: connections, quarantines, locks of dead clients, and the turns of others. */
@@ -234,12 +241,8 @@ class Run {
   /** A worker's own lock may last for longer than the scenario knows, and its holder may be dead. */
   #lockLeftMs(): number {
     const now = this.#world.now();
-    const ends = this.#world.journal
-      .history()
-      .flatMap((event) =>
-        event.type === "acquired" && event.until < now + LOCK_MS_MAX ? [event.until] : [],
-      );
-    return Math.max(0, ...ends) - now;
+    const ends = eventsOf(this.#world.journal.history(), "acquired").map(({ until }) => until);
+    return Math.max(0, ...ends.filter((end) => end < now + LOCK_MS_MAX)) - now;
   }
 
   /** The properties whose assumptions the scenario respects. */
@@ -249,28 +252,16 @@ class Run {
   }
 }
 
-function isAcquired({ type }: HistoryEvent): boolean {
-  return type === "acquired";
-}
-
 /** Real servers do not tell which nodes would grant to others, or what every node answered to extensions. */
 function isObserved(property: Property): boolean {
   return property !== "S5" && property !== "S8";
 }
 
 /** Whether a remedy covers all targets of a fault; a network fault without clients covers every client. */
-function covers(remedy: Fault, fault: Fault): boolean {
-  return coversAll(nodesOf(remedy), nodesOf(fault)) && coversAll(clientsOf(remedy), clientsOf(fault));
+function covers(remedy: Targets, fault: Targets): boolean {
+  return (["nodes", "clients"] as const).every(
+    (kind) => remedy[kind] === undefined || fault[kind]?.every((target) => remedy[kind]?.includes(target)),
+  );
 }
 
-function coversAll(wide: readonly number[] | undefined, narrow: readonly number[] | undefined): boolean {
-  return wide === undefined || (narrow?.every((target) => wide.includes(target)) ?? false);
-}
-
-function nodesOf(fault: Fault): readonly number[] | undefined {
-  return "nodes" in fault ? fault.nodes : undefined;
-}
-
-function clientsOf(fault: Fault): readonly number[] | undefined {
-  return "clients" in fault ? fault.clients : undefined;
-}
+type Targets = Partial<Record<"nodes" | "clients", readonly number[]>>;

@@ -2,7 +2,7 @@
 
 import { dataInFile, flagIn, numberIn, withTexts } from "../../options/data-file.ts";
 import { messageOf, shown } from "../../text.ts";
-import { UsageError } from "../usage.ts";
+import { orUsage, UsageError } from "../usage.ts";
 import { checkScenario } from "./form/scenario-form.ts";
 import type { Scenario } from "./scenario.ts";
 import { defaultExportOf } from "./user-module.ts";
@@ -29,11 +29,7 @@ export async function scenariosInFile(file: string): Promise<readonly Scenario[]
   if (!Array.isArray(list) || list.length === 0)
     throw new UsageError(`--scenarios: ${shown(file)} needs a default export that is a list of scenarios`);
   const scenarios = list as Scenario[];
-  try {
-    for (const scenario of scenarios) checkScenario(scenario);
-  } catch (error) {
-    throw new UsageError(`--scenarios: ${messageOf(error)}`);
-  }
+  orUsage(() => scenarios.forEach(checkScenario), "scenarios");
   const names = scenarios.map(({ name }) => name);
   const twice = names.find((name, index) => names.indexOf(name) < index);
   if (twice !== undefined) throw new UsageError(`--scenarios: two scenarios have the name ${shown(twice)}`);

@@ -31,8 +31,8 @@ export interface World {
   confirm(waitMs: number): Promise<void>;
   /** Who holds the lock on each node that decides about it, by the node's own records. */
   holders(): Promise<readonly (string | undefined)[]>;
-  /** Waits up to `waitMs` for the locks of live clients to disappear, and records any that remain. */
-  settle(waitMs: number): Promise<void>;
+  /** The locks that live clients still have on the nodes. */
+  locksLeft(): Promise<readonly LeftLock[]>;
   /** Failures other than violations, such as a crashed client. */
   readonly troubles: readonly string[];
   /** Bugs in the programs under test, which machine load cannot explain. */
@@ -56,3 +56,5 @@ export interface Interception {
   /** Lets the message go, or stops waiting for it. */
   release(): void;
 }
+
+export type LeftLock = Readonly<Record<"node" | "key" | "holder", string>>;

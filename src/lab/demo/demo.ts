@@ -2,7 +2,7 @@
 import { createLocker } from "../../index.ts";
 import { type Cluster, startCluster } from "../chaos/servers/cluster.ts";
 import { builtScript, type ClientProcess, spawnClient } from "../chaos/machine/processes.ts";
-import { waitFor } from "../chaos/machine/wait-for.ts";
+import { waitFor, waitForValue } from "../chaos/machine/wait-for.ts";
 import type { Attempt, HolderNews, NodeLine, Terms } from "./messages.ts";
 import { type ResourceServer, ResourceState, serveResource } from "../chaos/client/resource.ts";
 import { Timeline } from "./timeline.ts";
@@ -179,15 +179,8 @@ async function waitForNews(
   isIt: (news: HolderNews) => boolean,
   what: string,
 ): Promise<HolderNews> {
-  let news = (await client.call("news")) as HolderNews;
-  await waitFor(
-    async () => {
-      news = (await client.call("news")) as HolderNews;
-      return isIt(news);
-    },
-    { what, timeoutMs: 15_000 },
-  );
-  return news;
+  const find = async () => [(await client.call("news")) as HolderNews].find(isIt);
+  return waitForValue(find, { what, timeoutMs: 15_000 });
 }
 
 function ms(duration: number): string {

@@ -1,13 +1,14 @@
 /** One checker per property of docs/algorithm.md. Each is tested against a forged history that violates it. */
 import {
   eventsOf,
+  groupedBy,
   type History,
   type HistoryEvent,
   type LeaseRecord,
   leasesOf,
   type VoteFact,
 } from "./history.ts";
-import { longWaits, type Wait } from "./promptness.ts";
+import { longWaits } from "./promptness.ts";
 import { overlapsOf } from "./overlaps.ts";
 
 export type Property =
@@ -17,6 +18,7 @@ export interface Violation {
   /** `run`: a failure outside the properties, such as an unexpected error. */
   readonly property: Property | "run";
   readonly at: number;
+  /** Describes the violation, naming the operations involved. */
   readonly detail: string;
 }
 
@@ -39,8 +41,8 @@ export const CHECKERS: Readonly<Record<Property, Checker>> = {
   S11: noClaimAfterTheEnd,
   S12: neverTooMany,
   L1: acquiredAfterHealing,
-  L2: promptWhileQuorate,
-  L4: promptAfterReturn,
+  L2: (history) => slowGrants(history, "L2"),
+  L4: (history) => slowGrants(history, "L4"),
 };
 
 /** The properties that hold even when the assumptions about clocks and data loss are broken. */
@@ -109,13 +111,13 @@ function neverTheSameFence(history: History): Violation[] {
   return keysOf(history).flatMap(([key, leases]) => {
     const known = new Map<number, Rivals>();
     return leases.flatMap((lease) => {
-      const twins = known.get(lease.fence) ?? new Rivals(key, () => true);
-      const twin = twins.of(lease);
-      twins.add(lease);
-      known.set(lease.fence, twins);
-      return twin === undefined || isSameLock(twin, lease)
+      const sameFence = known.get(lease.fence) ?? new Rivals(key, () => true);
+      const other = sameFence.of(lease);
+      sameFence.add(lease);
+      known.set(lease.fence, sameFence);
+      return other === undefined || isSameLock(other, lease)
         ? []
-        : [violation("S3", lease.acquiredAt, `${name(twin)} and ${name(lease)} have the same fence`)];
+        : [violation("S3", lease.acquiredAt, `${name(other)} and ${name(lease)} have the same fence`)];
     });
   });
 }
@@ -123,11 +125,8 @@ function neverTheSameFence(history: History): Violation[] {
 /** S4: at a resource that refuses smaller fences, no write of an older holder lands after one of a newer. */
 function noOlderWriteAfterNewer(history: History): Violation[] {
   // For a downgraded writer, the first record counts.
-  const leases = new Map(
-    leasesOf(history)
-      .map((lease) => [lease.op, lease] as const)
-      .reverse(),
-  );
+  const lastFirst = leasesOf(history).reverse();
+  const leases = new Map(lastFirst.map((lease) => [lease.op, lease]));
   const newest = new Map<string, LeaseRecord>();
   return history.flatMap((event) => {
     if (event.type !== "write" || !event.isStored) return [];
@@ -143,17 +142,10 @@ function noOlderWriteAfterNewer(history: History): Violation[] {
 
 /** S5: until a validity ends, too few nodes are free to give another client a quorum. */
 function quorumUntilTheEnd(history: History): Violation[] {
-  return history.flatMap((event) =>
-    event.type === "open-nodes" && event.open >= event.quorum
-      ? [
-          violation(
-            "S5",
-            event.at,
-            `${event.op}: ${event.open} nodes could have granted its keys to others before its end`,
-          ),
-        ]
-      : [],
-  );
+  return eventsOf(history, "open-nodes").flatMap(({ at, op, open, quorum }) => {
+    const detail = `${op}: ${open} nodes could have granted its keys to others before its end`;
+    return open >= quorum ? [violation("S5", at, detail)] : [];
+  });
 }
 
 /** S6: no lease without a quorum of grants of its own attempt, and time left to use it. */
@@ -217,9 +209,7 @@ function othersAreUntouched(history: History): Violation[] {
 /** S8: an extension succeeds only on a quorum of nodes that held it all along, up to the extension's own request. */
 function extendedOnlyWhileHeld(history: History): Violation[] {
   const leases = new Map(leasesOf(history).map((lease) => [lease.op, lease]));
-  const quorums = new Map(
-    history.flatMap((event) => (event.type === "acquired" ? [[event.op, event.quorum] as const] : [])),
-  );
+  const quorums = new Map(eventsOf(history, "acquired").map(({ op, quorum }) => [op, quorum]));
   const votes = groupedBy(eventsOf(history, "vote"), (vote) => vote.holder);
   return history.flatMap((event) => {
     const lease = event.type === "extended" ? leases.get(event.op) : undefined;
@@ -317,23 +307,17 @@ function neverTooMany(history: History): Violation[] {
   );
 }
 
-/** L2: dead or hung nodes cost nothing while a quorum can vote. */
-function promptWhileQuorate(history: History): Violation[] {
-  return longWaits(history)
-    .filter(({ isAfterReturn }) => !isAfterReturn)
-    .map((wait) => tooLong("L2", wait, "all along"));
-}
-
-/** L4: when the q-th node is back, a waiting client acquires soon. */
-function promptAfterReturn(history: History): Violation[] {
-  return longWaits(history)
-    .filter(({ isAfterReturn }) => isAfterReturn)
-    .map((wait) => tooLong("L4", wait, "again"));
-}
-
-function tooLong(property: Property, { key, from, to }: Wait, since: string): Violation {
-  const ms = (to - from).toFixed(1);
-  return violation(property, to, `${key} was free and wanted for ${ms} ms, and a quorum could vote ${since}`);
+/** L2: dead or hung nodes cost nothing while a quorum can vote. L4: when the q-th node is back, a waiting client acquires soon. */
+function slowGrants(history: History, property: "L2" | "L4"): Violation[] {
+  return longWaits(history).flatMap(({ key, from, to, isAfterReturn }) => {
+    if (property !== (isAfterReturn ? "L4" : "L2")) return [];
+    const [ms, since] = [(to - from).toFixed(1), isAfterReturn ? "again" : "all along"];
+    return violation(
+      property,
+      to,
+      `${key} was free and wanted for ${ms} ms, and a quorum could vote ${since}`,
+    );
+  });
 }
 
 /** L1: once every fault is healed, a call acquires within the bound that its caller gave. */
@@ -349,22 +333,8 @@ function acquiredAfterHealing(history: History): Violation[] {
 
 function keysOf(history: History): [string, LeaseRecord[]][] {
   const leases = leasesOf(history).sort((a, b) => a.acquiredAt - b.acquiredAt);
-  return [
-    ...groupedBy(
-      leases.flatMap((lease) => lease.keys.map((key) => ({ key, lease }))),
-      ({ key }) => key,
-    ),
-  ].map(([key, entries]) => [key, entries.map(({ lease }) => lease)]);
-}
-
-function groupedBy<T>(values: readonly T[], keyOf: (value: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const value of values) {
-    const group = groups.get(keyOf(value));
-    if (group === undefined) groups.set(keyOf(value), [value]);
-    else group.push(value);
-  }
-  return groups;
+  const uses = leases.flatMap((lease) => lease.keys.map((key) => ({ key, lease })));
+  return [...groupedBy(uses, ({ key }) => key)].map(([key, group]) => [key, group.map(({ lease }) => lease)]);
 }
 
 /** A fractional fence is the timestamp of a lock without fences. */

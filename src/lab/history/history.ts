@@ -173,6 +173,16 @@ export function eventsOf<T extends HistoryEvent["type"]>(history: History, type:
   return history.filter((event): event is Of<T> => event.type === type);
 }
 
+export function groupedBy<T>(values: readonly T[], keyOf: (value: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+  for (const value of values) {
+    const group = groups.get(keyOf(value));
+    if (group === undefined) groups.set(keyOf(value), [value]);
+    else group.push(value);
+  }
+  return groups;
+}
+
 export function conditionsOf(history: History, target: string, end: number): ConditionSpan[] {
   const since = new Map<Condition, number>();
   const spans: ConditionSpan[] = [];
@@ -219,12 +229,10 @@ export interface LeaseRecord {
 
 /** All leases, in the order in which they were acquired. */
 export function leasesOf(history: History): LeaseRecord[] {
-  const book = new LeaseBook();
-  for (const event of history) book.record(event);
   const conditions = eventsOf(history, "condition");
-  return book
-    .leases()
-    .flatMap((lease) => (lease.isClaim ? whileRunning(lease, pausesOf(conditions, lease.client)) : lease));
+  return recordedLeases(history).flatMap((lease) =>
+    lease.isClaim ? whileRunning(lease, pausesOf(conditions, lease.client)) : lease,
+  );
 }
 
 /** A resumed process needs a timer and a round trip to notice that it has lost its lock. */
@@ -244,76 +252,41 @@ function whileRunning(claim: LeaseRecord, pauses: readonly Span[]): LeaseRecord[
 
 type Draft = { -readonly [field in keyof LeaseRecord]: LeaseRecord[field] };
 
-class LeaseBook {
-  readonly #invokedAt = new Map<Operation, number>();
-  readonly #drafts = new Map<Operation, Draft>();
-  /** The exclusive phases of downgraded leases. */
-  readonly #formerWriters: Draft[] = [];
-  /** The leases under which a client may still work. */
-  readonly #living = new Map<Operation, Draft>();
-
-  leases(): LeaseRecord[] {
-    return [...this.#formerWriters, ...this.#drafts.values()];
-  }
-
-  record(event: HistoryEvent): void {
-    switch (event.type) {
-      case "acquiring":
-        this.#invokedAt.set(event.op, event.at);
-        return;
-      case "acquired":
-        return this.#begin(event);
-      case "extended":
-      case "shortened":
-        return this.#setEnd(event.op, event.until);
-      case "releasing":
-      case "detached":
-        return this.#end(event.op, event.at);
-      case "shared":
-        return this.#share(event.op, event.at);
-      case "lost":
-        if (event.cause === "gone") this.#end(event.op, event.at);
-        return;
-      case "crashed":
-        return this.#endAllOf(event.client, event.at);
-      default:
-        return;
-    }
-  }
-
-  #begin(event: Of<"acquired">): void {
-    const { op, client, keys, holder, fence, at, until, semaphore, shared = [] } = event;
-    const invokedAt = this.#invokedAt.get(op) ?? at;
-    const terms = { op, client, keys, holder, fence, semaphore, shared };
-    const draft = { ...terms, invokedAt, acquiredAt: at, endedAt: until, until, isClaim: holder === op };
-    this.#drafts.set(op, draft);
-    this.#living.set(op, draft);
-  }
-
-  /** A writer that becomes a reader counts as two leases of the same lock. */
-  #share(op: Operation, at: number): void {
-    const writer = this.#living.get(op);
-    if (writer === undefined) return;
-    const reader = { ...writer, acquiredAt: at, shared: writer.keys };
-    writer.endedAt = Math.min(writer.endedAt, at);
-    this.#formerWriters.push(writer);
-    this.#drafts.set(op, reader);
-    this.#living.set(op, reader);
-  }
-
-  #setEnd(op: Operation, until: number): void {
-    const draft = this.#living.get(op);
-    if (draft !== undefined) draft.endedAt = draft.until = until;
-  }
-
-  #end(op: Operation, at: number): void {
-    const draft = this.#living.get(op);
-    if (draft === undefined) return;
+function recordedLeases(history: History): LeaseRecord[] {
+  const invokedAt = new Map<Operation, number>();
+  const drafts = new Map<Operation, Draft>();
+  const living = new Map<Operation, Draft>();
+  const downgraded: Draft[] = [];
+  const begin = (draft: Draft): void => {
+    drafts.set(draft.op, draft);
+    living.set(draft.op, draft);
+  };
+  const end = (draft: Draft, at: number): void => {
     draft.endedAt = Math.min(draft.endedAt, at);
-    this.#living.delete(op);
+    living.delete(draft.op);
+  };
+  const update = (draft: Draft | undefined, event: HistoryEvent): void => {
+    if (draft === undefined) return;
+    if (event.type === "extended" || event.type === "shortened") draft.endedAt = draft.until = event.until;
+    if (event.type === "releasing" || event.type === "detached") end(draft, event.at);
+    if (event.type === "lost" && event.cause === "gone") end(draft, event.at);
+    if (event.type === "crashed" && event.client === draft.client) end(draft, event.at);
+    if (event.type !== "shared") return;
+    // A writer that becomes a reader counts as two leases of the same lock.
+    downgraded.push({ ...draft, endedAt: Math.min(draft.endedAt, event.at) });
+    begin({ ...draft, acquiredAt: event.at, shared: draft.keys });
+  };
+  for (const event of history) {
+    if (event.type === "acquiring") invokedAt.set(event.op, event.at);
+    else if (event.type === "acquired") begin(draftOf(event, invokedAt.get(event.op) ?? event.at));
+    else if (event.type === "crashed") for (const draft of living.values()) update(draft, event);
+    else if ("op" in event) update(living.get(event.op), event);
   }
+  return [...downgraded, ...drafts.values()];
+}
 
-  #endAllOf(client: string, at: number): void {
-    for (const draft of this.#living.values()) if (draft.client === client) this.#end(draft.op, at);
-  }
+function draftOf(event: Of<"acquired">, invokedAt: number): Draft {
+  const { op, client, keys, holder, fence, at, until, semaphore, shared = [] } = event;
+  const terms = { op, client, keys, holder, fence, semaphore, shared };
+  return { ...terms, invokedAt, acquiredAt: at, endedAt: until, until, isClaim: holder === op };
 }

@@ -2,14 +2,12 @@
  * Measures how long a wanted key stays free (L2, L4) while a quorum of nodes can vote. A `pace` fact of the history gives the limit; a history
  * without such a fact is not checked. Pure.
  */
-import type { History, HistoryEvent } from "./history.ts";
+import { conditionsOf, eventsOf, type History, type HistoryEvent } from "./history.ts";
 import { common, joined, type Span, without } from "./spans.ts";
 
 /** A client wanted a free key in [from, to), a quorum could grant the key all the time, and no client got it. */
-export interface Wait {
+export interface Wait extends Span {
   readonly key: string;
-  readonly from: number;
-  readonly to: number;
   /** True where a node had just come back and completed the quorum (L4); false where the quorum had been there before (L2). */
   readonly isAfterReturn: boolean;
 }
@@ -35,7 +33,7 @@ function hasJustReturned(quorate: readonly Span[], at: number, { at: began }: Pa
 }
 
 /** When a quorum of nodes had been healthy long enough for every client to reconnect. */
-function quorateSpans(events: readonly HistoryEvent[], { at, nodes, quorum, returnMs }: Pace): Span[] {
+function quorateSpans(events: History, { at, nodes, quorum, returnMs }: Pace): Span[] {
   const unable = nodes.map((node) => unableSpans(events, node, returnMs));
   const bounds = [...new Set([at, ...unable.flat().flatMap(({ from, to }) => [from, to])])]
     .filter((each) => each >= at)
@@ -47,24 +45,17 @@ function quorateSpans(events: readonly HistoryEvent[], { at, nodes, quorum, retu
 }
 
 /** When a node could not vote: conditions may overlap, and the node can vote `returnMs` after the end of the last one. */
-function unableSpans(events: readonly HistoryEvent[], node: string, returnMs: number): Span[] {
-  const since = new Map<string, number>();
-  const spans: Span[] = [];
-  for (const event of events) {
-    if (event.type === "memory-lost" && event.node === node)
-      spans.push({ from: event.at, to: event.silentUntil + returnMs });
-    if (event.type !== "condition" || event.target !== node) continue;
-    const from = since.get(event.condition);
-    if (event.isOn) since.set(event.condition, from ?? event.at);
-    else if (from !== undefined) spans.push({ from, to: event.at + returnMs });
-    if (!event.isOn) since.delete(event.condition);
-  }
-  for (const from of since.values()) spans.push({ from, to: Infinity });
-  return spans;
+function unableSpans(events: History, node: string, returnMs: number): Span[] {
+  const losses = eventsOf(events, "memory-lost").filter((event) => event.node === node);
+  const silent = losses.map(({ at, silentUntil }) => ({ from: at, to: silentUntil }));
+  return [...silent, ...conditionsOf(events, node, Infinity)].map(({ from, to }) => ({
+    from,
+    to: to + returnMs,
+  }));
 }
 
 /** By key, when a client asked for this key and for no other. */
-function wantedSpans(events: readonly HistoryEvent[]): Map<string, Span[]> {
+function wantedSpans(events: History): Map<string, Span[]> {
   const spans = new Map<string, Span[]>();
   for (const { key, from, to } of events.flatMap((event) => wantedSpan(event, events)))
     spans.set(key, joined([...(spans.get(key) ?? []), { from, to }]));
@@ -72,10 +63,7 @@ function wantedSpans(events: readonly HistoryEvent[]): Map<string, Span[]> {
 }
 
 /** From the call to its answer, or to the end of its process. */
-function wantedSpan(
-  asked: HistoryEvent,
-  events: readonly HistoryEvent[],
-): (Span & { readonly key: string })[] {
+function wantedSpan(asked: HistoryEvent, events: History): (Span & { readonly key: string })[] {
   if (asked.type !== "acquiring" || asked.keys.length !== 1) return [];
   const end = events.find((event) => {
     if (event.type === "crashed") return event.client === asked.client && event.at >= asked.at;
@@ -85,7 +73,7 @@ function wantedSpan(
 }
 
 /** When no lease had the key, and no unreleased lock of an ended lease or a crashed process could be left. */
-function freeSpans(events: readonly HistoryEvent[], key: string, { at, lockMs }: Pace): Span[] {
+function freeSpans(events: History, key: string, { at, lockMs }: Pace): Span[] {
   const taken = events.flatMap((event) => {
     if (event.type === "crashed") return [{ from: event.at, to: event.at + lockMs }];
     if (event.type !== "acquired" || !event.keys.includes(key)) return [];
@@ -97,7 +85,7 @@ function freeSpans(events: readonly HistoryEvent[], key: string, { at, lockMs }:
 /** The confirmed release of a lease, or the time after which no lock of it can be left. */
 function leftUntil(
   { op, until }: HistoryEvent & { readonly type: "acquired" },
-  events: readonly HistoryEvent[],
+  events: History,
   lockMs: number,
 ): number {
   let last = until;

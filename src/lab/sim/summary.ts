@@ -1,6 +1,6 @@
 /** Totals of many runs, as plain data that threads can exchange. */
 import type { Violation } from "../history/checkers.ts";
-import type { HistoryEvent } from "../history/history.ts";
+import { eventsOf, type History, type HistoryEvent } from "../history/history.ts";
 import type { Run } from "./swarm.ts";
 
 interface Failure {
@@ -36,10 +36,6 @@ export function emptySummary(): Summary {
 
 export function summaryOf({ plan, history, violations, virtualMs }: Run): Summary {
   const count = (matches: (event: HistoryEvent) => boolean) => history.filter(matches).length;
-  const faults: Record<string, number> = {};
-  for (const event of history) {
-    if (event.type === "fault") faults[event.fault] = (faults[event.fault] ?? 0) + 1;
-  }
   return {
     runs: 1,
     brokenRuns: plan.broken.length > 0 ? 1 : 0,
@@ -53,7 +49,7 @@ export function summaryOf({ plan, history, violations, virtualMs }: Run): Summar
     storedWrites: count((event) => event.type === "write" && event.isStored),
     refusedWrites: count((event) => event.type === "write" && !event.isStored),
     slowestRecoveryMs: recoveryOf(history),
-    faults,
+    faults: faultsOf(history),
     failures: violations.length === 0 ? [] : [{ seed: plan.seed, violations }],
   };
 }
@@ -75,4 +71,10 @@ export function recoveryOf(history: readonly HistoryEvent[]): number {
       firsts.set(event.client, event.at - healedAt);
   }
   return Math.max(0, ...firsts.values());
+}
+
+export function faultsOf(history: History): Record<string, number> {
+  const faults: Record<string, number> = {};
+  for (const { fault } of eventsOf(history, "fault")) faults[fault] = (faults[fault] ?? 0) + 1;
+  return faults;
 }

@@ -1,57 +1,35 @@
 /** Formats a history as a readable timeline. */
-import type { History, HistoryEvent, VoteFact } from "../history/history.ts";
-
-export function timelineOf(history: History): string[] {
-  return grouped(history).map(({ at, who, what }) => `${seconds(at)}  ${who.padEnd(4)} ${what}`);
-}
-
-interface Line {
-  readonly at: number;
-  readonly who: string;
-  readonly what: string;
-}
+import { eventsOf, groupedBy, type History, type HistoryEvent, type VoteFact } from "../history/history.ts";
 
 /** The votes on one request share one line, at the time of the first vote. */
-function grouped(history: History): Line[] {
-  const requests = new Map<string, VoteFact[]>();
-  for (const event of history) {
-    if (event.type !== "vote") continue;
-    const name = `${event.request} ${event.holder}`;
-    const votes = requests.get(name);
-    if (votes === undefined) requests.set(name, [event]);
-    else votes.push(event);
-  }
-  const printed = new Set<string>();
-  return [...history]
-    .sort((a, b) => a.at - b.at)
+export function timelineOf(history: History): string[] {
+  const nameOf = ({ request, holder }: VoteFact) => `${request} ${holder}`;
+  const unprinted = groupedBy(eventsOf(history, "vote"), nameOf);
+  const once = (vote: VoteFact): string | undefined => {
+    const votes = unprinted.get(nameOf(vote));
+    unprinted.delete(nameOf(vote));
+    return votes && votesLine(vote, votes);
+  };
+  return history
+    .toSorted((a, b) => a.at - b.at)
     .flatMap((event) => {
-      if (event.type !== "vote") return lineOf(event);
-      const name = `${event.request} ${event.holder}`;
-      // Repeated extensions get no further line: `extended` already shows them.
-      if (printed.has(name)) return [];
-      printed.add(name);
-      return [votesLine(event, requests.get(name) ?? [])];
+      const who = "client" in event ? event.client : "";
+      const what = event.type === "vote" ? once(event) : wordsOf(event);
+      return what === undefined ? [] : `${seconds(event.at)}  ${who.padEnd(4)} ${what}`;
     });
 }
 
-function votesLine({ at, request, holder, keys }: VoteFact, votes: readonly VoteFact[]): Line {
+function votesLine({ request, holder, keys }: VoteFact, votes: readonly VoteFact[]): string {
   const answers = votes.map(({ node, vote, before }) => {
     const other = before.find((each) => each !== null && each !== holder);
     return `${node} ${vote}${vote === "held" && other !== undefined ? ` by ${other}` : ""}`;
   });
   const shown = answers.slice(0, ANSWERS_MAX).join(", ");
   const more = answers.length > ANSWERS_MAX ? `, and ${answers.length - ANSWERS_MAX} more` : "";
-  return { at, who: "", what: `  ${request} ${keys.join("+")} for ${holder}: ${shown}${more}` };
+  return `  ${request} ${keys.join("+")} for ${holder}: ${shown}${more}`;
 }
 
 const ANSWERS_MAX = 12;
-
-function lineOf(event: Exclude<HistoryEvent, VoteFact>): Line[] {
-  const { at } = event;
-  const who = "client" in event ? event.client : "";
-  const what = wordsOf(event);
-  return what === undefined ? [] : [{ at, who, what }];
-}
 
 function wordsOf(event: Exclude<HistoryEvent, VoteFact>): string | undefined {
   switch (event.type) {

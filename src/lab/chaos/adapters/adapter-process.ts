@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 
 import { monotonicMs } from "../machine/monotonic.ts";
-import { diesWithUs, hasEnded, killWhenWeExit } from "../machine/mortality.ts";
+import { diesWithUs, hasEnded, kill, killWhenWeExit } from "../machine/mortality.ts";
 import { within } from "../machine/wait-for.ts";
 import {
   type Greeting,
@@ -39,7 +39,8 @@ export class AdapterProcess {
   #requests = 0;
   #log = "";
   #offset = 0;
-  #offsetError = Infinity;
+  /** The error bound of a converted time: half of the shortest round trip. */
+  offsetErrorMs: number = Infinity;
   #failure: string | undefined;
 
   constructor(command: readonly string[], { env = {}, onProblem = () => {} }: AdapterOptions = {}) {
@@ -68,11 +69,6 @@ export class AdapterProcess {
     return this.#log.trim();
   }
 
-  /** The error bound of a converted time: half of the quickest round trip. */
-  get offsetErrorMs(): number {
-    return this.#offsetError;
-  }
-
   async hello(greeting: Greeting): Promise<Hello> {
     return (await this.request({ do: "hello", protocol: PROTOCOL, ...greeting })) as Hello;
   }
@@ -94,7 +90,8 @@ export class AdapterProcess {
       const { at } = await this.request({ do: "clock" });
       const received = monotonicMs();
       const error = (received - sent) / 2;
-      if (error < this.#offsetError) [this.#offset, this.#offsetError] = [(sent + received) / 2 - at, error];
+      if (error < this.offsetErrorMs)
+        [this.#offset, this.offsetErrorMs] = [(sent + received) / 2 - at, error];
     }
   }
 
@@ -115,11 +112,8 @@ export class AdapterProcess {
     this.#child.kill("SIGCONT");
   }
 
-  async kill(): Promise<void> {
-    if (hasEnded(this.#child)) return;
-    const gone = once(this.#child, "exit");
-    this.#child.kill("SIGKILL");
-    await gone;
+  kill(): Promise<void> {
+    return kill(this.#child);
   }
 
   /** Closes its standard input, which asks it to end. Resolves to whether it did in time. */

@@ -4,6 +4,7 @@ import { sleep, within } from "../machine/wait-for.ts";
 import { type Cluster, startCluster } from "../servers/cluster.ts";
 import { AdapterProcess } from "./adapter-process.ts";
 import { type Ability, problemsOfAnswer, problemsOfHello, type Reply } from "./messages.ts";
+import { messageOf } from "../../../text.ts";
 
 export interface Finding {
   readonly what: string;
@@ -233,9 +234,7 @@ class Examination {
 
   /** Resolves to whether the check passed. */
   async #find(what: string, look: () => Promise<string[]>): Promise<boolean> {
-    const problems = await look().catch((error: unknown) => [
-      error instanceof Error ? error.message : String(error),
-    ]);
+    const problems = await look().catch((error: unknown) => [messageOf(error)]);
     const all = [...new Set([...this.#noise, ...problems])];
     this.#noise = [];
     if (all.length > 0) this.isFine = false;

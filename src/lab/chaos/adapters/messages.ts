@@ -1,4 +1,6 @@
 /** The adapter protocol, which lets a lock in any language be tested: JSON lines on standard input and output (docs/testing.md). */
+import { isObject } from "../form/rules.ts";
+
 export const PROTOCOL = 1;
 
 const ABILITIES = ["extend", "keep", "loss", "fence", "quorum", "work"] as const;
@@ -70,7 +72,8 @@ export function messageIn(line: string): Message {
     return {
       problem: `this line on standard output is not a JSON object: ${quoted(line)}. Write logs to standard error.`,
     };
-  if (!isTime(fields["at"])) return { problem: `"at" must be a number of milliseconds, in ${quoted(line)}` };
+  if (!Number.isFinite(fields["at"]))
+    return { problem: `"at" must be a number of milliseconds, in ${quoted(line)}` };
   if (EVENTS.includes(fields["event"])) return { notice: fields as unknown as Notice };
   if ("event" in fields) return { problem: `the events are "lost", "holds" and "done", got ${quoted(line)}` };
   return typeof fields["id"] === "number"
@@ -101,7 +104,8 @@ export function problemsOfAnswer({ ok, why, until, fence }: Reply): string[] {
   const problems: string[] = [];
   if (typeof ok !== "boolean") problems.push('"ok" must be true or false');
   if (ok === false && !isText(why)) problems.push('an answer with "ok": false needs "why", in words');
-  if (until !== undefined && !isTime(until)) problems.push('"until" must be a number of milliseconds');
+  if (until !== undefined && !Number.isFinite(until))
+    problems.push('"until" must be a number of milliseconds');
   if (fence !== undefined && !Number.isFinite(fence)) problems.push('"fence" must be a number');
   return problems;
 }
@@ -109,16 +113,10 @@ export function problemsOfAnswer({ ok, why, until, fence }: Reply): string[] {
 function objectIn(line: string): Fields | undefined {
   try {
     const value: unknown = JSON.parse(line);
-    return typeof value === "object" && value !== null && !Array.isArray(value)
-      ? (value as Fields)
-      : undefined;
+    return isObject(value) ? value : undefined;
   } catch {
     return undefined;
   }
-}
-
-function isTime(value: unknown): value is number {
-  return typeof value === "number" && Number.isFinite(value);
 }
 
 function isText(value: unknown): value is string {

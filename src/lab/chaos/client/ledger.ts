@@ -2,19 +2,14 @@
 import { validityMs, type ValidityRules } from "../../../clock/validity.ts";
 import type { NodeReport } from "../../../errors.ts";
 import type { HoldfastEvent } from "../../../events.ts";
-import type { HistoryEvent, Operation, SemaphoreFact } from "../../history/history.ts";
+import type { Operation, SemaphoreFact } from "../../history/history.ts";
 import type { Lease } from "../../../lease/lease.ts";
+import type { WitnessTerms } from "./witness.ts";
 
 /** Clock readings this close together count as simultaneous. */
 const CLOSE_MS = 1;
 
-export interface LedgerTerms {
-  readonly client: string;
-  /** Starts at 1 and increases with each restart of the client. */
-  readonly life: number;
-  /** The history's clock, in ms. */
-  readonly now: () => number;
-  readonly record: (event: HistoryEvent) => void;
+export interface LedgerTerms extends WitnessTerms {
   /** How many grants a lease needs. */
   readonly quorum: number;
   readonly ttlMs: number;
@@ -37,7 +32,7 @@ export class Ledger {
   acquiring(keys: readonly string[], mustSucceed = false): Operation {
     const { client, life } = this.#terms;
     const op = `${client}#${life > 1 ? `${life}:` : ""}${++this.#operations}`;
-    this.#record({ ...this.#fact(op), type: "acquiring", keys, mustSucceed });
+    this.#terms.record({ ...this.#fact(op), type: "acquiring", keys, mustSucceed });
     return op;
   }
 
@@ -49,43 +44,33 @@ export class Ledger {
     const remainingMs = Math.max(until - fact.at, this.#leftWhenReadMs(holder));
     this.#recordGrants(lease, fact.at, until);
     this.#held.set(op, lease);
-    this.#record({
-      ...fact,
-      type: "acquired",
-      keys,
-      holder,
-      fence,
-      quorum,
-      until,
-      remainingMs,
-      minValidityMs,
-      ...(semaphore !== undefined && { semaphore }),
-      ...(shared.length > 0 && { shared }),
-    });
+    const grant = { keys, holder, fence, quorum, until, remainingMs, minValidityMs };
+    const kind = { ...(semaphore && { semaphore }), ...(shared.length > 0 && { shared }) };
+    this.#terms.record({ ...fact, type: "acquired", ...grant, ...kind });
   }
 
   notAcquired(op: Operation, code: string): void {
-    this.#record({ ...this.#fact(op), type: "not-acquired", code });
+    this.#terms.record({ ...this.#fact(op), type: "not-acquired", code });
   }
 
   asked(op: Operation, lease: Lease): boolean {
     const fact = this.#fact(op);
     const isHeld = lease.isHeld();
-    this.#record({ ...fact, type: "asked", isHeld });
+    this.#terms.record({ ...fact, type: "asked", isHeld });
     return isHeld;
   }
 
   counted(op: Operation, key: string, read: number): void {
-    this.#record({ ...this.#fact(op), type: "counted", key, read });
+    this.#terms.record({ ...this.#fact(op), type: "counted", key, read });
   }
 
   releasing(op: Operation): void {
     this.#held.delete(op);
-    this.#record({ ...this.#fact(op), type: "releasing" });
+    this.#terms.record({ ...this.#fact(op), type: "releasing" });
   }
 
   released(op: Operation, outcome: string): void {
-    this.#record({ ...this.#fact(op), type: "released", outcome });
+    this.#terms.record({ ...this.#fact(op), type: "released", outcome });
   }
 
   heard(event: HoldfastEvent): void {
@@ -100,7 +85,7 @@ export class Ledger {
     if (op === undefined || lease === undefined) return;
     const fact = this.#fact(op);
     const startedAt = fact.at - durationMs;
-    this.#record({
+    this.#terms.record({
       ...fact,
       type: "extended",
       startedAt,
@@ -113,14 +98,14 @@ export class Ledger {
     const [op] = this.#find(keys, fence) ?? [];
     if (op === undefined) return;
     const fact = this.#fact(op);
-    this.#record({ ...fact, type: "lost", cause, until: fact.at + marginMs });
+    this.#terms.record({ ...fact, type: "lost", cause, until: fact.at + marginMs });
     if (cause === "gone") this.#held.delete(op);
   }
 
   #jumped(): void {
     for (const [op, lease] of this.#held) {
       const fact = this.#fact(op);
-      this.#record({ ...fact, type: "shortened", until: this.#endOf(lease) });
+      this.#terms.record({ ...fact, type: "shortened", until: this.#endOf(lease) });
     }
   }
 
@@ -151,7 +136,7 @@ export class Ledger {
       if (verdict !== "granted") continue;
       const vote = { type: "vote", request: "acquire", vote: "granted" } as const;
       const [before, after] = [keys.map(() => null), keys.map(() => holder)];
-      this.#record({ at: beganAt, by: at, node: nameOf(node), keys, holder, before, after, ...vote });
+      this.#terms.record({ at: beganAt, by: at, node: nameOf(node), keys, holder, before, after, ...vote });
     }
     this.#grants.delete(holder);
   }
@@ -162,9 +147,5 @@ export class Ledger {
 
   #fact(op: Operation): { at: number; client: string; op: Operation } {
     return { at: this.#terms.now(), client: this.#terms.client, op };
-  }
-
-  #record(event: HistoryEvent): void {
-    this.#terms.record(event);
   }
 }

@@ -1,6 +1,8 @@
 /** The resource that a scenario's lock protects: a fenced store (S4) and an unfenced counter. */
-import { Agent, createServer, request, type Server } from "node:http";
+import { once } from "node:events";
+import { Agent, type IncomingMessage, createServer, request } from "node:http";
 import type { AddressInfo } from "node:net";
+import { text } from "node:stream/consumers";
 
 import type { Operation } from "../../history/history.ts";
 import type { Resource } from "./work.ts";
@@ -49,20 +51,17 @@ type Call =
 
 export async function serveResource(resource: Resource): Promise<ResourceServer> {
   const server = createServer((request, response) => {
-    let body = "";
-    request.setEncoding("utf8").on("data", (chunk: string) => (body += chunk));
-    request.on("end", () => {
-      answer(resource, body).then(
-        (value) => response.end(JSON.stringify({ value })),
-        (error: unknown) => response.writeHead(500).end(String(error)),
-      );
-    });
+    text(request)
+      .then((body) => answer(resource, body))
+      .then((value) => response.end(JSON.stringify({ value })))
+      .catch((error: unknown) => response.writeHead(500).end(String(error)));
   });
   // A client that was stopped for longer than a timeout would write on a connection that the server has just closed.
   server.keepAliveTimeout = 0;
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  await once(server.listen(0, "127.0.0.1"), "listening");
   const { port } = server.address() as AddressInfo;
-  return { url: `http://127.0.0.1:${port}/`, close: () => end(server) };
+  // Paused clients keep their connections open.
+  return { url: `http://127.0.0.1:${port}/`, close: () => server.close().closeAllConnections() };
 }
 
 function answer(resource: Resource, body: string): Promise<unknown> {
@@ -77,12 +76,6 @@ function answer(resource: Resource, body: string): Promise<unknown> {
   }
 }
 
-/** Stopped clients keep their connections. */
-function end(server: Server): void {
-  server.close();
-  server.closeAllConnections();
-}
-
 export function remoteResource(url: string): Resource {
   const agent = new Agent({ keepAlive: true });
   const call = (question: Call): Promise<unknown> => post(url, agent, JSON.stringify(question));
@@ -94,16 +87,11 @@ export function remoteResource(url: string): Resource {
 }
 
 /** `fetch` would take a third of the time in which a client starts. */
-function post(url: string, agent: Agent, question: string): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    const asked = request(url, { agent, method: "POST" }, (response) => {
-      let body = "";
-      response.setEncoding("utf8").on("data", (chunk: string) => (body += chunk));
-      response.on("error", reject).on("end", () => {
-        if (response.statusCode === 200) resolve((JSON.parse(body) as { value: unknown }).value);
-        else reject(new Error(`the resource failed: ${body}`));
-      });
-    });
-    asked.on("error", reject).end(question);
+async function post(url: string, agent: Agent, question: string): Promise<unknown> {
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    request(url, { agent, method: "POST" }, resolve).on("error", reject).end(question);
   });
+  const body = await text(response);
+  if (response.statusCode !== 200) throw new Error(`the resource failed: ${body}`);
+  return (JSON.parse(body) as { value: unknown }).value;
 }

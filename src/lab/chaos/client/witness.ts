@@ -42,17 +42,13 @@ export class Witness {
   readonly #held = new Map<string, { readonly op: Operation; readonly since: number }>();
   readonly #operationsByFence = new Map<number, Operation>();
   #operations = 0;
-  #locks = 0;
+  locks = 0;
   #turnAt: number | undefined;
   /** Calls of `sleep` since the last grant, and the time of the last one. */
   #steps = { count: 0, at: 0 };
 
   constructor(terms: WitnessTerms) {
     this.#terms = terms;
-  }
-
-  get locks(): number {
-    return this.#locks;
   }
 
   /** Wraps the worker to record when each turn and each step begins. */
@@ -85,7 +81,7 @@ export class Witness {
   }
 
   refused(askedAt: number, keys: readonly string[], code: string): void {
-    this.#record({ ...this.#fact(this.#began(askedAt, keys)), type: "not-acquired", code });
+    this.#terms.record({ ...this.#fact(this.#began(askedAt, keys)), type: "not-acquired", code });
   }
 
   /** `WorkerWorld.holds`. */
@@ -106,7 +102,7 @@ export class Witness {
       if (hasEnded) return;
       hasEnded = true;
       const fact = { ...this.#fact(op), at: Math.max(at, why === "lost" ? now - TIMER_MS : now) };
-      if (why === "lost") this.#record({ ...fact, type: "lost", cause: "gone", until: fact.at });
+      if (why === "lost") this.#terms.record({ ...fact, type: "lost", cause: "gone", until: fact.at });
       else this.#released(op, fact.at, "released");
     };
     return { op, at, until, fence, end };
@@ -114,13 +110,13 @@ export class Witness {
 
   #released(op: Operation, beganAt: number, outcome: string): void {
     const { count, at } = this.#steps;
-    this.#record({
+    this.#terms.record({
       ...this.#fact(op),
       at: beganAt,
       type: "releasing",
       ...(count > 1 && at <= beganAt && { stepAt: at }),
     });
-    this.#record({ ...this.#fact(op), type: "released", outcome });
+    this.#terms.record({ ...this.#fact(op), type: "released", outcome });
   }
 
   #changed(event: HoldfastEvent & { type: "extended" | "lost" | "released" }, now: number): void {
@@ -131,9 +127,9 @@ export class Witness {
     if (event.type === "extended") {
       const startedAt = now - event.durationMs;
       const until = now + event.remainingMs;
-      this.#record({ ...fact, type: "extended", startedAt, startedBy: startedAt, until });
+      this.#terms.record({ ...fact, type: "extended", startedAt, startedBy: startedAt, until });
     } else if (event.type === "lost")
-      this.#record({ ...fact, type: "lost", cause: event.cause, until: now + event.marginMs });
+      this.#terms.record({ ...fact, type: "lost", cause: event.cause, until: now + event.marginMs });
     else {
       this.#held.delete(name);
       // The locker's coarse clock could date an immediate release before its grant.
@@ -144,24 +140,20 @@ export class Witness {
   #began(at: number, keys: readonly string[]): Operation {
     const { client, life } = this.#terms;
     const op = `${client}#${MARK}${life > 1 ? `${life}:` : ""}${++this.#operations}`;
-    this.#record({ at, client, op, type: "acquiring", keys, mustSucceed: false });
+    this.#terms.record({ at, client, op, type: "acquiring", keys, mustSucceed: false });
     return op;
   }
 
   #got(op: Operation, grant: Grant): void {
-    this.#locks++;
+    this.locks++;
     this.#steps = { count: 0, at: 0 };
     this.#operationsByFence.set(grant.fence, op);
     // Votes are not observed here, so S6 asks for none.
-    this.#record({ ...this.#fact(op), type: "acquired", ...grant, quorum: 0, minValidityMs: 0 });
+    this.#terms.record({ ...this.#fact(op), type: "acquired", ...grant, quorum: 0, minValidityMs: 0 });
   }
 
   #fact(op: Operation): { at: number; client: string; op: Operation } {
     return { at: this.#terms.now(), client: this.#terms.client, op };
-  }
-
-  #record(event: HistoryEvent): void {
-    this.#terms.record(event);
   }
 }
 

@@ -8,38 +8,33 @@ import { didYouMean } from "../../../options/suggestion.ts";
 /** Returns the problems with the value. `place` is a path such as `steps[0].fault`. */
 export type Rule = (value: unknown, place: string) => string[];
 
-export const text: Rule = (value, place) =>
-  typeof value === "string" && value !== "" ? [] : [`${place} must be a text, got ${shown(value)}`];
+function mustBe(what: string, isValid: (value: unknown) => boolean): Rule {
+  return (value, place) => (isValid(value) ? [] : [`${place} must be ${what}, got ${shown(value)}`]);
+}
 
-export const flag: Rule = (value, place) =>
-  typeof value === "boolean" ? [] : [`${place} must be true or false, got ${shown(value)}`];
+export const text: Rule = mustBe("a text", (value) => typeof value === "string" && value !== "");
+export const flag: Rule = mustBe("true or false", (value) => typeof value === "boolean");
 
 export function amount(least: number = 0): Rule {
-  return (value, place) =>
-    typeof value === "number" && Number.isFinite(value) && value >= least
-      ? []
-      : [
-          `${place} must be a number${least === -Infinity ? "" : ` of at least ${least}`}, got ${shown(value)}`,
-        ];
+  const what = least === -Infinity ? "a number" : `a number of at least ${least}`;
+  return mustBe(what, (value) => Number.isFinite(value) && Number(value) >= least);
 }
 
 export function whole(least: number, most: number = Infinity): Rule {
   const range = most === Infinity ? `of at least ${least}` : `from ${least} to ${most}`;
-  return (value, place) =>
-    Number.isSafeInteger(value) && (value as number) >= least && (value as number) <= most
-      ? []
-      : [`${place} must be a whole number ${range}, got ${shown(value)}`];
+  const isInRange = (value: number) => value >= least && value <= most;
+  return mustBe(
+    `a whole number ${range}`,
+    (value) => Number.isSafeInteger(value) && isInRange(Number(value)),
+  );
 }
 
 export function oneOf(names: readonly string[]): Rule {
   return (value, place) => {
     if (typeof value === "string" && names.includes(value)) return [];
     const hint = typeof value === "string" ? didYouMean(value, names) : "";
-    return [
-      hint === ""
-        ? `${place} must be one of ${names.join(", ")}, got ${shown(value)}`
-        : `${place} cannot be ${shown(value)}${hint}`,
-    ];
+    if (hint !== "") return [`${place} cannot be ${shown(value)}${hint}`];
+    return [`${place} must be one of ${names.join(", ")}, got ${shown(value)}`];
   };
 }
 
@@ -49,13 +44,10 @@ export const file: Rule = (value, place) => {
   return isMissing ? [`${place}: there is no file ${printable(resolve(value))}`] : text(value, place);
 };
 
-export const range: Rule = (value, place) => {
-  const isRange =
-    Array.isArray(value) && value.length === 2 && value.every((each) => amount()(each, "").length === 0);
-  return isRange && Number(value[0]) <= Number(value[1])
-    ? []
-    : [`${place} must be a pair of numbers, the smaller one first, got ${shown(value)}`];
-};
+export const range: Rule = mustBe("a pair of numbers, the smaller one first", (value) => {
+  const isPair = Array.isArray(value) && value.length === 2 && value.every(Number.isFinite);
+  return isPair && value[0] >= 0 && value[0] <= value[1];
+});
 
 export function listOf(rule: Rule, least: number = 0): Rule {
   return (value, place) => {

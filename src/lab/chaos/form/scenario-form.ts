@@ -52,16 +52,10 @@ function cueRule({ nodes, clients }: Cast): Rule {
   const client = whole(1, clients);
   const node = whole(1, nodes);
   const event = fields({ client, has: oneOf(EVENTS), times: whole(1) }, ["client", "has"]);
-  const request = fields(
-    {
-      client,
-      node,
-      request: oneOf(["acquire", "extend", "release"]),
-      moment: oneOf(["before it arrives", "before its reply"]),
-    },
-    ["client", "node", "request", "moment"],
-  );
-  const notice = fields({ client, node, hears: oneOf(["a release"]) }, ["client", "node", "hears"]);
+  const required = (known: Record<string, Rule>) => fields(known, Object.keys(known));
+  const moment = oneOf(["before it arrives", "before its reply"]);
+  const request = required({ client, node, request: oneOf(["acquire", "extend", "release"]), moment });
+  const notice = required({ client, node, hears: oneOf(["a release"]) });
   return (value, place) => {
     if (isObject(value) && "hears" in value) return notice(value, place);
     return (isObject(value) && ("node" in value || "request" in value) ? request : event)(value, place);
@@ -127,11 +121,7 @@ function scenarioRule(cast: Cast, steps: number): Rule {
 /** Empty if the scenario is valid. */
 export function objectionsTo(scenario: unknown): string[] {
   const form = (isObject(scenario) ? scenario : {}) as Partial<Scenario>;
-  const planned = castOf({
-    cluster: form.cluster,
-    locker: form.locker,
-    work: form.work ?? {},
-  });
+  const planned = castOf({ ...form, work: form.work ?? {} });
   // Invalid counts are reported separately.
   const cast = { nodes: numberOr(planned.nodes, Infinity), clients: numberOr(planned.clients, Infinity) };
   const steps = Array.isArray(form.steps) ? form.steps.length : 0;
@@ -158,64 +148,38 @@ function withoutEffect(scenario: Scenario, cast: Cast): string[] {
   if (way === undefined || others.length > 0) return ["work needs one of kind, module and command"];
   const ignored = (IGNORED[way[0]] ?? []).filter((field) => scenario.work[field] !== undefined);
   if (ignored.length > 0) return ignored.map((field) => `work.${field} has no effect with work.${way[0]}`);
-  const rules = [
-    ...workRules(scenario.work, cast),
-    ...planRules(scenario, cast),
-    ...scenario.steps.map(stepRule),
-    ...outcomeRules(scenario),
-  ];
-  return rules.flatMap(([isWrong, words]) => (isWrong ? [words] : []));
-}
-
-type Objection = readonly [isWrong: boolean, words: string];
-
-function workRules({ kind, contenders, readers = 0, permits }: Work, { clients }: Cast): Objection[] {
   return [
-    [
-      contenders !== undefined && kind !== "herd",
-      `work.contenders has no effect with the kind "${kind}": it is for "herd"`,
-    ],
-    [
-      readers > 0 && permits !== undefined,
-      "work.readers has no effect with work.permits: a semaphore has no readers",
-    ],
-    [readers > clients, `work.readers is ${readers}, and there are ${clients} clients`],
+    ...workObjections(scenario.work, cast),
+    ...planObjections(scenario, cast),
+    ...idleOutcomes(scenario),
   ];
 }
 
-function stepRule({ fault, forMs }: Step, index: number): Objection {
-  return [
-    forMs !== undefined && remedyOf(fault) === undefined,
-    `steps[${index}].forMs has no effect with "${fault.do}", which nothing undoes`,
-  ];
+function* workObjections({ kind, contenders, readers = 0, permits }: Work, { clients }: Cast) {
+  if (contenders !== undefined && kind !== "herd")
+    yield `work.contenders has no effect with the kind "${kind}": it is for "herd"`;
+  if (readers > 0 && permits !== undefined)
+    yield "work.readers has no effect with work.permits: a semaphore has no readers";
+  if (readers > clients) yield `work.readers is ${readers}, and there are ${clients} clients`;
 }
 
-function planRules({ locker, cluster }: Scenario, { nodes }: Cast): Objection[] {
-  const wanted = cluster?.nodes;
-  return [
-    [
-      locker?.mode === "cluster" && wanted !== undefined && wanted !== nodes,
-      'cluster.nodes has no effect with the mode "cluster": it has 6',
-    ],
-    [
-      locker?.mode === "single" && wanted !== undefined && wanted > 1,
-      'the mode "single" has one node: leave out cluster.nodes, or set it to 1',
-    ],
-  ];
+function* planObjections({ locker = {}, cluster, steps }: Scenario, { nodes }: Cast) {
+  const wanted = cluster?.nodes ?? nodes;
+  if (locker.mode === "cluster" && wanted !== nodes)
+    yield 'cluster.nodes has no effect with the mode "cluster": it has 6';
+  if (locker.mode === "single" && wanted > 1)
+    yield 'the mode "single" has one node: leave out cluster.nodes, or set it to 1';
+  for (const [index, { fault, forMs }] of steps.entries())
+    if (forMs !== undefined && remedyOf(fault) === undefined)
+      yield `steps[${index}].forMs has no effect with "${fault.do}", which nothing undoes`;
 }
 
-function outcomeRules({ work: { kind }, expect }: Scenario): Objection[] {
+function* idleOutcomes({ work: { kind }, expect }: Scenario) {
   const outcomes = (expect.outcomes ?? []).map(({ is }) => is);
-  return [
-    [
-      outcomes.includes("no lost update") && kind !== "counter",
-      'expect "no lost update" checks nothing: only the kind "counter" counts',
-    ],
-    [
-      outcomes.includes("everybody had a turn") && kind !== "herd",
-      'expect "everybody had a turn" is for the kind "herd"',
-    ],
-  ];
+  if (outcomes.includes("no lost update") && kind !== "counter")
+    yield 'expect "no lost update" checks nothing: only the kind "counter" counts';
+  if (outcomes.includes("everybody had a turn") && kind !== "herd")
+    yield 'expect "everybody had a turn" is for the kind "herd"';
 }
 
 /** Throws a `RangeError` that names the scenario and everything that is wrong with it. */

@@ -2,7 +2,7 @@
 import type { LockerOptions } from "../../../options/options.ts";
 import { builtScript, type ClientProcess, spawnClient } from "../machine/processes.ts";
 import { watchOwnStalls } from "../machine/stalls.ts";
-import { type Proxy, startProxy } from "../network/proxy.ts";
+import { proxied, type Proxy } from "../network/proxy.ts";
 import { type Cluster, startCluster } from "../servers/cluster.ts";
 import type { ClientTerms } from "../client/terms.ts";
 import type { Turns, TurnsPlan } from "./turns.ts";
@@ -97,15 +97,15 @@ class Stage implements AsyncDisposable {
   /** The stalled time of each process, in ms. */
   readonly stalls = new Map<string, number>();
   readonly #load: Load;
-  readonly #clusters: readonly Cluster[];
+  readonly #cluster: Cluster;
   readonly #proxies: readonly Proxy[];
   readonly #lockers: Readonly<Record<LoadMode, LockerOptions>>;
   readonly #clients: readonly ClientProcess[];
   readonly #unwatch: () => void;
 
-  private constructor(load: Load, clusters: readonly Cluster[], urls: readonly string[], proxies: Proxy[]) {
+  private constructor(load: Load, cluster: Cluster, urls: readonly string[], proxies: Proxy[]) {
     this.#load = load;
-    this.#clusters = clusters;
+    this.#cluster = cluster;
     this.#proxies = proxies;
     this.#lockers = {
       memory: { mode: "memory" },
@@ -127,13 +127,11 @@ class Stage implements AsyncDisposable {
   }
 
   static async open(load: Load): Promise<Stage> {
-    const clusters = [await startCluster(1 + QUORUM_SERVERS)];
-    const nodes = clusters.flatMap((cluster) => cluster.nodes);
-    const proxies =
-      load.distanceMs === 0 ? [] : await Promise.all(nodes.map(({ port, host }) => startProxy(port, host)));
+    const cluster = await startCluster(1 + QUORUM_SERVERS);
+    const proxies = load.distanceMs === 0 ? [] : await proxied(cluster);
     for (const proxy of proxies) await setRoundTrip(proxy, load.distanceMs);
-    const urls = nodes.map(({ url }, index) => proxies[index]?.url ?? url);
-    const stage = new Stage(load, clusters, urls, proxies);
+    const urls = cluster.urls.map((url, index) => proxies[index]?.url ?? url);
+    const stage = new Stage(load, cluster, urls, proxies);
     // If this times out on a busy machine, the first run waits for the quarantine.
     await stage.#clients[0]?.call("init").catch(() => {});
     return stage;
@@ -156,7 +154,7 @@ class Stage implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#unwatch();
     await Promise.all(this.#clients.map((client) => client.kill()));
-    await Promise.all([...this.#proxies, ...this.#clusters].map((each) => each[Symbol.asyncDispose]()));
+    await Promise.all([...this.#proxies, this.#cluster].map((each) => each[Symbol.asyncDispose]()));
   }
 }
 

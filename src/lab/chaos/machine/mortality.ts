@@ -1,5 +1,6 @@
 /** Kills child processes on exit. If this process is killed, the kernel does it instead, provided `setpriv` is installed. */
 import type { ChildProcess } from "node:child_process";
+import { once } from "node:events";
 import { rmSync } from "node:fs";
 
 import { onPath } from "./on-path.ts";
@@ -15,6 +16,13 @@ export function diesWithUs(program: string, args: readonly string[]): [string, s
 /** Also true for a program that failed to start, which has no process id. */
 export function hasEnded(child: ChildProcess): boolean {
   return child.exitCode !== null || child.signalCode !== null || child.pid === undefined;
+}
+
+export async function kill(child: ChildProcess): Promise<void> {
+  if (hasEnded(child)) return;
+  const gone = once(child, "exit");
+  child.kill("SIGKILL");
+  await gone;
 }
 
 const living = new Set<ChildProcess>();

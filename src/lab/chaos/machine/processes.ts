@@ -1,9 +1,9 @@
 /** Runs each client in a child process, so that its faults affect no other client. A client exits with its parent. */
 import { type ChildProcess, fork } from "node:child_process";
-import { EventEmitter, once } from "node:events";
+import { EventEmitter } from "node:events";
 import { fileURLToPath } from "node:url";
 
-import { diesWithUs, hasEnded, killWhenWeExit } from "./mortality.ts";
+import { diesWithUs, hasEnded, kill, killWhenWeExit } from "./mortality.ts";
 
 /** The compiled path of a script; build/ mirrors the source tree. */
 export function builtScript(path: string, from: string): string {
@@ -98,13 +98,6 @@ function hear(message: Answer | News, open: Map<number, Caller>, events: EventEm
   open.delete(message.id);
   if (message.error === undefined) caller?.resolve(message.value);
   else caller?.reject(new Error(message.error));
-}
-
-async function kill(child: ChildProcess): Promise<void> {
-  if (hasEnded(child)) return;
-  const gone = once(child, "exit");
-  child.kill("SIGKILL");
-  await gone;
 }
 
 /** Serves the parent's calls until it disconnects. Returns a function that sends it events. */

@@ -8,12 +8,16 @@ export interface Patience {
 
 const POLL_MS = 5;
 
-export async function waitFor(
-  isIt: () => boolean | Promise<boolean>,
-  { what, timeoutMs = 60_000 }: Patience,
-): Promise<void> {
+export async function waitFor(isIt: () => boolean | Promise<boolean>, patience: Patience): Promise<void> {
+  await waitForValue(async () => (await isIt()) || undefined, patience);
+}
+
+export async function waitForValue<T>(find: () => Promise<T | undefined>, patience: Patience): Promise<T> {
+  const { what, timeoutMs = 60_000 } = patience;
   const deadline = performance.now() + timeoutMs;
-  while (!(await isIt())) {
+  for (;;) {
+    const found = await find();
+    if (found !== undefined) return found;
     if (performance.now() > deadline) throw new Error(`waited ${timeoutMs} ms in vain: ${what}`);
     await sleep(POLL_MS);
   }

@@ -16,15 +16,8 @@ export function obstacleTo(scenario: Scenario, given?: number): string | undefin
 }
 
 function obstacleHere(ability: Ability): string | undefined {
-  switch (ability) {
-    case "set clocks of servers":
-    case "set clocks of clients":
-      return clockShimUnavailable();
-    case "lose packets":
-      return namespacesUnavailable();
-    default:
-      return undefined;
-  }
+  if (ability.startsWith("set clocks")) return clockShimUnavailable();
+  return ability === "lose packets" ? namespacesUnavailable() : undefined;
 }
 
 /** The servers of a Redis Cluster tell clients their own addresses, not those of proxies. */

@@ -48,8 +48,7 @@ export class ClientHandle {
   readonly #removeClock: () => void;
   #lives = 0;
   #process: Omit<ClientProcess, "on">;
-  /** Killed and not yet restarted. */
-  #isGone = false;
+  isAlive = true;
 
   constructor(plan: ClientPlan) {
     this.#plan = plan;
@@ -59,10 +58,6 @@ export class ClientHandle {
     this.clock = scratch && new NodeClock(join(scratch.folder, "clock"));
     this.#removeClock = scratch?.remove ?? (() => {});
     this.#process = this.#spawn();
-  }
-
-  get isAlive(): boolean {
-    return !this.#isGone;
   }
 
   /** Replaces proxy addresses in errors with those of the servers. */
@@ -91,7 +86,7 @@ export class ClientHandle {
   }
 
   async kill(): Promise<void> {
-    this.#isGone = true;
+    this.isAlive = false;
     await this.#process.kill();
   }
 
@@ -99,12 +94,12 @@ export class ClientHandle {
     await this.#process.kill();
     const process = this.#spawn();
     this.#process = process;
-    this.#isGone = false;
+    this.isAlive = true;
     try {
       await process.call("begin");
     } catch (error) {
       // Another fault may have killed it before it began.
-      if (!this.#isGone && this.#process === process) throw error;
+      if (this.isAlive && this.#process === process) throw error;
     }
   }
 

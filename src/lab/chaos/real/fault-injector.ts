@@ -1,15 +1,7 @@
 /** Inflicts faults on real servers, clients and proxies, and writes each into the journal. */
 import { LETTER } from "../../../node/opcodes.ts";
 import type { Condition } from "../../history/history.ts";
-import {
-  factsOf,
-  isAboutClients,
-  isAboutClocks,
-  isAboutNetwork,
-  isAboutRedisCluster,
-  targetOf,
-  wordsOf,
-} from "../faults.ts";
+import { factsOf, isAboutClients, isAboutClocks, isAboutNetwork, isAboutRedisCluster } from "../faults.ts";
 import type { Journal } from "../journal.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import type { Trigger } from "../network/proxy.ts";
@@ -18,7 +10,6 @@ import type { RedisCluster } from "../servers/redis-cluster.ts";
 import type { ChaosNode } from "../servers/server-node.ts";
 import type { Interception, WireCue } from "../world.ts";
 import type { ClientHandle } from "./client-handle.ts";
-import { harmCluster } from "./cluster-harm.ts";
 import { harmNetwork, isForProxies } from "./network-harm.ts";
 import { harmNode } from "./node-harm.ts";
 import type { Sightings } from "./sightings.ts";
@@ -57,8 +48,9 @@ export class FaultInjector {
   }
 
   async inflict(fault: Fault): Promise<void> {
-    this.#noteFault(fault);
-    if (isAboutClients(fault)) await this.#harmClients(fault);
+    this.#stage.journal.fault(monotonicMs(), fault);
+    if (isAboutClients(fault))
+      for (const number of fault.clients) await this.#harmClient(this.#handle(number), fault);
     else if (isAboutNetwork(fault)) await this.#harmNetwork(fault);
     else if (isAboutClocks(fault)) for (const node of this.#servers(fault)) this.#setClock(node, fault);
     else if (isAboutRedisCluster(fault))
@@ -104,9 +96,18 @@ export class FaultInjector {
     const { redisCluster } = this.#stage;
     if (redisCluster === undefined) throw new Error("these servers are no Redis Cluster");
     const began = monotonicMs();
-    const master = await harmCluster(fault, redisCluster.cluster, node, redisCluster.slot);
+    const { cluster, slot } = redisCluster;
+    await cluster.healthy();
+    const before = await cluster.ownerOf(slot);
+    if (fault.do === "take the master's place") await cluster.failOverTo(node);
+    else {
+      // If an earlier fault made the node a replica, its master takes the slot.
+      const target = await cluster.masterOf(node);
+      if (target !== (await cluster.ownerOf(slot))) await cluster.moveSlot(slot, target);
+    }
+    const master = await cluster.ownerOf(slot);
     // The new master cannot know whether it has every lock of the old one.
-    if (master !== undefined) this.#memoryLost(this.#nameOf(master), began);
+    if (master !== undefined && master !== before) this.#memoryLost(this.#nameOf(master), began);
   }
 
   #setClock(node: ChaosNode, { do: action, ms = 0, rate = 1 }: ClockFault): void {
@@ -118,11 +119,11 @@ export class FaultInjector {
     if (action === "set the clock right") clock.reset();
     else if (action === "step the clock") clock.step(ms);
     else if (action === "run the clock at") clock.rate(rate);
-    else
-      this.#swings.set(
-        node,
-        swing((sign) => clock.step(sign * ms)),
-      );
+    else {
+      let stepMs = -ms;
+      const swing = () => clock.step((stepMs = -stepMs));
+      this.#swings.set(node, setInterval(swing, 1_000 / SWINGS_PER_SECOND / 2));
+    }
   }
 
   async #harmNetwork(fault: NetworkFault): Promise<void> {
@@ -153,10 +154,6 @@ export class FaultInjector {
       const isOn = this.#stage.handles.some(({ name: client }) => ways.has(`${node} ${client}`));
       this.#note(node, each, isOn);
     }
-  }
-
-  async #harmClients(fault: ClientFault): Promise<void> {
-    for (const number of fault.clients) await this.#harmClient(this.#handle(number), fault);
   }
 
   async #harmClient(handle: ClientHandle, fault: ClientFault): Promise<void> {
@@ -204,15 +201,6 @@ export class FaultInjector {
 
   #note(target: string, condition: Condition, isOn: boolean): void {
     this.#stage.journal.condition(monotonicMs(), target, condition, isOn);
-  }
-
-  #noteFault(fault: Fault): void {
-    this.#stage.journal.add({
-      at: monotonicMs(),
-      type: "fault",
-      fault: wordsOf(fault),
-      target: targetOf(fault),
-    });
   }
 
   /** Tracks a background fault and reports its failure. */
@@ -264,15 +252,4 @@ function askingFor(key: string): (text: string) => boolean {
   let others = 0;
   return (text) =>
     text.includes(key) && !OPCODES.test(text) && (/\r\nset(nx)?\r\n/i.test(text) || ++others > OTHERS_MAX);
-}
-
-function swing(step: (sign: number) => void): NodeJS.Timeout {
-  let sign = 1;
-  return setInterval(
-    () => {
-      step(sign);
-      sign = -sign;
-    },
-    1_000 / SWINGS_PER_SECOND / 2,
-  );
 }

@@ -1,22 +1,6 @@
 /** Applies node faults to a real server. */
 import type { NodeFault } from "../scenario.ts";
-import {
-  clientPauseWrite,
-  debugSleep,
-  evictionPolicy,
-  fillMemory,
-  flushAll,
-  forbidNotices,
-  forbidScripts,
-  forgeNotices,
-  hangUpOnListeners,
-  limitClients,
-  loadSlowly,
-  allowEverybody,
-  requirePassword,
-  runBusyScript,
-  scriptFlush,
-} from "../servers/commands.ts";
+import * as commands from "../servers/commands.ts";
 import type { ChaosNode } from "../servers/server-node.ts";
 
 type Harm = (node: ChaosNode, ms: number) => Promise<unknown> | void;
@@ -33,29 +17,29 @@ const HARM: Readonly<Record<NodeFault["do"], Harm>> = {
   "restore the snapshot": (node) => node.restoreSnapshot(),
   // A new incarnation at the same address.
   "replace by another server": (node) => node.restartEmpty(),
-  "load slowly": loadSlowly,
+  "load slowly": commands.loadSlowly,
   pause: (node) => node.pause(),
   resume: (node) => node.resume(),
-  flush: flushAll,
-  "flush scripts": scriptFlush,
+  flush: commands.flushAll,
+  "flush scripts": commands.scriptFlush,
   demote: (node) => node.cli("REPLICAOF", "127.0.0.1", 1),
   promote: (node) => node.cli("REPLICAOF", "NO", "ONE"),
-  "fill memory": fillMemory,
-  "free memory": (node) => evictionPolicy(node, "noeviction", 0),
-  evict: (node) => evictionPolicy(node, "allkeys-lru", 0),
-  "pause writes": clientPauseWrite,
-  sleep: (node, ms) => debugSleep(node, ms / 1_000),
-  "run a busy script": runBusyScript,
-  "require a password": (node) => requirePassword(node, PASSWORD),
-  "forbid scripts": forbidScripts,
-  "hang up on listeners": hangUpOnListeners,
-  "forbid notices": forbidNotices,
-  "forge notices": forgeNotices,
-  "limit clients": limitClients,
-  "allow everybody": allowEverybody,
+  "fill memory": commands.fillMemory,
+  "free memory": (node) => commands.evictionPolicy(node, "noeviction", 0),
+  evict: (node) => commands.evictionPolicy(node, "allkeys-lru", 0),
+  "pause writes": commands.clientPauseWrite,
+  sleep: (node, ms) => commands.debugSleep(node, ms / 1_000),
+  "run a busy script": commands.runBusyScript,
+  "require a password": (node) => commands.requirePassword(node, PASSWORD),
+  "forbid scripts": (node) => node.cli("ACL", "SETUSER", "default", "-@scripting"),
+  "hang up on listeners": (node) => node.cli("CLIENT", "KILL", "TYPE", "pubsub"),
+  // Also closes subscriber connections, and applies inside scripts.
+  "forbid notices": (node) => node.cli("ACL", "SETUSER", "default", "resetchannels"),
+  "forge notices": commands.forgeNotices,
+  "limit clients": commands.limitClients,
+  "allow everybody": commands.allowEverybody,
 };
 
-/** Resolves when the fault has begun; a slow fault goes on in the background. */
 export async function harmNode(node: ChaosNode, { do: action, ms = DEFAULT_MS }: NodeFault): Promise<void> {
   await HARM[action](node, ms);
 }

@@ -10,7 +10,7 @@ import { slotOf, tagOf } from "../../../cluster/slots.ts";
 import { fenceKey } from "../../../node/key-names.ts";
 import { keySnapshotOf } from "../../../node/lock-record.ts";
 import { messageOf } from "../../../text.ts";
-import { castOf } from "../cast.ts";
+import { castOf, numbered } from "../cast.ts";
 import { type ResourceServer, serveResource } from "../client/resource.ts";
 import type { NodeSighting } from "../client/terms.ts";
 import { type Ability, needsOf } from "../faults.ts";
@@ -25,7 +25,7 @@ import { type GivenNode, givenNode, throughPort } from "../servers/given.ts";
 import { startNamespaceCluster } from "../servers/namespaces.ts";
 import { RedisCluster, startRedisCluster } from "../servers/redis-cluster.ts";
 import type { ClusterOptions, Servers } from "../servers/server-node.ts";
-import { type Interception, NoServers, type WireCue, type World } from "../world.ts";
+import { type Interception, type LeftLock, NoServers, type WireCue, type World } from "../world.ts";
 import { ClientHandle } from "./client-handle.ts";
 import { FaultInjector, type Stage } from "./fault-injector.ts";
 import { Sightings } from "./sightings.ts";
@@ -35,7 +35,6 @@ import { within } from "../machine/wait-for.ts";
 const ANSWER_MS = 20_000;
 /** A client that has not released its locks by then is killed. */
 const CLOSE_MS = 3_000;
-const POLL_MS = 50;
 
 export type StartServers = (size: number, options: ClusterOptions) => Promise<Servers>;
 
@@ -171,22 +170,11 @@ export class RealWorld implements World {
   }
 
   confirm(waitMs: number): Promise<void> {
-    return this.#within(waitMs + ANSWER_MS, "confirm", waitMs);
+    return this.#callAll("confirm", waitMs + ANSWER_MS, waitMs);
   }
 
   async holders(): Promise<(string | undefined)[]> {
     return (await this.#views()).map(({ holder }) => holder);
-  }
-
-  async settle(waitMs: number): Promise<void> {
-    const end = this.now() + waitMs;
-    let left = await this.#locksLeft();
-    while (left.length > 0 && this.now() < end) {
-      await this.sleep(POLL_MS);
-      left = await this.#locksLeft();
-    }
-    for (const { node, holder } of left)
-      this.journal.add({ at: this.now(), type: "left-behind", node, key: this.key, holder });
   }
 
   close(): Promise<void> {
@@ -201,7 +189,7 @@ export class RealWorld implements World {
     this.#faults?.close();
     // A stopped client could not reply to "close".
     for (const handle of this.handles) if (handle.isAlive) handle.continue();
-    await this.#within(CLOSE_MS, "close").catch(() => {});
+    await this.#callAll("close", CLOSE_MS).catch(() => {});
     await Promise.all(this.handles.map((handle) => handle.dispose()));
     this.#resource?.close();
     await this.#cluster?.stop();
@@ -266,9 +254,9 @@ export class RealWorld implements World {
     return this.#faults;
   }
 
-  async #locksLeft(): Promise<{ node: string; holder: string }[]> {
+  async locksLeft(): Promise<LeftLock[]> {
     return (await this.#views()).flatMap(({ node, holder }) =>
-      holder !== undefined && this.#isOurs(clientOf(holder)) ? [{ node, holder }] : [],
+      holder !== undefined && this.#isOurs(clientOf(holder)) ? [{ node, key: this.key, holder }] : [],
     );
   }
 
@@ -297,27 +285,17 @@ export class RealWorld implements World {
     return keySnapshotOf(value, 0, record, Number(seconds) * 1_000_000).holder;
   }
 
-  #callAll(method: string): Promise<void> {
-    return this.#within(ANSWER_MS, method);
-  }
-
-  async #within(limitMs: number, method: string, ...args: unknown[]): Promise<void> {
-    const living = this.handles.filter(({ isAlive }) => isAlive);
-    await Promise.all(living.map((handle) => this.#ask(handle, limitMs, method, args)));
-  }
-
-  async #ask(handle: ClientHandle, limitMs: number, method: string, args: readonly unknown[]): Promise<void> {
-    const replied = handle.call(method, ...args).then(() => true);
-    if ((await within(replied, limitMs)) === undefined)
-      throw new Error(`${handle.name} gave no answer to "${method}" within ${limitMs} ms`);
+  async #callAll(method: string, limitMs = ANSWER_MS, ...args: unknown[]): Promise<void> {
+    const ask = async (handle: ClientHandle): Promise<void> => {
+      const replied = handle.call(method, ...args).then(() => true);
+      if ((await within(replied, limitMs)) === undefined)
+        throw new Error(`${handle.name} gave no answer to "${method}" within ${limitMs} ms`);
+    };
+    await Promise.all(this.handles.filter(({ isAlive }) => isAlive).map(ask));
   }
 }
 
 function startFor({ mode }: PlannedOptions, needs: ReadonlySet<Ability>): StartServers {
   if (mode === "cluster") return (_, options) => startRedisCluster(options);
   return needs.has("lose packets") ? startNamespaceCluster : startCluster;
-}
-
-function numbered(prefix: string, count: number): string[] {
-  return Array.from({ length: count }, (_, index) => `${prefix}${index + 1}`);
 }

@@ -26,19 +26,15 @@ export function barChart({ title, about, bars, full, shown = Infinity }: BarChar
   const widest = full ?? Math.max(...bars.map(({ value }) => Math.abs(value)));
   const rows = bars.map((bar) => rowOf(bar, widest));
   const rest = rows.slice(shown);
+  const first = tag("ol", { class: "bars" }, rows.slice(0, shown));
+  const others = tag("ol", { class: "bars", start: shown + 1 }, rest);
+  const folded = tag("details", {}, tag("summary", {}, `${rest.length} more`), others);
   return tag(
     "figure",
     { class: "chart" },
     caption(title, about),
-    tag("ol", { class: "bars" }, rows.slice(0, shown)),
-    rest.length === 0
-      ? undefined
-      : tag(
-          "details",
-          {},
-          tag("summary", {}, `${rest.length} more`),
-          tag("ol", { class: "bars", start: shown + 1 }, rest),
-        ),
+    first,
+    rest.length > 0 ? folded : undefined,
   );
 }
 

@@ -38,17 +38,17 @@ export function legend(): Markup {
   );
 }
 
-const CONDITIONS: readonly (readonly [string, string])[] = [
-  ["down", "the server has no process"],
-  ["hung", "it answers nothing"],
-  ["empty", "it has lost its data, and is not admitted yet"],
-  ["quarantined", "admitted, and silent until all that it forgot has expired"],
-  ["cut off", "behind a broken network, for one client at least"],
-  ["slow", "behind a slow network"],
-  ["clock off", "its clock is wrong"],
-  ["demoted", "a replica"],
-  ["full", "no memory, or a policy that evicts"],
-  ["locked", "turns clients away"],
+const CONDITIONS: readonly (readonly [name: string, meaning: string, tile: number, hatching: string])[] = [
+  ["down", "the server has no process", 5, "M0 0l5 5M5 0l-5 5"],
+  ["hung", "it answers nothing", 4, "M0 2h4"],
+  ["empty", "it has lost its data, and is not admitted yet", 6, "M3 2a1 1 0 1 0 0.01 0"],
+  ["quarantined", "admitted, and silent until all that it forgot has expired", 6, "M0 6l6 -6"],
+  ["cut off", "behind a broken network, for one client at least", 4, "M2 0v4"],
+  ["slow", "behind a slow network", 8, "M4 0v8"],
+  ["clock off", "its clock is wrong", 6, "M0 0l6 6"],
+  ["demoted", "a replica", 8, "M0 4h8"],
+  ["full", "no memory, or a policy that evicts", 3, "M0 1.5h3M1.5 0v3"],
+  ["locked", "turns clients away", 6, "M0 3l3 -3l3 3l-3 3z"],
 ];
 
 function item(text: string, ...shapes: readonly Content[]): Markup {
@@ -62,25 +62,11 @@ function item(text: string, ...shapes: readonly Content[]): Markup {
 
 /** Hatchings tell conditions apart without colours; all timelines of the page share them. */
 function patterns(): Markup {
-  return tag(
-    "svg",
-    { width: 0, height: 0, class: "defs", "aria-hidden": "true" },
-    tag(
-      "defs",
-      {},
-      pattern("hatch-down", 5, "M0 0l5 5M5 0l-5 5"),
-      pattern("hatch-hung", 4, "M0 2h4"),
-      pattern("hatch-empty", 6, "M3 2a1 1 0 1 0 0.01 0"),
-      pattern("hatch-quarantined", 6, "M0 6l6 -6"),
-      pattern("hatch-cut-off", 4, "M2 0v4"),
-      pattern("hatch-slow", 8, "M4 0v8"),
-      pattern("hatch-clock-off", 6, "M0 0l6 6"),
-      pattern("hatch-demoted", 8, "M0 4h8"),
-      pattern("hatch-full", 3, "M0 1.5h3M1.5 0v3"),
-      pattern("hatch-locked", 6, "M0 3l3 -3l3 3l-3 3z"),
-      pattern("hatch-away", 5, "M0 5l5 -5"),
-    ),
+  const hatchings = CONDITIONS.map(([name, , size, d]) =>
+    pattern(`hatch-${name.replace(" ", "-")}`, size, d),
   );
+  const defs = tag("defs", {}, hatchings, pattern("hatch-away", 5, "M0 5l5 -5"));
+  return tag("svg", { width: 0, height: 0, class: "defs", "aria-hidden": "true" }, defs);
 }
 
 function pattern(id: string, size: number, d: string): Markup {

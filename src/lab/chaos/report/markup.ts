@@ -49,3 +49,7 @@ const ENTITIES: Readonly<Record<string, string>> = {
 function escaped(text: string): string {
   return text.replace(/[&<>"']/g, (character) => ENTITIES[character] ?? character);
 }
+
+export function tooltip(text: string): Markup {
+  return tag("title", {}, text);
+}

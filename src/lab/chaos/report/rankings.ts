@@ -13,12 +13,9 @@ interface Ranking {
   /** NaN if there was nothing to measure. */
   readonly valueOf: (result: PlayedScenario) => number;
   readonly barOf: (result: PlayedScenario) => Omit<Bar, "name" | "value">;
-  /** The first bar is the worst. */
-  readonly isWorse: (a: number, b: number) => number;
+  /** 1 if lower values are worse. The worst bar comes first. */
+  readonly order: 1 | -1;
 }
-
-const more = (a: number, b: number): number => b - a;
-const less = (a: number, b: number): number => a - b;
 
 const RANKINGS: readonly Ranking[] = [
   {
@@ -26,7 +23,7 @@ const RANKINGS: readonly Ranking[] = [
     about: "longest time, in seconds; lower is better",
     valueOf: ({ figures }) => figures.unavailableMs,
     barOf: ({ figures }) => ({ text: `${seconds(figures.unavailableMs)} s`, class: "unavailable" }),
-    isWorse: more,
+    order: -1,
   },
   {
     title: "Waiting for a lock",
@@ -37,7 +34,7 @@ const RANKINGS: readonly Ranking[] = [
       note: `median ${ms(acquireMs.p50)}`,
       class: "latency",
     }),
-    isWorse: more,
+    order: -1,
   },
   {
     title: "Validity left when a loss was told",
@@ -47,21 +44,18 @@ const RANKINGS: readonly Ranking[] = [
       text: `${ms(signalMarginMs)} ms`,
       class: signalMarginMs > 0 ? "margin" : "margin late",
     }),
-    isWorse: less,
+    order: 1,
   },
 ];
 
 export function rankings(results: readonly PlayedScenario[], linkTo: (name: string) => Content): Markup {
-  return tag(
-    "div",
-    { class: "charts" },
-    RANKINGS.map(({ title, about, valueOf, barOf, isWorse }) => {
-      const measured = results.filter((result) => Number.isFinite(valueOf(result)));
-      if (measured.length === 0) return undefined;
-      const bars = measured
-        .toSorted((a, b) => isWorse(valueOf(a), valueOf(b)))
-        .map((result) => ({ ...barOf(result), name: linkTo(result.scenario.name), value: valueOf(result) }));
-      return barChart({ title, about, bars, shown: SHOWN });
-    }),
-  );
+  const charts = RANKINGS.map(({ title, about, valueOf, barOf, order }) => {
+    const measured = results.filter((result) => Number.isFinite(valueOf(result)));
+    if (measured.length === 0) return undefined;
+    const bars = measured
+      .toSorted((a, b) => order * (valueOf(a) - valueOf(b)))
+      .map((result) => ({ ...barOf(result), name: linkTo(result.scenario.name), value: valueOf(result) }));
+    return barChart({ title, about, bars, shown: SHOWN });
+  });
+  return tag("div", { class: "charts" }, charts);
 }

@@ -50,7 +50,12 @@ export function reportOf(
     facts({ ...environment, began: startedAt, seed }),
     tag("p", { class: "again" }, "Run it again: ", tag("code", {}, command)),
   ];
-  const main = [tables ?? [summary(results), figures(finished)], legend(), finished.map(sectionOf)];
+  const section = (heading: string, content: Content) => tag("section", {}, tag("h2", {}, heading), content);
+  const overview = tables ?? [
+    section("Summary", wideTable(["scenario", "", ...COLUMNS], results.map(rowOf))),
+    finished.length === 0 ? undefined : section("Where it took longest", rankings(finished, linkTo)),
+  ];
+  const main = [overview, legend(), finished.map(sectionOf)];
   return pageOf(`${headline} (${title})`, STYLE, tag("header", {}, header), tag("main", {}, main));
 }
 
@@ -85,15 +90,6 @@ function linkTo(name: string): Markup {
   return tag("a", { href: `#${anchorOf(name)}` }, name);
 }
 
-function summary(results: readonly ReportedScenario[]): Markup {
-  return tag(
-    "section",
-    {},
-    tag("h2", {}, "Summary"),
-    wideTable(["scenario", "", ...COLUMNS], results.map(rowOf)),
-  );
-}
-
 function rowOf(result: ReportedScenario): Markup {
   const { verdict, scenario } = result;
   const cells = cellsOf(result);
@@ -107,11 +103,6 @@ function rowOf(result: ReportedScenario): Markup {
       ? tag("td", { colspan: COLUMNS.length, class: "reason" }, result.reason)
       : (cells ?? []).map((cell, index) => figureCell(COLUMNS[index] ?? "", cell)),
   );
-}
-
-function figures(finished: readonly PlayedScenario[]): Content {
-  if (finished.length === 0) return undefined;
-  return tag("section", {}, tag("h2", {}, "Where it took longest"), rankings(finished, linkTo));
 }
 
 function sectionOf(result: PlayedScenario): Markup {
@@ -150,25 +141,15 @@ function expectationsOf({ scenario, history }: PlayedScenario): Markup {
     breaks === undefined
       ? `the promises ${promises} (docs/algorithm.md)`
       : `only what rests on no assumption, since this is broken on purpose: ${breaks}`;
-  return tag(
-    "ul",
-    {},
-    tag("li", {}, properties),
-    outcomes.map((outcome) => tag("li", {}, outcomeInWords(outcome))),
-  );
+  const items = [properties, ...outcomes.map(outcomeInWords)].map((text) => tag("li", {}, text));
+  return tag("ul", {}, items);
 }
 
 function faultsOf({ history, startedAt }: PlayedScenario): Markup {
   const faults = eventsOf(history, "fault");
-  const items = faults
-    .slice(0, LISTED_MAX)
-    .map(({ at, fault, target }) =>
-      tag(
-        "li",
-        {},
-        tag("span", { class: "at" }, `${((at - startedAt) / 1_000).toFixed(3)} s`),
-        ` ${fault}: ${target}`,
-      ),
-    );
+  const items = faults.slice(0, LISTED_MAX).map(({ at, fault, target }) => {
+    const time = tag("span", { class: "at" }, `${((at - startedAt) / 1_000).toFixed(3)} s`);
+    return tag("li", {}, time, ` ${fault}: ${target}`);
+  });
   return tag("ol", { class: "faults" }, items);
 }

@@ -28,6 +28,7 @@ export function summaryIn(path: string): Summary {
 }
 
 const HEAD = ["scenario", "verdict", "overlap ms", "unavail. ms"];
+const FIGURES = ["overlapMs", "unavailableMs"] as const;
 const TEXTS = 2;
 const WIDTH = 80;
 const GAP = 2;
@@ -40,8 +41,7 @@ export function sideBySide(before: Summary, after: Summary): string {
   const rows = pairs.map(([one, other], index) => [
     printable(names[index] ?? ""),
     changed(one?.verdict ?? "–", other?.verdict ?? "–"),
-    figure(one, other, "overlapMs"),
-    figure(one, other, "unavailableMs"),
+    ...FIGURES.map((name) => changed(ms(one?.figures?.[name] ?? NaN), ms(other?.figures?.[name] ?? NaN))),
   ]);
   const runs = [before, after].map(
     ({ startedAt, seed }) => `${startedAt ?? "?"}, seed ${printable(String(seed))}`,
@@ -82,17 +82,4 @@ function inside(text: string, width: number): string {
 
 function changed(one: string, other: string): string {
   return one === other ? one : `${one} → ${other}`;
-}
-
-function figure(
-  one: ScenarioRecord | undefined,
-  other: ScenarioRecord | undefined,
-  name: "overlapMs" | "unavailableMs",
-): string {
-  return changed(text(one?.figures?.[name]), text(other?.figures?.[name]));
-}
-
-/** JSON stores NaN as null. */
-function text(value: number | null | undefined): string {
-  return ms(value ?? NaN);
 }

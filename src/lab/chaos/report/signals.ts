@@ -21,10 +21,7 @@ export function signalsOf(history: History): Signal[] {
   });
 }
 
-function hindranceOf(
-  { client, cause }: HistoryEvent & { readonly type: "lost" },
-  away: ReadonlySet<string>,
-): string | undefined {
+function hindranceOf({ client, cause }: Signal["event"], away: ReadonlySet<string>): string | undefined {
   if (away.has(client)) return "the client itself was away, or its clock jumped";
   return cause === "expired" ? undefined : "the lock was gone before its time";
 }

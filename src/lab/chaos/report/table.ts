@@ -45,7 +45,7 @@ export function renderTable(results: readonly ReportedScenario[]): string {
   return [row("", "", above), row("", "scenario", below), ...results.map(lineOf)].join("\n");
 }
 
-const MARKS: Readonly<Record<ReportedScenario["verdict"], string>> = {
+export const MARKS: Readonly<Record<ReportedScenario["verdict"], string>> = {
   passed: "✓",
   failed: "✗",
   "not judged": "?",

@@ -1,10 +1,10 @@
 /** Draws a history: time runs to the right, with a lane for each client and each node. */
-import { conditionsOf, eventsOf, type History } from "../../history/history.ts";
+import { conditionsOf, type ConditionSpan, eventsOf, type History } from "../../history/history.ts";
 import { overlapsOf } from "../../history/overlaps.ts";
 import type { Span } from "../../history/spans.ts";
 import type { PlayedScenario } from "../result.ts";
 import { markAt, roomFor, share, spaced } from "./fluid.ts";
-import { type Attributes, type Content, type Markup, tag } from "./markup.ts";
+import { type Attributes, type Content, type Markup, tag, tooltip } from "./markup.ts";
 import { type Hold, holdsOf, merged, NEVER_ANSWERED, type Wait, waitsOf } from "./spans.ts";
 import { type TimeAxis, timeAxis, timeTicks } from "./time-axis.ts";
 import { signalsOf } from "./signals.ts";
@@ -29,15 +29,20 @@ export function timelineOf(result: PlayedScenario): Markup {
   const top = flags.rows * FLAG_ROW + 6;
   const nodesTop = top + clients.length * CLIENT_LANE + 8;
   const bottom = nodesTop + nodes.length * NODE_LANE + 2;
+  const band = { y: top, height: nodesTop - 8 - top, class: "overlap" };
+  // Other failures get the same red band as an overlap.
+  const worst = result.verdict === "failed" && result.figures.overlapMs <= 0 ? result.worst : undefined;
   return tag(
     "svg",
     { height: bottom + AXIS, role: "img", class: "timeline", "aria-label": `timeline of ${scenario.name}` },
     ticks(axis, top, bottom),
-    overlapsOf(history).map((span) => overlap(span, axis, top, nodesTop - 8)),
+    overlapsOf(history).map((span) =>
+      bar(span, axis, band, `two leases of one key at once for ${ms(span.to - span.from)} ms`),
+    ),
     result.presence?.map((span) =>
       bar(span, axis, { y: nodesTop - 6, height: 5, class: span.isMajority ? "majority" : "minority" }),
     ),
-    worstBand(result, axis, top, nodesTop - 8),
+    worst && bar(worst, axis, band, worst.words),
     flags.lines(bottom),
     activities.map((each, index) => clientLane(each, top + index * CLIENT_LANE, result, axis)),
     nodes.map((node, index) => nodeLane(node, nodesTop + index * NODE_LANE, result, axis)),
@@ -70,35 +75,38 @@ function busyTimes(activities: readonly Activity[], history: History): Span[] {
 
 function cutOut(cut: Span, { x }: TimeAxis, top: number, bottom: number): Markup {
   const [from, to] = [x(cut.from), x(cut.to)];
-  const text = tag(
-    "text",
-    { class: "cut", transform: "rotate(-90)" },
-    `${seconds(cut.to - cut.from)} s left out`,
-  );
+  const length = `${seconds(cut.to - cut.from)} s`;
+  const text = tag("text", { class: "cut", transform: "rotate(-90)" }, `${length} left out`);
   return tag(
     "g",
     {},
     tag("rect", { x: share(from), width: share(to - from), y: top, height: bottom - top, class: "cut" }),
     markAt((from + to) / 2, (top + bottom) / 2, {}, text),
-    tag("title", {}, `nothing happens for ${seconds(cut.to - cut.from)} s`),
+    tooltip(`nothing happens for ${length}`),
   );
 }
 
 /** Keeps the shortest bars visible. */
 const BAR_SHARE_MIN = 0.1;
 
-function bar(
-  span: Span,
-  { x }: TimeAxis,
-  attributes: { y: number; height: number; class: string },
-  title?: string,
-) {
+function bar(span: Span, { x }: TimeAxis, attributes: Attributes, title?: string): Markup {
   const from = x(span.from);
   const width = share(Math.max(x(span.to) - from, BAR_SHARE_MIN));
+  return tag("rect", { x: share(from), width, ...attributes }, title && tooltip(title));
+}
+
+function vertical(place: number, y1: number, y2: number, style: string, title?: Markup): Markup {
+  return tag("line", { x1: share(place), x2: share(place), y1, y2, class: style }, title);
+}
+
+function lane(name: string, middle: number, style: string, content: Content): Markup {
+  const label = tag("text", { x: LANE_NAME, y: middle + 4, class: "lane" }, name);
   return tag(
-    "rect",
-    { x: share(from), width, ...attributes },
-    title === undefined ? undefined : tag("title", {}, title),
+    "g",
+    {},
+    label,
+    tag("line", { x1: 0, x2: "100%", y1: middle, y2: middle, class: style }),
+    content,
   );
 }
 
@@ -107,7 +115,7 @@ function ticks(axis: TimeAxis, top: number, bottom: number): Markup {
   return tag(
     "g",
     {},
-    labels.map(({ at }) => tag("line", { x1: share(at), x2: share(at), y1: top, y2: bottom, class: "grid" })),
+    labels.map(({ at }) => vertical(at, top, bottom, "grid")),
     spaced(labels).map(({ at, text, room }) =>
       tag("text", { x: share(at), y: bottom + 15, class: `tick ${room}`.trim() }, text),
     ),
@@ -121,56 +129,36 @@ function clientLane(
   frame: TimeAxis,
 ): Markup {
   const middle = y + CLIENT_LANE / 2 - 3;
-  const away = conditionsOf(history, client, endedAt);
-  return tag(
-    "g",
-    {},
-    tag("text", { x: LANE_NAME, y: middle + 4, class: "lane" }, client),
-    tag("line", { x1: 0, x2: "100%", y1: middle, y2: middle, class: "base" }),
-    away.map((span) =>
-      bar(
-        span,
-        frame,
-        { y: y + 2, height: CLIENT_LANE - 8, class: "away" },
-        `${client} is ${span.condition} for ${ms(span.to - span.from)} ms`,
-      ),
-    ),
+  const box = { y: y + 2, height: CLIENT_LANE - 8, class: "away" };
+  return lane(client, middle, "base", [
+    conditionsOf(history, client, endedAt).map((span) => conditionBar(client, span, frame, box)),
     merged(waits, frame.unitMs).map((wait) => waitLine(wait, frame, middle)),
     merged(holds, frame.unitMs / 2).map((hold) => holdBars(hold, frame, middle)),
     losses(history, client, frame, y),
     writes(history, client, frame, y + CLIENT_LANE - 9),
-  );
+  ]);
+}
+
+function conditionBar(target: string, span: ConditionSpan, axis: TimeAxis, box: Attributes): Markup {
+  return bar(span, axis, box, `${target} is ${span.condition} for ${ms(span.to - span.from)} ms`);
 }
 
 function waitLine({ op, from, to, refusedWith }: Wait, { x }: TimeAxis, y: number): Markup {
-  const said = refusedWith === undefined ? "acquired" : refusedWith;
-  return tag(
-    "line",
-    {
-      x1: share(x(from)),
-      x2: share(x(to)),
-      y1: y,
-      y2: y,
-      class: refusedWith === undefined ? "wait" : "wait refused",
-    },
-    tag("title", {}, `${op} waits ${ms(to - from)} ms: ${said}`),
-  );
+  const style = refusedWith === undefined ? "wait" : "wait refused";
+  const title = tooltip(`${op} waits ${ms(to - from)} ms: ${refusedWith ?? "acquired"}`);
+  return tag("line", { x1: share(x(from)), x2: share(x(to)), y1: y, y2: y, class: style }, title);
 }
 
 function holdBars(hold: Hold, frame: TimeAxis, middle: number): Content {
+  const valid = { from: hold.from, to: Math.max(hold.validUntil, hold.to) };
   const title = `${hold.op} holds for ${ms(hold.to - hold.from)} ms, fence ${hold.fence}, valid for ${ms(hold.validUntil - hold.from)} ms`;
   return [
-    bar(
-      { from: hold.from, to: Math.max(hold.validUntil, hold.to) },
-      frame,
-      { y: middle - 9, height: 18, class: "valid" },
-      title,
-    ),
+    bar(valid, frame, { y: middle - 9, height: 18, class: "valid" }, title),
     bar(hold, frame, { y: middle - 5, height: 10, class: "hold" }, title),
   ];
 }
 
-function losses(history: PlayedScenario["history"], client: string, { x }: TimeAxis, y: number): Markup[] {
+function losses(history: History, client: string, { x }: TimeAxis, y: number): Markup[] {
   return signalsOf(history)
     .filter(({ event }) => event.client === client)
     .map(({ event: { at, op, cause }, marginMs: margin, hindrance }) => {
@@ -181,9 +169,7 @@ function losses(history: PlayedScenario["history"], client: string, { x }: TimeA
         tag("path", { d: "M0 9l-4 -8h8z" }),
         // The table counts the same signals.
         hindrance === undefined ? tag("text", besideLine(x(at), 7), `${ms(margin)} ms`) : undefined,
-        tag(
-          "title",
-          {},
+        tooltip(
           `${op} is told that it is lost (${cause}), ${ms(margin)} ms before its end${hindrance === undefined ? "" : `: ${hindrance}`}`,
         ),
       );
@@ -200,77 +186,42 @@ const BESIDE_MAX = 82;
 const WRITE_SHARE = 0.15;
 
 /** A stored write is a tick, a refused one a cross. */
-function writes(history: PlayedScenario["history"], client: string, { x }: TimeAxis, y: number): Content {
+function writes(history: History, client: string, { x }: TimeAxis, y: number): Content {
   let last = -Infinity;
   return eventsOf(history, "write")
     .filter((event) => event.client === client)
     .flatMap(({ at, op, isStored }) => {
       const place = x(at);
       if (!isStored) {
-        const title = tag("title", {}, `${op} writes: refused for its fence`);
+        const title = tooltip(`${op} writes: refused for its fence`);
         return [
           markAt(place, y, { class: "write refused" }, tag("path", { d: "M-3 0l6 6m0 -6l-6 6" }), title),
         ];
       }
       if (place - last < WRITE_SHARE) return [];
       last = place;
-      const title = tag("title", {}, `${op} writes: stored`);
-      return [tag("line", { x1: share(place), x2: share(place), y1: y, y2: y + 5, class: "write" }, title)];
+      const title = tooltip(`${op} writes: stored`);
+      return [vertical(place, y, y + 5, "write", title)];
     });
 }
 
 function nodeLane(node: string, y: number, { history, endedAt }: PlayedScenario, frame: TimeAxis): Markup {
   const middle = y + NODE_LANE / 2;
   const spans = conditionsOf(history, node, endedAt).filter(({ to }) => to > frame.from);
-  return tag(
-    "g",
-    {},
-    tag("text", { x: LANE_NAME, y: middle + 4, class: "lane" }, node),
-    tag("line", { x1: 0, x2: "100%", y1: middle, y2: middle, class: "up" }),
-    spans.map((span) => {
-      const { condition, from, to } = span;
-      const place = { y: y + 3, height: NODE_LANE - 6, class: `is-${condition.replace(" ", "-")}` };
-      const [left, right] = [frame.x(from), frame.x(to)];
-      const room = roomFor(condition, right - left);
-      const middleOf = { x: share((left + right) / 2), y: middle + 3.5 };
-      return [
-        bar(span, frame, place, `${node} is ${condition} for ${ms(to - from)} ms`),
-        room === undefined
-          ? undefined
-          : tag("text", { ...middleOf, class: `condition ${room}`.trim() }, condition),
-      ];
-    }),
-  );
-}
-
-/** Red from the end of a worker's lock to the end of its work, or over a wait that never ended. */
-function worstBand(
-  { worst, figures, verdict }: PlayedScenario,
-  axis: TimeAxis,
-  top: number,
-  bottom: number,
-): Content {
-  if (worst === undefined || verdict !== "failed" || figures.overlapMs > 0) return undefined;
-  return bar(worst, axis, { y: top, height: bottom - top, class: "overlap" }, worst.words);
-}
-
-function overlap(span: Span, frame: TimeAxis, top: number, bottom: number): Markup {
-  return bar(
-    span,
-    frame,
-    { y: top, height: bottom - top, class: "overlap" },
-    `two leases of one key at once for ${ms(span.to - span.from)} ms`,
-  );
-}
-
-interface Flags {
-  readonly rows: number;
-  readonly marks: Content;
-  readonly lines: (bottom: number) => Content;
+  const bars = spans.map((span) => {
+    const { condition, from, to } = span;
+    const place = { y: y + 3, height: NODE_LANE - 6, class: `is-${condition.replace(" ", "-")}` };
+    const [left, right] = [frame.x(from), frame.x(to)];
+    const room = roomFor(condition, right - left);
+    const middleOf = { x: share((left + right) / 2), y: middle + 3.5 };
+    const label = tag("text", { ...middleOf, class: `condition ${room}`.trim() }, condition);
+    return [conditionBar(node, span, frame, place), room === undefined ? undefined : label];
+  });
+  return lane(node, middle, "up", bars);
 }
 
 /** Draws the faults by number, in as many rows as needed, each with a line down through the lanes. */
-function flagsOf({ history }: PlayedScenario, { x }: TimeAxis): Flags {
+function flagsOf({ history }: PlayedScenario, { x }: TimeAxis) {
   const ends: number[] = [];
   const placed = eventsOf(history, "fault").map((event, index) => {
     const place = x(event.at);
@@ -289,13 +240,10 @@ function flagsOf({ history }: PlayedScenario, { x }: TimeAxis): Flags {
         { class: "flag" },
         tag("rect", { x: -FLAG_WIDTH / 2, y: 0, width: FLAG_WIDTH, height: FLAG_ROW - 2, rx: 2 }),
         tag("text", { x: 0, y: 10 }, number),
-        tag("title", {}, title),
+        tooltip(title),
       ),
     ),
-    lines: (bottom) =>
-      placed.map(({ place, row }) =>
-        tag("line", { x1: share(place), x2: share(place), y1: top(row), y2: bottom, class: "flagline" }),
-      ),
+    lines: (bottom: number) => placed.map(({ place, row }) => vertical(place, top(row), bottom, "flagline")),
   };
 }
 

@@ -1,6 +1,6 @@
 /** Clients that stop, block, die or come in herds. */
 import type { Scenario, Step } from "../scenario.ts";
-import { HELD } from "./moments.ts";
+import { ALL_HAVE_TURNS, beforeReply, HELD } from "./moments.ts";
 
 export const CLIENT_SCENARIOS: readonly Scenario[] = [
   {
@@ -10,11 +10,7 @@ export const CLIENT_SCENARIOS: readonly Scenario[] = [
     work: { kind: "register", sectionMs: [300, 600] },
     steps: [
       { ...HELD, fault: { do: "block", clients: [1], ms: 1_400 } },
-      {
-        afterMs: 1_800,
-        once: { client: 1, has: "acquired" },
-        fault: { do: "block", clients: [1], ms: 1_400 },
-      },
+      { ...HELD, afterMs: 1_800, fault: { do: "block", clients: [1], ms: 1_400 } },
     ],
     afterMs: 2_000,
     expect: { outcomes: [{ is: "late writes refused", atLeast: 1 }] },
@@ -25,21 +21,13 @@ export const CLIENT_SCENARIOS: readonly Scenario[] = [
     rows: [29],
     work: { kind: "register", sectionMs: [500, 800] },
     steps: [
-      {
-        once: { client: 1, node: 1, request: "acquire", moment: "before its reply" },
-        fault: { do: "stop", clients: [1] },
-        forMs: 1_300,
-      },
+      { ...beforeReply(1, 1, "acquire"), fault: { do: "stop", clients: [1] }, forMs: 1_300 },
       {
         afterMs: 1_500,
         once: { client: 2, has: "acquired" },
         fault: { do: "hold replies", nodes: [1], clients: [2] },
       },
-      {
-        once: { client: 2, node: 2, request: "extend", moment: "before its reply" },
-        fault: { do: "stop", clients: [2] },
-        forMs: 1_300,
-      },
+      { ...beforeReply(2, 2, "extend"), fault: { do: "stop", clients: [2] }, forMs: 1_300 },
       { fault: { do: "heal the network", nodes: [1], clients: [2] } },
       {
         afterMs: 1_500,
@@ -59,11 +47,7 @@ export const CLIENT_SCENARIOS: readonly Scenario[] = [
     work: { kind: "mutex", clients: 1, sectionMs: [20, 40], waitMs: 5_000 },
     steps: [1, 2, 3].flatMap((): Step[] => [
       { ...HELD, fault: { do: "hold replies", nodes: [1], clients: [1] } },
-      {
-        once: { client: 1, node: 2, request: "acquire", moment: "before its reply" },
-        fault: { do: "stop", clients: [1] },
-        forMs: 1_300,
-      },
+      { ...beforeReply(1, 2, "acquire"), fault: { do: "stop", clients: [1] }, forMs: 1_300 },
       { fault: { do: "heal the network", nodes: [1], clients: [1] } },
     ]),
     afterMs: 3_000,
@@ -76,10 +60,7 @@ export const CLIENT_SCENARIOS: readonly Scenario[] = [
     work: { kind: "mutex", sectionMs: [300, 500] },
     steps: [
       { ...HELD, afterMs: 50, fault: { do: "kill a client", clients: [1] } },
-      {
-        once: { client: 2, node: 1, request: "acquire", moment: "before its reply" },
-        fault: { do: "kill a client", clients: [2] },
-      },
+      { ...beforeReply(2, 1, "acquire"), fault: { do: "kill a client", clients: [2] } },
       { once: { client: 3, has: "acquired" }, fault: { do: "start anew", clients: [1, 2] } },
     ],
     afterMs: 1_000,
@@ -93,7 +74,7 @@ export const CLIENT_SCENARIOS: readonly Scenario[] = [
     work: { kind: "herd", clients: 5, contenders: 20, sectionMs: [0, 2], restMs: [0, 0], waitMs: 8_000 },
     steps: [{ once: { client: 1, has: "released", times: 20 }, fault: { do: "flush scripts", nodes: [1] } }],
     afterMs: 2_500,
-    expect: { outcomes: [{ is: "everybody had a turn" }] },
+    expect: ALL_HAVE_TURNS,
   },
   {
     name: "counter",

@@ -1,6 +1,6 @@
 /** Clocks of nodes and clients that are wrong, jump or run at other rates. */
 import type { Scenario } from "../scenario.ts";
-import { HELD, SETTLED } from "./moments.ts";
+import { HELD, HOLDER_KEEPS, SETTLED } from "./moments.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
@@ -10,10 +10,9 @@ export const CLOCK_SCENARIOS: readonly Scenario[] = [
     name: "clock-an-hour-ahead",
     title: "A node's clock jumps an hour ahead, so that its locks expire: it is outvoted.",
     rows: [21],
-    work: { kind: "long-hold" },
+    ...HOLDER_KEEPS,
     steps: [{ ...SETTLED, afterMs: 200, fault: { do: "step the clock", nodes: [1], ms: HOUR_MS } }],
     afterMs: 1_500,
-    expect: { outcomes: [{ is: "kept", client: 1 }] },
   },
   {
     name: "clock-an-hour-back",
@@ -88,9 +87,8 @@ export const CLOCK_SCENARIOS: readonly Scenario[] = [
     name: "clients-clock-back",
     title: "The holder's wall clock jumps an hour back: nothing changes.",
     rows: [27],
-    work: { kind: "long-hold" },
+    ...HOLDER_KEEPS,
     steps: [{ ...SETTLED, afterMs: 300, fault: { do: "step a client's clock", clients: [1], ms: -HOUR_MS } }],
     afterMs: 1_500,
-    expect: { outcomes: [{ is: "kept", client: 1 }] },
   },
 ];

@@ -1,6 +1,6 @@
 /** Several faults at once, as they come in practice. */
 import type { Scenario } from "../scenario.ts";
-import { HELD } from "./moments.ts";
+import { ALL_HAVE_TURNS, HELD } from "./moments.ts";
 
 export const COMBINED_SCENARIOS: readonly Scenario[] = [
   {
@@ -80,6 +80,6 @@ export const COMBINED_SCENARIOS: readonly Scenario[] = [
       },
     ],
     afterMs: 3_500,
-    expect: { outcomes: [{ is: "everybody had a turn" }] },
+    expect: ALL_HAVE_TURNS,
   },
 ];

@@ -1,16 +1,15 @@
 /** Partitions, packet loss and delays. */
-import type { Scenario } from "../scenario.ts";
-import { HELD, SETTLED } from "./moments.ts";
+import type { Scenario, Step } from "../scenario.ts";
+import { beforeReply, HELD, HOLDER_KEEPS, SETTLED, signalledAnd } from "./moments.ts";
 
 export const NETWORK_SCENARIOS: readonly Scenario[] = [
   {
     name: "cut-from-a-minority",
     title: "The holder cannot reach one of three nodes: it does not matter.",
     rows: [11],
-    work: { kind: "long-hold" },
+    ...HOLDER_KEEPS,
     steps: [{ ...SETTLED, afterMs: 200, fault: { do: "cut", nodes: [1], clients: [1] } }],
     afterMs: 1_500,
-    expect: { outcomes: [{ is: "kept", client: 1 }] },
   },
   {
     name: "cut-from-a-majority",
@@ -19,12 +18,7 @@ export const NETWORK_SCENARIOS: readonly Scenario[] = [
     work: { kind: "long-hold" },
     steps: [{ ...HELD, afterMs: 200, fault: { do: "cut", nodes: [1, 2], clients: [1] } }],
     afterMs: 2_000,
-    expect: {
-      outcomes: [
-        { is: "told in time", client: 1 },
-        { is: "leases", client: 2, atLeast: 1 },
-      ],
-    },
+    expect: signalledAnd({ is: "leases", client: 2, atLeast: 1 }),
   },
   {
     name: "requests-dropped",
@@ -115,16 +109,14 @@ export const NETWORK_SCENARIOS: readonly Scenario[] = [
     locker: { ttlMs: 5_000 },
     work: { kind: "mutex", sectionMs: [0, 60] },
     steps: [
-      ...([1, 2, 3] as const).map(
-        (node) =>
-          ({
-            once: { client: node, node, request: "acquire", moment: "before its reply" },
-            fault: { do: "reset connections", nodes: [node], clients: [node] },
-          }) as const,
-      ),
-      ...([1, 2, 3] as const).map(
-        (node) => ({ afterMs: 100, fault: { do: "reset before the reply", nodes: [node] } }) as const,
-      ),
+      ...[1, 2, 3].map((node): Step => ({
+        ...beforeReply(node, node, "acquire"),
+        fault: { do: "reset connections", nodes: [node], clients: [node] },
+      })),
+      ...[1, 2, 3].map((node): Step => ({
+        afterMs: 100,
+        fault: { do: "reset before the reply", nodes: [node] },
+      })),
     ],
     afterMs: 600,
     expect: { outcomes: [{ is: "leases", atLeast: 3 }] },

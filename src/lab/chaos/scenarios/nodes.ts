@@ -1,6 +1,6 @@
 /** Servers that crash, hang, refuse commands or lose data. */
 import type { Scenario } from "../scenario.ts";
-import { HELD, SETTLED } from "./moments.ts";
+import { HELD, HOLDER_KEEPS, SETTLED, signalledAnd } from "./moments.ts";
 
 const FIVE = { nodes: 5 } as const;
 
@@ -10,10 +10,9 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
     title: "Two of five nodes are killed mid-hold: the lease goes on and is extended.",
     rows: [1],
     cluster: FIVE,
-    work: { kind: "long-hold" },
+    ...HOLDER_KEEPS,
     steps: [{ ...SETTLED, afterMs: 200, fault: { do: "kill", nodes: [1, 2] } }],
     afterMs: 1_500,
-    expect: { outcomes: [{ is: "kept", client: 1 }] },
   },
   {
     name: "three-of-five-killed",
@@ -23,12 +22,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
     work: { kind: "long-hold" },
     steps: [{ ...HELD, afterMs: 200, fault: { do: "kill", nodes: [1, 2, 3] } }],
     afterMs: 1_300,
-    expect: {
-      outcomes: [
-        { is: "told in time", client: 1 },
-        { is: "refused with", code: "QUORUM_UNREACHABLE" },
-      ],
-    },
+    expect: signalledAnd({ is: "refused with", code: "QUORUM_UNREACHABLE" }),
   },
   {
     name: "restart-empty",
@@ -59,7 +53,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
     title: "All nodes come back empty at once: nothing is granted until all that they forgot has expired.",
     rows: [4],
     work: { kind: "mutex" },
-    steps: [{ once: { client: 1, has: "acquired" }, fault: { do: "restart empty", nodes: [1, 2, 3] } }],
+    steps: [{ ...HELD, fault: { do: "restart empty", nodes: [1, 2, 3] } }],
     afterMs: 1_800,
     expect: { outcomes: [{ is: "nothing granted", afterStep: 1, forMs: 1_000 }] },
   },
@@ -84,10 +78,9 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
       "The last writes of a node's append-only file are gone: it is known for another one, and kept out.",
     rows: [6],
     cluster: { aof: true },
-    work: { kind: "long-hold" },
+    ...HOLDER_KEEPS,
     steps: [{ ...SETTLED, afterMs: 300, fault: { do: "lose power", nodes: [1] } }],
     afterMs: 1_000,
-    expect: { outcomes: [{ is: "kept", client: 1 }] },
   },
   {
     name: "old-snapshot",
@@ -121,12 +114,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
     work: { kind: "long-hold" },
     steps: [{ ...HELD, afterMs: 200, fault: { do: "pause", nodes: [1, 2] }, forMs: 1_600 }],
     afterMs: 1_800,
-    expect: {
-      outcomes: [
-        { is: "told in time", client: 1 },
-        { is: "refused with", code: "QUORUM_UNREACHABLE" },
-      ],
-    },
+    expect: signalledAnd({ is: "refused with", code: "QUORUM_UNREACHABLE" }),
   },
   {
     name: "flushed",
@@ -153,19 +141,17 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
     name: "out-of-memory",
     title: "All nodes are full: no client acquires, but a holder can extend and release.",
     rows: [34],
-    work: { kind: "long-hold" },
+    ...HOLDER_KEEPS,
     steps: [{ ...SETTLED, afterMs: 200, fault: { do: "fill memory", nodes: [1, 2, 3] } }],
     afterMs: 1_500,
-    expect: { outcomes: [{ is: "kept", client: 1 }] },
   },
   {
     name: "demoted",
     title: "A node becomes a replica mid-hold: it has no vote, and the lease goes on without it.",
     rows: [36],
-    work: { kind: "long-hold" },
+    ...HOLDER_KEEPS,
     steps: [{ ...SETTLED, afterMs: 200, fault: { do: "demote", nodes: [1] }, forMs: 1_000 }],
     afterMs: 1_000,
-    expect: { outcomes: [{ is: "kept", client: 1 }] },
   },
   {
     name: "demoted-and-promoted",
@@ -183,10 +169,9 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
     name: "failover-behind-an-address",
     title: "Another server answers at a node's address: it is kept out until what it may lack has expired.",
     rows: [38],
-    work: { kind: "long-hold" },
+    ...HOLDER_KEEPS,
     steps: [{ ...SETTLED, afterMs: 200, fault: { do: "replace by another server", nodes: [1] } }],
     afterMs: 1_300,
-    expect: { outcomes: [{ is: "kept", client: 1 }] },
   },
   {
     name: "busy-and-asleep",
@@ -205,10 +190,9 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
     title: "A node loads its data for a second: it has no vote meanwhile, and the lease goes on.",
     rows: [41],
     cluster: { args: ["--save", "3600 1"] },
-    work: { kind: "long-hold" },
+    ...HOLDER_KEEPS,
     steps: [{ ...SETTLED, afterMs: 200, fault: { do: "load slowly", nodes: [1], ms: 1_000 } }],
     afterMs: 1_700,
-    expect: { outcomes: [{ is: "kept", client: 1 }] },
   },
   {
     name: "writes-paused",
@@ -230,12 +214,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
       { fault: { do: "forbid scripts", nodes: [3] } },
     ],
     afterMs: 1_300,
-    expect: {
-      outcomes: [
-        { is: "told in time", client: 1 },
-        { is: "refused with", code: "QUORUM_UNREACHABLE" },
-      ],
-    },
+    expect: signalledAnd({ is: "refused with", code: "QUORUM_UNREACHABLE" }),
   },
   {
     name: "no-room-for-clients",
@@ -255,13 +234,12 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
     name: "scripts-flushed",
     title: "All servers forget their scripts mid-hold: they are sent again, and no lease is lost.",
     rows: [46],
-    work: { kind: "long-hold" },
+    ...HOLDER_KEEPS,
     steps: [
       { ...SETTLED, afterMs: 200, fault: { do: "flush scripts", nodes: [1, 2, 3] } },
       { afterMs: 500, fault: { do: "flush scripts", nodes: [1, 2, 3] } },
     ],
     afterMs: 700,
-    expect: { outcomes: [{ is: "kept", client: 1 }] },
   },
   {
     name: "single-node-restart",

@@ -1,6 +1,6 @@
 /** A Redis Cluster whose locked slot gets another master: by an election, by its operator, or by a move. */
 import type { Scenario } from "../scenario.ts";
-import { HELD } from "./moments.ts";
+import { HELD, signalledAnd } from "./moments.ts";
 
 const CLUSTER = { mode: "cluster" } as const;
 
@@ -21,12 +21,7 @@ export const REDIS_CLUSTER_SCENARIOS: readonly Scenario[] = [
       { once: { client: 1, has: "lost" }, fault: { do: "restart", nodes: [1] } },
     ],
     afterMs: 2_000,
-    expect: {
-      outcomes: [
-        { is: "told in time", client: 1 },
-        { is: "leases", afterStep: 4, atLeast: 1 },
-      ],
-    },
+    expect: signalledAnd({ is: "leases", afterStep: 4, atLeast: 1 }),
   },
   {
     name: "cluster-failover-by-hand",
@@ -36,13 +31,10 @@ export const REDIS_CLUSTER_SCENARIOS: readonly Scenario[] = [
     locker: { ...CLUSTER, ttlMs: 2_000 },
     work: { kind: "long-hold" },
     steps: [{ ...HELD, afterMs: 300, fault: { do: "take the master's place", nodes: [4] } }],
-    expect: {
-      outcomes: [
-        { is: "told in time", client: 1 },
-        { is: "nothing granted", afterStep: 1, forMs: 1_000 },
-        { is: "leases", afterStep: 1, atLeast: 1 },
-      ],
-    },
+    expect: signalledAnd(
+      { is: "nothing granted", afterStep: 1, forMs: 1_000 },
+      { is: "leases", afterStep: 1, atLeast: 1 },
+    ),
   },
   {
     name: "cluster-slot-moved",
@@ -55,13 +47,10 @@ export const REDIS_CLUSTER_SCENARIOS: readonly Scenario[] = [
       { ...HELD, afterMs: 300, fault: { do: "take the slot", nodes: [2] } },
       { ...HELD, fault: { do: "take the slot", nodes: [1] } },
     ],
-    expect: {
-      outcomes: [
-        { is: "told in time", client: 1 },
-        { is: "nothing granted", afterStep: 1, forMs: 1_000 },
-        { is: "leases", afterStep: 2, atLeast: 1 },
-      ],
-    },
+    expect: signalledAnd(
+      { is: "nothing granted", afterStep: 1, forMs: 1_000 },
+      { is: "leases", afterStep: 2, atLeast: 1 },
+    ),
   },
   {
     name: "cluster-master-wakes-up",

@@ -1,17 +1,8 @@
 /** Semaphores under faults: never more holders than permits, and every client gets a turn. */
 import type { Scenario } from "../scenario.ts";
+import { ALL_HAVE_TURNS, HERD } from "./moments.ts";
 
-const ONE_TURN_EACH = {
-  kind: "herd",
-  clients: 4,
-  contenders: 10,
-  sectionMs: [20, 60],
-  restMs: [0, 0],
-  waitMs: 20_000,
-  permits: 3,
-} as const;
-
-const ALL_HAVE_TURNS = { outcomes: [{ is: "everybody had a turn" }] } as const;
+const ONE_TURN_EACH = { ...HERD, sectionMs: [20, 60], permits: 3 } as const;
 
 export const SEMAPHORE_SCENARIOS: readonly Scenario[] = [
   {

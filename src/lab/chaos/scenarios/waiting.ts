@@ -1,15 +1,8 @@
 /** Waiting clients, and faults that keep notices from them. */
 import type { Scenario } from "../scenario.ts";
+import { ALL_HAVE_TURNS, HERD } from "./moments.ts";
 
-const ALL_HAVE_TURNS = { outcomes: [{ is: "everybody had a turn" }] } as const;
-const ONE_TURN_EACH = {
-  kind: "herd",
-  clients: 4,
-  contenders: 10,
-  sectionMs: [5, 20],
-  restMs: [0, 0],
-  waitMs: 20_000,
-} as const;
+const ONE_TURN_EACH = { ...HERD, sectionMs: [5, 20] } as const;
 
 const SOON = { once: { client: 1, has: "asked" }, afterMs: 80 } as const;
 const LISTENERS_CUT_OFF = { do: "hang up on listeners", nodes: [1, 2, 3] } as const;

@@ -34,15 +34,22 @@ export async function together<Node extends ChaosNode>(
 }
 
 /** Retries if another process takes the port first. */
-async function startNode(options: ClusterOptions): Promise<ServerNode> {
+export async function startNode(options: ClusterOptions, busOffset = 0): Promise<ServerNode> {
   for (let tries = 1; ; tries++) {
-    const node = new ServerNode(await freePort(), options);
     try {
-      await node.start();
-      return node;
+      return await started(new ServerNode(await freePort(busOffset), options));
     } catch (error) {
-      await node.dispose();
       if (tries >= PORT_TRIES || !String(error).includes("in use")) throw error;
     }
+  }
+}
+
+export async function started(node: ServerNode): Promise<ServerNode> {
+  try {
+    await node.start();
+    return node;
+  } catch (error) {
+    await node.dispose();
+    throw error;
   }
 }

@@ -71,21 +71,6 @@ export async function debugSleep(node: ChaosNode, seconds: number): Promise<void
   await node.connected((redis) => redis.call("DEBUG", "SLEEP", seconds), seconds * 1_000 + MARGIN_MS);
 }
 
-/** Keeps existing connections open. */
-export async function forbidScripts(node: ChaosNode): Promise<void> {
-  await node.cli("ACL", "SETUSER", "default", "-@scripting");
-}
-
-/** Ends all connections that have subscriptions; they may come back. */
-export async function hangUpOnListeners(node: ChaosNode): Promise<void> {
-  await node.cli("CLIENT", "KILL", "TYPE", "pubsub");
-}
-
-/** Forbids publishing and subscribing, in scripts, too; ends the connections that have subscriptions. */
-export async function forbidNotices(node: ChaosNode): Promise<void> {
-  await node.cli("ACL", "SETUSER", "default", "resetchannels");
-}
-
 /** Floods all subscribers with false release notifications. */
 export async function forgeNotices(node: ChaosNode, ms: number): Promise<void> {
   await node.connected(async (redis) => {
@@ -107,7 +92,7 @@ export async function limitClients(node: ChaosNode): Promise<void> {
   });
 }
 
-/** Undoes `requirePassword`, `forbidScripts` and `forbidNotices`. */
+/** Undoes `requirePassword` and any ACL restriction. */
 export async function allowEverybody(node: ChaosNode): Promise<void> {
   await node.cli("ACL", "SETUSER", "default", "+@all", "allchannels");
   await noPassword(node);

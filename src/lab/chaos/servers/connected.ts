@@ -1,7 +1,15 @@
 /** Runs commands on a separate connection with a timeout, since the server may be paused or down. */
 import { Redis } from "ioredis";
 
+import { within } from "../machine/wait-for.ts";
+
 export const CLI_TIMEOUT_MS = 10_000;
+export const ONE_SHOT = {
+  protocol: 2,
+  lazyConnect: true,
+  retryStrategy: null,
+  maxRetriesPerRequest: 0,
+} as const;
 
 export interface DumpedKey {
   readonly type: string;
@@ -23,24 +31,15 @@ export async function connectedTo<T>(
   work: (redis: Redis) => Promise<T>,
   timeoutMs: number,
 ): Promise<T> {
-  const redis = new Redis(port, host, {
-    protocol: 2,
-    lazyConnect: true,
-    enableReadyCheck: false,
-    retryStrategy: null,
-    maxRetriesPerRequest: 0,
-    ...(password === undefined ? {} : { password }),
-  });
+  const login = password === undefined ? {} : { password };
+  const redis = new Redis(port, host, { ...ONE_SHOT, enableReadyCheck: false, ...login });
   redis.on("error", () => {});
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_, reject) => {
-    const message = `the server on port ${port} (${state}) did not answer within ${timeoutMs} ms`;
-    timer = setTimeout(() => reject(new Error(message)), timeoutMs);
-  });
   try {
-    return await Promise.race([redis.connect().then(() => work(redis)), late]);
+    const working = redis.connect().then(async () => ({ value: await work(redis) }));
+    const done = await within(working, timeoutMs);
+    if (done !== undefined) return done.value;
+    throw new Error(`the server on port ${port} (${state}) did not answer within ${timeoutMs} ms`);
   } finally {
-    clearTimeout(timer);
     redis.disconnect();
   }
 }
@@ -50,26 +49,17 @@ export async function dumpOf(redis: Redis): Promise<Record<string, DumpedKey>> {
   const found: Record<string, DumpedKey> = {};
   for (const key of (await redis.keys("*")).toSorted()) {
     const type = await redis.type(key);
-    const [pttl, value] = await Promise.all([redis.pttl(key), readKey(redis, key, type)]);
+    const [pttl, value] = await Promise.all([redis.pttl(key), READERS[type]?.(redis, key)]);
     // −2: the key expired after it was listed.
     if (pttl !== -2) found[key] = { type, pttl, value };
   }
   return found;
 }
 
-function readKey(redis: Redis, key: string, type: string): Promise<unknown> {
-  switch (type) {
-    case "string":
-      return redis.get(key);
-    case "hash":
-      return redis.hgetall(key);
-    case "list":
-      return redis.lrange(key, 0, -1);
-    case "set":
-      return redis.smembers(key);
-    case "zset":
-      return redis.call("ZRANGE", key, "0", "-1", "WITHSCORES");
-    default:
-      return Promise.resolve(undefined);
-  }
-}
+const READERS: Readonly<Record<string, (redis: Redis, key: string) => Promise<unknown>>> = {
+  string: (redis, key) => redis.get(key),
+  hash: (redis, key) => redis.hgetall(key),
+  list: (redis, key) => redis.lrange(key, 0, -1),
+  set: (redis, key) => redis.smembers(key),
+  zset: (redis, key) => redis.call("ZRANGE", key, "0", "-1", "WITHSCORES"),
+};

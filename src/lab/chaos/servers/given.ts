@@ -2,6 +2,7 @@
 import { Redis } from "ioredis";
 
 import { escapedUrl } from "../../../redis/redis-url.ts";
+import { ONE_SHOT } from "./connected.ts";
 
 export interface GivenNode {
   readonly url: string;
@@ -15,7 +16,9 @@ const DEFAULT_PORT = 6379;
 /** `rediss:` cannot go through a proxy: the certificate is the server's. */
 export function givenNode(text: string): GivenNode {
   const url = escapedUrl(text);
-  const { protocol, hostname, port } = parsed(url);
+  // The message omits the value, which may contain a password.
+  if (!URL.canParse(url)) throw new RangeError("nodes must be redis:// URLs, got something else");
+  const { protocol, hostname, port } = new URL(url);
   if (protocol !== "redis:")
     throw new RangeError(`nodes must be redis:// URLs, got ${protocol}//${hostname}`);
   return {
@@ -23,12 +26,7 @@ export function givenNode(text: string): GivenNode {
     host: hostname.replace(/^\[|\]$/g, ""),
     port: port === "" ? DEFAULT_PORT : Number(port),
     cli: async (command, ...args) => {
-      const redis = new Redis(url, {
-        lazyConnect: true,
-        retryStrategy: null,
-        maxRetriesPerRequest: 0,
-        protocol: 2,
-      });
+      const redis = new Redis(url, { ...ONE_SHOT });
       redis.on("error", () => {});
       try {
         await redis.connect();
@@ -46,13 +44,4 @@ export function throughPort(url: string, port: number): string {
   other.hostname = "127.0.0.1";
   other.port = String(port);
   return other.href;
-}
-
-function parsed(url: string): URL {
-  try {
-    return new URL(url);
-  } catch {
-    // Without the value, which may carry a password.
-    throw new RangeError("nodes must be redis:// URLs, got something else");
-  }
 }

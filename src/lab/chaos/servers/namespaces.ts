@@ -4,8 +4,9 @@ import { randomInt } from "node:crypto";
 
 import { undoWhenWeExit } from "../machine/mortality.ts";
 import { onPath } from "../machine/on-path.ts";
-import { type Cluster, together } from "./cluster.ts";
+import { type Cluster, started, together } from "./cluster.ts";
 import { type ClusterOptions, ServerNode, type ServerPlace } from "./server-node.ts";
+import { messageOf } from "../../../text.ts";
 
 const PORT = 6379;
 /** Each cluster has one third octet of 10.77.0.0/16. */
@@ -15,18 +16,8 @@ const TRIES = 20;
 export async function startNamespaceCluster(size: number, options: ClusterOptions = {}): Promise<Cluster> {
   const network = openNetwork(size);
   const remove = undoWhenWeExit(network.remove);
-  const cluster = await together(
-    network.places.map(async (place) => {
-      const node = new ServerNode(PORT, options, place);
-      try {
-        await node.start();
-        return node;
-      } catch (error) {
-        await node.dispose();
-        throw error;
-      }
-    }),
-  ).catch((error: unknown) => {
+  const starting = network.places.map((place) => started(new ServerNode(PORT, options, place)));
+  const cluster = await together(starting).catch((error: unknown) => {
     remove();
     throw error;
   });
@@ -48,24 +39,24 @@ function openNetwork(size: number): HostNetwork {
     const subnet = randomInt(1, SUBNETS);
     const bridge = `hfb${subnet}`;
     try {
-      ip("link", "add", bridge, "type", "bridge");
+      ip(`link add ${bridge} type bridge`);
     } catch (error) {
       if (tries >= TRIES) throw error;
       continue;
     }
-    return furnished(subnet, bridge, size);
+    return addHosts(subnet, bridge, size);
   }
 }
 
-function furnished(subnet: number, bridge: string, size: number): HostNetwork {
+function addHosts(subnet: number, bridge: string, size: number): HostNetwork {
   const names = Array.from({ length: size }, (_, index) => `hf${subnet}n${index + 1}`);
   const remove = (): void => {
     for (const name of names) spawnSync("ip", ["netns", "del", name]);
     spawnSync("ip", ["link", "del", bridge]);
   };
   try {
-    ip("addr", "add", `10.77.${subnet}.254/24`, "dev", bridge);
-    ip("link", "set", bridge, "up");
+    ip(`addr add 10.77.${subnet}.254/24 dev ${bridge}`);
+    ip(`link set ${bridge} up`);
     return {
       places: names.map((name, index) => host(name, bridge, `10.77.${subnet}.${index + 1}`, index)),
       remove,
@@ -78,13 +69,13 @@ function furnished(subnet: number, bridge: string, size: number): HostNetwork {
 
 function host(name: string, bridge: string, address: string, index: number): ServerPlace {
   const cable = `${bridge}v${index + 1}`;
-  ip("netns", "add", name);
-  ip("link", "add", cable, "type", "veth", "peer", "name", "eth0", "netns", name);
-  ip("link", "set", cable, "master", bridge);
-  ip("link", "set", cable, "up");
-  ip("-n", name, "addr", "add", `${address}/24`, "dev", "eth0");
-  ip("-n", name, "link", "set", "eth0", "up");
-  ip("-n", name, "link", "set", "lo", "up");
+  ip(`netns add ${name}`);
+  ip(`link add ${cable} type veth peer name eth0 netns ${name}`);
+  ip(`link set ${cable} master ${bridge}`);
+  ip(`link set ${cable} up`);
+  ip(`-n ${name} addr add ${address}/24 dev eth0`);
+  ip(`-n ${name} link set eth0 up`);
+  ip(`-n ${name} link set lo up`);
   return {
     host: address,
     enter: (program, args) => ["ip", ["netns", "exec", name, program, ...args]],
@@ -99,20 +90,13 @@ function lose(name: string, percent: number): void {
   const rule = (chain: string, hook: string, way: string) =>
     `chain ${chain} { type filter hook ${hook} priority 0; ${way} eth0 ${which} drop; }`;
   const rules = percent > 0 ? `${rule("i", "input", "iifname")}\n${rule("o", "output", "oifname")}` : "";
-  run(
-    "ip",
-    ["netns", "exec", name, "nft", "-f", "-"],
-    `table inet chaos\ndelete table inet chaos\ntable inet chaos {\n${rules}\n}\n`,
-  );
+  const tables = `table inet chaos\ndelete table inet chaos\ntable inet chaos {\n${rules}\n}\n`;
+  ip(`netns exec ${name} nft -f -`, tables);
 }
 
-function ip(...args: string[]): void {
-  run("ip", args);
-}
-
-function run(program: string, args: readonly string[], input = ""): void {
-  const { status, stderr, error } = spawnSync(program, args, { encoding: "utf8", input });
-  if (status !== 0) throw new Error(`${program} ${args.join(" ")}: ${error?.message ?? stderr.trim()}`);
+function ip(command: string, input = ""): void {
+  const { status, stderr, error } = spawnSync("ip", command.split(" "), { encoding: "utf8", input });
+  if (status !== 0) throw new Error(`ip ${command}: ${error?.message ?? stderr.trim()}`);
 }
 
 /** Why namespaces are unavailable, if they are. */
@@ -131,6 +115,6 @@ function reason(): string | undefined {
     openNetwork(1).remove();
     return undefined;
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return messageOf(error);
   }
 }

@@ -16,6 +16,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { onPath } from "../machine/on-path.ts";
+import { messageOf } from "../../../text.ts";
 
 const NANOS_PER_MS = 1_000_000n;
 const REAL_RATE = 1_000_000_000n;
@@ -111,7 +112,7 @@ export function clockShimUnavailable(): string | undefined {
     compiledShim();
     return undefined;
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return messageOf(error);
   }
 }
 

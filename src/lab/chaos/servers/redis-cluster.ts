@@ -1,13 +1,11 @@
 /** A local Redis Cluster with replicas, supporting slot migration and manual failover. */
-import { freePort } from "../machine/ports.ts";
-import { waitFor } from "../machine/wait-for.ts";
-import { together } from "./cluster.ts";
-import { type ChaosNode, type ClusterOptions, ServerNode } from "./server-node.ts";
+import { waitFor, waitForValue } from "../machine/wait-for.ts";
+import { startNode, together } from "./cluster.ts";
+import type { ChaosNode, ClusterOptions, ServerNode } from "./server-node.ts";
 
 const SLOTS = 16_384;
 /** A master is replaced after this silence; Redis's default is 15 s. */
 const NODE_TIMEOUT_MS = 1_000;
-const PATIENCE_MS = 60_000;
 /** Redis silently abandons a manual failover after 5 s. */
 const FAILOVER_GIVEN_UP_MS = 6_000;
 
@@ -21,33 +19,31 @@ export interface RedisClusterOptions extends ClusterOptions {
 export class RedisCluster implements AsyncDisposable {
   /** The masters that the cluster began with, then their replicas in the same order. */
   readonly nodes: readonly ServerNode[];
-  readonly #stop: () => Promise<void>;
+  readonly stop: () => Promise<void>;
 
   constructor(nodes: readonly ServerNode[], stop: () => Promise<void>) {
     this.nodes = nodes;
-    this.#stop = stop;
+    this.stop = stop;
   }
 
   get urls(): string[] {
     return this.nodes.map(({ url }) => url);
   }
 
-  stop(): Promise<void> {
-    return this.#stop();
-  }
-
   [Symbol.asyncDispose](): Promise<void> {
-    return this.#stop();
+    return this.stop();
   }
 
   /** The slot's current master; undefined while no live server owns it. */
   async ownerOf(slot: number): Promise<ServerNode | undefined> {
-    const views = await Promise.all(
-      this.nodes
-        .filter(({ state }) => state === "up")
-        .map((node) => ownSlots(node).then((own) => [node, own] as const)),
-    );
-    return views.find(([, own]) => own.some(([first, last]) => first <= slot && slot <= last))?.[0];
+    return (await this.#repliesTo("CLUSTER", "NODES")).find(({ reply }) => claims(reply, slot))?.node;
+  }
+
+  /** Asks every running server. A failure counts as an empty reply. */
+  #repliesTo(command: string, argument: string): Promise<{ node: ServerNode; reply: string }[]> {
+    const ask = (node: ServerNode) => node.cli(command, argument).then(String, () => "");
+    const up = this.nodes.filter(({ state }) => state === "up");
+    return Promise.all(up.map(async (node) => ({ node, reply: await ask(node) })));
   }
 
   /** The master that the node follows, or the node itself if it is a master. */
@@ -58,34 +54,17 @@ export class RedisCluster implements AsyncDisposable {
 
   /** A replica that has its master's data. */
   async replicaOf(master: ServerNode): Promise<ServerNode> {
-    let found: ServerNode | undefined;
-    const isFollowing = async (node: ServerNode) =>
-      new RegExp(`master_port:${master.port}\r[^]*master_link_status:up`).test(
-        String(await node.cli("INFO", "replication").catch(() => "")),
-      );
-    await waitFor(
-      async () => {
-        const up = this.nodes.filter(({ state }) => state === "up");
-        const follows = await Promise.all(up.map(isFollowing));
-        found = up[follows.indexOf(true)];
-        return found !== undefined;
-      },
-      { what: `port ${master.port} has a replica`, timeoutMs: PATIENCE_MS },
-    );
-    if (found === undefined) throw new Error("bug: a replica was found and lost");
-    return found;
+    const follows = new RegExp(`master_port:${master.port}\r[^]*master_link_status:up`);
+    const find = async () =>
+      (await this.#repliesTo("INFO", "replication")).find(({ reply }) => follows.test(reply))?.node;
+    return waitForValue(find, { what: `port ${master.port} has a replica` });
   }
 
   /** Waits until every live server reports all slots as served. */
   async healthy(): Promise<void> {
-    await waitFor(
-      async () => {
-        const up = this.nodes.filter(({ state }) => state === "up");
-        const infos = await Promise.all(up.map((node) => node.cli("CLUSTER", "INFO").catch(() => "")));
-        return infos.every((info) => String(info).includes("cluster_state:ok"));
-      },
-      { what: "the cluster serves all slots", timeoutMs: PATIENCE_MS },
-    );
+    const isHealthy = async () =>
+      (await this.#repliesTo("CLUSTER", "INFO")).every(({ reply }) => reply.includes("cluster_state:ok"));
+    await waitFor(isHealthy, { what: "the cluster serves all slots" });
   }
 
   /** Moves one slot with its keys to another master, in the steps of `redis-cli --cluster reshard`. `halfway` runs while the keys are on their way. */
@@ -118,33 +97,24 @@ export class RedisCluster implements AsyncDisposable {
       await replica.cli("CLUSTER", "FAILOVER").catch(() => undefined);
       return false;
     };
-    await waitFor(isPromoted, { what: `port ${replica.port} is promoted`, timeoutMs: PATIENCE_MS });
+    await waitFor(isPromoted, { what: `port ${replica.port} is promoted` });
   }
 }
 
-/** The slot ranges that the server claims. */
-async function ownSlots(node: ServerNode): Promise<[number, number][]> {
-  const lines = String(await node.cli("CLUSTER", "NODES").catch(() => "")).split("\n");
-  const own = lines.find((line) => line.includes("myself,master"));
-  const ranges =
-    own
-      ?.trim()
-      .split(" ")
-      .slice(8)
-      .filter((range) => !range.startsWith("[")) ?? [];
-  return ranges.map((range) => {
+/** Reads a reply to CLUSTER NODES. Migrating slots are in brackets, and never match. */
+function claims(reply: string, slot: number): boolean {
+  const own = reply.split("\n").find((line) => line.includes("myself,master")) ?? "";
+  const ranges = own.trim().split(" ").slice(8);
+  return ranges.some((range) => {
     const [first = 0, last = first] = range.split("-").map(Number);
-    return [first, last];
+    return first <= slot && slot <= last;
   });
 }
 
 export async function startRedisCluster(options: RedisClusterOptions = {}): Promise<RedisCluster> {
   const { masters = 3, replicas = 1, args = [] } = options;
-  const servers = await together(
-    Array.from({ length: masters * (1 + replicas) }, () =>
-      startMember({ ...options, args: [...MEMBER, ...args] }),
-    ),
-  );
+  const start = () => startNode({ ...options, args: [...MEMBER, ...args] }, BUS_ABOVE);
+  const servers = await together(Array.from({ length: masters * (1 + replicas) }, start));
   const { nodes } = servers;
   const stop = () => servers.stop();
   const cluster = new RedisCluster(nodes, stop);
@@ -166,23 +136,8 @@ const MEMBER = [
   ["--repl-diskless-sync-delay", "0"],
 ].flat();
 
-const PORT_TRIES = 5;
 /** The offset of the cluster bus port, which is fixed in Redis 6.2. */
 const BUS_ABOVE = 10_000;
-
-/** Retries if another process takes a port first. */
-async function startMember(options: ClusterOptions): Promise<ServerNode> {
-  for (let tries = 1; ; tries++) {
-    const node = new ServerNode(await freePort(BUS_ABOVE), options);
-    try {
-      await node.start();
-      return node;
-    } catch (error) {
-      await node.dispose();
-      if (tries >= PORT_TRIES || !String(error).includes("in use")) throw error;
-    }
-  }
-}
 
 async function join(masters: readonly ServerNode[], replicas: readonly ServerNode[]): Promise<void> {
   const [first] = masters;
@@ -198,23 +153,13 @@ async function join(masters: readonly ServerNode[], replicas: readonly ServerNod
   for (const node of [...masters, ...replicas].slice(1))
     await node.cli("CLUSTER", "MEET", first.host, first.port);
   const ids = await Promise.all(masters.map((node) => node.cli("CLUSTER", "MYID").then(String)));
-  await Promise.all(
-    replicas.map((node, index) => {
-      const master = ids[index % ids.length] ?? "";
-      const follows = () =>
-        node.cli("CLUSTER", "REPLICATE", master).then(
-          () => true,
-          () => false,
-        );
-      return waitFor(follows, { what: `port ${node.port} knows its master`, timeoutMs: PATIENCE_MS });
-    }),
-  );
-  await Promise.all(
-    replicas.map((node) =>
-      waitFor(async () => String(await node.cli("INFO", "replication")).includes("master_link_status:up"), {
-        what: `port ${node.port} has its master's data`,
-        timeoutMs: PATIENCE_MS,
-      }),
-    ),
-  );
+  for (const [index, node] of replicas.entries()) {
+    const master = ids[index % ids.length] ?? "";
+    const follows = () => node.cli("CLUSTER", "REPLICATE", master).then(Boolean, () => false);
+    await waitFor(follows, { what: `port ${node.port} knows its master` });
+  }
+  for (const node of replicas) {
+    const isSynced = async () => /master_link_status:up/.test(String(await node.cli("INFO", "replication")));
+    await waitFor(isSynced, { what: `port ${node.port} has its master's data` });
+  }
 }

@@ -1,12 +1,11 @@
 /** A redis-server process that can be killed, paused and wiped. It keeps its port and folder across restarts. */
 import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
 import { cpSync, mkdirSync, readdirSync, rmSync, statSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 
 import type { Redis } from "ioredis";
 
-import { diesWithUs, hasEnded, killWhenWeExit } from "../machine/mortality.ts";
+import { diesWithUs, hasEnded, kill, killWhenWeExit } from "../machine/mortality.ts";
 import { makeScratch } from "../machine/scratch.ts";
 import { CLI_TIMEOUT_MS, connectedTo, type DumpedKey, dumpOf } from "./connected.ts";
 import { clockShimEnv, NodeClock } from "./node-clock.ts";
@@ -128,11 +127,7 @@ export class ServerNode {
   }
 
   async kill(): Promise<void> {
-    const child = this.#process;
-    if (child === undefined || hasEnded(child)) return;
-    const gone = once(child, "exit");
-    child.kill("SIGKILL");
-    await gone;
+    if (this.#process !== undefined) await kill(this.#process);
   }
 
   /** Kills the server if need be, and starts it with its data on disk. */

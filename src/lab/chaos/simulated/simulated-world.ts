@@ -4,18 +4,18 @@ import { Prng } from "../../sim/prng.ts";
 import type { SimServer } from "../../sim/server.ts";
 import { type Client, Simulation } from "../../sim/simulation.ts";
 import type { ResourceState } from "../client/resource.ts";
-import { castOf } from "../cast.ts";
-import { factsOf, targetOf, wordsOf } from "../faults.ts";
+import { castOf, numbered } from "../cast.ts";
+import { factsOf } from "../faults.ts";
 import { clientOf, Journal } from "../journal.ts";
 import { lockerOptionsOf, type PlannedOptions, silentMs } from "../locker-options.ts";
 import type { Stall } from "../machine/stalls.ts";
 import type { Fault, Scenario } from "../scenario.ts";
-import type { Interception, World } from "../world.ts";
+import type { Interception, LeftLock, World } from "../world.ts";
 import { type Participant, participant } from "../client/participant.ts";
 import type { Worker } from "../worker.ts";
+import type { Condition } from "../../history/history.ts";
 
 const KEY = "chaos";
-const POLL_MS = 50;
 /** A scenario that exceeds this is stuck. */
 const LIMIT_MS = 600_000;
 /** Until `continue`. */
@@ -98,8 +98,7 @@ export class SimulatedWorld implements World {
     this.#prng = new Prng(seed);
     this.#simulation = new Simulation({ seed, nodes: castOf(scenario).nodes });
     this.nodes = this.#simulation.servers.map(({ name }) => name);
-    const { clients } = castOf(scenario);
-    this.clients = Array.from({ length: clients }, (_, index) => `c${index + 1}`);
+    this.clients = numbered("c", castOf(scenario).clients);
     this.#resource = this.journal.resource(() => this.now());
   }
 
@@ -125,9 +124,8 @@ export class SimulatedWorld implements World {
   }
 
   inflict(fault: Fault): Promise<void> {
-    const at = this.now();
-    this.journal.add({ at, type: "fault", fault: wordsOf(fault), target: targetOf(fault) });
-    if ("nodes" in fault) for (const node of fault.nodes) this.#harmNode(this.#server(node), fault);
+    this.journal.fault(this.now(), fault);
+    if ("nodes" in fault) for (const node of fault.nodes) this.#harmNode(`n${node}`, fault);
     else for (const client of fault.clients) this.#harmClient(client - 1, fault);
     return Promise.resolve();
   }
@@ -152,11 +150,12 @@ export class SimulatedWorld implements World {
     return Promise.resolve(this.#simulation.servers.map((server) => server.holderOf(KEY)));
   }
 
-  async settle(waitMs: number): Promise<void> {
-    const end = this.now() + waitMs;
-    while (this.#left().length > 0 && this.now() < end) await this.sleep(POLL_MS);
-    for (const { node, holder } of this.#left())
-      this.journal.add({ at: this.now(), type: "left-behind", node, key: KEY, holder });
+  locksLeft(): Promise<LeftLock[]> {
+    const locks = this.#simulation.servers.flatMap((server) => {
+      const holder = server.holderOf(KEY);
+      return holder === undefined ? [] : [{ node: server.name, key: KEY, holder }];
+    });
+    return Promise.resolve(locks.filter(({ holder }) => !this.#killed.has(clientOf(holder))));
   }
 
   async close(): Promise<void> {
@@ -222,22 +221,27 @@ export class SimulatedWorld implements World {
     return work;
   }
 
-  #harmNode(server: SimServer, fault: Fault): void {
-    const { condition, cures = [], forgets } = factsOf(fault);
+  #harmNode(node: string, fault: Fault): void {
+    const { forgets } = factsOf(fault);
+    const server = this.#simulation.server(node);
+    const hasDisk = this.#scenario.cluster?.aof === true;
     const at = this.now();
-    if (fault.do === "restart") {
-      server.kill();
-      server.start(this.#hasDisk ? "everything" : "nothing");
-    }
+    if (fault.do === "restart") restart(hasDisk ? "everything" : "nothing")(server);
     SERVER_ACTIONS[fault.do]?.(server, amountOf(fault));
     this.#harmNetwork(server, fault);
-    if (condition !== undefined) this.journal.condition(at, server.name, condition, true);
-    for (const each of cures) this.journal.condition(at, server.name, each, false);
-    if (forgets === "always" || (forgets === "disk" && !this.#hasDisk)) this.#memoryLost(server);
+    this.#noteConditions(node, fault);
+    const hasLostData = forgets === "always" || (forgets === "disk" && !hasDisk);
+    if (hasLostData && this.#options.restartGuard !== "trust")
+      this.journal.add({ at, type: "memory-lost", node, silentUntil: at + silentMs(this.#options) });
   }
 
-  get #hasDisk(): boolean {
-    return this.#scenario.cluster?.aof === true;
+  #noteConditions(target: string, fault: Fault): void {
+    const { condition, cures = [], passes } = factsOf(fault);
+    const note = (each: Condition, isOn: boolean) => this.journal.condition(this.now(), target, each, isOn);
+    if (condition !== undefined) note(condition, true);
+    for (const each of cures) note(each, false);
+    if (passes && condition)
+      this.#passing.push(this.sleep(amountOf(fault)).then(() => note(condition, false)));
   }
 
   #harmNetwork(server: SimServer, fault: Fault): void {
@@ -245,48 +249,18 @@ export class SimulatedWorld implements World {
     const clients = "clients" in fault ? (fault.clients ?? []).map((client) => `c${client}`) : this.clients;
     for (const client of clients) {
       if (fault.do === "heal the network") network.heal(client, server.name);
-      for (const way of DIRECTIONS[fault.do] ?? [])
-        network
-          .path(...(way === "up" ? ([client, server.name] as const) : ([server.name, client] as const)))
-          .cut();
+      if (DIRECTIONS[fault.do]?.includes("up")) network.path(client, server.name).cut();
+      if (DIRECTIONS[fault.do]?.includes("down")) network.path(server.name, client).cut();
     }
   }
 
   #harmClient(index: number, fault: Fault): void {
-    const name = this.clients[index] ?? "";
-    const { condition, cures = [], passes } = factsOf(fault);
-    const ms = "ms" in fault ? (fault.ms ?? 0) : 0;
-    CLIENT_ACTIONS[fault.do]?.(this, index, ms);
-    if (condition !== undefined) this.journal.condition(this.now(), name, condition, true);
-    for (const each of cures) this.journal.condition(this.now(), name, each, false);
-    if (passes && condition !== undefined)
-      this.#passing.push(
-        this.sleep(ms).then(() => this.journal.condition(this.now(), name, condition, false)),
-      );
-  }
-
-  #memoryLost({ name }: SimServer): void {
-    if (this.#options.restartGuard === "trust") return;
-    const at = this.now();
-    const silentUntil = at + silentMs(this.#options);
-    this.journal.add({ at, type: "memory-lost", node: name, silentUntil });
-  }
-
-  #left(): { node: string; holder: string }[] {
-    return this.#simulation.servers.flatMap((server) => {
-      const holder = server.holderOf(KEY);
-      return holder === undefined || this.#killed.has(clientOf(holder))
-        ? []
-        : [{ node: server.name, holder }];
-    });
+    CLIENT_ACTIONS[fault.do]?.(this, index, amountOf(fault));
+    this.#noteConditions(`c${index + 1}`, fault);
   }
 
   #living(): Member[] {
     return this.#members.filter(({ isAlive }) => isAlive);
-  }
-
-  #server(number: number): SimServer {
-    return this.#simulation.server(`n${number}`);
   }
 }
 
@@ -301,12 +275,7 @@ export function simulationObstacleTo({ steps, locker, work }: Scenario): string 
   if (locker?.mode === "cluster") return "simulated servers are no Redis Cluster";
   if (steps.some(({ once }) => once !== undefined && "node" in once))
     return "a simulated connection cannot keep back one message";
-  const known = new Set([
-    ...Object.keys(SERVER_ACTIONS),
-    ...Object.keys(CLIENT_ACTIONS),
-    ...Object.keys(DIRECTIONS),
-    "restart",
-  ]);
+  const known = new Set(["restart", ...Object.keys({ ...SERVER_ACTIONS, ...CLIENT_ACTIONS, ...DIRECTIONS })]);
   const unknown = steps.find(({ fault }) => !known.has(fault.do));
   return unknown === undefined ? undefined : `simulated servers do not know the fault "${unknown.fault.do}"`;
 }
