@@ -45,7 +45,7 @@ export function leasesIn(facts) {
       leases.set(fact.op, lease);
       current.add(lease);
     }
-    for (const lease of current) if (concerns(fact, lease) && isOver(lease, fact)) current.delete(lease);
+    for (const lease of current) if (concerns(fact, lease) && hasEnded(lease, fact)) current.delete(lease);
   }
   return [...leases.values()];
 }
@@ -78,7 +78,7 @@ function concerns({ type, op, client, target, condition }, lease) {
  * @param {Fact} fact
  * @returns {boolean} whether nothing can change the lease any more
  */
-function isOver(lease, { type, at, until, cause }) {
+function hasEnded(lease, { type, at, until, cause }) {
   if (type === "extended" || type === "shortened") lease.endsAt = until;
   if (type === "shared") lease.sharesFrom = Math.min(lease.sharesFrom, at);
   const isLast =

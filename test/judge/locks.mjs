@@ -22,9 +22,9 @@ export const FREE = { holders: [], written: 0, largest: 0 };
  * @param {readonly Lease[]} leases
  * @param {readonly Fact[]} facts
  * @param {Promised} isPromised
- * @returns {import("./search.mjs").Deed<LockState>[]}
+ * @returns {import("./search.mjs").Operation<LockState>[]}
  */
-export function deedsOfLock(key, leases, facts, isPromised) {
+export function operationsOfLock(key, leases, facts, isPromised) {
   const own = leases.filter(({ keys }) => keys.includes(key));
   const names = new Set(own.map(({ op }) => op));
   const questions = facts.filter(({ type, op, isHeld }) => type === "asked" && isHeld && names.has(op));
@@ -126,9 +126,9 @@ function answeredYes(state, op, isPromised) {
 
 /**
  * @param {readonly Lease[]} leases those of one semaphore
- * @returns {import("./search.mjs").Deed<PoolState>[]}
+ * @returns {import("./search.mjs").Operation<PoolState>[]}
  */
-export function deedsOfSemaphore(leases) {
+export function operationsOfSemaphore(leases) {
   return leases.flatMap((lease) => {
     const { op, askedAt, acquiredAt, semaphore } = lease;
     const permits = semaphore?.permits ?? 0;
@@ -158,9 +158,9 @@ export function deedsOfSemaphore(leases) {
  * A store that keeps the largest fence, and refuses smaller ones.
  *
  * @param {readonly Fact[]} writes those to one key
- * @returns {import("./search.mjs").Deed<number>[]}
+ * @returns {import("./search.mjs").Operation<number>[]}
  */
-export function deedsOfStore(writes) {
+export function operationsOfStore(writes) {
   return writes.map(({ at, op, key, fence, isStored }) => ({
     from: at,
     to: at,

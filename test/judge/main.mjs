@@ -31,8 +31,13 @@ async function main(args) {
     for (const { at, refusal } of findings)
       console.log(`${basename(file)}: ${refusal.promise} broken at ${at.toFixed(3)} ms: ${refusal.why}`);
   const refused = verdicts.filter(({ findings }) => findings.length > 0).length;
-  const [leases, deeds] = [sum(verdicts.map((each) => each.leases)), sum(verdicts.map((each) => each.deeds))];
-  console.log(`${files.length} histories with ${leases} leases and ${deeds} deeds: ${refused} refused`);
+  const [leases, operations] = [
+    sum(verdicts.map((each) => each.leases)),
+    sum(verdicts.map((each) => each.operations)),
+  ];
+  console.log(
+    `${files.length} histories with ${leases} leases and ${operations} operations: ${refused} refused`,
+  );
   return refused > 0 ? 1 : 0;
 }
 

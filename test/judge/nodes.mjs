@@ -12,15 +12,15 @@ const GIVES = ["acquire", "exchange"];
  *
  * @param {string} holder
  * @param {readonly Fact[]} votes those of one node that concern the holder
- * @returns {import("./search.mjs").Deed<boolean>[]} the state: whether the node has been told of the end
+ * @returns {import("./search.mjs").Operation<boolean>[]} the state: whether the node has been told of the end
  */
-function deedsOfHolder(holder, votes) {
+function operationsOfHolder(holder, votes) {
   return votes.map(({ at, by = at, request, node, vote, from, after }) => ({
     from: at,
     to: by,
     on: (wasOver) => {
-      const isOver = wasOver || (vote === "granted" && (request === "release" || from === holder));
-      if (!isOver || !after.includes(holder)) return isOver;
+      const hasEnded = wasOver || (vote === "granted" && (request === "release" || from === holder));
+      if (!hasEnded || !after.includes(holder)) return hasEnded;
       return new Refusal("S9", `${node} gave a lock to ${holder}, whose release it had executed`);
     },
   }));
@@ -31,7 +31,7 @@ function deedsOfHolder(holder, votes) {
  *
  * @param {readonly Fact[]} votes
  */
-export function deedsOfHolders(votes) {
+export function operationsOfHolders(votes) {
   /** @type {Map<string, { holder: string, own: Fact[] }>} */
   const pairs = new Map();
   for (const vote of votes) {
@@ -42,16 +42,16 @@ export function deedsOfHolders(votes) {
       pairs.set(name, pair);
     }
   }
-  return [...pairs.values()].map(({ holder, own }) => deedsOfHolder(holder, own));
+  return [...pairs.values()].map(({ holder, own }) => operationsOfHolder(holder, own));
 }
 
 /**
  * S10: a node grants nothing while quarantined after data loss. A later loss overrides an earlier one, even with no quarantine.
  *
  * @param {readonly Fact[]} facts the votes and losses of memory of one node
- * @returns {import("./search.mjs").Deed<number>[]} the state: the number of the quarantine that goes on, or 0
+ * @returns {import("./search.mjs").Operation<number>[]} the state: the number of the quarantine that goes on, or 0
  */
-export function deedsOfMemory(facts) {
+export function operationsOfQuarantine(facts) {
   const losses = facts.filter(({ type }) => type === "memory-lost");
   const votes = facts.filter(({ request, vote }) => vote === "granted" && request !== "release");
   return [
@@ -81,7 +81,7 @@ export function deedsOfMemory(facts) {
  * @param {Fact} vote
  * @returns {Finding | undefined}
  */
-export function robbery({ at, node, request, holder, from, before, after, readers }) {
+export function stolenLock({ at, node, request, holder, from, before, after, readers }) {
   const isOthers = (/** @type {string | null} */ each) => each !== null && each !== holder && each !== from;
   const robbed = [
     ...before.filter((/** @type {string | null} */ each, /** @type {number} */ place) => {
@@ -106,7 +106,7 @@ export function robbery({ at, node, request, holder, from, before, after, reader
  * @param {readonly Fact[]} votes those for its holder
  * @returns {Finding | undefined}
  */
-export function thinGrant({ at, quorum, remainingMs, minValidityMs }, lease, votes) {
+export function invalidGrant({ at, quorum, remainingMs, minValidityMs }, lease, votes) {
   const requests = lease.adopts === undefined ? GIVES : ["extend"];
   const nodes = votes
     .filter(({ vote, request }) => vote === "granted" && requests.includes(request))
@@ -135,7 +135,7 @@ export function thinGrant({ at, quorum, remainingMs, minValidityMs }, lease, vot
  * @param {readonly Fact[]} votes those for the lease's holder
  * @returns {Finding | undefined}
  */
-export function thinExtension({ at, startedAt, startedBy }, { op, acquiredAt }, quorum, votes) {
+export function invalidExtension({ at, startedAt, startedBy }, { op, acquiredAt }, quorum, votes) {
   // A paused client may report a start earlier than its lease.
   const begunBy = Math.max(startedBy, acquiredAt);
   const inTime = votes.filter((vote) => vote.vote === "granted" && vote.at >= startedAt && vote.at <= at);

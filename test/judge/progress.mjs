@@ -11,7 +11,7 @@ import { Refusal } from "./search.mjs";
  * @param {readonly Fact[]} facts
  * @returns {Finding[]}
  */
-export function unheard(facts) {
+export function failedRecoveries(facts) {
   const got = new Set(facts.flatMap(({ type, op }) => (type === "acquired" ? [op] : [])));
   return facts
     .filter(({ type, mustSucceed, op }) => type === "acquiring" && mustSucceed && !got.has(op))
@@ -31,10 +31,10 @@ export function unheard(facts) {
 export function idleLocks(facts, leases) {
   const pace = facts.find(({ type }) => type === "pace");
   if (pace === undefined) return [];
-  const nodes = illnesses(facts, pace);
+  const nodes = outages(facts, pace);
   const keys = new Set(facts.flatMap((fact) => (fact.type === "acquiring" ? fact.keys : [])));
   return [...keys].flatMap((key) => {
-    const changes = [...nodes, ...wishes(facts, key), ...remains(facts, leases, key, pace)];
+    const changes = [...nodes, ...pendingCalls(facts, key), ...remains(facts, leases, key, pace)];
     return idle(changes, pace).map(({ at, isReturn }) => {
       const [promise, when] = isReturn ? ["L4", " after a node came back"] : ["L2", ""];
       return {
@@ -88,7 +88,7 @@ function idle(changes, { at: start, nodes, quorum, promptMs }) {
  * @param {Fact} pace
  * @returns {Change[]}
  */
-function illnesses(facts, { returnMs }) {
+function outages(facts, { returnMs }) {
   const going = new Set();
   return facts.flatMap(({ at, type, node, silentUntil, target, condition, isOn }) => {
     if (type === "memory-lost") return span(node, at, silentUntil + returnMs);
@@ -107,7 +107,7 @@ function illnesses(facts, { returnMs }) {
  * @param {string} key
  * @returns {Change[]}
  */
-function wishes(facts, key) {
+function pendingCalls(facts, key) {
   const calls = facts.filter(
     ({ type, keys }) => type === "acquiring" && keys.length === 1 && keys[0] === key,
   );

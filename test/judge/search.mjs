@@ -5,10 +5,10 @@
 
 /**
  * @template State
- * @typedef {object} Deed
- * @property {number} from The deed happened at this time or later.
- * @property {number} to The deed happened at this time or earlier.
- * @property {(state: State) => State | Refusal} on The next state, or the reason why the object does not allow the deed in this state.
+ * @typedef {object} Operation
+ * @property {number} from The operation happened at this time or later.
+ * @property {number} to The operation happened at this time or earlier.
+ * @property {(state: State) => State | Refusal} on The next state, or the reason why the object does not allow the operation in this state.
  */
 
 /** Why the model rejects an operation, and which property it would violate. */
@@ -16,7 +16,7 @@ export class Refusal {
   /**
    * @param {string} promise
    * @param {string} why
-   * @param {boolean} isFinal whether no later state will allow the deed either
+   * @param {boolean} isFinal whether no later state will allow the operation either
    */
   constructor(promise, why, isFinal = false) {
     this.promise = promise;
@@ -29,12 +29,12 @@ export class Refusal {
  * Returns undefined if a valid order exists, or else the deepest refusal and its time.
  *
  * @template State
- * @param {readonly Deed<State>[]} deeds
+ * @param {readonly Operation<State>[]} operations
  * @param {State} start plain data, since states are compared as JSON
  * @returns {{ at: number, refusal: Refusal } | undefined}
  */
-export function whyNoOrder(deeds, start) {
-  const list = deeds.toSorted((a, b) => a.from - b.from || a.to - b.to);
+export function whyNoOrder(operations, start) {
+  const list = operations.toSorted((a, b) => a.from - b.from || a.to - b.to);
   /** @type {{ done: Done, state: State }[]} */
   const places = [{ done: { below: 0, also: [] }, state: start }];
   const seen = new Set();
@@ -45,16 +45,16 @@ export function whyNoOrder(deeds, start) {
     /** @type {typeof places} */
     const next = [];
     let isHopeless = false;
-    for (const index of nextDeeds(list, done)) {
-      const deed = /** @type {Deed<State>} */ (list[index]);
-      const after = deed.on(state);
+    for (const index of nextOperations(list, done)) {
+      const operation = /** @type {Operation<State>} */ (list[index]);
+      const after = operation.on(state);
       if (!(after instanceof Refusal)) {
         next.push({ done: plus(done, index), state: after });
         continue;
       }
       isHopeless ||= after.isFinal;
       const count = done.below + done.also.length;
-      if (count > furthest.count) furthest = { count, at: deed.to, refusal: after };
+      if (count > furthest.count) furthest = { count, at: operation.to, refusal: after };
     }
     if (isHopeless) continue;
     // Reversed, so that the earliest deadline is popped first.
@@ -67,7 +67,7 @@ export function whyNoOrder(deeds, start) {
   return furthest;
 }
 
-/** @typedef {{ below: number, also: number[] }} Done all deeds below a place in the list, and some others */
+/** @typedef {{ below: number, also: number[] }} Done all operations below a place in the list, and some others */
 
 /**
  * The operations that no pending one must precede, earliest deadline first.
@@ -75,16 +75,16 @@ export function whyNoOrder(deeds, start) {
  * @param {readonly { from: number, to: number }[]} list
  * @param {Done} done
  */
-function nextDeeds(list, { below, also }) {
+function nextOperations(list, { below, also }) {
   /** @type {{ index: number, from: number, to: number }[]} */
   const left = [];
   let soonest = Infinity;
   for (let index = below; index < list.length; index++) {
-    const deed = list[index];
-    if (deed === undefined || deed.from > soonest) break;
+    const operation = list[index];
+    if (operation === undefined || operation.from > soonest) break;
     if (also.includes(index)) continue;
-    soonest = Math.min(soonest, deed.to);
-    left.push({ index, from: deed.from, to: deed.to });
+    soonest = Math.min(soonest, operation.to);
+    left.push({ index, from: operation.from, to: operation.to });
   }
   return left
     .filter(({ from }) => from <= soonest)

@@ -1,8 +1,14 @@
 /** Splits a history by object and checks each for linearizability. */
 import { factsIn, leasesIn } from "./leases.mjs";
-import { deedsOfLock, deedsOfSemaphore, deedsOfStore, FREE } from "./locks.mjs";
-import { deedsOfHolders, deedsOfMemory, robbery, thinExtension, thinGrant } from "./nodes.mjs";
-import { idleLocks, unheard } from "./progress.mjs";
+import { operationsOfLock, operationsOfSemaphore, operationsOfStore, FREE } from "./locks.mjs";
+import {
+  operationsOfHolders,
+  operationsOfQuarantine,
+  stolenLock,
+  invalidExtension,
+  invalidGrant,
+} from "./nodes.mjs";
+import { idleLocks, failedRecoveries } from "./progress.mjs";
 import { Refusal, whyNoOrder } from "./search.mjs";
 
 /** @typedef {import("./leases.mjs").Fact} Fact */
@@ -12,7 +18,7 @@ import { Refusal, whyNoOrder } from "./search.mjs";
 /**
  * @typedef {object} Verdict
  * @property {number} leases
- * @property {number} deeds How many deeds had to fit into an order.
+ * @property {number} operations How many operations had to fit into an order.
  * @property {Finding[]} findings The broken promises, at most one for each object.
  */
 
@@ -29,29 +35,29 @@ export function verdictOn(text) {
     ...locks(facts, leases, isPromised),
     ...semaphores(leases),
     ...stores(facts),
-    ...memories(facts),
+    ...quarantines(facts),
     ...holders(facts),
   ];
   const findings = [
     ...objects.flatMap(({ why }) => why ?? []),
     ...votes(facts, leases),
-    ...unheard(facts),
+    ...failedRecoveries(facts),
     ...idleLocks(facts, leases),
   ];
   return {
     leases: leases.length,
-    deeds: objects.reduce((sum, { deeds }) => sum + deeds, 0),
+    operations: objects.reduce((sum, { operations }) => sum + operations, 0),
     findings: findings.filter(({ refusal }) => isPromised(refusal.promise)).sort((a, b) => a.at - b.at),
   };
 }
 
 /**
  * @template State
- * @param {import("./search.mjs").Deed<State>[]} deeds
+ * @param {import("./search.mjs").Operation<State>[]} operations
  * @param {State} start
  */
-function judged(deeds, start) {
-  return { deeds: deeds.length, why: whyNoOrder(deeds, start) };
+function judged(operations, start) {
+  return { operations: operations.length, why: whyNoOrder(operations, start) };
 }
 
 /**
@@ -61,32 +67,34 @@ function judged(deeds, start) {
  */
 function locks(facts, leases, isPromised) {
   const keys = [...new Set(leases.flatMap((lease) => lease.keys))];
-  return keys.map((key) => judged(deedsOfLock(key, leases, facts, isPromised), FREE));
+  return keys.map((key) => judged(operationsOfLock(key, leases, facts, isPromised), FREE));
 }
 
 /** @param {readonly Lease[]} leases */
 function semaphores(leases) {
   const pools = groups(leases, ({ semaphore }) => semaphore?.key);
-  return pools.map((own) => judged(deedsOfSemaphore(own), []));
+  return pools.map((own) => judged(operationsOfSemaphore(own), []));
 }
 
 /** @param {readonly Fact[]} facts */
 function stores(facts) {
   const keys = groups(facts, ({ type, key }) => (type === "write" ? key : undefined));
-  return keys.map((writes) => judged(deedsOfStore(writes), 0));
+  return keys.map((writes) => judged(operationsOfStore(writes), 0));
 }
 
 /** @param {readonly Fact[]} facts */
-function memories(facts) {
+function quarantines(facts) {
   const nodes = groups(facts, ({ type, node }) =>
     ["vote", "memory-lost"].includes(type) ? node : undefined,
   );
-  return nodes.map((own) => judged(deedsOfMemory(own), 0));
+  return nodes.map((own) => judged(operationsOfQuarantine(own), 0));
 }
 
 /** @param {readonly Fact[]} facts */
 function holders(facts) {
-  return deedsOfHolders(facts.filter(({ type }) => type === "vote")).map((deeds) => judged(deeds, false));
+  return operationsOfHolders(facts.filter(({ type }) => type === "vote")).map((operations) =>
+    judged(operations, false),
+  );
 }
 
 /**
@@ -106,7 +114,7 @@ function votes(facts, leases) {
     const { type, op, at, open, quorum } = fact;
     const lease = byOp.get(op);
     const own = byHolder.get(lease?.holder) ?? [];
-    if (type === "vote") return robbery(fact) ?? [];
+    if (type === "vote") return stolenLock(fact) ?? [];
     if (type === "open-nodes" && open >= quorum)
       return [{ at, refusal: new Refusal("S5", `${open} nodes would have given the lock of ${op} away`) }];
     if (type === "left-behind")
@@ -116,9 +124,9 @@ function votes(facts, leases) {
     if (lease === undefined) return [];
     if (type === "acquired") {
       quorums.set(op, quorum);
-      return thinGrant(fact, lease, own) ?? [];
+      return invalidGrant(fact, lease, own) ?? [];
     }
-    return type === "extended" ? (thinExtension(fact, lease, quorums.get(op) ?? Infinity, own) ?? []) : [];
+    return type === "extended" ? (invalidExtension(fact, lease, quorums.get(op) ?? Infinity, own) ?? []) : [];
   });
 }
 
