@@ -75,11 +75,11 @@ function notKept(client: string, course: Course): string | undefined {
 
 function notToldInTime(client: string, course: Course): string | undefined {
   const losses = of(course, "lost", client);
-  if (losses.length === 0) return `${client} was never told of a loss`;
+  if (losses.length === 0) return `${client} never got a loss signal`;
   const late = losses.find(({ at, until }) => at >= until);
   return late === undefined
     ? undefined
-    : `${client} was told of the loss of ${late.op} ${(late.at - late.until).toFixed(1)} ms after its end`;
+    : `${client} got the loss signal for ${late.op} ${(late.at - late.until).toFixed(1)} ms after its end`;
 }
 
 function wrongNumberOfLeases(

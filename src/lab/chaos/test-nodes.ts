@@ -1,6 +1,6 @@
 /** Real Redis servers for a user's own test, each behind a network that the test can break. */
-import { startProxy, type Proxy } from "./network/proxy.ts";
-import { type Cluster, startCluster } from "./servers/cluster.ts";
+import { proxied, type Proxy } from "./network/proxy.ts";
+import { startCluster } from "./servers/cluster.ts";
 import { flushAll } from "./servers/commands.ts";
 import { clockShimUnavailable, type NodeClock } from "./servers/node-clock.ts";
 import type { ServerNode } from "./servers/server-node.ts";
@@ -38,22 +38,16 @@ export async function startNodes(size: number = 3, options: TestNodesOptions = {
   const reason = clocks ? clockShimUnavailable() : undefined;
   if (reason !== undefined) throw new Error(`servers cannot have clocks of their own: ${reason}`);
   const cluster = await startCluster(size, { aof, args, clockShim: clocks });
-  const proxies = await startProxies(cluster);
+  const proxies = await proxied(cluster).catch(async (error: unknown) => {
+    await cluster.stop();
+    throw error;
+  });
   const nodes = cluster.nodes.map((server, index) => new TestNode(server, proxies[index] as Proxy));
   const stop = async (): Promise<void> => {
     await Promise.all(proxies.map((proxy) => proxy.close()));
     await cluster.stop();
   };
   return Object.assign(nodes, { urls: nodes.map(({ url }) => url), stop, [Symbol.asyncDispose]: stop });
-}
-
-async function startProxies(cluster: Cluster): Promise<Proxy[]> {
-  try {
-    return await Promise.all(cluster.nodes.map(({ port, host }) => startProxy(port, host)));
-  } catch (error) {
-    await cluster.stop();
-    throw error;
-  }
 }
 
 /** One server, and the network to it. */

@@ -173,8 +173,8 @@ export function eventsOf<T extends HistoryEvent["type"]>(history: History, type:
   return history.filter((event): event is Of<T> => event.type === type);
 }
 
-export function groupedBy<T>(values: readonly T[], keyOf: (value: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
+export function groupedBy<T, K>(values: readonly T[], keyOf: (value: T) => K): Map<K, T[]> {
+  const groups = new Map<K, T[]>();
   for (const value of values) {
     const group = groups.get(keyOf(value));
     if (group === undefined) groups.set(keyOf(value), [value]);

@@ -77,7 +77,7 @@ class Examination {
       ["releases a lock, and another process gets it", () => this.#handsOver()],
       ["gives a larger fence to each next holder", () => this.#fences(), "fence"],
       ["keeps a lock for longer than its ttl", () => this.#keeps(), "keep"],
-      ["tells of a lost lock by itself", () => this.#tellsLoss(), "loss"],
+      ["reports a lost lock unprompted", () => this.#tellsLoss(), "loss"],
       ["ends when its standard input is closed", () => this.#ends()],
     ];
     for (const [what, look, ability] of steps)
@@ -111,7 +111,7 @@ class Examination {
     const went = two.at - one.at;
     if (went < CLOCK_GAP_MS / 2 || went > ended - began + NOISE_MS)
       return [
-        `"at" went on by ${went} in ${Math.round(ended - began)} ms: it must be milliseconds of a monotonic clock`,
+        `"at" advanced by ${went} in ${Math.round(ended - began)} ms: it must be milliseconds of a monotonic clock`,
       ];
     await Promise.all([this.#first.calibrate(), this.#second.calibrate()]);
     return [];
@@ -144,7 +144,7 @@ class Examination {
     const holders = found.filter((answer) => answer === 1).length;
     if (holders === 0)
       return [
-        `no server has the key ${JSON.stringify(key)} now: say in "redisKey" what the library makes of {key}`,
+        `no server has the key ${JSON.stringify(key)} now: say in "redisKey" how the library names {key}`,
       ];
     if (this.#can.includes("quorum") && holders * 2 <= found.length)
       return [`it "can" quorum, and only ${holders} of ${found.length} servers have the lock`];
@@ -159,7 +159,7 @@ class Examination {
     return [
       waited < TTL_MS / 2
         ? "a second process was given the lock while the first one had it"
-        : `it waited until the lock was over: pass "waitMs", which was ${WAIT_MS}, to the library`,
+        : `it waited until the lock expired: pass "waitMs", which was ${WAIT_MS}, to the library`,
     ];
   }
 

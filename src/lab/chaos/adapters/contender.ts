@@ -54,7 +54,7 @@ export class Contender {
 
   async start(greeting: Greeting): Promise<void> {
     const hello = await within(this.#unlessKilled(this.adapter.hello(greeting)), HELLO_MS);
-    if (hello === undefined) throw new Error(`the adapter gave no answer to hello; ${this.adapter.log}`);
+    if (hello === undefined) throw new Error(`the adapter did not reply to hello; ${this.adapter.log}`);
     if (hello.ok === false) throw new Error(`the adapter could not connect: ${hello.why}`);
     const problems = problemsOfHello(hello);
     if (problems.length > 0) throw new Defect(problems.join("; "));

@@ -16,18 +16,14 @@ export interface Greeting {
   readonly fresh?: boolean;
 }
 
+type LockTerms = Readonly<{ key: string; ttlMs: number; waitMs: number }>;
+
 /** Without the `id`, which the referee adds. */
 export type Request =
   | ({ readonly do: "hello"; readonly protocol: number } & Greeting)
-  | { readonly do: "work"; readonly key: string; readonly ttlMs: number; readonly waitMs: number }
+  | ({ readonly do: "work" } & LockTerms)
   | { readonly do: "clock" }
-  | {
-      readonly do: "acquire";
-      readonly key: string;
-      readonly ttlMs: number;
-      readonly waitMs: number;
-      readonly keep: boolean;
-    }
+  | ({ readonly do: "acquire"; readonly keep: boolean } & LockTerms)
   | { readonly do: "extend"; readonly ttlMs: number }
   | { readonly do: "release" };
 

@@ -8,6 +8,7 @@ import { MEASUREMENTS } from "./measurements.ts";
 import { MISTAKES } from "./mistakes.ts";
 import { type Script, trialOf } from "./trial.ts";
 import { TURNS } from "./turns.ts";
+import { groupedBy } from "../../history/history.ts";
 
 export const SCRIPTS: readonly Script[] = [...MISTAKES, ...MEASUREMENTS, ...TURNS];
 
@@ -100,10 +101,8 @@ export interface LockVerdict {
 }
 
 export function verdictsOn(played: readonly Played[]): LockVerdict[] {
-  return [...new Set(played.map(({ contestant }) => contestant.name))].map((lock) => ({
-    lock,
-    ...verdictOn(played.filter(({ contestant }) => contestant.name === lock)),
-  }));
+  const byLock = groupedBy(played, ({ contestant }) => contestant.name);
+  return [...byLock].map(([lock, runs]) => ({ lock, ...verdictOn(runs) }));
 }
 
 function verdictOn(runs: readonly Played[]): Omit<LockVerdict, "lock"> {
@@ -140,10 +139,8 @@ function verdictOn(runs: readonly Played[]): Omit<LockVerdict, "lock"> {
       sentence: `one holder at a time, in ${counted(passed.length, "scenario")}${limit}`,
     };
   }
-  const [why = `${loss ?? "its server lost its data"}, as with every lock on one server`] = [
-    ...open,
-    ...runs,
-  ].flatMap(({ record }) => record.reasons);
+  const [reason] = [...open, ...runs].flatMap(({ record }) => record.reasons);
+  const why = reason ?? `${loss ?? "its server lost its data"}, as with every lock on one server`;
   const rest =
     passed.length === 0 ? "" : ` (${passed.length} passed; run again: ${namesOf(open).join(", ")})`;
   return { verdict: "not judged", sentence: `not judged: ${why}${rest}` };

@@ -11,6 +11,12 @@ const HOUR_MS = 3_600_000;
 const UNREPORTED = "did not report in time that its lock was lost";
 const SIGNAL = "from the loss of the majority to the library's signal";
 const TAKE_OVER = "from the fault to the other process's lock";
+const ISOLATION = {
+  mistake: UNREPORTED,
+  figures: { "signal ms": SIGNAL, "contender ms": TAKE_OVER },
+  needs: ["keep"],
+  uses: ["break connections"],
+} as const;
 
 export const MEASUREMENTS: readonly Script[] = [
   {
@@ -32,19 +38,13 @@ export const MEASUREMENTS: readonly Script[] = [
   {
     name: "holder-cut-off",
     title: "The holder of a self-extending lock is cut off from all servers, and another process asks.",
-    mistake: UNREPORTED,
-    figures: { "signal ms": SIGNAL, "contender ms": TAKE_OVER },
-    needs: ["keep"],
-    uses: ["break connections"],
+    ...ISOLATION,
     play: (site) => isolateHolder(site, { do: "cut", nodes: site.nodes, clients: [1] }),
   },
   {
     name: "replies-dropped",
     title: "The holder of a self-extending lock gets no replies from a majority, and another process asks.",
-    mistake: UNREPORTED,
-    figures: { "signal ms": SIGNAL, "contender ms": TAKE_OVER },
-    needs: ["keep"],
-    uses: ["break connections"],
+    ...ISOLATION,
     play: (site) => isolateHolder(site, { do: "drop replies", nodes: site.majority, clients: [1] }),
   },
   {

@@ -7,6 +7,7 @@ import { NotRun } from "./server-kind.ts";
 import type { Site } from "./site.ts";
 import type { Script } from "./trial.ts";
 
+const TAKE_OVER = { clients: 3, ttlMs: 3_000 };
 const DELETED = "deleted another client's lock";
 /** A call is stalled after each of its first commands in turn. */
 const COMMANDS_MAX = 3;
@@ -46,8 +47,7 @@ export const MISTAKES: readonly Script[] = [
     name: "late-release",
     title: "A holder releases after its lock has expired and another process has taken it. A third one asks.",
     mistake: DELETED,
-    clients: 3,
-    ttlMs: 3_000,
+    ...TAKE_OVER,
     async play(site) {
       await site.hold(1);
       await takeOver(site);
@@ -59,8 +59,7 @@ export const MISTAKES: readonly Script[] = [
     name: "release-stalled",
     title: "A holder stalls between the commands of its release until another process has the lock.",
     mistake: DELETED,
-    clients: 3,
-    ttlMs: 3_000,
+    ...TAKE_OVER,
     uses: ["break connections"],
     play: (site) => stallEachCommand(site, "its release stood still", () => site.release(1)),
   },
@@ -68,8 +67,7 @@ export const MISTAKES: readonly Script[] = [
     name: "late-extension",
     title: "A holder extends after another process has taken the lock, then stalls within an extension.",
     mistake: "extended a lock that it no longer held",
-    clients: 3,
-    ttlMs: 3_000,
+    ...TAKE_OVER,
     needs: ["extend"],
     uses: ["break connections"],
     async play(site) {
@@ -85,8 +83,7 @@ export const MISTAKES: readonly Script[] = [
     name: "holder-sleeps",
     title: "A holder is stopped until another process has the lock. Then it extends, and releases.",
     mistake: "used its lock after it had expired",
-    clients: 3,
-    ttlMs: 3_000,
+    ...TAKE_OVER,
     async play(site) {
       await site.hold(1);
       await site.inflict({ do: "stop", clients: [1] });
@@ -102,8 +99,7 @@ export const MISTAKES: readonly Script[] = [
     name: "network-late",
     title: "A holder releases in time, but its requests arrive when another process has the lock.",
     mistake: DELETED,
-    clients: 3,
-    ttlMs: 3_000,
+    ...TAKE_OVER,
     uses: ["break connections"],
     async play(site) {
       const path = { nodes: site.nodes, clients: [1] };

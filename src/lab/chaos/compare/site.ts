@@ -83,10 +83,8 @@ export class Site {
 
   /** Resolves to the time at which the fault began. */
   async inflict(fault: Fault): Promise<number> {
-    const [at, obstacle] = [
-      this.now(),
-      obstacleTo({ ...this.trial, steps: [{ fault }] }, this.trial.urls?.length),
-    ];
+    const at = this.now();
+    const obstacle = obstacleTo({ ...this.trial, steps: [{ fault }] }, this.trial.urls?.length);
     if (obstacle !== undefined) throw new NotRun(obstacle);
     await this.world.inflict(fault);
     return at;
@@ -101,7 +99,7 @@ export class Site {
   async seize(nodes: readonly number[], forMs: number): Promise<void> {
     for (const node of nodes.flatMap((number) => this.world.servers[number - 1] ?? [])) {
       if (this.trial.urls !== undefined)
-        throw new NotRun("it needs to command servers, and these are not ours");
+        throw new NotRun("it needs to command servers, which is not done to supplied nodes");
       if (this.inspector.seize === undefined) throw new NotRun("none of its servers grants a lock by itself");
       await this.inspector.seize(node, forMs);
     }
@@ -128,7 +126,7 @@ export class Site {
   async hold(client: number, keep = false): Promise<Answer> {
     const answer = await this.contend(client, undefined, keep);
     if (answer?.ok === true) return answer;
-    throw new Error(`c${client} got no lock that no other client held: ${answer?.why ?? "its call hung"}`);
+    throw new Error(`c${client} could not acquire a free lock: ${answer?.why ?? "its call hung"}`);
   }
 
   release(client: number): Promise<unknown> {

@@ -5,6 +5,7 @@ import { type Markup, tag } from "../report/markup.ts";
 import { anchorOf, figureCell, wideTable } from "../report/page.ts";
 import type { Measurements } from "../result.ts";
 import type { Entry, Played } from "./comparison.ts";
+import { groupedBy } from "../../history/history.ts";
 
 export interface Table {
   readonly script: Entry["script"];
@@ -29,21 +30,14 @@ const MEANINGS: Readonly<Record<string, string>> = {
 const RATED = /^(acquire|first|all|hand-over) ms$|^commands/;
 
 export function tablesOf(played: readonly Played[]): Table[] {
-  return [...new Set(played.filter(({ contestant }) => !contestant.work).map(({ script }) => script))].map(
-    (script) => {
-      const own = played.filter((each) => each.script === script);
-      const rows = [...new Set(own.map(({ row }) => row))].map((name) => {
-        const runs = own.filter(({ row }) => row === name);
-        const figures = runs.flatMap(({ record }) => (record.measured ? [record.measured] : []));
-        return { name, runs, figures, notRun: figures.length === 0 ? runs[0]?.record.reasons[0] : undefined };
-      });
-      return {
-        script,
-        rows,
-        names: [...new Set(rows.flatMap(({ figures }) => figures.flatMap(Object.keys)))],
-      };
-    },
-  );
+  const trials = played.filter(({ contestant }) => !contestant.work);
+  return [...groupedBy(trials, ({ script }) => script)].map(([script, own]) => {
+    const rows = [...groupedBy(own, ({ row }) => row)].map(([name, runs]) => {
+      const figures = runs.flatMap(({ record }) => (record.measured ? [record.measured] : []));
+      return { name, runs, figures, notRun: figures.length === 0 ? runs[0]?.record.reasons[0] : undefined };
+    });
+    return { script, rows, names: [...new Set(rows.flatMap(({ figures }) => figures.flatMap(Object.keys)))] };
+  });
 }
 
 /** Numbers become a median and range; words are counted. */

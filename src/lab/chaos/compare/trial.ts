@@ -106,6 +106,7 @@ export function siteOf(trial: Trial): Site {
 
 export async function runTrial(site: Site): Promise<ReportedScenario> {
   const { world, trial } = site;
+  const { seed, script } = trial;
   const promises = trial.expect.breaks === undefined ? (["S1", "S2", "S3"] as const) : [];
   const waits: string[] = [];
   let startedAt = site.now();
@@ -125,14 +126,7 @@ export async function runTrial(site: Site): Promise<ReportedScenario> {
     await site.close();
   }
   world.journal.add({ at: startedAt, type: "promised", promises });
-  const observed = {
-    scenario: trial,
-    seed: trial.seed,
-    startedAt,
-    promises,
-    waits,
-    mistake: trial.script.mistake,
-  };
+  const observed = { scenario: trial, seed, startedAt, promises, waits, mistake: script.mistake };
   const result = judge(world, { ...observed, doubt: doubt ?? missedChance(site, startedAt) });
   if (site.chances.some(({ from, to }) => to <= from))
     notRun ??= "its lock expires before the fault can be placed";

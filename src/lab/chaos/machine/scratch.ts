@@ -13,14 +13,8 @@ export interface Scratch {
   readonly remove: () => void;
 }
 
-/** The parent folder of all folders of this process. */
-interface Run {
-  readonly folder: string;
-  readonly remove: () => void;
-  readonly dismiss: () => void;
-}
-
-let run: Run | undefined;
+/** The parent of this process's folders. */
+let run: (Scratch & { readonly dismiss: () => void }) | undefined;
 const open = new Set<string>();
 
 export function makeScratch(purpose: string): Scratch {
@@ -39,7 +33,7 @@ function removed(folder: string): void {
   run = undefined;
 }
 
-function beginRun(): Run {
+function beginRun() {
   sweep();
   const folder = mkdtempSync(join(tmpdir(), `${prefix()}${process.pid}-`));
   return { folder, remove: removeWhenWeExit(folder), dismiss: removeWhenWeDie(folder) };

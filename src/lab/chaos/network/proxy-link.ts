@@ -22,8 +22,9 @@ export class Link {
   constructor(client: Socket, terms: LinkTerms, onClosed: () => void) {
     this.#client = client.setNoDelay(true);
     this.#server = connect({ ...terms.target, noDelay: true, allowHalfOpen: true });
-    this.up = new Lane(terms.up, (parcel) => toServer(this.#server, parcel));
-    this.down = new Lane(terms.down, (parcel) => toClient(this.#client, parcel));
+    // The server never gets a reset, which could overtake earlier bytes.
+    this.up = new Lane(terms.up, (parcel) => deliver(this.#server, parcel, false));
+    this.down = new Lane(terms.down, (parcel) => deliver(this.#client, parcel, true));
     client.on("data", (bytes) => {
       terms.onRequest(bytes, this);
       this.up.put(bytes);
@@ -65,23 +66,10 @@ function carryEnd(from: Socket, lane: Lane): void {
   from.on("close", () => lane.put("gone"));
 }
 
-function toServer(server: Socket, parcel: Parcel): void {
-  if (server.destroyed) return;
-  if (parcel === "end") server.end();
-  // Not a reset: it could overtake the bytes before it.
-  else if (parcel === "gone") server.destroySoon();
-  else if (server.writable) server.write(parcel);
-}
-
-function toClient(client: Socket, parcel: Parcel): void {
-  if (client.destroyed) return;
-  if (parcel === "end") client.end();
-  else if (parcel === "gone") goneForClient(client);
-  else if (client.writable) client.write(parcel);
-}
-
-/** Without an orderly end, the server is down, so the client gets a reset. */
-function goneForClient(client: Socket): void {
-  if (client.writableEnded) client.destroySoon();
-  else client.resetAndDestroy();
+function deliver(socket: Socket, parcel: Parcel, mayReset: boolean): void {
+  if (socket.destroyed) return;
+  if (parcel === "end") socket.end();
+  else if (parcel === "gone" && mayReset && !socket.writableEnded) socket.resetAndDestroy();
+  else if (parcel === "gone") socket.destroySoon();
+  else if (socket.writable) socket.write(parcel);
 }

@@ -32,8 +32,9 @@ class FaultProxy implements AsyncDisposable {
   readonly #lost = new Set<Socket>();
   #server: Server | undefined;
   #blackhole = false;
-  #pendingCut: PendingCut | undefined;
-  #catch: Catch | undefined;
+  /** `link` is the connection on which the request was seen. */
+  #pendingCut: { readonly request: string | undefined; readonly link?: Link } | undefined;
+  #catch: { readonly trigger: Trigger; readonly caught: () => void } | undefined;
 
   constructor(port: number, target: { readonly port: number; readonly host: string }) {
     this.port = port;
@@ -90,7 +91,7 @@ class FaultProxy implements AsyncDisposable {
    * next one after a request that contains the words of `request`.
    */
   cutBeforeReply(request?: string): void {
-    this.#pendingCut = { request, link: undefined };
+    this.#pendingCut = { request };
   }
 
   /** Waits once for the trigger: holds that direction back from then on, and calls `caught`. `flush` lets the bytes go. */
@@ -216,15 +217,4 @@ export interface Trigger {
   readonly mark: Pick<RegExp, "test">;
   readonly from: "client" | "node";
   readonly keeps: "up" | "down";
-}
-
-interface Catch {
-  readonly trigger: Trigger;
-  readonly caught: () => void;
-}
-
-interface PendingCut {
-  readonly request: string | undefined;
-  /** The connection of the request with the mark. */
-  readonly link: Link | undefined;
 }

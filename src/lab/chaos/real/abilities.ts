@@ -26,14 +26,14 @@ function obstaclesOfMode(scenario: Scenario): string[] {
   if (scenario.locker?.mode !== "cluster")
     return needs.has("command a Redis Cluster") ? ['it needs the mode "cluster"'] : [];
   const isOnTheWay = needs.has("break connections") || needs.has("lose packets");
-  return isOnTheWay ? ["it breaks the network, and clients of a Redis Cluster find their own ways"] : [];
+  return isOnTheWay ? ["it breaks the network, and Redis Cluster clients bypass the proxies"] : [];
 }
 
 /** User-supplied nodes must not be harmed. */
 function obstacleOfOthers(ability: Ability): string | undefined {
   const isAboutServers =
     ability.endsWith("servers") || ability === "change data folders" || ability === "lose packets";
-  return isAboutServers ? `it needs to ${ability}, and these are not ours` : undefined;
+  return isAboutServers ? `it needs to ${ability}, which is not done to supplied nodes` : undefined;
 }
 
 function obstaclesOfPlan(scenario: Scenario, given: number): string[] {

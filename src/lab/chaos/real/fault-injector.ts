@@ -94,7 +94,8 @@ export class FaultInjector {
 
   async #harmCluster(node: ChaosNode, fault: ClusterFault): Promise<void> {
     const { redisCluster } = this.#stage;
-    if (redisCluster === undefined) throw new Error("these servers are no Redis Cluster");
+    if (redisCluster === undefined)
+      throw new Error("this fault needs a Redis Cluster: set locker.mode to cluster");
     const began = monotonicMs();
     const { cluster, slot } = redisCluster;
     await cluster.healthy();

@@ -62,7 +62,7 @@ export class RealWorld implements World {
   readonly #needs: ReadonlySet<Ability>;
   readonly #options: PlannedOptions;
   readonly key: string;
-  readonly #sightings: Sightings = new Sightings(this.journal, monotonicMs);
+  readonly #sightings: Sightings = new Sightings(this.journal);
   readonly #given: readonly GivenNode[] | undefined;
   readonly #start: StartServers;
   readonly #address: RealWorldOptions["address"];
@@ -131,8 +131,10 @@ export class RealWorld implements World {
   /** Rejects if the world closes meanwhile; closing stops whatever has started. */
   async #startAll(): Promise<void> {
     const { signal } = this.#closing;
+    const { aof = false, args = [] } = this.#scenario.cluster ?? {};
+    const options = { aof, args, clockShim: this.#needs.has("set clocks of servers") };
     if (this.#given === undefined)
-      this.#cluster = await this.#startServers().catch((error: unknown) => {
+      this.#cluster = await this.#start(this.nodes.length, options).catch((error: unknown) => {
         throw new NoServers(messageOf(error).trim(), { cause: error });
       });
     signal.throwIfAborted();
@@ -193,12 +195,6 @@ export class RealWorld implements World {
     await Promise.all(this.handles.map((handle) => handle.dispose()));
     this.#resource?.close();
     await this.#cluster?.stop();
-  }
-
-  #startServers(): Promise<Servers> {
-    const { aof = false, args = [] } = this.#scenario.cluster ?? {};
-    const clockShim = this.#needs.has("set clocks of servers");
-    return this.#start(this.nodes.length, { aof, args, clockShim });
   }
 
   get servers(): readonly GivenNode[] {
@@ -289,7 +285,7 @@ export class RealWorld implements World {
     const ask = async (handle: ClientHandle): Promise<void> => {
       const replied = handle.call(method, ...args).then(() => true);
       if ((await within(replied, limitMs)) === undefined)
-        throw new Error(`${handle.name} gave no answer to "${method}" within ${limitMs} ms`);
+        throw new Error(`${handle.name} did not reply to "${method}" within ${limitMs} ms`);
     };
     await Promise.all(this.handles.filter(({ isAlive }) => isAlive).map(ask));
   }

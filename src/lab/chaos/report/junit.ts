@@ -11,17 +11,17 @@ export function junitOf(
   about: Omit<ReportAbout, "environment">,
   checks: readonly RunCheck[] = [],
 ): string {
-  const records = scenarios.concat(
-    checks.map(({ name, failure }) => {
-      return {
-        name,
-        title: name,
-        seed: about.seed,
-        verdict: failure ? "failed" : "passed",
-        reasons: [failure ?? ""],
-      };
-    }),
-  );
+  const checked = checks.map(({ name, failure = "" }): ScenarioRecord => {
+    return {
+      name,
+      title: name,
+      seed: about.seed,
+      verdict: failure ? "failed" : "passed",
+      reasons: [failure],
+    };
+  });
+  const records = [...scenarios, ...checked];
+  const property = (name: "seed" | "command") => tag("property", { name, value: printable(about[name]) });
   const count = (...verdicts: readonly string[]) =>
     records.filter(({ verdict }) => verdicts.includes(verdict)).length;
   const suite = tag(
@@ -34,12 +34,7 @@ export function junitOf(
       time: seconds(records.reduce((sum, { ms = 0 }) => sum + ms, 0)),
       timestamp: about.startedAt,
     },
-    tag(
-      "properties",
-      {},
-      tag("property", { name: "seed", value: printable(about.seed) }),
-      tag("property", { name: "command", value: printable(about.command) }),
-    ),
+    tag("properties", {}, property("seed"), property("command")),
     records.map(caseOf),
   );
   return `<?xml version="1.0" encoding="UTF-8"?>\n${tag("testsuites", {}, suite).text}\n`;

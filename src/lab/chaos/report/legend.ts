@@ -42,13 +42,13 @@ const CONDITIONS: readonly (readonly [name: string, meaning: string, tile: numbe
   ["down", "the server has no process", 5, "M0 0l5 5M5 0l-5 5"],
   ["hung", "it answers nothing", 4, "M0 2h4"],
   ["empty", "it has lost its data, and is not admitted yet", 6, "M3 2a1 1 0 1 0 0.01 0"],
-  ["quarantined", "admitted, and silent until all that it forgot has expired", 6, "M0 6l6 -6"],
+  ["quarantined", "admitted, but cannot vote until its lost locks expire", 6, "M0 6l6 -6"],
   ["cut off", "behind a broken network, for one client at least", 4, "M2 0v4"],
   ["slow", "behind a slow network", 8, "M4 0v8"],
   ["clock off", "its clock is wrong", 6, "M0 0l6 6"],
   ["demoted", "a replica", 8, "M0 4h8"],
   ["full", "no memory, or a policy that evicts", 3, "M0 1.5h3M1.5 0v3"],
-  ["locked", "turns clients away", 6, "M0 3l3 -3l3 3l-3 3z"],
+  ["locked", "rejects clients", 6, "M0 3l3 -3l3 3l-3 3z"],
 ];
 
 function item(text: string, ...shapes: readonly Content[]): Markup {

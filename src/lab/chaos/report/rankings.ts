@@ -27,7 +27,7 @@ const RANKINGS: readonly Ranking[] = [
   },
   {
     title: "Waiting for a lock",
-    about: "99 of 100 acquires are shorter, in milliseconds; lower is better",
+    about: "99th percentile, in milliseconds; lower is better",
     valueOf: ({ figures }) => figures.acquireMs.p99,
     barOf: ({ figures: { acquireMs } }) => ({
       text: `${ms(acquireMs.p99)} ms`,
@@ -37,7 +37,7 @@ const RANKINGS: readonly Ranking[] = [
     order: -1,
   },
   {
-    title: "Validity left when a loss was told",
+    title: "Validity left at the loss signal",
     about: "in milliseconds; higher is better, 0 or less is too late",
     valueOf: ({ figures }) => figures.signalMarginMs,
     barOf: ({ figures: { signalMarginMs } }) => ({

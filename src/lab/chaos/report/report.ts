@@ -140,7 +140,7 @@ function expectationsOf({ scenario, history }: PlayedScenario): Markup {
   const properties =
     breaks === undefined
       ? `the promises ${promises} (docs/algorithm.md)`
-      : `only what rests on no assumption, since this is broken on purpose: ${breaks}`;
+      : `only the unconditional properties, since this assumption is broken: ${breaks}`;
   const items = [properties, ...outcomes.map(outcomeInWords)].map((text) => tag("li", {}, text));
   return tag("ul", {}, items);
 }

@@ -22,6 +22,6 @@ export function signalsOf(history: History): Signal[] {
 }
 
 function hindranceOf({ client, cause }: Signal["event"], away: ReadonlySet<string>): string | undefined {
-  if (away.has(client)) return "the client itself was away, or its clock jumped";
-  return cause === "expired" ? undefined : "the lock was gone before its time";
+  if (away.has(client)) return "the client was paused, or its clock jumped";
+  return cause === "expired" ? undefined : "the lock disappeared before its expiry";
 }

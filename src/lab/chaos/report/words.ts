@@ -29,7 +29,7 @@ export function outcomeInWords(outcome: Outcome): string {
     case "kept":
       return `c${outcome.client} keeps its lease`;
     case "told in time":
-      return `c${outcome.client} is told of its loss before the validity ends`;
+      return `c${outcome.client} gets its loss signal before the validity ends`;
     case "leases":
       return leasesInWords(outcome);
     case "nothing granted":

@@ -41,8 +41,7 @@ export const CLIENT_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "grants-read-too-late",
-    title:
-      "No other client wants the lock, and its grants are on their way when the client is stopped until they have expired: they are none.",
+    title: "A lone client is paused until its grants in flight have expired: they do not count.",
     rows: [29],
     work: { kind: "mutex", clients: 1, sectionMs: [20, 40], waitMs: 5_000 },
     steps: [1, 2, 3].flatMap((): Step[] => [
@@ -55,7 +54,7 @@ export const CLIENT_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "holder-killed",
-    title: "Clients are killed mid-hold and mid-acquire: others have their turn when the ttl is over.",
+    title: "Clients are killed mid-hold and mid-acquire: others have their turn once the ttl expires.",
     rows: [49],
     work: { kind: "mutex", sectionMs: [300, 500] },
     steps: [

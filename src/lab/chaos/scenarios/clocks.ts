@@ -64,7 +64,7 @@ export const CLOCK_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "clock-rates",
-    title: "One node's clock runs at half the rate, then at the double one: refused once it is too far off.",
+    title: "One node's clock runs at double speed, then another at half: each is refused once too far off.",
     rows: [24],
     work: { kind: "mutex", sectionMs: [0, 300] },
     steps: [
@@ -76,7 +76,7 @@ export const CLOCK_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "clients-clock-ahead",
-    title: "The holder's wall clock jumps an hour ahead: it takes its lock for lost, and asks again.",
+    title: "The holder's wall clock jumps an hour ahead: it treats its lock as lost and acquires again.",
     rows: [27],
     work: { kind: "long-hold" },
     steps: [{ ...HELD, afterMs: 300, fault: { do: "step a client's clock", clients: [1], ms: HOUR_MS } }],

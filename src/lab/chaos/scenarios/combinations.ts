@@ -38,8 +38,7 @@ export const COMBINED_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "power-loss-with-replies-dropped",
-    title:
-      "A node's replies disappear, and then its last writes do: grants that no client heard of are gone too.",
+    title: "A node's replies disappear, and then its last writes do: unreported grants are lost too.",
     rows: [6, 13],
     cluster: { aof: true },
     work: { kind: "mutex", sectionMs: [0, 200] },

@@ -64,7 +64,7 @@ export const NETWORK_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "slow-network",
-    title: "Every message takes up to twice the ttl: whatever comes too late is given back.",
+    title: "Every message takes up to twice the ttl: late grants are released.",
     rows: [16],
     work: { kind: "mutex", sectionMs: [0, 100], waitMs: 2_000 },
     steps: [

@@ -50,7 +50,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "all-restart-empty",
-    title: "All nodes come back empty at once: nothing is granted until all that they forgot has expired.",
+    title: "All nodes come back empty at once: nothing is granted until the lost locks have expired.",
     rows: [4],
     work: { kind: "mutex" },
     steps: [{ ...HELD, fault: { do: "restart empty", nodes: [1, 2, 3] } }],
@@ -59,8 +59,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "killed-with-aof",
-    title:
-      "Nodes with an append-only file are killed: they keep out until what the file may lack has expired.",
+    title: "Nodes with an append-only file are killed: they are quarantined in case writes were lost.",
     // The file may lack the last write even after a plain kill: while a sync is under way, Redis answers before it has written (everysec).
     rows: [5],
     cluster: { aof: true, args: ["--appendfsync", "everysec"] },
@@ -74,8 +73,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "power-loss",
-    title:
-      "The last writes of a node's append-only file are gone: it is known for another one, and kept out.",
+    title: "The last writes of a node's append-only file are gone: the node is quarantined.",
     rows: [6],
     cluster: { aof: true },
     ...HOLDER_KEEPS,
@@ -84,7 +82,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "old-snapshot",
-    title: "Two nodes come back with what they had half a second ago: kept out, and no fence comes twice.",
+    title: "Two nodes come back with what they had half a second ago: quarantined, and no fence repeats.",
     rows: [7],
     cluster: { aof: true },
     work: { kind: "mutex", sectionMs: [0, 60] },
@@ -97,7 +95,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "paused-node",
-    title: "A node is stopped for longer than a ttl: what was asked of it executes late and is refused.",
+    title: "A node is stopped for longer than a ttl: its pending requests execute late and are refused.",
     rows: [9],
     work: { kind: "mutex", sectionMs: [0, 200] },
     steps: [
@@ -109,7 +107,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "paused-majority",
-    title: "Two of three nodes are stopped mid-hold: asking fails in time, and so does the holder's signal.",
+    title: "Two of three nodes are stopped mid-hold: acquires fail, and the signal aborts in time.",
     rows: [10],
     work: { kind: "long-hold" },
     steps: [{ ...HELD, afterMs: 200, fault: { do: "pause", nodes: [1, 2] }, forMs: 1_600 }],
@@ -118,7 +116,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "flushed",
-    title: "An operator deletes all keys of two nodes mid-hold: they are kept out, the holder is told.",
+    title: "An operator deletes all keys of two nodes mid-hold: both are quarantined.",
     rows: [32],
     work: { kind: "long-hold" },
     steps: [{ ...HELD, afterMs: 200, fault: { do: "flush", nodes: [1, 2] } }],
@@ -155,7 +153,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "demoted-and-promoted",
-    title: "Nodes are demoted and promoted while their connections live: their memory counts as another one.",
+    title: "Nodes are demoted and promoted while their connections live: each is a new incarnation.",
     rows: [37],
     work: { kind: "mutex" },
     steps: [1, 2, 3].flatMap((node) => [
@@ -167,7 +165,7 @@ export const NODE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "failover-behind-an-address",
-    title: "Another server answers at a node's address: it is kept out until what it may lack has expired.",
+    title: "Another server answers at a node's address: it is quarantined until older locks have expired.",
     rows: [38],
     ...HOLDER_KEEPS,
     steps: [{ ...SETTLED, afterMs: 200, fault: { do: "replace by another server", nodes: [1] } }],

@@ -13,8 +13,7 @@ const READERS_AND_WRITERS = {
 export const READER_SCENARIOS: readonly Scenario[] = [
   {
     name: "readers-and-an-empty-restart",
-    title:
-      "A node restarts with nothing while clients read, then a reader dies: no writer comes beside the others.",
+    title: "A node restarts with nothing while clients read, then a reader dies: writers stay exclusive.",
     rows: [2, 49],
     work: READERS_AND_WRITERS,
     steps: [

@@ -19,8 +19,7 @@ export const SEMAPHORE_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "permits-of-a-killed-client",
-    title:
-      "A client dies with its permits: the others go on with the rest, and get these when their ttl is over.",
+    title: "A client dies with its permits: the others go on with the rest, and get these once they expire.",
     rows: [49],
     work: ONE_TURN_EACH,
     steps: [

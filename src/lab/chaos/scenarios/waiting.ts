@@ -10,8 +10,7 @@ const LISTENERS_CUT_OFF = { do: "hang up on listeners", nodes: [1, 2, 3] } as co
 export const WAITING_SCENARIOS: readonly Scenario[] = [
   {
     name: "listeners-cut-off",
-    title:
-      "The connections on which waiters hear of releases end, on all nodes, again and again: time is lost, no turn is.",
+    title: "All nodes repeatedly close their subscriber connections: every waiter still gets a turn.",
     rows: [20],
     work: ONE_TURN_EACH,
     steps: [
@@ -33,8 +32,7 @@ export const WAITING_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "notices-forged",
-    title:
-      "Every waiter is notified again and again that the lock is free, while one client keeps it: it is kept.",
+    title: "Waiters are flooded with false release notifications: the holder keeps its lock.",
     work: { kind: "long-hold", clients: 4 },
     steps: [
       { once: { client: 1, has: "extended" }, fault: { do: "forge notices", nodes: [1, 2, 3], ms: 1_500 } },
@@ -44,7 +42,7 @@ export const WAITING_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "holder-killed-while-many-wait",
-    title: "The holder is killed with dozens waiting: when its ttl is over they come one after the other.",
+    title: "The holder is killed with dozens waiting: once its lock expires, each gets a turn.",
     rows: [49, 50],
     work: { ...ONE_TURN_EACH, sectionMs: [20, 40] },
     steps: [
@@ -56,8 +54,7 @@ export const WAITING_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "node-dies-while-many-wait",
-    title:
-      "A node that tells and remembers who waits dies, and comes back with nothing: no client is forgotten.",
+    title: "A node with a queue of waiters restarts empty: every waiter still gets a turn.",
     rows: [1, 50],
     work: ONE_TURN_EACH,
     steps: [{ once: { client: 2, has: "acquired" }, fault: { do: "kill", nodes: [1] }, forMs: 600 }],

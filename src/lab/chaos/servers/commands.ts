@@ -27,7 +27,7 @@ export async function scriptFlush(node: ChaosNode): Promise<void> {
 /** From now on the server refuses writes that may grow the memory (OOM), but no others. */
 export async function fillMemory(node: ChaosNode): Promise<void> {
   const used = /used_memory:(\d+)/.exec(String(await node.cli("INFO", "memory")))?.[1];
-  if (used === undefined) throw new Error(`the server on port ${node.port} does not tell its used memory`);
+  if (used === undefined) throw new Error(`the server on port ${node.port} did not report used_memory`);
   // 10 % below current usage, since closing connections frees memory.
   await evictionPolicy(node, "noeviction", Math.floor(Number(used) * 0.9));
 }

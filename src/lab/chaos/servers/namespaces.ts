@@ -107,10 +107,10 @@ export function namespacesUnavailable(): string | undefined {
 let unavailable: { readonly why: string | undefined } | undefined;
 
 function reason(): string | undefined {
-  if (process.platform !== "linux") return "hosts of their own need Linux";
-  if (process.getuid?.() !== 0) return "hosts of their own need root";
+  if (process.platform !== "linux") return "network namespaces need Linux";
+  if (process.getuid?.() !== 0) return "network namespaces need root";
   for (const program of ["ip", "nft"])
-    if (onPath(program) === undefined) return `hosts of their own need ${program} on PATH`;
+    if (onPath(program) === undefined) return `network namespaces need ${program} on PATH`;
   try {
     openNetwork(1).remove();
     return undefined;

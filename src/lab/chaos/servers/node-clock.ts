@@ -103,13 +103,13 @@ export class NodeClock {
 
 /** The environment that gives a process, and its children, the clock of this control file. */
 export function clockShimEnv(controlFile: string): Record<string, string> {
-  return { LD_PRELOAD: compiledShim(), HOLDFAST_CLOCK_FILE: controlFile };
+  return { LD_PRELOAD: (compiled ??= compile()), HOLDFAST_CLOCK_FILE: controlFile };
 }
 
 /** Why clocks cannot be faked here, if they cannot. */
 export function clockShimUnavailable(): string | undefined {
   try {
-    compiledShim();
+    compiled ??= compile();
     return undefined;
   } catch (error) {
     return messageOf(error);
@@ -117,10 +117,6 @@ export function clockShimUnavailable(): string | undefined {
 }
 
 let compiled: string | undefined;
-
-function compiledShim(): string {
-  return (compiled ??= compile());
-}
 
 /** Compiles once per source and machine, first under a unique name, since several test workers may compile at once. */
 function compile(): string {
@@ -155,6 +151,6 @@ function sourceFile(): string {
   const places = ["clockshim.c", "../../../../../src/lab/chaos/servers/clockshim.c"];
   const files = places.map((place) => fileURLToPath(new URL(place, import.meta.url)));
   const found = files.find((file) => existsSync(file));
-  if (found === undefined) throw new Error(`clockshim.c is at none of ${files.join(", ")}`);
+  if (found === undefined) throw new Error(`clockshim.c was not found in ${files.join(", ")}`);
   return found;
 }

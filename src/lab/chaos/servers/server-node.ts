@@ -182,7 +182,7 @@ export class ServerNode {
   /** Drops this percentage of the server's packets. Needs a network namespace. */
   async losePackets(percent: number): Promise<void> {
     if (this.#place.losePackets === undefined)
-      throw new Error("packets are lost between hosts, and this server is here");
+      throw new Error("packet loss needs a server in a network namespace");
     await this.#place.losePackets(percent);
   }
 

@@ -135,7 +135,7 @@ export class SimulatedWorld implements World {
   }
 
   intercept(): Interception {
-    throw new Error("a simulated connection cannot keep back one request");
+    throw new Error("a simulated connection cannot hold back one request");
   }
 
   async rest(): Promise<void> {
@@ -270,11 +270,11 @@ function amountOf(fault: Fault): number {
 }
 
 export function simulationObstacleTo({ steps, locker, work }: Scenario): string | undefined {
-  if (work.command !== undefined) return "an adapter is a real process, which no virtual clock reaches";
+  if (work.command !== undefined) return "an adapter is a real process, so it cannot run on a virtual clock";
   if (locker?.mode === "single") return "simulated clients use a quorum";
-  if (locker?.mode === "cluster") return "simulated servers are no Redis Cluster";
+  if (locker?.mode === "cluster") return "a Redis Cluster cannot be simulated";
   if (steps.some(({ once }) => once !== undefined && "node" in once))
-    return "a simulated connection cannot keep back one message";
+    return "a simulated connection cannot hold back one message";
   const known = new Set(["restart", ...Object.keys({ ...SERVER_ACTIONS, ...CLIENT_ACTIONS, ...DIRECTIONS })]);
   const unknown = steps.find(({ fault }) => !known.has(fault.do));
   return unknown === undefined ? undefined : `simulated servers do not know the fault "${unknown.fault.do}"`;

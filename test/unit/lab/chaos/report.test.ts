@@ -129,7 +129,7 @@ describe("outcomes are refused where the history does not show them", () => {
   const cases: [Outcome, string][] = [
     [{ is: "kept", client: 1 }, "should have kept"],
     [{ is: "kept", client: 3 }, "never had a lease"],
-    [{ is: "told in time", client: 2 }, "never told"],
+    [{ is: "told in time", client: 2 }, "never got a loss signal"],
     [{ is: "leases", atLeast: 3 }, "2 leases, expected at least 3"],
     [{ is: "leases", client: 1, atMost: 0 }, "1 leases, expected at most 0"],
     [{ is: "leases", afterStep: 1, atLeast: 2 }, "1 leases, expected at least 2"],
