@@ -23,6 +23,7 @@ const BROKEN = `exports.default = class {
       const votes = await Promise.all(this.clients.map((client) => client.set(key, "taken", "PX", ttlMs, "NX")));
       const release = () => Promise.all(this.clients.map((client) => client.del(key)));
       if (votes.every((vote) => vote === "OK")) return { expiration: Date.now() + ttlMs - 50, release };
+      await Promise.all(this.clients.map((client, index) => votes[index] === "OK" && client.del(key)));
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
     throw new Error("taken");
