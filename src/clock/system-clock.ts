@@ -49,7 +49,7 @@ export class SystemClock extends ElapsedClock implements Clock {
     const timer = this.#queue.add(instant, run, unref);
     const isCovered = this.#alarm !== undefined && this.#wakeAt <= instant;
     if (!isCovered || this.coarseNow() > this.#overdueAt) this.#arm();
-    else if (unref !== true) this.#alarm?.hold(true);
+    else if (unref !== true && this.#queue.refs === 1) this.#alarm?.hold(true);
     return timer;
   }
 

@@ -55,10 +55,9 @@ function votersOf(nodes: readonly NodeInput[], context: ShardContext): Deciders 
   const proposals = new Proposals(leadMs(rules.clockWindowMs));
   const { fleet, links, noticeSources } = createFleet(nodes, context, nodeTime, proposals);
   const roundTripMs = (index: number) => links[index]?.server?.connection.health?.roundTripMs;
-  const slowestMs = () =>
-    Math.max(
-      ...fleet.nodes.map(({ isHealthy }, index) => (isHealthy ? (roundTripMs(index) ?? 0) : Infinity)),
-    );
+  const slower = (ms: number, { isHealthy }: LockNode, index: number) =>
+    isHealthy ? Math.max(ms, roundTripMs(index) ?? 0) : Infinity;
+  const slowestMs = () => fleet.nodes.reduce(slower, 0);
   const { countAt, ...limits } = createShares(clock, context.closing, slowestMs);
   countAt(links);
   const protocolOf = (voters: Voters): LockProtocol =>

@@ -71,7 +71,8 @@ function encodeKeys(encoded: EncodedRequest, keys: readonly string[], shared: Sh
   const hasReaders = shared?.some((key) => keys.includes(key)) === true;
   const hasQueues = hasReaders || letter !== LETTER.acquire || fieldCount > BID_FIELDS;
   for (const key of keys) {
-    const [tagged, bytes] = [taggedKey(key), Buffer.byteLength(key)];
+    const tagged = taggedKey(key);
+    const bytes = Buffer.byteLength(key);
     const taggedBytes = bytes + tagged.length - key.length;
     encoded.opcodes += hasReaders && shared.includes(key) ? letter.toUpperCase() : letter;
     encoded.opcodes += encoded.keys === "" ? fieldCount : 0;

@@ -63,6 +63,7 @@ class Window {
     for (const share of this.waiting) {
       if (!this.hasRoom) return;
       if (share.hasRoom) share.admitNext();
+      while (this.waiting.size === 1 && this.waiting.has(share) && share.hasRoom) share.admitNext();
     }
   }
 }
@@ -148,8 +149,10 @@ class Share {
   admitNext(): void {
     this.enter();
     this.#queue.shift()?.();
-    for (const { waiting } of this.#windows)
-      if (waiting.delete(this) && this.#queue.size > 0) waiting.add(this);
+    for (const { waiting } of this.#windows) {
+      if (this.#queue.size === 0) waiting.delete(this);
+      else if (waiting.size > 1 && waiting.delete(this)) waiting.add(this); // Behind the other lockers.
+    }
   }
 
   leave(began: Instant): void {

@@ -26,6 +26,17 @@ export interface Sender {
   readonly send: Send;
 }
 
+/** No literal: V8 pretenures those in a burst, and each then keeps its whole call alive (30 % more CPU in `bench:growth`). */
+class Entry implements Queued {
+  readonly request: EncodedRequest;
+  readonly reply: (vote: Vote) => void;
+
+  constructor(request: EncodedRequest, reply: (vote: Vote) => void) {
+    this.request = request;
+    this.reply = reply;
+  }
+}
+
 export class RequestQueue {
   /** Those with unwritten requests. */
   readonly #senders = new Set<Sender>();
@@ -40,7 +51,7 @@ export class RequestQueue {
   put(sender: Sender, request: EncodedRequest, reply: (vote: Vote) => void): void {
     const { unwritten } = sender;
     if (unwritten.size >= UNWRITTEN_MAX) return nextMicrotask(() => reply(FULL));
-    unwritten.push({ request, reply });
+    unwritten.push(new Entry(request, reply));
     this.#senders.add(sender);
     const isEarly = sender.isOnly && unwritten.size >= Math.max(EARLY_CALL_MIN, this.#written);
     if (isEarly && this.#written < WRITTEN_MAX) this.#sendCall(sender);
@@ -78,7 +89,7 @@ export class RequestQueue {
 
 /** Takes the first request whatever its size, and as many more as one script call can carry. */
 function takeCall(unwritten: Fifo<Queued>): Queued[] {
-  const call: Queued[] = [];
+  const call = Array.of<Queued>(); // No literal: see `Entry`.
   for (let locks = 0, keys = 0, next = unwritten.first; next !== undefined; next = unwritten.first) {
     locks += next.request.letter.length;
     keys += next.request.keyCount;
