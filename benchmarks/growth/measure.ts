@@ -28,7 +28,7 @@ export interface Case {
   readonly measure: (terms: Terms) => Promise<Figures>;
   /** Above this number, no library finishes in time. */
   readonly most?: number;
-  /** Measures a tenth of the number: each locker has its own connection, and a server accepts only 10,000. */
+  /** Measures a tenth of the number: other libraries need a connection for each locker, and a server accepts only 10,000. */
   readonly areLockers?: true;
   /** Whether locks are extended while they are watched. */
   readonly holds?: true;

@@ -5,10 +5,10 @@ import { mkdirSync, rmSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 
-import { diesWithUs, hasEnded, killWhenWeExit } from "../../../src/lab/chaos/machine/mortality.ts";
+import { diesWithUs, hasEnded, kill, killWhenWeExit } from "../../../src/lab/chaos/machine/mortality.ts";
 import { makeScratch } from "../../../src/lab/chaos/machine/scratch.ts";
 import { waitFor } from "../../../src/lab/chaos/machine/wait-for.ts";
-import { type Cluster, together } from "../../../src/lab/chaos/servers/cluster.ts";
+import { type Cluster, started, together } from "../../../src/lab/chaos/servers/cluster.ts";
 import type { ChaosNode, ServerState } from "../../../src/lab/chaos/servers/server-node.ts";
 import { NotRun } from "../../../src/lab/chaos/compare/server-kind.ts";
 
@@ -30,7 +30,7 @@ export async function startMembers(
   plans: readonly MemberPlan[],
   serves: (member: ChaosNode) => Promise<boolean>,
 ): Promise<Cluster<ChaosNode>> {
-  const cluster = await together(plans.map(started));
+  const cluster = await together(plans.map(async (plan) => started(new Member(plan))));
   try {
     const doAll = async (): Promise<boolean> => (await Promise.all(cluster.nodes.map(serves))).every(Boolean);
     await waitFor(doAll, { what: `all servers of ${plans[0]?.system} serve clients` });
@@ -41,39 +41,25 @@ export async function startMembers(
   }
 }
 
-async function started(plan: MemberPlan): Promise<Member> {
-  const member = new Member(plan);
-  try {
-    await member.start();
-    return member;
-  } catch (error) {
-    await member.dispose();
-    throw error;
-  }
-}
-
 export class Member implements ChaosNode {
   readonly host = HOST;
   readonly clock = undefined;
   readonly password = undefined;
   readonly port: number;
   readonly url: string;
+  log = "";
   readonly #plan: MemberPlan;
   readonly #scratch = makeScratch("member");
+  readonly dataFolder = join(this.#scratch.folder, "data");
   #command: readonly string[] = [];
   #process: ChildProcess | undefined;
   #isPaused = false;
-  #log = "";
 
   constructor(plan: MemberPlan) {
     this.#plan = plan;
     this.port = plan.port;
     this.url = `${HOST}:${plan.port}`;
     this.#empty();
-  }
-
-  get dataFolder(): string {
-    return join(this.#scratch.folder, "data");
   }
 
   get state(): ServerState {
@@ -85,16 +71,12 @@ export class Member implements ChaosNode {
     return this.#process?.pid;
   }
 
-  get log(): string {
-    return this.#log;
-  }
-
   /** Resolves once it listens; serving clients may also need a majority. */
   async start(): Promise<void> {
     const [program = "", ...args] = this.#command;
     const child = spawn(...diesWithUs(program, args), { stdio: ["ignore", "pipe", "pipe"] });
     const hear = (chunk: unknown): void => {
-      this.#log = (this.#log + String(chunk)).slice(-LOG_CHARACTERS);
+      this.log = (this.log + String(chunk)).slice(-LOG_CHARACTERS);
     };
     for (const source of [child.stdout, child.stderr]) source.on("data", hear);
     child.on("error", hear);
@@ -104,10 +86,7 @@ export class Member implements ChaosNode {
   }
 
   async kill(): Promise<void> {
-    if (this.#process === undefined || hasEnded(this.#process)) return;
-    const gone = once(this.#process, "exit");
-    this.#process.kill("SIGKILL");
-    await gone;
+    if (this.#process !== undefined) await kill(this.#process);
   }
 
   async restart(): Promise<void> {
@@ -163,7 +142,7 @@ export class Member implements ChaosNode {
   }
 
   async #listens(): Promise<boolean> {
-    if (this.state === "dead") throw new Error(`${this.#plan.system} ended at once:\n${this.#log}`);
+    if (this.state === "dead") throw new Error(`${this.#plan.system} ended at once:\n${this.log}`);
     const socket = connect(this.port, HOST);
     try {
       await once(socket, "connect");

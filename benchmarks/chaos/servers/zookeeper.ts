@@ -19,7 +19,7 @@ import { startMembers } from "./member.ts";
 export const ZOOKEEPER: ServerKind = {
   start: startEnsemble,
   address: (port) => `127.0.0.1:${port}`,
-  inspect: (nodes, key) => new ZooKeeperInspector(nodes, key),
+  inspect,
 };
 
 /** The timeouts of ZooKeeper's guide, in shorter ticks: a session lasts at least two ticks, and the scenarios need a TTL of 2 s. */
@@ -68,34 +68,19 @@ async function ask({ port }: GivenNode, word: string, timeoutMs = PATIENCE_MS): 
   return text(socket);
 }
 
-class ZooKeeperInspector implements Inspector {
-  readonly #nodes: readonly GivenNode[];
-  readonly #candidates: RegExp;
-  #looks = 0;
-
-  constructor(nodes: readonly GivenNode[], key: string) {
-    this.#nodes = nodes;
-    this.#candidates = new RegExp(`/${key}/\\S+-(\\d+)$`, "gm");
-  }
-
-  holders(): Promise<string[]> {
-    this.#looks += this.#nodes.length;
-    return answersOf(this.#nodes.map((node) => this.#firstAt(node)));
-  }
-
-  async requests(): Promise<number> {
-    const pages = await Promise.all(this.#nodes.map((node) => ask(node, "srvr")));
-    this.#looks += pages.length;
-    return pages.reduce((sum, page) => sum + Number(/Received: (\d+)/.exec(page)?.[1]), 0) - this.#looks;
-  }
-
-  close(): void {}
-
-  /** The lowest sequential znode holds the lock. */
-  async #firstAt(node: GivenNode): Promise<string | undefined> {
-    const numbers = [...(await ask(node, "dump", ANSWER_MS)).matchAll(this.#candidates)].map(
-      ([, number = ""]) => number,
-    );
-    return numbers.toSorted()[0];
-  }
+function inspect(nodes: readonly GivenNode[], key: string): Inspector {
+  const candidates = new RegExp(`/${key}/\\S+-(\\d+)$`, "gm");
+  let ownRequests = 0;
+  // The lowest sequential znode holds the lock.
+  const holderAt = async (node: GivenNode): Promise<string | undefined> => {
+    ownRequests++;
+    const dump = await ask(node, "dump", ANSWER_MS);
+    return [...dump.matchAll(candidates)].map(([, number = ""]) => number).toSorted()[0];
+  };
+  const requests = async (): Promise<number> => {
+    const pages = await Promise.all(nodes.map((node) => ask(node, "srvr")));
+    ownRequests += pages.length;
+    return pages.reduce((sum, page) => sum + Number(/Received: (\d+)/.exec(page)?.[1]), 0) - ownRequests;
+  };
+  return { holders: () => answersOf(nodes.map(holderAt)), requests, close: () => {} };
 }

@@ -44,7 +44,7 @@ export async function startNode(options: ClusterOptions, busOffset = 0): Promise
   }
 }
 
-export async function started(node: ServerNode): Promise<ServerNode> {
+export async function started<Node extends ChaosNode>(node: Node): Promise<Node> {
   try {
     await node.start();
     return node;
