@@ -58,6 +58,7 @@ describe("the holder's fence", () => {
       return (await holder.inspect(KEY)).nodes.every(({ largestFence }) => largestFence > lease.fence);
     };
     await waitFor(allRaised, { what: "its tombstones are on all nodes" });
+    await contender.close(); // A retried release could raise the fence between two inspections.
     const told = await seen(cluster.urls);
     expect(told).toMatchObject({ state: "held", holder: lease.holder, fence: lease.fence, code: 0 });
     expect(told.largestFence).toBeGreaterThan(lease.fence);
