@@ -134,5 +134,5 @@ export class LockKeeper {
  */
 function hasLostItsQuorum(error: unknown): boolean {
   if (!(error instanceof QuorumUnreachableError) || error.nodes.length <= 1) return false;
-  return 2 * error.nodes.filter(({ reason }) => reason === "quarantined").length >= error.nodes.length;
+  return error.nodes.filter(({ reason }) => reason !== "quarantined").length < error.quorum;
 }

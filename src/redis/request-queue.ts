@@ -26,7 +26,7 @@ export interface Sender {
   readonly send: Send;
 }
 
-/** No literal: V8 pretenures those in a burst, and each then keeps its whole call alive (30 % more CPU in `bench:growth`). */
+/** No literal: V8 pretenures those in a burst, and each then keeps its whole call alive (30 % more CPU for 100,000 acquires). */
 class Entry implements Queued {
   readonly request: EncodedRequest;
   readonly reply: (vote: Vote) => void;

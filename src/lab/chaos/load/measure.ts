@@ -45,7 +45,7 @@ export interface MeasureTerms {
 const ROUNDS = 3;
 const ROUND_MS = 4_000;
 const WARM_MS = 1_000;
-/** The overhead does not depend on the length of the work, so long work is shortened. */
+/** Longer work is cut to this length, which does not change the overhead. */
 export const SECTION_MS_MAX = 100;
 /** More lockers than this would measure the machine. */
 const LOCKERS_MAX = 64;
