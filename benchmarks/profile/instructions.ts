@@ -23,6 +23,7 @@ import {
   admitCall,
   callHead,
   encodeRequest,
+  LONE_RELEASE,
   loneReleaseCall,
   voteCall,
 } from "../../src/node/script-codec.ts";
@@ -126,11 +127,13 @@ async function countsOf(server: Awaited<ReturnType<typeof startCounted>>, size: 
     await server.count();
     while (requests.length > 0) {
       const batch = requests.splice(0, size);
+      const only = hasFastPaths && size === 1 ? batch[0] : undefined;
       const call: Wire =
-        (hasFastPaths && loneReleaseCall(batch, wireOf([WAITING_KEY]))) ||
-        voteCall(batch, head, tauUs, tauUs + 1_000 * ttlMs);
+        only?.opcodes === LONE_RELEASE
+          ? loneReleaseCall(only, wireOf([WAITING_KEY]))
+          : voteCall(batch, head, tauUs, tauUs + 1_000 * ttlMs);
       const reply = await redis.call("EVALSHA", sha, ...argumentsOf(call));
-      if (reply === 0 || decodeVotes(reply, size)?.votes.every(({ kind }) => kind === expected) !== true)
+      if (reply === 0 || decodeVotes(reply, batch)?.votes.every(({ kind }) => kind === expected) !== true)
         throw new Error(`${step} was not ${expected}: ${JSON.stringify(reply)}`);
     }
     await collect();

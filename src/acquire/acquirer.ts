@@ -123,18 +123,14 @@ export class Acquirer {
 
   /** Never rejects. */
   acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
-    const { open, pace, protocol, queue, settings } = this.#parts;
+    const { open, pace, protocol, queue } = this.#parts;
     const acquisition = new Acquisition(call, this.#parts);
-    if (!isSingleTry(call) || queue.isIdle(call.nodeKeys)) {
-      if (queue.waiting >= settings.queueLengthMax && !queue.isIdle(call.nodeKeys))
-        return Promise.resolve({ kind: "given-up", error: new QueueFullError(settings.queueLengthMax) });
-      queue.join(acquisition);
-    }
+    if (queue.isIdle(call.nodeKeys)) queue.enter(acquisition);
+    else if (!isSingleTry(call)) return this.#waitForTurn(acquisition);
     open.begin();
-    if (acquisition.isInQueue && !acquisition.isCalled) return this.#waitForTurn(acquisition);
     const holdBackMs = pace.holdBackMs(call.nodeKeys);
     if (call.signal !== undefined || holdBackMs > 0 || open.count > DIRECT_CALLS_MAX)
-      return new Promise((resolve) => new RetryLoop(acquisition, resolve).start(holdBackMs));
+      return this.#start(acquisition, holdBackMs);
     // Most first attempts are granted, and need no retry loop.
     return protocol.attempt(call).then((first) => {
       if (first.kind === "denied")
@@ -170,9 +166,18 @@ export class Acquirer {
     this.notices?.close();
   }
 
+  #start(acquisition: Acquisition, holdBackMs: number): Promise<Lease | AcquireFailure> {
+    return new Promise((resolve) => new RetryLoop(acquisition, resolve).start(holdBackMs));
+  }
+
   #waitForTurn(acquisition: Acquisition): Promise<Lease | AcquireFailure> {
-    const { closing, events, pace, queue } = this.#parts;
+    const { closing, events, open, pace, queue, settings } = this.#parts;
     const { signal, began, waitMs, nodeKeys } = acquisition.call;
+    if (queue.waiting >= settings.queueLengthMax)
+      return Promise.resolve({ kind: "given-up", error: new QueueFullError(settings.queueLengthMax) });
+    open.begin();
+    queue.join(acquisition);
+    if (acquisition.isCalled) return this.#start(acquisition, pace.holdBackMs(nodeKeys)); // A reader beside others, or an overtaker.
     for (const { lease } of events.isHeard ? queue.holdersBefore(acquisition) : [])
       if (lease !== undefined && !controlOf(lease).isWanted) controlOf(lease).noteWaiters(); // Q7
     return queue.turn(acquisition, { deadline: began + waitMs, signal, closing }).then(
@@ -186,10 +191,8 @@ export class Acquirer {
           });
         // C9: while the key is rate-limited, the call continues from the denial of the call before it.
         const known = pace.last(nodeKeys);
-        return new Promise((resolve) => {
-          const loop = new RetryLoop(acquisition, resolve);
-          return known === undefined ? loop.start(pace.holdBackMs(nodeKeys)) : loop.retryAfter(known);
-        });
+        if (known === undefined) return this.#start(acquisition, pace.holdBackMs(nodeKeys));
+        return new Promise((resolve) => new RetryLoop(acquisition, resolve).retryAfter(known));
       },
       (error: unknown) => this.#finish(acquisition, { kind: "given-up", error }),
     );
@@ -197,20 +200,26 @@ export class Acquirer {
 
   /** Every call ends here, once. */
   #finish(acquisition: Acquisition, outcome: Grant | AcquireFailure): AcquireResult {
-    const { closing, open, queue } = this.#parts;
-    const { signal } = acquisition.call;
-    const fail = (failure: AcquireFailure): AcquireFailure => {
-      queue.leave(acquisition);
-      open.end();
-      return failure;
-    };
-    if (outcome.kind !== "granted") return fail(outcome);
-    if (closing.aborted || signal?.aborted === true) {
-      const error: unknown = signal?.aborted === true ? signal.reason : new LockerClosedError();
-      return outcome.lock.release().then(() => fail({ kind: "given-up", error }));
-    }
+    const { closing, open } = this.#parts;
+    if (outcome.kind !== "granted") return this.#fail(acquisition, outcome);
+    if (closing.aborted || acquisition.call.signal?.aborted === true)
+      return this.#decline(acquisition, outcome);
     open.end();
     return this.#handOut(acquisition, outcome);
+  }
+
+  #fail(acquisition: Acquisition, failure: AcquireFailure): AcquireFailure {
+    this.#parts.queue.leave(acquisition);
+    this.#parts.open.end();
+    return failure;
+  }
+
+  /** The grant came after the call was aborted, or the locker began to close. */
+  async #decline(acquisition: Acquisition, { lock }: Grant): Promise<AcquireFailure> {
+    const { signal } = acquisition.call;
+    const error: unknown = signal?.aborted === true ? signal.reason : new LockerClosedError();
+    await lock.release();
+    return this.#fail(acquisition, { kind: "given-up", error });
   }
 
   #handOut(acquisition: Acquisition, grant: Grant): Lease {
@@ -273,7 +282,7 @@ export class Acquirer {
     }
     signal?.throwIfAborted();
     if (closing.aborted) throw new LockerClosedError();
-    if (queue.isIdle(nodeKeys)) queue.join(acquisition);
+    if (queue.isIdle(nodeKeys)) queue.enter(acquisition);
     acquisition.attempts = 1;
     return this.#handOut(acquisition, outcome);
   }

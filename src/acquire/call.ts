@@ -58,7 +58,7 @@ function callKind(settings: Settings, clock: Clock, terms: CallTerms): CallKind 
     const list = checkKeys(keys, settings.nodePrefixes);
     const call = (options === NO_OPTIONS ? usual : undefined) ?? withoutKeys(options, terms, settings);
     if (settings.mode === "cluster") checkSlots(list, settings.nodePrefixes[0] ?? "");
-    checkShared(options.shared, list);
+    if (options.shared !== undefined) checkShared(options.shared, list);
     const { nodeKeys, sharedKeys } = lockKeysOf(list, options.shared, settings.keyPrefix);
     const retry = (options.retry === undefined ? settings.retry : retrying(options.retry))?.();
     return { ...call, keys: list, nodeKeys, sharedKeys, retry, began: clock.coarseNow() };
@@ -148,7 +148,7 @@ export function nodeKeyOf(key: unknown, settings: Settings): string {
 }
 
 function checkShared(shared: unknown, keys: readonly string[]): void {
-  if (shared === undefined || typeof shared === "boolean") return;
+  if (typeof shared === "boolean") return;
   if (!Array.isArray(shared) || !shared.every((key) => keys.includes(key)))
     throw new OptionRangeError("shared", "be true, false, or an array of keys of the call", shared);
 }

@@ -36,10 +36,16 @@ export class LocalQueue<T extends Ticket> {
     return nodeKeys.every((key) => !this.#rows.called.has(key) && !this.#rows.waiting.has(key));
   }
 
+  /** Calls a ticket. If its keys are idle, it need not `join` first. */
+  enter(ticket: T): void {
+    assert(!ticket.isCalled, "a ticket was called twice");
+    ticket.isInQueue = ticket.isCalled = true;
+    for (const key of ticket.nodeKeys) addTo(this.#rows.called, key, ticket);
+  }
+
   join(ticket: T): void {
     assert(!ticket.isInQueue && !ticket.isCalled, "a ticket joined the local queue twice");
     ticket.isInQueue = true;
-    if (this.isIdle(ticket.nodeKeys)) return this.#enter(ticket);
     for (const key of ticket.nodeKeys) addTo(this.#rows.waiting, key, ticket);
     this.#waiting++;
     if (this.#mayGo(ticket)) this.#admit(ticket);
@@ -152,7 +158,7 @@ export class LocalQueue<T extends Ticket> {
       for (const each of this.#takers(ticket, key)) if (!each.hasLock) each.notePassed(ticket);
     }
     this.#unqueue(ticket);
-    this.#enter(ticket);
+    this.enter(ticket);
     ticket.latch?.settle();
   }
 
@@ -160,12 +166,6 @@ export class LocalQueue<T extends Ticket> {
     assert(this.#waiting > 0, "more tickets left the queue than joined it");
     this.#waiting--;
     for (const key of ticket.nodeKeys) removeFrom(this.#rows.waiting, key, ticket);
-  }
-
-  #enter(ticket: T): void {
-    assert(!ticket.isCalled, "a ticket was called twice");
-    ticket.isCalled = true;
-    for (const key of ticket.nodeKeys) addTo(this.#rows.called, key, ticket);
   }
 
   #callNext(nodeKeys: readonly string[]): void {

@@ -6,6 +6,8 @@ import { v4 as uuid } from "uuid";
 
 import type { Entropy } from "./clock.ts";
 
+export const monotonicMs: () => number = performance.now.bind(performance);
+
 /** Epoch ms. If `Date` is faked, it is derived from the monotonic clock. */
 export const wallMs: () => number = isFake(Date)
   ? () => Math.floor(performance.timeOrigin + performance.now())
@@ -53,13 +55,9 @@ function openUptime(): number | undefined {
   }
 }
 
-export function monotonicMs(): number {
-  return performance.now();
-}
-
 /** Epoch µs that never go back, even if the wall clock does. */
 export function processMicros(): number {
   return Math.floor((performance.timeOrigin + performance.now()) * 1_000);
 }
 
-export const systemEntropy: Entropy = { random: () => Math.random(), unique: () => uuid() };
+export const systemEntropy: Entropy = { random: () => Math.random(), unique: uuid };

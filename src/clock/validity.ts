@@ -15,10 +15,8 @@ export const DRIFT_FACTOR = 0.085;
 /** Redis expires keys on a grid of 1 ms: one ms for the rounding at each end of a ttl. */
 const EXPIRY_GRID_MS = 2;
 
-/** M. The node that two quorums share is within W of a good clock in each, and those two are within W of each other (docs/algorithm.md). */
-function marginMs(clockWindowMs: number): number {
-  return 3 * clockWindowMs;
-}
+/** M, in windows. The node that two quorums share is within W of a good clock in each, and those two are within W of each other. */
+const MARGIN_WINDOWS = 3;
 
 /**
  * ρ₀: the part of ρ for clocks that are not slewed, which drift by about 0.05 %. Only this part is added to the margin:
@@ -33,7 +31,7 @@ export function unslewed({ driftFactor }: ValidityRules): number {
 /** C4: counts from just before the request was sent. */
 export function validityMs(ttlMs: number, rules: ValidityRules): number {
   const slew = Math.ceil(rules.driftFactor * ttlMs);
-  const steps = Math.ceil(unslewed(rules) * ttlMs) + marginMs(rules.clockWindowMs);
+  const steps = Math.ceil(unslewed(rules) * ttlMs) + MARGIN_WINDOWS * rules.clockWindowMs;
   return ttlMs - EXPIRY_GRID_MS - Math.max(slew, steps);
 }
 
@@ -41,7 +39,7 @@ export function validityMs(ttlMs: number, rules: ValidityRules): number {
 export function ttlForValidityMs(validMs: number, rules: ValidityRules): number {
   const leastMs = validMs + EXPIRY_GRID_MS + 1;
   const slewed = leastMs / (1 - rules.driftFactor);
-  const stepped = (leastMs + marginMs(rules.clockWindowMs)) / (1 - unslewed(rules));
+  const stepped = (leastMs + MARGIN_WINDOWS * rules.clockWindowMs) / (1 - unslewed(rules));
   return Math.ceil(Math.max(slewed, stepped));
 }
 
@@ -52,7 +50,7 @@ export function guardMs(ttlMs: number): number {
 
 /** The time after its last request by which a lock has expired on every node. */
 export function surelyExpiredMs(ttlMs: number, rules: ValidityRules): number {
-  return ttlMs + Math.ceil(rules.driftFactor * ttlMs) + EXPIRY_GRID_MS + marginMs(rules.clockWindowMs);
+  return ttlMs + Math.ceil(rules.driftFactor * ttlMs) + EXPIRY_GRID_MS + MARGIN_WINDOWS * rules.clockWindowMs;
 }
 
 /** N3: longer ttls count as a day, so that a lock for weeks does not cause quarantines of weeks. */
@@ -71,6 +69,11 @@ export function leadMs(clockWindowMs: number): number {
 /** C4: the largest number of these times that fit in one window. */
 export function agreeing(timesUs: readonly number[], clockWindowMs: number): number {
   const windowUs = (clockWindowMs || Infinity) * 1_000;
-  const counts = timesUs.map((first) => timesUs.filter((us) => us >= first && us <= first + windowUs).length);
-  return Math.max(0, ...counts);
+  let most = 0;
+  for (const first of timesUs) {
+    let count = 0;
+    for (const us of timesUs) if (us >= first && us <= first + windowUs) count++;
+    most = Math.max(most, count);
+  }
+  return most;
 }

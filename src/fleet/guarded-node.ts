@@ -7,7 +7,7 @@ import type { Faulted, Marker, Vote } from "../node/lock-node.ts";
 import { knownNode, parseMarker } from "../node/marker-text.ts";
 import type { Admission, AdmitRequest } from "../node/node-admission.ts";
 import type { NodeTerms } from "../node/node-state.ts";
-import { decodeVotes, votesOn } from "../node/replies.ts";
+import { decodeVotes } from "../node/replies.ts";
 import * as codec from "../node/script-codec.ts";
 import type { Wire } from "../node/wire.ts";
 import type { GuardTerms } from "./admission-rules.ts";
@@ -45,8 +45,8 @@ export abstract class GuardedNode {
   /** The last reading, kept while the node is unreachable. */
   server: ServerInfo | undefined;
   wasAdmitted = false;
-  /** Its scripts cannot read the server's ids. */
-  protected lacksInfo = false;
+  /** Whether scripts do without the server's ids. Only `noteInfo` sets it. */
+  protected readonly skipsInfo: boolean = false;
   #replicas: ReplicaWatch;
   readonly #transport: Transport;
   readonly #terms: VoteTerms;
@@ -68,6 +68,7 @@ export abstract class GuardedNode {
     this.#clock = clock;
     this.#callKeys = codec.callKeysOf(terms.ownKeys ?? OWN_KEYS);
     this.#head = this.#unadmittedHead = this.#headFor(undefined, 0);
+    this.noteInfo(false);
   }
 
   abstract readonly name: string;
@@ -97,9 +98,10 @@ export abstract class GuardedNode {
   }
 
   /** G1: only an option, or `trust` in a single server, lets scripts skip INFO. */
-  protected get skipsInfo(): boolean {
+  protected noteInfo(isLacking: boolean): void {
     const { infoInScripts, restartGuard } = this.#terms;
-    return infoInScripts === false || (this.lacksInfo && this.fleetSize === 1 && restartGuard === "trust");
+    const mayLack = this.fleetSize === 1 && restartGuard === "trust";
+    (this.skipsInfo as boolean) = infoInScripts === false || (isLacking && mayLack);
   }
 
   protected admissionWire(request: AdmitRequest): Wire {
@@ -126,15 +128,9 @@ export abstract class GuardedNode {
     const call = codec.voteCall(requests, head, nodeTime.estimateUs(askedAt), provenUntilUs, this.#callKeys);
     this.runVote(call, requests, answer, (reply, onVotes) => {
       const at = this.#clock.coarseNow();
-      // A number grants every request.
-      const found = decodeVotes(
-        reply,
-        typeof reply === "number" ? requests.length : locksIn(requests),
-        at - askedAt,
-      );
+      const found = decodeVotes(reply, requests, at - askedAt);
       if (found === undefined) return false;
-      const { nowUs, marker } = found;
-      const votes = votesOn(requests, found.votes);
+      const { nowUs, votes, marker } = found;
       this.watch.heard(askedAt, at);
       nodeTime.observe(this.index, nowUs, askedAt, at);
       if (this.#terms.restartGuard === "trust" && nowUs > provenUntilUs && isProof(requests, votes))
@@ -176,10 +172,6 @@ export abstract class GuardedNode {
 }
 
 export type Decode = (reply: unknown, onVotes?: Answer) => boolean;
-
-function locksIn(requests: Requests): number {
-  return requests.reduce((locks, { letter }) => locks + letter.length, 0);
-}
 
 /** G11: the script checks the incarnation only for acquires and extensions. */
 function isProof(requests: Requests, votes: readonly Vote[]): boolean {

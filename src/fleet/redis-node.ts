@@ -1,6 +1,5 @@
 /** One locker's view of a server: its readings, errors and clean-up. guarded-node.ts decides what counts as a vote. */
 import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
-import { Fifo } from "../clock/fifo.ts";
 import type { Answer } from "../node/batch.ts";
 import { OWN_KEYS } from "../node/key-names.ts";
 import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } from "../node/lock-node.ts";
@@ -61,7 +60,7 @@ export class RedisNode extends GuardedNode implements LockNode {
     this.#events = events;
     this.#markerKey = ownKeys.marker;
     this.#waitingKey = wireOf([ownKeys.waiting]);
-    this.#sender = { unwritten: new Fifo(), isOnly: terms.fleetSize === 1, send: this.#send.bind(this) };
+    this.#sender = { batches: [], unwritten: 0, isOnly: terms.fleetSize === 1, send: this.#send.bind(this) };
     this.#spent = new SpentRecords(clock, {
       forgetAfterMs: terms.forgetAfterMs,
       exchange: (keys, forgetAfterMs) =>
@@ -129,6 +128,7 @@ export class RedisNode extends GuardedNode implements LockNode {
   async close(): Promise<void> {
     this.#pendingReleases.close();
     await this.#spent.close();
+    this.#connection.server?.queue.drain(this.#sender);
     await this.#connection.close();
   }
 
@@ -139,7 +139,8 @@ export class RedisNode extends GuardedNode implements LockNode {
       return nextMicrotask(() => reply(vote));
     }
     if (request.op === "release") this.#spent.note(request);
-    this.#connection.server?.queue.put(this.#sender, this.#encoded(request), reply);
+    const own = this.#connection.keyPrefix === "" ? request : this.#withPrefix(request);
+    this.#connection.server?.queue.put(this.#sender, codec.encodeRequest(own, this.#terms.usualTtlMs), reply);
   }
 
   ensureReleased(request: ReleaseRequest, until: Instant, reply: (vote: Vote) => void): void {
@@ -252,7 +253,7 @@ export class RedisNode extends GuardedNode implements LockNode {
   }
 
   #met(met: ServerInfo): void {
-    this.lacksInfo = this.#refusesInfo || met.lacks.length > 0;
+    this.noteInfo(this.#refusesInfo || met.lacks.length > 0);
     // Scripts without INFO see no evictions, and the marker must match this reading.
     const server = this.skipsInfo ? { ...met, evictedKeys: 0 } : met;
     this.#readingOn = undefined;
@@ -276,17 +277,17 @@ export class RedisNode extends GuardedNode implements LockNode {
   #send(requests: Requests, answer: Answer): void {
     if (!this.#connection.isReady)
       return nextMicrotask(() => answer(Array<Vote>(requests.length).fill(this.#unreachable())));
-    const loneRelease = this.#refusal === undefined && codec.loneReleaseCall(requests, this.#waitingKey);
-    if (loneRelease) this.#release(loneRelease, requests, answer);
+    const only = requests.length === 1 && this.#refusal === undefined ? requests[0] : undefined;
+    if (only?.opcodes === codec.LONE_RELEASE) this.#release(only, answer);
     else this.vote(requests, answer);
   }
 
-  #release(call: Wire, requests: Requests, answer: Answer): void {
+  #release(request: codec.EncodedRequest, answer: Answer): void {
     const askedAt = this.#clock.coarseNow();
-    const inFull = () => this.vote(requests, answer);
+    const inFull = () => this.vote([request], answer);
     this.#connection.run(
       VOTE,
-      call,
+      codec.loneReleaseCall(request, this.#waitingKey),
       (reply) => {
         const at = this.#clock.coarseNow();
         if (reply !== 1 && reply !== 2) return inFull();
@@ -327,7 +328,7 @@ export class RedisNode extends GuardedNode implements LockNode {
   /** G1: true once, if the server refuses INFO in scripts and this client may do without. */
   #startsSkippingInfo(error: unknown): boolean {
     if (this.skipsInfo || !/command is not allowed from script/i.test(messageOf(error))) return false;
-    this.lacksInfo = true;
+    this.noteInfo(true);
     return (this.#refusesInfo = this.skipsInfo);
   }
 
@@ -384,12 +385,9 @@ export class RedisNode extends GuardedNode implements LockNode {
     return unsent("unreachable", detail, this.#isLasting(lastError));
   }
 
-  /** The encoding that all nodes share, unless this node's client prefixes its keys. */
-  #encoded(request: Request): codec.EncodedRequest {
-    if (this.#connection.keyPrefix === "") return codec.encodeRequest(request, this.#terms.usualTtlMs);
-    const keys = this.#prefixed(request.keys);
+  #withPrefix(request: Request): Request {
     const shared = "shared" in request && request.shared && this.#prefixed(request.shared);
-    return codec.encodeRequest({ ...request, keys, ...(shared && { shared }) }, this.#terms.usualTtlMs);
+    return { ...request, keys: this.#prefixed(request.keys), ...(shared && { shared }) };
   }
 
   #prefixed(keys: readonly string[]): string[] {

@@ -37,21 +37,16 @@ export class Shards {
   }
 
   of(nodeKeys: readonly string[]): Shard {
-    const shard = this.#homeOf(nodeKeys);
-    if (shard !== undefined) return shard;
-    const homes = nodeKeys.map((key) => this.#homeOf([key])?.name);
-    const [home = ""] = homes;
-    const strayed = homes.findIndex((each) => each !== home);
-    const rule = `live on one shard (${shown(nodeKeys[0])} on ${home}, ${shown(nodeKeys[strayed])} on ${homes[strayed] ?? "none"}); a common {tag} in them keeps keys together`;
-    throw new OptionRangeError("keys", rule, nodeKeys.length);
+    return this.#homeOf(nodeKeys) ?? this.#refuseSpread(nodeKeys);
   }
 
   /** Not async: an open shard costs no extra promise. May throw synchronously. */
   acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
-    const shard = this.#shardFor(call);
-    return shard.isOpen
-      ? shard.acquirer.acquire(call)
-      : this.#whenOpen(call, shard, () => shard.acquirer.acquire(call));
+    this.refuseClosed();
+    call.signal?.throwIfAborted();
+    const shard = this.of(call.nodeKeys);
+    if (shard.isOpen) return shard.acquirer.acquire(call);
+    return this.#whenOpen(call, shard, () => shard.acquirer.acquire(call));
   }
 
   /** Undefined if another holder has the lock. Retries without a quorum until the deadline, so that a failover skips no job. */
@@ -69,7 +64,9 @@ export class Shards {
   }
 
   async adopt(call: AcquireCall, lock: DetachedLock): Promise<Lease> {
-    const shard = this.#shardFor(call);
+    this.refuseClosed();
+    call.signal?.throwIfAborted();
+    const shard = this.of(call.nodeKeys);
     return this.#whenOpen(call, shard, () => shard.acquirer.adopt(call, lock));
   }
 
@@ -145,10 +142,12 @@ export class Shards {
     if (this.#context.closing.aborted) throw new LockerClosedError();
   }
 
-  #shardFor(call: AcquireCall): Shard {
-    this.refuseClosed();
-    call.signal?.throwIfAborted();
-    return this.of(call.nodeKeys);
+  #refuseSpread(nodeKeys: readonly string[]): never {
+    const homes = nodeKeys.map((key) => this.#homeOf([key])?.name);
+    const [home = ""] = homes;
+    const strayed = homes.findIndex((each) => each !== home);
+    const rule = `live on one shard (${shown(nodeKeys[0])} on ${home}, ${shown(nodeKeys[strayed])} on ${homes[strayed] ?? "none"}); a common {tag} in them keeps keys together`;
+    throw new OptionRangeError("keys", rule, nodeKeys.length);
   }
 
   async #whenOpen<T>(call: AcquireCall, shard: Shard, make: () => Promise<T>): Promise<T> {

@@ -1,12 +1,8 @@
 /** Turns encoded arguments into what a socket or a client library takes. */
-import { bulk, type Wire, wireOf } from "./wire.ts";
+import { type Wire, wireOf } from "./wire.ts";
 
 export function commandOf(args: readonly string[]): string {
   return `*${args.length}\r\n${wireOf(args).text}`;
-}
-
-export function scriptCommand(name: "EVAL" | "EVALSHA", script: string, { count, text }: Wire): string {
-  return `*${count + 2}\r\n$${name.length}\r\n${name}\r\n${bulk(script)}${text}`;
 }
 
 /** The inverse of `wireOf`, for clients that do their own encoding. */

@@ -177,6 +177,7 @@ export interface Marker {
 export interface LockNode {
   /** A lease needs a majority of this many nodes. */
   readonly fleetSize?: number;
+  readonly isMemory?: true;
   /** The address, without credentials. */
   readonly name: string;
   /** The run id, by which all clients order the nodes; undefined before the first contact. */

@@ -29,6 +29,7 @@ export function memoryFleet(
   const node: LockNode & NoticeSource = {
     name: "memory",
     identity: "memory",
+    isMemory: true,
     isHealthy: true,
     isListening: true,
     ask,

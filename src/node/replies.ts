@@ -16,33 +16,32 @@ export interface Votes {
   readonly marker: string | undefined;
 }
 
-export function decodeVotes(reply: unknown, requests: number, tookMs?: number): Votes | undefined {
+type Letters = readonly Pick<EncodedRequest, "letter">[];
+
+/** One vote for each request. */
+export function decodeVotes(reply: unknown, requests: Letters, tookMs?: number): Votes | undefined {
   if (typeof reply !== "number") return votesIn(listOf(reply), requests, tookMs);
-  const votes = Array<Vote>(requests).fill({ kind: "granted", nowUs: reply, tookMs } as Vote);
-  return { nowUs: reply, votes, marker: undefined };
+  const granted = { kind: "granted", nowUs: reply, tookMs } as Vote;
+  return { nowUs: reply, votes: requests.map(() => granted), marker: undefined };
 }
 
-function votesIn(reply: unknown[], requests: number, tookMs?: number): Votes | undefined {
+function votesIn(reply: unknown[], requests: Letters, tookMs?: number): Votes | undefined {
+  const locks = requests.reduce((count, { letter }) => count + letter.length, 0);
   const [nowUs, statuses, marker, ...details] = reply;
-  if (!isInteger(nowUs) || typeof statuses !== "string" || statuses.length !== requests) return undefined;
+  if (!isInteger(nowUs) || typeof statuses !== "string" || statuses.length !== locks) return undefined;
   const votes = Array.from(statuses, (status) => {
     const detail = status in WITH_DETAIL ? details.shift() : undefined;
     const vote = PLAIN[status]?.() ?? WITH_DETAIL[status]?.(detail);
     if (!vote) return failed(`unexpected reply ${JSON.stringify([status, detail]).slice(0, 80)}`);
     return vote.kind === "faulted" ? vote : (Object.assign(vote, { nowUs, tookMs }) as Vote);
   });
-  return { nowUs, votes, marker: typeof marker === "string" && marker !== "" ? marker : undefined };
-}
-
-/** Groups the votes by request: a batched extension (K3) has one per lock. */
-export function votesOn(requests: readonly EncodedRequest[], votes: readonly Vote[]): readonly Vote[] {
-  if (votes.length === requests.length) return votes;
-  let at = 0;
-  return requests.map(({ letter }) => {
-    const each = votes.slice(at, (at += letter.length));
+  // A batched extension (K3) has one vote per lock.
+  const grouped = requests.map(({ letter }) => {
+    const each = votes.splice(0, letter.length);
     assert(each[0] !== undefined, "a request has no vote");
     return each.length === 1 ? each[0] : { ...each[0], each };
   });
+  return { nowUs, votes: grouped, marker: typeof marker === "string" && marker !== "" ? marker : undefined };
 }
 
 type Untimed = Omit<Granted, "nowUs"> | ({ readonly kind: "refused" } & Refusal) | Faulted;

@@ -10,7 +10,7 @@ import {
   readersKey,
   taggedKey,
 } from "./key-names.ts";
-import type { Extended, Request, SharedKeys } from "./lock-node.ts";
+import type { AcquireRequest, Extended, Request, SharedKeys } from "./lock-node.ts";
 import type { KnownNode } from "./marker-text.ts";
 import type { AdmitRequest } from "./node-admission.ts";
 import type { NodeTerms } from "./node-state.ts";
@@ -58,7 +58,8 @@ function encode(request: Request, usualTtlMs: number): EncodedRequest {
   assert(request.keys.length > 0, "a request names no key");
   const encoded = new EncodedRequest();
   encoded.letter = LETTER[request.op === "exchange" ? "acquire" : request.op];
-  const fields = fieldsOf(request, usualTtlMs);
+  const ttlMs = "ttlMs" in request && request.ttlMs !== usualTtlMs ? request.ttlMs : "";
+  const fields = request.op === "acquire" ? bidOf(request, ttlMs) : fieldsOf(request, ttlMs);
   let count = fields.length;
   while (count > 1 && fields[count - 1] === "") count--;
   while (encoded.fieldCount < count) encoded.fields += bulk(fields[encoded.fieldCount++] ?? "");
@@ -84,18 +85,22 @@ function encodeKeys(encoded: EncodedRequest, keys: readonly string[], shared: Sh
   encoded.setCount = (Number(hasQueues) + Number(hasReaders)) * keys.length;
 }
 
-/** The parameters of the request's Lua function. An empty field has its default; trailing ones are not sent. */
-function fieldsOf(request: Request, usualTtlMs: number): (string | number)[] {
+type Field = string | number;
+
+/** The parameters of acquire.lua. An empty field has its default; trailing ones are not sent. */
+function bidOf({ holder, proposal, waiter, isTopUp }: AcquireRequest, ttlMs: Field): Field[] {
+  // J5: a top-up counts as older than every waiting writer.
+  const sinceUs = waiter?.sinceUs ?? (isTopUp === true ? 0 : "");
+  return [holder, proposal, waiter?.id ?? "", sinceUs, ttlMs, waiter?.leavesOthers === true ? 1 : ""];
+}
+
+/** The parameters of the other requests' Lua functions. */
+function fieldsOf(request: Exclude<Request, AcquireRequest>, ttlMs: Field): Field[] {
   if (request.op === "release") return [request.holder, request.proposal, request.wakes ? "" : 1];
   if (request.op === "leave") return [request.waiter];
   if (request.op === "stay") return [request.waiter, request.sinceUs ?? ""];
-  const ttlMs = request.ttlMs === usualTtlMs ? "" : request.ttlMs;
   if (request.op === "extend") return [request.holder, ttlMs];
-  if (request.op === "exchange") return [request.holder, request.proposal, "", "", ttlMs, "", request.from];
-  const { holder, proposal, waiter, isTopUp } = request;
-  // J5: a top-up counts as older than every waiting writer.
-  if (waiter === undefined) return [holder, proposal, "", isTopUp === true ? 0 : "", ttlMs];
-  return [holder, proposal, waiter.id, waiter.sinceUs, ttlMs, waiter.leavesOthers ? 1 : ""];
+  return [request.holder, request.proposal, "", "", ttlMs, "", request.from];
 }
 
 /** K3. Cached, since a lease sends the same bytes with every beat. */
@@ -165,11 +170,11 @@ export function voteCall(
   };
 }
 
-/** The call of lua/lone-release.lua; undefined unless the batch is one plain release of one key. */
-export function loneReleaseCall(requests: readonly EncodedRequest[], waitingKey: Wire): Wire | undefined {
-  const [first] = requests;
-  if (requests.length > 1 || first?.opcodes !== LETTER.release + BID_FIELDS) return undefined;
-  return { count: 7, text: bulk(4) + waitingKey.text + first.keys + first.sets + first.fields };
+/** The opcodes of one plain release of one key, which lua/lone-release.lua can take. */
+export const LONE_RELEASE: string = LETTER.release + BID_FIELDS;
+
+export function loneReleaseCall({ keys, sets, fields }: EncodedRequest, waitingKey: Wire): Wire {
+  return { count: 7, text: bulk(4) + waitingKey.text + keys + sets + fields };
 }
 
 /** Facts that spare ADMIT its INFO calls, which dominate when a client admits thousands of cluster slots. */

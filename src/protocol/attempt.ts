@@ -1,5 +1,4 @@
 /** The algorithm: one attempt to acquire a lock, in every mode (rules C1–C6 of docs/algorithm.md). */
-import type { Instant } from "../clock/clock.ts";
 import { validityMs } from "../clock/validity.ts";
 import { holderOf } from "../node/holder.ts";
 import type { AcquireRequest, SharedKeys, Waiter } from "../node/lock-node.ts";
@@ -22,7 +21,7 @@ export async function attempt<Denial extends { readonly why: RefusalKind }>(
   const tauUs = nodeTime.estimateUs(t0);
   const fence = proposals.next(call.nodeKeys, tauUs);
   const lock = new VotedLock(context, call, holderOf(call.owner, fence, entropy.unique(), call.note), fence);
-  const request = new Acquire(lock, tauUs, call.ttlMs, plan.waiter(t0, tauUs));
+  const request = new Acquire(lock, tauUs, call.ttlMs, plan.waiter);
 
   // C3: ask, until a quorum has granted or no longer can. Late votes do not change that verdict:
   // they only update the record of which nodes have the lock.
@@ -58,7 +57,7 @@ export interface AttemptRequest {
 
 /** The parts of an attempt that cannot affect safety: timeouts, queueing, and the diagnosis of a failure. */
 export interface AttemptPlan<Denial> extends Poll {
-  waiter(t0: Instant, tauUs: number): Waiter | undefined;
+  readonly waiter: Waiter | undefined;
   deny(tally: Tally, isRepeat: boolean): Denial;
 }
 

@@ -62,8 +62,9 @@ export class VotedLock implements Extended {
   /** Q6: whether a node notified a waiter of the release. */
   hasNotifiedWaiter = false;
   wire: Extended["wire"];
-  /** After this instant no node has the lock, whichever messages were lost. */
-  #expiresBy: Instant = -Infinity;
+  /** The latest t0 and the longest ttl of any request, whichever replies were lost. */
+  #askedAt: Instant = -Infinity;
+  #longestTtlMs = 0;
 
   constructor(
     context: KernelContext,
@@ -111,7 +112,7 @@ export class VotedLock implements Extended {
     assert(this.lease === undefined && this.state === "open", "a grant would be used twice");
     const { voters, rules } = this.context;
     const first = voters.nodes[0];
-    assert(first?.identity !== "memory" || rules.mode === "memory", "memory would stand in for a server");
+    assert(first?.isMemory !== true || rules.mode === "memory", "memory would stand in for a server");
     assert(voters.nodes.length >= (first?.fleetSize ?? 1), "a part of a fleet would grant a lease");
     assert(this.ttlMs <= rules.maxTtlMs, "a lease would outlast the quarantine");
     this.lease = lease;
@@ -134,9 +135,10 @@ export class VotedLock implements Extended {
     this.end("ended");
     const { nodeKeys: keys, holder, largestProposal: proposal, sharedKeys: shared } = this;
     const request = { op: "release", keys, holder, proposal, wakes, shared } as const;
+    const expiresBy = this.#askedAt + surelyExpiredMs(this.#longestTtlMs, this.context.rules);
     const asked = this.standings.possible();
     for (const index of asked) {
-      this.context.voters.nodes[index]?.ensureReleased(request, this.#expiresBy, (vote) => {
+      this.context.voters.nodes[index]?.ensureReleased(request, expiresBy, (vote) => {
         if (vote.kind === "granted") this.standings.set(index, "absent");
         if (vote.kind === "granted" && vote.woke === true) this.hasNotifiedWaiter = true;
         onVote?.(vote, index);
@@ -155,12 +157,10 @@ export class VotedLock implements Extended {
 
   /** Records the votes so far on an acquire or extension. A silent node may still execute it. */
   record({ t0, votes, asked }: Tally, ttlMs: number): void {
-    this.#expiresBy = Math.max(this.#expiresBy, t0 + surelyExpiredMs(ttlMs, this.context.rules));
-    for (let index = 0; index < votes.length; index++) {
-      const vote = votes[index];
-      if (vote !== undefined) this.#recordVote(vote, index);
-      else if (asked[index] === true) this.standings.doubt(index);
-    }
+    this.#askedAt = Math.max(this.#askedAt, t0);
+    this.#longestTtlMs = Math.max(this.#longestTtlMs, ttlMs);
+    for (let index = 0; index < votes.length; index++)
+      if (asked[index] === true) this.#recordVote(votes[index], index);
   }
 
   /** Records the votes so far, and each late one. */
@@ -184,9 +184,9 @@ export class VotedLock implements Extended {
     this.validUntil = validUntil;
   }
 
-  #recordVote(vote: Vote, index: number): void {
+  #recordVote(vote: Vote | undefined, index: number): void {
     this.standings.recordVote(index, vote);
-    if (vote.kind === "refused" && (vote.reason === "held" || vote.reason === "stale"))
+    if (vote?.kind === "refused" && (vote.reason === "held" || vote.reason === "stale"))
       this.context.proposals.learn(this.nodeKeys, vote.fence);
   }
 }

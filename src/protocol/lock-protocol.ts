@@ -1,5 +1,4 @@
 /** Connects the kernel to what can only cost time: the limits (C8), timeouts and the nodes' queues. */
-import type { Instant } from "../clock/clock.ts";
 import { validityMs } from "../clock/validity.ts";
 import { readAll } from "../node/inspection.ts";
 import type { Vote, Waiter } from "../node/lock-node.ts";
@@ -7,13 +6,13 @@ import { adopt, type Adoption, type DetachedLock } from "./adopt.ts";
 import type { AttemptLimit } from "./attempt-limit.ts";
 import { attempt, type AttemptPlan, type AttemptRequest } from "./attempt.ts";
 import type { ClientContext, KernelContext } from "./context.ts";
-import type { AttemptWay, Denial, HandOver, LockProtocol, QueuePlace } from "./contract.ts";
+import type { AttemptWay, Denial, HandOver, LockProtocol } from "./contract.ts";
 import { denialOf, queuedDenial } from "./denial.ts";
 import { extendTogether } from "./extend-together.ts";
 import { handOver } from "./hand-over.ts";
 import type { Grant, HeldLock, VotedLock } from "./held-lock.ts";
 import { release } from "./release.ts";
-import { isHeldVote } from "./report.ts";
+import { isClockVote, isHeldVote } from "./report.ts";
 import { attemptTimeoutMs } from "./silence.ts";
 import type { Tally } from "./tally.ts";
 
@@ -41,19 +40,25 @@ export class VotingProtocol implements LockProtocol {
         else await extensionLimit.entered();
         const outcome = await extend();
         const { tally } = outcome;
-        if (tally !== undefined && cameTooLate(tally)) extensionLimit.narrow(tally.t0, tally.votes);
+        if (tally?.won === false) narrow(extensionLimit, tally);
         extensionLimit.leave(tally?.t0 ?? -Infinity);
         return outcome;
       },
     };
   }
 
-  attempt(request: AttemptRequest, way?: AttemptWay): Promise<Grant | Denial> {
-    const { attemptLimit } = this.#context;
-    if (!attemptLimit.hasRoom && way?.goesFirst !== true)
-      return attemptLimit.entered().then(() => this.#start(request, way));
-    attemptLimit.enter();
-    return this.#start(request, way);
+  /** `hasEntered`: the attempt has waited for its place in the limit. */
+  attempt(request: AttemptRequest, way?: AttemptWay, hasEntered = false): Promise<Grant | Denial> {
+    const context = this.#context;
+    if (!hasEntered) {
+      if (!context.attemptLimit.hasRoom && way?.goesFirst !== true)
+        return context.attemptLimit.entered().then(() => this.attempt(request, way, true));
+      context.attemptLimit.enter();
+    }
+    const instead = way && this.#insteadOfAttempt(way);
+    if (instead !== undefined) return instead;
+    const plan = new Plan(context, request, way);
+    return attempt(context, request, plan).then(plan.end);
   }
 
   adopt(detached: DetachedLock, ttlMs: number, minValidityMs: number): Promise<Adoption> {
@@ -75,27 +80,26 @@ export class VotingProtocol implements LockProtocol {
         const { tally } = await this.#context.limitExtension(() =>
           extendTogether(due() as VotedLock[], ttlMs),
         );
-        if (tally === undefined || !cameTooLate(tally)) return;
+        if (tally === undefined || tally.won || !tally.votes.some(isClockVote)) return;
       }
     };
   }
 
-  #start(request: AttemptRequest, way?: AttemptWay): Promise<Grant | Denial> {
-    const context = this.#context;
-    if (way?.hasEnded === true) {
-      context.clock.whenRead(this.#leaveUnused); // Draining 100,000 calls in one turn would delay extensions.
+  /** A call that has ended, or that starts in the nodes' queue (Q5), makes no attempt. */
+  #insteadOfAttempt(way: AttemptWay): Promise<Denial> | undefined {
+    if (way.hasEnded === true) {
+      this.#context.clock.whenRead(this.#leaveUnused); // Draining 100,000 calls in one turn would delay extensions.
       return new Promise<never>(() => {});
     }
-    if (way?.startsInQueue?.(this.#leaveUnused))
-      return Promise.resolve((this.#queued ??= queuedDenial(context)));
-    const plan = new Plan(context, request, way);
-    return attempt(context, request, plan).then(plan.end);
+    if (way.startsInQueue?.(this.#leaveUnused) !== true) return undefined;
+    return Promise.resolve((this.#queued ??= queuedDenial(this.#context)));
   }
 }
 
-/** N8. If a quorum granted anyway, the refusal comes from one wrong clock and not from load. */
-function cameTooLate({ won, votes }: Tally): boolean {
-  return !won && votes.some((vote) => vote?.kind === "refused" && vote.reason === "clock");
+/** C8: narrows the limit of the servers that a failed request reached too late (N8). */
+function narrow(limit: AttemptLimit, { t0, tauUs, votes }: Tally): void {
+  const late = votes.map((vote) => isClockVote(vote) && vote.nowUs > tauUs);
+  if (late.includes(true)) limit.narrow(t0, late);
 }
 
 class Plan implements AttemptPlan<Denial> {
@@ -103,10 +107,9 @@ class Plan implements AttemptPlan<Denial> {
   readonly probeFirst: boolean;
   readonly timeoutMs: number;
   readonly patienceMs: number;
+  readonly waiter: Waiter | undefined;
   readonly #context: ProtocolContext;
   readonly #nodeKeys: readonly string[];
-  readonly #way: AttemptWay | undefined;
-  #place: QueuePlace | undefined;
 
   constructor(context: ProtocolContext, call: AttemptRequest, way?: AttemptWay) {
     const { nodeTimeoutMs } = context.rules;
@@ -115,38 +118,34 @@ class Plan implements AttemptPlan<Denial> {
     this.patienceMs = validMs - call.minValidityMs;
     const longerMs = way?.silences ? attemptTimeoutMs(nodeTimeoutMs, way.silences) : 0;
     this.timeoutMs = Math.max(Math.min(nodeTimeoutMs, validMs), Math.min(longerMs, this.patienceMs));
+    const place = way?.queuePlace?.();
+    this.waiter = place && {
+      id: place.id,
+      sinceUs: context.nodeTime.estimateUs(place.since),
+      leavesOthers: place.leavesOthers,
+    };
     this.#context = context;
     this.#nodeKeys = call.nodeKeys;
-    this.#way = way;
-  }
-
-  waiter(t0: Instant, tauUs: number): Waiter | undefined {
-    this.#place = this.#way?.queuePlace?.();
-    if (this.#place === undefined) return undefined;
-    const { id, since, leavesOthers } = this.#place;
-    return { id, sinceUs: tauUs - Math.round((t0 - since) * 1_000), leavesOthers };
   }
 
   deny(tally: Tally, isRepeat: boolean): Denial {
-    const { attemptLimit, rules } = this.#context;
-    const denial = denialOf(tally, this.#nodeKeys, rules, isRepeat);
-    const isLate = (vote?: Vote) =>
-      vote?.kind === "refused" && vote.reason === "clock" && vote.nowUs > tally.tauUs;
-    if ((denial.why === "stale" || denial.why === "unreachable") && tally.votes.some(isLate))
-      attemptLimit.narrow(tally.t0, tally.votes);
+    const denial = denialOf(tally, this.#nodeKeys, this.#context.rules, isRepeat);
+    if (denial.why === "stale" || denial.why === "unreachable") narrow(this.#context.attemptLimit, tally);
     return denial;
   }
 
   readonly end = (outcome: Grant | Denial): Grant | Denial => {
-    const { attemptLimit, voters } = this.#context;
-    attemptLimit.leave(outcome.tally?.t0 ?? -Infinity);
-    if (outcome.kind === "denied" || this.#place === undefined) return outcome;
-    // Q2: a node that refused has queued the winner, and would keep readers out for it (J5).
-    const request = { op: "leave", keys: this.#nodeKeys, waiter: this.#place.id } as const;
-    const leave = (vote: Vote | undefined, index: number) =>
-      isHeldVote(vote) && voters.nodes[index]?.ask(request, () => {});
-    outcome.tally?.votes.forEach(leave);
-    outcome.tally?.onLateVote(leave);
+    this.#context.attemptLimit.leave(outcome.tally?.t0 ?? -Infinity);
+    if (outcome.kind === "granted" && this.waiter !== undefined) this.#leaveQueues(this.waiter, outcome);
     return outcome;
   };
+
+  /** Q2: a node that refused has queued the winner, and would keep readers out for it (J5). */
+  #leaveQueues({ id }: Waiter, { tally }: Grant): void {
+    const request = { op: "leave", keys: this.#nodeKeys, waiter: id } as const;
+    const leave = (vote: Vote | undefined, index: number) =>
+      isHeldVote(vote) && this.#context.voters.nodes[index]?.ask(request, () => {});
+    tally?.votes.forEach(leave);
+    tally?.onLateVote(leave);
+  }
 }

@@ -9,23 +9,22 @@ export type Standing =
   | "absent"; // It certainly has nothing.
 
 export class NodeStandings {
-  readonly #size: number;
-  /** One value while all nodes agree, which saves an array per lease. */
-  #nodes: Standing | Standing[] = "absent";
+  readonly #nodes: Standing[];
   /** E2: nodes that lacked the lock at any time since the last successful acquire or extension. */
   #lacking: Set<number> | undefined;
 
   constructor(size: number) {
-    this.#size = size;
+    this.#nodes = Array<Standing>(size).fill("absent");
   }
 
   get isOnAllNodes(): boolean {
-    return this.#lacking === undefined && this.#nodes === "holds";
+    return this.#lacking === undefined && this.#nodes.every((standing) => standing === "holds");
   }
 
   of(index: number): Standing {
-    assert(Number.isInteger(index) && index >= 0 && index < this.#size, "no node has this index");
-    return typeof this.#nodes === "string" ? this.#nodes : (this.#nodes[index] as Standing);
+    const standing = this.#nodes[index];
+    assert(standing !== undefined, "no node has this index");
+    return standing;
   }
 
   mayHold(index: number): boolean {
@@ -34,28 +33,29 @@ export class NodeStandings {
 
   /** By node: whether it confirmed the lock. */
   holders(): boolean[] {
-    return this.#all().map((standing) => standing === "holds");
+    return this.#nodes.map((standing) => standing === "holds");
   }
 
   /** The nodes that need a release. */
   possible(): number[] {
     const indices = [];
-    for (let index = 0; index < this.#size; index++) if (this.of(index) !== "absent") indices.push(index);
+    for (const [index, standing] of this.#nodes.entries()) if (standing !== "absent") indices.push(index);
     return indices;
   }
 
   /** Whether a quorum lacks or lacked the lock, so that another client may have acquired it. */
   isGoneFrom(quorum: number): boolean {
-    const lacking = this.#all().filter((_, index) => !this.mayHold(index) || this.#lacking?.has(index));
+    const lacking = this.#nodes.filter((_, index) => !this.mayHold(index) || this.#lacking?.has(index));
     return lacking.length >= quorum;
   }
 
-  /** Records a vote on an acquire or extension. Refusals that are not listed changed nothing on the node. */
-  recordVote(index: number, vote: Vote): void {
-    if (vote.kind === "granted") {
+  /** Records a vote on an acquire or extension, or the lack of one. Refusals that are not listed changed nothing on the node. */
+  recordVote(index: number, vote: Vote | undefined): void {
+    if (vote === undefined || vote.kind === "faulted") {
+      // The node may have executed the request, or may still do so.
+      if (vote?.sent !== false && this.#nodes[index] !== "holds") this.set(index, "unsure");
+    } else if (vote.kind === "granted") {
       this.set(index, "holds");
-    } else if (vote.kind === "faulted") {
-      if (vote.sent) this.doubt(index);
     } else if (vote.reason === "missing") {
       this.set(index, "ended");
       this.noteLacking(index);
@@ -77,22 +77,8 @@ export class NodeStandings {
     this.#lacking = undefined;
   }
 
-  /** The node was asked and has not replied. */
-  doubt(index: number): void {
-    if (this.of(index) !== "holds") this.set(index, "unsure");
-  }
-
   set(index: number, standing: Standing): void {
-    if (this.of(index) === standing) return;
-    const nodes = this.#all();
-    nodes[index] = standing;
-    this.#nodes = nodes.every((each) => each === standing) ? standing : nodes;
-  }
-
-  #all(): Standing[] {
-    if (typeof this.#nodes !== "string") return this.#nodes;
-    const all = Array<Standing>(this.#size);
-    for (let index = 0; index < this.#size; index++) all[index] = this.#nodes;
-    return all;
+    assert(index in this.#nodes, "no node has this index");
+    this.#nodes[index] = standing;
   }
 }

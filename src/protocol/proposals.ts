@@ -8,7 +8,7 @@ import { assert } from "../assert.ts";
 const REMEMBERED_KEYS_MAX = 10_000;
 
 export class Proposals {
-  /** Reported fences and own proposals by key, while they are ahead of the nodes' time. */
+  /** Reported fences and own proposals by key, if they were ahead of the nodes' time. */
   readonly #learnt = new Map<string, number>();
   readonly #made = new Map<string, number>();
   readonly #leadUs: number;
@@ -29,9 +29,9 @@ export class Proposals {
     let fence = this.#floor < most ? this.#floor : 0;
     let made = 0;
     for (const key of keys) {
-      const learnt = this.#last(this.#learnt, key);
+      const learnt = this.#learnt.get(key) ?? 0;
       if (learnt < most) fence = Math.max(fence, learnt);
-      made = Math.max(made, this.#last(this.#made, key));
+      made = Math.max(made, this.#made.get(key) ?? 0);
     }
     const least = Math.max(this.#tick, fence + 1);
     const proposal = made >= least && made < most ? made + 1 : least;
@@ -48,13 +48,6 @@ export class Proposals {
   /** A node grants no fence below its floor, for any key. */
   learnFloor(floor: number): void {
     this.#floor = Math.max(this.#floor, floor);
-  }
-
-  #last(ahead: Map<string, number>, key: string): number {
-    if (ahead.size === 0) return 0;
-    const last = ahead.get(key) ?? 0;
-    if (last < this.#tick) ahead.delete(key);
-    return last;
   }
 }
 

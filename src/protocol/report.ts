@@ -68,6 +68,10 @@ export function isHeldVote(vote: Vote | undefined): vote is Refused & { readonly
   return vote?.kind === "refused" && vote.reason === "held";
 }
 
+export function isClockVote(vote: Vote | undefined): vote is Refused & { readonly reason: "clock" } {
+  return vote?.kind === "refused" && vote.reason === "clock";
+}
+
 function grantDetail({ nowUs }: Granted, { votes }: Ballot, clockWindowMs: number): string {
   const apartMs = votes.map((vote) => (vote?.kind === "granted" ? (nowUs - vote.nowUs) / 1_000 : 0));
   const [behindMs, aheadMs] = [-Math.min(...apartMs), Math.max(...apartMs)];

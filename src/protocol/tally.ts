@@ -3,19 +3,11 @@ import { assert } from "../assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import { agreeing } from "../clock/validity.ts";
 import { notAsked } from "../node/faults.ts";
-import type { Faulted, Granted, LockNode, Request, Vote } from "../node/lock-node.ts";
-
-export type Verdict = "open" | "won" | "lost";
+import type { Faulted, LockNode, Request, Vote } from "../node/lock-node.ts";
 
 /** ⌊N/2⌋+1: any two quorums share a node. */
 export function quorumOf(nodes: number): number {
   return Math.floor(nodes / 2) + 1;
-}
-
-/** Won at the q-th grant, lost as soon as q grants are out of reach. */
-export function verdict(granted: number, failed: number, nodes: number, quorum: number): Verdict {
-  if (granted >= quorum) return "won";
-  return failed > nodes - quorum ? "lost" : "open";
 }
 
 interface TallyContext {
@@ -38,10 +30,11 @@ export class Tally {
   /** By node. Late votes are added, but never change `won`. */
   readonly votes: readonly (Vote | undefined)[];
   readonly asked: readonly boolean[];
+  /** Whether the verdict stands. */
+  readonly isClosed: boolean = false;
   /** Set if the poll timed out. */
   timeout: Faulted | undefined;
   readonly #counted: readonly boolean[] | undefined;
-  /** Undefined once the tally is closed. */
   #requests: Requests | undefined;
   #won = false;
   #voted = 0;
@@ -64,26 +57,14 @@ export class Tally {
     return this.#won;
   }
 
-  get isClosed(): boolean {
-    return this.#requests === undefined;
-  }
-
   /** C4: the number of grants, late ones included, whose node clocks lie within one window. */
   grants(): number {
-    const { clockWindowMs } = this.context.rules;
-    let count = 0;
-    let earliestUs = Infinity;
-    let latestUs = -Infinity;
+    const timesUs = [];
     for (let index = 0; index < this.votes.length; index++) {
       const vote = this.votes[index];
-      if (!this.#isGrant(vote, index)) continue;
-      count++;
-      earliestUs = Math.min(earliestUs, vote.nowUs);
-      latestUs = Math.max(latestUs, vote.nowUs);
+      if (vote?.kind === "granted" && this.#counted?.[index] !== false) timesUs.push(vote.nowUs);
     }
-    if (latestUs - earliestUs <= (clockWindowMs || Infinity) * 1_000) return count;
-    const timesUs = this.votes.flatMap((vote, index) => (this.#isGrant(vote, index) ? vote.nowUs : []));
-    return agreeing(timesUs, clockWindowMs);
+    return agreeing(timesUs, this.context.rules.clockWindowMs);
   }
 
   /** Asks every node that was not asked yet. `onVote` also gets late votes. */
@@ -100,7 +81,8 @@ export class Tally {
 
   /** Ends the count: an undecided tally is lost. `timeout` becomes the vote of each silent node. */
   close(timeout?: Faulted): void {
-    this.#requests = undefined;
+    (this.isClosed as boolean) = true;
+    this.#requests = undefined; // A lease may keep its tally.
     if (timeout === undefined) return;
     this.timeout = timeout;
     for (const index of this.silentNodes()) (this.votes as Vote[])[index] = timeout;
@@ -128,10 +110,6 @@ export class Tally {
     return part;
   }
 
-  #isGrant(vote: Vote | undefined, index: number): vote is Granted {
-    return vote?.kind === "granted" && this.#counted?.[index] !== false;
-  }
-
   #ask(index: number, onVote: VoteListener): void {
     const node = this.context.voters.nodes[index];
     const isCounted = this.votes[index] !== undefined;
@@ -155,11 +133,12 @@ export class Tally {
     assert(this.isClosed || this.votes[index] === undefined, "a node would vote twice in a round");
     (this.votes as Vote[])[index] = vote;
     if (!this.isClosed) {
-      const { length } = this.votes;
+      // C3: won at the q-th grant, lost as soon as q grants are out of reach.
       const granted = this.grants();
-      const outcome = verdict(granted, ++this.#voted - granted, length, quorumOf(length));
-      this.#won = outcome === "won";
-      if (outcome !== "open") this.close();
+      const quorum = quorumOf(this.votes.length);
+      const silent = this.votes.length - ++this.#voted;
+      this.#won = granted >= quorum;
+      if (this.#won || granted + silent < quorum) this.close();
     } else if (this.#lateListeners !== undefined) {
       for (const listener of this.#lateListeners) listener(vote, index);
       if (this.#pending === 0) this.#lateListeners = undefined;

@@ -37,22 +37,22 @@ export class DirectSocket {
     });
   }
 
-  /** `mayWait`: joins the commands of this turn in one write, which costs more than a small command. */
+  /** `mayWait`: shares one write with the later commands of this turn, which costs more than a small command. */
   send(command: string, answered: Answered, failed: Failed, mayWait = false): void {
     if (!this.#socket.writable) return nextMicrotask(() => failed(new ConnectionEndedError()));
     this.#open.push(answered);
     this.#open.push(failed);
-    const isFirst = this.#unwritten === "";
+    if (this.#unwritten === "") {
+      if (!mayWait) return void this.#socket.write(command);
+      nextMicrotask(this.#write);
+    }
     this.#unwritten += command;
-    if (!mayWait) this.#write();
-    else if (isFirst) nextMicrotask(() => this.#write());
   }
 
-  #write(): void {
-    const text = this.#unwritten;
+  readonly #write = (): void => {
+    this.#socket.write(this.#unwritten);
     this.#unwritten = "";
-    if (text !== "") this.#socket.write(text);
-  }
+  };
 
   #settle(reply: unknown): void {
     const isNotice = this.notified !== undefined && Array.isArray(reply) && reply[0] === "message";

@@ -57,15 +57,8 @@ export class Health {
   replied(): void {
     assert(this.#replies++ < this.#requests, "more replies than requests on one session");
     const now = this.#clock.coarseNow();
-    if (this.#wasIdle) {
-      if (now > this.#periodEnd)
-        [this.#formerFastestMs, this.#fastestMs, this.#periodEnd] = [
-          this.#fastestMs,
-          Infinity,
-          now + PERIOD_MS,
-        ];
-      this.#fastestMs = Math.min(this.#fastestMs, now - this.#heardAt);
-    }
+    if (this.#wasIdle && now > this.#periodEnd) this.#startPeriod(now);
+    if (this.#wasIdle) this.#fastestMs = Math.min(this.#fastestMs, now - this.#heardAt);
     this.#wasIdle = false;
     this.#heardAt = now;
     while (this.#drains.length > 0 && this.#drains[0]?.requests === this.#replies)
@@ -80,6 +73,12 @@ export class Health {
 
   close(): void {
     this.#timer?.cancel();
+  }
+
+  #startPeriod(now: Instant): void {
+    this.#formerFastestMs = this.#fastestMs;
+    this.#fastestMs = Infinity;
+    this.#periodEnd = now + PERIOD_MS;
   }
 
   #watch(): Timer {

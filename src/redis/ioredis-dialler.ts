@@ -7,7 +7,7 @@ import { syncResult } from "../callbacks.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import { patiently } from "../clock/patiently.ts";
 import { ConfigError } from "../errors.ts";
-import { argumentsOf, commandOf, scriptCommand } from "../node/commands.ts";
+import { argumentsOf, commandOf } from "../node/commands.ts";
 import type { Wire } from "../node/wire.ts";
 import { messageOf } from "../text.ts";
 import { addressOf, profile } from "./client-options.ts";
@@ -119,7 +119,7 @@ class IoredisSession implements Session {
   #refusal: string | undefined;
   #openCommands = 0;
   #isLoggedIn = false;
-  #ownSocket: DirectSocket | undefined;
+  #direct: DirectSocket | undefined;
   readonly #notified = (channel: string, message: string): void => this.#channels.get(channel)?.(message);
 
   /** Any error ends the session: after a failed SELECT, ioredis would go on in another database. */
@@ -134,16 +134,14 @@ class IoredisSession implements Session {
   }
 
   /** Takes the socket over once the client has no open command. */
-  get #direct(): DirectSocket | undefined {
-    if (this.#ownSocket === undefined && this.#isLoggedIn && this.#openCommands + this.#channels.size === 0) {
-      const socket = socketOf(this.#redis);
-      if (socket instanceof Socket) this.#ownSocket = new DirectSocket(socket);
-    }
-    return this.#ownSocket;
+  #takeSocket(): DirectSocket | undefined {
+    const socket = socketOf(this.#redis);
+    const isFree = this.#isLoggedIn && this.#openCommands + this.#channels.size === 0;
+    return isFree && socket instanceof Socket ? new DirectSocket(socket) : undefined;
   }
 
   async send([command = "", ...args]: readonly string[]): Promise<unknown> {
-    const direct = this.#direct;
+    const direct = (this.#direct ??= this.#takeSocket());
     if (direct !== undefined)
       return new Promise((resolve, reject) =>
         direct.send(commandOf([command, ...args]), resolve, reject, true),
@@ -171,12 +169,19 @@ class IoredisSession implements Session {
   }
 
   sendScript(sha: string, call: Wire, answered: Answered, failed: Failed, mayWait: boolean): void {
-    const direct = this.#direct;
-    if (direct === undefined) this.send(["EVALSHA", sha, ...argumentsOf(call)]).then(answered, failed);
-    else direct.send(scriptCommand("EVALSHA", sha, call), answered, failed, mayWait);
+    const direct = (this.#direct ??= this.#takeSocket());
+    if (direct === undefined)
+      return void this.send(["EVALSHA", sha, ...argumentsOf(call)]).then(answered, failed);
+    direct.send(
+      `*${call.count + 2}\r\n$7\r\nEVALSHA\r\n$40\r\n${sha}\r\n${call.text}`,
+      answered,
+      failed,
+      mayWait,
+    );
   }
 
   async subscribe(channel: string, heard: (message: string) => void): Promise<void> {
+    this.#direct ??= this.#takeSocket();
     if (this.#direct !== undefined) this.#direct.notified = this.#notified;
     this.#channels.set(channel, heard);
     await this.send(["subscribe", channel]); // ioredis recognizes it only in lower case.

@@ -8,7 +8,6 @@ import { assert } from "../assert.ts";
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { Fifo } from "../clock/fifo.ts";
 import { patiently } from "../clock/patiently.ts";
-import type { Vote } from "../node/lock-node.ts";
 
 type Kind = "extension" | "release" | "attempt";
 
@@ -20,7 +19,7 @@ const KINDS: Record<Kind, { readonly share: number; readonly min: number }> = {
   release: { share: MAX, min: MAX },
   attempt: { share: 256, min: 4 },
 };
-/** K5: releases that never wait for extensions, whose queue may not drain for seconds. They fit in one script call. */
+/** K5: releases of one locker that never wait for extensions, whose queue may not drain for seconds. They fit in one script call. */
 const RESERVED_RELEASES = 64;
 /** Distant and silent nodes need more attempts to stay busy: this many for each ms of the round trip. */
 const ATTEMPTS_PER_MS = 64;
@@ -35,23 +34,13 @@ export const UNWRITTEN_MAX = 250_000;
 class Window {
   readonly waiting: Set<Share> = new Set();
   readonly clock: Clock;
-  readonly #moreUrgent: readonly Window[];
-  reserved = 0;
   size: number = Infinity;
   underWay = 0;
   ended = 0;
   narrowedAt: Instant = -Infinity;
 
-  constructor(clock: Clock, ...moreUrgent: readonly Window[]) {
+  constructor(clock: Clock) {
     this.clock = clock;
-    this.#moreUrgent = moreUrgent;
-  }
-
-  get hasRoom(): boolean {
-    if (this.underWay < this.reserved) return true;
-    for (const each of this.#moreUrgent)
-      if (each.underWay >= each.size && each.waiting.size > 0) return false;
-    return this.underWay < this.size;
   }
 
   /** An operation that began before the last narrowing belongs to the burst that caused it. */
@@ -59,11 +48,11 @@ class Window {
     return ageMs < this.clock.coarseNow() - this.narrowedAt;
   }
 
+  /** An admitted share moves to the end of the set, so the loop meets it again. */
   serve(): void {
     for (const share of this.waiting) {
-      if (!this.hasRoom) return;
+      if (this.underWay >= this.size) return;
       if (share.hasRoom) share.admitNext();
-      while (this.waiting.size === 1 && this.waiting.has(share) && share.hasRoom) share.admitNext();
     }
   }
 }
@@ -72,10 +61,7 @@ class Window {
 export type Limit = Readonly<Record<Kind, Window>>;
 
 export function createLimit(clock: Clock): Limit {
-  const extension = new Window(clock);
-  const release = new Window(clock, extension);
-  release.reserved = RESERVED_RELEASES;
-  return { extension, release, attempt: new Window(clock, extension, release) };
+  return { extension: new Window(clock), release: new Window(clock), attempt: new Window(clock) };
 }
 
 /** One locker's part of the limits of its servers. */
@@ -127,9 +113,15 @@ class Share {
   }
 
   get hasRoom(): boolean {
-    for (const window of this.#windows) if (!window.hasRoom) return false;
     if (this.#kind === "release" && this.#underWay < RESERVED_RELEASES) return true;
-    for (const share of this.#moreUrgent) if (share.#queue.size > 0) return false;
+    for (const { underWay, size } of this.#windows) if (underWay >= size) return false;
+    // More urgent work waits, in this locker or at an overloaded server.
+    for (const share of this.#moreUrgent)
+      if (
+        share.#queue.size > 0 ||
+        share.#windows.some((each) => each.underWay >= each.size && each.waiting.size > 0)
+      )
+        return false;
     if (this.#underWay < KINDS[this.#kind].share) return true;
     return this.#underWay < Math.min(MAX, ATTEMPTS_PER_MS * this.#roundTripMs());
   }
@@ -150,8 +142,8 @@ class Share {
     this.enter();
     this.#queue.shift()?.();
     for (const { waiting } of this.#windows) {
-      if (this.#queue.size === 0) waiting.delete(this);
-      else if (waiting.size > 1 && waiting.delete(this)) waiting.add(this); // Behind the other lockers.
+      waiting.delete(this);
+      if (this.#queue.size > 0) waiting.add(this); // Behind the other lockers.
     }
   }
 
@@ -167,12 +159,10 @@ class Share {
   }
 
   /** Spares the servers that answered in time. A lone vote, as in a cluster, stands for all. */
-  narrow(began: Instant, votes: readonly (Vote | undefined)[] = []): void {
+  narrow(began: Instant, late: readonly boolean[] = []): void {
     for (const [index, window] of this.#windows.entries()) {
-      const vote = votes[index];
-      const wasLate =
-        this.#windows.length !== votes.length || (vote?.kind === "refused" && vote.reason === "clock");
-      if (!wasLate || !window.counts(this.#clock.coarseNow() - began)) continue;
+      const isSpared = this.#windows.length === late.length && late[index] === false;
+      if (isSpared || !window.counts(this.#clock.coarseNow() - began)) continue;
       window.narrowedAt = window.clock.coarseNow();
       window.size = Math.min(window.size, Math.max(KINDS[this.#kind].min, Math.floor(window.underWay / 2)));
     }

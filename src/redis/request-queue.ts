@@ -1,7 +1,6 @@
 /** The queue of one server. A node's requests of one event-loop turn share a script call and keep their order; nodes take turns. */
 import { nextMicrotask } from "../clock/clock.ts";
-import type { Fifo } from "../clock/fifo.ts";
-import { type Queued, type Send, sendBatch } from "../node/batch.ts";
+import { Batch, type Send } from "../node/batch.ts";
 import { LOCKS_PER_CALL_MAX } from "../node/commands.ts";
 import { notAsked } from "../node/faults.ts";
 import type { Vote } from "../node/lock-node.ts";
@@ -20,42 +19,41 @@ const FULL = notAsked("backlog", "too many requests wait for this node");
 
 /** A node. Calls of two nodes cannot be merged: each carries its locker's marker and quarantine. */
 export interface Sender {
-  readonly unwritten: Fifo<Queued>;
+  /** The last one may still grow. */
+  readonly batches: Batch[];
+  /** The requests in them. */
+  unwritten: number;
   /** Whether its locker has no other node. */
   readonly isOnly: boolean;
   readonly send: Send;
 }
 
-/** No literal: V8 pretenures those in a burst, and each then keeps its whole call alive (30 % more CPU for 100,000 acquires). */
-class Entry implements Queued {
-  readonly request: EncodedRequest;
-  readonly reply: (vote: Vote) => void;
-
-  constructor(request: EncodedRequest, reply: (vote: Vote) => void) {
-    this.request = request;
-    this.reply = reply;
-  }
-}
-
 export class RequestQueue {
+  /** Whether another call follows the present one in this turn, so that both can share a write. */
+  hasMore = false;
   /** Those with unwritten requests. */
   readonly #senders = new Set<Sender>();
   #written = 0;
   #isFlushPlanned = false;
 
-  /** Whether another node's call follows in this turn, so that both can share a write. */
-  get hasMore(): boolean {
-    return this.#senders.size > 0;
-  }
-
   put(sender: Sender, request: EncodedRequest, reply: (vote: Vote) => void): void {
-    const { unwritten } = sender;
-    if (unwritten.size >= UNWRITTEN_MAX) return nextMicrotask(() => reply(FULL));
-    unwritten.push(new Entry(request, reply));
+    if (sender.unwritten >= UNWRITTEN_MAX) return nextMicrotask(() => reply(FULL));
+    let batch = sender.batches.at(-1);
+    const isFull =
+      batch !== undefined &&
+      (batch.locks + request.letter.length > LOCKS_PER_CALL_MAX ||
+        batch.keys + request.keyCount > KEYS_PER_CALL_MAX);
+    if (batch === undefined || isFull) sender.batches.push((batch = new Batch()));
+    batch.add(request, reply);
     this.#senders.add(sender);
-    const isEarly = sender.isOnly && unwritten.size >= Math.max(EARLY_CALL_MIN, this.#written);
+    const isEarly = ++sender.unwritten >= Math.max(EARLY_CALL_MIN, this.#written) && sender.isOnly;
     if (isEarly && this.#written < WRITTEN_MAX) this.#sendCall(sender);
     this.#planFlush();
+  }
+
+  /** For a locker that closes: its releases must reach the socket, even behind other lockers' requests to a stalled server. */
+  drain(sender: Sender): void {
+    while (sender.batches.length > 0) this.#sendCall(sender);
   }
 
   #planFlush(): void {
@@ -72,30 +70,18 @@ export class RequestQueue {
     }
   };
 
-  readonly #onReply = (requests: number): void => {
-    this.#written -= requests;
-    this.#planFlush();
-  };
-
   #sendCall(sender: Sender): void {
     this.#senders.delete(sender);
-    const call = takeCall(sender.unwritten);
-    if (call.length === 0) return; // A slot that moved has sent them to its new server.
-    this.#written += call.length;
-    sendBatch(call, sender.send, this.#onReply);
-    if (sender.unwritten.size > 0) this.#senders.add(sender);
+    const batch = sender.batches.shift();
+    if (batch === undefined) return; // A slot that moved has sent it to its new server.
+    const { size } = batch;
+    sender.unwritten -= size;
+    this.#written += size;
+    this.hasMore = this.#senders.size > 0;
+    if (sender.unwritten > 0) this.#senders.add(sender);
+    batch.send(sender.send, () => {
+      this.#written -= size;
+      this.#planFlush();
+    });
   }
-}
-
-/** Takes the first request whatever its size, and as many more as one script call can carry. */
-function takeCall(unwritten: Fifo<Queued>): Queued[] {
-  const call = Array.of<Queued>(); // No literal: see `Entry`.
-  for (let locks = 0, keys = 0, next = unwritten.first; next !== undefined; next = unwritten.first) {
-    locks += next.request.letter.length;
-    keys += next.request.keyCount;
-    if (call.length > 0 && (locks > LOCKS_PER_CALL_MAX || keys > KEYS_PER_CALL_MAX)) break;
-    call.push(next);
-    unwritten.shift();
-  }
-  return call;
 }

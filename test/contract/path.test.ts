@@ -9,9 +9,9 @@ import { createLocker } from "../../src/index.ts";
 import { controlOf } from "../../src/lease/lease.ts";
 import { startServers } from "../harness/fleet.ts";
 
-/** Just above the present size. Lower them when the path shrinks. */
-const LINES_MAX = 1_220;
-const FUNCTIONS_MAX = 165;
+/** The budget. A change that adds to the path removes as much from it. */
+const LINES_MAX = 1_000;
+const FUNCTIONS_MAX = 120;
 
 const session = new Session();
 

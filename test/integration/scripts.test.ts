@@ -23,6 +23,7 @@ import {
   callHead,
   encodeRequest,
   inspectCall,
+  LONE_RELEASE,
   loneReleaseCall,
   voteCall,
 } from "../../src/node/script-codec.ts";
@@ -253,9 +254,9 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
 
   /** Tries lone-release.lua first, as clients do; undefined if a regular call is needed. */
   async function loneRelease(requests: readonly Request[], nowUs: number): Promise<Vote[] | undefined> {
-    const encoded = requests.map((request) => encodeRequest(request, USUAL_TTL_MS));
-    const call = loneReleaseCall(encoded, wireOf([WAITING_KEY]));
-    const reply = call && (await run(VOTE_SCRIPT, call).catch(() => 0));
+    const [only, other] = requests.map((request) => encodeRequest(request, USUAL_TTL_MS));
+    if (only?.opcodes !== LONE_RELEASE || other !== undefined) return undefined;
+    const reply = await run(VOTE_SCRIPT, loneReleaseCall(only, wireOf([WAITING_KEY]))).catch(() => 0);
     if (reply !== 1 && reply !== 2) return undefined;
     return [{ kind: "granted", nowUs, ...(reply === 2 && { woke: true }) }];
   }
@@ -263,7 +264,10 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
   /** A script error counts as a fault of the call's only request. */
   async function votesOn(requests: readonly Request[], terms: NodeTerms): Promise<Vote[] | undefined> {
     try {
-      const found = decodeVotes(await vote(requests, terms), requests.length);
+      const found = decodeVotes(
+        await vote(requests, terms),
+        requests.map(() => ONE_LOCK),
+      );
       known = parseMarker(found?.marker) ?? known;
       return found?.votes.map(withoutDetail);
     } catch (error) {
@@ -409,9 +413,12 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     });
     await redis.hset("{strange}:fence", "field", "value");
     const requests = ["foreign", "odd", "strange", "fine"].map((key) => acquire(key));
-    const votes = decodeVotes(await vote(requests, terms), requests.length);
+    const votes = decodeVotes(
+      await vote(requests, terms),
+      requests.map(() => ONE_LOCK),
+    );
     expect(votes?.votes.map(({ kind }) => kind)).toEqual(["faulted", "faulted", "faulted", "granted"]);
-    const both = decodeVotes(await vote([acquire("free", "foreign")], terms), 1);
+    const both = decodeVotes(await vote([acquire("free", "foreign")], terms), [ONE_LOCK]);
     expect(both?.votes[0]).toMatchObject({
       kind: "faulted",
       detail: "the key foreign holds something else: delete it, or use another lock name or keyPrefix",
@@ -422,7 +429,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     // A lock that has ended stays as it was: the clock by which it has ended may be wrong.
     const record = `${START_US} ${START_US / 1_000 + 500} x#1`;
     await redis.mset("ended", "x#1", "{ended}:fence", record);
-    const failed = decodeVotes(await vote([acquire("ended", "foreign")], terms), 1);
+    const failed = decodeVotes(await vote([acquire("ended", "foreign")], terms), [ONE_LOCK]);
     expect(failed?.votes[0]).toMatchObject({
       kind: "faulted",
       detail: "the key foreign holds something else: delete it, or use another lock name or keyPrefix",
@@ -435,7 +442,10 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     const SHARED = ["shared"];
     const lock = (holder: string, key = "shared") => ({ keys: [key], holder, proposal: nowUs, tauUs: nowUs });
     const words = async (...requests: Request[]) =>
-      decodeVotes(await vote(requests, terms), requests.length)?.votes.map(wordFor);
+      decodeVotes(
+        await vote(requests, terms),
+        requests.map(() => ONE_LOCK),
+      )?.votes.map(wordFor);
     const read = (holder: string): Request => ({
       op: "acquire",
       ...lock(holder),
@@ -511,7 +521,10 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
       { op: "leave", keys: ["a", "b"], waiter: "w1+" },
       release("x#3", ["a", "b"]),
     ];
-    const votes = decodeVotes(await vote(requests, terms), requests.length)?.votes;
+    const votes = decodeVotes(
+      await vote(requests, terms),
+      requests.map(() => ONE_LOCK),
+    )?.votes;
     const words = ["granted", "held, queued", "woke", "granted", "held", "granted", "granted"];
     expect(votes?.map(wordFor)).toEqual(words);
     expect(await redis.exists("a", "b")).toBe(0);
@@ -615,6 +628,7 @@ const VOTES = [
 const ROUNDS_MIN = 1;
 const ROUNDS_MAX = 20;
 
+const ONE_LOCK = { letter: "a" };
 const USUAL_TTL_MS = 500;
 
 /** All requests of a call share one τ. */

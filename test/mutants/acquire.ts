@@ -41,8 +41,8 @@ export const ACQUIRE_MUTANTS: readonly Mutant[] = [
     name: "a lease is handed out after the locker was closed",
     rule: "close",
     file: "src/acquire/acquirer.ts",
-    find: "if (closing.aborted || signal?.aborted === true) {",
-    replace: "if (signal?.aborted === true) {",
+    find: "if (closing.aborted || acquisition.call.signal",
+    replace: "if (acquisition.call.signal",
   },
   {
     name: "a call that gets its lock at once goes on listening",

@@ -97,8 +97,8 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     name: "no margin for clocks",
     rule: "C4",
     file: "src/clock/validity.ts",
-    find: "return 3 * clockWindowMs;",
-    replace: "return 0 * clockWindowMs;",
+    find: "MARGIN_WINDOWS = 3;",
+    replace: "MARGIN_WINDOWS = 0;",
   },
   {
     name: "no drift",

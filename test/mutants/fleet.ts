@@ -160,8 +160,8 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     name: "a request is answered with the vote of another one",
     rule: "batcher",
     file: "src/node/batch.ts",
-    find: "call[index]?.reply(vote)",
-    replace: "call[call.length - 1 - index]?.reply(vote)",
+    find: "this.#replies[index]?.(vote)",
+    replace: "this.#replies[length - 1 - index]?.(vote)",
   },
   {
     name: "a batch whose connection ended was never executed",
@@ -209,14 +209,14 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     name: "any number of requests waits for a node that does not answer",
     rule: "batcher",
     file: "src/redis/request-queue.ts",
-    find: "if (unwritten.size >= UNWRITTEN_MAX) return",
-    replace: "if (unwritten.size < 0) return",
+    find: "if (sender.unwritten >= UNWRITTEN_MAX) return",
+    replace: "if (sender.unwritten < 0) return",
   },
   {
     name: "the end of a call is not noted",
     rule: "batcher",
     file: "src/redis/request-queue.ts",
-    find: "this.#written -= requests;",
+    find: "this.#written -= size;",
     replace: "",
   },
   {

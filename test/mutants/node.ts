@@ -328,8 +328,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     name: "a reply that says too little grants the rest",
     rule: "batcher",
     file: "src/node/replies.ts",
-    find: "statuses.length !== requests",
-    replace: "statuses.length > requests",
+    find: "statuses.length !== locks",
+    replace: "statuses.length > locks",
   },
   {
     name: "a hand-over takes any holder's lock",

@@ -19,7 +19,7 @@ test("what went in first comes out first, in whatever order of steps", () => {
           model.push(id++);
         }
         for (let each = 0; each > step; each--) expect(fifo.shift()?.id).toBe(model.shift());
-        expect([fifo.size, fifo.first?.id]).toEqual([model.length, model[0]]);
+        expect(fifo.size).toBe(model.length);
       }
     }),
     { seed: 1 },

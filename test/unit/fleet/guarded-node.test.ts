@@ -16,7 +16,7 @@ const FIELDS = Object.keys({ ...CALL_HEAD, ...CALL_REST });
 
 class BareNode extends GuardedNode {
   readonly name = "n1";
-  override lacksInfo = false;
+  readonly lackInfo = () => this.noteInfo(true);
   reply: unknown = 1;
   sent: Record<string, string | undefined> = {};
   meet(): void {}
@@ -95,7 +95,7 @@ test.each<[Partial<VoteTerms>, boolean]>([
   [{ restartGuard: "strict", infoInScripts: false }, true],
 ])("G1: with %j, a server without INFO is exempt from the check: %s", (terms, isExempt) => {
   const { node } = nodeOf(terms);
-  node.lacksInfo = true;
+  node.lackInfo();
   expect(node.admitted().sends("provenUntilUs") !== "0").toBe(isExempt);
 });
 

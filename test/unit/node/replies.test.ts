@@ -3,8 +3,10 @@ import { expect, test } from "vitest";
 
 import { decodeSnapshot, decodeVotes } from "../../../src/node/replies.ts";
 
+const requests = (length: number) => Array.from({ length }, () => ({ letter: "a" }));
+
 test("a reply has one vote for every request", () => {
-  expect(decodeVotes([5, "GG", ""], 2)?.votes).toEqual([
+  expect(decodeVotes([5, "GG", ""], requests(2))?.votes).toEqual([
     { kind: "granted", nowUs: 5 },
     { kind: "granted", nowUs: 5 },
   ]);
@@ -20,7 +22,7 @@ test.each([
   ["no list", "OK"],
   ["nothing", null],
 ])("a reply with %s is none", (_, reply) => {
-  expect(decodeVotes(reply, 2)).toBeUndefined();
+  expect(decodeVotes(reply, requests(2))).toBeUndefined();
 });
 
 test.each([
@@ -30,13 +32,13 @@ test.each([
   ["a number that is none", [5, "GS", "", "12"]],
   ["a malformed key index", [5, "GX", "", ["first", "holder"]]],
 ])("where %s stands for one request, that one has no vote, and the other keeps its own", (_, reply) => {
-  const votes = decodeVotes(reply, 2)?.votes ?? [];
+  const votes = decodeVotes(reply, requests(2))?.votes ?? [];
   expect(votes[0]).toEqual({ kind: "granted", nowUs: 5 });
   expect(votes[1]).toMatchObject({ kind: "faulted", reason: "error", sent: true });
 });
 
 test("details belong to the requests that have any, in their order", () => {
-  const votes = decodeVotes([5, "SGHUS", "", 7, [0, "them", 40, 9, -1], 8], 5)?.votes;
+  const votes = decodeVotes([5, "SGHUS", "", 7, [0, "them", 40, 9, -1], 8], requests(5))?.votes;
   expect(votes).toEqual([
     { kind: "refused", reason: "stale", fence: 7, nowUs: 5 },
     { kind: "granted", nowUs: 5 },
@@ -48,7 +50,7 @@ test("details belong to the requests that have any, in their order", () => {
 
 test("the reply of a call that was granted whole is the time", () => {
   const granted = { kind: "granted", nowUs: 1_795_271_810_000_005, tookMs: 2 };
-  expect(decodeVotes(1_795_271_810_000_005, 2, 2)).toEqual({
+  expect(decodeVotes(1_795_271_810_000_005, requests(2), 2)).toEqual({
     nowUs: 1_795_271_810_000_005,
     votes: [granted, granted],
     marker: undefined,
@@ -64,5 +66,5 @@ test("the locks of another version are not read", () => {
 });
 
 test("a reply brings the marker that the client did not know", () => {
-  expect(decodeVotes([5, "G", "1|…"], 1)?.marker).toBe("1|…");
+  expect(decodeVotes([5, "G", "1|…"], requests(1))?.marker).toBe("1|…");
 });

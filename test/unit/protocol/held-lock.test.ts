@@ -91,7 +91,7 @@ test("a common extension, which names one key per lock, skips a lock of several 
 
 test("no lease comes from a part of a fleet or from the wrong mode, or outlasts maxTtlMs", async () => {
   const local = await acquire();
-  for (const node of local.nodes) Object.defineProperty(node, "identity", { value: "memory" });
+  for (const node of local.nodes) Object.assign(node, { isMemory: true });
   expect(local.lease).toThrow("stand in for a server");
   const partial = await acquire();
   for (const node of partial.nodes) Object.assign(node, { fleetSize: 4 });

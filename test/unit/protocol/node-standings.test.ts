@@ -16,7 +16,7 @@ function standingsOf(picture: string): NodeStandings {
   const standings = new NodeStandings(picture.length);
   picture.split("").forEach((letter, index) => {
     if (letter === "H") standings.set(index, "holds");
-    if (letter === "?") standings.doubt(index);
+    if (letter === "?") standings.recordVote(index, undefined);
     if (letter === "e") standings.recordVote(index, MISSING);
   });
   return standings;
@@ -67,7 +67,7 @@ test.each<["holds" | "absent" | "doubt", string, string]>([
 ])("%s makes .?He to %s: %s", (event, after) => {
   const standings = standingsOf(".?He");
   for (let index = 0; index < 4; index++) {
-    if (event === "doubt") standings.doubt(index);
+    if (event === "doubt") standings.recordVote(index, undefined);
     else standings.set(index, event);
   }
   expect(pictureOf(standings, 4)).toBe(after);

@@ -1,17 +1,29 @@
 /** Counting, over every table of votes there is for up to seven nodes. */
 import { expect, test } from "vitest";
 
-import type { Vote } from "../../../src/node/lock-node.ts";
-import { quorumOf, type Verdict, verdict } from "../../../src/protocol/tally.ts";
+import type { LockNode, Vote } from "../../../src/node/lock-node.ts";
+import { quorumOf, Tally } from "../../../src/protocol/tally.ts";
 import { canDecideWithoutTheSilent, isAboutTheAttempt } from "../../../src/quorum/quorum.ts";
+import { voteOf } from "../support/votes.ts";
 
 /** A node's vote as far as counting needs it; `-` has not voted. */
 type Voice = "granted" | "refused" | "faulted" | "-";
 
-function tally(voices: readonly Voice[], quorum: number): Verdict {
-  const granted = voices.filter((voice) => voice === "granted").length;
-  const failed = voices.filter((voice) => voice === "refused" || voice === "faulted").length;
-  return verdict(granted, failed, voices.length, quorum);
+type Verdict = "open" | "won" | "lost";
+
+const WORDS = { granted: "g", refused: "h", faulted: "f", "-": "-" };
+
+function tally(voices: readonly Voice[]): Verdict {
+  const replies: ((vote: Vote) => void)[] = [];
+  const node = { ask: (_, reply) => void replies.push(reply) } as LockNode;
+  const context = { voters: { nodes: voices.map(() => node) }, rules: { clockWindowMs: 0 } };
+  const count = new Tally(context, 0, 0, { op: "leave", keys: ["k"], waiter: "w" });
+  count.askAll(() => {});
+  voices.forEach((voice, index) => {
+    const vote = voteOf(WORDS[voice]);
+    if (vote !== undefined) replies[index]?.(vote);
+  });
+  return count.won ? "won" : count.isClosed ? "lost" : "open";
 }
 
 const VOICES: Record<string, Voice> = { g: "granted", r: "refused", f: "faulted", " ": "-" };
@@ -22,7 +34,7 @@ function t(votes: string, nodes: number, expected: Verdict): void {
     .padEnd(nodes)
     .split("")
     .map((vote) => VOICES[vote] ?? "-");
-  expect(tally(voices, quorumOf(nodes)), `"${votes}" of ${nodes}`).toBe(expected);
+  expect(tally(voices), `"${votes}" of ${nodes}`).toBe(expected);
 }
 
 test("pictures", () => {
@@ -47,7 +59,7 @@ test("won when a quorum granted, lost when even the silent could not help, open 
       const hopes = voices.filter((voice) => voice === "granted" || voice === "-").length;
       const majority = (votes: number) => 2 * votes > nodes;
       const expected = majority(grants) ? "won" : majority(hopes) ? "open" : "lost";
-      expect(tally(voices, quorumOf(nodes)), voices.join(" ")).toBe(expected);
+      expect(tally(voices), voices.join(" ")).toBe(expected);
     }
   }
 });

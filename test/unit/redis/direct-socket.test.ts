@@ -107,7 +107,7 @@ test("the last byte of the client's own last reply may come after the line has t
   expect(await asked(line)).toBe("PONG");
 });
 
-test("commands that may wait are written with the next one, in their order", async () => {
+test("a command that may wait shares its write with those that follow it", async () => {
   const { line, socket } = await lineTo((server) =>
     server.on("data", (piece) => server.write(String(piece).replaceAll(/./g, "+$&\r\n"))),
   );
@@ -115,8 +115,8 @@ test("commands that may wait are written with the next one, in their order", asy
   const write = socket.write.bind(socket);
   socket.write = (text: string) => writes.push(text) > 0 && write(text);
   const replies = ["a", "b", "c"].map(
-    (command) => new Promise((resolve, reject) => line.send(command, resolve, reject, command !== "b")),
+    (command) => new Promise((resolve, reject) => line.send(command, resolve, reject, command === "b")),
   );
   expect(await Promise.all(replies)).toEqual(["a", "b", "c"]);
-  expect(writes).toEqual(["ab", "c"]);
+  expect(writes).toEqual(["a", "bc"]);
 });

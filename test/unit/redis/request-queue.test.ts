@@ -2,7 +2,6 @@
 import { describe, expect, test } from "vitest";
 
 import type { Vote } from "../../../src/node/lock-node.ts";
-import { Fifo } from "../../../src/clock/fifo.ts";
 import { RequestQueue, type Sender } from "../../../src/redis/request-queue.ts";
 import { encodeRequest, type EncodedRequest } from "../../../src/node/script-codec.ts";
 
@@ -10,8 +9,8 @@ import { encodeRequest, type EncodedRequest } from "../../../src/node/script-cod
 const LUA_VALUES_MAX = 8_000;
 
 function nodeWith(send: Sender["send"], isOnly = false, queue = new RequestQueue()) {
-  const sender: Sender = { unwritten: new Fifo(), isOnly, send };
-  return { put: queue.put.bind(queue, sender) };
+  const sender: Sender = { batches: [], unwritten: 0, isOnly, send };
+  return { put: queue.put.bind(queue, sender), drain: () => queue.drain(sender) };
 }
 
 test("nodes take turns, and a call has the requests of one node only", async () => {
@@ -124,6 +123,20 @@ describe("a node that does not answer", () => {
       votes.map((_, index) => request(`r${index}`, 1).fields),
     );
   });
+});
+
+test("a node that closes writes its requests, although another node has filled the socket", async () => {
+  const queue = new RequestQueue();
+  const sizes: number[] = [];
+  const stalled = nodeWith(() => {}, false, queue);
+  const closing = nodeWith(({ length }) => sizes.push(length), false, queue);
+  for (let each = 0; each < 2 * UNDER_WAY_MAX; each++) stalled.put(request("a", 1), () => {});
+  await nextTurn();
+  for (let each = 0; each < 65; each++) closing.put(request("b", 1), () => {});
+  await nextTurn();
+  expect(sizes).toEqual([]);
+  closing.drain();
+  expect(sizes).toEqual([64, 1]);
 });
 
 describe("the only node", () => {
