@@ -36,13 +36,18 @@ interface Dial {
   session?: Session;
 }
 
+export interface DialEvents extends ConnectionEvents {
+  /** A dial is about to read the user's options. */
+  dials?(): void;
+}
+
 export class DialledConnection {
   /** Counts the sessions. */
   session = 0;
   readonly #dialler: Dialler;
   readonly #times: ConnectionTimes & { readonly chance: () => number };
   readonly #clock: Clock;
-  readonly #events: ConnectionEvents;
+  readonly #events: DialEvents;
   #current: Dial | undefined;
   #next: Dial | undefined;
   /** Replaced, but still owes replies. */
@@ -57,7 +62,7 @@ export class DialledConnection {
     dialler: Dialler,
     times: ConnectionTimes & { readonly chance: () => number },
     clock: Clock,
-    events: ConnectionEvents,
+    events: DialEvents,
   ) {
     this.#dialler = dialler;
     this.#times = times;
@@ -81,8 +86,8 @@ export class DialledConnection {
   }
 
   /** Replaces a session whose server refuses requests, without a gap. It will probably refuse again, so the backoff doubles. */
-  redial(): boolean {
-    return this.#planDial(2 * this.#failures);
+  redial(): void {
+    this.#planDial(2 * this.#failures);
   }
 
   /** Ends the session at once, and dials again. */
@@ -152,6 +157,8 @@ export class DialledConnection {
     const timeout = patiently(this.#clock, 2 * connectTimeoutMs, () => ended(stage));
     signal.addEventListener("abort", () => timeout.cancel());
     try {
+      this.#events.dials?.();
+      signal.throwIfAborted(); // The last user has moved to another server.
       dial.session = await this.#dialler.open({ ended, signal, connectTimeoutMs, isBusy, unref });
       stage = "connected, but it does not answer";
       while (!signal.aborted && (await isLoading(dial.session))) {
@@ -197,15 +204,14 @@ export class DialledConnection {
     if (this.#current === undefined) this.#events.down(reason);
   }
 
-  /** Jitter takes up to half off the backoff, since all processes lose a server at once. False if a dial is due anyway. */
-  #planDial(failures: number): boolean {
-    if (this.#isClosed || this.#next !== undefined || this.#backoff !== undefined) return false;
+  /** Jitter takes up to half off the backoff, since all processes lose a server at once. */
+  #planDial(failures: number): void {
+    if (this.#isClosed || this.#next !== undefined || this.#backoff !== undefined) return;
     const now = this.#clock.coarseNow();
     this.#failures = now - this.#failedAt > QUIET_MS ? 1 : Math.max(1, failures);
     this.#failedAt = now;
     const longestMs = Math.min(this.#failures * REDIAL_STEP_MS, REDIAL_MS_MAX);
     this.#backoff = this.#clock.at(now + longestMs * (1 - this.#times.chance() / 2), () => this.open());
-    return true;
   }
 }
 

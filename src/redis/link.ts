@@ -84,7 +84,7 @@ export class Link implements Connection, ServerUser {
   }
 
   redial(): void {
-    if (this.server?.connection.redial() === true) nextMicrotask(() => this.server?.regroup());
+    this.server?.connection.redial();
   }
 
   run(script: Script, call: Wire, answered: Answered, failed: Failed): void {

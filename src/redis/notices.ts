@@ -56,7 +56,7 @@ export class Notices {
       await connection.subscribe(channel.name, channel.heard);
     } catch {
       // NOPERM, for example. Waiters poll meanwhile (Q5).
-      return void connection.redial();
+      return connection.redial();
     }
     if (session !== connection.session || !connection.isReady || !this.#channels.has(channel)) return;
     channel.isListening = true;

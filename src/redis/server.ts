@@ -10,7 +10,7 @@ import {
   type Dialler,
   type Reading,
 } from "./connection.ts";
-import { DialledConnection } from "./dialled-connection.ts";
+import { type DialEvents, DialledConnection } from "./dialled-connection.ts";
 import { createLimit, type Limit } from "./limit.ts";
 import { Notices } from "./notices.ts";
 import { RequestQueue } from "./request-queue.ts";
@@ -32,7 +32,8 @@ export class Server {
   readonly queue: RequestQueue = new RequestQueue();
   readonly limit: Limit;
   readonly users: Set<ServerUser> = new Set();
-  identity: string;
+  /** Of the inputs with which the session was made; undefined if they have changed, so that no locker joins. */
+  identity: string | undefined;
   /** Of the first user, whose input every dial reads. */
   readonly #dialledIdentity: () => string;
   readonly #clock: Clock;
@@ -46,18 +47,22 @@ export class Server {
     this.#dialledIdentity = identity;
     this.#clock = clock;
     this.limit = createLimit(clock);
-    const connect = (events: ConnectionEvents) =>
+    const connect = (events: DialEvents) =>
       new DialledConnection(dialler, { ...times, chance }, clock, events);
-    this.notices = new Notices(connect, dialler.sharesChannels === true);
+    const dials = () => void this.#regroup();
+    this.notices = new Notices((events) => connect({ ...events, dials }), dialler.sharesChannels === true);
+    let dialled = "";
     this.connection = connect({
+      dials: () => (dialled = this.#regroup()),
       up: () => {
         this.#readings.clear();
         this.#probing.clear();
-        for (const user of this.regroup()) user.up();
+        if (this.#regroup() === dialled) this.identity = dialled;
+        for (const user of [...this.users]) user.up();
       },
       down: (detail) => {
         this.identify(undefined);
-        for (const user of this.regroup()) if (!this.#probing.delete(user)) user.down(detail);
+        for (const user of [...this.users]) if (!this.#probing.delete(user)) user.down(detail);
       },
     });
   }
@@ -75,12 +80,13 @@ export class Server {
     );
   }
 
-  /** Sends away the users whose options no longer equal those that are dialled, and returns the others. */
-  regroup(): ServerUser[] {
-    this.identity = this.#dialledIdentity();
+  /** Sends away the users whose options differ from those that a dial reads now, and returns the identity of these. */
+  #regroup(): string {
+    const dialled = this.#dialledIdentity();
+    if (dialled !== this.identity) this.identity = undefined;
     for (const user of this.users)
-      if (user.identity !== this.#dialledIdentity && user.identity() !== this.identity) user.rejoin();
-    return [...this.users];
+      if (user.identity !== this.#dialledIdentity && user.identity() !== dialled) user.rejoin();
+    return dialled;
   }
 
   /** A subscriber sends nothing, so it cannot notice that its server died or that the name leads to another one. */

@@ -214,6 +214,21 @@ test.each([0, 1])(
   },
 );
 
+test("a locker that changes its options during a dial takes no other locker to that session", async () => {
+  const { clock, redis, dialler, link } = setUp();
+  const own = { port: 1 };
+  const first = link({}, madeFrom([own], { ...dialler }));
+  const second = link({}, madeFrom([{ port: 1 }], { ...dialler }));
+  await clock.advance(1);
+  own.port = 2;
+  first.server?.connection.open();
+  own.port = 1;
+  await clock.advance(1);
+  const third = link({}, madeFrom([{ port: 1 }], { ...dialler }));
+  expect(second.server).not.toBe(first.server);
+  expect([third.server === second.server, second.isReady, redis.dials]).toEqual([true, true, 3]);
+});
+
 test("data is equal by value, functions and instances by reference", () => {
   const credentials = () => ({});
   const options = (ca: string) => ({ host: "a", credentials, tls: { ca: [Buffer.from(ca)] } });
