@@ -156,10 +156,10 @@ export class Acquirer {
 
   /** K7: waits for the holders until `timeout` aborts. Locks that are still held then are left to expire. */
   async close(timeout: AbortSignal): Promise<void> {
-    const { clock, open } = this.#parts;
+    const { clock, open, releaseLimit } = this.#parts;
     const waitFor = (work: Promise<unknown>) => within(clock, Infinity, work, [timeout]);
     await waitFor(Promise.all(this.leases().map((lease) => controlOf(lease).close())));
-    void sleep(clock, Infinity, [timeout]).then(() => this.#handOver.releaseAll());
+    void sleep(clock, Infinity, [timeout]).then(() => releaseLimit.admitAll());
     await open.allEnded();
     await waitFor(this.#kept.extending.allEnded());
     this.#kept.close();

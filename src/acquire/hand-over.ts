@@ -1,18 +1,16 @@
 /** After a lease: releases its lock, or hands it to the next call of this locker for the same keys (X1–X3). */
 import type { Instant } from "../clock/clock.ts";
-import { Fifo } from "../clock/fifo.ts";
 import type { HeldLock, ReleaseReport } from "../protocol/contract.ts";
 import type { AcquireParts, Acquisition } from "./acquirer.ts";
 
 /** X3: larger limits save round trips, and keep other processes waiting longer. */
 const HAND_OVERS_MAX = 32;
 const HELD_MS_MAX = 100;
-/** K5: after a full window of unanswered releases, the backlog stops waiting for the silent nodes. */
+/** K5: after a full window of unanswered releases, the queued ones stop waiting for the silent nodes. */
 const UNANSWERED_MAX = 1_024;
 
 export class HandOver {
   readonly #parts: AcquireParts;
-  readonly #backlog = new Fifo<(endsAt?: Instant) => void>();
   #unansweredInARow = 0;
 
   constructor(parts: AcquireParts) {
@@ -28,30 +26,10 @@ export class HandOver {
       releaseLimit.enter();
       return this.#send(acquisition, lock, beganAt);
     }
-    return new Promise((resolve) => {
-      this.#backlog.push((endsAt) => resolve(this.#send(acquisition, lock, beganAt, endsAt)));
-      if (this.#backlog.size === 1) void this.#drain();
+    return releaseLimit.entered().then(() => {
+      const endsAt = this.#unansweredInARow >= UNANSWERED_MAX ? clock.coarseNow() : undefined;
+      return this.#send(acquisition, lock, beganAt, endsAt);
     });
-  }
-
-  /** Sends the whole backlog, and waits for silent nodes until `endsAt`. */
-  releaseAll(endsAt?: Instant): void {
-    while (this.#backlog.size > 0) {
-      this.#parts.releaseLimit.enter();
-      this.#backlog.shift()?.(endsAt);
-    }
-  }
-
-  /** The backlog takes one place in the limit's queue, so that `releaseAll` can bypass it. */
-  async #drain(): Promise<void> {
-    const { releaseLimit } = this.#parts;
-    while (this.#backlog.size > 0) {
-      if (releaseLimit.hasRoom) releaseLimit.enter();
-      else await releaseLimit.entered();
-      const send = this.#backlog.shift();
-      if (send === undefined) releaseLimit.leave(-Infinity);
-      else send();
-    }
   }
 
   #send(from: Acquisition, lock: HeldLock, beganAt: Instant, endsAt?: Instant): Promise<ReleaseReport> {
@@ -63,7 +41,7 @@ export class HandOver {
     return given.then((report) => {
       releaseLimit.leave(askedAt);
       if (report.outcome === "released" || report.uncertain.length === 0) this.#unansweredInARow = 0;
-      else if (++this.#unansweredInARow >= UNANSWERED_MAX) this.releaseAll(clock.coarseNow());
+      else if (++this.#unansweredInARow >= UNANSWERED_MAX) releaseLimit.admitAll();
       if (lock.hasNotifiedWaiter) pace.noteNotified(lock.nodeKeys, clock.coarseNow() - askedAt);
       queue.leave(from);
       open.end();

@@ -7,6 +7,8 @@ export interface AttemptLimit {
   enter(): void;
   /** Waits for a place, in order of arrival. */
   entered(): Promise<void>;
+  /** Lets all that wait enter. */
+  admitAll(): void;
   leave(began: Instant): void;
   /** `late`: by node, whether the operation arrived too late (N8). */
   narrow(began: Instant, late: readonly boolean[]): void;

@@ -4,7 +4,7 @@ import type { Instant } from "../clock/clock.ts";
 import { deadline } from "../clock/deadline.ts";
 import type { ClientContext } from "./context.ts";
 import type { HeldLock, ReleaseReport } from "./held-lock.ts";
-import { isBusy, wasPaused } from "./silence.ts";
+import { silenceEnds } from "./silence.ts";
 
 /** `beganAt`: when the lease ended. Waits for silent nodes until `endsAt`, and longer for busy ones. */
 export function release(
@@ -25,14 +25,15 @@ export function release(
     // Nodes that never had the lock may be dead: they count for the outcome, but do not shorten the wait.
     const neverHeld = nodes.length - pending.length;
     const needed = Math.min(quorum, pending.length);
-    let timer = deadline(clock, endsAt, () => timeOut(wasPaused(clock.coarseNow() - endsAt, nodeTimeoutMs)));
+    let timer = deadline(clock, endsAt, timeOut);
     if (needed === 0) end();
 
-    function timeOut(afterPause = false): void {
-      const now = clock.coarseNow();
-      const busy = pending.filter((index) => isBusy(nodes[index]?.heardAt, now, nodeTimeoutMs));
-      if (afterPause || confirmed + busy.length >= needed)
-        timer = deadline(clock, now + nodeTimeoutMs, timeOut);
+    /** Goes on while enough of the pending nodes are busy to complete the count. */
+    function timeOut(): void {
+      const poll = { timeoutMs: nodeTimeoutMs, patienceMs: Infinity };
+      const ends = pending.map((index) => silenceEnds(nodes[index]?.heardAt, poll, endsAt - nodeTimeoutMs));
+      const until = ends.sort((a, b) => b - a)[needed - confirmed - 1] ?? -Infinity;
+      if (until > clock.coarseNow()) timer = deadline(clock, until, timeOut);
       else end();
     }
 

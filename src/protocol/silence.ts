@@ -9,7 +9,10 @@ const ROUND_TRIPS = 3;
 /** What schedulers and timers add to a round trip. */
 const JITTER_MS = 1;
 
-/** Silence counts from the node's last reply to any request: a busy node is late, not dead. */
+/**
+ * When a request that began at `beganAt` stops waiting for a node. `heardAt` is the server's last reply to any request
+ * (redis/health.ts), so a busy node is late, not dead.
+ */
 export function silenceEnds(heardAt: Instant | undefined = -Infinity, poll: Poll, beganAt: Instant): Instant {
   const { timeoutMs, patienceMs = timeoutMs } = poll;
   return Math.min(Math.max(beganAt, heardAt) + timeoutMs, beganAt + Math.max(patienceMs, timeoutMs));
@@ -18,16 +21,6 @@ export function silenceEnds(heardAt: Instant | undefined = -Infinity, poll: Poll
 /** Doubles with each attempt that got no reply at all: more requests would only slow a busy server down. */
 export function attemptTimeoutMs(nodeTimeoutMs: number, silences: number): number {
   return nodeTimeoutMs * 2 ** Math.min(silences, DOUBLINGS_MAX);
-}
-
-/** The first request after an idle period also sets `heardAt`, so only the last half timeout proves a reply. */
-export function isBusy(heardAt: Instant | undefined, now: Instant, nodeTimeoutMs: number): boolean {
-  return heardAt !== undefined && heardAt > now - nodeTimeoutMs / 2;
-}
-
-/** A timer this late means that the process was paused, and may only just have sent its request. */
-export function wasPaused(timerLateMs: number, nodeTimeoutMs: number): boolean {
-  return timerLateMs > nodeTimeoutMs / 4;
 }
 
 export type RoundTrips = { roundTripMs(index: number): number | undefined };

@@ -138,6 +138,10 @@ class Share {
     return new Promise((resolve) => this.#queue.push(resolve));
   }
 
+  admitAll(): void {
+    while (this.#queue.size > 0) this.admitNext();
+  }
+
   admitNext(): void {
     this.enter();
     this.#queue.shift()?.();

@@ -116,7 +116,8 @@ function setUp(first: readonly string[], ...others: readonly (readonly string[])
   }
   const protocol = { handOver: (_, request) => lock.handOver(request) } as LockProtocol;
   const parts = { queue, pace, open: new Open(), clock, protocol, closing: closing.signal };
-  const handOver = new HandOver({ ...parts, ...createShares(clock) } as unknown as AcquireParts);
+  const { releaseLimit } = createShares(clock);
+  const handOver = new HandOver({ ...parts, releaseLimit } as unknown as AcquireParts);
   const holder = callFor(first, clock.now());
   queue.join(holder);
   queue.noteLocked(holder);
@@ -141,6 +142,7 @@ function setUp(first: readonly string[], ...others: readonly (readonly string[])
     queue,
     pace,
     handOver,
+    releaseLimit,
     holder,
     lock,
     waiters,
@@ -278,7 +280,7 @@ describe("of the locks that are given back at once (K5)", () => {
   const SILENT: ReleaseReport = { outcome: "uncertain", uncertain: ["node"] };
 
   async function giveBack(locks: number) {
-    const { clock, queue, handOver } = setUp(["k"]);
+    const { clock, queue, handOver, releaseLimit } = setUp(["k"]);
     const asked: { readonly answer: (report: ReleaseReport) => void; readonly endsAt: number | undefined }[] =
       [];
     const reports: ReleaseReport[] = [];
@@ -295,7 +297,7 @@ describe("of the locks that are given back at once (K5)", () => {
       await clock.advance(0);
     };
     await clock.advance(0);
-    return { clock, handOver, asked, reports, answer };
+    return { clock, releaseLimit, asked, reports, answer };
   }
 
   test("some are released, and each answer lets the next one follow", async () => {
@@ -320,8 +322,9 @@ describe("of the locks that are given back at once (K5)", () => {
   });
 
   test("all are released when the locker has no time left, and each has the usual time for it", async () => {
-    const { handOver, asked } = await giveBack(2 * AT_A_TIME);
-    handOver.releaseAll();
+    const { clock, releaseLimit, asked } = await giveBack(2 * AT_A_TIME);
+    releaseLimit.admitAll();
+    await clock.advance(0);
     expect(asked).toHaveLength(2 * AT_A_TIME);
     expect(asked.at(-1)?.endsAt).toBe(undefined);
   });
