@@ -1,9 +1,19 @@
 /** D1: the slot map counts only while a majority of masters knows of no newer election. Otherwise a replaced master could still grant. */
 import type { Clock, Instant } from "../clock/clock.ts";
 
-/** Its last reply to CLUSTER INFO. */
-interface Polled {
-  readonly view: Readonly<{ epoch: number; ownEpoch: number; askedAt: Instant }> | undefined;
+/** A reply to CLUSTER INFO: the last election that the server knows of, and the one that gave it its own slots. */
+export type ClusterView = Readonly<{ epoch: number; ownEpoch: number; isOk: boolean }>;
+
+type Polled = { readonly view: (Omit<ClusterView, "isOk"> & { readonly askedAt: Instant }) | undefined };
+
+/** Some services report no epochs, which only a guard needs. */
+export function viewIn(answer: unknown, needsEpochs: boolean): ClusterView | undefined {
+  const text = typeof answer === "string" ? answer : "";
+  const number = (name: string) => Number(new RegExp(`^${name}:(\\d+)`, "m").exec(text)?.[1] ?? NaN);
+  const [epoch, ownEpoch] = [number("cluster_current_epoch"), number("cluster_my_epoch")];
+  const isOk = /^cluster_state:ok/m.test(text);
+  if (Number.isSafeInteger(epoch)) return { epoch, ownEpoch, isOk };
+  return isOk && !needsEpochs ? { epoch: 0, ownEpoch: 0, isOk } : undefined;
 }
 
 /** The winner of an election announces itself at once, so a map read this much later has it. */

@@ -5,9 +5,8 @@
 import type { Timer } from "../clock/clock.ts";
 import { leadMs } from "../clock/validity.ts";
 import { guardWords } from "../fleet/admission-report.ts";
-import type { GuardTerms } from "../fleet/admission-rules.ts";
-import type { FleetTerms } from "../fleet/fleet.ts";
-import { ADMIT } from "../fleet/node-scripts.ts";
+import { type GuardTerms, namesIncarnationOf, reportedFacts } from "../fleet/admission-rules.ts";
+import { ADMIT, runScript } from "../fleet/node-scripts.ts";
 import { incarnationOf, type ServerInfo } from "../fleet/node-status.ts";
 import type { Marker } from "../node/lock-node.ts";
 import { parseMarker } from "../node/marker-text.ts";
@@ -23,8 +22,6 @@ const SLOTS_AT_ONCE = 32;
 /** The pause after a batch that needed no admission, doubled each time. */
 const PAUSE_MS = 50;
 const PAUSE_MS_MAX = 2_000;
-
-type SlotAdmissionTerms = GuardTerms & Pick<FleetTerms, "infoInScripts">;
 
 export interface MetMaster {
   readonly connection: Connection;
@@ -114,11 +111,7 @@ function walkKeyOf({ server }: MetMaster): string {
 }
 
 /** G4: declares all slots of a master new. Returns those that it refused. */
-export function declareSlots(
-  master: MetMaster,
-  terms: SlotAdmissionTerms,
-  resetsFloor: boolean,
-): Promise<number[]> {
+export function declareSlots(master: MetMaster, terms: GuardTerms, resetsFloor: boolean): Promise<number[]> {
   return inTurns(master.slots, master, admitting(master, terms, { declared: "init", resetsFloor }));
 }
 
@@ -126,7 +119,7 @@ export function declareSlots(
 async function inTurns(
   slots: readonly number[],
   { connection }: MetMaster,
-  admit: (slot: number, marker: Marker | undefined) => Promise<void>,
+  admit: (slot: number, marker: Marker | undefined) => Promise<unknown>,
 ): Promise<number[]> {
   const refused: number[] = [];
   const look = async (slot: number): Promise<void> => {
@@ -147,16 +140,12 @@ function isPresent({ server }: MetMaster, marker: Marker | undefined): boolean {
   return namesIncarnationOf(server, marker) && (marker?.history !== "" || server.marker?.history === "");
 }
 
-function namesIncarnationOf({ runId, replicationId }: ServerInfo, marker: Marker | undefined): boolean {
-  return marker?.incarnation.startsWith(runId) === true && marker.replicationId === replicationId;
-}
-
-/** Admits slots of one master. Their calls differ in the name of the marker alone. */
+/** Admits slots of one master. */
 function admitting(
   { connection, server }: MetMaster,
-  terms: SlotAdmissionTerms,
+  terms: GuardTerms,
   declared?: Pick<AdmitRequest, "declared" | "resetsFloor">,
-): (slot: number, marker: Marker | undefined) => Promise<void> {
+): (slot: number, marker: Marker | undefined) => Promise<unknown> {
   // The one clock of a master agrees with itself, so no time is compared.
   const request = {
     ...NEUTRAL_ADMISSION,
@@ -167,16 +156,8 @@ function admitting(
     options: guardWords(terms, 1),
   };
   const node = { clockWindowMs: 0, leadMs: leadMs(terms.clockWindowMs) };
-  const history = namesIncarnationOf(server, server.marker) ? (server.marker?.history ?? "") : "";
-  const asks = terms.infoInScripts !== false && server.lacks.length === 0;
-  const asking = admissionWire(request, node, { history, isAll: !asks });
-  const { evictedKeys } = server;
-  const telling =
-    history === "" ? asking : admissionWire(request, node, { history, isAll: true, evictedKeys });
   return (slot, marker) => {
-    // A new incarnation needs no INFO in the script, which would take ten times as long. The first vote checks the ids (G1).
-    const isNew = marker?.incarnation.startsWith(server.runId) !== true;
-    const call = admitCall(ownKeysOf(tagOf(slot)).marker, isNew ? telling : asking);
-    return new Promise((resolve, reject) => connection.run(ADMIT, call, () => resolve(), reject));
+    const wire = admissionWire(request, node, reportedFacts(server, marker, terms));
+    return runScript(connection, ADMIT, admitCall(ownKeysOf(tagOf(slot)).marker, wire));
   };
 }

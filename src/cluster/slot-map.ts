@@ -1,24 +1,6 @@
-/** Parses CLUSTER INFO and CLUSTER SLOTS. */
+/** Parses CLUSTER SLOTS. */
 import type { Address } from "../redis/other-address.ts";
 import { SLOT_COUNT } from "./slots.ts";
-
-export interface ClusterView {
-  /** The number of the last election or other change of the slots that the server knows of. */
-  readonly epoch: number;
-  /** The number of the change that gave the server its own slots. */
-  readonly ownEpoch: number;
-  readonly isOk: boolean;
-}
-
-/** Some services report no epochs, which only a guard needs. */
-export function viewIn(answer: unknown, needsEpochs: boolean): ClusterView | undefined {
-  const text = typeof answer === "string" ? answer : "";
-  const number = (name: string) => Number(new RegExp(`^${name}:(\\d+)`, "m").exec(text)?.[1] ?? NaN);
-  const [epoch, ownEpoch] = [number("cluster_current_epoch"), number("cluster_my_epoch")];
-  const isOk = /^cluster_state:ok/m.test(text);
-  if (Number.isSafeInteger(epoch)) return { epoch, ownEpoch, isOk };
-  return isOk && !needsEpochs ? { epoch: 0, ownEpoch: 0, isOk } : undefined;
-}
 
 export interface SlotRange extends Address {
   readonly first: number;

@@ -6,8 +6,8 @@ import { atAddress } from "../redis/other-address.ts";
 import { isOfService } from "../fleet/server-info.ts";
 import { Link } from "../redis/link.ts";
 import type { Servers } from "../redis/servers.ts";
-import { Mandate, SETTLE_MS } from "./mandate.ts";
-import { type ClusterView, rangesIn, type SlotRange, viewIn } from "./slot-map.ts";
+import { type ClusterView, Mandate, SETTLE_MS, viewIn } from "./mandate.ts";
+import { rangesIn, type SlotRange } from "./slot-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
 
 /** A server of the cluster. */

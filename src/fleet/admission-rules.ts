@@ -3,6 +3,7 @@ import type { Instant } from "../clock/clock.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs, type ValidityRules } from "../clock/validity.ts";
 import type { Marker } from "../node/lock-node.ts";
 import type { AdmitRequest } from "../node/node-admission.ts";
+import type { ReportedFacts } from "../node/script-codec.ts";
 import type { ServerInfo } from "./node-status.ts";
 
 /** How a client treats a node that lost its data; see the locker's option. */
@@ -35,6 +36,18 @@ export function standingOf(server: ServerInfo, firstHand: FirstHand, terms: Guar
   // After CONFIG RESETSTAT, the old count would hide new evictions.
   if (evictedKeys < marker.evictedKeys || marker.replicationId !== server.replicationId) return "doubtful";
   return marker.sinceUs > server.nodeUs + FUTURE_US || terms.staleAfterMs > 0 ? "doubtful" : "known";
+}
+
+export function namesIncarnationOf({ runId, replicationId }: ServerInfo, marker?: Marker): boolean {
+  return marker?.incarnation.startsWith(runId) === true && marker.replicationId === replicationId;
+}
+
+/** D3: a slot whose incarnation is new anyway needs no INFO in ADMIT, which takes ten times as long. Its first vote checks the ids (G1). */
+export function reportedFacts(server: ServerInfo, old: Marker | undefined, terms: GuardTerms): ReportedFacts {
+  const history = (namesIncarnationOf(server, server.marker) && server.marker?.history) || "";
+  const isNew = old?.incarnation.startsWith(server.runId) !== true;
+  if (isNew && history !== "") return { history, isAll: true, evictedKeys: server.evictedKeys };
+  return { history, isAll: terms.infoInScripts === false || server.lacks.length > 0 };
 }
 
 /** N2, G3: Z, given the longest ttl that the incarnation may have forgotten. */

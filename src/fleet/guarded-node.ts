@@ -104,8 +104,15 @@ export abstract class GuardedNode {
     (this.skipsInfo as boolean) = infoInScripts === false || (isLacking && mayLack);
   }
 
-  protected admissionWire(request: AdmitRequest): Wire {
-    return codec.admissionWire(request, this.#terms, { isAll: this.skipsInfo });
+  /** Lockers may share an ADMIT with the same `name`. It omits their clocks: admission.ts checks G6 again on the reply. */
+  protected admitCall(request: AdmitRequest): { readonly name: string; readonly call: () => Wire } {
+    const { ownKeys: { marker } = OWN_KEYS, clockWindowMs } = this.#terms;
+    const isAll = this.skipsInfo;
+    const name = JSON.stringify([marker, clockWindowMs, isAll, { ...request, tauUs: 0, notBeforeUs: 0 }]);
+    return {
+      name,
+      call: () => codec.admitCall(marker, codec.admissionWire(request, this.#terms, { isAll })),
+    };
   }
 
   /** N2 and G7 by this client's clock; the script checks N2 by the node's. */

@@ -10,6 +10,7 @@ import {
   SPENT_SCRIPT,
   VOTE_SCRIPT,
 } from "../node/scripts.ts";
+import type { Wire } from "../node/wire.ts";
 import type { Connection, Script } from "../redis/connection.ts";
 
 function scriptOf(lua: string): Script {
@@ -21,6 +22,10 @@ export const ADMIT: Script = scriptOf(ADMIT_SCRIPT);
 export const INSPECT: Script = scriptOf(INSPECT_SCRIPT);
 export const FORGET: Script = scriptOf(FORGET_SCRIPT);
 export const SPENT: Script = scriptOf(SPENT_SCRIPT);
+
+export function runScript(server: Pick<Connection, "run">, script: Script, call: Wire): Promise<unknown> {
+  return new Promise((resolve, reject) => server.run(script, call, resolve, reject));
+}
 
 /**
  * Loads VOTE once for each session, which saves the first request a round trip. Its 20 KB would block a slow link, hence SCRIPT EXISTS.

@@ -13,7 +13,7 @@ import type { Sender } from "../redis/request-queue.ts";
 import { messageOf } from "../text.ts";
 import type { FleetTerms } from "./fleet.ts";
 import { type Decode, GuardedNode, type Requests, type VoteTerms } from "./guarded-node.ts";
-import { ADMIT, FORGET, INSPECT, loadVote, resetFences, SPENT, VOTE } from "./node-scripts.ts";
+import { ADMIT, FORGET, INSPECT, loadVote, resetFences, runScript, SPENT, VOTE } from "./node-scripts.ts";
 import type { ServerInfo } from "./node-status.ts";
 import { PendingReleases } from "./pending-releases.ts";
 import { faultOf, oddReply, remedyFor, unsent, withRemedy } from "./remedies.ts";
@@ -218,20 +218,17 @@ export class RedisNode extends GuardedNode implements LockNode {
     return fault;
   }
 
-  admit(request: AdmitRequest): Promise<Admission | Faulted> {
-    return new Promise((resolve) =>
-      this.#connection.run(
-        ADMIT,
-        codec.admitCall(this.#markerKey, this.admissionWire(request)),
-        (answer) => resolve(decodeAdmission(answer) ?? oddReply(answer)),
-        (error) => {
-          if (this.#startsSkippingInfo(error)) return resolve(this.admit(request));
-          // An admitted node stays connected: its votes show whether the error matters.
-          if (this.status.kind !== "admitted") this.redial(messageOf(error));
-          resolve(faultOf(error));
-        },
-      ),
-    );
+  async admit(request: AdmitRequest): Promise<Admission | Faulted> {
+    const { name, call } = this.admitCall(request);
+    try {
+      const reply = await this.#connection.read({ name, ask: (server) => runScript(server, ADMIT, call()) });
+      return decodeAdmission(reply) ?? oddReply(reply);
+    } catch (error) {
+      if (this.#startsSkippingInfo(error)) return this.admit(request);
+      // An admitted node stays connected: its votes show whether the error matters.
+      if (this.status.kind !== "admitted") this.redial(messageOf(error));
+      return faultOf(error);
+    }
   }
 
   /** For `doctor`: tries to write and replicate `key`. */
@@ -269,9 +266,7 @@ export class RedisNode extends GuardedNode implements LockNode {
   /** Resolves to undefined on any failure. */
   #run(script: Script, call: Wire): Promise<unknown> {
     if (!this.#connection.isReady) return Promise.resolve(undefined);
-    return new Promise((resolve) => {
-      this.#connection.run(script, call, resolve, () => resolve(undefined));
-    });
+    return runScript(this.#connection, script, call).catch(() => undefined);
   }
 
   #send(requests: Requests, answer: Answer): void {

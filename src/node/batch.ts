@@ -11,8 +11,8 @@ export class Batch {
   locks = 0;
   keys = 0;
   // No literals: V8 pretenures those in a burst, and each then keeps its calls alive (30 % more CPU for 100,000 acquires).
-  readonly #requests = Array.of<EncodedRequest>();
-  readonly #replies = Array.of<(vote: Vote) => void>();
+  readonly #requests = Array<EncodedRequest>();
+  readonly #replies = Array<(vote: Vote) => void>();
 
   add(request: EncodedRequest, reply: (vote: Vote) => void): void {
     this.locks += request.letter.length;

@@ -14,7 +14,8 @@ export class NodeStandings {
   #lacking: Set<number> | undefined;
 
   constructor(size: number) {
-    this.#nodes = Array<Standing>(size).fill("absent");
+    this.#nodes = Array<Standing>(size);
+    for (let index = 0; index < size; index++) this.#nodes[index] = "absent";
   }
 
   get isOnAllNodes(): boolean {
@@ -39,7 +40,8 @@ export class NodeStandings {
   /** The nodes that need a release. */
   possible(): number[] {
     const indices = [];
-    for (const [index, standing] of this.#nodes.entries()) if (standing !== "absent") indices.push(index);
+    for (let index = 0; index < this.#nodes.length; index++)
+      if (this.of(index) !== "absent") indices.push(index);
     return indices;
   }
 

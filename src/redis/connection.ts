@@ -153,10 +153,10 @@ export interface Script {
 /** The `lastError` of a connection before its first session. */
 export const NOT_CONNECTED_YET = "not connected yet";
 
-/** A read-only question whose reply is the same for every locker. */
+/** A question whose reply serves every locker that asks it under the same name. */
 export interface Reading<T> {
   readonly name: string;
-  readonly ask: (connection: Pick<Connection, "call">) => Promise<T>;
+  readonly ask: (connection: Pick<Connection, "call" | "run">) => Promise<T>;
 }
 
 /** A node's way to its server: a `Link`, or a hash slot, whose server can change. */

@@ -87,6 +87,27 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     replace: "each.waiting.size < 0",
   },
   {
+    name: "lockers with different terms share an admission",
+    rule: "sharing",
+    file: "src/fleet/redis-node.ts",
+    find: "{ name, ask: (server) => runScript",
+    replace: '{ name: "ADMIT", ask: (server) => runScript',
+  },
+  {
+    name: "a dial takes other lockers to a changed address",
+    rule: "sharing",
+    file: "src/redis/dialled-connection.ts",
+    find: "this.#events.dials?.();",
+    replace: "",
+  },
+  {
+    name: "a closing locker leaves its releases in the queue",
+    rule: "sharing",
+    file: "src/redis/request-queue.ts",
+    find: "while (sender.batches.length > 0)",
+    replace: "while (sender.batches.length < 0)",
+  },
+  {
     name: "a busy server is taken for dead",
     rule: "sharing",
     file: "src/redis/health.ts",

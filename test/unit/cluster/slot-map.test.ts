@@ -1,7 +1,8 @@
 /** Parsing of slot maps from Redis 6 to 8 and from services that hide addresses, and of malformed replies. */
 import { expect, test } from "vitest";
 
-import { rangesIn, viewIn } from "../../../src/cluster/slot-map.ts";
+import { viewIn } from "../../../src/cluster/mandate.ts";
+import { rangesIn } from "../../../src/cluster/slot-map.ts";
 
 test.each([
   [[[0, 5, ["10.0.0.1", 7001, "id"]]], [{ first: 0, last: 5, host: "10.0.0.1", port: 7001 }]],

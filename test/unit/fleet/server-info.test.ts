@@ -139,7 +139,7 @@ test.each(["b", "c"])("a slot reuses an INFO only if its marker has the same id 
   const read = ({ ask }: Reading<unknown>, maxAgeMs = 0) => {
     const INFO = `master_replid:${(maxAgeMs > 0 ? "b" : "c").repeat(40)}`;
     const replies: Record<string, unknown> = { INFO, TIME: [1, 0], MGET: [marker] };
-    return ask({ call: async (command) => replies[command] });
+    return ask({ call: async (command) => replies[command], run: () => {} });
   };
   const server = await readServerInfo({ read } as Connection, new VirtualClock(), "marker", "cluster");
   expect(server.replicationId).toBe(digit.repeat(40));

@@ -4,6 +4,7 @@ import { afterEach, expect, test, vi } from "vitest";
 import { type HoldfastEvent, type Locker, QuorumUnreachableError } from "../../../../src/index.ts";
 import { SimAdapter } from "../../../../src/lab/sim/adapter.ts";
 import type { SimLockerOptions } from "../../../../src/lab/sim/index.ts";
+import { NodeState } from "../../../../src/node/node-state.ts";
 import { client, reasonOf, ROUND_TRIP_MS, timed, TTL_MS, world } from "../../support/sim-world.ts";
 
 afterEach(() => vi.restoreAllMocks());
@@ -51,6 +52,19 @@ test("20 lockers use one connection per server, a second one while they wait, an
   await simulation.run(Promise.all([remote, ...lockers].map((locker) => locker.close())));
   await simulation.pass(5_000);
   expect([connections(), simulation.clock.pending]).toEqual([0, 0]);
+});
+
+test("after a restart, lockers with equal options share one ADMIT, and others send their own", async () => {
+  const { simulation, host, add, first, second } = await twoLockers();
+  const lockers = [first, second, add({ allowEviction: true }), ...Array.from({ length: 17 }, () => add())];
+  await simulation.pass(100);
+  const admit = vi.spyOn(NodeState.prototype, "admit");
+  simulation.server("n1").kill();
+  simulation.server("n1").start("nothing");
+  host.disconnect("n1");
+  await simulation.pass(90);
+  expect(lockers.map((locker) => locker.nodes()[0]?.state)).toEqual(lockers.map(() => "quarantined"));
+  expect(admit.mock.calls.map(([request]) => request.allowEviction)).toEqual([false, true]);
 });
 
 test("the locker that opened the connections may close with 1,000 calls in flight", async () => {
