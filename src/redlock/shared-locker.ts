@@ -1,6 +1,6 @@
 /**
- * Redlock instances over the same clients share one locker. Some programs create an instance per request, which is free in
- * redlock but would cost connections here.
+ * Redlock instances over the same clients share one locker. Some programs create an instance per request and never quit it.
+ * A locker for each would stay open, with its check-ups and its listeners on the clients.
  *
  * The locker closes once the user has ended all clients, so that the program can exit. If a client gives up during an outage
  * instead, held locks are kept, and the locker reconnects only for a call or a lock.
