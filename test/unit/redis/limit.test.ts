@@ -178,7 +178,9 @@ test("a node with a wrong clock costs nothing where the others extend a lock", a
   const wrong = nodes[0];
   if (wrong === undefined) throw new Error("there are three nodes");
   wrong.ask = (_, reply) =>
-    void clock.at(clock.now(), () => reply({ kind: "refused", reason: "clock", nowUs: 0, tookMs: 0 }));
+    void clock.at(clock.now(), () =>
+      reply({ kind: "refused", reason: "clock", nowUs: 2 * wrong.nowUs, tookMs: 0 }),
+    );
   const narrow = vi.spyOn(Object.getPrototypeOf(createShares(clock).extensionLimit), "narrow");
   const extended = grant.lock.extend(10_000);
   await clock.advance(10);
