@@ -23,6 +23,8 @@ const PROGRAMS = [
   "test/harness/scratch-user",
   ...["chaos", "model", "mutants", "projects", "sim"].map((name) => `test/${name}/main`),
   "test/mutants/random",
+  "test/mutants/kernel",
+  "test/mutants/kernel-worker",
   "demo/main",
   "demo/cluster",
 ];
