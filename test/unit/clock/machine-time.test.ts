@@ -1,0 +1,34 @@
+/** Each reading lies between two readings of Node's own clocks, however slow the machine is. */
+import { uptime } from "node:os";
+import { performance } from "node:perf_hooks";
+
+import { expect, test } from "vitest";
+
+import { isFake, MachineTime, monotonicMs, processMicros, wallMs } from "../../../src/clock/machine-time.ts";
+
+function expectBetween(reference: () => number, read: () => number | undefined): void {
+  const [before, value, after] = [reference(), read(), reference()];
+  expect(value).toBeGreaterThanOrEqual(before);
+  expect(value).toBeLessThanOrEqual(after);
+}
+
+test("the clocks have their units", () => {
+  expectBetween(() => performance.now(), monotonicMs);
+  expectBetween(() => Date.now(), wallMs);
+  expectBetween(() => Math.floor((performance.timeOrigin + performance.now()) * 1_000), processMicros);
+});
+
+test("the boot clock can be read again and again on Linux, until it is closed", () => {
+  const time = new MachineTime();
+  for (let reading = 0; reading < 2 && process.platform === "linux"; reading++)
+    expectBetween(
+      () => uptime() * 1_000,
+      () => time.bootMs(),
+    );
+  time.close();
+  expect(time.bootMs()).toBeUndefined();
+});
+
+test("fake timers are told from real ones", () => {
+  expect([{ clock: {} }, { _isMockFunction: true }, Date].map(isFake)).toEqual([true, true, false]);
+});

@@ -1,0 +1,33 @@
+/** D1: when a map counts as current. */
+import { expect, test } from "vitest";
+
+import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { Mandate } from "../../../src/cluster/mandate.ts";
+
+const masterOf = (epoch: number, ownEpoch: number) => ({ view: { epoch, ownEpoch, askedAt: 0 } });
+type Master = ReturnType<typeof masterOf> | { view: undefined };
+
+test("only a mandate of 0 ms is valid without a map", () => {
+  const mandates = [0, 1, 1_000].map((ms) => new Mandate(ms, new VirtualClock()));
+  expect(mandates.map(({ isValid }) => isValid)).toEqual([true, false, false]);
+  expect(mandates[0]).toMatchObject({ epoch: 0, isMapCurrent: false });
+});
+
+test("the map of a server that has not been polled is not current", () => {
+  const mandate = new Mandate<Master>(1, new VirtualClock());
+  mandate.expectMap({ view: undefined })([]);
+  expect(mandate.isMapCurrent).toBe(false);
+});
+
+test.each([
+  [499, false],
+  [500, true],
+])("a map read %d ms after an election, and not from its winner, is current: %s", (ms, isCurrent) => {
+  const clock = new VirtualClock();
+  const [mandate, master] = [new Mandate<Master>(1, clock), masterOf(1, 0)];
+  mandate.heard(1);
+  const heardAt = clock.now();
+  clock.skip(ms);
+  mandate.expectMap(master)([master]);
+  expect([mandate.isMapCurrent, mandate.mapCountsFrom]).toEqual([isCurrent, heardAt + ms - 500]);
+});

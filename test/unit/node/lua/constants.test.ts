@@ -1,0 +1,34 @@
+/** The constants of the Lua describe what the TypeScript sends and stores. */
+import { expect, test } from "vitest";
+
+import * as lua from "../../../../src/node/lua/constants.ts";
+import { markerText } from "../../../../src/node/marker-text.ts";
+import { SPENT_SCRIPT } from "../../../../src/node/scripts.ts";
+import { markerOf } from "../../support/markers.ts";
+
+const REPLID = "f".repeat(40);
+const NOW_US = 1_800_000_000_000_000;
+const TEXT = markerText(markerOf(`run:${REPLID}`, NOW_US, { floor: 7 }));
+
+test("opcodes are bytes", () => {
+  expect(String.fromCharCode(...Object.values(lua.OP), lua.ZERO + 2)).toBe("aerls2");
+  expect(String.fromCharCode("A".charCodeAt(0) + lua.TO_LOWER_CASE)).toBe("a");
+  expect([lua.PLAIN_ACQUIRE, lua.PLAIN_EXTEND]).toEqual(["a2", "e1"]);
+});
+
+test("positions count from 1", () => {
+  const fields = TEXT.split("|");
+  expect([fields[Number(lua.MARKER["floor"]) - 1], lua.MARKER["count"]]).toEqual(["7", fields.length]);
+  expect(TEXT.slice(lua.REPLID_FROM - 1, lua.REPLID_TO)).toBe(`master_replid:${REPLID}`);
+});
+
+test("lengths and names are those of real values", () => {
+  expect(lua.NO_REPLID).toHaveLength(REPLID.length);
+  expect(String(NOW_US)).toHaveLength(lua.FENCE_DIGITS);
+  expect(lua.NOTICE_CHANNEL).toBe("holdfast:wake:");
+});
+
+test("N11: the list of released keys holds a million, in entries of 200", () => {
+  expect(lua.SPENT_MAX * 200).toBe(1_000_000);
+  expect(SPENT_SCRIPT).toContain(String(lua.SPENT_MAX));
+});

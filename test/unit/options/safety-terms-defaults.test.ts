@@ -1,0 +1,23 @@
+import { expect, test } from "vitest";
+
+import { safetyTermsOf } from "../../../src/options/safety-terms.ts";
+
+test.each([
+  ["quorum", { restartGuard: "strict", clockWindowMs: 100, driftFactor: 0.085 }],
+  ["single", { restartGuard: "trust", clockWindowMs: 0, driftFactor: 0.085 }],
+  ["cluster", { restartGuard: "trust", clockWindowMs: 0, driftFactor: 0.085 }],
+  ["memory", { restartGuard: "trust", clockWindowMs: 0, driftFactor: 0.01 }],
+])("the defaults of %s mode", (mode, own) => {
+  expect(safetyTermsOf({ mode }, 60_000)).toEqual({
+    ...own,
+    maxTtlMs: 60_000,
+    quarantineTtlMs: 60_000,
+    staleAfterMs: 0,
+    mandateMs: 0,
+    waitReplicas: 0,
+    infoInScripts: true,
+    allowEviction: false,
+    fenceTtlMs: 86_400_000,
+    lingerMs: 86_400_000,
+  });
+});

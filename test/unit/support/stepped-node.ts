@@ -1,0 +1,88 @@
+/** One admitted node whose clock the test sets, with a short call for each request. */
+import type {
+  AcquireRequest,
+  ExtendRequest,
+  ReleaseRequest,
+  Request,
+  Vote,
+  Waiter,
+} from "../../../src/node/lock-node.ts";
+import { NodeState, type NodeTerms } from "../../../src/node/node-state.ts";
+import { admissionOf, serverOf } from "./admission.ts";
+
+export const START_US = 1_800_000_000_000_000;
+
+export const waiter = (id: string, sinceUs = 2, leavesOthers = false): Waiter => ({
+  id,
+  sinceUs,
+  leavesOthers,
+});
+
+export class SteppedNode {
+  nowUs = START_US;
+  /** `<waiter> <key>` for each notice. */
+  readonly notices: string[] = [];
+  readonly server = serverOf("run:id");
+  state = new NodeState(
+    this.server,
+    undefined,
+    (id, key) => key === undefined || this.notices.push(`${id} ${key}`) > 0,
+  );
+  readonly terms: NodeTerms;
+
+  constructor(terms: Partial<NodeTerms> = {}) {
+    const times = { clockWindowMs: 0, leadMs: 1_000, fenceTtlMs: 100_000, lingerMs: 0, silenceMs: 0 };
+    this.terms = { incarnation: "run:id:0", ...times, ...terms };
+    this.state.admit(admissionOf("run:id"), this.terms, 0);
+  }
+
+  pass(ms: number): void {
+    this.nowUs += ms * 1_000;
+  }
+
+  apply(request: Request): Vote {
+    return this.state.apply(request, this.terms, this.nowUs);
+  }
+
+  acquire(holder: string, more: Partial<AcquireRequest> = {}): Vote {
+    const { nowUs } = this;
+    return this.apply({
+      op: "acquire",
+      keys: ["k"],
+      holder,
+      proposal: nowUs,
+      tauUs: nowUs,
+      ttlMs: 1_000,
+      ...more,
+    });
+  }
+
+  read(holder: string, more: Partial<AcquireRequest> = {}): Vote {
+    return this.acquire(holder, { shared: ["k"], ...more });
+  }
+
+  extend(holder: string, more: Partial<ExtendRequest> = {}): Vote {
+    return this.apply({ op: "extend", keys: ["k"], holder, tauUs: this.nowUs, ttlMs: 1_000, ...more });
+  }
+
+  release(holder: string, more: Partial<ReleaseRequest> = {}): Vote {
+    return this.apply({ op: "release", keys: ["k"], holder, proposal: this.nowUs, wakes: true, ...more });
+  }
+
+  leave(id: string): Vote {
+    return this.apply({ op: "leave", keys: ["k"], waiter: id });
+  }
+
+  stay(id: string, sinceUs?: number): Vote {
+    return this.apply({ op: "stay", keys: ["k"], waiter: id, sinceUs });
+  }
+
+  key(name = "k") {
+    return this.state.inspect([name], this.nowUs).keys[0];
+  }
+
+  /** A grant with exactly these details. */
+  granted(details: object = {}): object {
+    return { kind: "granted", nowUs: this.nowUs, ...details };
+  }
+}
