@@ -1,0 +1,60 @@
+/** K6: noise, pauses and small jumps of the machine's clocks. */
+import { expect, test } from "vitest";
+
+import { ElapsedClock } from "../../../src/clock/elapsed-clock.ts";
+
+class BareClock extends ElapsedClock {
+  protected onRead(): void {}
+  protected onPaceChanged(): void {}
+}
+
+/** `wall` and `boot` are offsets. A reading of either clock first takes the next of its pauses. */
+function machine(hasBoot = true) {
+  const time = { ms: 0, wall: 0, boot: 0, wallPauses: [] as number[], bootPauses: [] as number[] };
+  const events: (number | string)[] = [];
+  const source = {
+    monotonicMs: () => time.ms,
+    wallMs: () => (time.ms += time.wallPauses.shift() ?? 0) + time.wall,
+    bootMs: () => (hasBoot ? (time.ms += time.bootPauses.shift() ?? 0) + time.boot : undefined),
+  };
+  const clock = new BareClock(source, (jumpMs) => events.push(jumpMs), (why) => events.push(why));
+  /** How far the clock is ahead after a reading of all clocks. */
+  const ahead = () => {
+    time.ms += 10;
+    clock.now();
+    return clock.coarseNow() - time.ms;
+  };
+  ahead();
+  return { time, events, ahead };
+}
+
+test("a machine may lack a boot clock, and a step of 3 ms counts", () => {
+  const { time, events, ahead } = machine(false);
+  time.wall = 2;
+  expect(ahead()).toBe(0);
+  time.wall = 3;
+  expect([ahead(), events]).toEqual([3, [3]]);
+});
+
+test("a pause between two readings is no jump, unless it happens three times in a row", () => {
+  const { time, ahead } = machine();
+  time.wallPauses = [5, 5];
+  expect(ahead()).toBe(0);
+  time.wallPauses = [5, 5, 5];
+  expect(ahead()).toBe(5);
+});
+
+test("the boot clock gets three tries, too", () => {
+  const { time, ahead } = machine();
+  Object.assign(time, { boot: 13, bootPauses: [5, 5, 5] });
+  expect(ahead()).toBe(0);
+  time.bootPauses = [5, 5];
+  expect(ahead()).toBe(13);
+});
+
+test("the noise of the boot clock is no jump, but small suspends add up", () => {
+  const { time, events, ahead } = machine();
+  const aheadAt = (boot: number) => Object.assign(time, { boot }) && ahead();
+  expect([1, 12, 13].map(aheadAt)).toEqual([0, 0, 13]);
+  expect(events).toEqual([13]);
+});

@@ -1,0 +1,345 @@
+/** Which servers vote, and from when (G1 to G8). */
+import { describe, expect, test } from "vitest";
+
+import { Admission, type AdmissionTerms } from "../../../src/fleet/admission.ts";
+import type { ServerInfo } from "../../../src/fleet/node-status.ts";
+import { failed } from "../../../src/node/faults.ts";
+import type { Marker } from "../../../src/node/lock-node.ts";
+import { serverOf } from "../support/admission.ts";
+import { AdmittingFleet, EPOCH_US } from "../support/admitting-fleet.ts";
+
+function single(terms: Partial<AdmissionTerms> = {}) {
+  const fleet = new AdmittingFleet(1, terms);
+  return { fleet, admission: fleet.admission, node: fleet.nodes[0] };
+}
+
+/** Three nodes, of which the first is empty. */
+function afterLoss(others: Partial<Marker> = {}, terms: Partial<AdmissionTerms> = {}) {
+  const fleet = new AdmittingFleet(3, terms);
+  for (const other of fleet.nodes.slice(1)) other.establish(others);
+  return { fleet, node: fleet.nodes[0] };
+}
+
+test("a quorum is a majority of nodes that know their places", () => {
+  expect(() => new AdmittingFleet(4, { quorum: 2 })).toThrow("no majority");
+  const { nodes, terms, clock, nodeTime, listener } = new AdmittingFleet(3);
+  expect(() => new Admission({ nodes: nodes.toReversed(), terms, clock, nodeTime }, listener)).toThrow("index of another");
+});
+
+describe("an empty server", () => {
+  test("gets one marker, and votes after its quarantine", async () => {
+    const { fleet, admission, node } = single();
+    fleet.meet(node);
+    admission.considerAll();
+    expect([node.status, admission.isAdmitting(node)]).toMatchObject([{ detail: "waits for its admission" }, true]);
+    await fleet.clock.advance(0);
+    expect(node.requests).toMatchObject([{ declared: undefined, resetsFloor: false, youngSinceUs: 0, forgot: undefined }]);
+    expect(node.status).toMatchObject({ kind: "admitted", silenceMs: 1_000, votesFrom: 1_000 });
+    expect([fleet.events, fleet.floors]).toEqual([["clock read", "admitted", "settled"], [EPOCH_US]]);
+  });
+
+  test("leaves it at its end, by the later of two clocks", async () => {
+    const { fleet, admission, node } = single();
+    await fleet.readAt(0);
+    const leftAt = (at: number, nodeMs: number) => {
+      fleet.clock.skip(at - fleet.clock.now());
+      fleet.nodeTime.observe(0, EPOCH_US + nodeMs * 1_000, at, at);
+      admission.considerAll();
+      return [admission.quarantineLeftMs(node), node.watch.hasLeftQuarantine];
+    };
+    expect(leftAt(999, 1_500)).toEqual([1, false]);
+    expect(leftAt(1_000, 700)).toEqual([300, false]);
+    expect(leftAt(1_001, 1_001)).toEqual([0, true]);
+  });
+
+  test("has none under trust, or after init", async () => {
+    const [trusting, strict] = [single({ restartGuard: "trust" }), single()];
+    for (const { fleet } of [trusting, strict]) await fleet.readAt(0);
+    await strict.admission.admit(strict.node, { resetsFloor: true });
+    expect(strict.node.requests.at(-1)).toMatchObject({ declared: "init", resetsFloor: true });
+    for (const { admission, node } of [trusting, strict])
+      expect([node.status, admission.quarantineLeftMs(node)]).toMatchObject([{ votesFrom: -Infinity }, 0]);
+  });
+
+  test("has even the shortest one otherwise", async () => {
+    const { fleet, node } = single({ quarantineTtlMs: 1 });
+    await fleet.readAt(0);
+    expect(node.status).toMatchObject({ votesFrom: 1 });
+  });
+
+  test("waits for the other nodes if the listener says so, unless it is declared", async () => {
+    const { fleet, admission, node } = single();
+    fleet.listener.waitsForOthers = () => true;
+    await fleet.readAt(0);
+    expect(node.requests).toEqual([]);
+    await admission.admit(node, { resetsFloor: false });
+    expect(node.requests).toMatchObject([{ declared: "init", resetsFloor: false }]);
+  });
+
+  test("stays unadmitted after a refusal, and keeps its reason", async () => {
+    const { fleet, node } = single();
+    node.onAdmit = () => Promise.resolve(failed("NOPERM"));
+    await fleet.readAt(0);
+    fleet.meet(node);
+    expect(node.status).toMatchObject({ kind: "unadmitted", detail: "faulted" });
+  });
+});
+
+describe("nothing is written", () => {
+  test("by a read-only client, or to a node that has not replied", async () => {
+    const [reading, connecting] = [single({ admits: false }), single()];
+    await reading.fleet.readAt(0);
+    await connecting.admission.admit(connecting.node);
+    expect([reading.node.requests, connecting.node.requests]).toEqual([[], []]);
+  });
+
+  test("after close", async () => {
+    const { fleet, admission, node } = single();
+    admission.close();
+    await fleet.readAt(0);
+    expect(node.status.kind).toBe("connecting");
+  });
+
+  test.each([1, 1_000])("G3: before q clocks agree within a window of %d ms", async (clockWindowMs) => {
+    const { fleet, node } = afterLoss({}, { clockWindowMs });
+    await fleet.readAt(0, 0);
+    expect([node.requests, fleet.events]).toEqual([[], ["clock read", "clock disagrees"]]);
+    await fleet.readAt(0, 1);
+    expect(node.status.kind).toBe("admitted");
+  });
+});
+
+describe("a server does not vote", () => {
+  test("against an objection", async () => {
+    const { fleet, node } = single();
+    fleet.listener.objection = () => ({ detail: "it may evict" });
+    await fleet.readAt(0);
+    expect(node.status).toMatchObject({ kind: "excluded", detail: "it may evict" });
+  });
+
+  test.each<Partial<ServerInfo>>([{ role: "slave" }, { maxMemory: 1, maxMemoryPolicy: "allkeys-lru" }])("as %j, even without one", (info) => {
+    const { fleet, node } = single();
+    node.establish();
+    expect(() => fleet.meet(node, info)).toThrow("unfit server");
+  });
+
+  test("G2: at a second address", async () => {
+    const { fleet, node } = afterLoss();
+    Object.assign(node, { facts: fleet.node(1).facts, marker: fleet.node(1).marker });
+    await fleet.readAt(0, 1, 0, 1);
+    expect(node.status).toMatchObject({ kind: "excluded", detail: "same as n1" });
+    expect([fleet.node(1).status.kind, fleet.node(1).calls]).toEqual(["admitted", ["redial"]]);
+  });
+
+  test("on the reply to a connection that has ended", async () => {
+    const { fleet, node } = single();
+    fleet.meet(node);
+    node.become({ kind: "unreachable", detail: "" });
+    await fleet.clock.advance(0);
+    expect(node.status.kind).toBe("unreachable");
+  });
+
+  test("G6: with a marker that is older than the server before it", async () => {
+    const { fleet, node } = single({ admits: false });
+    node.establish();
+    await fleet.readAt(0);
+    node.facts = serverOf("other:id");
+    node.establish();
+    await fleet.readAt(10);
+    expect(node.status.kind).toBe("unadmitted");
+  });
+
+  test("G6: nor if such a marker comes in the reply to its admission", async () => {
+    const { fleet, node } = single();
+    node.establish();
+    await fleet.readAt(0);
+    const { marker } = node;
+    node.marker = undefined;
+    const swapped = { ...marker, incarnation: "run0:id:1", turnUs: 0 } as Marker;
+    node.onAdmit = () => Promise.resolve({ kind: "admitted", nowUs: EPOCH_US + 10_000, marker: swapped });
+    await fleet.readAt(10);
+    expect([node.status.kind, node.calls]).toEqual(["unadmitted", ["meet"]]);
+  });
+});
+
+describe("an established marker", () => {
+  test.each<[string, number, Partial<Marker>, Partial<AdmissionTerms>]>([
+    ["that is current", 0, {}, {}],
+    ["whose turn is due (N3)", 1, { ttlMs: 5, turnUs: 0 }, {}],
+    ["without a history", 0, { history: "" }, {}],
+    ["without a history in a cluster", 1, { history: "" }, { serverMode: "cluster" }],
+    ["without one under trust", 0, { history: "" }, { serverMode: "cluster", restartGuard: "trust" }],
+    ["with one in a cluster", 0, {}, { serverMode: "cluster" }],
+  ])("%s votes at once, and gets %d updates", async (_, updates, marker, terms) => {
+    const { fleet, admission, node } = single(terms);
+    node.establish(marker);
+    fleet.meet(node);
+    expect(node.status.kind).toBe("admitted");
+    await fleet.clock.advance(0);
+    admission.considerAll();
+    expect(node.requests).toHaveLength(updates);
+  });
+
+  test("G1: that is in doubt votes during its check only if it voted before", async () => {
+    const [voting, fresh] = [single(), single()];
+    for (const { node } of [voting, fresh]) node.establish();
+    await voting.fleet.readAt(0);
+    for (const { fleet, node } of [voting, fresh]) {
+      node.facts = serverOf("run0:after-backup");
+      fleet.meet(node);
+    }
+    expect([voting, fresh].map(({ node }) => [node.status.kind, node.requests.length])).toEqual([["admitted", 1], ["unadmitted", 1]]);
+  });
+
+  test("stops voting at an eviction", async () => {
+    const { fleet, node } = single();
+    node.establish();
+    await fleet.readAt(0);
+    fleet.meet(node, { evictedKeys: 1 });
+    expect(node.status.kind).toBe("unadmitted");
+  });
+
+  test("keeps voting if its update fails", async () => {
+    const { fleet, node } = single();
+    node.establish({ ttlMs: 5, turnUs: 0 });
+    node.onAdmit = () => Promise.resolve(failed("OOM"));
+    await fleet.readAt(0);
+    expect(node.status.kind).toBe("admitted");
+  });
+
+  test("G3: gets its update, and leaves its quarantine, only when q clocks agree", async () => {
+    const { fleet, node } = afterLoss();
+    node.establish({ ttlMs: 5, turnUs: 0 });
+    await fleet.readAt(0, 0);
+    expect([node.requests.length, node.watch.hasLeftQuarantine]).toEqual([0, false]);
+    await fleet.readAt(0, 1);
+    expect([node.requests.length, node.watch.hasLeftQuarantine]).toEqual([1, true]);
+  });
+});
+
+describe("G3: the quarantine covers the longest ttl", () => {
+  test("that any client may use, until q other markers were read two windows after the loss", async () => {
+    const { fleet, node } = afterLoss({ ttlMs: 3_000 });
+    const silenceAt = async (at: number, ...indexes: number[]) => {
+      await fleet.readAt(at, ...indexes);
+      return node.status.kind === "admitted" && node.status.silenceMs;
+    };
+    expect(await silenceAt(0, 1, 2, 0)).toBe(10_200);
+    expect(await silenceAt(199, 1, 2, 0)).toBe(10_200);
+    expect(await silenceAt(200, 1, 0, 0)).toBe(10_200);
+    expect(await silenceAt(1_201, 2)).toBe(10_200);
+    expect(node.marker?.forgotTtlMs).toBeUndefined();
+    expect(await silenceAt(1_201, 0)).toBe(3_200);
+    expect(node.marker?.forgotTtlMs).toBe(3_000);
+  });
+
+  test("and markers count only while q clocks are known", async () => {
+    const { fleet, node } = afterLoss({ ttlMs: 3_000 });
+    await fleet.readAt(0);
+    await fleet.readAt(200, 1, 2);
+    await fleet.readAt(1_201, 0);
+    expect(node.status).toMatchObject({ silenceMs: 10_200 });
+  });
+
+  test.each([
+    [0, 1_200],
+    [undefined, 10_200],
+  ])("of nodes that are young themselves, only if they know what they forgot (%s)", async (forgotTtlMs, silenceMs) => {
+    const { fleet, node } = afterLoss({ sinceUs: EPOCH_US, forgotTtlMs });
+    await fleet.readAt(0);
+    await fleet.readAt(200, 1, 2, 0);
+    expect([node.status, node.marker?.forgotTtlMs]).toMatchObject([{ silenceMs }, forgotTtlMs]);
+  });
+
+  test("that the marker records, without asking the others", async () => {
+    const { fleet, node } = afterLoss();
+    node.establish({ sinceUs: EPOCH_US, forgotTtlMs: 2_000 });
+    await fleet.readAt(0, 0);
+    expect(node.status).toMatchObject({ silenceMs: 2_200 });
+  });
+
+  test("that only this client read before the loss", async () => {
+    const { fleet, node } = single();
+    node.establish({ ttlMs: 5_000 });
+    await fleet.readAt(0);
+    node.marker = undefined;
+    await fleet.readAt(10);
+    expect(node.status).toMatchObject({ silenceMs: 5_000 });
+  });
+
+  test.each([
+    [0, 0],
+    [60_000, 3_000],
+  ])("that looks expired on a node whose clock is %d ms ahead: %d ms", async (skewMs, forgotTtlMs) => {
+    const { fleet, node } = afterLoss();
+    fleet.node(2).establish({ earlierTtlMs: 3_000, turnUs: EPOCH_US });
+    fleet.node(2).skewMs = skewMs;
+    fleet.node(2).onAdmit = () => Promise.resolve(failed("keeps its marker"));
+    await fleet.readAt(0);
+    await fleet.readAt(200, 1, 2, 0);
+    expect(node.marker?.forgotTtlMs).toBe(forgotTtlMs);
+  });
+});
+
+describe("G4: first-use", () => {
+  const TERMS = { restartGuard: "first-use", clockWindowMs: 0 } as const;
+
+  async function decided(prepare: (fleet: AdmittingFleet) => void = () => {}) {
+    const fleet = new AdmittingFleet(2, TERMS);
+    await fleet.readAt(0, 0);
+    expect([fleet.admission.learnWhetherUsed(), fleet.nodes[0].requests]).toEqual([false, []]);
+    await fleet.readAt(0, 1);
+    prepare(fleet);
+    expect([fleet.admission.learnWhetherUsed(), fleet.admission.learnWhetherUsed()]).toEqual([true, false]);
+    return { fleet, node: fleet.nodes[0] };
+  }
+
+  test("declares an empty fleet without waiting, and only once", async () => {
+    const { fleet, node } = await decided();
+    fleet.listener.waitsForOthers = () => node.requests.length === 0;
+    await fleet.readAt(0);
+    node.marker = undefined;
+    await fleet.readAt(10);
+    expect(node.requests.map(({ declared }) => declared)).toEqual(["first-use", undefined]);
+  });
+
+  test.each<[string, (fleet: AdmittingFleet) => void]>([
+    ["is unreachable", (fleet) => fleet.node(1).become({ kind: "unreachable", detail: "" })],
+    ["has a marker", (fleet) => { fleet.node(1).establish(); fleet.meet(fleet.node(1)); }],
+  ])("declares nothing if another node %s", async (_, prepare) => {
+    const { fleet, node } = await decided(prepare);
+    await fleet.readAt(0, 0);
+    expect(node.requests).toMatchObject([{ declared: undefined }]);
+  });
+
+  test("nor a server that another client has admitted meanwhile", async () => {
+    const { fleet, node } = await decided();
+    node.establish();
+    await fleet.readAt(0, 0);
+    node.marker = undefined;
+    await fleet.readAt(10, 0);
+    expect(node.requests).toMatchObject([{ declared: undefined }]);
+  });
+
+  test.each([
+    [{ kind: "clock", nowUs: 0 } as const, "first-use"],
+    [failed("the reply was lost"), undefined],
+  ])("after the reply %j, the next declaration is %s", async (reply, declared) => {
+    const { fleet, node } = await decided();
+    const { onAdmit } = node;
+    node.onAdmit = () => Promise.resolve(reply);
+    await fleet.readAt(0, 0);
+    node.onAdmit = onAdmit;
+    await fleet.readAt(0, 0);
+    expect(node.requests).toMatchObject([{ declared }]);
+  });
+
+  test("until it is decided, only markers that exist are updated", async () => {
+    const fleet = new AdmittingFleet(2, TERMS);
+    const [node] = fleet.nodes;
+    node.establish({ ttlMs: 5, turnUs: 0 });
+    await fleet.readAt(0, 0);
+    await fleet.admission.admit(node, { resetsFloor: false });
+    expect(node.requests).toMatchObject([{ declared: undefined }]);
+  });
+});

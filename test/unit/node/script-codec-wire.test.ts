@@ -1,0 +1,93 @@
+/** The exact arguments of each call. */
+import { expect, test } from "vitest";
+
+import { argumentsOf } from "../../../src/node/commands.ts";
+import type { Request } from "../../../src/node/lock-node.ts";
+import { ADMIT } from "../../../src/node/opcodes.ts";
+import * as codec from "../../../src/node/script-codec.ts";
+import { type Wire, wireOf } from "../../../src/node/wire.ts";
+import { admissionOf } from "../support/admission.ts";
+
+const TTL_MS = 1_000;
+const BID = { keys: ["k"], holder: "v", proposal: 7, tauUs: 0, ttlMs: TTL_MS };
+const WAITER = { id: "w", sinceUs: 4, leavesOthers: false };
+const [KEY, QUEUED] = ["k {k}:fence", "k {k}:fence {k}:line"];
+
+/** The arguments, with `_` for an empty one. */
+function textOf(wire: Wire): string {
+  const all = argumentsOf(wire);
+  expect(wire).toEqual(wireOf(all));
+  return all.map((argument) => argument || "_").join(" ");
+}
+
+function expectCall(requests: readonly Request[], keys: string, rest: string): void {
+  const call = codec.voteCall(requests.map((request) => codec.encodeRequest(request, TTL_MS)), wireOf(["head"]), 5);
+  expect(textOf(call)).toBe(`${2 + keys.split(" ").length} holdfast:node holdfast:waiting ${keys} head 5 0 ${rest}`);
+}
+
+test.each<[string, string, Request]>([
+  ["a2 v 7", KEY, { op: "acquire", ...BID }],
+  ["a2 v 7", "ö {ö}:fence", { op: "acquire", ...BID, keys: ["ö"], shared: ["other"] }],
+  ["a2a0 v 7", `${KEY} l {l}:fence`, { op: "acquire", ...BID, keys: ["k", "l"] }],
+  ["a4 v 7 w 4", QUEUED, { op: "acquire", ...BID, waiter: WAITER }],
+  ["a6 v 7 w 4 _ 1", QUEUED, { op: "acquire", ...BID, waiter: { ...WAITER, leavesOthers: true } }],
+  ["a4 v 7 _ 0", QUEUED, { op: "acquire", ...BID, isTopUp: true }],
+  ["a5 v 7 _ _ 9", QUEUED, { op: "acquire", ...BID, ttlMs: 9 }],
+  ["a2A0 v 7", `${KEY} l {l}:fence {k}:line {l}:line {k}:shared-by {l}:shared-by`, { op: "acquire", ...BID, keys: ["k", "l"], shared: ["l"] }],
+  ["a7 v 7 _ _ _ _ old", QUEUED, { op: "exchange", ...BID, from: "old" }],
+  ["e1 v", QUEUED, { op: "extend", ...BID }],
+  ["e2 v 9", QUEUED, { op: "extend", ...BID, ttlMs: 9 }],
+  ["r2 v 7", QUEUED, { op: "release", ...BID, wakes: true }],
+  ["r3 v 7 1", QUEUED, { op: "release", ...BID, wakes: false }],
+  ["l1 w", QUEUED, { op: "leave", keys: ["k"], waiter: "w" }],
+  ["s1 w", QUEUED, { op: "stay", keys: ["k"], waiter: "w" }],
+  ["s2 w 4", QUEUED, { op: "stay", keys: ["k"], waiter: "w", sinceUs: 4 }],
+  // A count of 0 would mean another key of the request before.
+  ["l1 _", QUEUED, { op: "leave", keys: ["k"], waiter: "" }],
+])("%s on %s", (rest, keys, request) => expectCall([request], keys, rest));
+
+test("a batch has all locks, then all queues, then all fields", () => {
+  const release = { op: "release", ...BID, keys: ["l"], holder: "u", wakes: true } as const;
+  expectCall([release, { op: "extend", ...BID }], `l {l}:fence ${KEY} {l}:line {k}:line`, "r2e1 u 7 v");
+});
+
+test("K3: a common extension names each lock, at the usual ttl only", () => {
+  const others = ["k", "l"].map((key) => ({ nodeKeys: [key], holder: `${key}#1`, wire: undefined }));
+  const request = { op: "extend", ...BID, others } as const;
+  for (let beat = 0; beat < 2; beat++)
+    expectCall([{ ...request }], `${KEY} l {l}:fence {k}:line {l}:line`, "e1e1 k#1 l#1");
+  expect(() => codec.encodeRequest({ ...request, ttlMs: 9 }, TTL_MS)).toThrow("another ttl");
+});
+
+test("a request is encoded once for all nodes with the same usual ttl", () => {
+  const request = { op: "extend", ...BID } as const;
+  const first = codec.encodeRequest(request, TTL_MS);
+  expect(codec.encodeRequest(request, TTL_MS)).toBe(first);
+  expect(codec.encodeRequest(request, 9).opcodes).toBe("e2");
+  expect(() => codec.encodeRequest({ ...request, keys: [] }, TTL_MS)).toThrow("no key");
+});
+
+test("the head of a call has times in µs and expiries in ms", () => {
+  const terms = { clockWindowMs: 1, leadMs: 2, silenceMs: 3, lingerMs: 40, fenceTtlMs: 50 };
+  expect(textOf(codec.callHead({ marker: "m", floor: 8, votesFromUs: 9 }, terms, 600))).toBe("m 8 9 1000 2000 600 640 650 3000");
+});
+
+test("a lone release, an inspection and an admission declare their keys", () => {
+  const release = codec.encodeRequest({ op: "release", ...BID, wakes: true }, TTL_MS);
+  expect(release.opcodes).toBe(codec.LONE_RELEASE);
+  expect(textOf(codec.loneReleaseCall(release, wireOf(["waiting"])))).toBe(`4 waiting ${QUEUED} v 7`);
+  expect(textOf(codec.inspectCall(["k"]))).toBe(`4 holdfast:node ${KEY} {k}:shared-by`);
+  expect(textOf(codec.admitCall("marker", wireOf(["a", "b"])))).toBe("1 marker a b");
+});
+
+test("an admission claims only what it is given", () => {
+  const request = admissionOf("run:id", { staleAfterMs: 3, resetsFloor: true });
+  const values = argumentsOf(codec.admissionWire(request, { clockWindowMs: 1, leadMs: 2 }));
+  expect(Object.fromEntries(Object.keys(ADMIT).map((name, index) => [name, values[index]]))).toMatchObject({
+    incarnation: "run:id", windowUs: "1000", leadUs: "2000", staleAfterUs: "3000", declared: "", allowEviction: "0", resetsFloor: "1", forgotTtlMs: "0", skipsInfo: "0", evictedKeys: "0",
+  });
+});
+
+test.each([Number.NaN, Infinity])("a proposal of %d is never sent", (proposal) => {
+  expect(() => codec.encodeRequest({ op: "acquire", ...BID, proposal }, TTL_MS)).toThrow("not a finite number");
+});

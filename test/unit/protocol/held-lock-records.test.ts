@@ -1,0 +1,49 @@
+/** What a lock remembers of its votes. */
+import { expect, test } from "vitest";
+
+import { Grant, VotedLock } from "../../../src/protocol/held-lock.ts";
+import { Tally } from "../../../src/protocol/tally.ts";
+import { ScriptedNodes, TTL_MS } from "../support/scripted-nodes.ts";
+
+test("a lock has no validity without a quorum", () => {
+  const { context } = new ScriptedNodes();
+  const lock = new VotedLock(context, { nodeKeys: ["k"] }, "me#1", 1);
+  expect(() => new Grant(lock, new Tally(context, 0, 0), TTL_MS, TTL_MS)).toThrow("without a quorum");
+  expect(lock).toMatchObject({ validUntil: -Infinity, ttlMs: 0, waiting: 0 });
+});
+
+test.each([
+  ["g g g", false],
+  ["g g h", true],
+])("the grant of %s keeps its votes for reports: %s", async (votes, isKept) => {
+  const { grant } = await new ScriptedNodes().acquire(votes);
+  grant.compact();
+  expect(grant.tally !== undefined).toBe(isKept);
+});
+
+test("J6: a downgrade reaches the nodes with the next extension", async () => {
+  const nodes = new ScriptedNodes();
+  const { lock } = await nodes.acquire();
+  lock.share();
+  await nodes.round(lock.extend(TTL_MS), "g g g");
+  expect(nodes.latest[0]).toMatchObject({ op: "extend", shared: ["k"] });
+});
+
+test("Q6: a release notes whether any node notified a waiter", async () => {
+  const nodes = new ScriptedNodes();
+  const { lock } = await nodes.acquire();
+  lock.releaseEverywhere(true);
+  await nodes.reply("g f -");
+  expect(lock.hasNotifiedWaiter).toBe(false);
+  await nodes.reply([undefined, undefined, { kind: "granted", nowUs: 0, woke: true }]);
+  expect(lock.hasNotifiedWaiter).toBe(true);
+});
+
+test("R2: a release is repeated until even an unconfirmed extension has expired", async () => {
+  const nodes = new ScriptedNodes();
+  const { lock } = await nodes.acquire("g g g", { ttlMs: 100 });
+  nodes.clock.skip(50);
+  await nodes.round(lock.extend(500), "- - -");
+  lock.releaseEverywhere(true);
+  expect(nodes.releasesUntil).toBe(50 + 500 + 2);
+});

@@ -1,0 +1,18 @@
+import { expect, test } from "vitest";
+
+import { verify } from "../../../src/protocol/verify.ts";
+import { ScriptedNodes } from "../support/scripted-nodes.ts";
+
+test.each([
+  ["mine mine other", "held", 2],
+  ["fault mine mine", "held", 2],
+  ["mine other mine", "held", 3],
+  ["other other mine", "lost", 2],
+  ["mine other fault", "unknown", 2],
+])("a reading of %s finds the lock %s, after %d replies", async (picture, finding, count) => {
+  const nodes = new ScriptedNodes();
+  const { lock } = await nodes.acquire();
+  nodes.holders = picture.split(" ").map((word) => (word === "mine" ? lock.holder : word));
+  let replies = 0;
+  expect([await verify(lock, () => replies++), replies]).toEqual([finding, count]);
+});

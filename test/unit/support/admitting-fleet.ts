@@ -1,0 +1,105 @@
+/** The restart guard on servers that run the admission rules, and reply in no time. */
+import { NodeTime } from "../../../src/clock/node-time.ts";
+import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { Admission, type AdmissionListener, type AdmissionTerms } from "../../../src/fleet/admission.ts";
+import type { ServerInfo } from "../../../src/fleet/node-status.ts";
+import type { Marker } from "../../../src/node/lock-node.ts";
+import { admit, type AdmitRequest, type ServerFacts } from "../../../src/node/node-admission.ts";
+import { quorumOf } from "../../../src/protocol/tally.ts";
+import { serverOf } from "./admission.ts";
+import { infoOf, ScriptedNode } from "./guarded-nodes.ts";
+import { markerOf } from "./markers.ts";
+
+/** The servers' time at instant 0. */
+export const EPOCH_US = 1_800_000_000_000_000;
+
+export class Member extends ScriptedNode {
+  facts: ServerFacts = serverOf(`run${this.index}:id`);
+  marker: Marker | undefined;
+  skewMs = 0;
+  readonly requests: AdmitRequest[] = [];
+
+  /** Gives it a marker from long ago that needs no update. */
+  establish(more: Partial<Marker> = {}): void {
+    const settled = { forgotTtlMs: 0, turnUs: 2 * EPOCH_US, ...more };
+    this.marker = markerOf(`${this.facts.runId}:id`, EPOCH_US - 1_000_000_000, settled);
+  }
+}
+
+/** A strict client with a `quarantineTtlMs` of 1 s and a `maxTtlMs` of 10 s. Several nodes have a window of 100 ms. */
+export class AdmittingFleet {
+  readonly clock = new VirtualClock(0);
+  readonly nodes: readonly [Member, ...Member[]];
+  readonly nodeTime: NodeTime;
+  readonly terms: AdmissionTerms;
+  readonly admission: Admission;
+  readonly events: string[] = [];
+  readonly floors: number[] = [];
+  readonly listener: AdmissionListener = {
+    options: "",
+    objection: () => undefined,
+    clockRead: () => this.events.push("clock read"),
+    admitted: () => this.events.push("admitted"),
+    waitsForOthers: () => false,
+    settled: () => this.events.push("settled"),
+    duplicate: (_, first) => `same as ${first.name}`,
+    clockDisagrees: () => this.events.push("clock disagrees"),
+    refused: ({ kind }) => kind,
+  };
+
+  constructor(size: number, terms: Partial<AdmissionTerms> = {}) {
+    this.terms = {
+      restartGuard: "strict",
+      quarantineTtlMs: 1_000,
+      maxTtlMs: 10_000,
+      staleAfterMs: 0,
+      allowEviction: false,
+      driftFactor: 0,
+      clockWindowMs: size === 1 ? 0 : 100,
+      quorum: quorumOf(size),
+      admits: true,
+      learnFloor: (floor) => this.floors.push(floor),
+      ...terms,
+    };
+    this.nodes = [this.#member(0), ...Array.from({ length: size - 1 }, (_, index) => this.#member(index + 1))];
+    this.nodeTime = new NodeTime(size);
+    this.admission = new Admission(this, this.listener);
+  }
+
+  node(index: number): Member {
+    const node = this.nodes[index];
+    if (node === undefined) throw new RangeError(`there is no node ${index}`);
+    return node;
+  }
+
+  /** Hands over a reading, without waiting for the admission that may follow. */
+  meet(node: Member, more: Partial<ServerInfo> = {}): void {
+    const at = this.clock.now();
+    const reading = { nodeUs: this.#nowUs(node), askedAt: at, answeredAt: at, marker: node.marker };
+    this.admission.met(node, infoOf({ ...node.facts, ...reading, ...more }));
+  }
+
+  /** Reads these nodes, by default all, one after the other at this instant. */
+  async readAt(at: number, ...indexes: number[]): Promise<void> {
+    this.clock.skip(at - this.clock.now());
+    for (const index of indexes.length > 0 ? indexes : this.nodes.keys()) {
+      this.meet(this.node(index));
+      await this.clock.advance(0);
+    }
+  }
+
+  #nowUs({ skewMs }: Member): number {
+    return EPOCH_US + (this.clock.now() + skewMs) * 1_000;
+  }
+
+  #member(index: number): Member {
+    const node = new Member({ index }, this.clock);
+    node.onAdmit = (request) => {
+      node.requests.push(request);
+      const reply = admit(node.marker, node.facts, request, { ...this.terms, leadMs: 0 }, this.#nowUs(node));
+      if (reply.kind === "admitted") node.marker = reply.marker;
+      return Promise.resolve(reply);
+    };
+    return node;
+  }
+}

@@ -1,0 +1,79 @@
+/** A `GuardedNode` without a connection: the test gives every reply. */
+import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { type Decode, GuardedNode, type VoteTerms } from "../../../src/fleet/guarded-node.ts";
+import type { ServerInfo } from "../../../src/fleet/node-status.ts";
+import { argumentsOf } from "../../../src/node/commands.ts";
+import { failed } from "../../../src/node/faults.ts";
+import type { Faulted, Vote } from "../../../src/node/lock-node.ts";
+import type { Admission, AdmitRequest } from "../../../src/node/node-admission.ts";
+import { CALL_HEAD, CALL_REST } from "../../../src/node/opcodes.ts";
+import { encodeRequest } from "../../../src/node/script-codec.ts";
+import type { Wire } from "../../../src/node/wire.ts";
+
+const FIELDS = Object.keys({ ...CALL_HEAD, ...CALL_REST });
+const TIMES = { usualTtlMs: 1_000, nodeTimeoutMs: 50, clockWindowMs: 0, leadMs: 1, fenceTtlMs: 1, lingerMs: 0 };
+
+export function infoOf(more: Partial<ServerInfo> = {}): ServerInfo {
+  const reading = { nodeUs: 0, askedAt: 0, answeredAt: 0, marker: undefined, otherVersion: undefined };
+  const memory = { evictedKeys: 0, maxMemory: 0, maxMemoryPolicy: "noeviction" };
+  const server = { runId: "run", replicationId: "id", lacks: [], role: "master", serverMode: "standalone", version: "7" };
+  return { ...reading, ...memory, ...server, ...more };
+}
+
+export class ScriptedNode extends GuardedNode {
+  readonly name = `n${this.index}`;
+  readonly transport: { session: number; replies: Record<string, unknown> };
+  /** The calls of `meet` and `redial`. */
+  readonly calls: string[] = [];
+  onAdmit: (request: AdmitRequest) => Promise<Admission | Faulted> = () => Promise.resolve(failed("unused"));
+  #call: { wire: Wire; decode: Decode } | undefined;
+
+  constructor(more: Partial<VoteTerms> = {}, clock = new VirtualClock(0)) {
+    const replies: Record<string, unknown> = {};
+    const transport = { session: 1, replies, call: (name: string) => Promise.resolve(replies[name]) };
+    const nodeTime = { estimateUs: () => 0, observe: () => {} };
+    super(transport, { index: 0, fleetSize: 1, waitReplicas: 0, nodeTime, ...TIMES, ...more }, clock);
+    this.transport = transport;
+  }
+
+  meet(): void {
+    this.calls.push("meet");
+  }
+
+  redial(): void {
+    this.calls.push("redial");
+  }
+
+  admit(request: AdmitRequest): Promise<Admission | Faulted> {
+    return this.onAdmit(request);
+  }
+
+  /** As after INFO. */
+  read(server: ServerInfo): void {
+    this.countReplicas(server);
+    const { marker } = server;
+    if (marker === undefined) this.become({ kind: "unadmitted", server, detail: "" });
+    else this.become({ kind: "admitted", server, marker, silenceMs: 0, votesFrom: 0, votesUntil: Infinity });
+  }
+
+  /** Sends an acquire. */
+  send() {
+    const bid = { op: "acquire", keys: ["k"], holder: "o#1", proposal: 1, tauUs: 0, ttlMs: 1_000 } as const;
+    const votes = new Promise<readonly Vote[]>((resolve) => this.vote([encodeRequest(bid, 1_000)], resolve));
+    if (this.#call === undefined) throw new Error("nothing was sent");
+    const [count, ...rest] = argumentsOf(this.#call.wire);
+    const keys = rest.splice(0, Number(count));
+    const fields = Object.fromEntries(FIELDS.map((name, index) => [name, rest[index]]));
+    return { keys, fields, votes, reply: this.#call.decode, mayVote: this.mayVote() };
+  }
+
+  protected onStatus(): void {}
+
+  protected faultOf(): Faulted {
+    return failed("ended");
+  }
+
+  protected runVote(wire: Wire, _requests: unknown, _answer: unknown, decode: Decode): void {
+    this.#call = { wire, decode };
+  }
+}
