@@ -17,7 +17,11 @@ function machine(hasBoot = true) {
     wallMs: () => (time.ms += time.wallPauses.shift() ?? 0) + time.wall,
     bootMs: () => (hasBoot ? (time.ms += time.bootPauses.shift() ?? 0) + time.boot : undefined),
   };
-  const clock = new BareClock(source, (jumpMs) => events.push(jumpMs), (why) => events.push(why));
+  const clock = new BareClock(
+    source,
+    (jumpMs) => events.push(jumpMs),
+    (why) => events.push(why),
+  );
   /** How far the clock is ahead after a reading of all clocks. */
   const ahead = () => {
     time.ms += 10;

@@ -23,7 +23,9 @@ function afterLoss(others: Partial<Marker> = {}, terms: Partial<AdmissionTerms> 
 test("a quorum is a majority of nodes that know their places", () => {
   expect(() => new AdmittingFleet(4, { quorum: 2 })).toThrow("no majority");
   const { nodes, terms, clock, nodeTime, listener } = new AdmittingFleet(3);
-  expect(() => new Admission({ nodes: nodes.toReversed(), terms, clock, nodeTime }, listener)).toThrow("index of another");
+  expect(() => new Admission({ nodes: nodes.toReversed(), terms, clock, nodeTime }, listener)).toThrow(
+    "index of another",
+  );
 });
 
 describe("an empty server", () => {
@@ -31,9 +33,14 @@ describe("an empty server", () => {
     const { fleet, admission, node } = single();
     fleet.meet(node);
     admission.considerAll();
-    expect([node.status, admission.isAdmitting(node)]).toMatchObject([{ detail: "waits for its admission" }, true]);
+    expect([node.status, admission.isAdmitting(node)]).toMatchObject([
+      { detail: "waits for its admission" },
+      true,
+    ]);
     await fleet.clock.advance(0);
-    expect(node.requests).toMatchObject([{ declared: undefined, resetsFloor: false, youngSinceUs: 0, forgot: undefined }]);
+    expect(node.requests).toMatchObject([
+      { declared: undefined, resetsFloor: false, youngSinceUs: 0, forgot: undefined },
+    ]);
     expect(node.status).toMatchObject({ kind: "admitted", silenceMs: 1_000, votesFrom: 1_000 });
     expect([fleet.events, fleet.floors]).toEqual([["clock read", "admitted", "settled"], [EPOCH_US]]);
   });
@@ -117,11 +124,14 @@ describe("a server does not vote", () => {
     expect(node.status).toMatchObject({ kind: "excluded", detail: "it may evict" });
   });
 
-  test.each<Partial<ServerInfo>>([{ role: "slave" }, { maxMemory: 1, maxMemoryPolicy: "allkeys-lru" }])("as %j, even without one", (info) => {
-    const { fleet, node } = single();
-    node.establish();
-    expect(() => fleet.meet(node, info)).toThrow("unfit server");
-  });
+  test.each<Partial<ServerInfo>>([{ role: "slave" }, { maxMemory: 1, maxMemoryPolicy: "allkeys-lru" }])(
+    "as %j, even without one",
+    (info) => {
+      const { fleet, node } = single();
+      node.establish();
+      expect(() => fleet.meet(node, info)).toThrow("unfit server");
+    },
+  );
 
   test("G2: at a second address", async () => {
     const { fleet, node } = afterLoss();
@@ -188,7 +198,10 @@ describe("an established marker", () => {
       node.facts = serverOf("run0:after-backup");
       fleet.meet(node);
     }
-    expect([voting, fresh].map(({ node }) => [node.status.kind, node.requests.length])).toEqual([["admitted", 1], ["unadmitted", 1]]);
+    expect([voting, fresh].map(({ node }) => [node.status.kind, node.requests.length])).toEqual([
+      ["admitted", 1],
+      ["unadmitted", 1],
+    ]);
   });
 
   test("stops voting at an eviction", async () => {
@@ -244,12 +257,15 @@ describe("G3: the quarantine covers the longest ttl", () => {
   test.each([
     [0, 1_200],
     [undefined, 10_200],
-  ])("of nodes that are young themselves, only if they know what they forgot (%s)", async (forgotTtlMs, silenceMs) => {
-    const { fleet, node } = afterLoss({ sinceUs: EPOCH_US, forgotTtlMs });
-    await fleet.readAt(0);
-    await fleet.readAt(200, 1, 2, 0);
-    expect([node.status, node.marker?.forgotTtlMs]).toMatchObject([{ silenceMs }, forgotTtlMs]);
-  });
+  ])(
+    "of nodes that are young themselves, only if they know what they forgot (%s)",
+    async (forgotTtlMs, silenceMs) => {
+      const { fleet, node } = afterLoss({ sinceUs: EPOCH_US, forgotTtlMs });
+      await fleet.readAt(0);
+      await fleet.readAt(200, 1, 2, 0);
+      expect([node.status, node.marker?.forgotTtlMs]).toMatchObject([{ silenceMs }, forgotTtlMs]);
+    },
+  );
 
   test("that the marker records, without asking the others", async () => {
     const { fleet, node } = afterLoss();
@@ -305,7 +321,13 @@ describe("G4: first-use", () => {
 
   test.each<[string, (fleet: AdmittingFleet) => void]>([
     ["is unreachable", (fleet) => fleet.node(1).become({ kind: "unreachable", detail: "" })],
-    ["has a marker", (fleet) => { fleet.node(1).establish(); fleet.meet(fleet.node(1)); }],
+    [
+      "has a marker",
+      (fleet) => {
+        fleet.node(1).establish();
+        fleet.meet(fleet.node(1));
+      },
+    ],
   ])("declares nothing if another node %s", async (_, prepare) => {
     const { fleet, node } = await decided(prepare);
     await fleet.readAt(0, 0);

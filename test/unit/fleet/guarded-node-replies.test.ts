@@ -11,7 +11,13 @@ const MARKER = markerOf("run:id", 0, { ttlMs: 1_000 });
 test("N1: a call before the admission claims nothing", () => {
   const { keys, fields, mayVote } = new ScriptedNode({ restartGuard: "trust" }).send();
   expect(keys).toContain("holdfast:node");
-  expect(fields).toMatchObject({ marker: "", floor: "0", votesFromUs: "0", silenceUs: "0", provenUntilUs: "0" });
+  expect(fields).toMatchObject({
+    marker: "",
+    floor: "0",
+    votesFromUs: "0",
+    silenceUs: "0",
+    provenUntilUs: "0",
+  });
   expect(mayVote).toBe(false);
 });
 
@@ -26,7 +32,10 @@ test("an unreachable node keeps its last reading, and remembers that it was admi
 
 test("a reply tells the node's time, and that this server was heard (G6)", () => {
   const [clock, observed, seen] = [new VirtualClock(5), [] as number[][], [] as unknown[]];
-  const node = new ScriptedNode({ nodeTime: { estimateUs: () => 0, observe: (...all) => observed.push(all) } }, clock);
+  const node = new ScriptedNode(
+    { nodeTime: { estimateUs: () => 0, observe: (...all) => observed.push(all) } },
+    clock,
+  );
   const { reply } = node.send();
   clock.skip(2);
   expect(reply("nonsense")).toBe(false);

@@ -12,6 +12,9 @@ test("a batch counts its requests, locks and keys, and gives each request its ow
     batch.add(request, (vote) => heard.push(`${letter} ${"detail" in vote && vote.detail}`));
   }
   expect(batch).toMatchObject({ size: 2, locks: 3, keys: 6 });
-  batch.send((_, answer) => answer([failed("first"), failed("second")]), () => heard.push("reply"));
+  batch.send(
+    (_, answer) => answer([failed("first"), failed("second")]),
+    () => heard.push("reply"),
+  );
   expect(heard).toEqual(["reply", "a first", "ee second"]);
 });

@@ -9,7 +9,8 @@ const MARKER = markerOf("run:id", 3);
 const OTHER_VERSION = "2|master_replid:id";
 const HELD = { kind: "refused", reason: "held", key: 1, holder: "v", remainingMs: 2, fence: 3 };
 
-const voteOf = (status: string, detail?: unknown) => decodeVotes([5, status, "", detail], [{ letter: "a" }])?.votes[0];
+const voteOf = (status: string, detail?: unknown) =>
+  decodeVotes([5, status, "", detail], [{ letter: "a" }])?.votes[0];
 
 test.each([
   ["G", undefined, { kind: "granted" }],
@@ -31,8 +32,14 @@ test("a malformed detail is a fault, which quotes 80 characters", () => {
 });
 
 test("K3: a common extension has its first vote, and each one", () => {
-  const [granted, late] = [{ kind: "granted", nowUs: 5 }, { kind: "refused", reason: "clock", nowUs: 5 }];
-  expect(decodeVotes([5, "GCC", ""], [{ letter: "ee" }, { letter: "a" }])).toEqual({ nowUs: 5, votes: [{ ...granted, each: [granted, late] }, late] });
+  const [granted, late] = [
+    { kind: "granted", nowUs: 5 },
+    { kind: "refused", reason: "clock", nowUs: 5 },
+  ];
+  expect(decodeVotes([5, "GCC", ""], [{ letter: "ee" }, { letter: "a" }])).toEqual({
+    nowUs: 5,
+    votes: [{ ...granted, each: [granted, late] }, late],
+  });
   expect(() => decodeVotes([5, "", ""], [{ letter: "" }])).toThrow("no vote");
 });
 
@@ -49,12 +56,23 @@ test.each([
 
 test("a snapshot lists the readers of a shared key, and of no other", () => {
   const members = ["ann", "15", "bob", "25"];
-  const keys = [["readers#shared", 99, "7 25 readers#shared", members], ["v", 99, "8 35 v", members]];
+  const keys = [
+    ["readers#shared", 99, "7 25 readers#shared", members],
+    ["v", 99, "8 35 v", members],
+  ];
   expect(decodeSnapshot([5_000, markerText(MARKER), ...keys])).toEqual({
     nowUs: 5_000,
     marker: MARKER,
     keys: [
-      { holder: "readers#shared", remainingMs: 20, fence: 7, readers: [{ holder: "ann", remainingMs: 10 }, { holder: "bob", remainingMs: 20 }] },
+      {
+        holder: "readers#shared",
+        remainingMs: 20,
+        fence: 7,
+        readers: [
+          { holder: "ann", remainingMs: 10 },
+          { holder: "bob", remainingMs: 20 },
+        ],
+      },
       { holder: "v", remainingMs: 30, fence: 8 },
     ],
   });

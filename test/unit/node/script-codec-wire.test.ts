@@ -21,8 +21,14 @@ function textOf(wire: Wire): string {
 }
 
 function expectCall(requests: readonly Request[], keys: string, rest: string): void {
-  const call = codec.voteCall(requests.map((request) => codec.encodeRequest(request, TTL_MS)), wireOf(["head"]), 5);
-  expect(textOf(call)).toBe(`${2 + keys.split(" ").length} holdfast:node holdfast:waiting ${keys} head 5 0 ${rest}`);
+  const call = codec.voteCall(
+    requests.map((request) => codec.encodeRequest(request, TTL_MS)),
+    wireOf(["head"]),
+    5,
+  );
+  expect(textOf(call)).toBe(
+    `${2 + keys.split(" ").length} holdfast:node holdfast:waiting ${keys} head 5 0 ${rest}`,
+  );
 }
 
 test.each<[string, string, Request]>([
@@ -33,7 +39,11 @@ test.each<[string, string, Request]>([
   ["a6 v 7 w 4 _ 1", QUEUED, { op: "acquire", ...BID, waiter: { ...WAITER, leavesOthers: true } }],
   ["a4 v 7 _ 0", QUEUED, { op: "acquire", ...BID, isTopUp: true }],
   ["a5 v 7 _ _ 9", QUEUED, { op: "acquire", ...BID, ttlMs: 9 }],
-  ["a2A0 v 7", `${KEY} l {l}:fence {k}:line {l}:line {k}:shared-by {l}:shared-by`, { op: "acquire", ...BID, keys: ["k", "l"], shared: ["l"] }],
+  [
+    "a2A0 v 7",
+    `${KEY} l {l}:fence {k}:line {l}:line {k}:shared-by {l}:shared-by`,
+    { op: "acquire", ...BID, keys: ["k", "l"], shared: ["l"] },
+  ],
   ["a7 v 7 _ _ _ _ old", QUEUED, { op: "exchange", ...BID, from: "old" }],
   ["e1 v", QUEUED, { op: "extend", ...BID }],
   ["e2 v 9", QUEUED, { op: "extend", ...BID, ttlMs: 9 }],
@@ -69,7 +79,9 @@ test("a request is encoded once for all nodes with the same usual ttl", () => {
 
 test("the head of a call has times in µs and expiries in ms", () => {
   const terms = { clockWindowMs: 1, leadMs: 2, silenceMs: 3, lingerMs: 40, fenceTtlMs: 50 };
-  expect(textOf(codec.callHead({ marker: "m", floor: 8, votesFromUs: 9 }, terms, 600))).toBe("m 8 9 1000 2000 600 640 650 3000");
+  expect(textOf(codec.callHead({ marker: "m", floor: 8, votesFromUs: 9 }, terms, 600))).toBe(
+    "m 8 9 1000 2000 600 640 650 3000",
+  );
 });
 
 test("a lone release, an inspection and an admission declare their keys", () => {
@@ -84,10 +96,21 @@ test("an admission claims only what it is given", () => {
   const request = admissionOf("run:id", { staleAfterMs: 3, resetsFloor: true });
   const values = argumentsOf(codec.admissionWire(request, { clockWindowMs: 1, leadMs: 2 }));
   expect(Object.fromEntries(Object.keys(ADMIT).map((name, index) => [name, values[index]]))).toMatchObject({
-    incarnation: "run:id", windowUs: "1000", leadUs: "2000", staleAfterUs: "3000", declared: "", allowEviction: "0", resetsFloor: "1", forgotTtlMs: "0", skipsInfo: "0", evictedKeys: "0",
+    incarnation: "run:id",
+    windowUs: "1000",
+    leadUs: "2000",
+    staleAfterUs: "3000",
+    declared: "",
+    allowEviction: "0",
+    resetsFloor: "1",
+    forgotTtlMs: "0",
+    skipsInfo: "0",
+    evictedKeys: "0",
   });
 });
 
 test.each([Number.NaN, Infinity])("a proposal of %d is never sent", (proposal) => {
-  expect(() => codec.encodeRequest({ op: "acquire", ...BID, proposal }, TTL_MS)).toThrow("not a finite number");
+  expect(() => codec.encodeRequest({ op: "acquire", ...BID, proposal }, TTL_MS)).toThrow(
+    "not a finite number",
+  );
 });

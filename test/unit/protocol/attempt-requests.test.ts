@@ -8,7 +8,16 @@ test("the request carries τ, the waiter and the shared keys", async () => {
   const nodes = new ScriptedNodes();
   nodes.clock.skip(7);
   const { grant, lock } = await nodes.acquire("g g g", { sharedKeys: ["k"] });
-  expect(nodes.latest[0]).toEqual({ op: "acquire", keys: ["k"], holder: lock.holder, proposal: lock.fence, tauUs: 7_000, ttlMs: TTL_MS, waiter: WAITER, shared: ["k"] });
+  expect(nodes.latest[0]).toEqual({
+    op: "acquire",
+    keys: ["k"],
+    holder: lock.holder,
+    proposal: lock.fence,
+    tauUs: 7_000,
+    ttlMs: TTL_MS,
+    waiter: WAITER,
+    shared: ["k"],
+  });
   expect(grant.tally).toMatchObject({ t0: 7, tauUs: 7_000 });
 });
 
@@ -17,7 +26,9 @@ test.each([
   [5_001, { why: "slow" }],
 ])("C4: after %d ms, exactly the least validity is still enough: %j", async (tookMs, outcome) => {
   const nodes = new ScriptedNodes();
-  expect(await nodes.round(nodes.attempt({ minValidityMs: 4_998 }, "slow"), "g g g", tookMs)).toMatchObject(outcome);
+  expect(await nodes.round(nodes.attempt({ minValidityMs: 4_998 }, "slow"), "g g g", tookMs)).toMatchObject(
+    outcome,
+  );
 });
 
 test.each([
@@ -43,11 +54,14 @@ test("C6: every fence in a refusal is learned, and a stale attempt is repeated o
 test.each([
   ["g", []],
   ["s", [2]],
-])("X1, X2: after an exchange with the late vote %s, the old lock needs a release on %j", async (late, remains) => {
-  const nodes = new ScriptedNodes();
-  const { lock } = await nodes.acquire();
-  await nodes.round(nodes.attempt({}, "held", lock), "g g -");
-  expect(nodes.latest[0]).toMatchObject({ op: "exchange", from: lock.holder, proposal: lock.fence + 1 });
-  await nodes.reply(`- - ${late}`);
-  expect(lock.releaseEverywhere(false)).toEqual(remains);
-});
+])(
+  "X1, X2: after an exchange with the late vote %s, the old lock needs a release on %j",
+  async (late, remains) => {
+    const nodes = new ScriptedNodes();
+    const { lock } = await nodes.acquire();
+    await nodes.round(nodes.attempt({}, "held", lock), "g g -");
+    expect(nodes.latest[0]).toMatchObject({ op: "exchange", from: lock.holder, proposal: lock.fence + 1 });
+    await nodes.reply(`- - ${late}`);
+    expect(lock.releaseEverywhere(false)).toEqual(remains);
+  },
+);

@@ -23,13 +23,19 @@ test("at its end, they are not", async () => {
 
 test("a quorum at the very end of the validity is too late", async () => {
   const { nodes, lock } = await heldFor(VALID_MS - 1);
-  expect(await nodes.round(lock.extend(TTL_MS), "g g g", 1)).toMatchObject({ kind: "lost", cause: "expired" });
+  expect(await nodes.round(lock.extend(TTL_MS), "g g g", 1)).toMatchObject({
+    kind: "lost",
+    cause: "expired",
+  });
   expect(lock.validUntil).toBe(VALID_MS);
 });
 
 test("Q7: the lock knows the longest queue of its last extension", async () => {
   const { nodes, lock } = await heldFor(10);
-  await nodes.round(lock.extend(TTL_MS), [3, 1].map((waiting) => ({ kind: "granted", nowUs: 0, waiting })));
+  await nodes.round(
+    lock.extend(TTL_MS),
+    [3, 1].map((waiting) => ({ kind: "granted", nowUs: 0, waiting })),
+  );
   expect(lock.waiting).toBe(3);
   await nodes.round(lock.extend(TTL_MS), "g g g");
   expect(lock.waiting).toBe(0);

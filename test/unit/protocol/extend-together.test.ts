@@ -7,7 +7,11 @@ import { ScriptedNodes, TTL_MS, VALID_MS } from "../support/scripted-nodes.ts";
 import { NODE_US, votesOf } from "../support/votes.ts";
 
 /** One node's votes on the locks. */
-const each = (picture: string): Vote => ({ kind: "granted", nowUs: NODE_US, each: votesOf(picture) as Vote[] });
+const each = (picture: string): Vote => ({
+  kind: "granted",
+  nowUs: NODE_US,
+  each: votesOf(picture) as Vote[],
+});
 
 async function twoLocksAfter(ms: number) {
   const nodes = new ScriptedNodes();
@@ -21,11 +25,14 @@ test.each([
   [VALID_MS, TTL_MS, 0],
   [10, TTL_MS - 9, 1],
   [10, TTL_MS - 11, 0],
-])("after %d ms, a ttl of %d ms gains %d ms, and is sent only if it is valid and covers the old one", async (ms, ttlMs, gain) => {
-  const { nodes, locks, gains } = await twoLocksAfter(ms);
-  await nodes.round(extendTogether(locks, ttlMs), "g g g");
-  expect([gains(), nodes.latest[0]?.op]).toEqual([[gain, gain], gain > 0 ? "extend" : "acquire"]);
-});
+])(
+  "after %d ms, a ttl of %d ms gains %d ms, and is sent only if it is valid and covers the old one",
+  async (ms, ttlMs, gain) => {
+    const { nodes, locks, gains } = await twoLocksAfter(ms);
+    await nodes.round(extendTogether(locks, ttlMs), "g g g");
+    expect([gains(), nodes.latest[0]?.op]).toEqual([[gain, gain], gain > 0 ? "extend" : "acquire"]);
+  },
+);
 
 test("a lock does not profit from the grants of another", async () => {
   const { nodes, locks, gains } = await twoLocksAfter(10);
@@ -37,5 +44,8 @@ test("nor does it when the votes are late", async () => {
   const { nodes, locks, gains } = await twoLocksAfter(10);
   await nodes.round(extendTogether(locks, TTL_MS), "g - -");
   await nodes.reply([undefined, each("g m")]);
-  expect([gains(), locks.map(({ isPlain }) => isPlain)]).toEqual([[10, 0], [true, false]]);
+  expect([gains(), locks.map(({ isPlain }) => isPlain)]).toEqual([
+    [10, 0],
+    [true, false],
+  ]);
 });

@@ -61,7 +61,10 @@ export class AdmittingFleet {
       learnFloor: (floor) => this.floors.push(floor),
       ...terms,
     };
-    this.nodes = [this.#member(0), ...Array.from({ length: size - 1 }, (_, index) => this.#member(index + 1))];
+    this.nodes = [
+      this.#member(0),
+      ...Array.from({ length: size - 1 }, (_, index) => this.#member(index + 1)),
+    ];
     this.nodeTime = new NodeTime(size);
     this.admission = new Admission(this, this.listener);
   }

@@ -11,12 +11,26 @@ import { encodeRequest } from "../../../src/node/script-codec.ts";
 import type { Wire } from "../../../src/node/wire.ts";
 
 const FIELDS = Object.keys({ ...CALL_HEAD, ...CALL_REST });
-const TIMES = { usualTtlMs: 1_000, nodeTimeoutMs: 50, clockWindowMs: 0, leadMs: 1, fenceTtlMs: 1, lingerMs: 0 };
+const TIMES = {
+  usualTtlMs: 1_000,
+  nodeTimeoutMs: 50,
+  clockWindowMs: 0,
+  leadMs: 1,
+  fenceTtlMs: 1,
+  lingerMs: 0,
+};
 
 export function infoOf(more: Partial<ServerInfo> = {}): ServerInfo {
   const reading = { nodeUs: 0, askedAt: 0, answeredAt: 0, marker: undefined, otherVersion: undefined };
   const memory = { evictedKeys: 0, maxMemory: 0, maxMemoryPolicy: "noeviction" };
-  const server = { runId: "run", replicationId: "id", lacks: [], role: "master", serverMode: "standalone", version: "7" };
+  const server = {
+    runId: "run",
+    replicationId: "id",
+    lacks: [],
+    role: "master",
+    serverMode: "standalone",
+    version: "7",
+  };
   return { ...reading, ...memory, ...server, ...more };
 }
 

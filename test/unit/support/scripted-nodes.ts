@@ -31,7 +31,11 @@ export class ScriptedNodes {
   constructor() {
     let proposal = 100;
     this.context = {
-      voters: { nodes: this.requests.map((_, index) => this.#node(index)), quorum: 2, poll: (tally, poll) => this.#poll(tally, poll) },
+      voters: {
+        nodes: this.requests.map((_, index) => this.#node(index)),
+        quorum: 2,
+        poll: (tally, poll) => this.#poll(tally, poll),
+      },
       rules: { driftFactor: 0, clockWindowMs: 0, nodeTimeoutMs: 250, maxTtlMs: 100_000 },
       clock: this.clock,
       entropy: { random: () => 0, unique: () => "unique" },
@@ -41,7 +45,9 @@ export class ScriptedNodes {
       release: () => Promise.reject(new Error("not part of the kernel")),
       readAll: (_, onReply) => {
         const replyOf = (holder: string | undefined) =>
-          holder === "fault" ? TIMEOUT : { nowUs: 0, marker: undefined, keys: [{ holder, remainingMs: 1, fence: 1 }] };
+          holder === "fault"
+            ? TIMEOUT
+            : { nowUs: 0, marker: undefined, keys: [{ holder, remainingMs: 1, fence: 1 }] };
         this.holders.some((holder, index) => onReply(replyOf(holder), index));
         return Promise.resolve();
       },
@@ -80,7 +86,8 @@ export class ScriptedNodes {
     if (!(grant instanceof Grant)) throw new Error(`${votes} is no grant`);
     const { nodeKeys, sharedKeys } = grant.lock;
     const limits = { nodeKeys, sharedKeys, maxHoldMs: Infinity, lockDelayMs: 0, reserveMs: 0 };
-    const lease = (own: Partial<LeaseLimits> = {}) => new NotingLease(grant, { ...limits, ...own }, this.clock);
+    const lease = (own: Partial<LeaseLimits> = {}) =>
+      new NotingLease(grant, { ...limits, ...own }, this.clock);
     return { grant, lock: grant.lock as VotedLock, lease };
   }
 
@@ -102,7 +109,15 @@ export class ScriptedNodes {
       ask(request, reply);
     };
     const name = `n${index}`;
-    return { name, identity: name, isHealthy: true, extendsTogether: true, ask, ensureReleased, inspect: () => {} };
+    return {
+      name,
+      identity: name,
+      isHealthy: true,
+      extendsTogether: true,
+      ask,
+      ensureReleased,
+      inspect: () => {},
+    };
   }
 }
 
