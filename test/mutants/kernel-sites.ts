@@ -5,7 +5,7 @@ import { kernelFiles } from "../../scripts/kernel.mjs";
 import { type Site, sitesIn } from "./sites.ts";
 
 export interface KernelSite extends Site {
-  /** The lines of the site with «» around it, and single spaces. */
+  /** The lines of the site between ^ and $, with «» around it, and single spaces. */
   readonly marked: string;
   readonly change: string;
 }
@@ -20,7 +20,7 @@ export function kernelSites(): KernelSite[] {
     return sitesIn(`src/${file}`, source).map((site) => {
       const before = source.slice(source.lastIndexOf("\n", site.start) + 1, site.start);
       const after = source.slice(site.end, source.indexOf("\n", site.end));
-      const marked = `${before}«${site.text}»${after}`.replaceAll(/\s+/g, " ").trim();
+      const marked = `^${before.trimStart()}«${site.text}»${after}$`.replaceAll(/\s+/g, " ");
       return { ...site, marked, change: site.name.slice(site.name.indexOf(" ") + 1) };
     });
   });

@@ -58,6 +58,7 @@ const files = readdirSync("test/unit", { recursive: true, encoding: "utf8" })
 const code = await bundle();
 let worker = start();
 const tests = await passingTests();
+const intact = new Set<string>();
 const counts = { found: 0, "no difference": 0, survived: 0 };
 for (const site of sites.filter((each) => chosen.includes(each))) {
   const isListed = NO_DIFFERENCE[site.file]?.some((entry) => isMatch(entry, site)) === true;
@@ -135,7 +136,24 @@ async function finderOf(site: KernelSite): Promise<string | undefined> {
   for (const file of new Set([...own, ...reaching].map((test) => test.file))) {
     const only = reaching.filter((test) => test.file === file).map(({ index }) => index);
     const failed = (await run({ file, mutant, only, stepsMax: ENDLESS_STEPS })).at(-1);
-    if (failed?.failure !== undefined) return `${file} > ${failed.name}: ${failed.failure}`;
+    if (failed?.failure === undefined) continue;
+    await checkIntact(
+      file,
+      only.filter((index) => index <= failed.index),
+    );
+    return `${file} > ${failed.name}: ${failed.failure}`;
   }
   return undefined;
+}
+
+/** A test that depends on a skipped one would "find" every mutant. */
+async function checkIntact(file: string, only: readonly number[]): Promise<void> {
+  const key = `${file} ${only.join()}`;
+  if (intact.has(key)) return;
+  intact.add(key);
+  const failed = (await run({ file, only, stepsMax: ENDLESS_STEPS })).find(
+    ({ failure }) => failure !== undefined,
+  );
+  if (failed !== undefined)
+    throw new Error(`${file} > ${failed.name} fails without a mutant: ${failed.failure}`);
 }

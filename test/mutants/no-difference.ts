@@ -1,4 +1,121 @@
-/** Mutants of the kernel that no test needs to find, each with its reason. `npm run mutants:kernel` prints a survivor in this form. */
+/** Mutants of the kernel that no test needs to find, each with its reason. `npm run mutants:kernel -- --listed` tries them anyway. */
 import type { Entry } from "./kernel-sites.ts";
 
-export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {};
+const SIGN = "Sorting asks only whether a comparison is negative";
+const LAST = "The function returns undefined anyway";
+const MEMORY = "It only frees memory earlier";
+const JOINED = "A batch of one is then joined, which gives the same bytes";
+
+export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
+  "src/clock/elapsed-clock.ts": [
+    ["SinceBoot = «true»", "negated", "The first reading of the wall clock sets it"],
+    ["(jump > «0») this.#onJump", "to 1", "A jump is 0, or larger than the noise of 2 ms"],
+    ["^«return undefined;»$", "removed", LAST],
+  ],
+  "src/clock/machine-time.ts": [
+    ["Buffer.alloc(«64»)", "to 640", "A larger buffer reads the same line"],
+    ["^«return undefined;»$", "removed", LAST],
+  ],
+  "src/clock/rate-watch.ts": [
+    ["?.high ?? «0»", "changed", "Only for the compiler: the line before found this many gains"],
+    ["pace > «1» &&", "to 0", "`#follow` leaves a pace of 1 as it is"],
+    ["#follow(gain, «0»)", "changed", "A pace that falls has lost no time, over any baseline"],
+  ],
+  "src/cluster/mandate.ts": [
+    ["#mapEpoch = -«1»", "to 10", "Any negative number is no epoch"],
+    ["epoch ?? -«1»", "to 10", "Any negative number is no epoch"],
+    ["? epoch : -«1»", "changed", "After an election the epoch is at least 1, so no smaller one is current"],
+  ],
+  "src/fleet/guarded-node.ts": [
+    ["skipsInfo: boolean = «false»", "negated", "The constructor overwrites it"],
+    ["{ session: -«1»", "changed", "This proof has expired, in any session"],
+    ["-Infinity, untilUs: «0»", "changed", "This proof has expired, so its time is never sent"],
+    [
+      "replicas = «0»",
+      "to 1",
+      "Departures count only with more replicas than `waitReplicas`, which is at least 1",
+    ],
+    [
+      "«if (this.#votesForGood ||",
+      "removed",
+      "The clock gives the same answer, and other statuses have no voting period",
+    ],
+    [
+      "«return this.#votesForGood;»",
+      "removed",
+      "The clock gives the same answer, and other statuses have no voting period",
+    ],
+    ["«this.#votesForGood = now", "removed", "A cache"],
+  ],
+  "src/fleet/incarnation-watch.ts": [
+    [
+      "#turnUs = «0»",
+      "changed",
+      "It counts only once a marker is accepted, and meeting that marker overwrites it",
+    ],
+  ],
+  "src/locker/rendezvous.ts": [
+    ["«if (shards.length === 1)", "removed", "A shortcut: one shard has the highest score"],
+    ["«return () => shards[0];»", "removed", "A shortcut: one shard has the highest score"],
+    ["shards.length === «1»", "to 0", "A shortcut: one shard has the highest score"],
+    ["? -«1» : 1", "to 10", SIGN],
+    ["? -1 : «1»", "changed", SIGN],
+  ],
+  "src/node/holder.ts": [
+    ["TIME_PART = «1e8»", "to 1000000000", "Splitting a number elsewhere gives the same digits"],
+    ["TIME_MIN = «1e15»", "to 10000000000000000", "`String` gives the same digits, more slowly"],
+  ],
+  "src/node/key-names.ts": [['indexOf("}", open + «1»)', "to 0", "The character at `open` is `{`"]],
+  "src/node/node-state.ts": [
+    ["«assert(this.#marker !== undefined", "removed", "Unreachable: N1 has refused a node without a marker"],
+    ["«assert(marker !== undefined", "removed", "Unreachable: N1 has refused a node without a marker"],
+    ["«assert(proposal > fence", "removed", "Unreachable: N7 has refused such a proposal"],
+    ["«if (!woke && !owesTombstone)", "removed", "A grant with no details is the same vote"],
+    ["!owesTombstone) «return undefined;»", "removed", "A grant with no details is the same vote"],
+    ["leavesOthers: «false»", "negated", "Joining a queue does not read it"],
+    ["provenUntilUs = «0»", "changed", "A node's clock is later than the first ms of 1970"],
+    ["^«return undefined;»$", "removed", LAST],
+  ],
+  "src/node/readers.ts": [
+    ["? -«1» : 1", "to 10", SIGN],
+    ["? -1 : «1»", "changed", SIGN],
+  ],
+  "src/node/script-codec.ts": [
+    ["«if (lock.wire !== undefined)", "removed", "A cache"],
+    ["«return lock.wire;»", "removed", "A cache"],
+    ["tauUs: «0», ttlMs", "changed", "A request's τ is not encoded: the call has its own"],
+    ["«for (const part of", "removed", "A flat copy of the same text"],
+    ["«wire[part] = Buffer", "removed", "A flat copy of the same text"],
+    ["requests.length === «1»", "to 0", JOINED],
+    ["&& requests[«0»]", "changed", JOINED],
+  ],
+  "src/node/stored-keys.ts": [
+    ["(this.#lock?.expiresMs ?? «0»)", "changed", "Without a lock, the remaining time is not read"],
+    ["untilMs ?? «0») * 1_000", "changed", "Only for the compiler: a lock ends only by its record"],
+    ["#nowMs, lock?.untilMs ?? «0»", "changed", "A node's clock is later than the first second of 1970"],
+    ["expiresMs) ?? «0»", "changed", "A node's clock is later than the first second of 1970"],
+    ["«assert(untilMs !== undefined", "removed", "Unreachable: each caller has just added or found a reader"],
+  ],
+  "src/node/wait-queue.ts": [
+    ["[id, place]) < «0»", "to 1", "`order` gives whole numbers, and never 0"],
+    ["(each, first) < «0»", "to 1", "`order` gives whole numbers, and never 0"],
+    ["? -1 : «1»", "changed", SIGN],
+    ["? -«1» : 1", "to 10", SIGN],
+  ],
+  "src/node/wire.ts": [["length: «256»", "changed", "The size of a cache"]],
+  "src/protocol/held-lock.ts": [
+    ["#longestTtlMs = «0»", "to 1", "Every ttl is at least 1 ms"],
+    ["fleetSize ?? «1»", "to 0", "No number of nodes is below 1, once one has voted"],
+  ],
+  "src/protocol/tally.ts": [
+    ["«this.#requests = undefined;»", "removed", MEMORY],
+    [
+      "«assert(this.isClosed || this.votes",
+      "removed",
+      "Unreachable: `#ask` asks a node once, and accepts one reply",
+    ],
+    ["«if (this.#pending === 0) this.#lateListeners", "removed", MEMORY],
+    ["=== «0») this.#lateListeners", "to 1000", MEMORY],
+    ["«this.#lateListeners = undefined;»", "removed", MEMORY],
+  ],
+};

@@ -62,3 +62,9 @@ test("the noise of the boot clock is no jump, but small suspends add up", () => 
   expect([1, 12, 13].map(aheadAt)).toEqual([0, 0, 13]);
   expect(events).toEqual([13]);
 });
+
+test("a reading without a pause is not repeated", () => {
+  const { time, ahead } = machine();
+  time.wallPauses = [0, 5, 5];
+  expect([ahead(), time.wallPauses]).toEqual([0, [5, 5]]);
+});

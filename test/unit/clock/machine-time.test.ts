@@ -1,8 +1,9 @@
 /** Each reading lies between two readings of Node's own clocks, however slow the machine is. */
+import { closeSync, openSync } from "node:fs";
 import { uptime } from "node:os";
 import { performance } from "node:perf_hooks";
 
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 
 import { isFake, MachineTime, monotonicMs, processMicros, wallMs } from "../../../src/clock/machine-time.ts";
 
@@ -32,3 +33,21 @@ test("the boot clock can be read again and again on Linux, until it is closed", 
 test("fake timers are told from real ones", () => {
   expect([{ clock: {} }, { _isMockFunction: true }, Date].map(isFake)).toEqual([true, true, false]);
 });
+
+test("K6: the wall clock is independent of the monotonic one, or it would hide a suspend", () => {
+  const stopped = vi.spyOn(performance, "now").mockReturnValue(-1e9);
+  onTestFinished(() => stopped.mockRestore());
+  expectBetween(() => Date.now(), wallMs);
+});
+
+test("closing frees the file descriptor", () => {
+  const before = lowestFreeDescriptor();
+  for (let count = 0; count < 100; count++) new MachineTime().close();
+  expect(lowestFreeDescriptor()).toBeLessThan(before + 50);
+});
+
+function lowestFreeDescriptor(): number {
+  const descriptor = openSync(process.execPath, "r");
+  closeSync(descriptor);
+  return descriptor;
+}

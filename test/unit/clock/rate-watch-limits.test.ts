@@ -20,7 +20,7 @@ function watchOf(nodes: number, pace = 1) {
     see(index, at - 1_000, 0);
     return see(index, at, fraction * 1_000_000);
   };
-  return { followed, see, gain };
+  return { watch, followed, see, gain };
 }
 
 test("a slow clock makes up for what it lost, however little", () => {
@@ -50,4 +50,14 @@ test.each([
   gain(0, 0.125);
   gain(1, 0.125, 1_000 + ageMs);
   expect(followed).toHaveLength(changes);
+});
+
+test("after a slow reply, a node is ignored until its baseline is long enough for such replies", () => {
+  const { watch, followed, see } = watchOf(1);
+  see(0, 0, 0);
+  watch.observe(0, { low: 0, high: 20_000, at: 1_000 });
+  see(0, 3_999, 500_000);
+  expect(followed).toEqual([]);
+  see(0, 4_000, 500_000);
+  expect(followed).toEqual([[1.125, 500]]);
 });

@@ -77,3 +77,13 @@ test("G10: without waitReplicas, a grant needs no WAIT", async () => {
   reply(900);
   expect(await votes).toMatchObject([{ kind: "granted" }]);
 });
+
+test("a slot of a cluster names its own marker", () => {
+  const ownKeys = { marker: "marker{1}", waiting: "waiting{1}", spent: "spent{1}" };
+  expect(new ScriptedNode({ ownKeys }).send().keys.slice(0, 2)).toEqual(["marker{1}", "waiting{1}"]);
+});
+
+test("G1: infoInScripts: false applies from the first call", () => {
+  const { fields } = new ScriptedNode({ infoInScripts: false }).send();
+  expect(fields["provenUntilUs"]).toBe(String(Number.MAX_SAFE_INTEGER));
+});

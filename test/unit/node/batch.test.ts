@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 
 import { Batch } from "../../../src/node/batch.ts";
 import { failed } from "../../../src/node/faults.ts";
+import type { Vote } from "../../../src/node/lock-node.ts";
 import { EncodedRequest } from "../../../src/node/script-codec.ts";
 
 test("a batch counts its requests, locks and keys, and gives each request its own vote", () => {
@@ -17,4 +18,18 @@ test("a batch counts its requests, locks and keys, and gives each request its ow
     () => heard.push("reply"),
   );
   expect(heard).toEqual(["reply", "a first", "ee second"]);
+});
+
+test("a call is answered once, with one vote for each request", () => {
+  const batch = new Batch();
+  batch.add(new EncodedRequest(), () => {});
+  const answerWith =
+    (...calls: Vote[][]) =>
+    () =>
+      batch.send(
+        (_, answer) => calls.forEach(answer),
+        () => {},
+      );
+  expect(answerWith([])).toThrow("0 votes for 1 requests");
+  expect(answerWith([failed("first")], [failed("again")])).toThrow("answered twice");
 });

@@ -93,3 +93,12 @@ test("R2: a whole tombstone is not owed", () => {
     node.granted({ owesTombstone: true }),
   );
 });
+
+test("a sweep keeps nothing of a key that was only looked at, not even its age", () => {
+  const node = new SteppedNode();
+  node.leave("ann");
+  node.state.sweep(node.nowUs);
+  for (const key of ["older", "k"]) node.release("late", { keys: [key] });
+  node.state.sweep(node.nowUs, 1);
+  expect([node.key("older")?.fence, node.key("k")?.fence]).toEqual([0, START_US]);
+});

@@ -114,3 +114,8 @@ test.each([Number.NaN, Infinity])("a proposal of %d is never sent", (proposal) =
     "not a finite number",
   );
 });
+
+test.each([1, 2, 10, 64])("a batch of %d has every request", (size) => {
+  const requests = Array.from({ length: size }, () => codec.encodeRequest({ op: "acquire", ...BID }, TTL_MS));
+  expect(argumentsOf(codec.voteCall(requests, wireOf([]), 0))).toContain("a2".repeat(size));
+});

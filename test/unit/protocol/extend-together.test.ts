@@ -49,3 +49,9 @@ test("nor does it when the votes are late", async () => {
     [true, false],
   ]);
 });
+
+test("nor if every node lacks it", async () => {
+  const { nodes, locks, gains } = await twoLocksAfter(10);
+  await nodes.round(extendTogether(locks, TTL_MS), [each("g m"), each("g m"), each("g m")]);
+  expect(gains()).toEqual([10, 0]);
+});

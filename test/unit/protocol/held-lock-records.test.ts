@@ -3,7 +3,9 @@ import { expect, test } from "vitest";
 
 import { Grant, VotedLock } from "../../../src/protocol/held-lock.ts";
 import { Tally } from "../../../src/protocol/tally.ts";
+import { granted, REQUEST, setUp } from "../support/attempts.ts";
 import { ScriptedNodes, TTL_MS } from "../support/scripted-nodes.ts";
+import { testProtocol } from "../support/test-nodes.ts";
 
 test("a lock has no validity without a quorum", () => {
   const { context } = new ScriptedNodes();
@@ -46,4 +48,12 @@ test("R2: a release is repeated until even an unconfirmed extension has expired"
   await nodes.round(lock.extend(500), "- - -");
   lock.releaseEverywhere(true);
   expect(nodes.releasesUntil).toBe(50 + 500 + 2);
+});
+
+test("one node of a fleet grants no lease", async () => {
+  const { clock, nodes } = setUp(1);
+  for (const node of nodes) Object.assign(node, { fleetSize: 3 });
+  const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
+  const lease = { isHeld: () => true, isOpenAt: () => true, onLateExtension: () => {} };
+  expect(() => lock.attach(lease)).toThrow("part of a fleet");
 });
