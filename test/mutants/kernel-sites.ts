@@ -5,7 +5,7 @@ import { kernelFiles } from "../../scripts/kernel.mjs";
 import { type Site, sitesIn } from "./sites.ts";
 
 export interface KernelSite extends Site {
-  /** The lines of the site between ^ and $, with «» around it, and single spaces. */
+  /** The site between « and », with 60 characters before it and the rest of its line. All spaces are single. */
   readonly marked: string;
   readonly change: string;
 }
@@ -18,9 +18,9 @@ export function kernelSites(): KernelSite[] {
   return files.flatMap((file) => {
     const source = readFileSync(`src/${file}`, "utf8");
     return sitesIn(`src/${file}`, source).map((site) => {
-      const before = source.slice(source.lastIndexOf("\n", site.start) + 1, site.start);
+      const before = source.slice(Math.max(0, site.start - 60), site.start);
       const after = source.slice(site.end, source.indexOf("\n", site.end));
-      const marked = `^${before.trimStart()}«${site.text}»${after}$`.replaceAll(/\s+/g, " ");
+      const marked = `${before}«${site.text}»${after}`.replaceAll(/\s+/g, " ");
       return { ...site, marked, change: site.name.slice(site.name.indexOf(" ") + 1) };
     });
   });

@@ -10,11 +10,11 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
   "src/clock/elapsed-clock.ts": [
     ["SinceBoot = «true»", "negated", "The first reading of the wall clock sets it"],
     ["(jump > «0») this.#onJump", "to 1", "A jump is 0, or larger than the noise of 2 ms"],
-    ["^«return undefined;»$", "removed", LAST],
+    ["} «return undefined;»", "removed", LAST],
   ],
   "src/clock/machine-time.ts": [
     ["Buffer.alloc(«64»)", "to 640", "A larger buffer reads the same line"],
-    ["^«return undefined;»$", "removed", LAST],
+    ["catch { «return undefined;»", "removed", LAST],
   ],
   "src/clock/rate-watch.ts": [
     ["?.high ?? «0»", "changed", "Only for the compiler: the line before found this many gains"],
@@ -74,7 +74,7 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["!owesTombstone) «return undefined;»", "removed", "A grant with no details is the same vote"],
     ["leavesOthers: «false»", "negated", "Joining a queue does not read it"],
     ["provenUntilUs = «0»", "changed", "A node's clock is later than the first ms of 1970"],
-    ["^«return undefined;»$", "removed", LAST],
+    ["} «return undefined;»", "removed", LAST],
   ],
   "src/node/readers.ts": [
     ["? -«1» : 1", "to 10", SIGN],
