@@ -68,3 +68,9 @@ test("a reading without a pause is not repeated", () => {
   time.wallPauses = [0, 5, 5];
   expect([ahead(), time.wallPauses]).toEqual([0, [5, 5]]);
 });
+
+test("a wall clock that is not a time moves nothing", () => {
+  const { time, ahead } = machine();
+  time.wall = Infinity;
+  expect(ahead()).toBe(0);
+});

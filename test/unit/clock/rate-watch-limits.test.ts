@@ -61,3 +61,14 @@ test("after a slow reply, a node is ignored until its baseline is long enough fo
   see(0, 4_000, 500_000);
   expect(followed).toEqual([[1.125, 500]]);
 });
+
+test.each([0, 1, 2])(
+  "the pace is the one that a quorum proves, also if node %d is the fastest",
+  (fastest) => {
+    const { gain, followed } = watchOf(3);
+    gain((fastest + 1) % 3, 0);
+    gain(fastest, 0.2);
+    gain((fastest + 2) % 3, 0.125);
+    expect(followed).toEqual([[1.125, 125]]);
+  },
+);

@@ -31,3 +31,21 @@ test.each([
   mandate.expectMap(master)([master]);
   expect([mandate.isMapCurrent, mandate.mapCountsFrom]).toEqual([isCurrent, heardAt + ms - 500]);
 });
+
+test("while an election is open, only a fresh map renews the mandate", () => {
+  const clock = new VirtualClock(0);
+  const [mandate, master] = [new Mandate<Master>(2_000, clock), masterOf(0, -1)];
+  mandate.expectMap(master)([master]);
+  clock.skip(1_500);
+  master.view.askedAt = 1_500;
+  mandate.renew();
+  expect(mandate.isValid).toBe(true);
+  clock.skip(1);
+  expect(mandate.isValid).toBe(false);
+});
+
+test("without a mandate, an open election does not age the map", () => {
+  const [mandate, master] = [new Mandate<Master>(0, new VirtualClock()), masterOf(0, -1)];
+  mandate.expectMap(master)([master]);
+  expect(mandate.mapCountsFrom).toBe(Infinity);
+});

@@ -365,3 +365,46 @@ describe("G4: first-use", () => {
     expect(node.requests).toMatchObject([{ declared: undefined }]);
   });
 });
+
+test("G8: a jump of the node's clock does not age its incarnation", async () => {
+  const { fleet, node } = single();
+  await fleet.readAt(0);
+  node.skewMs = 60_000;
+  await fleet.readAt(10);
+  expect([node.marker?.sinceUs, node.status]).toMatchObject([EPOCH_US + 60_000_000, { votesFrom: 1_000 }]);
+});
+
+test("G1: a new incarnation that is in doubt does not vote in the name of the old one", async () => {
+  const { fleet, node } = single();
+  node.establish();
+  await fleet.readAt(0);
+  node.establish({ incarnation: "run0:id:new", replicationId: "older" });
+  fleet.meet(node);
+  expect(node.status.kind).toBe("unadmitted");
+});
+
+test("a server that may evict votes with allowEviction", () => {
+  const { fleet, node } = single({ allowEviction: true });
+  node.establish();
+  fleet.meet(node, { maxMemory: 1, maxMemoryPolicy: "allkeys-lru" });
+  expect(node.status.kind).toBe("admitted");
+});
+
+test.each<[Partial<AdmissionTerms>, number]>([
+  [{}, 2],
+  [{ restartGuard: "trust" }, 1],
+])("G3: with %j, a new marker is written %d times, however often it is read", async (terms, writes) => {
+  const { fleet, node } = afterLoss({}, terms);
+  for (const at of [0, 200, 300, 400]) await fleet.readAt(at);
+  expect(node.requests).toHaveLength(writes);
+});
+
+test("G3: an old marker counts without a forgotten ttl, but never for its own node", async () => {
+  const { fleet, node } = afterLoss({ forgotTtlMs: undefined });
+  node.establish({ forgotTtlMs: undefined, ttlMs: 9_000 });
+  await fleet.readAt(0);
+  await fleet.readAt(200, 0, 1, 0);
+  expect(node.marker?.forgotTtlMs).toBeUndefined();
+  await fleet.readAt(200, 2, 0);
+  expect(node.marker?.forgotTtlMs).toBe(0);
+});

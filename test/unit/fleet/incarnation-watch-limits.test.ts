@@ -71,3 +71,18 @@ test("G3: an incarnation does not inherit the ttl of the one before", () => {
 test("G3: a new marker has no outstanding ttl", () => {
   expect(outstandingTtlMs(FIRST, NOW_US)).toBe(0);
 });
+
+test("G8: the client's own drift is no jump", () => {
+  const watch = new IncarnationWatch();
+  watch.accept(FIRST, NOW_US, 500, 500);
+  const youngSince = (nodeMs: number) => watch.youngSinceUs(FIRST, NOW_US + nodeMs * 1_000, 10_500, 0.01);
+  expect([youngSince(11_100), youngSince(11_101)]).toEqual([0, NOW_US + 1_101_000]);
+});
+
+test("G3: a longer ttl replaces a shorter one", () => {
+  const watch = new IncarnationWatch();
+  watch.note(FIRST, 100, 0);
+  watch.note(FIRST, 900, 50);
+  watch.note(SECOND, 0, 60);
+  expect(watch.formerTtlMs(949)).toBe(900);
+});

@@ -26,3 +26,35 @@ test("K2: a short maxHoldMs is signalled a quarter early", async () => {
   await nodes.clock.advance(1);
   expect(lease.events).toEqual(["max-hold", "aborted"]);
 });
+
+test("K2: the time that is reserved for a lost holder does not make the signal earlier", async () => {
+  const nodes = new ScriptedNodes();
+  const lease = (await nodes.acquire()).lease({ lockDelayMs: 4_000, reserveMs: 4_000 });
+  await nodes.clock.advance(VALID_MS - 4_000 - 301);
+  expect(lease.events).toEqual([]);
+  await nodes.clock.advance(1);
+  expect(lease.events).toEqual(["expired", "aborted"]);
+});
+
+test("a released lease is not lost later", async () => {
+  const lease = (await new ScriptedNodes().acquire()).lease();
+  lease.end();
+  lease.lose("gone");
+  expect([lease.isOpen, lease.events]).toEqual([false, []]);
+});
+
+test.each([
+  ["closed", undefined],
+  ["expired", "expired"],
+] as const)("K10: a release in time after the loss %s leaves the loss %s", async (cause, loss) => {
+  const lease = (await new ScriptedNodes().acquire()).lease();
+  lease.lose(cause);
+  lease.end();
+  expect([lease.loss(), lease.remainingMs()]).toEqual([loss, 0]);
+});
+
+test("a lost lease has 0 ms left, never less", async () => {
+  const lease = (await new ScriptedNodes().acquire()).lease();
+  lease.lose("gone");
+  expect(lease.remainingMs()).toBe(0);
+});

@@ -71,3 +71,25 @@ test("N2, N3: the shortest quarantine and the shortest ttl count", () => {
 test.each(["incarnation", "replicationId"])("a marker with an empty %s admits no server", (field) => {
   expect(parseMarker(markerText({ ...OLD, [field]: "" }))).toBeUndefined();
 });
+
+test("A2: the next incarnation keeps the ttls and a higher floor, unless that is reset", () => {
+  const kept = { ttlMs: 1, earlierTtlMs: 2, turnUs: 3, floor: 900 };
+  const next = (resetsFloor: boolean) =>
+    admit({ ...OLD, ...kept }, serverOf("new:id"), admissionOf("new:id", { resetsFloor }), TERMS, 50);
+  expect(next(false)).toMatchObject({ marker: { ...kept, sinceUs: 50 } });
+  expect(next(true)).toMatchObject({ marker: { floor: 50 } });
+});
+
+test.each<[string, Partial<AdmitRequest>, object]>([
+  ["G8: a correction lowers no floor", { youngSinceUs: 10 }, { floor: 900, sinceUs: 10 }],
+  ["G4: init restarts the age", { declared: "init" }, { floor: 900, sinceUs: 50 }],
+  ["G1: a count of evictions that was reset is recorded", {}, { evictedKeys: 0 }],
+])("%s", (_, request, marker) => {
+  expect(
+    admit({ ...OLD, floor: 900, evictedKeys: 5 }, SERVER, admissionOf("run:id", request), TERMS, 50),
+  ).toMatchObject({ marker });
+});
+
+test("a marker without its floor admits no server", () => {
+  expect(parseMarker(markerText({ ...OLD, floor: 77 }).replace("|77|", "||"))).toBeUndefined();
+});

@@ -109,3 +109,23 @@ test("J6: a downgrade notifies no writer", () => {
   expect(node.extend("holder", { shared: ["k"] })).toEqual(node.granted({ waiting: 1 }));
   expect(node.notices).toEqual([]);
 });
+
+test("X1: an exchange takes the key from its own holder only", () => {
+  const node = heldWith();
+  const bid = {
+    op: "exchange",
+    keys: ["k"],
+    holder: "next",
+    proposal: START_US + 1,
+    tauUs: 0,
+    ttlMs: 1,
+  } as const;
+  expect(node.apply({ ...bid, from: "other" })).toMatchObject({ reason: "held" });
+  expect(node.apply({ ...bid, from: "holder" })).toEqual(node.granted());
+});
+
+test("J7: a key is not reserved after a writer", () => {
+  const node = heldWith("ann+");
+  node.release("holder");
+  expect([node.notices, node.key()?.holder]).toEqual([["ann+ k"], undefined]);
+});

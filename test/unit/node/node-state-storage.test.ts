@@ -102,3 +102,35 @@ test("a sweep keeps nothing of a key that was only looked at, not even its age",
   node.state.sweep(node.nowUs, 1);
   expect([node.key("older")?.fence, node.key("k")?.fence]).toEqual([0, START_US]);
 });
+
+test("a sweep drops nothing below its limit, and no record of a key with waiters", () => {
+  const node = new SteppedNode();
+  for (const key of ["l", "m"]) node.release("late", { keys: [key] });
+  node.acquire("holder");
+  node.acquire("ann#1", { waiter: waiter("ann") });
+  node.release("holder", { wakes: false });
+  node.state.sweep(node.nowUs, 4);
+  expect(node.state.size).toBe(4);
+  node.state.sweep(node.nowUs, 0);
+  expect([node.state.size, node.notices]).toEqual([2, []]);
+});
+
+test("N3: the marker records at most a day", () => {
+  const node = new SteppedNode();
+  node.acquire("holder", { ttlMs: 1e9 });
+  expect(node.state.marker?.ttlMs).toBe(86_400_000);
+});
+
+test("N5: a duplicate is granted only if it has every key", () => {
+  const node = new SteppedNode();
+  node.acquire("holder");
+  node.acquire("other", { keys: ["l"] });
+  expect(node.acquire("holder", { keys: ["k", "l"] })).toMatchObject({ reason: "stale" });
+});
+
+test("R2: a tombstone is owed if any key lacks it", () => {
+  const node = new SteppedNode();
+  node.release("late");
+  node.state.refuses = "growth";
+  expect(node.release("late", { keys: ["k", "l"] })).toEqual(node.granted({ owesTombstone: true }));
+});

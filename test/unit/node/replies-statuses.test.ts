@@ -82,3 +82,18 @@ test("there is no snapshot without a time, or of another version", () => {
   expect(decodeSnapshot(["OK"])).toBeUndefined();
   expect(decodeSnapshot([5, OTHER_VERSION])).toMatchObject({ kind: "faulted", isLasting: true });
 });
+
+test.each([
+  ["N", "2"],
+  ["Q", "9"],
+  ["H", ["1", "v", 2, 3]],
+  ["H", [1, null, 2, 3]],
+  ["H", [1, "v", "2", 3]],
+  ["H", [1, "v", 2, "3"]],
+])("the status %s with %j is no vote", (status, detail) => {
+  expect(voteOf(status, detail)).toMatchObject({ kind: "faulted" });
+});
+
+test("N2: a quarantine has its end", () => {
+  expect(voteOf("Q", 9)).toEqual({ kind: "refused", reason: "quarantined", untilUs: 9, nowUs: 5 });
+});

@@ -119,3 +119,20 @@ test.each([1, 2, 10, 64])("a batch of %d has every request", (size) => {
   const requests = Array.from({ length: size }, () => codec.encodeRequest({ op: "acquire", ...BID }, TTL_MS));
   expect(argumentsOf(codec.voteCall(requests, wireOf([]), 0))).toContain("a2".repeat(size));
 });
+
+test("a long key with a tag of its own is sent as it is", () => {
+  const key = `{tag}${"k".repeat(300)}`;
+  expectCall([{ op: "acquire", ...BID, keys: [key] }], `${key} ${key}:fence`, "a2 v 7");
+});
+
+test.each([
+  ["k{tag}", "k{tag}:fence"],
+  ["{tag}", "holdfast:key:{tag}:fence"],
+])("the record of %s is %s", (key, record) =>
+  expectCall([{ op: "acquire", ...BID, keys: [key] }], `${key} ${record}`, "a2 v 7"),
+);
+
+test("G3: an admission carries the forgotten ttl", () => {
+  const request = admissionOf("run:id", { forgot: { of: "run:id:5", ttlMs: 77 } });
+  expect(textOf(codec.admissionWire(request, { clockWindowMs: 0, leadMs: 0 }))).toContain(" run:id:5 77 ");
+});

@@ -90,3 +90,46 @@ test("J4: a full server owes a reader's tombstone, unless the bound or an earlie
     node.granted({ owesTombstone: true }),
   );
 });
+
+test("E3, N10: after an extension, the lock lingers and the fence is kept beyond the new end", () => {
+  const node = new SteppedNode({ lingerMs: 10_000 });
+  node.acquire("crashed");
+  node.extend("crashed", { ttlMs: 5_000 });
+  const sizeAt = (ms: number) => {
+    node.state.sweep(START_US + ms * 1_000);
+    return node.state.size;
+  };
+  expect([15_000, 15_001, 105_000, 105_001].map(sizeAt)).toEqual([2, 1, 1, 0]);
+});
+
+test("E3: a short extension does not shorten a lock that Redis expires", () => {
+  const node = new SteppedNode();
+  node.acquire("holder");
+  node.extend("holder", { ttlMs: 1 });
+  node.pass(1_000);
+  expect(node.key()?.holder).toBe("holder");
+});
+
+test("J2: a late reader with a smaller proposal lowers no fence", () => {
+  const node = new SteppedNode();
+  node.read("first");
+  node.read("late", { proposal: START_US - 5 });
+  expect(node.key()?.fence).toBe(START_US);
+});
+
+test("J3, N11: the record of readers outlasts their end by fenceTtlMs, whatever the floor", () => {
+  const node = new SteppedNode();
+  node.read("crashed");
+  node.pass(101_000);
+  expect(node.state.forget({ keys: ["k"], floor: node.nowUs }, node.nowUs)).toBe(0);
+  expect(node.key()?.fence).toBe(START_US);
+});
+
+test("J1: a reader whose value was deleted by hand does not extend over the next writer", () => {
+  const terms = { fenceTtlMs: 100_000, lingerMs: 0 };
+  const key = new StoredKey("k", 0);
+  key.addReader({ holder: "reader", proposal: 1, ttlMs: 1_000 }, terms);
+  key.free();
+  key.grant({ holder: "writer", proposal: 2, ttlMs: 1_000 }, terms);
+  expect(key.hasReader("reader")).toBe(false);
+});

@@ -21,3 +21,17 @@ test.each([
     lingerMs: 86_400_000,
   });
 });
+
+test("every given option is kept", () => {
+  const given = {
+    quarantineTtlMs: 1,
+    staleAfterMs: 2,
+    waitReplicas: 3,
+    clockWindowMs: 4,
+    fenceTtlMs: 5,
+    driftFactor: 0.2,
+    infoInScripts: false,
+    allowEviction: true,
+  };
+  expect(safetyTermsOf(given, 60_000)).toMatchObject(given);
+});

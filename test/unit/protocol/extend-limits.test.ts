@@ -69,3 +69,32 @@ test("K3: but not after the end of the lock or of its lease", async () => {
     expect(lock.validUntil).toBe(VALID_MS);
   }
 });
+
+test.each([
+  ["what is needed until the lease ends", 50_000, 20_010, 20_003],
+  ["no less than was promised", 100, Infinity, VALID_MS - 10 + 3],
+  ["no more than maxTtlMs", 1e9, Infinity, 100_000],
+])("the ttl is %s", async (_, askedMs, until, ttlMs) => {
+  const { nodes, lock } = await heldFor(10);
+  await nodes.round(lock.extend(askedMs, until), "g g g");
+  expect(nodes.latest[0]).toMatchObject({ op: "extend", ttlMs });
+});
+
+test("E3: a short extension that is confirmed after a long one shortens nothing", async () => {
+  const { nodes, lock } = await heldFor(10);
+  const long = lock.extend(50_000);
+  nodes.clock.skip(1);
+  const short = lock.extend(TTL_MS);
+  await nodes.reply("g g g", "oldest");
+  await nodes.reply("g g g");
+  expect([await long, await short]).toMatchObject([{ kind: "renewed" }, { kind: "renewed" }]);
+  lock.releaseEverywhere(true);
+  expect([lock.validUntil, nodes.releasesUntil]).toEqual([10 + 49_998, 11 + 50_002]);
+});
+
+test("R2: a top-up never lowers the tombstone", async () => {
+  const { nodes, lock } = await heldFor(10, "g g h");
+  lock.largestProposal = 5_000;
+  await nodes.round(lock.extend(TTL_MS), "g g g");
+  expect(lock.largestProposal).toBe(5_000);
+});

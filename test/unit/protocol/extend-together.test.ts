@@ -55,3 +55,25 @@ test("nor if every node lacks it", async () => {
   await nodes.round(extendTogether(locks, TTL_MS), [each("g m"), each("g m"), each("g m")]);
   expect(gains()).toEqual([10, 0]);
 });
+
+test("a lock that has ended, is shared, or was lacking on a node is left out", async () => {
+  const nodes = new ScriptedNodes();
+  const [ended, shared, restored] = [
+    await nodes.acquire(),
+    await nodes.acquire("g g g", { sharedKeys: ["k"] }),
+    await nodes.acquire("g g h"),
+  ];
+  ended.lock.end("ended");
+  await nodes.round(restored.lock.extend(TTL_MS), "- - g");
+  nodes.clock.skip(10);
+  expect(
+    await nodes.round(extendTogether([ended.lock, shared.lock, restored.lock], TTL_MS), "- - -"),
+  ).toEqual({});
+});
+
+test("a late vote for all locks counts for each", async () => {
+  const { nodes, locks } = await twoLocksAfter(10);
+  await nodes.round(extendTogether(locks, TTL_MS), "g g -");
+  await nodes.reply("- - u");
+  expect(locks.map(({ isPlain }) => isPlain)).toEqual([false, false]);
+});

@@ -57,3 +57,10 @@ test("one node of a fleet grants no lease", async () => {
   const lease = { isHeld: () => true, isOpenAt: () => true, onLateExtension: () => {} };
   expect(() => lock.attach(lease)).toThrow("part of a fleet");
 });
+
+test("K8: a release that is confirmed at the end of the validity is uncertain", async () => {
+  const nodes = new ScriptedNodes();
+  const { lock } = await nodes.acquire();
+  nodes.clock.skip(lock.validUntil);
+  expect(lock.report(0, true).outcome).toBe("uncertain");
+});

@@ -16,3 +16,10 @@ test.each([
   let replies = 0;
   expect([await verify(lock, () => replies++), replies]).toEqual([finding, count]);
 });
+
+test("a lock needs all its keys", async () => {
+  const nodes = new ScriptedNodes();
+  const { lock } = await nodes.acquire("g g g", { nodeKeys: ["k", "l"] });
+  nodes.holders = [`${lock.holder},other`, `other,${lock.holder}`];
+  expect(await verify(lock)).toBe("lost");
+});

@@ -22,8 +22,8 @@ export class ScriptedNodes {
   readonly learned: number[] = [];
   /** The instant until which the last release is repeated. */
   releasesUntil: number | undefined;
-  /** By node: the holder that a reading finds. `fault` is no reply. */
-  holders: readonly (string | undefined)[] = [];
+  /** By node: the holders that a reading finds, with commas between keys. `fault` is no reply. */
+  holders: readonly string[] = [];
   readonly context: KernelContext;
   readonly #replies: ((vote: Vote) => void)[][] = [[], [], []];
   #timeOut = () => {};
@@ -44,10 +44,14 @@ export class ScriptedNodes {
       limitExtension: (extend) => extend(),
       release: () => Promise.reject(new Error("not part of the kernel")),
       readAll: (_, onReply) => {
-        const replyOf = (holder: string | undefined) =>
-          holder === "fault"
+        const replyOf = (holders: string) =>
+          holders === "fault"
             ? TIMEOUT
-            : { nowUs: 0, marker: undefined, keys: [{ holder, remainingMs: 1, fence: 1 }] };
+            : {
+                nowUs: 0,
+                marker: undefined,
+                keys: holders.split(",").map((holder) => ({ holder, remainingMs: 1, fence: 1 })),
+              };
         this.holders.some((holder, index) => onReply(replyOf(holder), index));
         return Promise.resolve();
       },
@@ -59,11 +63,14 @@ export class ScriptedNodes {
     return this.requests.map((requests) => requests.at(-1));
   }
 
-  /** Each node replies to its latest open request: see `votesOf`. */
-  async reply(votes: string | readonly (Vote | undefined)[]): Promise<void> {
+  /** Each node replies to its latest or oldest open request: see `votesOf`. */
+  async reply(
+    votes: string | readonly (Vote | undefined)[],
+    to: "latest" | "oldest" = "latest",
+  ): Promise<void> {
     await this.clock.advance(0);
     for (const [index, vote] of (typeof votes === "string" ? votesOf(votes) : votes).entries())
-      if (vote !== undefined) this.#replies[index]?.pop()?.(vote);
+      if (vote !== undefined) this.#replies[index]?.splice(to === "latest" ? -1 : 0, 1)[0]?.(vote);
     await this.clock.advance(0);
   }
 
@@ -123,6 +130,10 @@ export class ScriptedNodes {
 
 class NotingLease extends LeaseState<Cause> {
   readonly events: string[] = [];
+
+  override end(): void {
+    super.end();
+  }
 
   onLateExtension(askedAt: number): void {
     this.events.push(`extended at ${askedAt}`);

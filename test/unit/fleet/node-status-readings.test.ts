@@ -1,0 +1,21 @@
+import { expect, test } from "vitest";
+
+import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { mayEvict, readMarker } from "../../../src/fleet/node-status.ts";
+import { infoOf } from "../support/guarded-nodes.ts";
+
+test.each([
+  [["12", "34"], 12_000_034],
+  [null, Number.NaN],
+])("the reply %j to TIME is %d µs", async (time, nodeUs) => {
+  const read = (command: string) => Promise.resolve(command === "TIME" ? time : null);
+  expect(await readMarker(read, new VirtualClock(), "marker")).toMatchObject({ nodeUs, marker: undefined });
+});
+
+test.each([
+  [1, "allkeys-lru", true],
+  [0, "allkeys-lru", false],
+  [1, "noeviction", false],
+])("maxmemory %d with %s may evict: %s", (maxMemory, maxMemoryPolicy, may) => {
+  expect(mayEvict(infoOf({ maxMemory, maxMemoryPolicy }))).toBe(may);
+});
