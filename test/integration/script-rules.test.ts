@@ -1,0 +1,193 @@
+/** Safety rules of the Lua that the random requests of scripts.test.ts reach too rarely. The server's clock is frozen. */
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+
+import { Redis } from "ioredis";
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
+
+import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
+import { argumentsOf } from "../../src/node/commands.ts";
+import { MARKER_KEY } from "../../src/node/key-names.ts";
+import type { AcquireRequest, Marker, Request } from "../../src/node/lock-node.ts";
+import { knownNode, markerText } from "../../src/node/marker-text.ts";
+import type { AdmitRequest } from "../../src/node/node-admission.ts";
+import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../src/node/replies.ts";
+import * as codec from "../../src/node/script-codec.ts";
+import { ADMIT_SCRIPT, INSPECT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
+import type { Wire } from "../../src/node/wire.ts";
+import { admissionOf } from "../unit/support/admission.ts";
+
+const START_US = 1_800_000_000_000_000;
+const TTL_MS = 1_000;
+const TERMS = {
+  clockWindowMs: 100,
+  leadMs: 100,
+  fenceTtlMs: 60_000,
+  lingerMs: 60_000,
+  silenceMs: 0,
+  usualTtlMs: TTL_MS,
+};
+
+describe.skipIf(clockShimUnavailable())("the scripts", () => {
+  let cluster: Cluster;
+  let redis: Redis;
+  let nowUs: number;
+  let marker: Marker;
+
+  beforeAll(async () => {
+    cluster = await startCluster(1, { clockShim: true });
+    cluster.nodes[0]?.clock?.freeze();
+    redis = new Redis(cluster.nodes[0]?.port ?? 0, "127.0.0.1", { protocol: 2 });
+  });
+  afterAll(async () => {
+    redis.disconnect();
+    await cluster.stop();
+  });
+  beforeEach(async () => {
+    await redis.flushall();
+    await redis.debug("CHANGE-REPL-ID"); // Also forgets an earlier promotion.
+    setClock(0);
+    await admit();
+    // With the usual ttl in the marker, plain requests take the fast path.
+    await storeMarker({ ttlMs: TTL_MS });
+    setClock(1_000);
+  });
+
+  const run = (script: string, call: Wire) => redis.call("EVAL", script, ...argumentsOf(call));
+
+  function setClock(ms: number): void {
+    nowUs = START_US + 1_000 * ms;
+    cluster.nodes[0]?.clock?.setMicros(BigInt(nowUs));
+  }
+
+  async function storeMarker(more: Partial<Marker>): Promise<void> {
+    marker = { ...marker, ...more };
+    await redis.set(MARKER_KEY, markerText(marker));
+  }
+
+  /** Returns `continued`, `new`, or the refusal. */
+  async function admit(more: Partial<AdmitRequest> = {}, facts?: codec.ReportedFacts) {
+    const info = await redis.info();
+    const ids = ["run_id", "master_replid"].map((name) => new RegExp(`^${name}:(\\w+)`, "m").exec(info)?.[1]);
+    const wire = codec.admissionWire(admissionOf(ids.join(":"), { tauUs: nowUs, ...more }), TERMS, facts);
+    const reply = decodeAdmission(await run(ADMIT_SCRIPT, codec.admitCall(MARKER_KEY, wire)));
+    if (reply?.kind !== "admitted") return reply?.kind;
+    ({ marker } = reply);
+    return marker.sinceUs === nowUs ? "new" : "continued";
+  }
+
+  /** Returns `granted`, or the reason why not. */
+  async function vote(request: Request, silenceMs = 0) {
+    const terms = { ...TERMS, silenceMs };
+    const requests = [codec.encodeRequest(request, TTL_MS)];
+    const call = codec.voteCall(requests, codec.callHead(knownNode(marker, terms), terms, TTL_MS), nowUs);
+    const only = decodeVotes(await run(VOTE_SCRIPT, call), requests)?.votes[0];
+    return only?.kind === "granted" ? only.kind : only?.reason;
+  }
+
+  const bid = (holder: string, more: Partial<AcquireRequest> = {}) =>
+    ({ op: "acquire", keys: ["k"], holder, proposal: nowUs, tauUs: nowUs, ttlMs: TTL_MS, ...more }) as const;
+  const extension = (holder: string) => ({ ...bid(holder), op: "extend" }) as const;
+
+  async function key() {
+    const snapshot = decodeSnapshot(await run(INSPECT_SCRIPT, codec.inspectCall(["k"])));
+    return snapshot !== undefined && "keys" in snapshot ? snapshot.keys[0] : undefined;
+  }
+
+  /** Of a master that sends no data. */
+  async function becomeReplica(): Promise<void> {
+    const master = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
+    await once(master, "listening");
+    onTestFinished(async () => {
+      await redis.replicaof("NO", "ONE");
+      master.close();
+    });
+    await redis.replicaof("127.0.0.1", (master.address() as AddressInfo).port);
+  }
+
+  async function promote(): Promise<void> {
+    await becomeReplica();
+    await redis.replicaof("NO", "ONE");
+  }
+
+  describe("on the fast path", () => {
+    test("N2: grant nothing before the end of the quarantine", async () => {
+      expect([await vote(bid("v"), 1_001), await vote(bid("v"), 1_000)]).toEqual(["quarantined", "granted"]);
+    });
+
+    test("N4, N7: grant no proposal at the floor", async () => {
+      await storeMarker({ floor: nowUs });
+      expect(await vote(bid("v"))).toBe("stale");
+    });
+
+    test("E3: never shorten a lock, even for a client that lingers longer", async () => {
+      await vote(bid("v", { ttlMs: 5_000 }));
+      await redis.pexpire("k", 5_000);
+      expect([await vote(extension("v")), (await key())?.remainingMs]).toEqual(["granted", 5_000]);
+    });
+
+    test("N10: put no value of another library into the record", async () => {
+      await vote(bid("v"));
+      const record = await redis.get("{k}:fence");
+      await redis.set("k", "theirs", "PX", 100);
+      expect([await vote(extension("theirs")), await redis.get("{k}:fence")]).toEqual(["granted", record]);
+    });
+  });
+
+  describe("for readers", () => {
+    const SHARED = { shared: ["k"] };
+    const release = (holder: string) => vote({ ...bid(holder, SHARED), op: "release", wakes: true });
+
+    test("J3: keep a writer out until the last reader has left", async () => {
+      for (const holder of ["ann", "bob"]) await vote(bid(holder, SHARED));
+      const writer = bid("writer", { proposal: nowUs + 1 });
+      await release("ann");
+      expect(await vote(writer)).toBe("held");
+      await release("bob");
+      expect(await vote(writer)).toBe("granted");
+    });
+
+    test("J4: refuse an acquire that comes after its release", async () => {
+      await vote(bid("ann", SHARED));
+      await release("bob");
+      expect(await vote(bid("bob", SHARED))).toBe("stale");
+    });
+  });
+
+  describe("G1: after a new replication id", () => {
+    test("continue the incarnation only with the same history", async () => {
+      await redis.debug("CHANGE-REPL-ID");
+      expect(await vote(bid("v"))).toBe("granted");
+      await storeMarker({ history: "other" });
+      expect([await vote(extension("v")), await admit()]).toEqual(["unadmitted", "new"]);
+    });
+
+    test("begin a new one after a promotion that the history does not show", async () => {
+      await promote();
+      expect(await admit({}, { isAll: false, history: marker.history })).toBe("new");
+    });
+
+    test("neither admit nor vote on a replica", async () => {
+      // The history that the server will have after one more REPLICAOF.
+      await storeMarker({ history: marker.history.replace(/^\d+/, (calls) => String(Number(calls) + 1)) });
+      await redis.debug("CHANGE-REPL-ID");
+      await becomeReplica();
+      expect([await vote(bid("v")), await admit()]).toEqual(["unadmitted", "other-incarnation"]);
+    });
+  });
+
+  test("A1: an eviction begins a new incarnation, unless it is allowed", async () => {
+    const facts = { isAll: true, evictedKeys: 1 };
+    expect([await admit({ allowEviction: true }, facts), await admit({}, facts)]).toEqual([
+      "continued",
+      "new",
+    ]);
+  });
+
+  test("A2: a new incarnation keeps a floor that is ahead of the clock", async () => {
+    const floor = nowUs + 60_000_000;
+    await storeMarker({ floor });
+    expect([await admit({ notBeforeUs: nowUs }), marker.floor]).toEqual(["new", floor]);
+  });
+});
