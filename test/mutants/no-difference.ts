@@ -28,6 +28,8 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
   ],
   "src/fleet/guarded-node.ts": [
     ["skipsInfo: boolean = «false»", "negated", "The constructor overwrites it"],
+    ["...request, tauUs: «0»", "changed", "Any constant leaves this field out of the name"],
+    ["notBeforeUs: «0» }]", "changed", "Any constant leaves this field out of the name"],
     ["{ session: -«1»", "changed", "This proof has expired, in any session"],
     ["-Infinity, untilUs: «0»", "changed", "This proof has expired, so its time is never sent"],
     [

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { Mandate } from "../../../src/cluster/mandate.ts";
+import { Mandate, viewIn } from "../../../src/cluster/mandate.ts";
 
 const masterOf = (epoch: number, ownEpoch: number) => ({ view: { epoch, ownEpoch, askedAt: 0 } });
 type Master = ReturnType<typeof masterOf> | { view: undefined };
@@ -48,4 +48,9 @@ test("without a mandate, an open election does not age the map", () => {
   const [mandate, master] = [new Mandate<Master>(0, new VirtualClock()), masterOf(0, -1)];
   mandate.expectMap(master)([master]);
   expect(mandate.mapCountsFrom).toBe(Infinity);
+});
+
+test("a cluster without epochs has had no election, which only a client without a guard believes", () => {
+  const views = [false, true].map((needsEpochs) => viewIn("cluster_state:ok\r\n", needsEpochs));
+  expect(views).toEqual([{ epoch: 0, ownEpoch: 0, isOk: true }, undefined]);
 });

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { markerText } from "../../../src/node/marker-text.ts";
+import { settle } from "../support/attempts.ts";
 import { infoOf, ScriptedNode } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";
 
@@ -69,7 +70,7 @@ test.each([
   node.read(infoOf({ marker: MARKER, replicas: 1 }));
   const { reply, votes } = node.send();
   reply(900);
-  expect(await votes).toMatchObject([{ kind }]);
+  expect(await settle(votes, new VirtualClock())).toMatchObject([{ kind }]);
 });
 
 test("G10: without waitReplicas, a grant needs no WAIT", async () => {

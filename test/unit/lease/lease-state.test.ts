@@ -58,3 +58,14 @@ test("a lost lease has 0 ms left, never less", async () => {
   lease.lose("gone");
   expect(lease.remainingMs()).toBe(0);
 });
+
+test("a loss aborts the signal at once, and the validity ends later", async () => {
+  const nodes = new ScriptedNodes();
+  const lease = (await nodes.acquire()).lease();
+  const signal = lease.signal(AbortController);
+  lease.lose("closed");
+  lease.atExpiry(() => lease.events.push(`over at ${nodes.clock.now()}`));
+  expect(signal.reason).toBe("closed");
+  await nodes.clock.advance(VALID_MS);
+  expect(lease.events.at(-1)).toBe(`over at ${VALID_MS}`);
+});

@@ -46,9 +46,10 @@ test("C6: every fence in a refusal is learned, and a stale attempt is repeated o
   const nodes = new ScriptedNodes();
   const outcome = nodes.attempt({}, "stale");
   await nodes.reply("s h c");
-  expect(await nodes.round(outcome, "c c c")).toEqual({ why: "stale" });
-  expect(nodes.learned).toEqual([NODE_US + 1, NODE_US - 1]);
+  await nodes.reply("c c c");
   expect(nodes.polls).toHaveLength(2);
+  expect(await outcome).toEqual({ why: "stale" });
+  expect(nodes.learned).toEqual([NODE_US + 1, NODE_US - 1]);
 });
 
 test.each([

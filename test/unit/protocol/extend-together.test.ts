@@ -77,3 +77,10 @@ test("a late vote for all locks counts for each", async () => {
   await nodes.reply("- - u");
   expect(locks.map(({ isPlain }) => isPlain)).toEqual([false, false]);
 });
+
+test("every node must be able to extend several locks", async () => {
+  const { nodes, locks } = await twoLocksAfter(10);
+  Object.assign(nodes.context.voters.nodes[2] ?? {}, { extendsTogether: false });
+  const outcome = extendTogether(locks, TTL_MS).catch(String);
+  expect(await nodes.round(outcome, "g g g")).toEqual(expect.stringContaining("only one lock"));
+});

@@ -64,3 +64,14 @@ test("K8: a release that is confirmed at the end of the validity is uncertain", 
   nodes.clock.skip(lock.validUntil);
   expect(lock.report(0, true).outcome).toBe("uncertain");
 });
+
+test("nothing ends a lock under a valid lease, or releases a detached one", async () => {
+  const nodes = new ScriptedNodes();
+  const [leased, detached] = [await nodes.acquire(), await nodes.acquire()];
+  leased.lease();
+  detached.lock.end("detached");
+  const bid = { op: "acquire", keys: ["k"], holder: "next", proposal: 1, tauUs: 0, ttlMs: 1 } as const;
+  expect(() => leased.lock.exchangeFor(bid)).toThrow("under a valid lease");
+  expect(() => leased.lock.releaseEverywhere(true)).toThrow("under a valid lease");
+  expect(() => detached.lock.releaseEverywhere(true)).toThrow("released and detached");
+});

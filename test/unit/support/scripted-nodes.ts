@@ -135,6 +135,10 @@ class NotingLease extends LeaseState<Cause> {
     super.end();
   }
 
+  override atExpiry(run: () => void): void {
+    super.atExpiry(run);
+  }
+
   onLateExtension(askedAt: number): void {
     this.events.push(`extended at ${askedAt}`);
   }
