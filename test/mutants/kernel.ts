@@ -16,7 +16,7 @@ import { withSwitches } from "./sites.ts";
 const HELP = `npm run mutants:kernel -- [OPTIONS]
 
   --only TEXT   only mutants whose name contains the text, such as a file; may be repeated
-  --sample N    only so many, chosen at random; default all
+  --sample N    only N of them, chosen at random; default all
   --seed TEXT   chooses the sample; default 1
   --tests TEXT  only test files whose path contains the text; may be repeated
   --listed      also try the mutants in test/mutants/no-difference.ts, and fail if a test finds one

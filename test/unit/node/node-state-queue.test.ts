@@ -29,7 +29,7 @@ test("Q3: a release says whether it notified a waiter", () => {
   expect(alone.release("holder")).toEqual(alone.granted());
 });
 
-test("Q3: a node without subscribers notifies nobody", () => {
+test("Q3: a node without subscribers sends no notice", () => {
   const node = new SteppedNode();
   node.state = new NodeState(node.server, node.state.marker);
   node.acquire("holder");
