@@ -54,3 +54,15 @@ test("a cluster without epochs has had no election, which only a client without 
   const views = [false, true].map((needsEpochs) => viewIn("cluster_state:ok\r\n", needsEpochs));
   expect(views).toEqual([{ epoch: 0, ownEpoch: 0, isOk: true }, undefined]);
 });
+
+test("masters that agree with an outdated map renew nothing", () => {
+  const [mandate, master] = [new Mandate<Master>(2_000, new VirtualClock(0)), masterOf(0, 0)];
+  mandate.expectMap(master)([master]);
+  mandate.heard(1);
+  mandate.renew();
+  expect(mandate.isValid).toBe(false);
+});
+
+test("a cluster that is down and reports no epochs gives no view", () => {
+  expect(viewIn("cluster_state:fail\r\n", false)).toBeUndefined();
+});

@@ -408,3 +408,22 @@ test("G3: an old marker counts without a forgotten ttl, but never for its own no
   await fleet.readAt(200, 2, 0);
   expect(node.marker?.forgotTtlMs).toBe(0);
 });
+
+test("G4: a request that came too late earns no declaration that it did not have", async () => {
+  const { fleet, node } = single();
+  const { onAdmit } = node;
+  node.onAdmit = () => Promise.resolve({ kind: "clock", nowUs: 0 });
+  await fleet.readAt(0);
+  node.onAdmit = onAdmit;
+  await fleet.readAt(0);
+  expect(node.requests).toMatchObject([{ declared: undefined }]);
+});
+
+test("a closed client declares nothing", async () => {
+  const { fleet, admission, node } = single();
+  node.establish();
+  await fleet.readAt(0);
+  admission.close();
+  await admission.admit(node, { resetsFloor: false });
+  expect(node.requests).toEqual([]);
+});

@@ -133,3 +133,11 @@ test("J1: a reader whose value was deleted by hand does not extend over the next
   key.grant({ holder: "writer", proposal: 2, ttlMs: 1_000 }, terms);
   expect(key.hasReader("reader")).toBe(false);
 });
+
+test("R2, N10: after another attempt's tombstone, the fence is kept for fenceTtlMs beyond the lock's end", () => {
+  const node = new SteppedNode();
+  node.acquire("crashed");
+  node.release("other", { proposal: START_US + 1 });
+  node.pass(101_000);
+  expect(node.key()?.fence).toBe(START_US + 1);
+});

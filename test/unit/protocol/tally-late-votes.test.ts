@@ -36,3 +36,15 @@ test("is complete at its timeout, which closing again does not undo", async () =
   tally.close();
   expect([tally.timeout, await isComplete()]).toEqual([TIMEOUT, true]);
 });
+
+test("asks no node after it has closed", () => {
+  const nodes = new ScriptedNodes();
+  const tally = new Tally(nodes.context, 0, 0, { op: "leave", keys: ["k"], waiter: "w" });
+  tally.probe(0, () => {});
+  tally.close(TIMEOUT);
+  tally.askAll(() => {});
+  expect([tally.asked, tally.votes]).toEqual([
+    [true, false, false],
+    [TIMEOUT, undefined, undefined],
+  ]);
+});
