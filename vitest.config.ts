@@ -24,7 +24,16 @@ const judge = "test/judge/**/*.test.ts";
  * `npm test` proves the promises of docs/algorithm.md on real servers by the contract and by these. The others try the command
  * line, adapters and pages; they run with `npm run test:all`, where they are named, and where what they import has changed.
  */
-const PROMISES = ["faults", "guard", "lock-ends", "lock-records", "process", "scripts", "unwritable"];
+const PROMISES = [
+  "faults",
+  "guard",
+  "lock-ends",
+  "lock-records",
+  "process",
+  "script-rules",
+  "scripts",
+  "unwritable",
+];
 const isQuick =
   process.env["HOLDFAST_TESTS"] !== "all" &&
   !process.argv.slice(2).some((argument) => /test\/|\.test\.ts|^--changed|^--project/.test(argument));
