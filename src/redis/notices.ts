@@ -22,9 +22,11 @@ export class Notices {
   }
 
   add(channel: Channel): void {
-    const [connection = this.#newConnection()] = this.#sharesChannels ? this.#channels.values() : [];
-    this.#channels.set(channel, connection);
-    if (connection.isReady) void this.#subscribe(channel, connection);
+    const [shared] = this.#sharesChannels ? this.#channels.values() : [];
+    const connection = shared ?? this.#newConnection();
+    this.#channels.set(channel, connection); // Before the dial, which may move the channel's locker to another server.
+    if (shared === undefined) connection.open();
+    else if (connection.isReady) void this.#subscribe(channel, connection);
   }
 
   remove(channel: Channel | undefined): void {
@@ -46,7 +48,6 @@ export class Notices {
       up: () => own().forEach((channel) => void this.#subscribe(channel, connection)),
       down: () => own().forEach((channel) => (channel.isListening = false)),
     });
-    connection.open();
     return connection;
   }
 

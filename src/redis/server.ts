@@ -33,7 +33,7 @@ export class Server {
   readonly limit: Limit;
   readonly users: Set<ServerUser> = new Set();
   /** Of the inputs with which the session was made; undefined if they have changed, so that no locker joins. */
-  identity: string | undefined;
+  #identity: string | undefined;
   /** Of the first user, whose input every dial reads. */
   readonly #dialledIdentity: () => string;
   readonly #clock: Clock;
@@ -43,7 +43,7 @@ export class Server {
   #runId: string | undefined;
 
   constructor({ dialler, times, identity }: ServerUser, clock: Clock, chance: () => number) {
-    this.identity = identity();
+    this.#identity = identity();
     this.#dialledIdentity = identity;
     this.#clock = clock;
     this.limit = createLimit(clock);
@@ -57,7 +57,7 @@ export class Server {
       up: () => {
         this.#readings.clear();
         this.#probing.clear();
-        if (this.#regroup() === dialled) this.identity = dialled;
+        if (this.#regroup() === dialled) this.#identity = dialled;
         for (const user of [...this.users]) user.up();
       },
       down: (detail) => {
@@ -65,6 +65,10 @@ export class Server {
         for (const user of [...this.users]) if (!this.#probing.delete(user)) user.down(detail);
       },
     });
+  }
+
+  accepts(identity: string): boolean {
+    return identity === this.#identity && identity === this.#dialledIdentity();
   }
 
   /** A new locker inherits neither the backoff of earlier ones, nor a session whose server died or was demoted unnoticed. */
@@ -83,7 +87,7 @@ export class Server {
   /** Sends away the users whose options differ from those that a dial reads now, and returns the identity of these. */
   #regroup(): string {
     const dialled = this.#dialledIdentity();
-    if (dialled !== this.identity) this.identity = undefined;
+    if (dialled !== this.#identity) this.#identity = undefined;
     for (const user of this.users)
       if (user.identity !== this.#dialledIdentity && user.identity() !== dialled) user.rejoin();
     return dialled;

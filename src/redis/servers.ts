@@ -32,7 +32,7 @@ export class Servers {
     if (this.#open.size === 0)
       [this.#openedAt, this.#phase] = [this.#clock.coarseNow(), 0.75 * this.#chance()];
     const identity = user.identity();
-    const known = [...this.#open].find((each) => each.identity === identity);
+    const known = [...this.#open].find((each) => each.accepts(identity));
     const server = known ?? new Server(user, this.clock(user.times.unref), this.#chance);
     this.#open.add(server);
     server.join(user);

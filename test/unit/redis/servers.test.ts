@@ -229,6 +229,32 @@ test("a locker that changes its options during a dial takes no other locker to t
   expect([third.server === second.server, second.isReady, redis.dials]).toEqual([true, true, 3]);
 });
 
+test.each(["listens", "joins"])(
+  "a locker that %s after the dialled options changed leaves no connection",
+  async (act) => {
+    const { clock, redis, dialler, link, live } = setUp();
+    const own = { password: "old" };
+    const other = () => link({}, madeFrom([{ password: "old" }], { ...dialler }));
+    redis.isDown = act === "joins";
+    const links = [link({}, madeFrom([own], { ...dialler })), other()];
+    await clock.advance(1);
+    [own.password, redis.isDown] = ["new", false];
+    if (act === "joins") links.push(other());
+    else
+      links[1]?.listen(
+        "w",
+        () => {},
+        () => {},
+      );
+    await clock.advance(100);
+    expect(links.every(({ isReady }) => isReady)).toBe(true);
+    expect(links.at(-1)?.server).not.toBe(links[0]?.server);
+    await Promise.all(links.map((each) => each.close()));
+    await clock.advance(0);
+    expect([live(), clock.pending]).toEqual([0, 0]);
+  },
+);
+
 test("data is equal by value, functions and instances by reference", () => {
   const credentials = () => ({});
   const options = (ca: string) => ({ host: "a", credentials, tls: { ca: [Buffer.from(ca)] } });
