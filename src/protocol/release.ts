@@ -25,13 +25,15 @@ export function release(
     // Nodes that never had the lock may be dead: they count for the outcome, but do not shorten the wait.
     const neverHeld = nodes.length - pending.length;
     const needed = Math.min(quorum, pending.length);
-    let timer = deadline(clock, endsAt, timeOut);
+    // A timer this late means that the process was paused, and may only just have written its request.
+    let timer = deadline(clock, endsAt, () => timeOut(clock.coarseNow() - endsAt > nodeTimeoutMs / 4));
     if (needed === 0) end();
 
     /** Goes on while enough of the pending nodes are busy to complete the count. */
-    function timeOut(): void {
+    function timeOut(wasPaused = false): void {
+      const askedAt = wasPaused ? clock.coarseNow() : endsAt - nodeTimeoutMs;
       const poll = { timeoutMs: nodeTimeoutMs, patienceMs: Infinity };
-      const ends = pending.map((index) => silenceEnds(nodes[index]?.heardAt, poll, endsAt - nodeTimeoutMs));
+      const ends = pending.map((index) => silenceEnds(nodes[index]?.heardAt, poll, askedAt));
       const until = ends.sort((a, b) => b - a)[needed - confirmed - 1] ?? -Infinity;
       if (until > clock.coarseNow()) timer = deadline(clock, until, timeOut);
       else end();

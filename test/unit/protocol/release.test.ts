@@ -58,8 +58,6 @@ describe("a release", () => {
     for (const node of nodes) node.delayMs = 20;
     const release = lock.release();
     clock.skip(400);
-    // The request reaches the socket only now, which starts the silence of an idle server.
-    for (const node of nodes) Object.assign(node, { heardAt: clock.now() });
     expect(await settle(release, clock)).toMatchObject({ outcome: "released" });
   });
 
