@@ -31,6 +31,8 @@ export class IncarnationWatch {
   #heardAt: Instant = -Infinity;
   /** When another server or incarnation last replied at this address. */
   #otherHeardAt: Instant = -Infinity;
+  /** The incarnation in the last reading, unless a vote came since. */
+  #justRead: string | undefined;
   #accepted: Accepted | undefined;
   #turnUs = 0;
   #quarantineMs = 0;
@@ -44,6 +46,7 @@ export class IncarnationWatch {
   /** Call with every vote. */
   heard(askedAt: Instant, at: Instant): void {
     this.#heardAt = at;
+    this.#justRead = undefined;
     if (askedAt > this.#askedAt) this.#askedAt = askedAt;
   }
 
@@ -56,13 +59,15 @@ export class IncarnationWatch {
     this.#runId = runId;
     this.#heardAt = askedAt;
     this.#askedAt = askedAt;
+    this.#justRead = marker?.incarnation;
     if (marker !== undefined) this.#turnUs = marker.turnUs;
   }
 
   /** After SWAPDB, for example. A successor (A2) keeps the locks and `turnUs`, to the µs. */
   #isUnrelated({ incarnation, turnUs }: Marker): boolean {
     const isSuccessor = turnUs > 0 && turnUs === this.#turnUs;
-    return this.#accepted !== undefined && incarnation !== this.incarnation && !isSuccessor;
+    const isKnown = incarnation === this.incarnation || incarnation === this.#justRead;
+    return this.#accepted !== undefined && !isKnown && !isSuccessor;
   }
 
   /** Accepts that no other incarnation has voted at this address since this one began. */

@@ -349,7 +349,6 @@ export class NodeState {
   }
 }
 
-function doneOf(woke: boolean, owesTombstone = false): Done | undefined {
-  if (!woke && !owesTombstone) return undefined;
+function doneOf(woke: boolean, owesTombstone = false): Done {
   return { ...(woke && { woke }), ...(owesTombstone && { owesTombstone }) };
 }

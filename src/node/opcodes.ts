@@ -1,12 +1,6 @@
 /** The argument order, opcodes and statuses of the scripts, shared by the encoder, the Lua and the simulation. */
 
-interface Kinds {
-  readonly text: string;
-  readonly number: number;
-  readonly flag: boolean;
-}
-export type Fields = Readonly<Record<string, keyof Kinds>>;
-export type ValuesOf<F extends Fields> = { readonly [name in keyof F]: Kinds[F[name]] };
+export type Fields = Readonly<Record<string, "text" | "number" | "flag">>;
 
 /**
  * Each key of a request has an opcode: the request's letter, upper case if the key is shared (J1), and a digit. The first key's digit counts the

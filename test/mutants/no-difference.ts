@@ -72,8 +72,6 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["«assert(this.#marker !== undefined", "removed", "Unreachable: N1 has refused a node without a marker"],
     ["«assert(marker !== undefined", "removed", "Unreachable: N1 has refused a node without a marker"],
     ["«assert(proposal > fence", "removed", "Unreachable: N7 has refused such a proposal"],
-    ["«if (!woke && !owesTombstone)", "removed", "A grant with no details is the same vote"],
-    ["!owesTombstone) «return undefined;»", "removed", "A grant with no details is the same vote"],
     ["leavesOthers: «false»", "negated", "Joining a queue does not read it"],
     ["provenUntilUs = «0»", "changed", "A node's clock is later than the first ms of 1970"],
     ["} «return undefined;»", "removed", LAST],

@@ -4,16 +4,7 @@ import { createHash } from "node:crypto";
 import type { Granted, Marker, ReleaseRequest, Request, NodeSnapshot, Vote } from "../../node/lock-node.ts";
 import type { Admission, AdmitRequest } from "../../node/node-admission.ts";
 import type { ForgetRequest, NodeTerms } from "../../node/node-state.ts";
-import {
-  ADMIT,
-  BID_FIELDS,
-  CALL_HEAD,
-  CALL_REST,
-  type Fields,
-  LETTER,
-  STATUS,
-  type ValuesOf,
-} from "../../node/opcodes.ts";
+import { ADMIT, BID_FIELDS, CALL_HEAD, CALL_REST, type Fields, LETTER, STATUS } from "../../node/opcodes.ts";
 import { markerText, parseMarker } from "../../node/marker-text.ts";
 import {
   ADMIT_SCRIPT,
@@ -22,6 +13,10 @@ import {
   SPENT_SCRIPT,
   VOTE_SCRIPT,
 } from "../../node/scripts.ts";
+
+type ValuesOf<F extends Fields> = {
+  readonly [name in keyof F]: { text: string; number: number; flag: boolean }[F[name]];
+};
 
 type Script = "vote" | "admit" | "inspect" | "forget" | "spent";
 

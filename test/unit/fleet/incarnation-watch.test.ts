@@ -38,6 +38,21 @@ describe("G6: another server under the same name", () => {
     expect(watch.notBeforeUs(nodeUs(500), 500)).toBe(nodeUs(250));
   });
 
+  test.each([
+    ["nothing", 100],
+    ["a vote", 250],
+    ["a third incarnation", 250],
+  ])("two readings of a new incarnation with %s between them: it must be younger than %i", (between, at) => {
+    const watch = new IncarnationWatch();
+    watch.meet(met("A", "one", 100));
+    watch.accept(marker(nodeUs(0), "one"), nodeUs(100), 100, 100);
+    watch.meet(met("A", "two", 200));
+    if (between === "a vote") watch.heard(250, 260);
+    if (between === "a third incarnation") watch.meet(met("A", "three", 250));
+    watch.meet(met("A", "two", 300));
+    expect(watch.notBeforeUs(nodeUs(300), 300)).toBe(nodeUs(at));
+  });
+
   test("another incarnation of the same server must have begun after the first one was asked last", () => {
     const watch = new IncarnationWatch();
     watch.meet(met("A", "one", 0));
