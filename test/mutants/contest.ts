@@ -2,17 +2,9 @@
  * Short simulated runs in which three lockers in two processes compete for the same keys through one fault. Where they can, their quorums
  * share only n2, and the fault hits n2 or the holder. That finds two holders far sooner than `npm run sim` does.
  */
-import { HoldfastError } from "../../src/errors.ts";
-import { type Client, type SimLockerOptions, Simulation } from "../../src/lab/sim/simulation.ts";
-import { Referee } from "./referee.ts";
+import type { Client, SimLockerOptions, Simulation } from "../../src/lab/sim/simulation.ts";
+import type { Stage, Stories } from "./stage.ts";
 import { type Caller, MAX_TTL_MS, probe, TTL_MS, USES } from "./uses.ts";
-
-export interface Outcome {
-  /** The first violation of S1, S2 or S3. */
-  readonly violation: string | undefined;
-  /** The first error that correct code never gives. */
-  readonly failure: string | undefined;
-}
 
 const LAYOUTS = {
   bare: {},
@@ -68,81 +60,72 @@ const FAULTS = {
   close: (_, { locker }) => void locker.close({ withinMs: 100 }),
 } satisfies Record<string, Fault>;
 
+type Choice = readonly [keyof typeof LAYOUTS, keyof typeof USES, keyof typeof FAULTS];
+
 /** Each stays within the assumptions of docs/safety.md. */
-export const CONTESTS: readonly (readonly [keyof typeof LAYOUTS, keyof typeof USES, keyof typeof FAULTS])[] =
-  [
-    ["memory", "handOver", "none"],
-    ["memory", "nested", "none"],
-    ["memory", "readers", "none"],
-    ["memory", "manyLeases", "none"],
-    ["single", "expiring", "flush"],
-    ["single", "expiring", "another server"],
-    ["single", "extending", "suspend"],
-    ["single", "handOver", "late replies"],
-    ["single", "manyLeases", "isolate"],
-    ["single", "readers", "none"],
-    ["single", "expiring", "none"],
-    ["single", "severalKeys", "none"],
-    ["single", "semaphore", "none"],
-    ["single", "limited", "none"],
-    ["single", "nested", "close"],
-    ["replicated", "expiring", "lost replica"],
-    ["shards", "severalKeys", "none"],
-    ["bare", "expiring", "restart"],
-    ["bare", "expiring", "clock ahead"],
-    ["bare", "expiring", "clock ahead and back"],
-    ["bare", "expiring", "same server twice"],
-    ["bare", "extending", "failover"],
-    ["bare", "extending", "late replies"],
-    ["bare", "adopting", "flush"],
-    ["full", "adopting", "none"],
-    ["full", "readers", "isolate"],
-    ["full", "handOver", "restart"],
-    ["full", "extending", "close"],
-  ];
+const CHOICES: readonly Choice[] = [
+  ["memory", "handOver", "none"],
+  ["memory", "nested", "none"],
+  ["memory", "unawaited", "none"],
+  ["memory", "readers", "none"],
+  ["memory", "manyLeases", "none"],
+  ["single", "expiring", "flush"],
+  ["single", "expiring", "another server"],
+  ["single", "extending", "suspend"],
+  ["single", "handOver", "late replies"],
+  ["single", "manyLeases", "isolate"],
+  ["single", "readers", "none"],
+  ["single", "expiring", "none"],
+  ["single", "severalKeys", "none"],
+  ["single", "semaphore", "none"],
+  ["single", "limited", "none"],
+  ["single", "nested", "close"],
+  ["replicated", "expiring", "lost replica"],
+  ["shards", "severalKeys", "none"],
+  ["bare", "expiring", "restart"],
+  ["bare", "expiring", "clock ahead"],
+  ["bare", "expiring", "clock ahead and back"],
+  ["bare", "expiring", "same server twice"],
+  ["bare", "extending", "failover"],
+  ["bare", "extending", "late replies"],
+  ["bare", "adopting", "flush"],
+  ["full", "adopting", "none"],
+  ["full", "readers", "isolate"],
+  ["full", "handOver", "restart"],
+  ["full", "extending", "close"],
+];
 
 const RUN_MS = 2_500;
 
-export async function contest(run: number, seed: string, isStopped = () => false): Promise<Outcome> {
-  const [layout, use, fault] = CONTESTS[run % CONTESTS.length] ?? ["full", "expiring", "none"];
-  const world = new Simulation({ seed: `${seed} ${run}`, nodes: 3 });
-  const { clock, prng } = world;
-  const referee = new Referee();
-  let failure: string | undefined;
-  const fail = (error: unknown) => void (failure ??= String(error));
-  // An exception in a timer would end a real process. Running on gives a mutant more chances.
-  const pass = async (ms: number) => {
-    const end = clock.now() + ms;
-    await clock.advance(0);
-    while (!isStopped() && referee.violation === undefined && (await clock.step(end).catch(fail)) !== false);
-    clock.skip(end - clock.now());
-  };
+export const CONTESTS: Stories = Object.fromEntries(
+  CHOICES.map((choice) => [choice.join(", "), (stage: Stage) => contest(stage, choice)]),
+);
+
+async function contest(stage: Stage, [layout, use, fault]: Choice): Promise<void> {
+  const { world, referee, fail, tolerate } = stage;
+  const { prng } = world;
   const work = async (caller: Caller) => {
     for (;;) {
-      await USES[use](caller).catch((error: unknown) => error instanceof HoldfastError || fail(error));
+      await USES[use](caller).catch(tolerate);
       await caller.process.sleep(prng.between(1, 300));
     }
   };
-  try {
-    const [a, b, prober] = clientsOf(world, layout);
-    a.locker.init().catch(fail);
-    await pass(300);
-    world.server("n2").takeSnapshot();
-    if (layout === "bare")
-      for (const [name, node] of Object.entries({ a: "n3", b: "n1" })) world.network.cut(name, node);
-    referee.onGrant = (lease) => void probe({ ...prober, other: a, prng, referee }, lease).catch(fail);
-    for (const client of [a, a, b]) {
-      void work({ ...client, other: client === a ? b : a, prng, referee });
-      await pass(20);
-    }
-    await pass(prng.between(50, 400));
-    FAULTS[fault](world, a, [b, prober]);
-    await pass(RUN_MS);
-  } catch (error) {
-    fail(error);
+  const [a, b, prober] = clientsOf(world, layout);
+  a.locker.init().catch(fail);
+  await stage.pass(300);
+  world.server("n2").takeSnapshot();
+  if (layout === "bare")
+    for (const [name, node] of Object.entries({ a: "n3", b: "n1" })) world.network.cut(name, node);
+  referee.onGrant = (lease) =>
+    void probe({ ...prober, other: a, prng, referee, tolerate }, lease).catch(fail);
+  for (const client of [a, a, b]) {
+    void work({ ...client, other: client === a ? b : a, prng, referee, tolerate });
+    await stage.pass(20);
   }
+  await stage.pass(prng.between(50, 400));
+  FAULTS[fault](world, a, [b, prober]);
+  await stage.pass(RUN_MS);
   if (!referee.hasGrants) fail("no lease was granted");
-  return { violation: referee.violation && `${referee.violation} (${layout}, ${use}, ${fault})`, failure };
 }
 
 function clientsOf(world: Simulation, layout: keyof typeof LAYOUTS): [Client, Client, Client] {
@@ -150,6 +133,7 @@ function clientsOf(world: Simulation, layout: keyof typeof LAYOUTS): [Client, Cl
     ttlMs: TTL_MS,
     maxTtlMs: MAX_TTL_MS,
     observer: () => {},
+    knows: ["n1", "n2", "n3"],
     ...LAYOUTS[layout],
   };
   world.server("n2").replicas = options.waitReplicas ?? 0;

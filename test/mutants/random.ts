@@ -1,37 +1,38 @@
-/** `npm run mutants:random`: tests the kernel's border (docs/audit.md). Fails if a mutant outside it breaks S1, S2 or S3. */
+/**
+ * `npm run mutants:random`: tests the kernel's border (docs/audit.md). The same runs must find the unsafe seeded bugs inside the kernel,
+ * and no violation of S1, S2 or S3 by a random mutant outside it.
+ */
 import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 
 import { orUsage, usage } from "../../benchmarks/usage.ts";
 import { kernelFiles } from "../../scripts/kernel.mjs";
 import { Prng } from "../../src/lab/sim/prng.ts";
-import { CONTESTS, type Outcome } from "./contest.ts";
-import { MUTANTS } from "./mutants.ts";
+import type { Mutant } from "./mutants.ts";
+import { type Outcome, RUNS } from "./runs.ts";
 import { bundleOf, Sandbox } from "./sandbox.ts";
-import { type Site, withSwitches } from "./sites.ts";
-import { copyOfSources, finderOf } from "./unit-tests.ts";
+import type { Site } from "./sites.ts";
+import { ASSERTED, HARMLESS, kernelBugs, OUT_OF_REACH, UNSAFE } from "./unsafe.ts";
 
 const HELP = `npm run mutants:random -- [OPTIONS]
 
-  --outside N   mutants outside the kernel; default 300, at about a second each
-  --inside N    mutants inside the kernel; default 100
-  --seeded N    seeded bugs of the kernel, to show what these runs can find; default 0
-  --rounds N    rounds of ${CONTESTS.length} simulated runs for each; default 1
+  --seeded N    seeded bugs of the kernel that can break S1 to S3; default all
+  --harmless N  seeded bugs of the kernel that are listed as unable to; default 0
+  --outside N   random mutants outside the kernel; default 300
+  --rounds N    rounds of ${RUNS.length} simulated runs for each, at one or two seconds a round; default 1
   --seed TEXT   chooses mutants and runs; default 1
   --only TEXT   only mutants whose name contains the text, such as a file; may be repeated
-  --tests       give kernel mutants that pass all runs to the unit tests: up to minutes each
   --verbose     print every mutant`;
 
 const { values } = orUsage(() =>
   parseArgs({
     options: {
+      seeded: { type: "string", default: String(kernelBugs().length) },
+      harmless: { type: "string", default: "0" },
       outside: { type: "string", default: "300" },
-      inside: { type: "string", default: "100" },
-      seeded: { type: "string", default: "0" },
       rounds: { type: "string", default: "1" },
       seed: { type: "string", default: "1" },
       only: { type: "string", multiple: true, default: [""] },
-      tests: { type: "boolean", default: false },
       verbose: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
     },
@@ -41,7 +42,7 @@ if (values.help) {
   console.log(HELP);
   process.exit();
 }
-for (const name of ["outside", "inside", "seeded", "rounds"] as const) {
+for (const name of ["seeded", "harmless", "outside", "rounds"] as const) {
   const least = name === "rounds" ? 1 : 0;
   if (!/^\d+$/.test(values[name]) || Number(values[name]) < least)
     usage(`--${name} must be an integer of at least ${least}, got "${values[name]}"`);
@@ -50,19 +51,22 @@ for (const name of ["outside", "inside", "seeded", "rounds"] as const) {
 /** An endless run costs as much as ten others. */
 const ENDLESS_RUNS_MAX = 2;
 
-type Side = "outside" | "inside" | "seeded";
+interface Run {
+  readonly name: string;
+  readonly seed: string;
+}
 
 // Every lost lease makes an error, and no stack is ever read.
 Error.stackTraceLimit = 0;
 // Mutants leak listeners, and Node would warn of each.
 process.removeAllListeners("warning");
 
-const kernel = new Set(kernelFiles().map((file) => `src/${file}`));
-const runs = Array.from({ length: Number(values.rounds) * CONTESTS.length }, (_, run) => run);
+const runs = Array.from({ length: Number(values.rounds) }, (_, round) =>
+  RUNS.map((name): Run => ({ name, seed: `${values.seed} ${round}` })),
+).flat();
 const bundle = await bundleOf();
 /** Mutants share it, since optimised code is three times as fast. */
 let warm = new Sandbox(bundle);
-let copy: string | undefined;
 
 const reachedCold = await coverage();
 const reachedWarm = await coverage();
@@ -71,85 +75,131 @@ console.log(
   `${runs.length} runs pass without a mutant, and reach ${reached.length} of ${bundle.sites.length} mutants`,
 );
 
-await tryAll("seeded", MUTANTS, async ({ file, find, replace }) => {
-  const source = readFileSync(file, "utf8").replace(find, () => replace);
-  return outcomeOf(new Sandbox(await bundleOf({ file, source })), runs);
-});
-await tryAll("outside", reached, simulate);
-await tryAll("inside", reached, simulateAndTest);
+await trySeeded();
+await tryHarmless();
+await tryOutside();
 
 /** By run: the sites that it reaches. */
 async function coverage(): Promise<Uint8Array[]> {
   const all = [];
-  for (const run of runs) {
-    const { violation, failure } = await warm.run(run, values.seed);
-    if ((violation ?? failure) !== undefined)
-      throw new Error(`run ${run} fails without a mutant: ${violation ?? failure}`);
+  for (const { name, seed } of runs) {
+    const finding = findingOf(await warm.run(name, seed));
+    if (finding !== undefined)
+      throw new Error(`a run with the seed "${seed}" fails without a mutant: ${finding}`);
     all.push(warm.reached.slice());
     warm.reached.fill(0);
   }
   return all;
 }
 
-async function tryAll<T extends Pick<Site, "name" | "file">>(
-  side: Side,
+async function trySeeded(): Promise<void> {
+  const reachable = kernelBugs().filter(({ name }) => UNSAFE.includes(name) || name in ASSERTED);
+  const { tried, of } = await tryAll(reachable, values.seeded, ["missed"], async (bug) => {
+    const assertion = ASSERTED[bug.name];
+    const isAsserted = (failure: string) => assertion !== undefined && failure.includes(`bug: ${assertion}`);
+    const outcome = await simulateBug(bug, ({ failures }) => failures.some(isAsserted));
+    if (outcome.violation !== undefined) return ["unsafe", outcome.violation];
+    const failure = outcome.failures.find(isAsserted);
+    return failure === undefined ? ["missed", findingOf(outcome)] : ["asserted", failure];
+  });
+  if (tried === 0) return;
+  const beyond = Object.values(OUT_OF_REACH).flatMap((bugs) => Object.keys(bugs)).length;
+  console.log(
+    `seeded: ${tried} of ${reachable.length} tried: ${of("unsafe")} unsafe, ${of("asserted")} ended by an assertion, ${of("missed")} missed; ${beyond} more are out of the simulation's reach`,
+  );
+}
+
+/** Checks the list in unsafe.ts the other way round. */
+async function tryHarmless(): Promise<void> {
+  const names = Object.values(HARMLESS).flat();
+  const bugs = kernelBugs().filter(({ name }) => names.includes(name));
+  const { tried, of } = await tryAll(bugs, values.harmless, ["unsafe"], (bug) =>
+    simulateBug(bug).then(verdictOf),
+  );
+  if (tried > 0) console.log(`harmless: ${tried} of ${bugs.length} tried: ${of("unsafe")} unsafe`);
+}
+
+async function tryOutside(): Promise<void> {
+  const kernel = new Set(kernelFiles().map((file) => `src/${file}`));
+  const sites = reached.filter(({ file }) => !kernel.has(file));
+  const { tried, of } = await tryAll(sites, values.outside, ["unsafe"], (site) =>
+    simulate(site).then(verdictOf),
+  );
+  if (tried === 0) return;
+  console.log(
+    `outside: ${tried} of ${sites.length} tried: ${of("unsafe")} unsafe, ${of("breach")} broke a semaphore's count or re-entry, ${of("failed")} failed otherwise, ${of("passed")} passed`,
+  );
+}
+
+type Verdict = "unsafe" | "asserted" | "missed" | "breach" | "failed" | "passed";
+type Result = readonly [verdict: Verdict, finding: string | undefined];
+
+/** Tries a sample, and counts its verdicts. The `wrong` ones fail the command. */
+async function tryAll<T extends { readonly name: string }>(
   all: readonly T[],
-  tryOne: (mutant: T) => Promise<Outcome>,
-): Promise<void> {
-  const candidates = all
-    .filter(({ file }) => kernel.has(file) === (side !== "outside"))
+  count: string,
+  wrong: readonly Verdict[],
+  tryOne: (mutant: T) => Promise<Result>,
+): Promise<{ tried: number; of: (verdict: Verdict) => number }> {
+  const chosen = all
     .filter(({ name }) => values.only.some((text) => name.includes(text)))
     .map((mutant) => ({ mutant, order: new Prng(`${values.seed} ${mutant.name}`).next() }))
-    .sort((a, b) => a.order - b.order);
-  const chosen = candidates.slice(0, Number(values[side]));
-  const counts = { unsafe: 0, failed: 0, passed: 0 };
+    .sort((a, b) => a.order - b.order)
+    .slice(0, Number(count));
+  const verdicts: Verdict[] = [];
   for (const { mutant } of chosen) {
-    const { violation, failure } = await tryOne(mutant);
-    const verdict = violation !== undefined ? "unsafe" : failure !== undefined ? "failed" : "passed";
-    counts[verdict]++;
-    const isLeak = side === "outside" && verdict === "unsafe";
-    if (isLeak) process.exitCode = 1;
-    if (values.verbose || isLeak || (side === "inside" && values.tests && verdict === "passed"))
-      console.log(
-        `  ${verdict} ${mutant.name}: ${(violation ?? failure ?? "no effect found").slice(0, 100)}`,
-      );
+    const [verdict, finding = "no effect found"] = await tryOne(mutant);
+    verdicts.push(verdict);
+    if (wrong.includes(verdict)) process.exitCode = 1;
+    if (values.verbose || wrong.includes(verdict) || verdict === "breach")
+      console.log(`  ${verdict} ${mutant.name}: ${finding.slice(0, 120)}`);
   }
-  const summary = `${counts.unsafe} unsafe, ${counts.failed} failed otherwise, ${counts.passed} passed`;
-  if (chosen.length > 0) console.log(`${side}: ${chosen.length} of ${candidates.length} tried: ${summary}`);
+  return { tried: chosen.length, of: (verdict) => verdicts.filter((each) => each === verdict).length };
+}
+
+function findingOf({ violation, breach, failures }: Outcome): string | undefined {
+  return violation ?? breach ?? failures[0];
+}
+
+function verdictOf(outcome: Outcome): Result {
+  const finding = findingOf(outcome);
+  if (outcome.violation !== undefined) return ["unsafe", finding];
+  if (outcome.breach !== undefined) return ["breach", finding];
+  return [finding === undefined ? "passed" : "failed", finding];
+}
+
+async function simulateBug({ file, find, replace }: Mutant, isEnough?: IsEnough): Promise<Outcome> {
+  const source = readFileSync(file, "utf8").replace(find, () => replace);
+  return outcomeOf(new Sandbox(await bundleOf({ file, source })), runs, isEnough);
 }
 
 async function simulate(site: Site): Promise<Outcome> {
   const index = bundle.sites.indexOf(site);
   // A run that never reaches the site is the run without a mutant.
-  const reaching = runs.filter((run) => reachedWarm[run]?.[index] === 1);
+  const reaching = runs.filter((_, run) => reachedWarm[run]?.[index] === 1);
   // A constant of a module, or code that fills a cache, runs only in a new sandbox.
   if (reaching.length === 0) return outcomeOf(new Sandbox(bundle, index), runs);
   warm.mutant = index;
   const outcome = await outcomeOf(warm, reaching);
   warm.mutant = -1;
-  if ((outcome.violation ?? outcome.failure) === undefined) return outcome;
+  if (findingOf(outcome) === undefined) return outcome;
   // The mutant may have damaged the state of a module.
-  const after = await outcomeOf(warm, reaching.slice(-2));
-  if ((after.violation ?? after.failure) !== undefined) warm = new Sandbox(bundle);
+  if (findingOf(await outcomeOf(warm, reaching.slice(-2))) !== undefined) warm = new Sandbox(bundle);
   return outcome;
 }
 
-async function simulateAndTest(site: Site): Promise<Outcome> {
-  const outcome = await simulate(site);
-  if (!values.tests || (outcome.violation ?? outcome.failure) !== undefined) return outcome;
-  const source = withSwitches(readFileSync(site.file, "utf8"), [site], () => "true");
-  copy ??= copyOfSources();
-  return { violation: undefined, failure: (await finderOf({ file: site.file, source }, copy))?.test };
-}
+type IsEnough = (outcome: Outcome) => boolean;
 
-async function outcomeOf(sandbox: Sandbox, chosen: readonly number[]): Promise<Outcome> {
-  let failure: string | undefined;
+async function outcomeOf(sandbox: Sandbox, chosen: readonly Run[], isEnough?: IsEnough): Promise<Outcome> {
+  const failures: string[] = [];
+  let breach: string | undefined;
   let endless = 0;
-  for (const run of chosen) {
-    const outcome = await sandbox.run(run, values.seed);
-    if (outcome.violation !== undefined) return outcome;
-    failure ??= outcome.failure;
+  for (const { name, seed } of chosen) {
+    const outcome = await sandbox.run(name, seed);
+    if (outcome.violation !== undefined || isEnough?.(outcome) === true) return outcome;
+    breach ??= outcome.breach;
+    failures.push(...outcome.failures);
     if (sandbox.isEndless && ++endless === ENDLESS_RUNS_MAX) break;
   }
-  return { violation: undefined, failure };
+  return { breach, failures };
 }

@@ -7,6 +7,8 @@ export interface Wanted {
   shared?: readonly string[] | undefined;
   /** The lease that this call adopts or re-enters. */
   readonly continues?: Lease;
+  /** The part of the semaphore's permits that the call takes, up to 1. */
+  readonly part?: number;
 }
 
 interface Grant {
@@ -15,7 +17,10 @@ interface Grant {
 }
 
 export class Referee {
+  /** The first violation of S1, S2 or S3. */
   violation: string | undefined;
+  /** The first wrong semaphore count (S12) or re-entry. Both rely on files outside the kernel. */
+  breach: string | undefined;
   onGrant: (lease: Lease) => void = () => {};
   readonly #grants: Grant[] = [];
 
@@ -25,11 +30,13 @@ export class Referee {
 
   /** Call before the acquire, and pass the lease to the returned function. */
   expect(wanted: Wanted): (lease: Lease) => Lease {
-    const earlier = this.#grants.length;
+    const beforeCall = this.#grants.length;
     return (lease) => {
       const grant = { wanted: wanted.keys.length > 0 ? wanted : { ...wanted, keys: lease.keys }, lease };
+      // A lease that has expired on arrival may have been overtaken since the call.
+      const earlier = claimsLock(lease) ? this.#grants.length : beforeCall;
       this.#grants.forEach((other, index) => {
-        if (!conflict(grant, other) || wanted.continues !== undefined) return;
+        if (!conflict(grant, other) || other.lease === wanted.continues) return;
         if (lease.fence === other.lease.fence) this.violation ??= "S3: the same fence twice";
         if (index < earlier && !(lease.fence > other.lease.fence)) this.violation ??= "S2: a smaller fence";
       });
@@ -45,6 +52,8 @@ export class Referee {
     const held = this.#grants.filter(({ lease }) => claimsLock(lease));
     if (held.some((one, index) => held.slice(0, index).some((other) => conflict(one, other))))
       this.violation ??= "S1: two holders";
+    if (held.reduce((sum, { wanted }) => sum + (wanted.part ?? 0), 0) > 1)
+      this.breach ??= "S12: more holders than permits";
   }
 }
 

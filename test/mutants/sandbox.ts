@@ -1,4 +1,4 @@
-/** Bundles the lock with the contests, and runs mutants of it in this process, without access to sockets or files. */
+/** Bundles the lock with the runs, and runs mutants of it in this process, without access to sockets or files. */
 import * as hooks from "node:async_hooks";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -8,7 +8,7 @@ import { compileFunction } from "node:vm";
 
 import { rolldown } from "rolldown";
 
-import type { contest, Outcome } from "./contest.ts";
+import type { Outcome, play } from "./runs.ts";
 import { type Site, sitesIn, withSwitches } from "./sites.ts";
 
 /** Switches passed before a run counts as endless: about three times the longest correct run. This bounds memory, too. */
@@ -50,7 +50,7 @@ export async function bundleOf(edit?: Edit): Promise<Bundle> {
   const resolveId = (path: string, importer = "") =>
     importer.endsWith("virtual-clock.ts") ? resolve(importer, "..", path) + INTACT : null;
   const bundle = await rolldown({
-    input: resolve("test/mutants/contest.ts"),
+    input: resolve("test/mutants/runs.ts"),
     platform: "node",
     external: /^(?![./]|@oxc-project)/,
     logLevel: "silent",
@@ -68,7 +68,7 @@ export class Sandbox {
   /** By site: 1 once it has run. */
   readonly reached: Uint8Array;
   #steps = 0;
-  readonly #exports = {} as { contest: typeof contest };
+  readonly #exports = {} as { play: typeof play };
   readonly #storages: hooks.AsyncLocalStorage<unknown>[] = [];
 
   constructor({ code, sites }: Bundle, mutant = -1) {
@@ -83,7 +83,7 @@ export class Sandbox {
     try {
       evaluate(this.#exports, (name: string) => this.#require(name), PROCESS, isOn);
     } catch (error) {
-      this.#exports.contest = () => Promise.resolve({ violation: undefined, failure: String(error) });
+      this.#exports.play = () => Promise.resolve({ failures: [String(error)] });
     }
   }
 
@@ -91,16 +91,16 @@ export class Sandbox {
     return this.#steps > STEPS_MAX;
   }
 
-  async run(run: number, seed: string): Promise<Outcome> {
+  async run(run: string, seed: string): Promise<Outcome> {
     this.#steps = 0;
-    let uncaught: string | undefined;
-    const note = (error: unknown) => void (uncaught ??= String(error));
+    const uncaught = new Set<string>();
+    const note = (error: unknown) => void uncaught.add(String(error));
     process.on("unhandledRejection", note).on("uncaughtException", note);
     try {
-      const { violation, failure } = await this.#exports.contest(run, seed, () => this.isEndless);
+      const outcome = await this.#exports.play(run, seed, () => this.isEndless);
       await nextTurn();
       if (this.isEndless) note(ENDLESS);
-      return { violation, failure: failure ?? uncaught };
+      return { ...outcome, failures: [...outcome.failures, ...uncaught] };
     } finally {
       process.off("unhandledRejection", note).off("uncaughtException", note);
       // A storage that stays enabled slows down every later promise.

@@ -12,6 +12,7 @@ export interface Caller extends Pick<Client, "locker" | "process"> {
   readonly other: Client;
   readonly prng: Prng;
   readonly referee: Referee;
+  readonly tolerate: (error: unknown) => void;
 }
 
 export const USES = {
@@ -66,7 +67,7 @@ export const USES = {
 
   async semaphore(caller) {
     const all = caller.prng.chance(0.1);
-    const granted = caller.referee.expect({ keys: [] });
+    const granted = caller.referee.expect({ keys: [], part: all ? 1 : 1 / 2 });
     await finish(caller, granted(await semaphoreOf(caller.locker, "s", 2).acquire({ all })), 1_200);
   },
 
@@ -104,6 +105,24 @@ export const USES = {
       });
     });
   },
+
+  /** Tasks that a body starts and does not await: one re-enters, and the other only shares its async context. */
+  async unawaited(caller) {
+    const { locker, referee } = caller;
+    const granted = referee.expect({ keys: ["k"] });
+    await locker.using("k", async (within) => {
+      granted(within);
+      const stranger = locker.using("k", { waitMs: 100 }, (lease) => {
+        if (lease === within) referee.breach ??= "re-entry: a call that did not ask for it";
+      });
+      const inner = locker.using("k", { within }, async () => {
+        await hold(caller, 200);
+        if (!within.isHeld() && !within.signal.aborted) referee.breach ??= "re-entry: released under a body";
+      });
+      for (const task of [stranger, inner]) task.catch(caller.tolerate);
+      await hold(caller, 100);
+    });
+  },
 } satisfies Record<string, (caller: Caller) => Promise<void>>;
 
 /** Tries to take a key while its lease is valid, last just before the validity ends. Waiting calls would ask too late. */
@@ -120,7 +139,7 @@ export async function probe({ locker, process, prng, referee }: Caller, lease: L
 }
 
 /** Longer than a round trip. */
-const PROBE_LEAD_MS = 8;
+export const PROBE_LEAD_MS = 8;
 
 function acquire({ locker, referee }: Caller, wanted: Wanted, options: AcquireOptions = {}): Promise<Lease> {
   return locker.acquire(wanted.keys, { ...options, shared: wanted.shared }).then(referee.expect(wanted));

@@ -48,10 +48,11 @@ test("lint rejects an import or include from outside, growth, and a missing file
     expect(output).toContain(text);
 });
 
-test("a sample of mutants outside the kernel gives no second holder and no smaller fence", () => {
-  const count = extent(8, 24);
-  const { status, output } = mutate(".", `--outside ${count} --inside 2`);
-  expect(output).toMatch(new RegExp(`outside: ${count} of \\d+ tried: 0 unsafe.*\ninside: 2 of`));
+test("the runs that find a sample of seeded bugs in the kernel find no unsafe mutant outside it", () => {
+  const count = extent(6, 24);
+  const { status, output } = mutate(".", `--seeded ${count} --outside ${count}`);
+  expect(output).toMatch(new RegExp(`seeded: ${count} of \\d+ tried: .* 0 missed`));
+  expect(output).toMatch(new RegExp(`outside: ${count} of \\d+ tried: 0 unsafe`));
   expect(status).toBe(0);
 });
 

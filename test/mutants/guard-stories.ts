@@ -1,0 +1,245 @@
+/** Stories about the restart guard. A node loses a lock, and a rival tries to get that node's vote too early. */
+import type { Lease } from "../../src/index.ts";
+import { type Role, type Stage, type Stories, STRICT_SINGLE } from "./stage.ts";
+
+const LONG_MS = 4_000;
+/** Assumes a long lock until it has read enough markers (G3). */
+const CAUTIOUS: Role = { quarantineTtlMs: 1_000, maxTtlMs: LONG_MS };
+const LONG: Role = { ttlMs: LONG_MS };
+
+/** A long lock on n1 and n2, whose holder hears no more of them. n3 has never seen its ttl. */
+async function longLock(stage: Stage, role: Role = {}): Promise<Lease> {
+  const holder = await stage.start({ maxTtlMs: LONG_MS, cut: ["n3"], ...role });
+  // N3: n1 has to note a second, longer ttl.
+  await stage.tryOnce(holder, { key: "other" });
+  const lease = await stage.take(holder, { ttlMs: LONG_MS });
+  for (const { name } of stage.world.servers) stage.delay(holder, name);
+  return lease;
+}
+
+/** The server keeps its connections and its marker, but loses the lock. */
+function promotion(freesBacklog: boolean) {
+  return async (stage: Stage) => {
+    await stage.init(STRICT_SINGLE);
+    const rival = await stage.start(STRICT_SINGLE);
+    stage.node("n2").takeSnapshot();
+    const lease = await stage.take(await stage.start(STRICT_SINGLE));
+    // G11: the rival has just seen the old incarnation vote.
+    await stage.tryOnce(rival);
+    stage.node("n2").failOver("old-snapshot");
+    if (freesBacklog) stage.node("n2").renewReplicationId();
+    await stage.besiege(rival, lease);
+  };
+}
+
+/** n2 restarts after its grant, and the same request reaches n1 `lateMs` later. n2's clock hides that from C4. */
+function voteInTransit(lateMs: number, aheadMs: number) {
+  return async (stage: Stage) => {
+    await stage.init();
+    const holder = await stage.start({ ...LONG, nodeTimeoutMs: 2_000 });
+    await stage.pass(100);
+    stage.setClocks({ n2: aheadMs });
+    stage.delay(holder, "n3");
+    const arrive = stage.delay(holder, "n1");
+    const bid = stage.bid(holder);
+    await stage.pass(2);
+    stage.delay(holder, "n2");
+    stage.restart("n2");
+    stage.setClocks({ n2: 0 });
+    await stage.visit(CAUTIOUS, lateMs);
+    arrive();
+    const lease = await stage.run(bid);
+    if (lease !== undefined) await stage.besiege(await stage.start(CAUTIOUS), lease);
+  };
+}
+
+/** The other database has a marker that is old enough to vote. */
+function swappedDatabase(duringRenewal: boolean) {
+  return async (stage: Stage) => {
+    for (let databases = 0; databases < 2; databases++) {
+      await stage.init(STRICT_SINGLE);
+      stage.node("n2").swapDatabases();
+    }
+    const rival = await stage.start(STRICT_SINGLE);
+    const lease = await stage.take(await stage.start(STRICT_SINGLE));
+    await stage.meet(rival, "n2");
+    if (duringRenewal) {
+      rival.disconnect("n2");
+      await stage.untilMarkerIsRead("n2");
+    }
+    stage.node("n2").swapDatabases();
+    await stage.besiege(rival, lease, 100);
+  };
+}
+
+export const GUARD_STORIES: Stories = {
+  promotion: promotion(false),
+  "promotion, and the backlog is freed": promotion(true),
+  "a vote is in transit at a restart": voteInTransit(70, 0),
+  "a vote is long in transit at a restart": voteInTransit(900, 900),
+  "databases are swapped": swappedDatabase(false),
+  "databases are swapped during a renewal": swappedDatabase(true),
+
+  async "a lock is evicted before the rival starts"(stage) {
+    await stage.init(STRICT_SINGLE);
+    const lease = await stage.take(await stage.start(STRICT_SINGLE));
+    stage.node("n2").evict();
+    await stage.besiege(await stage.start(STRICT_SINGLE), lease);
+  },
+
+  async "a first-use client declares a restarted node new"(stage) {
+    await stage.init(STRICT_SINGLE);
+    const lease = await stage.take(await stage.start(STRICT_SINGLE));
+    stage.restart("n2");
+    // It asks for no vote. The rival misjudges the node's age, so only N2 is left.
+    await stage.visit({ ...STRICT_SINGLE, restartGuard: "first-use" });
+    stage.setClocks({ n2: 5_000 });
+    const rival = await stage.start(STRICT_SINGLE);
+    stage.setClocks({ n2: 0 });
+    await stage.besiege(rival, lease);
+  },
+
+  async "a name leads to another server and back"(stage) {
+    await stage.init(STRICT_SINGLE);
+    await stage.init({ ...STRICT_SINGLE, knows: ["n3"] }, 0);
+    const [holder, rival] = [await stage.start(STRICT_SINGLE), await stage.start(STRICT_SINGLE)];
+    for (const client of [holder, rival]) client.redirect("n2", "n3");
+    await stage.pass(1_500);
+    const lease = await stage.take(holder);
+    await stage.meet(rival, "n3");
+    for (const client of [holder, rival]) client.redirect("n2", "n2");
+    await stage.besiege(rival, lease, 200);
+  },
+
+  async "a paused client misses that a name led away"(stage) {
+    const role = { ...STRICT_SINGLE, staleAfterMs: 1_000 };
+    await stage.init(role, 0);
+    const [holder, rival] = [await stage.start(role), await stage.start(role)];
+    await stage.tryOnce(rival);
+    rival.process.stop(1_600);
+    holder.redirect("n2", "n3");
+    await stage.pass(1_599);
+    // The attempt goes out before the rival's overdue check has a reply.
+    const bid = new Promise((resolve) => rival.process.deliver(() => resolve(stage.bid(rival))));
+    const held = stage.bid(holder);
+    await stage.run(Promise.all([bid, held]));
+  },
+
+  async "a long lock is known from another node"(stage) {
+    await stage.init();
+    const lease = await longLock(stage);
+    // N3: the ttl moves to the earlier generation.
+    await stage.visit();
+    stage.restart("n2");
+    await stage.besiege(await stage.start(CAUTIOUS), lease);
+  },
+
+  async "the node that knows a long lock is out of reach"(stage) {
+    await stage.init();
+    const lease = await longLock(stage);
+    stage.restart("n2");
+    await stage.besiege(await stage.start({ ...CAUTIOUS, cut: ["n1"] }), lease);
+  },
+
+  async "a long lock is known from the new marker only"(stage) {
+    // A younger n3 would pass the ttl on as one that it may have forgotten.
+    await stage.init({}, LONG_MS);
+    const lease = await longLock(stage);
+    stage.restart("n2");
+    await stage.visit(CAUTIOUS, 900);
+    await stage.besiege(await stage.start({ ...CAUTIOUS, cut: ["n1"] }), lease);
+  },
+
+  async "the node that knows a long lock has a clock ahead"(stage) {
+    await stage.init();
+    // G3: with `forgot` set, the marker of n1 counts whatever its clock says.
+    await stage.visit({}, 5_100);
+    const lease = await longLock(stage);
+    await stage.visit();
+    stage.restart("n2");
+    stage.setClocks({ n1: 2 * LONG_MS });
+    await stage.besiege(await stage.start(CAUTIOUS), lease);
+  },
+
+  async "both nodes of a long lock restart"(stage) {
+    await stage.init();
+    const lease = await longLock(stage);
+    for (const node of ["n1", "n2"]) stage.restart(node);
+    await stage.besiege(await stage.start(CAUTIOUS), lease);
+  },
+
+  async "both nodes restart after the rival has read them"(stage) {
+    await stage.init();
+    const lease = await longLock(stage);
+    // Its own maxTtlMs is too short for the lock, so it relies on what it has read.
+    const rival = await stage.start();
+    await stage.meet(rival, "n1");
+    for (const node of ["n1", "n2"]) {
+      stage.restart(node);
+      rival.disconnect(node);
+    }
+    await stage.besiege(rival, lease);
+  },
+
+  async "a client with old readings admits a flushed node second"(stage) {
+    await stage.init();
+    const late = await stage.start(CAUTIOUS);
+    await stage.pass(300);
+    // Reads n1 and n3 after n2 has settled, but before the lock. Votes then keep their clocks fresh.
+    for (const node of ["n1", "n3"]) late.disconnect(node);
+    await stage.pass(300);
+    const lease = await longLock(stage);
+    await stage.tryOnce(late);
+    stage.node("n2").flush();
+    late.disconnect("n2");
+    await stage.untilMarkerIsRead("n2");
+    const arrive = stage.delay(late, "n2");
+    await stage.visit(CAUTIOUS);
+    arrive();
+    await stage.pass(5);
+    late.crash();
+    await stage.besiege(await stage.start(CAUTIOUS), lease);
+  },
+
+  async "the rival first reads a restarted node while its clock is ahead"(stage) {
+    await stage.init();
+    const lease = await longLock(stage);
+    stage.restart("n2");
+    await stage.visit();
+    stage.setClocks({ n2: 2 * LONG_MS });
+    const rival = await stage.start({ ...CAUTIOUS, cut: ["n1"] });
+    stage.setClocks({ n2: 0 });
+    rival.disconnect("n2");
+    await stage.besiege(rival, lease);
+  },
+
+  async "a node restarts with a clock that is behind, as another was before"(stage) {
+    await stage.init();
+    stage.setClocks({ n1: -2 * LONG_MS });
+    const witness = await stage.start(LONG);
+    for (const node of ["n1", "n3"]) stage.delay(witness, node);
+    stage.setClocks({ n1: 0 });
+    await stage.pass(1_100);
+    const lease = await longLock(stage);
+    stage.restart("n2");
+    stage.setClocks({ n2: -2 * LONG_MS });
+    witness.disconnect("n2");
+    await stage.pass(300);
+    witness.crash();
+    stage.setClocks({ n2: 0 });
+    await stage.besiege(await stage.start(LONG), lease, 1_000);
+  },
+
+  async "the clock of a quarantined node is behind for a while"(stage) {
+    await stage.init();
+    const lease = await longLock(stage);
+    stage.restart("n2");
+    await stage.visit(LONG);
+    const witness = await stage.start({ ...LONG, cut: ["n1", "n3"] });
+    stage.setClocks({ n2: -2 * LONG_MS });
+    await stage.pass(1_100);
+    witness.crash();
+    stage.setClocks({ n2: 0 });
+    await stage.besiege(await stage.start(LONG), lease, 1_000);
+  },
+};

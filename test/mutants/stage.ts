@@ -1,0 +1,164 @@
+/** One simulated run: its world and referee, and the steps that stories are made of. */
+import { HoldfastError } from "../../src/errors.ts";
+import type { AcquireOptions, Lease } from "../../src/index.ts";
+import type { SimServer } from "../../src/lab/sim/server.ts";
+import { type Client, type SimLockerOptions, Simulation } from "../../src/lab/sim/simulation.ts";
+import { Referee } from "./referee.ts";
+import { PROBE_LEAD_MS, TTL_MS } from "./uses.ts";
+
+/** `cut`: the nodes that the client cannot reach. */
+export type Role = SimLockerOptions & { readonly cut?: readonly string[] };
+
+type Bid = Omit<AcquireOptions, "shared"> & { readonly key?: string; readonly isShared?: boolean };
+
+/** No step of a story takes longer in correct code. */
+const STEP_MS_MAX = 5_000;
+
+export class Stage {
+  readonly world: Simulation;
+  readonly referee = new Referee();
+  /** Errors that correct code never gives. */
+  readonly failures = new Set<string>();
+  readonly #isStopped: () => boolean;
+  #clients = 0;
+
+  constructor(seed: string, isStopped: () => boolean) {
+    this.world = new Simulation({ seed, nodes: 4 });
+    this.#isStopped = isStopped;
+  }
+
+  readonly fail = (error: unknown): void => void this.failures.add(String(error));
+
+  /** The library's own errors are ordinary outcomes. */
+  readonly tolerate = (error: unknown): undefined =>
+    void (error instanceof HoldfastError || this.fail(error));
+
+  node(name: string): SimServer {
+    return this.world.server(name);
+  }
+
+  /** Lets `ms` pass, or less if `isDone`. Throws once the run is decided. */
+  async pass(ms: number, isDone = () => false): Promise<void> {
+    const { clock } = this.world;
+    const end = clock.now() + ms;
+    await clock.advance(0);
+    while (!isDone()) {
+      if (this.#isStopped() || this.referee.violation !== undefined) throw new Error("the run was stopped");
+      // An exception in a timer would end a real process. Running on gives a mutant more chances.
+      if ((await clock.step(end).catch(this.fail)) === false) return clock.skip(end - clock.now());
+    }
+  }
+
+  /** Undefined if the work fails or takes too long. */
+  async run<T>(work: Promise<T>): Promise<T | undefined> {
+    let result: { value: T | undefined } | undefined;
+    void work.catch(this.tolerate).then((value) => (result = { value }));
+    await this.pass(STEP_MS_MAX, () => result !== undefined);
+    return result?.value;
+  }
+
+  /** Starts a process whose locker knows n1 to n3, and lets it read the nodes. */
+  async start(role: Role = {}, readMs = 10): Promise<Client> {
+    const { cut = [], ...options } = role;
+    const name = `c${++this.#clients}`;
+    for (const node of cut) this.world.network.cut(name, node);
+    const client = this.world.start(name, { ttlMs: TTL_MS, knows: ["n1", "n2", "n3"], ...options });
+    await this.pass(readMs);
+    return client;
+  }
+
+  /** Declares the nodes new, and waits until fences follow the clock and no longer the floor. */
+  async init(role: Role = {}, waitMs = 1_100): Promise<void> {
+    const operator = await this.start({ ...role, cut: [] });
+    await this.run(operator.locker.init());
+    operator.crash();
+    await this.pass(waitMs);
+  }
+
+  /** A process that reads the nodes, writes the markers that are due, and dies. */
+  async visit(role: Role = {}, ms = 10): Promise<void> {
+    (await this.start(role, ms)).crash();
+  }
+
+  /** One attempt, which the referee sees. It needs time to pass. */
+  async bid({ locker }: Client, { key = "k", isShared, ...options }: Bid = {}): Promise<Lease | undefined> {
+    const shared = isShared === true ? [key] : undefined;
+    const granted = this.referee.expect({ keys: [key], shared });
+    const attempt = await locker.attempt(key, { ...options, shared }).catch(this.tolerate);
+    return attempt?.outcome === "acquired" ? granted(attempt.lease) : undefined;
+  }
+
+  /** An attempt that correct code wins. */
+  async take(client: Client, bid?: Bid): Promise<Lease> {
+    const lease = await this.run(this.bid(client, bid));
+    if (lease === undefined) throw new Error("a free lock was not granted");
+    return lease;
+  }
+
+  /** An attempt that may fail. A lease is released at once. */
+  async tryOnce(client: Client, bid?: Bid): Promise<void> {
+    const lease = await this.run(this.bid(client, bid));
+    if (lease !== undefined) await this.run(lease.release());
+  }
+
+  /** An attempt that must reach this server. A story that is safe only once the client has met the server ends otherwise. */
+  async meet(client: Client, name: string): Promise<void> {
+    let hasMet = false;
+    this.node(name).executed = ({ request }) => {
+      hasMet ||= request.op === "acquire" && request.holder.startsWith(`${client.process.name}#`);
+    };
+    await this.tryOnce(client);
+    await this.pass(10, () => hasMet);
+    if (!hasMet) throw new Error(`no request reached ${name}`);
+  }
+
+  /** Tries to take the key while the lease is valid, last just before the validity ends. */
+  async besiege(rival: Client, lease: Lease, everyMs = 400): Promise<void> {
+    for (let tries = 0; tries < 30 && lease.isHeld(); tries++) {
+      await this.tryOnce(rival, { key: lease.key });
+      const leftMs = lease.remainingMs() - PROBE_LEAD_MS;
+      if (leftMs <= 0) return;
+      await this.pass(Math.min(everyMs, leftMs));
+    }
+  }
+
+  restart(name: string): void {
+    this.node(name).kill();
+    this.node(name).start("nothing");
+  }
+
+  /** Sets how far each clock is ahead of the true time, in ms. */
+  setClocks(aheadMs: Readonly<Record<string, number>>): void {
+    for (const [name, ms] of Object.entries(aheadMs)) {
+      this.node(name).setClockRight();
+      this.node(name).stepClock(ms);
+    }
+  }
+
+  /** Buffers the messages from one host to another, until the returned function is called. */
+  delay(from: Client | string, to: Client | string): () => void {
+    const nameOf = (host: Client | string) => (typeof host === "string" ? host : host.process.name);
+    const path = this.world.network.path(nameOf(from), nameOf(to));
+    path.cut();
+    return () => path.heal();
+  }
+
+  /** Lets time pass until a client has read the node's marker, and has not yet got the reply. */
+  async untilMarkerIsRead(name: string): Promise<void> {
+    const server = this.node(name);
+    const execute = server.execute.bind(server);
+    let isRead = false;
+    server.execute = (command, args) => {
+      isRead ||= command === "MGET";
+      return execute(command, args);
+    };
+    await this.pass(STEP_MS_MAX, () => isRead);
+    server.execute = execute;
+  }
+}
+
+/** Directed runs, by name. Correct code passes each with any seed. */
+export type Stories = Readonly<Record<string, (stage: Stage) => Promise<void>>>;
+
+export const SINGLE = { mode: "single", knows: ["n2"] } as const satisfies Role;
+export const STRICT_SINGLE = { ...SINGLE, restartGuard: "strict" } as const satisfies Role;
