@@ -56,6 +56,22 @@ function lateConfirmation(downgrades: boolean) {
 }
 
 export const LEASE_STORIES: Stories = {
+  // Code that mixes up the two clocks works only while they are close. It comes first, since such code makes other runs endless.
+  async "wall clocks start in 1970, and the holder's goes back"(stage) {
+    const start = (name: string) => {
+      const host = stage.world.startHost(name);
+      const clocks = host.process.clocks();
+      host.process.stepWall(clocks.monotonicMs() - clocks.wallMs());
+      return { ...host, locker: host.createLocker({ ...SINGLE, ttlMs: 1_000 }) };
+    };
+    const [holder, rival] = [start("holder"), start("rival")];
+    await stage.pass(1_100);
+    const lease = await stage.take(holder);
+    holder.process.stepWall(-3_000);
+    holder.process.stop(2_000);
+    await stage.besiege(rival, lease);
+  },
+
   "clocks are at the limit": clocksAtTheLimit(144),
   "one clock is beyond the limit": clocksAtTheLimit(240),
   "a third client asks while a clock is ahead": clocksAtTheLimit(144, true),
@@ -83,21 +99,6 @@ export const LEASE_STORIES: Stories = {
   async "the holder's clock is slewed"(stage) {
     const [holder, rival] = await pair(stage, { ...SINGLE, clockRate: 0.92 }, SINGLE);
     await stage.besiege(rival, await stage.take(holder));
-  },
-
-  async "wall clocks start in 1970, and the holder's goes back"(stage) {
-    // Code that mixes up the two clocks gets a lease only while they are close.
-    const start = (name: string) => {
-      const host = stage.world.startHost(name);
-      const clocks = host.process.clocks();
-      host.process.stepWall(clocks.monotonicMs() - clocks.wallMs());
-      return { ...host, locker: host.createLocker({ ...SINGLE, ttlMs: 1_000 }) };
-    };
-    const [holder, rival] = [start("holder"), start("rival")];
-    await stage.pass(1_100);
-    const lease = await stage.take(holder);
-    holder.process.stepWall(-1_000);
-    await stage.besiege(rival, lease);
   },
 
   async "the wall clock hides most of two suspends"(stage) {

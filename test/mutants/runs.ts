@@ -15,7 +15,7 @@ export interface Outcome {
 }
 
 /** The shortest come first, since a violation ends a mutant's runs. */
-const STORIES: Stories = { ...FENCE_STORIES, ...LEASE_STORIES, ...GUARD_STORIES, ...CONTESTS };
+const STORIES: Stories = { ...LEASE_STORIES, ...FENCE_STORIES, ...GUARD_STORIES, ...CONTESTS };
 
 export const RUNS: readonly string[] = Object.keys(STORIES);
 

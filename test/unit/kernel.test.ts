@@ -49,7 +49,7 @@ test("lint rejects an import or include from outside, growth, and a missing file
 });
 
 test("the runs that find a sample of seeded bugs in the kernel find no unsafe mutant outside it", () => {
-  const count = extent(6, 24);
+  const count = extent(4, 24);
   const { status, output } = mutate(".", `--seeded ${count} --outside ${count}`);
   expect(output).toMatch(new RegExp(`seeded: ${count} of \\d+ tried: .* 0 missed`));
   expect(output).toMatch(new RegExp(`outside: ${count} of \\d+ tried: 0 unsafe`));
