@@ -40,7 +40,7 @@ export class Stage {
   /** Lets `ms` pass, or less if `isDone`. Throws once the run is decided. */
   async pass(ms: number, isDone = () => false): Promise<void> {
     const { clock } = this.world;
-    const end = clock.now() + ms;
+    const end = clock.now() + checked(ms);
     await clock.advance(0);
     while (!isDone()) {
       if (this.#isStopped() || this.referee.violation !== undefined) throw new Error("the run was stopped");
@@ -131,7 +131,7 @@ export class Stage {
   setClocks(aheadMs: Readonly<Record<string, number>>): void {
     for (const [name, ms] of Object.entries(aheadMs)) {
       this.node(name).setClockRight();
-      this.node(name).stepClock(ms);
+      this.node(name).stepClock(checked(ms));
     }
   }
 
@@ -155,6 +155,12 @@ export class Stage {
     await this.pass(STEP_MS_MAX, () => isRead);
     server.execute = execute;
   }
+}
+
+/** Stories compute times from what a lease says. A mutant's NaN must not break the simulated clocks. */
+function checked(ms: number): number {
+  if (!Number.isFinite(ms)) throw new Error(`a story got ${ms} for a time`);
+  return ms;
 }
 
 /** Directed runs, by name. Correct code passes each with any seed. */
