@@ -64,6 +64,6 @@ function conflict({ wanted: later, lease }: Grant, { wanted: earlier, lease: ear
   return later.keys.some((key) => earlier.keys.includes(key) && !isShared(key));
 }
 
-function claimsLock(lease: Lease): boolean {
+export function claimsLock(lease: Lease): boolean {
   return lease.isHeld() || lease.remainingMs() > 0;
 }

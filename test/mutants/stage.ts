@@ -3,7 +3,7 @@ import { HoldfastError } from "../../src/errors.ts";
 import type { AcquireOptions, Lease } from "../../src/index.ts";
 import type { SimServer } from "../../src/lab/sim/server.ts";
 import { type Client, type SimLockerOptions, Simulation } from "../../src/lab/sim/simulation.ts";
-import { Referee } from "./referee.ts";
+import { claimsLock, Referee } from "./referee.ts";
 import { PROBE_LEAD_MS, TTL_MS } from "./uses.ts";
 
 /** `cut`: the nodes that the client cannot reach. */
@@ -98,7 +98,10 @@ export class Stage {
   /** An attempt that may fail. A lease is released at once. */
   async tryOnce(client: Client, bid?: Bid): Promise<void> {
     const lease = await this.run(this.bid(client, bid));
-    if (lease !== undefined) await this.run(lease.release());
+    if (lease === undefined) return;
+    await this.run(lease.release());
+    // A restart may follow, and under `trust` that is safe only without a holder.
+    if (claimsLock(lease)) throw new Error("a released lease is still held");
   }
 
   /** An attempt that must reach this server. A story that is safe only once the client has met the server ends otherwise. */

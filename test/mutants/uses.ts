@@ -3,7 +3,7 @@ import type { AcquireOptions, Lease } from "../../src/index.ts";
 import type { Prng } from "../../src/lab/sim/prng.ts";
 import { semaphoreOf } from "../../src/lab/sim/semaphores.ts";
 import type { Client } from "../../src/lab/sim/simulation.ts";
-import type { Referee, Wanted } from "./referee.ts";
+import { claimsLock, type Referee, type Wanted } from "./referee.ts";
 
 export const TTL_MS = 1_000;
 export const MAX_TTL_MS = 2_000;
@@ -117,7 +117,8 @@ export const USES = {
       });
       const inner = locker.using("k", { within }, async () => {
         await hold(caller, 200);
-        if (!within.isHeld() && !within.signal.aborted) referee.breach ??= "re-entry: released under a body";
+        if (!claimsLock(within) && !within.signal.aborted)
+          referee.breach ??= "re-entry: released under a body";
       });
       for (const task of [stranger, inner]) task.catch(caller.tolerate);
       await hold(caller, 100);
