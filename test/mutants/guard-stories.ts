@@ -153,7 +153,7 @@ export const GUARD_STORIES: Stories = {
   async "the node that knows a long lock has a clock ahead"(stage) {
     await stage.init();
     // G3: with `forgot` set, the marker of n1 counts whatever its clock says.
-    await stage.visit({}, 5_100);
+    await stage.visit({}, 10_100);
     const lease = await longLock(stage);
     await stage.visit();
     stage.restart("n2");
