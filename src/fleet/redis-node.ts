@@ -49,7 +49,6 @@ export class RedisNode extends GuardedNode implements LockNode {
   #readingOn: number | undefined;
   #refusal: Refusal | undefined;
   #refusesInfo = false;
-  #waitEndsAt: Instant = -Infinity;
 
   constructor(connection: Connection, terms: RedisNodeTerms, clock: Clock, events: RedisNodeEvents) {
     super(connection, terms, clock);
@@ -113,9 +112,7 @@ export class RedisNode extends GuardedNode implements LockNode {
   }
 
   get heardAt(): Instant {
-    const now = this.#clock.coarseNow();
-    const quietForMs = this.#connection.server?.connection.health?.quietForMs ?? Infinity;
-    return Math.max(now - quietForMs, Math.min(now, this.#waitEndsAt));
+    return this.#clock.coarseNow() - (this.#connection.server?.connection.health?.quietForMs ?? Infinity);
   }
 
   open(): void {
@@ -208,14 +205,6 @@ export class RedisNode extends GuardedNode implements LockNode {
 
   protected faultOf(error: unknown = new ConnectionEndedError()): Faulted {
     return faultOf(error);
-  }
-
-  /** A server that blocks in WAIT is not silent: its reply says more than a timeout. */
-  protected override async replicaFault(session: number, isNewLock: boolean): Promise<Faulted | undefined> {
-    const endsAt = (this.#waitEndsAt = this.#clock.coarseNow() + this.#terms.nodeTimeoutMs);
-    const fault = await super.replicaFault(session, isNewLock);
-    if (this.#waitEndsAt === endsAt) this.#waitEndsAt = -Infinity;
-    return fault;
   }
 
   async admit(request: AdmitRequest): Promise<Admission | Faulted> {

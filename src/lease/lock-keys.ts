@@ -11,8 +11,11 @@ export function lockKeysOf(keys: readonly string[], shared: unknown, keyPrefix: 
   return { nodeKeys, sharedKeys: sharedKeys.length === 0 ? undefined : sharedKeys };
 }
 
-/** Re-entry gives a call an existing lease, which must hold at least what the call asks for. */
-export function assertCovers(held: LockKeys, wanted: LockKeys): void {
+type Reentry = Readonly<{ within?: object | undefined; reentrant?: boolean | undefined }>;
+
+/** Re-entry gives a call an existing lease. The call or its locker must opt in, and the lease must hold what the call asks for. */
+export function assertCovers(held: LockKeys, wanted: LockKeys, call: Reentry, locker: Reentry): void {
+  assert(!!(call.within ?? call.reentrant ?? locker.reentrant), "a call would re-enter a lease unasked");
   for (const key of wanted.nodeKeys) {
     const isEnough = held.sharedKeys?.includes(key) !== true || wanted.sharedKeys?.includes(key) === true;
     assert(held.nodeKeys.includes(key) && isEnough, "a call would re-enter a lease that does not cover it");

@@ -106,9 +106,10 @@ function resultOf<T>(outcome: Outcome<T>, loss: LeaseLostError | undefined): T {
 /** The lease that the call re-enters; undefined if it must acquire its own. */
 export function outerLeaseOf(
   call: AcquireCall,
-  { within, reentrant }: UsingOptions,
+  options: UsingOptions,
   { settings, shards }: LockerParts,
 ): Lease | undefined {
+  const { within, reentrant } = options;
   if (within === undefined && !(reentrant ?? settings.reentrant)) return undefined;
   const { keys, nodeKeys } = call;
   const around = within === undefined ? scopesOf(shards) : [scopeOf(within, shards)];
@@ -124,7 +125,7 @@ export function outerLeaseOf(
   const { sharedKeys } = controlOf(outer).lock;
   const shared = nodeKeys.filter((key) => isShared(sharedKeys, key) && !isShared(call.sharedKeys, key));
   if (shared.length > 0) throw new UpgradeError(keys, namesOf(shared));
-  assertCovers(controlOf(outer).lock, call);
+  assertCovers(controlOf(outer).lock, call, options, settings);
   call.signal?.throwIfAborted();
   return outer;
 }

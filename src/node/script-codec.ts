@@ -150,15 +150,13 @@ export function callKeysOf({ marker, waiting }: OwnKeys): Wire {
   return wireOf([marker, waiting]);
 }
 
-const CALL_KEYS = callKeysOf(OWN_KEYS);
-
 /** `tauUs` is τ at the time of writing, which in a busy process is well after the request was made (C2). */
 export function voteCall(
   requests: readonly EncodedRequest[],
   head: Wire,
   tauUs: number,
   provenUntilUs: number = 0,
-  callKeys: Wire = CALL_KEYS,
+  callKeys: Wire = callKeysOf(OWN_KEYS),
 ): Wire {
   const batch = (requests.length === 1 && requests[0]) || joined(requests);
   const { opcodes, keys, keyCount, sets, setCount, fields, fieldCount } = batch;
@@ -173,7 +171,8 @@ export function voteCall(
 /** The opcodes of one plain release of one key, which lua/lone-release.lua can take. */
 export const LONE_RELEASE: string = LETTER.release + BID_FIELDS;
 
-export function loneReleaseCall({ keys, sets, fields }: EncodedRequest, waitingKey: Wire): Wire {
+export function loneReleaseCall({ opcodes, keys, sets, fields }: EncodedRequest, waitingKey: Wire): Wire {
+  assert(opcodes === LONE_RELEASE, "another request would be answered as a release");
   return { count: 7, text: bulk(4) + waitingKey.text + keys + sets + fields };
 }
 

@@ -3,7 +3,8 @@ import { DRIFT_FACTOR, QUARANTINE_TTL_MS_MAX } from "../clock/validity.ts";
 import type { GuardTerms } from "../fleet/admission-rules.ts";
 import type { KeptTerms } from "../node/stored-keys.ts";
 
-export type SafetyTerms = GuardTerms & KeptTerms & Readonly<{ waitReplicas: number; infoInScripts: boolean }>;
+export type SafetyTerms = GuardTerms & KeptTerms & Readonly<{ waitReplicas: number } & Flags>;
+type Flags = { infoInScripts: boolean; reentrant: boolean };
 export type SafetyOptions = Partial<SafetyTerms & { mode: string; redlockClients: boolean }>;
 
 export const DAY_MS = 86_400_000;
@@ -23,6 +24,7 @@ export function safetyTermsOf(given: SafetyOptions, maxTtlMs: number): SafetyTer
     waitReplicas: given.waitReplicas ?? 0,
     infoInScripts: given.infoInScripts ?? true,
     allowEviction: given.allowEviction ?? false,
+    reentrant: given.reentrant ?? false,
     fenceTtlMs,
     lingerMs: given.redlockClients || given.allowEviction ? 0 : fenceTtlMs, // N10
   };

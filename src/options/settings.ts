@@ -114,7 +114,6 @@ export function resolveOptions(options: LockerOptions): Settings {
     connectTimeoutMs: number("connectTimeoutMs", given.connectTimeoutMs, 1_000, { least: 1, most: DAY_MS }),
     observer: given.observer as Observer | undefined,
     notify: flag("notify", given.notify, true),
-    reentrant: flag("reentrant", given.reentrant, false),
     retry: given.retry === undefined ? undefined : retrying(given.retry),
     queueLengthMax: integer("queueLengthMax", given.queueLengthMax, 10_000, COUNT),
   };
@@ -144,7 +143,7 @@ function checkedSafetyTerms(given: Given, ttlMs: number, maxTtlMs: number): Safe
   integer("quarantineTtlMs", terms.quarantineTtlMs, 0, { least: ttlMs, most: longestMs });
   integer("fenceTtlMs", terms.fenceTtlMs, 0, { least: leastFenceTtlMs(maxTtlMs), most: 366 * DAY_MS });
   integer("waitReplicas", terms.waitReplicas, 0, { least: 0, most: REPLICAS_MAX });
-  for (const name of ["redlockClients", "allowEviction", "infoInScripts"] as const)
+  for (const name of ["redlockClients", "allowEviction", "infoInScripts", "reentrant"] as const)
     flag(name, given[name], false);
   return terms;
 }

@@ -1,4 +1,5 @@
 /** Extends one lock (E2, K3, K4). No other file prolongs a validity. */
+import { assert } from "../assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import { ttlForValidityMs, validityMs } from "../clock/validity.ts";
 import type { ExtendRequest, Request } from "../node/lock-node.ts";
@@ -81,6 +82,7 @@ export function extensionPoll(nodeTimeoutMs: number, remainingMs: number): Poll 
 }
 
 export function extendRequest(lock: VotedLock, ttlMs: number, t0: Instant): ExtendRequest {
+  assert(ttlMs > 0, "an extension would have no ttl");
   const tauUs = lock.context.nodeTime.estimateUs(t0);
   return { op: "extend", keys: lock.nodeKeys, holder: lock.holder, tauUs, ttlMs, shared: lock.sharedKeys };
 }

@@ -96,7 +96,9 @@ export class DialledConnection {
   }
 
   call(command: string, ...args: (string | number)[]): Promise<unknown> {
-    return ask(this.#current, (session) => session.send([command, ...args.map(String)]));
+    const reply = ask(this.#current, (session) => session.send([command, ...args.map(String)]));
+    if (command === "WAIT") this.health?.mayBlock(Number(args[1]));
+    return reply;
   }
 
   /** After NOSCRIPT the server has executed nothing, so EVAL repeats nothing. `mayWait`: more calls follow in this turn. */

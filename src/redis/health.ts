@@ -19,6 +19,8 @@ export class Health {
   #replies = 0;
   /** The last reply, or the first request after an idle time. */
   #heardAt: Instant = 0;
+  /** A server that blocks in WAIT is not silent: its reply says more than a timeout. */
+  #blocksUntil: Instant = -Infinity;
   #wasIdle = false;
   #fastestMs = Infinity;
   #formerFastestMs = Infinity;
@@ -33,7 +35,8 @@ export class Health {
   }
 
   get quietForMs(): number {
-    return this.#clock.coarseNow() - this.#heardAt;
+    const isBlocked = this.#replies < this.#requests && this.#blocksUntil > this.#heardAt;
+    return Math.max(0, this.#clock.coarseNow() - (isBlocked ? this.#blocksUntil : this.#heardAt));
   }
 
   /** Suspected, but not yet dead. */
@@ -49,9 +52,15 @@ export class Health {
   sent(): void {
     if (this.#requests++ === this.#replies) {
       this.#heardAt = this.#clock.coarseNow();
+      this.#blocksUntil = -Infinity;
       this.#wasIdle = true;
     }
     this.#timer ??= this.#watch();
+  }
+
+  /** Call after `sent`. */
+  mayBlock(ms: number): void {
+    this.#blocksUntil = this.#clock.coarseNow() + ms;
   }
 
   replied(): void {

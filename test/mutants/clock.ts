@@ -105,7 +105,7 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     rule: "C4",
     file: "src/clock/validity.ts",
     find: "return ttlMs - EXPIRY_GRID_MS - Math.max(slew, steps);",
-    replace: "return ttlMs - marginMs(rules.clockWindowMs);",
+    replace: "return ttlMs - MARGIN_WINDOWS * rules.clockWindowMs;",
   },
   {
     name: "nothing is allowed for a client that is slewed",

@@ -17,7 +17,7 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     replace: "",
   },
   {
-    name: "a memory that nobody was in touch with votes",
+    name: "an incarnation that no client contacted in time votes",
     rule: "G7",
     file: "src/fleet/admission-rules.ts",
     find: "if (staleAfterMs === 0) return Infinity;",
@@ -31,7 +31,7 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     replace: 'if (serverMode === "unknown" &&',
   },
   {
-    name: "a node renews its marker by a clock that nobody believes",
+    name: "a node renews its marker by a clock that no quorum confirms",
     rule: "G3",
     file: "src/fleet/admission.ts",
     find: "if (!this.#clockAgrees(node)) return",
@@ -108,7 +108,7 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     replace: "nowUs",
   },
   {
-    name: "a clock that is ahead for a moment ends a quarantine for good",
+    name: "a clock that jumps ahead and back ends a quarantine for good",
     rule: "G3",
     file: "src/fleet/admission.ts",
     find: "isOld && this.#clockAgrees(node)",

@@ -46,7 +46,7 @@ export const UNSAFE: readonly string[] = [
   "a guard takes an old proof of the memory",
   "an incarnation that another server stood in for goes on",
   "a memory that another server stood in for is known without a question",
-  "a memory that nobody was in touch with votes",
+  "an incarnation that no client contacted in time votes",
   "another memory of the same server is taken for the one before",
   "another memory that answers a renewal is taken for the one before",
   // The quarantine
@@ -56,9 +56,9 @@ export const UNSAFE: readonly string[] = [
   "first-use ends the quarantine for all clients",
   "what trusting clients declare ends the quarantine for strict ones",
   "an admission whatever the clocks say",
-  "a node renews its marker by a clock that nobody believes",
+  "a node renews its marker by a clock that no quorum confirms",
   "a clock that was wrong some seconds ago speaks for one that is wrong now",
-  "a clock that is ahead for a moment ends a quarantine for good",
+  "a clock that jumps ahead and back ends a quarantine for good",
   // The quarantine, when clients differ in their ttls
   "a longer ttl than before is not noted",
   "a long ttl is forgotten while its lock is outstanding",

@@ -14,9 +14,22 @@ test.each([
 
 test("a lease covers its own keys, and a shared key only for readers", () => {
   const held = lockKeysOf(["write", "read"], ["read"], "");
-  const enter = (key: string, shared: boolean) => () => assertCovers(held, lockKeysOf([key], shared, ""));
+  const enter = (key: string, shared: boolean) => () =>
+    assertCovers(held, lockKeysOf([key], shared, ""), { reentrant: true }, {});
   for (const covered of [enter("write", false), enter("write", true), enter("read", true)])
     expect(covered).not.toThrow();
   for (const uncovered of [enter("read", false), enter("other", true)])
     expect(uncovered).toThrow("not cover");
+});
+
+test.each([
+  [{ within: {}, reentrant: false }, {}, true],
+  [{ reentrant: true }, { reentrant: false }, true],
+  [{}, { reentrant: true }, true],
+  [{ reentrant: false }, { reentrant: true }, false],
+  [{}, { reentrant: false }, false],
+])("a call with %j on a locker with %j may re-enter: %s", (call, locker, mayEnter) => {
+  const keys = lockKeysOf(["k"], false, "");
+  const enter = expect(() => assertCovers(keys, keys, call, locker));
+  (mayEnter ? enter.not : enter).toThrow("unasked");
 });

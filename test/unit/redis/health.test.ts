@@ -85,3 +85,18 @@ test("the round trip is the fastest of the last 10 to 20 s", async () => {
   }
   expect(found).toEqual([30, 5, 5, 5, 40, 40]);
 });
+
+test("a server is not quiet while it may block in WAIT, and is again after its reply", async () => {
+  const { clock, connection, ask, answer } = await setUp();
+  void connection.call("WAIT", 1, 250);
+  await clock.advance(300);
+  expect(connection.health?.quietForMs).toBe(50);
+  answer();
+  await clock.advance(0);
+  void connection.call("WAIT", 1, 250);
+  answer();
+  await clock.advance(0);
+  ask();
+  await clock.advance(100);
+  expect(connection.health?.quietForMs).toBe(100);
+});
