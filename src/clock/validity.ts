@@ -66,7 +66,7 @@ export function leadMs(clockWindowMs: number): number {
   return clockWindowMs > 0 ? clockWindowMs : 1_000;
 }
 
-/** C4: the largest number of these times that fit in one window. */
+/** C4: the largest number of these times that fit in one window. NaN fits in none. */
 export function agreeing(timesUs: readonly number[], clockWindowMs: number): number {
   const windowUs = (clockWindowMs || Infinity) * 1_000;
   let most = 0;

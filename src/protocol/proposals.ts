@@ -8,12 +8,14 @@ import { assert } from "../assert.ts";
 const REMEMBERED_KEYS_MAX = 10_000;
 
 export class Proposals {
-  /** Reported fences and own proposals by key, if they were ahead of the nodes' time. */
+  /** Reported fences and own proposals by key, while one is ahead of the nodes' time. */
   readonly #learnt = new Map<string, number>();
   readonly #made = new Map<string, number>();
   readonly #leadUs: number;
   #tick = 0;
   #floor = 0;
+  /** In both maps. */
+  #largest = 0;
 
   /** `leadMs`: B of rule N8. The nodes would refuse any proposal further ahead of their time. */
   constructor(leadMs: number) {
@@ -25,6 +27,7 @@ export class Proposals {
     // The client's clock had jumped, so an earlier τ was too far ahead.
     if (this.#tick >= most) this.#tick = 0;
     this.#tick = Math.max(this.#tick + 1, tauUs);
+    if (this.#tick > this.#largest && this.#learnt.size + this.#made.size > 0) this.#forget();
     // One node with a wild clock must not push proposals beyond the limit of all other nodes.
     let fence = this.#floor < most ? this.#floor : 0;
     let made = 0;
@@ -37,21 +40,27 @@ export class Proposals {
     const proposal = made >= least && made < most ? made + 1 : least;
     assert(proposal > fence, "a proposal is not larger than a known fence");
     assert(proposal > made || made >= most, "a client would propose a fence twice");
-    if (proposal > this.#tick) remember(this.#made, keys, proposal);
+    if (proposal > this.#tick) this.#remember(this.#made, keys, proposal);
     return proposal;
   }
 
   learn(keys: readonly string[], fence: number): void {
-    if (fence >= this.#tick) remember(this.#learnt, keys, fence);
+    if (fence >= this.#tick) this.#remember(this.#learnt, keys, fence);
   }
 
   /** A node grants no fence below its floor, for any key. */
   learnFloor(floor: number): void {
     this.#floor = Math.max(this.#floor, floor);
   }
-}
 
-function remember(ahead: Map<string, number>, keys: readonly string[], value: number): void {
-  if (ahead.size >= REMEMBERED_KEYS_MAX) ahead.clear();
-  for (const key of keys) ahead.set(key, Math.max(value, ahead.get(key) ?? 0));
+  #remember(ahead: Map<string, number>, keys: readonly string[], value: number): void {
+    if (ahead.size >= REMEMBERED_KEYS_MAX) ahead.clear();
+    for (const key of keys) ahead.set(key, Math.max(value, ahead.get(key) ?? 0));
+    this.#largest = Math.max(this.#largest, value);
+  }
+
+  #forget(): void {
+    this.#learnt.clear();
+    this.#made.clear();
+  }
 }

@@ -16,9 +16,11 @@ export function release(
   return new Promise((resolve) => {
     let confirmed = 0;
     let hasEnded = false;
-    let pending = lock.releaseEverywhere(true, (vote, index) => {
-      assert(pending.includes(index), "a node replied twice to one release");
-      pending = pending.filter((each) => each !== index);
+    const pending = lock.releaseEverywhere(true, (vote, index) => {
+      const place = pending.indexOf(index);
+      assert(place >= 0, "a node replied twice to one release");
+      pending[place] = pending.at(-1) ?? index;
+      pending.pop();
       if (vote.kind === "granted") confirmed++;
       if (!hasEnded && (confirmed >= needed || pending.length === 0)) end();
     });

@@ -59,11 +59,9 @@ export class Tally {
 
   /** C4: the number of grants, late ones included, whose node clocks lie within one window. */
   grants(): number {
-    const timesUs = [];
-    for (let index = 0; index < this.votes.length; index++) {
-      const vote = this.votes[index];
-      if (vote?.kind === "granted" && this.#counted?.[index] !== false) timesUs.push(vote.nowUs);
-    }
+    const timesUs = this.votes.map((vote, index) =>
+      vote?.kind === "granted" && this.#counted?.[index] !== false ? vote.nowUs : NaN,
+    );
     return agreeing(timesUs, this.context.rules.clockWindowMs);
   }
 

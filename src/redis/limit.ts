@@ -116,12 +116,11 @@ class Share {
     if (this.#kind === "release" && this.#underWay < RESERVED_RELEASES) return true;
     for (const { underWay, size } of this.#windows) if (underWay >= size) return false;
     // More urgent work waits, in this locker or at an overloaded server.
-    for (const share of this.#moreUrgent)
-      if (
-        share.#queue.size > 0 ||
-        share.#windows.some((each) => each.underWay >= each.size && each.waiting.size > 0)
-      )
-        return false;
+    for (const share of this.#moreUrgent) {
+      if (share.#queue.size > 0) return false;
+      for (const each of share.#windows)
+        if (each.underWay >= each.size && each.waiting.size > 0) return false;
+    }
     if (this.#underWay < KINDS[this.#kind].share) return true;
     return this.#underWay < Math.min(MAX, ATTEMPTS_PER_MS * this.#roundTripMs());
   }

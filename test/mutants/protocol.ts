@@ -224,8 +224,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "new locks go before the extensions of those that there are",
     rule: "C8",
     file: "src/redis/limit.ts",
-    find: "share.#queue.size > 0 ||",
-    replace: "",
+    find: "if (share.#queue.size > 0)",
+    replace: "if (share.#queue.size < 0)",
   },
   {
     name: "a pause of this process counts as a round trip",
@@ -338,7 +338,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     rule: "C4",
     file: "src/protocol/tally.ts",
     find: "return agreeing(timesUs, this.context.rules.clockWindowMs);",
-    replace: "return timesUs.length;",
+    replace: "return timesUs.filter((us) => us >= 0).length;",
   },
   {
     name: "a node that was left out of a round is counted again whenever all are asked",
