@@ -129,8 +129,9 @@ export class Semaphore {
   async #acquired(options: PermitOptions, kind: CallKind): Promise<Permit> {
     const { all, call } = this.#checked(options, kind);
     const result = await (all ? this.#takeAll(call) : this.#take(call));
-    if (result instanceof Lease) return result as Permit;
-    throw await this.#shard.failures.error(result, call);
+    if (!(result instanceof Lease)) throw await this.#shard.failures.error(result, call);
+    assert(slotIn(result.key) !== undefined, "a permit would hold no slot");
+    return result as Permit;
   }
 
   async #take(call: AcquireCall): Promise<Lease | AcquireFailure> {
