@@ -9,7 +9,7 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 
 /** Never raise this. */
-const LIMIT = 25;
+const LIMIT = 19;
 
 const PHRASES = "nobody|somebody|whoever|so many|so few|so long|a moment|of use|as good as";
 /** A phrase may wrap onto the next line of a comment. */

@@ -53,8 +53,6 @@ function callKind(settings: Settings, clock: Clock, terms: CallTerms): CallKind 
   return (keys, given = NO_OPTIONS) => {
     if (settings.readOnly) throw new ConfigError("a locker with the option readOnly acquires nothing");
     const options: UsingOptions = given === NO_OPTIONS ? NO_OPTIONS : checkCallOptions(given);
-    if (options.within !== undefined && !terms.runsBody)
-      throw new ConfigError("within is an option of using; acquire always creates a lease of its own");
     const list = checkKeys(keys, settings.nodePrefixes);
     const call = (options === NO_OPTIONS ? usual : undefined) ?? withoutKeys(options, terms, settings);
     if (settings.mode === "cluster") checkSlots(list, settings.nodePrefixes[0] ?? "");
@@ -80,7 +78,9 @@ export function callKindsOf(settings: Settings, clock: Clock): CallKinds {
 const NO_KEYS: readonly string[] = [];
 
 /** Lists every field: a spread takes 0.1 µs, but 15 µs if it adds one (Node 20). */
-function withoutKeys(options: AcquireOptions, terms: CallTerms, settings: Settings): AcquireCall {
+function withoutKeys(options: UsingOptions, terms: CallTerms, settings: Settings): AcquireCall {
+  if (options.within !== undefined && !terms.runsBody)
+    throw new ConfigError("within is an option of using; acquire always creates a lease of its own");
   const askedTtlMs = options.ttlMs ?? settings.ttlMs;
   checkTtl(settings, askedTtlMs);
   const maxHoldMs = number("maxHoldMs", options.maxHoldMs, Infinity, AT_LEAST_1);

@@ -18,6 +18,7 @@ const READING_TRIES = 3;
 
 export abstract class ElapsedClock implements Paced {
   pace = 1;
+  protected overdueAt: Instant = Infinity;
   readonly #source: TimeSource;
   readonly #onJump: ((jumpMs: number) => void) | undefined;
   readonly #onBootDropped: (why: string, error?: unknown) => void;
@@ -54,7 +55,7 @@ export abstract class ElapsedClock implements Paced {
       if (jump > 0) this.#onJump?.(jump);
     }
     const now = monotonicMs * this.pace + this.#ahead;
-    this.onRead(now);
+    if (now > this.overdueAt) this.arm();
     return now;
   }
 
@@ -66,12 +67,11 @@ export abstract class ElapsedClock implements Paced {
     assert(pace >= 1 && lostMs >= 0, "the elapsed clock would lose time");
     this.#ahead += this.#source.monotonicMs() * (this.pace - pace) + lostMs;
     this.pace = pace;
-    this.onPaceChanged();
+    this.arm();
   }
 
-  /** Hooks for timers, which can observe the time but not change it. */
-  protected abstract onRead(now: Instant): void;
-  protected abstract onPaceChanged(): void;
+  /** For timers, which can observe the time but not change it: sets their alarm again. */
+  protected abstract arm(): void;
 
   /** A pause between the two readings would look like a jump, so an interrupted reading is repeated. */
   #readTogether(): { monotonicMs: number; wallMs: number } {

@@ -29,7 +29,6 @@ export class SystemClock extends ElapsedClock implements Clock {
   readonly #queue = new TimerQueue(() => this.#alarm?.hold(false));
   #alarm: Alarm | undefined;
   #wakeAt = Infinity;
-  #overdueAt = Infinity;
 
   constructor(source: ClockSource, onJump?: (ms: number) => void, onBootDropped?: (detail: string) => void) {
     super(source, onJump, (why, error) => onBootDropped?.(error ? `${why}: ${messageOf(error)}` : why));
@@ -37,18 +36,10 @@ export class SystemClock extends ElapsedClock implements Clock {
     this.now();
   }
 
-  protected override onRead(now: Instant): void {
-    if (now > this.#overdueAt) this.#arm();
-  }
-
-  protected override onPaceChanged(): void {
-    this.#arm();
-  }
-
   at(instant: Instant, run: () => void, unref?: boolean): Timer {
     const timer = this.#queue.add(instant, run, unref);
     const isCovered = this.#alarm !== undefined && this.#wakeAt <= instant;
-    if (!isCovered || this.coarseNow() > this.#overdueAt) this.#arm();
+    if (!isCovered || this.coarseNow() > this.overdueAt) this.arm();
     else if (unref !== true && this.#queue.refs === 1) this.#alarm?.hold(true);
     return timer;
   }
@@ -71,12 +62,12 @@ export class SystemClock extends ElapsedClock implements Clock {
     this.#source.close();
   }
 
-  #arm(): void {
+  protected arm(): void {
     this.#cancelAlarm();
     const [now, next] = [this.coarseNow(), this.#queue.next()];
     if (next === undefined) return;
     this.#wakeAt = Math.min(next, now + RECHECK_MS);
-    this.#overdueAt = Math.max(now, this.#wakeAt) + OVERDUE_MS;
+    this.overdueAt = Math.max(now, this.#wakeAt) + OVERDUE_MS;
     const delayMs = Math.max(0, Math.ceil((this.#wakeAt - now) / this.pace));
     // The alarm serves all calls, so it must not inherit this one's async context.
     this.#alarm = outside(() => this.#source.alarm(delayMs, () => this.#wake()));
@@ -86,7 +77,7 @@ export class SystemClock extends ElapsedClock implements Clock {
   #cancelAlarm(): void {
     this.#alarm?.cancel();
     this.#alarm = undefined;
-    this.#overdueAt = Infinity;
+    this.overdueAt = Infinity;
   }
 
   #wake(): void {
@@ -95,7 +86,7 @@ export class SystemClock extends ElapsedClock implements Clock {
     try {
       for (let run = this.#queue.takeDue(now); run !== undefined; run = this.#queue.takeDue(now)) run();
     } finally {
-      this.#arm();
+      this.arm();
     }
   }
 }

@@ -46,7 +46,7 @@ export abstract class GuardedNode {
   server: ServerInfo | undefined;
   wasAdmitted = false;
   /** Whether scripts do without the server's ids. Only `noteInfo` sets it. */
-  protected readonly skipsInfo: boolean = false;
+  protected skipsInfo = false;
   #replicas: ReplicaWatch;
   readonly #transport: Transport;
   readonly #terms: VoteTerms;
@@ -101,7 +101,7 @@ export abstract class GuardedNode {
   protected noteInfo(isLacking: boolean): void {
     const { infoInScripts, restartGuard } = this.#terms;
     const mayLack = this.fleetSize === 1 && restartGuard === "trust";
-    (this.skipsInfo as boolean) = infoInScripts === false || (isLacking && mayLack);
+    this.skipsInfo = infoInScripts === false || (isLacking && mayLack);
   }
 
   /** Lockers may share an ADMIT with the same `name`. It omits their clocks: admission.ts checks G6 again on the reply. */

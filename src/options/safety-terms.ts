@@ -16,7 +16,7 @@ export function safetyTermsOf(given: SafetyOptions, maxTtlMs: number): SafetyTer
   const restartGuard = given.restartGuard ?? (mode === "quorum" ? "strict" : "trust");
   const fenceTtlMs = given.fenceTtlMs ?? Math.max(DAY_MS, leastFenceTtlMs(maxTtlMs));
   return {
-    ...clockTermsOf(given),
+    ...independentTermsOf(given),
     restartGuard,
     maxTtlMs,
     quarantineTtlMs: given.quarantineTtlMs ?? Math.min(maxTtlMs, QUARANTINE_TTL_MS_MAX),
@@ -24,17 +24,17 @@ export function safetyTermsOf(given: SafetyOptions, maxTtlMs: number): SafetyTer
     waitReplicas: given.waitReplicas ?? 0,
     infoInScripts: given.infoInScripts ?? true,
     allowEviction: given.allowEviction ?? false,
-    reentrant: given.reentrant ?? false,
     fenceTtlMs,
     lingerMs: given.redlockClients || given.allowEviction ? 0 : fenceTtlMs, // N10
   };
 }
 
-function clockTermsOf({ mode, driftFactor, clockWindowMs, staleAfterMs }: SafetyOptions) {
+function independentTermsOf({ mode, driftFactor, clockWindowMs, staleAfterMs, reentrant }: SafetyOptions) {
   return {
     driftFactor: driftFactor ?? (mode === "memory" ? 0.01 : DRIFT_FACTOR),
     clockWindowMs: clockWindowMs ?? (mode === "quorum" ? 100 : 0),
     staleAfterMs: staleAfterMs ?? 0,
+    reentrant: reentrant ?? false,
   };
 }
 

@@ -64,7 +64,7 @@ export class NodeStandings {
     } else if (vote.reason === "stale" && this.of(index) === "ended") {
       // A top-up met either this lock or a larger fence. The next extension shows which.
       this.set(index, "unsure");
-    } else if (vote.reason === "unadmitted" || vote.reason === "quarantined") {
+    } else if (["unadmitted", "quarantined"].includes(vote.reason)) {
       // E1, E2: the node may have lost its data, and must confirm the lock again before it counts.
       if (this.of(index) === "holds") this.set(index, "unsure");
     }

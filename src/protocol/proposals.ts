@@ -14,8 +14,8 @@ export class Proposals {
   readonly #leadUs: number;
   #tick = 0;
   #floor = 0;
-  /** In both maps. */
-  #largest = 0;
+  /** Of both maps; Infinity while they are empty. */
+  #largest = Infinity;
 
   /** `leadMs`: B of rule N8. The nodes would refuse any proposal further ahead of their time. */
   constructor(leadMs: number) {
@@ -27,7 +27,7 @@ export class Proposals {
     // The client's clock had jumped, so an earlier τ was too far ahead.
     if (this.#tick >= most) this.#tick = 0;
     this.#tick = Math.max(this.#tick + 1, tauUs);
-    if (this.#tick > this.#largest && this.#learnt.size + this.#made.size > 0) this.#forget();
+    if (this.#tick > this.#largest) this.#forget();
     // One node with a wild clock must not push proposals beyond the limit of all other nodes.
     let fence = this.#floor < most ? this.#floor : 0;
     let made = 0;
@@ -56,11 +56,12 @@ export class Proposals {
   #remember(ahead: Map<string, number>, keys: readonly string[], value: number): void {
     if (ahead.size >= REMEMBERED_KEYS_MAX) ahead.clear();
     for (const key of keys) ahead.set(key, Math.max(value, ahead.get(key) ?? 0));
-    this.#largest = Math.max(this.#largest, value);
+    this.#largest = this.#largest === Infinity ? value : Math.max(this.#largest, value);
   }
 
   #forget(): void {
     this.#learnt.clear();
     this.#made.clear();
+    this.#largest = Infinity;
   }
 }

@@ -79,7 +79,7 @@ export class Tally {
 
   /** Ends the count: an undecided tally is lost. `timeout` becomes the vote of each silent node. */
   close(timeout?: Faulted): void {
-    (this.isClosed as boolean) = true;
+    (this as { isClosed: boolean }).isClosed = true;
     this.#requests = undefined; // A lease may keep its tally.
     if (timeout === undefined) return;
     this.timeout = timeout;

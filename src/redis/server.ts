@@ -58,11 +58,11 @@ export class Server {
         this.#readings.clear();
         this.#probing.clear();
         if (this.#regroup() === dialled) this.#identity = dialled;
-        for (const user of [...this.users]) user.up();
+        for (const user of Array.from(this.users)) user.up();
       },
       down: (detail) => {
         this.identify(undefined);
-        for (const user of [...this.users]) if (!this.#probing.delete(user)) user.down(detail);
+        for (const user of Array.from(this.users)) if (!this.#probing.delete(user)) user.down(detail);
       },
     });
   }

@@ -41,7 +41,7 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     name: "an alarm that was lost is waited for",
     rule: "K2",
     file: "src/clock/system-clock.ts",
-    find: " || this.coarseNow() > this.#overdueAt",
+    find: " || this.coarseNow() > this.overdueAt",
     replace: "",
   },
   {

@@ -140,7 +140,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "a node whose memory was lost counts in the next extension",
     rule: "E2",
     file: "src/protocol/node-standings.ts",
-    find: 'vote.reason === "unadmitted" || vote.reason === "quarantined"',
+    find: '["unadmitted", "quarantined"].includes(vote.reason)',
     replace: 'vote.reason === "stale"',
   },
   {

@@ -4,8 +4,7 @@ import { expect, test } from "vitest";
 import { ElapsedClock } from "../../../src/clock/elapsed-clock.ts";
 
 class BareClock extends ElapsedClock {
-  protected onRead(): void {}
-  protected onPaceChanged(): void {}
+  protected arm(): void {}
 }
 
 /** `wall` and `boot` are offsets. A reading of either clock first takes the next of its pauses. */

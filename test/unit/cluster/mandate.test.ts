@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { Mandate, SETTLE_MS } from "../../../src/cluster/mandate.ts";
+import { Mandate, SETTLE_MS, viewIn } from "../../../src/cluster/mandate.ts";
 
 function cluster() {
   const clock = new VirtualClock();
@@ -45,4 +45,24 @@ test("after an election, the map of a master that did not win counts only once t
     return poll(4);
   });
   expect(validAfter).toEqual([false, true]);
+});
+
+test.each([
+  [
+    "cluster_state:ok\r\ncluster_current_epoch:7\r\ncluster_my_epoch:3\r\n",
+    { epoch: 7, ownEpoch: 3, isOk: true },
+  ],
+  [
+    "cluster_state:fail\r\ncluster_current_epoch:7\r\ncluster_my_epoch:3\r\n",
+    { epoch: 7, ownEpoch: 3, isOk: false },
+  ],
+  ["", undefined],
+  [[1], undefined],
+])("CLUSTER INFO %j", (answer, view) => {
+  expect(viewIn(answer, true)).toEqual(view);
+});
+
+test("a service without the numbers of elections is enough for a client without a guard", () => {
+  const answer = "cluster_state:ok\r\ncluster_slots_assigned:16384\r\n";
+  expect([true, false].map((needsEpochs) => viewIn(answer, needsEpochs)?.epoch)).toEqual([undefined, 0]);
 });

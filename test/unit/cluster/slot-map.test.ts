@@ -1,7 +1,6 @@
 /** Parsing of slot maps from Redis 6 to 8 and from services that hide addresses, and of malformed replies. */
 import { expect, test } from "vitest";
 
-import { viewIn } from "../../../src/cluster/mandate.ts";
 import { rangesIn } from "../../../src/cluster/slot-map.ts";
 
 test.each([
@@ -25,24 +24,4 @@ test.each([
   [[[0, 5]], []],
 ])("CLUSTER SLOTS %j", (answer, ranges) => {
   expect(rangesIn(answer, "asked")).toEqual(ranges);
-});
-
-test.each([
-  [
-    "cluster_state:ok\r\ncluster_current_epoch:7\r\ncluster_my_epoch:3\r\n",
-    { epoch: 7, ownEpoch: 3, isOk: true },
-  ],
-  [
-    "cluster_state:fail\r\ncluster_current_epoch:7\r\ncluster_my_epoch:3\r\n",
-    { epoch: 7, ownEpoch: 3, isOk: false },
-  ],
-  ["", undefined],
-  [[1], undefined],
-])("CLUSTER INFO %j", (answer, view) => {
-  expect(viewIn(answer, true)).toEqual(view);
-});
-
-test("a service without the numbers of elections is enough for a client without a guard", () => {
-  const answer = "cluster_state:ok\r\ncluster_slots_assigned:16384\r\n";
-  expect([true, false].map((needsEpochs) => viewIn(answer, needsEpochs)?.epoch)).toEqual([undefined, 0]);
 });

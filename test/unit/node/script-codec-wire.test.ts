@@ -136,3 +136,8 @@ test("G3: an admission carries the forgotten ttl", () => {
   const request = admissionOf("run:id", { forgot: { of: "run:id:5", ttlMs: 77 } });
   expect(textOf(codec.admissionWire(request, { clockWindowMs: 0, leadMs: 0 }))).toContain(" run:id:5 77 ");
 });
+
+test("only a plain release may go as a lone release", () => {
+  const acquire = codec.encodeRequest({ op: "acquire", ...BID }, TTL_MS);
+  expect(() => codec.loneReleaseCall(acquire, wireOf(["waiting"]))).toThrow("answered as a release");
+});

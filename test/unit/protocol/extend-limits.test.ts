@@ -1,6 +1,7 @@
 /** The exact conditions of an extension (E2, K3, K4). */
 import { expect, test } from "vitest";
 
+import { extendRequest } from "../../../src/protocol/extend.ts";
 import { ScriptedNodes, TTL_MS, VALID_MS } from "../support/scripted-nodes.ts";
 
 async function heldFor(ms: number, votes = "g g g") {
@@ -97,4 +98,11 @@ test("R2: a top-up never lowers the tombstone", async () => {
   lock.largestProposal = 5_000;
   await nodes.round(lock.extend(TTL_MS), "g g g");
   expect(lock.largestProposal).toBe(5_000);
+});
+
+test("a request needs a ttl of at least 1 ms", async () => {
+  const { lock } = await heldFor(0);
+  const requestFor = (ttlMs: number) => () => extendRequest(lock, ttlMs, 0);
+  for (const ttlMs of [0, NaN]) expect(requestFor(ttlMs)).toThrow("no ttl");
+  expect(requestFor(1)().ttlMs).toBe(1);
 });
