@@ -15,6 +15,8 @@ const COMMANDS = [
   "test:docker",
   "projects",
   "matrix",
+  "mutants:kernel",
+  "mutants:random",
   "mutants",
   "soak",
 ];
