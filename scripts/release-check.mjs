@@ -15,9 +15,9 @@ const COMMANDS = [
   "test:docker",
   "projects",
   "matrix",
+  "mutants",
   "mutants:kernel",
   "mutants:random",
-  "mutants",
   "soak",
 ];
 

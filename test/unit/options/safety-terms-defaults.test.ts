@@ -10,6 +10,7 @@ test.each([
 ])("the defaults of %s mode", (mode, own) => {
   expect(safetyTermsOf({ mode }, 60_000)).toEqual({
     ...own,
+    reentrant: false,
     maxTtlMs: 60_000,
     quarantineTtlMs: 60_000,
     staleAfterMs: 0,
