@@ -62,3 +62,11 @@ describe("a call carries", () => {
     expect(knownNode({ ...MARKER, floor: 9_000_000 }, TERMS).floor).toBe(9_000_000);
   });
 });
+
+test("a reply that is not a string is no marker, whatever it prints as", () => {
+  const text = `1|master_replid:id|run:id:1||1||1|0|0|0|0|1||`;
+  expect(parseMarker(text)).toBeDefined();
+  expect(parseMarker([text])).toBeUndefined();
+  expect(otherVersionOf(`2${text.slice(1)}`)).toBe("2");
+  expect(otherVersionOf([`2${text.slice(1)}`])).toBeUndefined();
+});
