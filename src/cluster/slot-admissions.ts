@@ -13,6 +13,7 @@ import { parseMarker } from "../node/marker-text.ts";
 import { type AdmitRequest, NEUTRAL_ADMISSION } from "../node/node-admission.ts";
 import { ownKeysOf } from "../node/reserved-names.ts";
 import { admissionWire, admitCall } from "../node/script-codec.ts";
+import type { Wire } from "../node/wire.ts";
 import type { Connection } from "../redis/connection.ts";
 import type { ClusterContext } from "./slot-node.ts";
 import { tagOf } from "./slots.ts";
@@ -156,8 +157,13 @@ function admitting(
     options: guardWords(terms, 1),
   };
   const node = { clockWindowMs: 0, leadMs: leadMs(terms.clockWindowMs) };
+  // Thousands of slots have only two different sets of facts.
+  const wires = new Map<string, Wire>();
   return (slot, marker) => {
-    const wire = admissionWire(request, node, reportedFacts(server, marker, terms));
+    const facts = reportedFacts(server, marker, terms);
+    const key = JSON.stringify(facts);
+    const wire = wires.get(key) ?? admissionWire(request, node, facts);
+    wires.set(key, wire);
     return runScript(connection, ADMIT, admitCall(ownKeysOf(tagOf(slot)).marker, wire));
   };
 }
