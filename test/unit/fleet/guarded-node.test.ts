@@ -6,13 +6,12 @@ import { type Decode, GuardedNode, type VoteTerms } from "../../../src/fleet/gua
 import type { ServerInfo } from "../../../src/fleet/node-status.ts";
 import { failed } from "../../../src/node/faults.ts";
 import type { Marker, Request, Vote } from "../../../src/node/lock-node.ts";
-import { CALL_HEAD, CALL_REST } from "../../../src/node/opcodes.ts";
 import { argumentsOf } from "../../../src/node/commands.ts";
 import { encodeRequest } from "../../../src/node/script-codec.ts";
 import type { Wire } from "../../../src/node/wire.ts";
+import { FIELDS, TIMES } from "../support/guarded-nodes.ts";
 
 const BID = { keys: ["k"], holder: "o#1", proposal: 1, tauUs: 0, ttlMs: 1_000, wakes: true };
-const FIELDS = Object.keys({ ...CALL_HEAD, ...CALL_REST });
 
 class BareNode extends GuardedNode {
   readonly name = "n1";
@@ -54,15 +53,7 @@ function nodeOf(more: Partial<VoteTerms> = {}, replies: Record<string, unknown> 
   const clock = new VirtualClock();
   const transport = { session: 1, hasMandate: false, call: (name: string) => Promise.resolve(replies[name]) };
   const nodeTime = { estimateUs: () => 0, observe: () => {} };
-  const times = {
-    usualTtlMs: 1_000,
-    nodeTimeoutMs: 50,
-    clockWindowMs: 0,
-    leadMs: 1,
-    fenceTtlMs: 1,
-    lingerMs: 0,
-  };
-  const terms = { index: 0, fleetSize: 1, waitReplicas: 0, nodeTime, ...times, ...more };
+  const terms = { index: 0, fleetSize: 1, waitReplicas: 0, nodeTime, ...TIMES, ...more };
   return { clock, transport, node: new BareNode(transport, terms, clock) };
 }
 

@@ -10,8 +10,8 @@ import { CALL_HEAD, CALL_REST } from "../../../src/node/opcodes.ts";
 import { encodeRequest } from "../../../src/node/script-codec.ts";
 import type { Wire } from "../../../src/node/wire.ts";
 
-const FIELDS = Object.keys({ ...CALL_HEAD, ...CALL_REST });
-const TIMES = {
+export const FIELDS = Object.keys({ ...CALL_HEAD, ...CALL_REST });
+export const TIMES = {
   usualTtlMs: 1_000,
   nodeTimeoutMs: 50,
   clockWindowMs: 0,
