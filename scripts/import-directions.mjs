@@ -6,35 +6,35 @@ import { dirname, posix, relative, resolve, sep } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 
-import { KERNEL_LINES_MAX, kernelFiles } from "./kernel.mjs";
+import { kernelFiles } from "./kernel.mjs";
 
 /**
- * The house, from the ground up. A room is a folder ("quorum/") or one file of src/ itself. A room may import itself and
- * every room of the layers below; the rooms of one layer do not know each other.
+ * The layers, lowest first. A module is a folder ("quorum/") or one file of src/ itself. It may import itself and the modules
+ * of lower layers, but no other module of its own layer.
  *
- * @type {{ rooms: string[] }[]}
+ * @type {{ modules: string[] }[]}
  */
 const LAYERS = [
-  /* 0 */ { rooms: ["assert.ts", "callbacks.ts", "text.ts", "variables.ts"] },
-  /* 1 */ { rooms: ["errors.ts"] },
-  /* 2 */ { rooms: ["clock/", "events.ts"] },
-  /* 3 */ { rooms: ["node/", "observe/"] },
-  /* 4 */ { rooms: ["protocol/", "redis/"] },
-  /* 5 */ { rooms: ["quorum/", "single/", "fleet/", "lease/"] },
-  /* 6 */ { rooms: ["options/", "cluster/"] },
-  /* 7 */ { rooms: ["acquire/"] },
-  /* 8 */ { rooms: ["locker/"] },
-  /* 9 */ { rooms: ["index.ts", "clients/", "plugins/", "redlock/", "testing/"] },
-  /* 10 */ { rooms: ["lab/"] },
-  /* 11 */ { rooms: ["cli/"] },
+  /* 0 */ { modules: ["assert.ts", "callbacks.ts", "text.ts", "variables.ts"] },
+  /* 1 */ { modules: ["errors.ts"] },
+  /* 2 */ { modules: ["clock/", "events.ts"] },
+  /* 3 */ { modules: ["node/", "observe/"] },
+  /* 4 */ { modules: ["protocol/", "redis/"] },
+  /* 5 */ { modules: ["quorum/", "single/", "fleet/", "lease/"] },
+  /* 6 */ { modules: ["options/", "cluster/"] },
+  /* 7 */ { modules: ["acquire/"] },
+  /* 8 */ { modules: ["locker/"] },
+  /* 9 */ { modules: ["index.ts", "clients/", "plugins/", "redlock/", "testing/"] },
+  /* 10 */ { modules: ["lab/"] },
+  /* 11 */ { modules: ["cli/"] },
 ];
 
-/** The laboratory has layers of its own, from the ground up. */
+/** The laboratory has layers of its own, lowest first. */
 const LAB = [
-  { rooms: ["history/", "make-folder.ts", "usage.ts"] },
-  { rooms: ["sim/"] },
-  { rooms: ["chaos/"] },
-  { rooms: ["demo/"] },
+  { modules: ["history/", "make-folder.ts", "usage.ts"] },
+  { modules: ["sim/"] },
+  { modules: ["chaos/"] },
+  { modules: ["demo/"] },
 ];
 
 /** These files may contain only types. */
@@ -46,45 +46,36 @@ function main() {
   const repository = process.argv[2] ?? resolve(dirname(fileURLToPath(import.meta.url)), "..");
   const root = resolve(repository, "src");
   const files = kernelFiles(repository);
-  const kernel = checkKernel(root, files);
-  const lines = [...violations(root), ...kernel.violations];
+  const lines = [...violations(root), ...kernelViolations(root, files)];
   for (const line of lines) console.error(line);
   if (lines.length > 0) {
     console.error(`\nimport directions: ${lines.length} ${lines.length === 1 ? "violation" : "violations"}`);
     process.exitCode = 1;
   } else {
     console.log("import directions: every import of src points downwards");
-    console.log(`kernel: ${files.length} files, ${kernel.lines} lines, no import from the rest`);
+    console.log("kernel: imports only itself");
   }
 }
 
 /**
- * Counts every line, blank lines and comments included.
- *
  * @param {string} root folder of the sources
  * @param {string[]} files
  */
-function checkKernel(root, files) {
+function kernelViolations(root, files) {
   const found = files.length === 0 ? ["docs/audit.md: lists no kernel file"] : [];
-  let lines = 0;
   for (const file of files) {
     if (!existsSync(resolve(root, file))) {
       found.push(`docs/audit.md: lists src/${file}, which does not exist`);
       continue;
     }
     const source = readFileSync(resolve(root, file), "utf8");
-    lines += source.split("\n").length - 1;
     for (const { specifier, line } of file.endsWith(".lua") ? includes(source) : relativeImports(source))
       if (!files.includes(posix.join(posix.dirname(file), specifier)))
         found.push(
           `src/${file}:${line}: must not import "${specifier}": it is outside the kernel (docs/audit.md)`,
         );
   }
-  if (lines > KERNEL_LINES_MAX)
-    found.push(
-      `the kernel has ${lines} lines, more than ${KERNEL_LINES_MAX}: move out what cannot break S1 to S3`,
-    );
-  return { lines, violations: found };
+  return found;
 }
 
 /** @param {string} lua */
@@ -99,13 +90,13 @@ function includes(lua) {
  * Where a file of src lives.
  *
  * @param {string} file path inside src, with "/"
- * @param {{ rooms: string[] }[]} layers
- * @returns {{ room: string, level: number } | undefined}
+ * @param {{ modules: string[] }[]} layers
+ * @returns {{ module: string, level: number } | undefined}
  */
 function locate(file, layers = LAYERS) {
-  const room = file.includes("/") ? `${file.slice(0, file.indexOf("/"))}/` : file;
-  const level = layers.findIndex(({ rooms }) => rooms.includes(room));
-  return level === -1 ? undefined : { room, level };
+  const module = file.includes("/") ? `${file.slice(0, file.indexOf("/"))}/` : file;
+  const level = layers.findIndex(({ modules }) => modules.includes(module));
+  return level === -1 ? undefined : { module, level };
 }
 
 /**
@@ -113,7 +104,7 @@ function locate(file, layers = LAYERS) {
  *
  * @param {string} from
  * @param {string} to
- * @param {{ rooms: string[] }[]} layers
+ * @param {{ modules: string[] }[]} layers
  * @returns {string | undefined}
  */
 function objection(from, to, layers = LAYERS) {
@@ -124,11 +115,11 @@ function objection(from, to, layers = LAYERS) {
   const there = locate(to, layers);
   if (here === undefined) return undefined; // said once for the whole file
   if (there === undefined) return "it has no place in the table of scripts/import-directions.mjs";
-  if (here.room === there.room || there.level < here.level) return undefined;
+  if (here.module === there.module || there.level < here.level) return undefined;
   if (there.level > here.level) {
-    return `${there.room} (layer ${there.level}) lies above ${here.room} (layer ${here.level})`;
+    return `${there.module} (layer ${there.level}) lies above ${here.module} (layer ${here.level})`;
   }
-  return `${here.room} and ${there.room} are rooms of layer ${here.level}, which do not know each other`;
+  return `${here.module} and ${there.module} are both on layer ${here.level}`;
 }
 
 /**

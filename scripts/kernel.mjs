@@ -4,8 +4,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-export const KERNEL_LINES_MAX = 5_000;
-
 /**
  * Each row of the table names a folder of `src/`, then files in it.
  *

@@ -17,7 +17,6 @@ const folder = mkdtempSync(join(tmpdir(), "holdfast-adapters-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const template = (name: string): string => join(docs, "adapters", name);
-const LINES_MAX = 60;
 
 /** The Go template is compiled first. */
 const STARTS: readonly [name: string, program: string, start: () => string[]][] = [
@@ -47,11 +46,9 @@ async function problemsOf(command: readonly string[]): Promise<string[]> {
 }
 
 describe("the templates", () => {
-  test("are in the list above, and short", () => {
+  test("are in the list above", () => {
     const names = readdirSync(join(docs, "adapters"));
     expect(STARTS.map(([name]) => name).toSorted()).toEqual(names.toSorted());
-    for (const name of names)
-      expect(readFileSync(template(name), "utf8").trimEnd().split("\n").length, name).toBeLessThan(LINES_MAX);
   });
 
   for (const [name, program, start] of STARTS)

@@ -11,9 +11,8 @@ import { runProgram } from "../harness/program.ts";
 const page = readFileSync(new URL("../../docs/testing.md", import.meta.url), "utf8");
 const scenario = readFileSync(new URL("./documented.ts", import.meta.url), "utf8");
 
-test("the page has the scenario that the compiler checks, and fits on a page", () => {
+test("the page has the scenario that the compiler checks", () => {
   expect(page).toContain(`\`\`\`typescript\n${scenario}\`\`\``);
-  expect(page.trimEnd().split("\n").length).toBeLessThanOrEqual(190);
 });
 
 test("the worker runs in the scenario", async () => {

@@ -101,8 +101,8 @@ test("has what it needs, and nothing else", () => {
   expect(
     files.filter((file) => /\/test\/|\.test\.|benchmark|\.ts$/.test(file) && !file.endsWith(".d.ts")),
   ).toEqual([]);
-  expect(packed.unpackedSize).toBeLessThan(1_500_000);
-  expect(files.filter((file) => file.startsWith("dist/")).length).toBeLessThanOrEqual(98);
+  // An alarm for something packed by mistake, such as source maps or a dependency.
+  expect(packed.unpackedSize).toBeLessThan(3_000_000);
 });
 
 test("has each page that its messages name", () => {

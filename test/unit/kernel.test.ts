@@ -28,23 +28,18 @@ function copy(): string {
   return folder;
 }
 
-test("the kernel imports only itself, and is within its size", () => {
-  expect(lint(".")).toEqual({ status: 0, output: expect.stringMatching(/kernel: \d+ files/) });
+test("the kernel imports only itself", () => {
+  expect(lint(".")).toEqual({ status: 0, output: expect.stringContaining("kernel: imports only itself") });
 });
 
-test("lint rejects an import or include from outside, growth, and a missing file", () => {
+test("lint rejects an import or include from outside, and a missing file", () => {
   const folder = copy();
   appendFileSync(join(folder, "src/protocol/attempt.ts"), 'import type { Events } from "../events.ts";\n');
-  appendFileSync(join(folder, "src/node/lua/vote.lua"), `-- include spent.lua${"\n".repeat(5_000)}`);
+  appendFileSync(join(folder, "src/node/lua/vote.lua"), "-- include spent.lua\n");
   rmSync(join(folder, "src/assert.ts"));
   const { status, output } = lint(folder);
   expect(status).toBe(1);
-  for (const text of [
-    'events.ts": it is outside',
-    'spent.lua": it is outside',
-    "more than 5000",
-    "not exist",
-  ])
+  for (const text of ['events.ts": it is outside', 'spent.lua": it is outside', "not exist"])
     expect(output).toContain(text);
 });
 

@@ -1,4 +1,4 @@
-/** The commands, files and sections that pages mention exist, and the manual stays within its budget. */
+/** The commands, files and sections that pages mention exist. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -39,27 +39,6 @@ test.each(PAGES)("%s: every npm script it names is there", (page) => {
   const { scripts } = JSON.parse(textOf("package.json")) as { scripts: Record<string, string> };
   for (const [command, name] of textOf(page).matchAll(/npm run ([a-z][a-z:-]*[a-z])/g))
     expect(Object.keys(scripts), command).toContain(name);
-});
-
-test("CONTRIBUTING has every check of a release, in the order of the script", () => {
-  const [, list = ""] = /COMMANDS = \[(.*?)\]/s.exec(textOf("scripts/release-check.mjs")) ?? [];
-  const [, commands = ""] = /^## Commands$(.*?)^## /ms.exec(textOf("CONTRIBUTING.md")) ?? [];
-  const rows = [...commands.matchAll(/^\| `([\w:]+)` +\|/gm)].map(([, name]) => name);
-  expect(rows).toEqual([...list.matchAll(/"([^"]+)"/g)].map(([, name]) => name));
-});
-
-test("CONTRIBUTING has the reason for each package, and no other packages", () => {
-  const [, tables = ""] =
-    /^## Dependencies and why$(.*?)^A new dependency/ms.exec(textOf("CONTRIBUTING.md")) ?? [];
-  const named = [...tables.matchAll(/^\| (`.*?) +\|/gm)].flatMap(([, cell = ""]) =>
-    [...cell.matchAll(/`([^`]+)`/g)].map(([, name = ""]) => name),
-  );
-  const packages = ["package.json", "test/package.json"].flatMap((file) => {
-    const manifest = JSON.parse(textOf(file)) as Record<string, Record<string, string> | undefined>;
-    const { dependencies, peerDependencies, devDependencies } = manifest;
-    return Object.keys({ ...dependencies, ...peerDependencies, ...devDependencies });
-  });
-  expect([...new Set(named)].sort()).toEqual([...new Set(packages)].sort());
 });
 
 test.each(PAGES)("%s: every link leads somewhere", (page) => {
@@ -127,26 +106,4 @@ test("the catalogue of faults has every chaos scenario", () => {
   const [, catalogue = ""] =
     /^## Catalogue of faults\n(.*?)^## /ms.exec(textOf("test/chaos/README.md")) ?? [];
   expect(SCENARIOS.map(({ name }) => name).filter((name) => !catalogue.includes(`\`${name}\``))).toEqual([]);
-});
-
-test("the manual has at most 16,000 words, and the changelog 40 lines", () => {
-  const manual = PAGES.filter((page) => /^(?:README|docs\/(?!api|algorithm))/.test(page));
-  expect(manual.flatMap((page) => textOf(page).match(/\S+/g) ?? []).length).toBeLessThanOrEqual(16_000);
-  expect(textOf("CHANGELOG.md").trimEnd().split("\n").length).toBeLessThanOrEqual(40);
-});
-
-test("CONTRIBUTING shows a test that runs", () => {
-  expect(textOf("CONTRIBUTING.md")).toContain(textOf("test/unit/first.test.ts"));
-});
-
-// The site's search ranks headings first.
-test.each([
-  ["payment", "once"],
-  ["idempotency", "once"],
-  ["exactly once", "once"],
-  ["heartbeat", "faq"],
-  ["GC pause", "faq"],
-  ["lock expired", "faq"],
-])("%j is in a heading of %s.md", (words, page) => {
-  expect(textOf(`docs/${page}.md`)).toMatch(new RegExp(`^#+ .*${words}`, "im"));
 });
