@@ -6,7 +6,9 @@ import { fileURLToPath } from "node:url";
 import type { Plugin } from "vite";
 import { defineConfig } from "vitest/config";
 
+import SummaryReporter from "./scripts/summary-reporter.mjs";
 import WaitingFirst from "./scripts/waiting-first.mjs";
+import { SEED } from "./test/harness/seed.ts";
 
 /** Loading these certificates dominates Node's startup, and tests start thousands of processes. None uses TLS to another machine. */
 delete process.env["NODE_EXTRA_CA_CERTS"];
@@ -58,6 +60,7 @@ const common = {
   globalSetup: [leavesNothing, "scripts/build-before-tests.mjs"],
   // Tests leave no state in their process, and reloading the library would take longer than most of them.
   isolate: false,
+  setupFiles: ["test/harness/seed-properties.ts"],
 };
 
 /** The other end of the peer range: `npm run matrix`. */
@@ -93,12 +96,10 @@ export default defineConfig({
     pool: "forks",
     // The library promises no unhandled rejections, so one fails the run.
     dangerouslyIgnoreUnhandledErrors: false,
-    reporters: ["default", "./scripts/summary-reporter.mjs"],
+    reporters: ["default", new SummaryReporter(SEED)],
     // Only catches hangs: a slow machine must not fail a test.
     testTimeout: 300_000,
     hookTimeout: 180_000,
-    // CI retries once, in case the machine stalled. The summary names each retried test as a bug to fix.
-    retry: process.env["CI"] === "true" ? 1 : 0,
     // Most tests wait for an expiry or a restart, so there are more workers than processors.
     maxWorkers: isQuick ? 6 : 4,
     sequence: { sequencer: WaitingFirst },
@@ -110,7 +111,7 @@ export default defineConfig({
           include: ["test/**/*.test.ts"],
           exclude: [contract, integration, chaos, releases, ...(isQuick ? [judge] : [])],
           ...common,
-          setupFiles: ["test/harness/step-aside.ts"],
+          setupFiles: [...common.setupFiles, "test/harness/step-aside.ts"],
         },
       },
       {

@@ -1,8 +1,6 @@
-// A vitest reporter that ends with the slowest files, the skipped, flaky and failed tests, and one line of counts. It repeats
-// each first error on stdout, since a log may drop stderr. It writes the paths of failed files to HOLDFAST_FAILED, so that
-// .ci/run can retry them.
+// A vitest reporter that ends with the slowest files, the skipped and failed tests, the seed, and one line of counts. It repeats
+// each first error on stdout, since a log may drop stderr. A test that passed only on a retry fails the run.
 
-import { writeFileSync } from "node:fs";
 import process from "node:process";
 
 /** @import { Reporter, TestCase, TestModule } from "vitest/node" */
@@ -12,6 +10,12 @@ const SLOWEST = 10;
 /** @implements {Reporter} */
 export default class SummaryReporter {
   #startedAt = 0;
+  #seed;
+
+  /** @param {number} seed */
+  constructor(seed) {
+    this.#seed = seed;
+  }
 
   onTestRunStart() {
     this.#startedAt = Date.now();
@@ -35,13 +39,11 @@ export default class SummaryReporter {
         if (reason !== undefined) reasons.add(reason);
         if (test.result().state === "failed") failures.push(failureOf(test));
         if (test.diagnostic()?.flaky === true)
-          flaky.push(`passed only when it was repeated: ${failureOf(test).replace("failed: ", "")}`);
+          flaky.push(`failed, then passed on a retry: ${failureOf(test).replace("failed: ", "")}`);
       }
     }
     const broken = modules.filter((module) => module.errors().length > 0).length;
-    const list = process.env["HOLDFAST_FAILED"];
-    const failed = modules.filter((module) => !module.ok()).map((module) => module.relativeModuleId);
-    if (list !== undefined && unhandledErrors.length === 0) writeFileSync(list, failed.join("\n"));
+    if (flaky.length > 0) process.exitCode = 1;
 
     const parts = [`${counts.passed} passed`, `${counts.failed} failed`, `${counts.skipped} skipped`];
     if (counts.pending > 0) parts.push(`${counts.pending} not run`);
@@ -49,10 +51,11 @@ export default class SummaryReporter {
     if (unhandledErrors.length > 0) parts.push(plural(unhandledErrors.length, "unhandled error"));
     const seconds = ((Date.now() - this.#startedAt) / 1000).toFixed(1);
     const line = `tests: ${parts.join(", ")} (${plural(modules.length, "file")}, ${seconds} s)`;
+    const seed = `random tests: HOLDFAST_SEED=${this.#seed}`;
 
     // The default reporter may still be writing; in watch mode the process does not end, and needs no last line.
     process.once("exit", () =>
-      console.log([...slowest(modules), ...reasons, ...flaky, ...failures, line].join("\n")),
+      console.log([...slowest(modules), ...reasons, ...flaky, ...failures, seed, line].join("\n")),
     );
   }
 }

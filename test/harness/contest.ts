@@ -3,6 +3,8 @@
  * they share one clock.
  */
 import { type Lease, type Locker, LockerClosedError } from "../../src/index.ts";
+import { Prng } from "../../src/lab/sim/prng.ts";
+import { SEED } from "./seed.ts";
 
 export interface Contest {
   /** Grants by key so far. */
@@ -35,7 +37,7 @@ export function startContest(lockers: readonly Locker[], keys: readonly string[]
     leases.set(key, [...former.filter((each) => each.isHeld()), lease]);
   };
 
-  const work = async (locker: Locker, key: string): Promise<void> => {
+  const work = async (locker: Locker, key: string, prng: Prng): Promise<void> => {
     while (!isOver) {
       // Failures are expected: the tests make keys unavailable on purpose.
       const lease = await locker.acquire(key, { waitMs: 500 }).catch((error: unknown) => {
@@ -45,11 +47,13 @@ export function startContest(lockers: readonly Locker[], keys: readonly string[]
       });
       if (lease === undefined) continue;
       note(key, lease);
-      await pause(Math.random() * HOLD_MS_MAX);
-      if (Math.random() * DEATHS >= 1) await lease.release();
+      await pause(prng.between(0, HOLD_MS_MAX));
+      if (!prng.chance(1 / DEATHS)) await lease.release();
     }
   };
-  const workers = lockers.flatMap((locker) => keys.map((key) => work(locker, key)));
+  const workers = lockers.flatMap((locker, index) =>
+    keys.map((key) => work(locker, key, new Prng(`${SEED}/${index}/${key}`))),
+  );
   return {
     turns,
     stop: async () => {

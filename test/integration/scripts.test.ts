@@ -2,7 +2,6 @@
  * Gives the Lua scripts and node-state.ts the same random requests, and compares their replies to the microsecond. The server's
  * clock is frozen between requests, so expiries are exact. Some requests run at maxmemory, or with too few replicas.
  */
-import { randomInt } from "node:crypto";
 
 import fc from "fast-check";
 import { Redis } from "ioredis";
@@ -31,6 +30,7 @@ import { ADMIT_SCRIPT, FORGET_SCRIPT, INSPECT_SCRIPT, VOTE_SCRIPT } from "../../
 import { forgetCall } from "../../src/node/upkeep-codec.ts";
 import { type Wire, wireOf } from "../../src/node/wire.ts";
 import { extent, isWhole } from "../harness/extent.ts";
+import { SEED } from "../harness/seed.ts";
 import { admissionOf, serverOf } from "../unit/support/admission.ts";
 
 const START_US = 1_800_000_000_000_000;
@@ -166,7 +166,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
       );
     // The full run continues until every kind of reply was seen. `npm test` is too short for the rare ones.
     for (let round = 0; round < ROUNDS_MIN || (isWhole && round < ROUNDS_MAX && !isReached()); round++) {
-      const seed = randomInt(2 ** 31);
+      const seed = SEED + round;
       await fc.assert(property(seed), { numRuns: extent(100, 300), seed });
     }
     const reached = [...seen.keys()].filter((kind) => !RARE_REPLIES.includes(kind)).sort();

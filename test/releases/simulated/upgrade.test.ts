@@ -2,8 +2,6 @@
  * A rolling upgrade on a virtual clock: clients of a release and of today's code want the same keys, with different options, while servers and
  * network fail. Every server runs the Lua that each client sends.
  */
-import { randomInt } from "node:crypto";
-
 import { expect, test } from "vitest";
 
 import type { Lease } from "../../../src/index.ts";
@@ -11,6 +9,7 @@ import { Prng } from "../../../src/lab/sim/prng.ts";
 import type { Disk, SimServer } from "../../../src/lab/sim/server.ts";
 import type { Simulation } from "../../../src/lab/sim/simulation.ts";
 import { extent } from "../../harness/extent.ts";
+import { SEED } from "../../harness/seed.ts";
 import { RELEASES } from "../released.ts";
 import { type Client, fleetOf } from "./fleet.ts";
 
@@ -20,9 +19,8 @@ const FAULTY_MS = 5_000;
 /** Longer than any ttl, quarantine or reconnect delay. */
 const HEALING_MS = 30_000;
 
-const FRESH = randomInt(1, 2 ** 40);
 const SEEDS = Array.from({ length: extent(2, 8) }, (_, index) =>
-  String(index % 2 === 0 ? index : FRESH + index),
+  String(index % 2 === 0 ? index : SEED * 1_000 + index),
 );
 
 /** Leases per client during the faults. */

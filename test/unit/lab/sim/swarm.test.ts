@@ -1,12 +1,11 @@
-/** Runs fixed and fresh seeds. A failure prints the seed. */
-import { randomInt } from "node:crypto";
-
+/** Runs whole simulations. A failure prints the command that replays it. */
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 
 import { TRAITS } from "../../../../src/lab/sim/plan.ts";
 import { runSeed } from "../../../../src/lab/sim/swarm.ts";
 import { Server } from "../../../../src/redis/server.ts";
 import { extent } from "../../../harness/extent.ts";
+import { SEED } from "../../../harness/seed.ts";
 
 // Some observers throw on purpose.
 beforeEach(() => {
@@ -15,13 +14,12 @@ beforeEach(() => {
 });
 
 const RUNS = extent(4, 50);
-const FRESH = randomInt(1, 2 ** 40);
 
 test.each([
   ["fixed seeds", 1, {}],
   // The client's clock catches up with the nodes, and thereby ends a lease.
   ["seeds that found something", 41000406, { lockersPerClient: 1, traits: [] }],
-  ["fresh seeds", FRESH, {}],
+  ["seeds derived from HOLDFAST_SEED", (SEED + 1) * 1_000, {}],
 ])("%s keep every property", async (_, from, fixed) => {
   let leases = 0;
   for (let seed = from; seed < from + RUNS; seed++) {
