@@ -48,18 +48,19 @@ export async function holdfast(app: FastifyInstance, options: LockerOptions): Pr
   });
   app.addHook("onClose", () => app.locker.close());
   const failures = new WeakMap<FastifyReply, Error>();
-  app.addHook("onError", async (_request, reply, error) => {
+  // Callback style: after an async hook, `reply.send()` would end later, and Fastify would run the handler behind a 401.
+  app.addHook("onError", (_request, reply, error, done) => {
     const answer = answerTo(error);
-    if (answer === undefined) return;
-    failures.set(reply, error);
-    if (answer.statusCode !== 500) reply.code(answer.statusCode);
+    if (answer !== undefined) failures.set(reply, error);
+    if (answer !== undefined && answer.statusCode !== 500) reply.code(answer.statusCode);
+    done();
   });
-  app.addHook("onSend", async (_request, reply, payload) => {
+  app.addHook("onSend", (_request, reply, payload, done) => {
     const error = failures.get(reply);
-    if (error === undefined || !(typeof payload === "string" || Buffer.isBuffer(payload))) return payload;
+    if (error === undefined || !(typeof payload === "string" || Buffer.isBuffer(payload))) return done();
     const text = payload.toString();
     const redacted = mustRedact(reply, text) ? withoutDetails(text, error) : text;
-    return redacted === text ? payload : redacted;
+    done(null, redacted === text ? payload : redacted);
   });
 }
 

@@ -1,5 +1,5 @@
-/** A 409 hides the holder however the application processes it. */
-import fastify, { type FastifyInstance } from "fastify";
+/** The plugin hides the holder in a 409, and changes no other reply. */
+import fastify, { type FastifyInstance, type preHandlerHookHandler } from "fastify";
 import { expect, onTestFinished, test } from "vitest";
 
 import { holdfast } from "../../../src/plugins/fastify.ts";
@@ -22,3 +22,38 @@ test.each<[string, (app: FastifyInstance) => unknown]>([
   expect(reply.statusCode).toBe(409);
   expect(reply.json()).toEqual({ message: "Another request is being processed. Try again later." });
 });
+
+const GUARDS: Readonly<Record<string, preHandlerHookHandler>> = {
+  "sends 401": (_request, reply, done) => {
+    void reply.code(401).send({ error: "log in" });
+    done();
+  },
+  "sends an error": (_request, reply, done) => {
+    void reply.code(401).send(new Error("log in"));
+    done();
+  },
+};
+
+test.each(Object.entries(GUARDS))("the handler does not run after a hook that %s", async (_, preHandler) => {
+  const app = fastify();
+  onTestFinished(() => app.close());
+  await app.register(holdfast, { mode: "memory" });
+  let runs = 0;
+  app.delete("/account", { preHandler }, () => ({ deleted: ++runs }));
+  const { statusCode } = await app.inject({ method: "DELETE", url: "/account" });
+  expect([statusCode, runs]).toEqual([401, 0]);
+});
+
+test.each([{ hello: 1 }, new Error("failed")])(
+  "send(%o) ends the reply before it returns",
+  async (payload) => {
+    const app = fastify();
+    onTestFinished(() => app.close());
+    await app.register(holdfast, { mode: "memory" });
+    let hasEnded = false;
+    app.get("/", (_request, reply) => void (hasEnded = reply.send(payload).raw.writableEnded));
+    const url = await app.listen({ port: 0, host: "127.0.0.1" });
+    await (await fetch(url)).text();
+    expect(hasEnded).toBe(true);
+  },
+);
