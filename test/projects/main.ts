@@ -19,6 +19,9 @@ interface Project {
   readonly folder?: string;
   /** The tool's own scaffolding command, if it has one. */
   readonly create?: string;
+  /** The command that installs packages; default npm. */
+  readonly add?: string;
+  /** Installed before holdfast. */
   readonly packages: readonly string[];
   readonly run: readonly string[];
 }
@@ -30,7 +33,34 @@ const nest = (version: number): Project => ({
   run: ["npm run build", "npm test"],
 });
 
+const PNPM = "npx --yes pnpm@10 add --store-dir .store --config.hoist=false --strict-peer-dependencies";
+/** Versions that holdfast's adapters and plugins don't serve. They must not keep an application from using the rest. */
+const OLD_PEERS = [
+  "ioredis@4",
+  "redis@4",
+  "fastify@4",
+  "prom-client@14",
+  "@opentelemetry/api@1.4",
+  "@nestjs/common@9",
+  "@nestjs/core@9",
+  "reflect-metadata@0.1",
+  "rxjs@7",
+];
+const PEERS = [
+  "fastify",
+  "prom-client",
+  "@opentelemetry/api",
+  "@nestjs/common",
+  "@nestjs/core",
+  "reflect-metadata",
+  "rxjs",
+];
+const PROGRAMS = ["node main.mjs", "node main.cjs"];
+
 const PROJECTS: Readonly<Record<string, Project>> = {
+  "old-peers": { folder: "programs", packages: OLD_PEERS, run: PROGRAMS },
+  "pnpm-old-peers": { folder: "programs", add: PNPM, packages: OLD_PEERS, run: PROGRAMS },
+  pnpm: { folder: "programs", add: PNPM, packages: PEERS, run: [...PROGRAMS, "node entries.cjs"] },
   jest: { packages: ["jest"], run: ["npx jest"] },
   esbuild: {
     folder: "programs",
@@ -74,7 +104,7 @@ const PROJECTS: Readonly<Record<string, Project>> = {
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const FOLDERS = join(root, "test", "projects");
-const NPM_FLAGS = "--no-audit --no-fund --prefer-offline --loglevel=error";
+const NPM = "npm install --no-audit --no-fund --prefer-offline --loglevel=error";
 
 await main(process.argv.slice(2));
 
@@ -117,10 +147,10 @@ function report(
   try {
     const settings = { ...env, TMPDIR: temporary.folder };
     const versions = runProject({ folder: name, ...project }, tarball, scratch.folder, settings);
-    console.log(`${name.padEnd(10)} passed  ${versions}`);
+    console.log(`${name.padEnd(14)} passed  ${versions}`);
   } catch (error) {
     process.exitCode = 1;
-    console.log(`${name.padEnd(10)} FAILED  ${String(error)}`);
+    console.log(`${name.padEnd(14)} FAILED  ${String(error)}`);
   } finally {
     scratch.remove();
     temporary.remove();
@@ -129,21 +159,25 @@ function report(
 
 /** Resolves to the versions of the tools. */
 function runProject(
-  { folder, create, packages, run }: Project & { readonly folder: string },
+  { folder, create, add = NPM, packages, run }: Project & { readonly folder: string },
   tarball: string,
   place: string,
   env: Readonly<Record<string, string>>,
 ): string {
   if (create !== undefined) shell(create, place, env);
   cpSync(join(FOLDERS, folder), place, { recursive: true });
-  shell(`npm install ${NPM_FLAGS} ${[`"${tarball}"`, "ioredis", ...packages].join(" ")}`, place, env);
+  if (packages.length > 0) shell(`${add} ${packages.join(" ")}`, place, env);
+  shell(`${add} "${tarball}"`, place, env);
   for (const command of run) shell(command, place, env);
   return toolsIn(place, packages).join(", ");
 }
 
 /** A scaffolded project is represented by its first package. */
 function toolsIn(place: string, packages: readonly string[]): readonly string[] {
-  const tools = packages.length > 0 ? packages : ["@nestjs/core", "typescript", "jest", "vitest"];
+  const tools =
+    packages.length > 0
+      ? packages.map((each) => each.replace(/(?<=.)@.*/, ""))
+      : ["@nestjs/core", "typescript", "jest", "vitest"];
   return tools.flatMap((tool) => {
     try {
       const manifest = readFileSync(join(place, "node_modules", tool, "package.json"), "utf8");

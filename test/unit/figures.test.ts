@@ -9,9 +9,9 @@ import { createLocker } from "../../src/index.ts";
 import { OPTIONS, resolveOptions, TTL_MS_MIN } from "../../src/options/settings.ts";
 
 const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");
-const { engines, peerDependencies } = JSON.parse(read("package.json")) as {
+const { engines, dependencies } = JSON.parse(read("package.json")) as {
   readonly engines: { readonly node: string };
-  readonly peerDependencies: Readonly<Record<string, string>>;
+  readonly dependencies: Readonly<Record<string, string>>;
 };
 
 const nodes = ["redis://a:1"];
@@ -42,8 +42,7 @@ test("README.md", () => {
     `Node ${engines.node.replace(">=", "")}+`,
     `Redis ${constant("fleet/server-info.ts", "MAJOR_VERSION_MIN")}+`,
     `${ports.length === 5 ? "five" : ports.length} servers on ports ${ports.at(0)} to ${ports.at(-1)}`,
-    `ioredis ${majors(peerDependencies["ioredis"]).split(" ")[0]}+`,
-    `node-redis ${majors(peerDependencies["redis"])}`,
+    `ioredis ${majors(dependencies["ioredis"]).split(" ")[0]}+`,
     `first lock after ${quarantineMs(DEFAULTS.quorum.ttlMs, DEFAULTS.quorum) / 1_000} s`,
   ]);
 

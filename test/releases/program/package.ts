@@ -10,10 +10,12 @@ export function packageOf(root: string): Said {
   const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as Readonly<
     Record<string, unknown>
   >;
-  const { name, type, engines, main, types, exports, typesVersions, bin, peerDependencies } = manifest;
-  return {
-    "package.json": { name, type, engines, main, types, exports, typesVersions, bin, peerDependencies },
-  };
+  const { name, type, engines, main, types, exports, typesVersions, bin } = manifest;
+  // Ranges may widen, and ioredis has become a dependency. test/projects tries other versions.
+  const peers = named(
+    Object.keys(manifest["peerDependencies"] as object).filter((peer) => peer !== "ioredis"),
+  );
+  return { "package.json": { name, type, engines, main, types, exports, typesVersions, bin, peers } };
 }
 
 export async function classes(build: Build): Promise<Said> {
