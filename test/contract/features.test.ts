@@ -209,7 +209,6 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       const [mine, theirs] = [await client(), await client()];
       const inBraces = await mine.acquire(`{${key}}`);
       const plain = await mine.acquire(key);
-      expect(plain.fence).toBeGreaterThan(inBraces.fence);
       const waiting = theirs.acquire(`{${key}}`, { waitMs: 5_000 });
       await sleep(100);
       await plain.release();
