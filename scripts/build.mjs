@@ -1,7 +1,8 @@
 // `npm run build`: makes the package, src/ → dist/.
 //
 // The code is in dist/commonjs, and the ESM files re-export it, so a process that loads both has one copy and one set of types.
-// Modules are bundled into a few files, which load several times faster. Comments are dropped; names stay for stack traces.
+// Modules are bundled into a few files, which load several times faster. The code ships as the bundler wrote it, without comments.
+// The build never runs that code, so it needs none of the optional peers.
 //
 // --if-needed skips an up-to-date build. npm runs it before packing, and when installing from git or from a clone.
 // After `npm ci` in a clone it builds nothing.
@@ -18,11 +19,11 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { createRequire } from "node:module";
-import { dirname, join, relative, sep } from "node:path";
+import { dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 
+import { checkDeclared } from "./declared.mjs";
 import { ENTRIES } from "./entries.mjs";
 import { orSay, withPackages } from "./packages.mjs";
 
@@ -45,41 +46,12 @@ const STARTED = [
 ];
 /** Imported by dist/cli/main.js. */
 const COMMAND = "cli/holdfast";
-/** This dependency is bundled in its own file, with its licence. */
+/** An ES module, which `require` cannot load in Jest. It is bundled, with its license. */
 const BUNDLED = "strip-json-comments";
 const CLOCK_SHIM = "lab/chaos/servers/clockshim.c";
 
-/** This chunk loads lazily, like ioredis, with the first locker that has nodes. */
-const LATE = "servers";
-
-/**
- * Chunks by path in src/; the first match wins, and the bundler places the rest. A chunk loads as a whole, so each groups modules
- * that are needed together.
- */
-const SHARED = {
-  ground:
-    /^(?:text|assert|errors|callbacks|events|variables|clock\/(?!virtual-clock).*|options\/suggestion|locker\/stop-requests)$/,
-  [LATE]: /^(?:cluster|fleet|redis(?!\/redis-url|\/limit))\/|^node\/(?:scripts|script-codec)$/,
-  lock: /^(?!index$|lab\/|cli\/|clients\/|plugins\/|redlock\/|testing\/|observe\/(?!log$))/,
-  people:
-    /^(?:lab\/(?:usage|make-folder|chaos\/machine\/.*|sim\/(?:prng|semaphores)|history\/fenced-store|chaos\/client\/resource)|cli\/(?:exit|layout))$/,
-  reading:
-    /^cli\/(?:flags|lock-rows|masters|fleet-view|node-client|part-of-fleet|server-report|fleet-reader|node-reader|fence-feed|fleet-watch|force-release|trial|verdict|waiting|wait-queue|list|inspect)$/,
-  simulation:
-    /^lab\/(?:history\/.*|sim\/(?:adapter|channels|network|process|scripts|server|simulation|summary))$/,
-  machine: /^lab\/chaos\/(?:servers\/(?:connected|node-clock|redis-binary|server-node|cluster)|network\/.*)$/,
-};
-
-const EXPORTED =
-  /^Object\.defineProperty\(exports, "([\w$]+)", \{\s*enumerable: true,\s*get: function\(\) \{\s*return ([\w$.]+);\s*\}\s*\}\);\n/gm;
-
 /** Matches the export list in an entry's declarations. */
 const EXPORT_LIST = /(?<=^export \{ ).*(?= \})/gm;
-const INDENT = /^\t+/gm;
-/** A space next to punctuation that cannot merge with its neighbour into another token. */
-const PADDING = / (?=[=?:{}(|&"`[*<>]|!=)|(?<=\w) (?=[+-] )|(?<=[=?:{}),;|&>]) |(?<= [*<+-]) (?=\w)/g;
-/** The bundler's comment before each module. */
-const MODULE_NAME = /^\/\/ (?:src|node_modules)\/.*\n/gm;
 
 /** A directive only works at the top of a file, and the bundler does not move it there. */
 const DIRECTIVE = /^\/\/\/ <reference .*\n/gm;
@@ -101,13 +73,15 @@ function isUpToDate() {
 
 async function build() {
   rmSync(join(root, "dist"), { recursive: true, force: true });
-  await writeCode();
+  const chunks = await writeCode();
+  checkDeclared(chunks);
   declare();
   await writeTypes();
   writeFileSync(join(BUILT, "package.json"), '{ "type": "commonjs" }\n');
   copyFileSync(join(root, "src", CLOCK_SHIM), join(made(dirname(join(BUILT, CLOCK_SHIM))), "clockshim.c"));
   copyFileSync(join(root, "node_modules", BUNDLED, "license"), join(BUILT, "shared", `${BUNDLED}.license`));
-  for (const entry of Object.keys(ENTRIES)) passOn(entry);
+  for (const chunk of chunks)
+    if (chunk.type === "chunk" && chunk.isEntry && chunk.name in ENTRIES) passOn(chunk.name, chunk.exports);
   writeCommand();
 }
 
@@ -115,77 +89,12 @@ async function writeCode() {
   const { bundle } = await import("./bundle.mjs");
   const alone = Object.fromEntries([COMMAND, ...STARTED].map((file) => [file, file]));
   const comments = { legal: false, annotation: false, jsdoc: false };
-  await bundle({
+  return bundle({
     root: SOURCES,
     entries: { ...ENTRIES, ...alone },
     packages: [BUNDLED],
-    output: { dir: BUILT, format: "cjs", exports: "named", comments, codeSplitting: splitting() },
+    output: { dir: BUILT, format: "cjs", exports: "named", comments },
   });
-  const { parseAst } = await import("rolldown/parseAst");
-  // Shortens the bundler's long and frequent names for other chunks.
-  const short = (/** @type {string} */ code) =>
-    code.replaceAll(MODULE_NAME, "").replaceAll(/\brequire_(\w+)\b/g, "$1_");
-  edit(BUILT, ".js", (code) => stripped(late(short(code)), INDENT, parseAst));
-  edit(join(BUILT, "shared"), ".js", (code) => stripped(exportedTogether(code), PADDING, parseAst));
-}
-
-/**
- * Merges the bundler's six-line export statements into one, which saves 20 KB. Entries keep theirs, so that tools can detect the
- * exports.
- *
- * @param {string} code
- */
-function exportedTogether(code) {
-  /** @type {string[]} */
-  const getters = [];
-  const rest = code.replaceAll(EXPORTED, (_, name, value) => {
-    getters.push(`get ${name}() { return ${value}; }`);
-    return "";
-  });
-  if (getters.length === 0) return code;
-  return `${rest}Object.defineProperties(exports, Object.getOwnPropertyDescriptors({\n${getters.join(",\n")}\n}));\n`;
-}
-
-/** @param {string} code */
-function late(code) {
-  const [line, name = "", path = ""] =
-    new RegExp(String.raw`^const (\w+) = require\("([^"]*/${LATE}\.js)"\);$`, "m").exec(code) ?? [];
-  if (line === undefined) return code;
-  const used = code.replace(line, "").replaceAll(new RegExp(`\\b${name}\\.(\\w+)`, "g"), `(${name}().$1)`);
-  return `let ${name}_;\nconst ${name} = () => (${name}_ ??= require("${path}"));\n${used}`;
-}
-
-/**
- * Removes white space outside literals: 10 % of the package. Line numbers and names are kept for stack traces.
- *
- * @param {string} code
- * @param {RegExp} space
- * @param {(code: string) => unknown} parse
- */
-function stripped(code, space, parse) {
-  const isText = new Uint8Array(code.length);
-  /** @param {unknown} node */
-  const visit = (node) => {
-    if (typeof node !== "object" || node === null) return;
-    const { type, start, end } = /** @type {{ type?: string, start: number, end: number }} */ (node);
-    if (type === "TemplateElement" || type === "Literal") isText.fill(1, start, end);
-    Object.values(node).forEach(visit);
-  };
-  visit(parse(code));
-  return code.replaceAll(space, (found, /** @type {number} */ index) => (isText[index] ? found : ""));
-}
-
-function splitting() {
-  /** @param {RegExp} modules */
-  const has = (modules) => (/** @type {string} */ id) =>
-    id.startsWith(SOURCES) && modules.test(relative(SOURCES, id).split(sep).join("/").replace(/\.ts$/, ""));
-  const groups = Object.entries(SHARED).map(([name, modules], index) => ({
-    name,
-    test: has(modules),
-    priority: 100 - index,
-  }));
-  const bundled = { name: BUNDLED, test: (/** @type {string} */ id) => id.includes(BUNDLED), priority: 100 };
-  return { includeDependenciesRecursively: false, groups: [bundled, ...groups] };
 }
 
 /** Types are checked by `npm run typecheck`. */
@@ -198,18 +107,17 @@ function declare() {
   });
   if (status !== 0) process.exit(status ?? 1);
   // Drops each file's header comment: in a bundle, editors would attach it to the first type.
-  edit(TYPES, ".d.ts", (text) => text.replace(/^((?:\/\/\/.*\n)*)\/\*\*[^]*?\*\/\s*(?=import )/, "$1"));
+  editTypes(TYPES, (text) => text.replace(/^((?:\/\/\/.*\n)*)\/\*\*[^]*?\*\/\s*(?=import )/, "$1"));
 }
 
 /**
  * @param {string} folder
- * @param {string} ending of the files' names
  * @param {(text: string) => string} change
  */
-function edit(folder, ending, change) {
+function editTypes(folder, change) {
   for (const name of readdirSync(folder, { recursive: true, encoding: "utf8" })) {
     const file = join(folder, name);
-    if (name.endsWith(ending)) writeFileSync(file, change(readFileSync(file, "utf8")));
+    if (name.endsWith(".d.ts")) writeFileSync(file, change(readFileSync(file, "utf8")));
   }
 }
 
@@ -220,17 +128,14 @@ async function writeTypes() {
   );
   // Ignores warnings about types that an entry uses without exporting: they are private on purpose.
   const bundle = await rollup({ input, external: /^[^./]/, plugins: [dts()], logLevel: "silent" });
-  await bundle.write({
+  const { output } = await bundle.write({
     dir: BUILT,
     format: "es",
     entryFileNames: "[name].d.ts",
     chunkFileNames: (chunk) => `shared/${chunk.name.replace(/\.d$/, "")}.d.ts`,
   });
-  edit(BUILT, ".d.ts", (text) => {
-    const code = [...new Set(text.match(DIRECTIVE))].join("") + text.replace(DIRECTIVE, "");
-    // Tabs take fewer bytes than spaces.
-    return code.replaceAll(/^(?: {4})+/gm, (spaces) => "\t".repeat(spaces.length / 4));
-  });
+  checkDeclared(output);
+  editTypes(BUILT, (text) => [...new Set(text.match(DIRECTIVE))].join("") + text.replace(DIRECTIVE, ""));
 }
 
 /**
@@ -251,12 +156,12 @@ function typed(list, values) {
  * Writes the ESM entry, which re-exports the CommonJS one. Node exposes a CommonJS default export as a property.
  *
  * @param {string} entry
+ * @param {readonly string[]} names what the entry exports at run time
  */
-function passOn(entry) {
+function passOn(entry, names) {
   const file = join(root, "dist", entry);
   const up = entry.includes("/") ? ".." : ".";
   const source = JSON.stringify(`${up}/commonjs/${entry}.js`);
-  const names = Object.keys(createRequire(import.meta.url)(join(BUILT, `${entry}.js`)));
   const code = names.map((name) =>
     name === "default" ? "export default built.default;" : `export const ${name} = built.${name};`,
   );

@@ -1,11 +1,14 @@
 // Bundles entries into a few JavaScript files, which halves the startup time.
 
 import { isBuiltin } from "node:module";
-import { join, posix, relative, sep } from "node:path";
+import { join, relative, sep } from "node:path";
 
 import { rolldown } from "rolldown";
 
 /** @import { OutputOptions, Plugin } from "rolldown" */
+
+/** A generated module. It is an entry, so it lies at the top of the output folder, and resolves paths from there. */
+const OUTPUT_URL = "holdfast:output-url";
 
 /**
  * @param {object} plan
@@ -19,26 +22,25 @@ export async function bundle({ root, entries, output, packages = [] }) {
     Object.entries(entries).map(([entry, source]) => [entry, join(root, `${source}.ts`)]),
   );
   const made = await rolldown({
-    input,
-    // Keeps entry modules out of shared chunks, so that entries export only their own names.
-    ...(output.codeSplitting && { preserveEntrySignatures: "allow-extension" }),
+    input: { ...input, "output-url": OUTPUT_URL },
     platform: "node",
     external: (id, importer = "") => {
       // The compiler's runtime helpers are bundled.
-      if (/^(?:\.|\/|@oxc-project\/runtime)/.test(id) || id.startsWith(root)) return false;
+      if (/^(?:\.|\/|@oxc-project\/runtime)/.test(id) || id === OUTPUT_URL || id.startsWith(root))
+        return false;
       return isBuiltin(id) || !(packages.includes(id) || importer.includes("/node_modules/"));
     },
     transform: { target: "node20" },
     plugins: [
-      ownUrls(root, output.format === "cjs"),
+      ownUrls(root),
       ...(output.format === "cjs" || packages.includes("ioredis") ? [requiredLate] : []),
     ],
   });
-  await made.write({ chunkFileNames: "shared/[name].js", ...output });
+  return (await made.write({ chunkFileNames: "shared/[name].js", ...output })).output;
 }
 
 /**
- * Loads ioredis (see src/redis/ioredis.ts) and the twenty files of uuid on first use.
+ * Loads ioredis (see src/redis/ioredis.ts) on first use.
  *
  * @type {Plugin}
  */
@@ -49,37 +51,27 @@ const requiredLate = {
       ? 'let loaded; export const ioredis = () => (loaded ??= require("ioredis"));'
       : null;
   },
-  transform(code) {
-    const late = code.replace(UUID_IMPORT, 'let uuids; const uuid = () => (uuids ??= require("uuid")).v4();');
-    return late === code ? null : { code: late, map: null };
-  },
 };
-const UUID_IMPORT = 'import { v4 as uuid } from "uuid";';
 
 /**
- * Rewrites `import.meta.url` to the module's unbundled location, since modules find programs and files relative to it.
+ * Gives each module the `import.meta.url` that it would have without bundling, since modules find programs and files relative
+ * to it.
  *
  * @param {string} root
- * @param {boolean} isCommonJs
  * @returns {Plugin}
  */
-function ownUrls(root, isCommonJs) {
-  const mark = "OWN_URL_OF";
-  const here = isCommonJs ? 'require("node:url").pathToFileURL(__filename)' : "import.meta.url";
+function ownUrls(root) {
   return {
     name: "own-urls",
+    resolveId: (id) => (id === OUTPUT_URL ? id : null),
+    load: (id) =>
+      id === OUTPUT_URL ? "export const outputUrl = (path) => new URL(path, import.meta.url).href;" : null,
     transform(code, id) {
-      const path = JSON.stringify(relative(root, id).split(sep).join("/"));
       if (!id.endsWith(".ts") || !code.includes("import.meta.url")) return null;
-      // No line moves, so the source map stays valid.
-      return { code: code.replaceAll("import.meta.url", `${mark}(${path})`), map: null };
-    },
-    renderChunk(code, { fileName }) {
-      const up = posix.relative(posix.dirname(fileName), ".");
-      const placed = code.replaceAll(new RegExp(`${mark}\\("([^"]+)\\.ts"\\)`, "g"), (_, module) => {
-        return `new URL(${JSON.stringify(posix.join(up, `${module}.js`))}, ${here}).href`;
-      });
-      return { code: placed, map: null };
+      const path = JSON.stringify(relative(root, id).split(sep).join("/").replace(/\.ts$/, ".js"));
+      const placed = code.replaceAll("import.meta.url", `outputUrl(${path})`);
+      // The import goes last, so no line moves and the source map stays valid.
+      return { code: `${placed}\nimport { outputUrl } from "${OUTPUT_URL}";`, map: null };
     },
   };
 }

@@ -1,7 +1,10 @@
 /** npm makes a working package from a clone that has no build. */
 import { execFile } from "node:child_process";
 import {
+  appendFileSync,
   cpSync,
+  mkdirSync,
+  readdirSync,
   existsSync,
   mkdtempSync,
   readFileSync,
@@ -55,9 +58,22 @@ function prepare(
   return run(process.execPath, ["scripts/build.mjs", "--if-needed"], { cwd, env });
 }
 
+/** Links the installed packages, except the optional peers: a clone has them only once it has run the tests. */
+function withoutPeers(): string {
+  const modules = join(folder, "modules");
+  const { peerDependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
+    peerDependencies: object;
+  };
+  const peers = Object.keys(peerDependencies).map((name) => name.split("/")[0]);
+  mkdirSync(modules);
+  for (const name of readdirSync(join(root, "node_modules")))
+    if (!peers.includes(name)) symlinkSync(join(root, "node_modules", name), join(modules, name));
+  return modules;
+}
+
 let built: string;
 beforeAll(async () => {
-  built = clone("built", join(root, "node_modules"));
+  built = clone("built", withoutPeers());
   await run("npm", ["run", "--silent", "prepare"], { cwd: built });
 }, BUILD_MS);
 
@@ -128,4 +144,13 @@ test("a newer source is built again", async () => {
   utimesSync(join(built, "src", "index.ts"), later, later);
   await prepare(built, "install");
   expect(existsSync(marker)).toBe(false);
+});
+
+test.each([
+  ["code", 'export { default as undeclared } from "express";'],
+  ["types", 'export type { Express } from "express";'],
+])("the build fails if shipped %s would need an undeclared package", async (name, line) => {
+  const place = clone(name, join(root, "node_modules"));
+  appendFileSync(join(place, "src", "index.ts"), line);
+  await expect(prepare(place, "pack")).rejects.toThrow(/must declare.*\n.* imports express/);
 });

@@ -1,6 +1,7 @@
 /** The published package in user projects: ESM and CommonJS, two TypeScript majors, with and without Node's types. */
 import { execFile } from "node:child_process";
 import {
+  copyFileSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -64,18 +65,14 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(project, { recursive: true }));
 
-const ENTRIES = [
-  "",
-  "/chaos",
-  "/iovalkey",
-  "/node-redis",
-  "/opentelemetry",
-  "/prometheus",
-  "/redlock",
-  "/sim",
-  "/testing",
-  "/valkey-glide",
-];
+const { exports: EXPORTS } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
+  exports: object;
+};
+const ENTRIES = Object.keys(EXPORTS)
+  .filter((path) => path !== "./package.json")
+  .map((path) => path.slice(1));
+/** The code or the types of these entries import an optional peer. */
+const NEED_PEERS = ["/fastify", "/nestjs", "/opentelemetry", "/prometheus"];
 
 test("has what it needs, and nothing else", () => {
   const files = packed.files.map(({ path }) => path);
@@ -142,9 +139,11 @@ describe("at run time", () => {
   });
 
   test("CommonJS: require of every entry, and a lock, where `require` cannot load ES modules, as in Jest", async () => {
+    // Nest 12 is an ES module itself.
+    const entries = ENTRIES.filter((entry) => entry !== "/nestjs");
     writeFileSync(
       join(project, "cjs.cjs"),
-      `${ENTRIES.map((entry) => `require("holdfast${entry}");`).join("\n")}
+      `${entries.map((entry) => `require("holdfast${entry}");`).join("\n")}
       const { createLocker } = require("holdfast");
       const { default: Redlock } = require("holdfast/redlock");
       (async () => {${work} console.log(typeof Redlock); })();`,
@@ -155,11 +154,11 @@ describe("at run time", () => {
     expect(stdout).toBe("true\nfunction\n");
   });
 
-  test("memory mode waits neither for ioredis nor for what talks to servers", async () => {
+  test("memory mode does not load ioredis", async () => {
     writeFileSync(
       join(project, "memory.cjs"),
       `const { createLocker } = require("holdfast");
-      const loaded = () => Object.keys(require.cache).filter((file) => /ioredis|shared.servers/.test(file)).length > 0;
+      const loaded = () => Object.keys(require.cache).filter((file) => /node_modules.ioredis/.test(file)).length > 0;
       (async () => {${work}
       console.log(loaded());
       await createLocker({ mode: "single", nodes: ["redis://127.0.0.1:1"] }).close();
@@ -199,18 +198,40 @@ describe("at run time", () => {
     expect(stdout).toBe("true\ntrue false\ntrue false\n");
   });
 
-  test("as npm installs it, without the optional packages: all other entries", async () => {
+  test("every entry gives `import` and `require` the same objects", async () => {
+    copyFileSync(join(root, "test/projects/programs/entries.cjs"), join(project, "entries.cjs"));
+    await run(process.execPath, ["entries.cjs"], { cwd: project });
+  });
+
+  test("a stack trace has the names of the source, and points at indented code", async () => {
+    const program =
+      'try { require("holdfast").createLocker({}); } catch (error) { console.log(error.stack); }';
+    const { stdout } = await run(process.execPath, ["-e", program], { cwd: project });
+    const [, file = "", line] = /at \S*createLocker \((.*):(\d+):\d+\)/.exec(stdout) ?? [];
+    expect(file, stdout).toContain(join("holdfast", "dist"));
+    expect(readFileSync(file, "utf8").split("\n")[Number(line) - 1]).toMatch(/^\t/);
+  });
+
+  test("as npm installs it, without the optional packages: all other entries, and their types", async () => {
     const bare = mkdtempSync(join(tmpdir(), "holdfast-bare-"));
     writeFileSync(join(bare, "package.json"), JSON.stringify({ type: "module" }));
     const flags = ["--prefer-offline", "--no-audit", "--no-fund", "--ignore-scripts"];
     await run("npm", ["install", ...flags, join(project, packed.filename)], { cwd: bare });
-    expect(readdirSync(join(bare, "node_modules"))).toContain("ioredis"); // its peer, as npm installs peers
-    const entries = ENTRIES.filter((entry) => entry !== "/prometheus" && entry !== "/opentelemetry");
+    expect(readdirSync(join(bare, "node_modules"))).toContain("ioredis");
+    const entries = ENTRIES.filter((entry) => !NEED_PEERS.includes(entry));
     writeFileSync(
       join(bare, "bare.js"),
       entries.map((entry) => `await import("holdfast${entry}");`).join("\n"),
     );
     await run(process.execPath, ["bare.js"], { cwd: bare });
+    copyFileSync(join(bare, "bare.js"), join(bare, "bare.ts"));
+    const types = ["--strict", "--noEmit", "--module", "nodenext", "--types", "node"];
+    const typeRoots = ["--typeRoots", join(root, "node_modules", "@types")];
+    const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
+    const checked = await run(process.execPath, [tsc, ...types, ...typeRoots, "bare.ts"], {
+      cwd: bare,
+    }).catch((error: { stdout: string }) => error);
+    expect(checked.stdout).toBe("");
     writeFileSync(join(bare, "missing.js"), 'await import("holdfast/prometheus");');
     await expect(run(process.execPath, ["missing.js"], { cwd: bare })).rejects.toThrow(/prom-client/);
     const { stdout } = await run("npx", ["--no-install", "holdfast", "--version"], { cwd: bare });
@@ -254,7 +275,9 @@ describe("types", () => {
   `;
   /** Errors keep the properties that programs read. */
   const everything = `
-    ${ENTRIES.map((entry, index) => `export * as e${index} from "holdfast${entry}";`).join("\n")}
+    ${ENTRIES.filter((entry) => entry !== "/fastify" && entry !== "/nestjs")
+      .map((entry, index) => `export * as e${index} from "holdfast${entry}";`)
+      .join("\n")}
     import { QuorumUnreachableError } from "holdfast";
     export const said = (error: QuorumUnreachableError): string => error.errors[0].message + error.nodes.length;
   `;
