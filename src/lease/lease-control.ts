@@ -1,6 +1,7 @@
 /** The library's side of a lease: errors, events and the release. lease-state.ts decides whether it is valid. */
 import { assert } from "../assert.ts";
 import type { Instant } from "../clock/clock.ts";
+import type { OpenCalls } from "../clock/open-calls.ts";
 import { LeaseLostError, type NodeReport } from "../errors.ts";
 import type { Grant, ReleaseReport } from "../protocol/held-lock.ts";
 import { reportsForAll, reportsOfTally } from "../protocol/report.ts";
@@ -22,6 +23,8 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   /** The extension in flight, and how many have succeeded. */
   extension: Promise<unknown> | undefined;
   extensions = 0;
+  /** The bodies of nested `using` calls that run under this lease. */
+  nestedBodies: OpenCalls | undefined;
   #extender: Extender | undefined;
   #report: Promise<ReleaseReport> | undefined;
   #onRelease: ((report: Promise<ReleaseReport>) => void) | undefined;
@@ -76,8 +79,11 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   }
 
   release(work: Work): Promise<ReleaseReport> {
-    if (this.#report === undefined) this.isReleased = true;
-    return (this.#report ??= this.#giveBack(work));
+    if (this.#report !== undefined) return this.#report;
+    this.isReleased = true;
+    this.#report = this.#giveBack(work);
+    this.#stopNestedBodies();
+    return this.#report;
   }
 
   async detach(): Promise<LeaseToken> {
@@ -91,6 +97,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.#report = Promise.resolve({ outcome: "detached", uncertain: [] });
     this.#emitReleased("detached", terms.home.clock.coarseNow(), this.validUntil);
     this.onAborted();
+    this.#stopNestedBodies();
     const { keys, holder, fence, shared } = this.lease;
     const token = { keys, holder, fence, proposal: this.lock.largestProposal, ttlMs: extender.ttlMs };
     return shared.length > 0 ? { ...token, shared } : token;
@@ -123,6 +130,11 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   protected onAborted(): void {
     this.terms.home.queue.leave(this.terms);
     this.terms.home.unlist(this.terms);
+  }
+
+  /** An explicit release does not wait for them: one of them may be its caller. */
+  #stopNestedBodies(): void {
+    if (this.nestedBodies?.count) this.abortSignal(new LeaseLostError(this.lease, "released"));
   }
 
   #giveBack(work: Work): Promise<ReleaseReport> {

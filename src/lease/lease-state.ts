@@ -107,6 +107,11 @@ export abstract class LeaseState<Reason> implements LockLease {
     this.#timer.cancel();
   }
 
+  /** For a released lease whose work still runs. */
+  abortSignal(reason: Reason): void {
+    (this.#abort ??= new AbortController()).abort(reason);
+  }
+
   /** For a lost lease: runs `run` when its validity ends, unless it is released first. */
   protected atExpiry(run: () => void): void {
     this.#timer = this.#clock.at(this.validUntil, run);

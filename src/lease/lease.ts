@@ -79,8 +79,8 @@ export class Lease implements AsyncDisposable {
 
   /**
    * Aborts with a `LeaseLostError` when the lease is about to end and was not extended: `max(50 ms, 5 % of the ttl)` (at most a quarter of the ttl)
-   * before the validity ends. Aborts at once when a quorum of nodes reports that the lock is gone, or the locker closes. Not aborted by
-   * `release()`. Listeners run in the async context in which the signal was first read.
+   * before the validity ends. Aborts at once when a quorum of nodes reports that the lock is gone, or the locker closes. `release()` aborts it
+   * only while a nested `using` still runs. Listeners run in the async context in which the signal was first read.
    *
    * @example
    * await locker.using("report", async ({ signal }) => {

@@ -5,6 +5,7 @@ import { within } from "../clock/latch.ts";
 import { AcquireTimeoutError, DeadlockError, QuorumUnreachableError } from "../errors.ts";
 import { checkFunction, namedOptions } from "../options/checks.ts";
 import type { ComputeOptions } from "../options/options.ts";
+import { checkBody } from "./deferred-work.ts";
 import type { LockerParts } from "./environment.ts";
 import { scopesOf, workUnder } from "./using.ts";
 import type { FreeWaits, KeyState } from "./when-free.ts";
@@ -53,7 +54,7 @@ export class Computations {
     const { settings, kinds, shards } = this.#parts;
     const { read, compute, withoutLock, ...options } = namedOptions(given, OPTION_NAMES);
     checkFunction("read", read);
-    checkFunction("compute", compute);
+    checkBody("compute", compute);
     if (withoutLock !== undefined) checkFunction("withoutLock", withoutLock);
     checkKey(key, settings.nodePrefixes);
     // The default wait outlasts the lock of a crashed process.
@@ -129,6 +130,7 @@ export class Computations {
     await workUnder(lease, call.nodeKeys, async () => {
       // Another process may have stored the value since the first read.
       found = (await lookUp(read)) ?? (await calculate(() => compute(lease)));
+      return found?.value;
     }).catch((error: unknown) => {
       // The value is still good if the lease was lost.
       if (found === undefined) throw error;

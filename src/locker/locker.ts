@@ -135,14 +135,26 @@ export class Locker implements AsyncDisposable {
    * lease must hold all its keys, or the call rejects with `DeadlockError`. Nested bodies do not exclude each other, and the lock is
    * released after the last one.
    *
+   * The lock ends with `body`, so consume generators, streams and Observables inside it.
+   *
    * @example
-   * const pages = await locker.using("report", { waitMs: 5_000 }, async ({ signal, fence }) => {
+   * const pages = await locker.using("report", async ({ signal, fence }) => {
    *   signal.throwIfAborted(); // Between two steps; or give the signal to `fetch`.
    *   return fence > 0 ? 12 : 0;
    * });
    * console.log(pages);
    */
   using<T>(keys: Keys, body: (lease: Lease) => T | Promise<T>): Promise<T>;
+  /**
+   * Acquires a lease with these options, extends it while `body` runs, then releases it. Rejects like `acquire` before `body` starts. If
+   * the lease was lost, rejects with `LeaseLostError` even if `body` has done its work; its `cause` is the body's error, if any.
+   *
+   * A nested `using` of the same key needs `within: lease` or `reentrant: true`. The lock ends with `body`, so consume generators, streams
+   * and Observables inside it.
+   *
+   * @example
+   * await locker.using("report", { waitMs: 5_000 }, ({ fence }) => console.log(`locked, fencing token ${fence}`));
+   */
   using<T>(keys: Keys, options: UsingOptions, body: (lease: Lease) => T | Promise<T>): Promise<T>;
   async using<T>(keys: Keys, first: UsingOptions | Body<T>, second?: Body<T>): Promise<T> {
     const [options, body] = usingArguments<UsingOptions, Body<T>>(first, second);

@@ -47,8 +47,9 @@ export class NamedLock {
     return attempt;
   }
 
-  /** As `locker.using`. */
+  /** As `locker.using`. If the lease was lost, rejects with `LeaseLostError` even if `body` has done its work. */
   using<T>(body: (lease: Lease) => T | Promise<T>): Promise<T>;
+  /** As `locker.using` with options. If the lease was lost, rejects with `LeaseLostError` even if `body` has done its work. */
   using<T>(options: UsingOptions, body: (lease: Lease) => T | Promise<T>): Promise<T>;
   async using<T>(first: UsingOptions | Body<T>, second?: Body<T>): Promise<T> {
     const [options, body] = usingArguments<UsingOptions, Body<T>>(first, second);

@@ -1,8 +1,9 @@
 /** `oncePer`: the first caller keeps the lock for most of the period, however short its job, so later callers find it taken. */
 import { OptionRangeError } from "../errors.ts";
-import { AT_LEAST_1, checkFunction, namedOptions, number } from "../options/checks.ts";
+import { AT_LEAST_1, namedOptions, number } from "../options/checks.ts";
 import type { Period } from "../options/options.ts";
 import { TTL_MS_MIN } from "../options/settings.ts";
+import { checkBody } from "./deferred-work.ts";
 import type { LockerParts } from "./environment.ts";
 import { type Body, workUnder } from "./using.ts";
 
@@ -50,7 +51,7 @@ export async function oncePer<T>(
 ): Promise<OncePer<T>> {
   const periodMs = periodMsOf(period);
   const maxHoldMs = maxHoldMsOf(options, periodMs);
-  checkFunction("job", job);
+  checkBody("job", job);
   // If the process dies during the job, the lock must expire before the next period.
   const mostMs = Math.max(USUAL_TTL_MS_MIN, Math.floor(periodMs / 2));
   const ttlMs = Math.max(TTL_MS_MIN, Math.min(parts.settings.ttlMs, mostMs));

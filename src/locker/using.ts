@@ -13,9 +13,9 @@ import { controlOf, Lease } from "../lease/lease.ts";
 import { assertCovers } from "../lease/lock-keys.ts";
 import type { ReleaseOptions } from "../lease/terms.ts";
 import { isShared } from "../node/readers.ts";
-import { checkFunction } from "../options/checks.ts";
 import type { UsingOptions } from "../options/options.ts";
 import { shown } from "../text.ts";
+import { checkBody, warnIfDeferred } from "./deferred-work.ts";
 import type { LockerParts } from "./environment.ts";
 import type { Shards } from "./shards.ts";
 
@@ -33,17 +33,15 @@ interface Scope {
 /** Shared by all lockers: before Node 24, every promise copies every storage. With 200 storages, a lease cost 30 ms of CPU. */
 const contexts = new AsyncLocalStorage<Scope | undefined>();
 
-const nestedBodies = new WeakMap<Lease, OpenCalls>();
-
 const STOPPED: ReleaseOptions = { done: false };
 
 type Outcome<T> = { readonly value: T } | { readonly error: unknown };
 
 /** Resolves the overloads `using(body)` and `using(options, body)`. */
 export function usingArguments<Options, Run>(first: Options | Run, second?: Run): [Options, Run] {
-  if (typeof first === "function") return [NO_OPTIONS as Options, first as Run];
-  checkFunction("body", second);
-  return [first as Options, second as Run];
+  const [options, body] = typeof first === "function" ? [NO_OPTIONS, first] : [first, second];
+  checkBody("body", body);
+  return [options as Options, body as Run];
 }
 
 /** Releases the lease after the body and all nested bodies. Skips the body if the lease has expired since the vote (K8). */
@@ -54,22 +52,23 @@ export async function workUnder<T>(
 ): Promise<T> {
   const lossBefore = controlOf(lease).lossSinceGrant();
   const outcome = lossBefore === undefined ? await outcomeOf(lease, nodeKeys, body) : { error: lossBefore };
-  const others = nestedBodies.get(lease);
-  if (others !== undefined) await others.allEnded();
+  if ("value" in outcome) warnIfDeferred(outcome.value, lease);
+  const { nestedBodies } = controlOf(lease);
+  // Another body may begin before this function resumes, so no `await` may come between the last check and the release.
+  while (nestedBodies?.count) await nestedBodies.allEnded();
   const loss = controlOf(lease).lossOfWork();
   // K10: a body that fails while its locker closes was interrupted.
   await lease.release("error" in outcome && !controlOf(lease).isOpen ? STOPPED : undefined);
   return resultOf(outcome, loss);
 }
 
-/** Runs the body under an outer lease. An early release counts as a loss. */
+/** Runs the body under an outer lease. An early release aborts the signal, and counts as a loss. */
 export async function workWithin<T>(
   lease: Lease,
   nodeKeys: readonly string[],
   body: () => T | Promise<T>,
 ): Promise<T> {
-  const others = nestedBodies.get(lease) ?? new OpenCalls();
-  nestedBodies.set(lease, others);
+  const others = (controlOf(lease).nestedBodies ??= new OpenCalls());
   others.begin();
   const outcome = await outcomeOf(lease, nodeKeys, body);
   const loss =

@@ -104,7 +104,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     name: "a lock is given back under a body that works within",
     rule: "re-entry",
     file: "src/locker/using.ts",
-    find: "if (others !== undefined) await others.allEnded();",
+    find: "while (nestedBodies?.count) await nestedBodies.allEnded();",
     replace: "",
   },
   {
@@ -181,7 +181,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     name: "a leader that has ended keeps the lock",
     rule: "leader",
     file: "src/locker/leader/lead.ts",
-    find: "    await lease.release();\n",
+    find: "    await releaseAfterNestedBodies(lease);\n",
     replace: "",
   },
   {

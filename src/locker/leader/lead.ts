@@ -2,8 +2,9 @@
 import { OwnAbort } from "../../callbacks.ts";
 import { type Ends, hasAborted, sleep } from "../../clock/latch.ts";
 import { controlOf, type Lease } from "../../lease/lease.ts";
-import { checkFunction, checkOwner, namedOptions } from "../../options/checks.ts";
+import { checkOwner, namedOptions } from "../../options/checks.ts";
 import type { LeadOptions } from "../../options/options.ts";
+import { checkBody, warnIfDeferred } from "../deferred-work.ts";
 import type { LockerParts } from "../environment.ts";
 import type { Locker } from "../locker.ts";
 
@@ -30,7 +31,7 @@ export async function lead<T>(
   body: (term: Term) => T | Promise<T>,
   given: LeadOptions,
 ): Promise<T | undefined> {
-  checkFunction("body", body);
+  checkBody("body", body);
   const { value, ttlMs, signal } = namedOptions(given, { value: true, signal: true, ttlMs: true });
   if (value !== undefined) checkOwner(value, "value");
   shards.refuseClosed();
@@ -67,13 +68,21 @@ async function serve<T>(
   try {
     if (controlOf(lease).loss() !== undefined) return undefined;
     const value = await body({ term: lease.fence, value: lease.owner, signal, lease });
+    warnIfDeferred(value, lease);
     return controlOf(lease).lossOfWork() === undefined ? { value } : undefined;
   } catch (error) {
     // Most bodies throw when their signal aborts.
     if (controlOf(lease).lossOfWork() === undefined && !signal.aborted) throw error;
     return undefined;
   } finally {
+    await releaseAfterNestedBodies(lease);
     for (const source of sources) source?.removeEventListener("abort", resign);
-    await lease.release();
   }
+}
+
+/** As in `workUnder`, no `await` may come between the last check and the release. */
+async function releaseAfterNestedBodies(lease: Lease): Promise<void> {
+  const { nestedBodies } = controlOf(lease);
+  while (nestedBodies?.count) await nestedBodies.allEnded();
+  await lease.release();
 }

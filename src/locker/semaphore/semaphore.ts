@@ -102,8 +102,9 @@ export class Semaphore {
     return this.#shard.failures.attempt(result, call);
   }
 
-  /** Like `locker.using`, under a permit. A nested `using` takes another permit. */
+  /** Like `locker.using`, under a permit: rejects with `LeaseLostError` if the permit was lost. A nested `using` takes another permit. */
   using<T>(body: (lease: Permit) => T | Promise<T>): Promise<T>;
+  /** Like `locker.using` with options: rejects with `LeaseLostError` if the permit was lost. A nested `using` takes another permit. */
   using<T>(options: PermitOptions, body: (lease: Permit) => T | Promise<T>): Promise<T>;
   async using<T>(first: PermitOptions | Body<T, Permit>, second?: Body<T, Permit>): Promise<T> {
     const [options, body] = usingArguments<PermitOptions, Body<T, Permit>>(first, second);

@@ -69,3 +69,10 @@ test("a loss aborts the signal at once, and the validity ends later", async () =
   await nodes.clock.advance(VALID_MS);
   expect(lease.events.at(-1)).toBe(`over at ${VALID_MS}`);
 });
+
+test.each(["before", "after"])("abortSignal reaches a signal that is first read %s it", async (when) => {
+  const lease = (await new ScriptedNodes().acquire()).lease();
+  const early = when === "before" ? lease.signal(AbortController) : undefined;
+  lease.abortSignal("gone");
+  expect((early ?? lease.signal(AbortController)).reason).toBe("gone");
+});

@@ -1,11 +1,14 @@
 /** Re-entry is opt-in, costs nothing per locker, and retains no finished work. */
 import { executionAsyncResource } from "node:async_hooks";
+import { once } from "node:events";
+import { setImmediate } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
 import { describe, expect, test } from "vitest";
 
-import { createLocker, type Locker } from "../../../src/index.ts";
+import { createLocker, type Lease, type LeaseLostError, type Locker } from "../../../src/index.ts";
+import { createTestLocker } from "../../../src/testing/index.ts";
 
 test("any number of lockers leave one mark on the promises of a process", async () => {
   const first = createLocker({ mode: "memory" });
@@ -155,3 +158,50 @@ async function collected(): Promise<void> {
     gc();
   }
 }
+
+describe("a nested body never runs without the lock unnoticed", () => {
+  type Outer = (locker: Locker, key: string, body: (lease: Lease) => void) => Promise<unknown>;
+
+  test.each<[string, Outer]>([
+    ["using", (locker, key, body) => locker.using(key, body)],
+    ["oncePer", (locker, key, body) => locker.oncePer("hour", key, body)],
+    ["lead", (locker, key, body) => locker.lead(key, ({ lease }) => body(lease))],
+  ])("under %s, in whichever microtask after the last body it begins", async (_, outer) => {
+    await using locker = createTestLocker();
+    const outcomes = new Set<unknown>();
+    for (let hops = 0; hops < 16; hops++) {
+      const key = `k${hops}`;
+      let late: Promise<unknown> = Promise.resolve();
+      await outer(locker, key, (within) => {
+        const loaded = setImmediate();
+        void locker.using(key, { within }, () => loaded);
+        const begin = async () => {
+          await loaded;
+          for (let hop = 0; hop < hops; hop++) await Promise.resolve();
+          await locker.using(key, { within }, async () => {
+            await setImmediate();
+            outcomes.add(within.isHeld() ? "held" : "ran without the lock");
+          });
+        };
+        late = begin().catch((error: LeaseLostError) => outcomes.add(error.code));
+      });
+      await late;
+    }
+    expect([...outcomes]).toEqual(["held", "LEASE_LOST"]);
+  });
+
+  test.each(["release", "detach"] as const)("an early %s aborts its signal", async (end) => {
+    await using locker = createTestLocker();
+    const lease = await locker.acquire("k", { autoExtend: true });
+    const nested = locker.using("k", { within: lease }, ({ signal }) => once(signal, "abort"));
+    await Promise.all([expect(nested).rejects.toMatchObject({ lossCause: "released" }), lease[end]()]);
+  });
+
+  test("a release after its end aborts nothing", async () => {
+    await using locker = createTestLocker();
+    const lease = await locker.acquire("k", { autoExtend: true });
+    await locker.using("k", { within: lease }, () => {});
+    await lease.release();
+    expect(lease.signal.aborted).toBe(false);
+  });
+});

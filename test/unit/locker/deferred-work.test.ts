@@ -1,0 +1,77 @@
+/** Work that would start after the release is refused or reported. */
+import { Readable } from "node:stream";
+
+import { of } from "rxjs";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+
+import type { Locker } from "../../../src/index.ts";
+import { createTestLocker } from "../../../src/testing/index.ts";
+
+async function* rows() {
+  yield 1;
+}
+
+function* numbers() {
+  yield 1;
+}
+
+function warnings(): string[] {
+  const found: string[] = [];
+  const spy = vi.spyOn(process, "emitWarning").mockImplementation((text) => void found.push(String(text)));
+  onTestFinished(() => spy.mockRestore());
+  return found;
+}
+
+describe.each<[string, (locker: Locker, body: () => unknown) => Promise<unknown>]>([
+  ["using", (locker, body) => locker.using("k", body)],
+  ["a named lock", (locker, body) => locker.lock("k").using({}, body)],
+  ["a semaphore", (locker, body) => locker.semaphore("k", { permits: 2 }).using(body)],
+  ["lead", (locker, body) => locker.lead("k", body)],
+  ["computeOnce", (locker, compute) => locker.computeOnce("k", { read: () => undefined, compute })],
+  ["oncePer", (locker, body) => locker.oncePer("day", "k", body).then((run) => run.ran && run.value)],
+])("%s", (_, call) => {
+  test.each([rows, numbers, rows.bind(undefined)])("refuses a generator function", async (body) => {
+    await using locker = createTestLocker();
+    await expect(call(locker, body)).rejects.toThrow(/must not be a generator function.*CONFIG_INVALID/);
+  });
+
+  test.each<[string, unknown]>([
+    ["a generator", rows()],
+    ["a generator", numbers()],
+    ["a stream", Readable.from([1])],
+    ["a stream", new ReadableStream()],
+    ["an Observable", of(1)],
+    ["an array of promises", [Promise.resolve()]],
+  ])("returns %s with a warning", async (kind, result) => {
+    await using locker = createTestLocker();
+    const found = warnings();
+    expect(await call(locker, async () => result)).toBe(result);
+    expect(found).toEqual([expect.stringContaining(`returned ${kind}`)]);
+  });
+});
+
+test("finished work, and a generator that the outer body consumes, cause no warning", async () => {
+  await using locker = createTestLocker();
+  const found = warnings();
+  const strict = new Proxy({}, { has: () => expect.unreachable() });
+  const results = [
+    null,
+    [1],
+    new Map().values(),
+    { rows: rows() },
+    { subscribe() {} },
+    new Response(""),
+    strict,
+  ];
+  for (const result of results) await locker.using("k", () => result);
+  await locker.using("k", async (within) => [...(await locker.using("k", { within }, () => numbers()))]);
+  expect(found).toEqual([]);
+});
+
+test("a busy route does not flood the log", async () => {
+  await using locker = createTestLocker();
+  const found = warnings();
+  for (let id = 0; id < 30; id++) await locker.using(`invoice:${id}`, () => rows());
+  expect(found).toHaveLength(10);
+  expect(found.at(-1)).toMatch(/"invoice:9".*suppressed/);
+});
