@@ -7,7 +7,7 @@ import { OpenCalls } from "../clock/open-calls.ts";
 import { LeaseLostError, LockerClosedError, QueueFullError, QuorumUnreachableError } from "../errors.ts";
 import type { Events } from "../events.ts";
 import { Beats } from "../lease/beats.ts";
-import { LeaseControl } from "../lease/lease-control.ts";
+import { CONTROL, LeaseControl } from "../lease/lease-control.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import type { LeaseHome, LeaseTerms, Work } from "../lease/terms.ts";
 import { waiterName } from "../node/client-name.ts";
@@ -246,6 +246,7 @@ export class Acquirer {
     const waitedMs = clock.coarseNow() - call.began;
     const [remainingMs, nodes] = [control.remainingMs(), control.reports()];
     const event = { type: "acquired", keys, holder, fence, attempts, waitedMs, remainingMs, nodes } as const;
+    Object.defineProperty(event, CONTROL, { value: control });
     tell(() => events.emit(() => event));
   }
 

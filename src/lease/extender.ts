@@ -53,6 +53,7 @@ export class Extender {
     const { lease, lock, terms } = this.control;
     while (this.control.extension !== undefined) await this.control.extension;
     lease.assertHeld();
+    this.control.onYield?.("downgrade");
     lock.share();
     this.#home.queue.share(terms);
     for (;;) {

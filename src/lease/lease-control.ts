@@ -12,6 +12,9 @@ import type { LeaseTerms, LeaseToken, Work } from "./terms.ts";
 
 const GRANTED = { verdict: "granted", reason: "granted", detail: "granted" } as const;
 
+/** For `holdfast chaos`: the hidden property of an `acquired` event that leads to its lease. */
+export const CONTROL: unique symbol = Symbol.for("holdfast.lease-control");
+
 export class LeaseControl extends LeaseState<LeaseLostError> {
   readonly lease: Lease = new Lease(this);
   readonly terms: LeaseTerms;
@@ -28,6 +31,8 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   #extender: Extender | undefined;
   #report: Promise<ReleaseReport> | undefined;
   #onRelease: ((report: Promise<ReleaseReport>) => void) | undefined;
+  /** For `holdfast chaos`: called before any request that lets other clients in. Events come only after the replies. */
+  onYield: ((step: "downgrade" | "release") => void) | undefined;
 
   constructor(grant: Grant, terms: LeaseTerms) {
     super(grant, terms.call, terms.home.clock);
@@ -91,6 +96,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     extender.stop();
     while (this.extension !== undefined) await this.extension; // H1
     this.refuseEnded();
+    this.onYield?.("release");
     this.end();
     this.lock.end("detached");
     this.isReleased = true;
@@ -140,6 +146,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   #giveBack(work: Work): Promise<ReleaseReport> {
     const { terms, validUntil } = this;
     const { clock, events } = terms.home;
+    this.onYield?.("release");
     const beganAt = events.isHeard ? clock.coarseNow() : undefined;
     // K8: the lock reports by its own validity, which may be longer than that of the lease.
     const mayEndFirst = terms.call.maxHoldMs < Infinity || !this.isOpen;
