@@ -29,8 +29,13 @@ export function counted(n: number, word: string): string {
   return `${n} ${word}${n === 1 ? "" : "s"}`;
 }
 
+/** Masking a longer text could take seconds, and cutting it first could expose a password. */
+const MASKED_LENGTH_MAX = 10_000;
+
 /** Any value as one short line, without URL credentials. */
 export function shown(value: unknown): string {
+  if (typeof value === "string" && value.length > MASKED_LENGTH_MAX)
+    return `a text of ${value.length} characters`;
   const text = typeof value === "string" ? printableJson(withoutCredentials(value)) : printed(value);
   return text.length > 80 ? `${text.slice(0, 77)}...` : text;
 }

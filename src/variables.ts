@@ -2,23 +2,39 @@
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
-const BYTE_ORDER_MARK = "\uFEFF";
+/** A mangled name: whole lines, indentation, a byte-order mark or `export` before the name, or white space after it. */
+const MANGLED = /(?:^|\n)[^\S\n]*(?:export[^\S\n]+)?([\w-]+)[^\S\n]*$/;
 
 /** A quoted value, optionally followed by a comment. */
 const QUOTED = /^(["'`])(.*)\1(?:\s+#[^"'`]*)?$/s;
 
+/** More layers of quotes than any chain of tools adds. It bounds the work on a text of nothing but quotes. */
+const LAYERS_MAX = 16;
+
 /** An empty value counts as unset: compose files pass missing variables that way. */
 export function variable(name: string, env: Variables = process.env): string | undefined {
-  // An env file's byte-order mark ends up in its first variable's name.
-  return plainText(env[name] ?? env[BYTE_ORDER_MARK + name] ?? "") || undefined;
+  return plainText(env[name] ?? underMangledName(name, env) ?? "") || undefined;
+}
+
+function underMangledName(name: string, env: Variables): string | undefined {
+  const mangled = Object.keys(env).findLast((each) => each.includes(name) && intendedName(each) === name);
+  return mangled === undefined ? undefined : env[mangled];
+}
+
+/**
+ * The name that an env file's author wrote. Node 20's `--env-file` prepends blank lines with spaces, indented comments and tabs to it, and
+ * several tools prepend a byte-order mark. A variable that is commented out keeps its `#`.
+ */
+export function intendedName(name: string): string {
+  return MANGLED.exec(name)?.[1] ?? name;
 }
 
 /**
  * Strips surrounding white space and every layer of quotes. Shells, systemd and Node remove one layer, docker and Kubernetes none, and
  * Windows files leave a carriage return.
  */
-export function plainText(text: string): string {
+export function plainText(text: string, layers: number = LAYERS_MAX): string {
   const trimmed = text.trim();
-  const inner = QUOTED.exec(trimmed)?.[2];
-  return inner === undefined ? trimmed : plainText(inner);
+  const inner = layers > 0 ? QUOTED.exec(trimmed)?.[2] : undefined;
+  return inner === undefined ? trimmed : plainText(inner, layers - 1);
 }

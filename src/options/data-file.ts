@@ -1,14 +1,26 @@
 /** Reads hand-written JSON, with comments and trailing commas, in UTF-8 or UTF-16. */
-import { readFileSync } from "node:fs";
-
 import stripJsonComments from "strip-json-comments";
 
 import { faultInJson } from "./json-fault.ts";
+import { bytesInFile } from "./small-file.ts";
+
+/** Far deeper than any options, and far from a stack overflow in code that walks them. */
+const DEPTH_MAX = 32;
 
 /** Errors give a position but never quote the file, which may contain passwords. */
 export function dataInFile(path: string): unknown {
   // Comments become spaces, which preserves positions.
-  const json = stripJsonComments(textOf(readFileSync(path)), { trailingCommas: true });
+  const data = parsed(stripJsonComments(textOf(bytesInFile(path)), { trailingCommas: true }));
+  if (isDeeperThan(DEPTH_MAX, data)) throw new Error(`it is nested more than ${DEPTH_MAX} levels deep`);
+  return data;
+}
+
+function isDeeperThan(levels: number, data: unknown): boolean {
+  if (typeof data !== "object" || data === null) return false;
+  return levels === 0 || Object.values(data).some((each) => isDeeperThan(levels - 1, each));
+}
+
+function parsed(json: string): unknown {
   try {
     return JSON.parse(json);
   } catch {
@@ -19,10 +31,12 @@ export function dataInFile(path: string): unknown {
 /** Drops a byte-order mark. Rejects other encodings, because a wrong guess would corrupt passwords. */
 function textOf(bytes: Uint8Array): string {
   const encoding = encodingOf(bytes);
+  const lenient = new TextDecoder(encoding).decode(bytes);
+  if (lenient.includes("\0")) throw new Error("it is binary, or in another encoding than UTF-8 or UTF-16");
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch {
-    const before = new TextDecoder(encoding).decode(bytes).split("\uFFFD", 1)[0] ?? "";
+    const before = lenient.split("\uFFFD", 1)[0] ?? "";
     throw new Error(`line ${before.split("\n").length} is not in UTF-8: save the file as UTF-8`);
   }
 }

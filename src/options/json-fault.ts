@@ -40,11 +40,10 @@ export function faultInJson(text: string): string {
   for (;;) {
     TOKEN.lastIndex = at;
     const [token, mark = "0"] = TOKEN.exec(text) ?? [];
-    const fault = `${placeOf(text, at)}${WANTED[state]} is expected`;
-    if (token === undefined) return fault + hintAt(text, at, state);
+    if (token === undefined) return faultAt(text, at, state) + hintAt(text, at, state);
     const kind = mark.charAt(0);
     const next: State | "done" | undefined = AFTER[state][kind];
-    if (next === undefined) return fault;
+    if (next === undefined) return faultAt(text, at, state);
     if (kind === "{" || kind === "[") open.push(kind);
     if (kind === "}" || kind === "]") open.pop();
     state = next === "done" ? (open.at(-1) ?? "end") : next;
@@ -52,10 +51,10 @@ export function faultInJson(text: string): string {
   }
 }
 
-function placeOf(text: string, at: number): string {
+function faultAt(text: string, at: number, state: State): string {
   const start = at + (/^[ \t\n\r]*/.exec(text.slice(at))?.[0].length ?? 0);
   const lines = text.slice(0, start).split("\n");
-  return `line ${lines.length}, column ${(lines.at(-1) ?? "").length + 1}: `;
+  return `line ${lines.length}, column ${(lines.at(-1) ?? "").length + 1}: ${WANTED[state]} is expected`;
 }
 
 /** No token matches: the file is truncated or a string is malformed. */

@@ -1,13 +1,15 @@
 /** Reads a locker's options from a JSON file and from environment variables, which take precedence. */
+import { warn } from "../callbacks.ts";
 import { ConfigError } from "../errors.ts";
 import { messageOf, shown } from "../text.ts";
 import { addressesIn } from "../redis/redis-url.ts";
 import { plainText, variable as valueOf, type Variables } from "../variables.ts";
 import { isObject } from "./checks.ts";
 import { dataInFile, flagIn, numberIn, withTexts } from "./data-file.ts";
+import { warningsOnReadings } from "./earlier-readings.ts";
 import type { LockerOptions } from "./options.ts";
 import { OPTIONS, resolveOptions } from "./settings.ts";
-import { VARIABLES, warnOfUnknown } from "./variable-names.ts";
+import { VARIABLES, warningsOnNames } from "./variable-names.ts";
 
 /** Where `loadConfig` reads the options. */
 export interface ConfigSources {
@@ -28,15 +30,33 @@ const READERS: Readonly<Record<string, (text: string, place: string) => unknown>
 };
 
 /** Reads and checks options for `createLocker`. Variables override the file. Throws `ConfigError` or `OptionRangeError`. */
-export function loadConfig({ file, env = process.env }: ConfigSources = {}): LockerOptions {
+export function loadConfig(sources: ConfigSources = {}): LockerOptions {
+  return configOf(sources, warnOnce);
+}
+
+const warned = new Set<string>();
+
+function warnOnce(message: string): void {
+  if (!warned.has(message)) warn(message, "HOLDFAST_VARIABLE");
+  warned.add(message);
+}
+
+/** `loadConfig`, with its warnings passed to `onWarning`. */
+export function configOf(
+  { file, env = process.env }: ConfigSources,
+  onWarning: (message: string) => void,
+): LockerOptions {
   const path = file ?? valueOf("HOLDFAST_CONFIG", env);
-  const options: Record<string, unknown> = path === undefined ? {} : optionsInFile(path);
+  const written = path === undefined ? {} : objectInFile(path);
+  const options = optionsInFile(written, path);
   const given = optionsIn(env);
-  warnOfUnknown(env);
+  for (const message of warningsOnNames(env)) onWarning(message);
   // The two are mutually exclusive, so either variable replaces both.
   if (given["nodes"] !== undefined || given["shards"] !== undefined) {
-    delete options["nodes"];
-    delete options["shards"];
+    for (const each of [options, written]) {
+      delete each["nodes"];
+      delete each["shards"];
+    }
   }
   Object.assign(options, given);
   if (options["mode"] === undefined) {
@@ -45,11 +65,12 @@ export function loadConfig({ file, env = process.env }: ConfigSources = {}): Loc
     );
   }
   resolveOptions(options as unknown as LockerOptions);
+  for (const message of warningsOnReadings(written, env, options)) onWarning(message);
   return options as unknown as LockerOptions;
 }
 
 /** Errors never quote the file, which may contain passwords. */
-function optionsInFile(path: string): Record<string, unknown> {
+function objectInFile(path: string): Record<string, unknown> {
   if (path.includes("://") && !path.startsWith("file:"))
     throw new ConfigError(
       "the config file must be a path, got a URL; the addresses of servers belong in HOLDFAST_NODES",
@@ -59,8 +80,12 @@ function optionsInFile(path: string): Record<string, unknown> {
     const kind = typeof data === "string" ? "a string" : shown(data);
     throw new ConfigError(`config file ${shown(path)} must hold one JSON object, got ${kind}`);
   }
+  return { ...data };
+}
+
+function optionsInFile(written: object, path: string | undefined): Record<string, unknown> {
   const options: Record<string, unknown> = {};
-  for (const [name, value] of Object.entries(data)) {
+  for (const [name, value] of Object.entries(written)) {
     const plain = name.trim().toLowerCase();
     const option = Object.keys(OPTIONS).find((each) => each.toLowerCase() === plain) ?? name;
     if (Object.hasOwn(options, option))
@@ -83,7 +108,7 @@ function contentOf(path: string): unknown {
 function meantBy(value: unknown, option: string): unknown {
   const kind = (OPTIONS as Readonly<Record<string, string>>)[option] ?? "";
   if (typeof value === "string") {
-    const text = plainText(value);
+    const text = plainText(notTooLong(value, option));
     return text === "" ? undefined : (READERS[kind]?.(text, option) ?? value);
   }
   if (kind === "addresses") return nodesIn(value);
@@ -93,15 +118,25 @@ function meantBy(value: unknown, option: string): unknown {
   return kind === "code" ? withTexts(value, (text) => numberIn(plainText(text)) ?? text) : value;
 }
 
+/** Room for 15 URLs with tokens as passwords. Splitting a much longer text into addresses can take minutes. */
+const TEXT_LENGTH_MAX = 32_768;
+
+function notTooLong(text: string, what: string): string {
+  if (text.length <= TEXT_LENGTH_MAX) return text;
+  throw new ConfigError(
+    `${what} in a config file must have at most ${TEXT_LENGTH_MAX} characters, got ${text.length}`,
+  );
+}
+
 function nodesIn(nodes: unknown): unknown {
-  if (typeof nodes === "string") return addressesIn(nodes);
+  if (typeof nodes === "string") return addressesIn(notTooLong(nodes, "an address"));
   return Array.isArray(nodes) ? nodes.flatMap((node) => addressOf(node)) : nodes;
 }
 
 /** Keeps an empty address so that it is rejected: dropping it would shrink the quorum. */
 function addressOf(node: unknown): unknown {
   if (typeof node !== "string") return withTexts(node, ioredisOptionIn);
-  const addresses = addressesIn(node);
+  const addresses = addressesIn(notTooLong(node, "an address"));
   return addresses.length === 0 ? node : addresses;
 }
 

@@ -3,8 +3,11 @@ import { messageOf } from "../text.ts";
 
 /** Shorter parts match too many names. */
 const PART_MIN = 3;
+/** Longer than any known name. The distance takes time and memory in proportion to the length. */
+const LENGTH_MAX = 200;
 
 export function nearest(name: string, known: Iterable<string>): string | undefined {
+  if (name.length > LENGTH_MAX) return undefined;
   const wanted = plain(name);
   let best: { readonly name: string; readonly distance: number } | undefined;
   for (const each of known) {

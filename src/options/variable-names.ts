@@ -1,11 +1,11 @@
-/** The names of environment variables, and a warning for misspelt ones. */
-import { warn } from "../callbacks.ts";
+/** The names of environment variables, and warnings for misspelt and mangled ones. */
 import { printable } from "../text.ts";
-import { variable, type Variables } from "../variables.ts";
+import { intendedName, plainText, variable, type Variables } from "../variables.ts";
 import { OPTIONS } from "./settings.ts";
 import { nearest } from "./suggestion.ts";
 
 const PREFIX = "HOLDFAST_";
+const BYTE_ORDER_MARK = "\uFEFF";
 
 type Option = keyof typeof OPTIONS;
 
@@ -21,23 +21,52 @@ const OTHERS = "DEBUG SERVE_TOKEN REDIS_SERVER KEY FENCE HOLDER OUTER_HOLDERS TE
 /** Kubernetes injects these for a service named holdfast. */
 const OF_SERVICE = /(?:^|_)(?:SERVICE_HOST|SERVICE_PORT(?:_.+)?|PORT(?:_\d+_(?:TCP|UDP|SCTP)(?:_.+)?)?)$/;
 
-const warned = new Set<string>();
+/** An assignment that an env file's parser took for part of another variable: after an open quote, or without its `=`. */
+const SWALLOWED = new RegExp(String.raw`(?:^|\n)[ \t]*(?:export |set )?${PREFIX}([A-Z_]+)[ \t]*[=:\n]`, "g");
 
-/** Warns once per variable: a misspelt key prefix would silently break exclusion. */
-export function warnOfUnknown(env: Variables): void {
-  for (const name of Object.keys(env)) {
-    const [, prefix, own = ""] = /^\uFEFF?(HOLDFAST[_-])(.*)$/i.exec(name) ?? [];
-    if (prefix === undefined || (prefix === PREFIX && isKnown(own))) continue;
-    if (warned.has(name) || variable(name, env) === undefined) continue;
-    warned.add(name);
-    const meant = nearest(own, SETTINGS);
-    const names = (meant === undefined ? SETTINGS : [meant]).map((each) => PREFIX + each).join(", ");
-    const advice = meant === undefined ? `valid names are ${names}` : `did you mean ${names}?`;
-    warn(
-      `the environment variable ${printable(name)} is unknown and has no effect; ${advice}`,
-      "HOLDFAST_VARIABLE",
+/** A misspelt or lost key prefix would silently break exclusion. Warnings never quote values, or the lines that a mangled name includes. */
+export function warningsOnNames(env: Variables): string[] {
+  return Object.entries(env).flatMap(([given, value = ""]) => [
+    ...swallowedBy(given, value, env),
+    ...(plainText(value) === "" ? [] : faultsOfName(given, env)),
+  ]);
+}
+
+function faultsOfName(given: string, env: Variables): string[] {
+  const name = intendedName(given);
+  const [, prefix, own = ""] = /^(HOLDFAST[_-])(.*)$/i.exec(name) ?? [];
+  if (prefix === undefined) return [];
+  if (prefix !== PREFIX || !isKnown(own)) return [unknown(name, own)];
+  return given === name || given === BYTE_ORDER_MARK + name ? [] : [mangled(name, env[name] === undefined)];
+}
+
+function unknown(name: string, own: string): string {
+  const meant = nearest(own, SETTINGS);
+  const names = (meant === undefined ? SETTINGS : [meant]).map((each) => PREFIX + each).join(", ");
+  const advice = meant === undefined ? `valid names are ${names}` : `did you mean ${names}?`;
+  return `the environment variable ${printable(name)} is unknown and has no effect; ${advice}`;
+}
+
+function mangled(name: string, isUsed: boolean): string {
+  const effect = isUsed
+    ? "This release uses it anyway, but earlier releases ignore it"
+    : "It has no effect, because the variable is also set under its proper name";
+  return (
+    `the name of the environment variable ${name} includes white space or the lines above it, as Node 20's --env-file reads them. ` +
+    `${effect}. In the env file, remove the indentation from its line, and from the comments and blank lines above it`
+  );
+}
+
+function swallowedBy(given: string, value: string, env: Variables): string[] {
+  const name = intendedName(given);
+  return [...`${given}=${value}`.matchAll(SWALLOWED)]
+    .map(([, own = ""]) => own)
+    .filter((own) => SETTINGS.includes(own) && name !== PREFIX + own && !variable(PREFIX + own, env))
+    .map(
+      (own) =>
+        `${PREFIX + own} is not set, but appears inside another environment variable, where it has no effect. ` +
+        "In the env file, write it as NAME=value, and close any quote on the lines above it",
     );
-  }
 }
 
 function isKnown(name: string): boolean {

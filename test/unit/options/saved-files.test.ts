@@ -264,6 +264,7 @@ describe("one env file", () => {
 });
 
 test("a misspelt variable is a warning with the right name, once; others of that name are none", async () => {
+  await new Promise(setImmediate); // Warnings of earlier tests.
   const warnings: string[] = [];
   const record = ({ message }: Error) => warnings.push(message);
   process.on("warning", record);
