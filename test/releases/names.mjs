@@ -1,4 +1,4 @@
-// `node test/releases/names.mjs COMMIT`: writes the names that a packed build (pack.mjs) declares to COMMIT/names.json, from
+// `node test/releases/names.mjs VERSION`: writes the names that a packed build (pack.mjs) declares to VERSION/names.json, from
 // which types.test.ts generates a program.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -15,14 +15,14 @@ import ts from "typescript59";
 const TAGS = ["type", "outcome", "is"];
 
 const here = fileURLToPath(new URL(".", import.meta.url));
-const [, , commit = ""] = process.argv;
+const [, , version = ""] = process.argv;
 // Inside the repository, so that the types of ioredis and others are found.
 const folder = mkdtempSync(join(here, "unpacked-"));
 try {
-  execFileSync("tar", ["-xzf", join(here, commit, "build.tgz"), "-C", folder]);
+  execFileSync("tar", ["-xzf", join(here, version, "build.tgz"), "-C", folder]);
   const names = namesIn(join(folder, "package"));
   writeFileSync(
-    join(here, commit, "names.json"),
+    join(here, version, "names.json"),
     await format(JSON.stringify(names), { parser: "json", printWidth: 110 }),
   );
 } finally {

@@ -1,5 +1,5 @@
-// `node test/releases/pack.mjs COMMIT`: builds a released commit in a separate work tree, and packs it into
-// test/releases/COMMIT/. `--check` only compares the stored package with that build.
+// `node test/releases/pack.mjs VERSION [COMMIT]`: builds a release in a separate work tree, and packs it into
+// test/releases/VERSION/. COMMIT defaults to the tag vVERSION. `--check` only compares the stored package with that build.
 
 import { execFileSync } from "node:child_process";
 import {
@@ -26,16 +26,16 @@ const { values, positionals } = parseArgs({
   options: { check: { type: "boolean", default: false } },
   allowPositionals: true,
 });
-const [commit] = positionals;
-if (commit === undefined) throw new Error("which commit? node test/releases/pack.mjs COMMIT");
+const [version, commit = `v${version}`] = positionals;
+if (version === undefined) throw new Error("which release? node test/releases/pack.mjs VERSION [COMMIT]");
 
 const scratch = mkdtempSync(join(tmpdir(), "holdfast-pack-"));
 try {
   const packed = await pack(commit, scratch);
-  const kept = join(here, commit, "build.tgz");
+  const kept = join(here, version, "build.tgz");
   if (values.check) compare(packed, kept);
   else {
-    mkdirSync(join(here, commit), { recursive: true });
+    mkdirSync(join(here, version), { recursive: true });
     cpSync(packed, kept);
   }
 } finally {
@@ -51,11 +51,13 @@ async function pack(released, folder) {
   const tree = join(folder, "tree");
   const stage = join(folder, "stage");
   run("git", ["worktree", "add", "--detach", tree, released], here);
-  run("npm", ["ci", "--ignore-scripts", "--no-audit", "--no-fund"], tree);
+  const manifest = JSON.parse(readFileSync(join(tree, "package.json"), "utf8"));
+  // The compiler needs the types of the optional peers, which are among the test packages.
+  const all = manifest.workspaces === undefined ? [] : ["--workspaces", "--include-workspace-root"];
+  run("npm", ["ci", ...all, "--ignore-scripts", "--no-audit", "--no-fund"], tree);
   const dist = join(stage, "dist");
   const output = ["--outDir", dist, "--declarationDir", dist, "--removeComments", "--stripInternal"];
   run(process.execPath, ["node_modules/typescript/bin/tsc", "-p", "tsconfig.build.json", ...output], tree);
-  const manifest = JSON.parse(readFileSync(join(tree, "package.json"), "utf8"));
   const { scripts: _scripts, devDependencies: _dev, ...rest } = manifest;
   writeFileSync(join(stage, "package.json"), JSON.stringify({ ...rest, files: ["dist"] }));
   await passOn(tree, dist);

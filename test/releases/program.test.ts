@@ -25,7 +25,7 @@ const PARTS: Readonly<Record<string, (build: Build) => Promise<Said>>> = {
 
 const CASES = RELEASES.flatMap((release) => Object.keys(PARTS).map((part) => [release, part] as const));
 
-test.concurrent.each(CASES)("a program of %s: %s", async (release, part) => {
+test.each(CASES)("a program of %s: %s", async (release, part) => {
   const say = PARTS[part] ?? (() => Promise.reject(new Error(`no part ${part}`)));
   const released = await say(await releasedBuild(release));
   const today = await say(await todaysBuild());

@@ -21,8 +21,8 @@ interface About {
 
 /** The releases that today's code must stay compatible with. */
 export const ABOUT = {
-  "73e5bcb": { marker: "redis/marker-text.js", faults: [] },
-  af0970db: {
+  "0.1.0": { marker: "redis/marker-text.js", faults: [] },
+  "0.2.0": {
     marker: "node/marker-text.js",
     faults: [
       "takes other lists for changes",
@@ -30,6 +30,7 @@ export const ABOUT = {
       "frees finished work while it closes",
     ],
   },
+  "0.3.0": { marker: "node/marker-text.js", faults: [] },
 } as const satisfies Record<string, About>;
 export type Release = keyof typeof ABOUT;
 export const RELEASES = Object.keys(ABOUT) as Release[];

@@ -1,4 +1,4 @@
-/** Features of 22a097e that 73e5bcb dropped, and that have been restored. */
+/** Features of development builds that 0.1.0 dropped, and that have been restored. */
 import { expect, test } from "vitest";
 
 import { type AcquireOptions, AcquireTimeoutError, createLocker, type NodeReport } from "../../src/index.ts";

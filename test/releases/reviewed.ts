@@ -3,8 +3,8 @@ import { differences, type Reviewed, type Said } from "./program/differences.ts"
 import type { Release } from "./released.ts";
 
 export const REVIEWED: Readonly<Record<Release, readonly Reviewed[]>> = {
-  "73e5bcb": [],
-  af0970db: [
+  "0.1.0": [],
+  "0.2.0": [
     {
       promise: "holdfast: Locks is not what it was: Property 'oncePer' is optional",
       reason:
@@ -15,6 +15,7 @@ export const REVIEWED: Readonly<Record<Release, readonly Reviewed[]>> = {
       reason: "TypeScript: `NodeInspection.fence` is optional and untyped; read `largestFence`.",
     },
   ],
+  "0.3.0": [],
 };
 
 export function unexpected(release: Release, released: Said, today: Said): readonly string[] {

@@ -135,7 +135,7 @@ interface Broken {
 
 function broken(error: string): Broken {
   const [, file = "", line = "", message = ""] =
-    /([\w-]+\.ts)\((\d+),\d+\): error TS\d+: (.*)/s.exec(error) ?? [];
+    /([\w.-]+\.ts)\((\d+),\d+\): error TS\d+: (.*)/s.exec(error) ?? [];
   const program = programs.get(file);
   if (program === undefined) throw new Error(error);
   const promise = program.promises[Number(line) - 1 - LINES_BEFORE] ?? "the program itself";

@@ -27,7 +27,7 @@ const CASES = RELEASES.flatMap((release, index) =>
   MODES.map((mode, other) => [release, mode.mode, mode, index + other] as const),
 );
 
-/** Each release gets its own servers: 73e5bcb reports the node lists that af0970db writes as `mixed-options`. */
+/** Each release gets its own servers: 0.1.0 reports the node lists that 0.2.0 writes as `mixed-options`. */
 describe.concurrent.each(CASES)("%s and today's code in %s mode", (release, _, mode, turn) => {
   let servers: TestServers;
   let notices: Notices;

@@ -1,4 +1,4 @@
-/** Not a test: records a release's behaviour (see README.md). Runs only if HOLDFAST_RECORD_RELEASE names the commit. */
+/** Not a test: records a release's behaviour (see README.md). Runs only if HOLDFAST_RECORD_RELEASE names the version. */
 import { writeFileSync } from "node:fs";
 
 import { onTestFinished, test } from "vitest";

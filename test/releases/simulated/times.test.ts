@@ -40,7 +40,7 @@ async function handOverMs(simulation: Simulation, holder: Client, waiter: Client
   return took;
 }
 
-/** Clients of af0970db delete spent records after one or two minutes, which blocks all other keys. */
+/** Clients of 0.2.0 delete spent records after one or two minutes, which blocks all other keys. */
 const WORK_MS = 150_000;
 const AHEAD_MS = 600_000;
 
