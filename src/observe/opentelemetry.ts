@@ -1,10 +1,12 @@
 /** `holdfast/opentelemetry`. An acquire is a child of its caller's span; extensions and the release are children of the hold. */
 import { context, metrics, SpanStatusCode, trace } from "@opentelemetry/api";
-import type { Attributes, Meter, MeterProvider, Span, Tracer, TracerProvider } from "@opentelemetry/api";
+import type { Attributes, MeterProvider, Span, Tracer, TracerProvider } from "@opentelemetry/api";
 
+import { warn } from "../callbacks.ts";
 import { wallMs } from "../clock/machine-time.ts";
 import { type Observer, ORDINARY_CODES } from "../events.ts";
-import { BUCKETS, measured, type Metric, nameOf, type Recorder } from "./metrics.ts";
+import { measured, nameOf } from "./metrics.ts";
+import { Instrument } from "./otel-instrument.ts";
 
 /** Options of `openTelemetryObserver`. */
 export interface OpenTelemetryOptions {
@@ -15,7 +17,8 @@ export interface OpenTelemetryOptions {
 }
 
 /**
- * An observer that records spans and metrics for one or more lockers.
+ * An observer that records spans and metrics for one or more lockers. It may be created before the SDK starts. With `@opentelemetry/api`
+ * older than 1.3, which has no metrics, it warns and records only spans.
  *
  * @example
  * import { createLocker } from "holdfast";
@@ -26,10 +29,9 @@ export interface OpenTelemetryOptions {
  */
 export function openTelemetryObserver({
   tracerProvider = trace.getTracerProvider(),
-  meterProvider = metrics.getMeterProvider(),
+  meterProvider,
 }: OpenTelemetryOptions = {}): Observer {
-  const meter = meterProvider.getMeter("holdfast");
-  const measure = measured((name, metric) => recorderOf(name, metric, meter));
+  const measure = metricObserver(meterProvider);
   const recordSpans = spanObserver(tracerProvider.getTracer("holdfast"));
   return (event) => {
     measure(event);
@@ -37,18 +39,34 @@ export function openTelemetryObserver({
   };
 }
 
-/** Follows OpenTelemetry's naming: `node_votes_total` becomes `holdfast.node.votes`. */
-function recorderOf(metric: string, { type, help: description }: Metric, meter: Meter): Recorder {
-  const name = `holdfast.${metric.replace(/_(seconds|total)$/, "").replaceAll("_", ".")}`;
-  const options = metric.endsWith("_seconds") ? { description, unit: "s" } : { description };
-  if (type === "counter") {
-    const counter = meter.createCounter(name, options);
-    return (value, labels) => counter.add(value, labels);
+function metricObserver(given: MeterProvider | undefined): Observer {
+  if (given === undefined && metrics === undefined) {
+    warn(
+      "holdfast/opentelemetry records spans but no metrics: metrics need @opentelemetry/api 1.3 or later",
+      "HOLDFAST_PEER_VERSION",
+    );
+    return () => {};
   }
-  const advice = { explicitBucketBoundaries: [...BUCKETS] };
-  const instrument =
-    type === "gauge" ? meter.createGauge(name, options) : meter.createHistogram(name, { ...options, advice });
-  return (value, labels) => instrument.record(value, labels);
+  const instruments: Instrument[] = [];
+  const measure = measured((name, metric) => {
+    const instrument = new Instrument(name, metric);
+    instruments.push(instrument);
+    return (value, labels) => instrument.record(value, labels);
+  });
+  let provider: MeterProvider | undefined;
+  // Unlike the global tracer provider, the global meter provider does not forward to one that is registered later.
+  const follow = (): void => {
+    const current = given ?? metrics.getMeterProvider();
+    if (current === provider) return;
+    provider = current;
+    const meter = current.getMeter("holdfast");
+    for (const instrument of instruments) instrument.moveTo(meter);
+  };
+  follow();
+  return (event) => {
+    follow();
+    measure(event);
+  };
 }
 
 /** Bounds the open hold spans: a lost lease that is never released leaves one behind. */

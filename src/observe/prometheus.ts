@@ -47,7 +47,8 @@ function recorderOf(name: string, { type, help, labels, known }: Metric, registe
     }
     case "histogram": {
       const histogram = new Histogram({ ...common, buckets: [...BUCKETS] });
-      for (const value of known) histogram.zero({ [label]: value });
+      // Without `zero` (prom-client 13.1 and older), a series starts with its first value.
+      for (const value of known) histogram.zero?.({ [label]: value });
       return (value, given = {}) => histogram.observe(given, value);
     }
   }

@@ -1,0 +1,52 @@
+/** One metric as an OpenTelemetry instrument, which can move to another meter. */
+import type { Meter, MetricOptions } from "@opentelemetry/api";
+
+import { BUCKETS, type Metric, type Recorder } from "./metrics.ts";
+
+export class Instrument {
+  readonly #name: string;
+  readonly #type: Metric["type"];
+  readonly #options: MetricOptions;
+  /** A gauge's last value in each series. A node reports its state only when that changes, perhaps before the SDK starts. */
+  readonly #last = new Map<string, Parameters<Recorder>>();
+  #record: Recorder = () => {};
+
+  /** Follows OpenTelemetry's naming: `node_votes_total` becomes `holdfast.node.votes`. */
+  constructor(name: string, { type, help: description }: Metric) {
+    this.#name = `holdfast.${name.replace(/_(seconds|total)$/, "").replaceAll("_", ".")}`;
+    this.#type = type;
+    this.#options = name.endsWith("_seconds") ? { description, unit: "s" } : { description };
+  }
+
+  record(...measurement: Parameters<Recorder>): void {
+    if (this.#type === "gauge") this.#last.set(JSON.stringify(measurement[1] ?? {}), measurement);
+    this.#record(...measurement);
+  }
+
+  moveTo(meter: Meter): void {
+    this.#record = this.#recorderOf(meter);
+    for (const measurement of this.#last.values()) this.#record(...measurement);
+  }
+
+  #recorderOf(meter: Meter): Recorder {
+    const [name, options] = [this.#name, this.#options];
+    if (this.#type === "counter") {
+      const counter = meter.createCounter(name, options);
+      return (value, labels) => counter.add(value, labels);
+    }
+    if (this.#type === "histogram") {
+      const advice = { explicitBucketBoundaries: [...BUCKETS] };
+      const histogram = meter.createHistogram(name, { ...options, advice });
+      return (value, labels) => histogram.record(value, labels);
+    }
+    if (typeof meter.createGauge === "function") {
+      const gauge = meter.createGauge(name, options);
+      return (value, labels) => gauge.record(value, labels);
+    }
+    // Before version 1.9 of the API, all gauges are observable.
+    meter.createObservableGauge(name, options).addCallback((result) => {
+      for (const measurement of this.#last.values()) result.observe(...measurement);
+    });
+    return () => {};
+  }
+}
