@@ -18,12 +18,13 @@ import { ApplicationConfig, BaseExceptionFilter, HttpAdapterHost, ModulesContain
 import { checkKey } from "../acquire/call.ts";
 import { ConfigError, HoldfastError } from "../errors.ts";
 import type { Lease } from "../lease/lease.ts";
+import { checkBody } from "../locker/deferred-work.ts";
 import { Locker } from "../locker/locker.ts";
 import { maxHoldMsOf, type OncePerOptions, periodMsOf } from "../locker/once-per.ts";
-import type { Body } from "../locker/using.ts";
 import type { LockerOptions, Period, UsingOptions } from "../options/options.ts";
 import { answerTo, applicationLocker } from "./application.ts";
 import { type Job, JobNames } from "./job-names.ts";
+import { callLocked } from "./nest-observables.ts";
 
 export { Locker };
 
@@ -31,20 +32,23 @@ export { Locker };
 export interface HoldfastAsyncOptions
   extends Pick<ModuleMetadata, "imports">, Pick<FactoryProvider<LockerOptions>, "inject" | "useFactory"> {}
 
-const halfClosed = new WeakSet<Locker>();
+/** A test may override the provider with a fake that has only the calls which its services make. */
+type GivenLocker = Partial<Locker>;
+
+const halfClosed = new WeakSet<GivenLocker>();
 
 /** Nest 10 shuts the farthest module down first, Nest 11 last. So there is a module at each end, and the later one closes the locker. */
-async function closeIfLast(locker: Locker): Promise<void> {
-  if (halfClosed.delete(locker)) await locker.close();
+async function closeIfLast(locker: GivenLocker): Promise<void> {
+  if (halfClosed.delete(locker)) await locker.close?.();
   else halfClosed.add(locker);
 }
 
 /** Starts last, so the locker connects only once startup can no longer fail. */
 class NearestModule {
-  readonly locker!: Locker;
+  readonly locker!: GivenLocker;
 
   onApplicationBootstrap(): void {
-    this.locker.nodes();
+    this.locker.nodes?.();
   }
 
   onApplicationShutdown(): Promise<void> {
@@ -142,6 +146,9 @@ export type AsyncMethodDecorator<Args extends readonly unknown[] = []> = <
 /**
  * Runs the method inside `locker.using`. `keyOf` maps the call's arguments to one or more keys; `currentLease()` returns the lease.
  *
+ * If the method resolves to an Observable, the lock is held until that ends or is unsubscribed, and a lost lease ends it with
+ * `LeaseLostError`. A second subscription takes the lock again, and so does a first one that comes more than 1 s late.
+ *
  * @example
  * import { Locked } from "holdfast/nestjs";
  *
@@ -154,9 +161,10 @@ export function Locked<Args extends readonly unknown[]>(
   options: UsingOptions = {},
 ): AsyncMethodDecorator<Args> {
   return (target, name, descriptor) =>
-    wrap(target, name, descriptor, ({ locker, args, run }) =>
-      locker.using(keyOf(...(args as unknown as Args)), options, run),
-    );
+    wrap(target, name, descriptor, ({ locker }, _, args) => {
+      const keys = keyOf(...(args as unknown as Args));
+      return (run) => locker().using(keys, options, run);
+    });
 }
 
 /**
@@ -179,21 +187,21 @@ export function OncePer(period: Period, key?: string, options?: OncePerOptions):
   return (target, name, descriptor) => {
     const job = { key, owner: target.constructor, method: String(name) };
     jobs.set(target, [...(jobs.get(target) ?? []), job]);
-    wrap(target, name, descriptor, async ({ locker, object, run }) => {
+    wrap(target, name, descriptor, ({ locker, keyOf }, object) => async (run) => {
       const outer = running.getStore();
       // An override and the `super` method that it calls are one job.
       const isSuper = outer?.object === object && outer.method === job.method && outer.owner !== job.owner;
-      if (isSuper && outer.lease.isHeld()) return run(outer.lease);
+      if (isSuper && outer.lease?.isHeld?.() !== false) return run(outer.lease as Lease);
       const runJob = (lease: Lease) => running.run({ ...job, object, lease }, run, lease);
-      const lock = jobsOf(locker).keyOf(job, object.constructor);
-      const outcome = await locker.oncePer(period, lock, runJob, options);
+      // A mock may compare its arguments, so absent options stay absent.
+      const outcome = await locker().oncePer(period, keyOf(job), runJob, ...(options ? [options] : []));
       return outcome.ran ? outcome.value : undefined;
     });
   };
 }
 
 const leases = new AsyncLocalStorage<Lease>();
-const running = new AsyncLocalStorage<Job & { readonly object: object; readonly lease: Lease }>();
+const running = new AsyncLocalStorage<Job & { readonly object: object; readonly lease?: Partial<Lease> }>();
 
 /** The lease of the enclosing `@Locked` or `@OncePer` method, found by async context. */
 export function currentLease(): Lease | undefined {
@@ -201,7 +209,7 @@ export function currentLease(): Lease | undefined {
 }
 
 const LOCKER = Symbol("holdfast.locker");
-const lockers = new WeakMap<object, Locker>();
+const BINDING = Symbol("holdfast.binding");
 /** The `@OncePer` methods that each prototype declares. */
 const jobs = new WeakMap<object, Job[]>();
 const names = new WeakMap<Locker, JobNames>();
@@ -220,36 +228,59 @@ function jobsIn(target: object | null): Job[] {
   return [...own, ...inherited.filter((job) => !own.some(({ method }) => method === job.method))];
 }
 
-/** Nest injects the locker through this setter before startup, which registers the object's jobs. */
-const INJECTED: PropertyDescriptor & ThisType<object> = {
+/** What an object's decorated methods need. Functions, because they survive a deep copy or a deep Proxy unchanged. */
+interface Binding {
+  readonly locker: () => Locker;
+  readonly keyOf: (job: Job) => string;
+}
+
+interface Bound {
+  [BINDING]?: Binding;
+}
+
+/**
+ * Nest injects the locker through this setter before startup, which registers the object's jobs. The binding is an ordinary property, so a
+ * Proxy, an heir or a copy of the object has it too.
+ */
+const INJECTED: PropertyDescriptor & ThisType<Bound> = {
+  get() {
+    return this[BINDING]?.locker();
+  },
   set(locker: Locker) {
-    lockers.set(this, locker);
-    for (const job of jobsIn(this)) jobsOf(locker).add(job, this.constructor);
+    // Not `this.constructor`: a Proxy may bind every function, which renames the class.
+    const type = Reflect.getPrototypeOf(this)?.constructor ?? Object;
+    this[BINDING] = { locker: () => locker, keyOf: (job) => jobsOf(locker).keyOf(job, type) };
+    for (const job of jobsIn(Reflect.getPrototypeOf(this))) jobsOf(locker).add(job, type);
   },
 };
 
-type Around = (call: {
-  locker: Locker;
-  object: object;
-  args: unknown[];
-  run: Body<unknown>;
-}) => Promise<unknown>;
+/** How one call of a method is locked. */
+type LockOf = (
+  binding: Binding,
+  object: object,
+  args: unknown[],
+) => (run: (lease: Lease) => Promise<unknown>) => Promise<unknown>;
 
-function wrap(target: object, name: string | symbol, descriptor: { value?: unknown }, around: Around): void {
+function wrap(target: object, name: string | symbol, descriptor: { value?: unknown }, lockOf: LockOf): void {
   const method = descriptor.value;
   if (typeof method !== "function") throw new ConfigError(`${String(name)} must be a method`);
   if (!Object.hasOwn(target, LOCKER)) {
     Object.defineProperty(target, LOCKER, INJECTED);
     Inject(Locker)(target, LOCKER);
   }
-  const locked = async function (this: object, ...args: unknown[]): Promise<unknown> {
-    const locker = lockers.get(this);
-    if (locker === undefined)
+  const title = `${target.constructor.name}.${String(name)}`;
+  const locked = async function (this: Bound | undefined, ...args: unknown[]): Promise<unknown> {
+    checkBody(title, method);
+    if (this?.[BINDING] === undefined)
       throw new ConfigError(
-        `${target.constructor.name}.${String(name)} has no locker: let Nest create the object, and import HoldfastModule in the root module`,
+        `${title} has no locker: let Nest create the object, and import HoldfastModule in the root module`,
       );
-    const run = (lease: Lease): unknown => leases.run(lease, () => method.apply(this, args));
-    return around({ locker, object: this, args, run });
+    const lock = lockOf(this[BINDING], this, args);
+    return callLocked(
+      title,
+      async (body) => lock((lease) => leases.run(lease, body, lease)),
+      () => method.apply(this, args),
+    );
   };
   copyMetadata(method, locked);
   descriptor.value = Object.defineProperty(locked, "name", { value: String(name) });
