@@ -14,6 +14,8 @@ export type OncePer<T> = { readonly ran: true; readonly value: T } | { readonly 
 export interface OncePerOptions {
   /** The time limit of a run, in ms: its signal then aborts and its lock is freed. At least 1; default ten periods, but at least a day. */
   readonly maxHoldMs?: number | undefined;
+  /** Rejects the call with its reason, unless the job has started. Default none. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 const PERIODS: Readonly<Record<string, number>> = { minute: 60_000, hour: 3_600_000, day: 86_400_000 };
@@ -38,7 +40,7 @@ export function periodMsOf(period: Period): number {
 }
 
 export function maxHoldMsOf(given: OncePerOptions, periodMs: number): number {
-  const { maxHoldMs } = namedOptions(given, { maxHoldMs: true });
+  const { maxHoldMs } = namedOptions(given, { maxHoldMs: true, signal: true });
   return number("maxHoldMs", maxHoldMs, Math.max(MAX_HOLD_MS_MIN, PERIODS_MAX * periodMs), AT_LEAST_1);
 }
 
@@ -55,7 +57,7 @@ export async function oncePer<T>(
   // If the process dies during the job, the lock must expire before the next period.
   const mostMs = Math.max(USUAL_TTL_MS_MIN, Math.floor(periodMs / 2));
   const ttlMs = Math.max(TTL_MS_MIN, Math.min(parts.settings.ttlMs, mostMs));
-  const call = parts.kinds.work(key, { ttlMs, maxHoldMs });
+  const call = parts.kinds.work(key, { ttlMs, maxHoldMs, signal: options.signal });
   const deadline = parts.clock.now() + Math.min(call.waitMs, LATE * periodMs);
   const lease = await parts.shards.claim({ ...call, holdAtLeastMs: KEPT * periodMs }, deadline);
   if (lease === undefined) return { ran: false };

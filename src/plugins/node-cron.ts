@@ -1,7 +1,14 @@
 /** `holdfast/node-cron`: elects one process to run each occurrence of a distributed task. */
-import type { Lease } from "../lease/lease.ts";
+import { existsSync, readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+
+import { warn } from "../callbacks.ts";
 import { maxHoldMsOf, type OncePerOptions } from "../locker/once-per.ts";
 import type { WorkspaceLocks } from "../locker/workspace.ts";
+import { checkFunction } from "../options/checks.ts";
+import { watchChildren } from "./cron-children.ts";
+import { type CronLocks, Elections, PERIOD_MS_MIN } from "./cron-elections.ts";
 
 /** The `runCoordinator` interface of node-cron 4.4 and later. */
 export interface RunCoordinator {
@@ -11,14 +18,6 @@ export interface RunCoordinator {
   onComplete?(key: string): void;
 }
 
-/** node-cron names an occurrence after its task and its time. */
-const OCCURRENCE = /:\d{4}-\d\d-\d\dT\d\d:(\d\d:\d\d)\.\d{3}Z$/;
-/** Longer leases cannot safely reuse their key every hour. */
-const LEASE_MS_MAX = 1_800_000;
-/** `oncePer` keeps its lock for 90 % of a period of at least 1 s. */
-const PERIODS_IN_LEASE = 0.9;
-const PERIOD_MS_MIN = 1_000;
-
 /**
  * Creates a node-cron run coordinator from a locker or workspace. Give each task `distributed: true` and a unique `name` that is the same
  * in all processes.
@@ -27,7 +26,9 @@ const PERIOD_MS_MIN = 1_000;
  * `maxTtlMs` (default 10 s) if that process dies. If a second run is harmful, record the occurrence in the same transaction as its result.
  *
  * A second lock, `<name>:running`, keeps other processes out until the run ends, exceeds `maxHoldMs`, or its process has been dead for
- * `ttlMs`. To prevent overlap within one process, set `noOverlap: true`.
+ * `ttlMs`. To prevent overlap within one process, set `noOverlap: true`. A wrapper around the coordinator should forward `onComplete`.
+ *
+ * Throws `OptionRangeError` if the locker has no `oncePer`. Warns if the installed node-cron is older than 4.4, which ignores coordinators.
  *
  * @example
  * import { runCoordinator } from "holdfast/node-cron";
@@ -38,97 +39,45 @@ const PERIOD_MS_MIN = 1_000;
  * await task.destroy();
  */
 export function runCoordinator(
-  locker: Pick<WorkspaceLocks, "oncePer"> & Partial<Pick<WorkspaceLocks, "whenFree">>,
-  options?: OncePerOptions,
+  locker: Partial<Pick<WorkspaceLocks, "oncePer" | "whenFree">>,
+  options?: Pick<OncePerOptions, "maxHoldMs">,
 ): Required<RunCoordinator> {
+  checkFunction("locker.oncePer", locker?.oncePer);
   maxHoldMsOf(options ?? {}, PERIOD_MS_MIN); // Fails at startup instead of at the first run.
-  const tasks = new Map<string, TaskLock>();
-  const runs = new Map<string, TaskLock>();
-
-  /** Undefined if the occurrence has already run: a process with a late clock must not block the next one. */
-  const taskLock = async (name: string, occurrence: string, periodMs: number) => {
-    const last = tasks.get(name);
-    const shared = last?.join();
-    if (shared !== undefined) return shared;
-    await last?.released;
-    // Outages are left to `oncePer`, which retries.
-    if ((await locker.whenFree?.(occurrence, { waitMs: 0 }).catch(() => true)) === false) return undefined;
-    const other = tasks.get(name)?.join();
-    if (other !== undefined) return other;
-    const own = new TaskLock((job) => locker.oncePer(periodMs, `${name}:running`, job, options));
-    tasks.set(name, own);
-    return own.join();
-  };
-
-  return {
-    async shouldRun(key, ttlMs) {
-      const periodMs = Math.max(PERIOD_MS_MIN, Math.ceil(ttlMs / PERIODS_IN_LEASE));
-      const occurrence = lockOf(key, ttlMs);
-      const isElected = async () => (await locker.oncePer(periodMs, occurrence, () => {})).ran;
-      // A user's wrapper may implement only `oncePer`.
-      if (locker.whenFree === undefined) return isElected();
-      const task = await taskLock(key.replace(OCCURRENCE, ""), occurrence, periodMs);
-      if (task === undefined || !(await task.during(isElected))) return false;
-      runs.set(key, task);
-      return true;
-    },
-    onComplete(key) {
-      runs.get(key)?.leave();
-      runs.delete(key);
-    },
-  };
+  warnIfTooOld();
+  watchChildren();
+  const elections = new Elections(locker as CronLocks, options);
+  const shouldRun = (key: string, ttlMs: number): Promise<boolean> =>
+    elections.shouldRun(key, ttlMs, isCalledByWrapper(shouldRun));
+  return { shouldRun, onComplete: (key) => elections.onComplete(key) };
 }
 
-/** `<task>:<minute>:<second>` bounds the keys that nodes retain for a task that runs every second. */
-function lockOf(key: string, ttlMs: number): string {
-  return ttlMs > LEASE_MS_MAX ? key : key.replace(OCCURRENCE, ":$1");
+/** Whether other code stands between node-cron and `entry`, which is running now. Only the stack tells. */
+function isCalledByWrapper(entry: CallableFunction): boolean {
+  const trace: { stack?: unknown } = {};
+  Error.captureStackTrace(trace, entry);
+  const [, ...callers] = String(trace.stack).split("\n");
+  return callers.findIndex((frame) => /\b(?:runCoordinated|handleShouldRun)\b/.test(frame)) > 0;
 }
 
-/** A task's lock, shared by its local runs: node-cron itself decides whether those may overlap. */
-class TaskLock {
-  /** Undefined until the last run leaves. */
-  released: Promise<unknown> | undefined;
-  readonly #isOurs: Promise<boolean>;
-  readonly #held: Promise<unknown>;
-  #lease: Lease | undefined;
-  #runs = 0;
-  #end: () => void = () => {};
+/** Only a warning: in a monorepo, the application may load another copy of node-cron than the one found here. */
+function warnIfTooOld(): void {
+  const version = installedVersion();
+  if (version === undefined || !/^(?:[0-3]|4\.[0-3])\./.test(version)) return;
+  warn(
+    `holdfast/node-cron needs node-cron 4.4 or later, but ${version} is installed. It ignores the coordinator, so EVERY process runs each task. ` +
+      "Upgrade node-cron, or call locker.oncePer inside the task",
+    "HOLDFAST_PEER_VERSION",
+  );
+}
 
-  constructor(hold: (job: (lease: Lease) => Promise<void>) => Promise<{ readonly ran: boolean }>) {
-    const ended = new Promise<void>((resolve) => (this.#end = resolve));
-    let begin: (isOurs: true) => void = () => {};
-    const begun = new Promise<true>((resolve) => (begin = resolve));
-    this.#held = hold(async (lease) => {
-      this.#lease = lease;
-      begin(true);
-      await ended;
-      await lease.release({ done: false });
-    });
-    this.#isOurs = Promise.race([begun, this.#held.then(() => false)]);
-  }
-
-  /** Adds a run; undefined if the lock has ended. */
-  join(): this | undefined {
-    if (this.released !== undefined || this.#lease?.isHeld() === false) return undefined;
-    this.#runs++;
-    return this;
-  }
-
-  /** Runs `ask` under the lock, and leaves unless it returns true. */
-  async during(ask: () => Promise<boolean>): Promise<boolean> {
-    let isYes = false;
-    try {
-      isYes = (await this.#isOurs) && (await ask());
-      return isYes;
-    } finally {
-      if (!isYes) this.leave();
-    }
-  }
-
-  leave(): void {
-    if (--this.#runs > 0) return;
-    this.#end();
-    // A lost lock is not an error of the runs.
-    this.released = this.#held.catch(() => {});
+/** Undefined in a bundle. node-cron 4 does not export its manifest, so `require` cannot load it. */
+function installedVersion(): string | undefined {
+  try {
+    const folders = createRequire(import.meta.url).resolve.paths("node-cron") ?? [];
+    const manifest = folders.map((folder) => join(folder, "node-cron", "package.json")).find(existsSync);
+    return manifest && (JSON.parse(readFileSync(manifest, "utf8")) as { version?: string }).version;
+  } catch {
+    return undefined;
   }
 }

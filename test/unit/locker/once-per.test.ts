@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 
 import { maxHoldMsOf } from "../../../src/locker/once-per.ts";
+import { createTestLocker } from "../../../src/testing/index.ts";
 import { client, reasonOf, TTL_MS, type World, world } from "../support/sim-world.ts";
 
 const PERIOD_MS = 12_000;
@@ -138,4 +139,14 @@ test("refuses periods and jobs that are none", async () => {
     [{ maxHoldMS: 5 }, "unknown option"],
   ] as const)
     await expect(locker.oncePer("day", "job", () => 1, options as never)).rejects.toThrow(error);
+});
+
+test("an aborted call starts no job, and leaves the period to the next caller", async () => {
+  await using locker = createTestLocker();
+  const stop = new AbortController();
+  const call = locker.oncePer("hour", "report", () => expect.unreachable(), { signal: stop.signal });
+  stop.abort(new Error("too late"));
+  await expect(call).rejects.toThrow("too late");
+  await locker.whenFree("report", { waitMs: Infinity });
+  expect(await locker.oncePer("hour", "report", () => 1)).toEqual({ ran: true, value: 1 });
 });

@@ -2,6 +2,7 @@
 import cron from "node-cron";
 import { expect, test } from "vitest";
 
+import type { Locks } from "../../../src/index.ts";
 import { type RunCoordinator, runCoordinator } from "../../../src/plugins/node-cron.ts";
 import { createTestLocker } from "../../../src/testing/index.ts";
 import { client, world } from "../support/sim-world.ts";
@@ -95,4 +96,13 @@ test("servers that cannot be reached: node-cron skips the run and says why", asy
 test("invalid options fail at startup", () => {
   const locker = { oncePer: async () => ({ ran: false }) as const };
   expect(() => runCoordinator(locker, { maxHoldMs: 0 })).toThrow("maxHoldMs must be");
+});
+
+test("accepts `Locks`, and refuses one without oncePer", async () => {
+  await using locker = createTestLocker();
+  const locks: Locks = locker;
+  const coordinator = runCoordinator(locks);
+  expect(await coordinator.shouldRun("report:2026-01-01T03:00:00.000Z", LEASE_MS)).toBe(true);
+  coordinator.onComplete("report:2026-01-01T03:00:00.000Z");
+  expect(() => runCoordinator({})).toThrow("locker.oncePer must be a function");
 });
