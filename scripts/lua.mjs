@@ -20,6 +20,7 @@ const TARGET = "src/node/scripts.ts";
 const SCRIPTS = {
   VOTE_SCRIPT: "vote.lua",
   ADMIT_SCRIPT: "admit.lua",
+  MANDATE_SCRIPT: "mandate.lua",
   INSPECT_SCRIPT: "inspect.lua",
   FORGET_SCRIPT: "forget.lua",
   SPENT_SCRIPT: "spent.lua",

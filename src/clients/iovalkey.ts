@@ -1,10 +1,11 @@
 /** `holdfast/iovalkey`. Each connection is a duplicate of the user's client that never queues, resends or reconnects. */
 import { ConfigError } from "../errors.ts";
 import { messageOf } from "../text.ts";
-import type { ClientAdapter, Dialler, Session } from "../redis/connection.ts";
+import type { ClientAdapter, Dialler, Session, SessionTerms } from "../redis/connection.ts";
 import { madeFrom } from "../redis/identity.ts";
 import { addressOf, profile, type ServerOptions } from "../redis/client-options.ts";
-import { SentinelTurns } from "../redis/sentinels.ts";
+import { resolvableHost } from "../redis/name-lookups.ts";
+import { type Route, sentinelAccess } from "../redis/sentinel-options.ts";
 import { isIovalkeyClient, kindOf } from "../options/node-input.ts";
 
 /** The part of an iovalkey client that this adapter needs. */
@@ -56,52 +57,51 @@ export function iovalkey(client: IovalkeyClient): ClientAdapter {
 function adapterTo(client: IovalkeyClient, address: object): ClientAdapter & Dialler {
   const options: IovalkeyOptions = { ...client.options, ...address };
   const { db } = options;
-  const turns = new SentinelTurns();
-  let failed: IovalkeySession | undefined;
+  let failed: { readonly host: string | undefined; readonly session: IovalkeySession } | undefined;
+  const open = async (route: Route, terms: SessionTerms): Promise<Session> => {
+    const given: IovalkeyOptions = client.options;
+    const target = { ...address, ...route(given) };
+    const { host, family: givenFamily } = { ...given, ...target };
+    const family =
+      failed !== undefined && failed.host === host ? otherFamily(failed.session.options) : givenFamily;
+    failed = undefined;
+    await resolvableHost({ ...given, ...target, family }, terms.signal);
+    const overrides = { ...profile(terms.connectTimeoutMs), db, ...target, family };
+    const session = client.duplicate(overrides) as IovalkeySession;
+    failed = { host, session };
+    const opened = await connected(session, terms);
+    failed = undefined;
+    return opened;
+  };
   return {
     name: addressOf(options),
     keyPrefix: options.keyPrefix,
     sharesChannels: true,
+    sentinels: sentinelAccess(() => client.options, open),
     at: (host, port) => adapterTo(client, { host, port, path: undefined }),
     get connectionName() {
       return (client.options as IovalkeyOptions).connectionName || undefined;
     },
-    open: async ({ ended, signal, connectTimeoutMs, unref }): Promise<Session> => {
-      const given: IovalkeyOptions = client.options;
-      const family = failed === undefined ? given.family : otherFamily(failed.options);
-      const sentinels = await turns
-        .lookedUp({ ...given, ...address, family }, signal)
-        .catch((error: unknown) => {
-          failed = undefined;
-          throw error;
-        });
-      const session = client.duplicate({
-        ...profile(connectTimeoutMs),
-        ...address,
-        db,
-        sentinels: sentinels ?? given.sentinels,
-        family,
-      }) as IovalkeySession;
-      failed = session;
-      turns.ask(session);
-      session.on("error", (error) => ended(messageOf(error)));
-      session.on("end", () => ended("the connection was closed"));
-      session.on("connect", () => signal.aborted && end(session));
-      signal.addEventListener("abort", () => end(session), { once: true });
-      await session.connect();
-      if (unref === true) session.stream?.unref?.();
-      failed = undefined;
-      const channels = new Map<string, (message: string) => void>();
-      session.on("message", (channel, message) => channels.get(channel)?.(message));
-      return {
-        send: ([command = "", ...args]) => session.call(command, ...args),
-        subscribe: async (channel, heard) => {
-          channels.set(channel, heard);
-          await session.subscribe(channel);
-        },
-        unsubscribe: async (channel) => channels.delete(channel) && session.unsubscribe(channel),
-      };
+    open: (terms) => open(() => ({}), terms),
+  };
+}
+
+async function connected(session: IovalkeySession, { ended, signal, unref }: SessionTerms): Promise<Session> {
+  session.on("error", (error) => ended(messageOf(error)));
+  session.on("end", () => ended("the connection was closed"));
+  session.on("connect", () => signal.aborted && end(session));
+  signal.addEventListener("abort", () => end(session), { once: true });
+  await session.connect();
+  if (unref === true) session.stream?.unref?.();
+  const channels = new Map<string, (message: string) => void>();
+  session.on("message", (channel, message) => channels.get(channel)?.(message));
+  return {
+    send: ([command = "", ...args]) => session.call(command, ...args),
+    subscribe: async (channel, heard) => {
+      channels.set(channel, heard);
+      await session.subscribe(channel);
     },
+    unsubscribe: async (channel) => channels.delete(channel) && session.unsubscribe(channel),
   };
 }
 

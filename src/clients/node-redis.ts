@@ -2,10 +2,11 @@
 import { syncResult } from "../callbacks.ts";
 import { ConfigError } from "../errors.ts";
 import { messageOf } from "../text.ts";
-import type { ClientAdapter, Dialler, Session } from "../redis/connection.ts";
+import type { ClientAdapter, Dialler, SentinelAccess, Session } from "../redis/connection.ts";
+import { addressOf } from "../redis/client-options.ts";
 import { madeFrom } from "../redis/identity.ts";
 import { resolvable } from "../redis/name-lookups.ts";
-import { type Address, mapped } from "../redis/other-address.ts";
+import { type Address, mapped } from "../redis/address-map.ts";
 import { foreignKind, isNodeRedisClient, isNodeRedisCluster, kindOf } from "../options/node-input.ts";
 
 /** The part of a node-redis client that this adapter needs. */
@@ -40,7 +41,7 @@ interface NodeRedisSession {
 /**
  * Wraps a node-redis 5 or 6 client, connected or not, as a node for `createLocker`. Changed credentials apply from the next connection. A
  * `credentialsProvider` and the connection together may take twice `connectTimeoutMs`. Throws `ConfigError` for any other value, including
- * pools, clusters and Sentinel clients.
+ * pools, clusters and Sentinel clients, which have their own functions.
  *
  * @example
  * import { createLocker } from "holdfast";
@@ -98,14 +99,98 @@ export function nodeRedisCluster(
   const { rootNodes, defaults, keyPrefix, nodeAddressMap } = cluster._options as NodeRedisClusterOptions;
   return rootNodes.map((root) => {
     const socket = { ...defaults?.socket, ...root.socket };
-    const client = createClient({ ...defaults, ...root, keyPrefix, socket });
-    syncResult(client);
-    checkClient(client);
+    const client = createdBy(createClient, { ...defaults, ...root, keyPrefix, socket });
     return madeFrom(
       [cluster],
       adapterTo(client, {}, (named) => mapped(named, nodeAddressMap, "nodeAddressMap")),
     );
   });
+}
+
+/** The options of node-redis's `createSentinel` that this adapter reads. */
+export interface NodeRedisSentinelOptions {
+  /** The name under which the Sentinels monitor the primary. */
+  readonly name: string;
+  /** At least one Sentinel. */
+  readonly sentinelRootNodes: readonly Address[];
+  /** The options of connections to the primary; default none. */
+  readonly nodeClientOptions?: object | undefined;
+  /** The options of connections to the Sentinels; default none. */
+  readonly sentinelClientOptions?: object | undefined;
+  /** Translates announced addresses, as an object or a function; default none. */
+  readonly nodeAddressMap?: unknown;
+  /** Prepended to every key; default none. */
+  readonly keyPrefix?: string | Buffer | undefined;
+}
+
+/**
+ * Returns the node for a primary behind Sentinel, from the options that you give to `createSentinel` of node-redis 5 or 6. Pass
+ * `createClient` from the same package. Throws `ConfigError` for other values.
+ *
+ * @example
+ * import { createLocker } from "holdfast";
+ * import { nodeRedisSentinel } from "holdfast/node-redis";
+ * import { createClient } from "redis";
+ *
+ * const options = { name: "locks", sentinelRootNodes: [{ host: "10.2.0.1", port: 26379 }] };
+ * const locker = createLocker({ mode: "single", restartGuard: "strict", nodes: [nodeRedisSentinel(options, createClient)] });
+ * await locker.close();
+ */
+export function nodeRedisSentinel(
+  options: NodeRedisSentinelOptions,
+  createClient: (options: object) => NodeRedisClient,
+): ClientAdapter {
+  checkSentinelOptions(options);
+  if (typeof createClient !== "function")
+    throw new ConfigError(
+      `nodeRedisSentinel must be given createClient of the same package, got ${kindOf(createClient)}`,
+    );
+  const { name, sentinelRootNodes, nodeClientOptions, sentinelClientOptions, nodeAddressMap } = options;
+  const clients = {
+    primary: createdBy(createClient, { keyPrefix: options.keyPrefix, ...nodeClientOptions }),
+    sentinel: createdBy(createClient, { ...sentinelClientOptions }),
+  };
+  const sentinels: SentinelAccess = {
+    primaryName: name,
+    settings: () => ({ listed: sentinelRootNodes, discovers: true }),
+    translated: ({ host, port }) => mapped({ host, port }, nodeAddressMap, "nodeAddressMap"),
+    open: (role, { host, port }, terms) => adapterTo(clients[role], { host, port }).open(terms),
+  };
+  const { keyPrefix, connectionName, sharesChannels } = adapterTo(clients.primary, {});
+  const db = clients.primary.options?.database;
+  const adapter: ClientAdapter & Dialler = {
+    name: addressOf({ sentinels: [], name, db }),
+    keyPrefix,
+    connectionName,
+    sharesChannels: sharesChannels === true,
+    sentinels,
+    open: () => Promise.reject(new Error("this node is reached through its Sentinels")),
+  };
+  return madeFrom([options, createClient], adapter);
+}
+
+function checkSentinelOptions(options: NodeRedisSentinelOptions): void {
+  const { name, sentinelRootNodes: roots }: Partial<NodeRedisSentinelOptions> = { ...options };
+  const isAddress = (root?: Partial<Address>) =>
+    typeof root?.host === "string" && Number.isInteger(root.port);
+  if (
+    typeof name === "string" &&
+    name !== "" &&
+    Array.isArray(roots) &&
+    roots.length > 0 &&
+    roots.every(isAddress)
+  )
+    return;
+  throw new ConfigError(
+    `nodeRedisSentinel must be given the options of createSentinel, with a name and sentinelRootNodes: [{ host, port }], got ${kindOf(options)}`,
+  );
+}
+
+function createdBy(createClient: (options: object) => NodeRedisClient, options: object): NodeRedisClient {
+  const client = createClient(options);
+  syncResult(client);
+  checkClient(client);
+  return client;
 }
 
 /** `address` points to another server of a cluster; `reached` maps announced addresses to reachable ones. */

@@ -5,7 +5,7 @@ export interface ValidityRules {
   readonly driftFactor: number;
   /** W: the largest accepted difference between two nodes' clocks; 0 if none is enforced. */
   readonly clockWindowMs: number;
-  /** D1: how long a client may keep using a cluster master that was replaced. */
+  /** P4: how long a client may keep using a master that was replaced. Set in a cluster, where any new incarnation may have replaced one. */
   readonly mandateMs?: number | undefined;
 }
 

@@ -1,5 +1,9 @@
-/** D1: the slot map counts only while a majority of masters knows of no newer election. Otherwise a replaced master could still grant. */
+/**
+ * The mandate of a cluster (P1, D1): the slot map counts only while a majority of masters knows of no newer election.
+ * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ */
 import type { Clock, Instant } from "../clock/clock.ts";
+import { majorityOf, Mandate } from "../redis/mandate.ts";
 
 /** A reply to CLUSTER INFO: the last election that the server knows of, and the one that gave it its own slots. */
 export type ClusterView = Readonly<{ epoch: number; ownEpoch: number; isOk: boolean }>;
@@ -19,7 +23,7 @@ export function viewIn(answer: unknown, needsEpochs: boolean): ClusterView | und
 /** The winner of an election announces itself at once, so a map read this much later has it. */
 export const SETTLE_MS = 500;
 
-export class Mandate<Master extends Polled> {
+export class ClusterMandate<Master extends Polled> {
   /** By slot. */
   owners: readonly (Master | undefined)[] = [];
   /** The latest election that any server reported. */
@@ -31,9 +35,10 @@ export class Mandate<Master extends Polled> {
   #masters: readonly (Master | undefined)[] = [];
   #epochSince: Instant = -Infinity;
   #mapEpoch = -1;
-  #until: Instant = -Infinity;
+  readonly #mandate: Mandate;
 
-  constructor(mandateMs: number, clock: Clock) {
+  constructor(mandateMs: number, clock: Clock, driftFactor = 0) {
+    this.#mandate = new Mandate(mandateMs, driftFactor);
     this.#mandateMs = mandateMs;
     this.#clock = clock;
   }
@@ -43,7 +48,7 @@ export class Mandate<Master extends Polled> {
   }
 
   get isValid(): boolean {
-    return this.#mandateMs === 0 || this.#clock.now() <= this.#until;
+    return this.#mandateMs === 0 || this.#mandate.covers(this.#clock.now());
   }
 
   covers(slot: number, master: Master | undefined): boolean {
@@ -71,8 +76,7 @@ export class Mandate<Master extends Polled> {
   renew(): void {
     const views = this.#masters.flatMap((master) => master?.view ?? []);
     const asked = views.filter(({ epoch }) => epoch <= this.#mapEpoch).map(({ askedAt }) => askedAt);
-    const since = asked.sort((a, b) => b - a)[Math.floor(this.#masters.length / 2)];
-    if (since !== undefined && this.isMapCurrent)
-      this.#until = Math.min(since, this.mapCountsFrom) + this.#mandateMs;
+    const since = asked.sort((a, b) => b - a)[majorityOf(this.#masters.length) - 1];
+    if (since !== undefined && this.isMapCurrent) this.#mandate.confirm(Math.min(since, this.mapCountsFrom));
   }
 }

@@ -6,7 +6,7 @@ import { atAddress } from "../redis/other-address.ts";
 import { isOfService } from "../fleet/server-info.ts";
 import { Link } from "../redis/link.ts";
 import type { Servers } from "../redis/servers.ts";
-import { type ClusterView, Mandate, SETTLE_MS, viewIn } from "./mandate.ts";
+import { ClusterMandate, type ClusterView, SETTLE_MS, viewIn } from "./mandate.ts";
 import { rangesIn, type SlotRange } from "./slot-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
 
@@ -24,6 +24,7 @@ export interface TopologyTerms {
   readonly times: ConnectionTimes;
   /** D1: how long an answer of the majority counts, in ms; 0 where the client has no guard. */
   readonly mandateMs: number;
+  readonly driftFactor?: number;
 }
 
 export interface SlotUser {
@@ -46,7 +47,7 @@ const OPEN_ELECTION_MS = 250;
 const ASKS_IN_VAIN = 8;
 
 export class Topology {
-  readonly mandate: Mandate<Member>;
+  readonly mandate: ClusterMandate<Member>;
   readonly #seeds: readonly NodeInput[];
   readonly #terms: TopologyTerms;
   readonly #clock: Clock;
@@ -63,7 +64,7 @@ export class Topology {
   #isClosed = false;
 
   constructor(seeds: readonly NodeInput[], terms: TopologyTerms, clock: Clock, changed: () => void) {
-    this.mandate = new Mandate(terms.mandateMs, clock);
+    this.mandate = new ClusterMandate(terms.mandateMs, clock, terms.driftFactor);
     this.#seeds = seeds;
     this.#terms = terms;
     this.#clock = clock;

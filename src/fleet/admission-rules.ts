@@ -15,6 +15,7 @@ export interface GuardTerms extends ValidityRules {
   readonly quarantineTtlMs: number;
   readonly maxTtlMs: number;
   readonly staleAfterMs: number;
+  readonly addressMoveMs?: number | undefined;
   readonly allowEviction: boolean;
   readonly infoInScripts?: boolean | undefined;
 }

@@ -44,6 +44,8 @@ export interface AdmissionContext {
 /** G4: an operator's declaration that no lock is outstanding. */
 type Init = Pick<AdmitRequest, "resetsFloor">;
 
+const WAITING = "waits for its admission";
+
 export class Admission {
   readonly #context: AdmissionContext;
   readonly #listener: AdmissionListener;
@@ -170,14 +172,29 @@ export class Admission {
     if (!isCandidate(node, server.runId)) return;
     if (reply.kind === "admitted") {
       const { nowUs: nodeUs, marker } = reply;
-      // G6: the reply may come from yet another incarnation.
-      node.watch.meet({ ...server, marker });
-      if (marker.sinceUs < node.watch.notBeforeUs(nodeUs, askedAt)) node.meet();
-      else this.#accept(node, { ...server, nodeUs, marker }, marker);
+      await this.#acceptWritten(node, { ...server, nodeUs, marker }, marker);
     } else if (node.status.kind !== "admitted") {
       // No immediate retry: behind a load balancer, every reply may come from another server.
       node.become({ kind: "unadmitted", server, detail: this.#listener.refused(reply, tauUs) });
     }
+  }
+
+  async #acceptWritten(node: GuardedNode, server: ServerInfo, marker: Marker): Promise<void> {
+    if (node.mandate.lacksRecord(marker) && !(await this.#recordMandate(node, server, marker))) return;
+    // G6: the reply may come from yet another incarnation.
+    node.watch.meet(server);
+    if (marker.sinceUs < node.watch.notBeforeUs(server.nodeUs, server.askedAt)) node.meet();
+    else this.#accept(node, server, marker);
+  }
+
+  /** P5: the quarantine counts from the first mandate, and begins anew if the Sentinels have named this server again. */
+  async #recordMandate(node: GuardedNode, server: ServerInfo, marker: Marker): Promise<boolean> {
+    if (node.status.kind === "admitted") node.become({ kind: "unadmitted", server, detail: WAITING });
+    node.watch.hasLeftQuarantine = false;
+    const fault = await node.mandate.record(server.runId, marker, node.writeMandate.bind(node));
+    if (!isCandidate(node, server.runId)) return false;
+    if (fault !== undefined) node.become({ kind: "unadmitted", server, detail: `no mandate: ${fault}` });
+    return fault === undefined;
   }
 
   #judge(node: GuardedNode, server: ServerInfo): void {
@@ -186,11 +203,12 @@ export class Admission {
     const standing = rules.standingOf(server, this.#firstHand(node, server), this.#context.terms);
     const isVoting = status.kind === "admitted" && status.marker.incarnation === marker?.incarnation;
     // A doubtful incarnation that already votes may continue: the script checks each vote.
-    if (marker !== undefined && (standing === "known" || (standing === "doubtful" && isVoting))) {
+    const mayVote = standing === "known" || (standing === "doubtful" && isVoting);
+    if (marker !== undefined && mayVote && !node.mandate.lacksRecord(marker)) {
       this.#accept(node, server, marker);
       if (standing === "doubtful") this.#renewing.add(node);
     } else {
-      const detail = status.kind === "unadmitted" ? status.detail : "waits for its admission";
+      const detail = status.kind === "unadmitted" ? status.detail : WAITING;
       node.become({ kind: "unadmitted", detail, server });
     }
   }
@@ -199,7 +217,10 @@ export class Admission {
   #accept(node: GuardedNode, server: ServerInfo, marker: Marker): void {
     const { terms, nodes } = this.#context;
     const { watch } = node;
-    const { forgotTtlMs, declared } = marker;
+    const { forgotTtlMs } = marker;
+    const extraMs = node.mandate.extraQuarantineMs(marker);
+    // P4: a declaration from before the failover says nothing about the locks of the other primary.
+    const declared = extraMs > 0 ? undefined : marker.declared;
     assert(server.role === "master" && (terms.allowEviction || !mayEvict(server)), "an unfit server votes");
     watch.accept(marker, server.nodeUs, server.askedAt, server.answeredAt);
     watch.note(marker, rules.outstandingTtlMs(marker, server.nodeUs), server.answeredAt);
@@ -208,10 +229,8 @@ export class Admission {
     terms.learnFloor(marker.floor);
     const wantedMs = rules.quarantineOf(declared, forgotTtlMs ?? this.#notedTtlMs(node), terms);
     const isKnown = forgotTtlMs !== undefined || this.#hasReadQuorum(node);
-    const silenceMs = watch.quarantineMs(
-      wantedMs,
-      rules.provisionalQuarantineMs(isKnown, nodes.length, terms),
-    );
+    const provisionalMs = rules.provisionalQuarantineMs(isKnown, nodes.length, terms);
+    const silenceMs = watch.quarantineMs(wantedMs, provisionalMs) + extraMs;
     const votesFrom = silenceMs === 0 || declared === "init" ? -Infinity : watch.oldEnoughAt(silenceMs);
     const votesUntil = rules.votesUntil(server, marker, terms.staleAfterMs);
     node.become({ kind: "admitted", server, marker, silenceMs, votesFrom, votesUntil });

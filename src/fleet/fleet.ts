@@ -193,11 +193,18 @@ export class RedisFleet implements Fleet {
   }
 
   #stateOf(node: RedisNode): FleetNodeState {
-    const { status, name, refusal } = node;
+    const { primaryAddress: address } = node;
+    return { ...this.#standingOf(node), ...(address !== undefined && { address }) };
+  }
+
+  #standingOf(node: RedisNode): FleetNodeState {
+    const { status, name, refusal, mandateFault } = node;
     const leftMs = this.#admission.quarantineLeftMs(node);
     if (leftMs > 0) return { node: name, state: "quarantined", detail: `may vote in ${leftMs} ms` };
     const detail = "detail" in status ? withRemedy(status.detail) : "connecting";
     if (status.kind !== "admitted") return { node: name, state: status.kind, detail };
+    if (mandateFault !== undefined)
+      return { node: name, state: "unadmitted", detail: withRemedy(mandateFault) };
     if (refusal === undefined) return { node: name, state: "admitted", detail: "may vote" };
     return { node: name, state: "excluded", detail: `answers no request for a vote: ${refusal}` };
   }

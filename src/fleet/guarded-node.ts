@@ -5,6 +5,7 @@ import type { Answer } from "../node/batch.ts";
 import { OWN_KEYS, type OwnKeys } from "../node/key-names.ts";
 import type { Faulted, Marker, Vote } from "../node/lock-node.ts";
 import { knownNode, parseMarker } from "../node/marker-text.ts";
+import type { MandateRecord } from "../node/mandate-record.ts";
 import type { Admission, AdmitRequest } from "../node/node-admission.ts";
 import type { NodeTerms } from "../node/node-state.ts";
 import { decodeVotes } from "../node/replies.ts";
@@ -12,6 +13,7 @@ import * as codec from "../node/script-codec.ts";
 import type { Wire } from "../node/wire.ts";
 import type { GuardTerms } from "./admission-rules.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";
+import { type NamedConnection, NodeMandate } from "./node-mandate.ts";
 import type { NodeStatus, ServerInfo } from "./node-status.ts";
 import { REPLICA_LEFT, type ReplicaTerms, ReplicaWatch, withoutGrant } from "./replica-wait.ts";
 
@@ -26,13 +28,20 @@ export interface VoteTerms extends ScriptTerms, ReplicaTerms, Partial<Omit<Guard
 }
 
 /** Trusted to return each command's own reply, and to change `session` with the socket. */
-interface Transport {
-  readonly session: number;
+interface Transport extends NamedConnection {
+  /** D1, for a hash slot. */
   readonly hasMandate?: boolean;
   call(command: string, ...args: (string | number)[]): Promise<unknown>;
 }
 
 export type Requests = readonly codec.EncodedRequest[];
+
+/** How a call was sent. */
+interface Sent {
+  readonly session: number;
+  /** The server, if its votes count only under a mandate. */
+  readonly mandated: ServerInfo | undefined;
+}
 
 /** G11: longer saves few INFO calls; it is also how long a promotion can go unnoticed. */
 const PROOF_MS = 100;
@@ -41,6 +50,7 @@ export abstract class GuardedNode {
   readonly index: number;
   readonly fleetSize: number;
   readonly watch: IncarnationWatch = new IncarnationWatch();
+  readonly mandate: NodeMandate;
   status: NodeStatus = { kind: "connecting" };
   /** The last reading, kept while the node is unreachable. */
   server: ServerInfo | undefined;
@@ -58,11 +68,14 @@ export abstract class GuardedNode {
   #proof = { session: -1, until: -Infinity, untilUs: 0 };
   /** Saves `mayVote` its clock reading. */
   #votesForGood = false;
+  /** P1, for the admitted incarnation. */
+  #needsMandate = false;
 
   constructor(transport: Transport, terms: VoteTerms, clock: Clock) {
     this.index = terms.index;
     this.fleetSize = terms.fleetSize;
     this.#replicas = new ReplicaWatch(clock);
+    this.mandate = new NodeMandate(transport, terms, clock, (askedAt) => this.watch.confirmed(askedAt));
     this.#transport = transport;
     this.#terms = terms;
     this.#clock = clock;
@@ -76,6 +89,10 @@ export abstract class GuardedNode {
   abstract meet(): void;
   abstract redial(reason: string): void;
   abstract admit(request: AdmitRequest): Promise<Admission | Faulted>;
+  /** Runs the MANDATE script (P5). */
+  abstract writeMandate(incarnation: string, epoch: number): Promise<MandateRecord | Faulted>;
+  /** Resolves once `mandate.renew` has settled, whether this call started it or an earlier one. */
+  protected abstract renewMandate(): Promise<void>;
   protected abstract onStatus(): void;
   /** Gives the reply to `decode`; on an error, or if that returns false, `answer` gets faults. */
   protected abstract runVote(call: Wire, requests: Requests, answer: Answer, decode: Decode): void;
@@ -87,14 +104,25 @@ export abstract class GuardedNode {
     this.server = status.server ?? this.server;
     this.#votesForGood = false;
     this.wasAdmitted ||= status.kind === "admitted";
-    if (status.kind === "admitted") this.#head = this.#headFor(status.marker, status.silenceMs);
+    if (status.kind === "admitted") this.#learn(status.marker);
     this.onStatus();
   }
 
-  /** G10: call with each new INFO, before the status changes. */
-  protected countReplicas({ runId, replicas = 0 }: ServerInfo): void {
-    if (runId !== this.server?.runId) this.#replicas = new ReplicaWatch(this.#clock);
-    this.#replicas.see(replicas);
+  protected get needsMandate(): boolean {
+    return this.#needsMandate;
+  }
+
+  /** G10, P1: call with each new INFO, before the status changes. */
+  protected noteReplication(server: ServerInfo): void {
+    if (server.runId !== this.server?.runId) this.#replicas = new ReplicaWatch(this.#clock);
+    this.#replicas.see(server.replicas ?? 0);
+    this.mandate.meet(server);
+    this.watch.needsMandate = this.mandate.isNeeded(server);
+  }
+
+  /** Whether a request that leaves now needs no new mandate. */
+  protected hasMandate(): boolean {
+    return this.mandate.covers(this.server?.runId ?? "", this.#transport.session, this.#clock.now());
   }
 
   /** G1: only an option, or `trust` in a single server, lets scripts skip INFO. */
@@ -127,6 +155,8 @@ export abstract class GuardedNode {
   protected vote(requests: Requests, answer: Answer): void {
     const { nodeTime, mandateMs = 0 } = this.#terms;
     const { session } = this.#transport;
+    const { server } = this;
+    const neededMandate = this.#needsMandate;
     const askedAt = this.#clock.coarseNow();
     const isAllowed = this.mayVote() && (mandateMs === 0 || this.#transport.hasMandate === true); // D1
     const head = isAllowed ? this.#head : this.#unadmittedHead;
@@ -142,12 +172,52 @@ export abstract class GuardedNode {
       nodeTime.observe(this.index, nowUs, askedAt, at);
       if (this.#terms.restartGuard === "trust" && nowUs > provenUntilUs && isProof(requests, votes))
         this.#proof = { session, until: at + PROOF_MS, untilUs: nowUs + PROOF_MS * 1_000 };
-      if (marker !== undefined && session === this.#transport.session) this.#learn(parseMarker(marker));
+      const needsMandate = (marker !== undefined && this.#noteMarker(marker, session)) || neededMandate;
       onVotes?.(votes);
-      if (this.#terms.waitReplicas === 0 || !requests.some(codec.mustOutlive)) answer(votes);
-      else void this.#replicated(requests, votes, session).then(answer);
+      this.#answer(requests, votes, { session, mandated: needsMandate ? server : undefined }, answer);
       return true;
     });
+  }
+
+  /** Takes the marker in a reply. True if it shows that the server needs a mandate (P1). */
+  #noteMarker(text: unknown, session: number): boolean {
+    const marker = parseMarker(text);
+    if (marker === undefined || this.server === undefined) return false;
+    if (session === this.#transport.session) this.#learn(marker);
+    return this.mandate.isNeeded(this.server, marker);
+  }
+
+  #answer(requests: Requests, votes: readonly Vote[], sent: Sent, answer: Answer): void {
+    const isFinal = sent.mandated === undefined && this.#terms.waitReplicas === 0;
+    if (isFinal || !requests.some(codec.mustOutlive)) answer(votes);
+    else void this.#confirmed(requests, votes, sent).then(answer);
+  }
+
+  /** The votes, without the grants that lack a mandate (P1) or the replicas (G10). */
+  async #confirmed(
+    requests: Requests,
+    votes: readonly Vote[],
+    { session, mandated }: Sent,
+  ): Promise<readonly Vote[]> {
+    const [fault, replicated] = await Promise.all([
+      mandated && this.#mandateFault(mandated.runId, session),
+      this.#terms.waitReplicas > 0 ? this.#replicated(requests, votes, session) : votes,
+    ]);
+    if (fault === undefined) return replicated;
+    const isAffected = requests.map(codec.mustOutlive);
+    return replicated.map((vote, index) => (isAffected[index] ? withoutGrant(vote, fault) : vote));
+  }
+
+  /** The request left before now, so a mandate that covers now covers it. It may be asked for after the vote. */
+  async #mandateFault(runId: string, session: number): Promise<Faulted | undefined> {
+    const now = this.#clock.now();
+    const isCovered = () => this.mandate.covers(runId, session, now);
+    if (!isCovered()) await this.renewMandate();
+    // That question may have been in flight since before a pause of this process.
+    if (!isCovered() && this.mandate.fault === undefined) await this.renewMandate();
+    if (isCovered()) return undefined;
+    const detail = `granted, but without a mandate: ${this.mandate.fault ?? "the primary has changed"}`;
+    return { kind: "faulted", reason: "not-admitted", detail, sent: true };
   }
 
   protected async replicaFault(session: number, isNewLock: boolean): Promise<Faulted | undefined> {
@@ -165,10 +235,11 @@ export abstract class GuardedNode {
   }
 
   /** Takes a newer text of the admitted marker. Another incarnation is for admission.ts to judge. */
-  #learn(marker: Marker | undefined): void {
+  #learn(marker: Marker): void {
     const { status } = this;
-    if (status.kind === "admitted" && marker?.incarnation === status.marker.incarnation)
-      this.#head = this.#headFor(marker, status.silenceMs);
+    if (status.kind !== "admitted" || marker.incarnation !== status.marker.incarnation) return;
+    this.#head = this.#headFor(marker, status.silenceMs);
+    this.#needsMandate = this.mandate.isNeeded(status.server, marker);
   }
 
   #headFor(marker: Marker | undefined, silenceMs: number): Wire {

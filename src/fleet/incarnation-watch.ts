@@ -26,6 +26,8 @@ const JUMP_MS_MIN = 1_000;
 export class IncarnationWatch {
   /** Every lock granted before the current incarnation has expired. */
   hasLeftQuarantine = false;
+  /** G6: a server that needs a mandate was in use only while it had one, however long it goes on replying. */
+  needsMandate = false;
   #runId: string | undefined;
   #askedAt: Instant = -Infinity;
   #heardAt: Instant = -Infinity;
@@ -45,9 +47,14 @@ export class IncarnationWatch {
 
   /** Call with every vote. */
   heard(askedAt: Instant, at: Instant): void {
-    this.#heardAt = at;
+    if (!this.needsMandate) this.#heardAt = at;
     this.#justRead = undefined;
     if (askedAt > this.#askedAt) this.#askedAt = askedAt;
+  }
+
+  /** Call with every mandate. */
+  confirmed(askedAt: Instant): void {
+    this.#heardAt = Math.max(this.#heardAt, askedAt);
   }
 
   /** Call with every reading of the server's identity or marker. */
@@ -57,7 +64,7 @@ export class IncarnationWatch {
       this.#accepted = undefined;
     } else if (marker !== undefined && this.#isUnrelated(marker)) this.#otherHeardAt = this.#askedAt;
     this.#runId = runId;
-    this.#heardAt = askedAt;
+    if (!this.needsMandate) this.#heardAt = askedAt;
     this.#askedAt = askedAt;
     this.#justRead = marker?.incarnation;
     if (marker !== undefined) this.#turnUs = marker.turnUs;

@@ -7,6 +7,7 @@ import {
   FORGET_SCRIPT,
   INSPECT_SCRIPT,
   LOWER_FENCES_SCRIPT,
+  MANDATE_SCRIPT,
   SPENT_SCRIPT,
   VOTE_SCRIPT,
 } from "../node/scripts.ts";
@@ -19,6 +20,7 @@ function scriptOf(lua: string): Script {
 
 export const VOTE: Script = scriptOf(VOTE_SCRIPT);
 export const ADMIT: Script = scriptOf(ADMIT_SCRIPT);
+export const MANDATE: Script = scriptOf(MANDATE_SCRIPT);
 export const INSPECT: Script = scriptOf(INSPECT_SCRIPT);
 export const FORGET: Script = scriptOf(FORGET_SCRIPT);
 export const SPENT: Script = scriptOf(SPENT_SCRIPT);

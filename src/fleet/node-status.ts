@@ -21,6 +21,10 @@ export interface ServerInfo extends MarkerReading {
   readonly evictedKeys: number;
   readonly role: string;
   readonly replicas?: number | undefined;
+  /** A replica or a backup has connected within `repl-backlog-ttl`, an hour by default. */
+  readonly hasBacklog?: boolean | undefined;
+  /** It has been promoted since it created its backlog. */
+  readonly wasReplica?: boolean | undefined;
   readonly serverMode: string;
   readonly product?: string | undefined;
   readonly version: string;

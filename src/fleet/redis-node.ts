@@ -3,6 +3,7 @@ import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
 import type { Answer } from "../node/batch.ts";
 import { OWN_KEYS } from "../node/key-names.ts";
 import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } from "../node/lock-node.ts";
+import { mandateKey, type MandateRecord, parseMandate } from "../node/mandate-record.ts";
 import type { Admission, AdmitRequest } from "../node/node-admission.ts";
 import { decodeAdmission, decodeSnapshot } from "../node/replies.ts";
 import * as codec from "../node/script-codec.ts";
@@ -13,7 +14,18 @@ import type { Sender } from "../redis/request-queue.ts";
 import { messageOf } from "../text.ts";
 import type { FleetTerms } from "./fleet.ts";
 import { type Decode, GuardedNode, type Requests, type VoteTerms } from "./guarded-node.ts";
-import { ADMIT, FORGET, INSPECT, loadVote, resetFences, runScript, SPENT, VOTE } from "./node-scripts.ts";
+import { MandateRenewal } from "./mandate-renewal.ts";
+import {
+  ADMIT,
+  FORGET,
+  INSPECT,
+  loadVote,
+  MANDATE,
+  resetFences,
+  runScript,
+  SPENT,
+  VOTE,
+} from "./node-scripts.ts";
 import type { ServerInfo } from "./node-status.ts";
 import { PendingReleases } from "./pending-releases.ts";
 import { faultOf, oddReply, remedyFor, unsent, withRemedy } from "./remedies.ts";
@@ -43,12 +55,14 @@ export class RedisNode extends GuardedNode implements LockNode {
   readonly #sender: Sender;
   readonly #pendingReleases: PendingReleases;
   readonly #spent: SpentRecords;
+  readonly #renewal: MandateRenewal | undefined;
   readonly #markerKey: string;
   readonly #waitingKey: Wire;
   /** The session on which INFO is being read. */
   #readingOn: number | undefined;
   #refusal: Refusal | undefined;
   #refusesInfo = false;
+  #votesAwaitingMandate = 0;
 
   constructor(connection: Connection, terms: RedisNodeTerms, clock: Clock, events: RedisNodeEvents) {
     super(connection, terms, clock);
@@ -57,6 +71,8 @@ export class RedisNode extends GuardedNode implements LockNode {
     this.#clock = clock;
     this.#terms = terms;
     this.#events = events;
+    this.#renewal =
+      connection.authority && new MandateRenewal(connection.authority, () => this.#askAuthority());
     this.#markerKey = ownKeys.marker;
     this.#waitingKey = wireOf([ownKeys.waiting]);
     this.#sender = { batches: [], unwritten: 0, isOnly: terms.fleetSize === 1, send: this.#send.bind(this) };
@@ -94,6 +110,19 @@ export class RedisNode extends GuardedNode implements LockNode {
     return this.#refusal?.detail;
   }
 
+  /** Why the votes of an admitted server do not count (P1). */
+  get mandateFault(): string | undefined {
+    const { fault } = this.mandate;
+    return fault !== undefined && this.needsMandate && !this.hasMandate()
+      ? `no mandate: ${fault}`
+      : undefined;
+  }
+
+  /** Where the Sentinels have led the connection; undefined without Sentinels. */
+  get primaryAddress(): string | undefined {
+    return this.#connection.isReady ? this.#connection.server?.primaryAddress : undefined;
+  }
+
   /** The server's weaker guarantee, unless `infoInScripts: false` has accepted it. */
   get weakness(): string | undefined {
     const { status } = this;
@@ -111,18 +140,24 @@ export class RedisNode extends GuardedNode implements LockNode {
     return this.#connection.keyPrefix === "" && this.#terms.serverMode !== "cluster";
   }
 
+  /** A node whose votes wait for their mandate is busy, not silent. */
   get heardAt(): Instant {
+    if (this.#votesAwaitingMandate > 0) return this.#clock.coarseNow();
     return this.#clock.coarseNow() - (this.#connection.server?.connection.health?.quietForMs ?? Infinity);
   }
 
   open(): void {
     this.#connection.open({
-      up: () => this.meet(),
+      up: () => {
+        this.mandate.fault = undefined;
+        this.meet();
+      },
       down: (detail) => this.become({ kind: "unreachable", detail }),
     });
   }
 
   async close(): Promise<void> {
+    this.#renewal?.close();
     this.#pendingReleases.close();
     await this.#spent.close();
     this.#connection.server?.queue.drain(this.#sender);
@@ -131,10 +166,11 @@ export class RedisNode extends GuardedNode implements LockNode {
 
   ask(request: Request, reply: (vote: Vote) => void): void {
     // A release needs no admission: it only removes what its sender wrote.
-    if (!this.#connection.isReady || ("tauUs" in request && !this.mayVote())) {
+    if (!this.#connection.isReady || ("tauUs" in request && !this.#mayBeAsked())) {
       const vote = this.#whyUnsent();
       return nextMicrotask(() => reply(vote));
     }
+    if ("tauUs" in request) this.#keepMandate();
     if (request.op === "release") this.#spent.note(request);
     const own = this.#connection.keyPrefix === "" ? request : this.#withPrefix(request);
     this.#connection.server?.queue.put(this.#sender, codec.encodeRequest(own, this.#terms.usualTtlMs), reply);
@@ -220,6 +256,45 @@ export class RedisNode extends GuardedNode implements LockNode {
     }
   }
 
+  async writeMandate(incarnation: string, epoch: number): Promise<MandateRecord | Faulted> {
+    try {
+      const call = wireOf([1, mandateKey(this.name), incarnation, epoch]);
+      const reply = await runScript(this.#connection, MANDATE, call);
+      return parseMandate(reply) ?? oddReply(reply);
+    } catch (error) {
+      return faultOf(error);
+    }
+  }
+
+  protected async renewMandate(): Promise<void> {
+    this.#votesAwaitingMandate++;
+    await this.#renewal?.ask();
+    this.#votesAwaitingMandate--;
+  }
+
+  #mayBeAsked(): boolean {
+    return this.mayVote() && this.mandateFault === undefined;
+  }
+
+  /** A missing mandate is asked for beside the request. Under `trust`, the same questions find a failover whose announcement was lost. */
+  #keepMandate(): void {
+    if (!this.needsMandate && this.#connection.authority?.kind !== "sentinel") return;
+    this.#renewal?.used();
+    if (this.needsMandate && !this.hasMandate()) void this.#renewal?.ask();
+  }
+
+  /** False while the node lacks a mandate that it needs. */
+  async #askAuthority(): Promise<boolean> {
+    if (this.status.kind !== "admitted") return true;
+    const wasLacking = this.mandateFault !== undefined;
+    await this.mandate.renew(this.status.server.runId);
+    const { status } = this;
+    if (status.kind !== "admitted") return true;
+    if (this.mandate.lacksRecord(status.marker)) this.meet();
+    if (wasLacking || this.mandateFault !== undefined) this.#events.changed(this);
+    return this.mandate.fault === undefined || !this.needsMandate;
+  }
+
   /** For `doctor`: tries to write and replicate `key`. */
   async writeFault(key: string, ttlMs: number): Promise<Faulted | undefined> {
     const { session, keyPrefix } = this.#connection;
@@ -244,7 +319,7 @@ export class RedisNode extends GuardedNode implements LockNode {
     const server = this.skipsInfo ? { ...met, evictedKeys: 0 } : met;
     this.#readingOn = undefined;
     if (this.server !== undefined && this.server.runId !== server.runId) this.#refusal = undefined;
-    this.countReplicas(server);
+    this.noteReplication(server);
     this.#connection.server?.identify(server.runId);
     this.#events.met(this, server);
     if (this.#refusal?.probe !== undefined) this.#send([this.#refusal.probe], () => {});
@@ -348,6 +423,8 @@ export class RedisNode extends GuardedNode implements LockNode {
       const detail = "detail" in status ? withRemedy(status.detail) : "not examined yet";
       return unsent(status.kind === "excluded" ? "excluded" : "not-admitted", detail, this.isLastinglyOut);
     }
+    const { mandateFault } = this;
+    if (mandateFault !== undefined) return unsent("not-admitted", withRemedy(mandateFault));
     const now = this.#clock.now();
     if (now > status.votesUntil) {
       this.meet();

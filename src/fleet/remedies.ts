@@ -8,6 +8,10 @@ import { messageOf } from "../text.ts";
 
 const REMEDIES: readonly (readonly [sign: RegExp, remedy: string])[] = [
   [
+    /\bSentinel \S+: (NOAUTH|WRONGPASS|ERR invalid password)\b/,
+    "check sentinelUsername and sentinelPassword of this node",
+  ],
+  [
     /\bWRONGPASS\b|\binvalid (username-password|password)\b/i,
     "check the username and the password of this node (in a URL, write a % of the password as %25)",
   ],

@@ -58,6 +58,8 @@ function serverInfoOf(info: Fields, moment: MarkerReading): ServerInfo {
     evictedKeys: Number(info.get("evicted_keys") ?? 0),
     role: roleIn(info),
     replicas: Number(info.get(REPLICAS) ?? 0),
+    hasBacklog: info.get("repl_backlog_active") === "1" || Number(info.get("connected_slaves")) > 0,
+    wasReplica: /[^0]/.test(info.get("master_replid2") ?? ""),
     serverMode: modeOf(info),
     product: productIn(info),
     version: info.get("redis_version") ?? "",
@@ -192,7 +194,7 @@ function kindObjection(
   if (product === "Garnet")
     return "it is Garnet, whose scripts are not atomic: other commands run between theirs, so two clients could acquire one lock; give a server of Redis or Valkey, see docs/servers.md";
   if (serverMode === "sentinel")
-    return "it is a Sentinel, which stores no locks: give ioredis options with sentinels: [{ host, port }] and the name of the master";
+    return "it is a Sentinel, which stores no locks: give ioredis options with sentinels: [{ host, port }] and the name of the master, or a URL like redis+sentinel://host:26379/name";
   // A sharded service behind one address may report `standalone`.
   if (serverMode !== wanted && (wanted === "standalone" || lacks.length === 0))
     return wanted === "standalone"

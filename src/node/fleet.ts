@@ -36,6 +36,8 @@ export interface Fleet {
 export interface FleetNodeState {
   /** Address of the node, without credentials. */
   readonly node: string;
+  /** Behind Sentinel, while connected: `host:port` of the primary, as the Sentinels announce it. */
+  readonly address?: string;
   /**
    * `admitted`: the node may vote. `quarantined`: it lost its data, and may not vote until the lost locks have expired.
    * `excluded`: it needs an operator, see `detail`. `unadmitted`: it replies, but has not been checked yet.

@@ -347,6 +347,23 @@ redis.call('SET', KEYS[1], text)
 return {now, 'A', text}
 `;
 
+/** See lua/mandate.lua. */
+export const MANDATE_SCRIPT: string = `
+local time = redis.call('TIME')
+local now = time[1] * 1000000 + time[2]
+if redis.replicate_commands then redis.replicate_commands() end
+local incarnation, epoch = ARGV[1], ARGV[2]
+local text = redis.call('MGET', KEYS[1])[1]
+local old_incarnation, old_epoch, since, is_first = string.match(text or '', '^([^|]*)|(%d+)|(%d+)|([01])$')
+if old_incarnation ~= incarnation then is_first = '1'
+elseif old_epoch ~= epoch then is_first = '0'
+elseif tonumber(since) <= now then return text
+end
+text = table.concat({ incarnation, epoch, string.format('%.0f', now), is_first }, '|')
+redis.call('SET', KEYS[1], text)
+return text
+`;
+
 /** See lua/inspect.lua. */
 export const INSPECT_SCRIPT: string = `
 local time = redis.call('TIME')

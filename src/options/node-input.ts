@@ -5,6 +5,7 @@
 import { shown } from "../text.ts";
 import { isClusterClient } from "../redis/cluster-client.ts";
 import { faultInUrl } from "../redis/redis-url.ts";
+import { isSentinelUrl, parseSentinelUrl } from "../redis/sentinel-url.ts";
 import { isObject } from "./checks.ts";
 import { didYouMean } from "./suggestion.ts";
 
@@ -30,6 +31,9 @@ const CLUSTER =
 const CLUSTER_OF_NODE_REDIS =
   'with mode: "cluster", give nodes: nodeRedisCluster(cluster, createClient) from holdfast/node-redis';
 
+const SENTINEL_OF_NODE_REDIS =
+  "give the options that name its sentinels, nodeRedisSentinel(options, createClient) from holdfast/node-redis";
+
 /** Hints for other libraries' option names. */
 const INSTEAD: Readonly<Record<string, string>> = {
   url: "give the URL itself, as a string: nodes: [url]",
@@ -46,6 +50,7 @@ const INSTEAD: Readonly<Record<string, string>> = {
   clusterRetryStrategy: CLUSTER,
   startupNodes: CLUSTER,
   rootNodes: CLUSTER,
+  sentinelRootNodes: SENTINEL_OF_NODE_REDIS,
   nodes: "give each of these as a node of its own",
 };
 
@@ -64,6 +69,7 @@ export function faultOfNode(node: unknown): string | undefined {
 export function faultOfSeed(node: unknown): string | undefined {
   if (isClusterClient(node)) return undefined;
   if (isNodeRedisCluster(node)) return `a cluster client of node-redis: ${CLUSTER_OF_NODE_REDIS}`;
+  if (typeof node === "string" && isSentinelUrl(node)) return "a Sentinel URL: a cluster has no Sentinels";
   const fault = faultOfNode(node);
   if (fault !== undefined || !isObject(node)) return fault;
   if (hasMethods(node, "open") && !hasMethods(node, "at"))
@@ -82,6 +88,10 @@ function withoutSecrets(url: string): string {
 }
 
 function faultOfUrl(text: string): string | undefined {
+  if (isSentinelUrl(text)) {
+    const parsed = parseSentinelUrl(text);
+    return "fault" in parsed ? `a Sentinel URL: ${parsed.fault}` : undefined;
+  }
   if (/^\/[^/]/.test(text) || /^unix:\/\/\/./.test(text)) return undefined;
   const fault = /^rediss?:\/\//.test(text) ? faultInUrl(text) : schemeHint(text);
   return fault === undefined ? undefined : `${JSON.stringify(withoutSecrets(text))}: ${fault}`;
@@ -211,8 +221,8 @@ const FOREIGN: readonly (Foreign & { readonly is: (value: object) => boolean })[
   },
   {
     kind: "a Sentinel client of node-redis",
-    asNode: "give ioredis options with sentinels and the name of the master instead",
-    forNodeRedis: "give ioredis options with sentinels and the name of the master instead",
+    asNode: SENTINEL_OF_NODE_REDIS,
+    forNodeRedis: SENTINEL_OF_NODE_REDIS,
     is: (value) => hasMethods(value, "getSentinelNode"),
   },
   {

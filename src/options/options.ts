@@ -64,8 +64,8 @@ interface RedisModeOptions extends CommonOptions {
    */
   readonly clockWindowMs?: number | undefined;
   /**
-   * How to treat a node that lost its data. `strict` quarantines it until every lock it may have forgotten has expired. `trust` lets it
-   * vote immediately, which can break exclusion. `first-use` is `strict`, but a new fleet needs no `init`; exclusion then breaks if all
+   * How to treat a node that lost its data. `strict` quarantines it until every lock it may have forgotten has expired, and stops
+   * counting the votes of a primary that a failover has replaced. `trust` lets it vote immediately, which can break exclusion. `first-use` is `strict`, but a new fleet needs no `init`; exclusion then breaks if all
    * nodes lose their data at once. Default `strict` in quorum mode, `trust` in single mode.
    */
   readonly restartGuard?: RestartGuard | undefined;
@@ -81,6 +81,12 @@ interface RedisModeOptions extends CommonOptions {
    * quarantine for `quarantineTtlMs`; default 0.
    */
   readonly staleAfterMs?: number | undefined;
+  /**
+   * How long new connections may still reach the old primary after one has reached the new one, behind a host name, virtual address or
+   * proxy. Set it to at least the DNS TTL. It lengthens the quarantine of a promoted replica, so it has no effect with `trust`, Sentinel or
+   * a cluster. Integer, 0 … 86 400 000; default 5 000.
+   */
+  readonly addressMoveMs?: number | undefined;
   /** Makes a locker that never writes or acquires, for `inspect` and `nodes`. Default false. */
   readonly readOnly?: boolean | undefined;
   /**

@@ -2,39 +2,37 @@
 import { DRIFT_FACTOR, QUARANTINE_TTL_MS_MAX } from "../clock/validity.ts";
 import type { GuardTerms } from "../fleet/admission-rules.ts";
 import type { KeptTerms } from "../node/stored-keys.ts";
+import { MANDATE_MS } from "../redis/mandate.ts";
 
-export type SafetyTerms = GuardTerms & KeptTerms & Readonly<{ waitReplicas: number } & Flags>;
+export type SafetyTerms = GuardTerms & KeptTerms & Readonly<Numbers & Flags>;
+type Numbers = { waitReplicas: number; addressMoveMs: number };
 type Flags = { infoInScripts: boolean; reentrant: boolean };
 export type SafetyOptions = Partial<SafetyTerms & { mode: string; redlockClients: boolean }>;
 
 export const DAY_MS = 86_400_000;
-/** D1. Lengthens every quarantine; the masters are polled four times per mandate. */
-const MANDATE_MS = 2_000;
+/** P3. Enough for proxies, virtual addresses and DNS records with a TTL of a few seconds; more pauses locks longer after a failover. */
+const ADDRESS_MOVE_MS = 5_000;
 
+// oxlint-disable-next-line complexity -- One default for each option reads best as one list.
 export function safetyTermsOf(given: SafetyOptions, maxTtlMs: number): SafetyTerms {
   const { mode } = given;
   const restartGuard = given.restartGuard ?? (mode === "quorum" ? "strict" : "trust");
   const fenceTtlMs = given.fenceTtlMs ?? Math.max(DAY_MS, leastFenceTtlMs(maxTtlMs));
   return {
-    ...independentTermsOf(given),
+    driftFactor: given.driftFactor ?? (mode === "memory" ? 0.01 : DRIFT_FACTOR),
+    clockWindowMs: given.clockWindowMs ?? (mode === "quorum" ? 100 : 0),
+    staleAfterMs: given.staleAfterMs ?? 0,
+    reentrant: given.reentrant ?? false,
     restartGuard,
     maxTtlMs,
     quarantineTtlMs: given.quarantineTtlMs ?? Math.min(maxTtlMs, QUARANTINE_TTL_MS_MAX),
     mandateMs: mode === "cluster" && restartGuard !== "trust" ? MANDATE_MS : 0,
+    addressMoveMs: given.addressMoveMs ?? ADDRESS_MOVE_MS,
     waitReplicas: given.waitReplicas ?? 0,
     infoInScripts: given.infoInScripts ?? true,
     allowEviction: given.allowEviction ?? false,
     fenceTtlMs,
     lingerMs: given.redlockClients || given.allowEviction ? 0 : fenceTtlMs, // N10
-  };
-}
-
-function independentTermsOf({ mode, driftFactor, clockWindowMs, staleAfterMs, reentrant }: SafetyOptions) {
-  return {
-    driftFactor: driftFactor ?? (mode === "memory" ? 0.01 : DRIFT_FACTOR),
-    clockWindowMs: clockWindowMs ?? (mode === "quorum" ? 100 : 0),
-    staleAfterMs: staleAfterMs ?? 0,
-    reentrant: reentrant ?? false,
   };
 }
 

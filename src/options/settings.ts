@@ -70,6 +70,7 @@ export const OPTIONS: Readonly<Record<OptionName, OptionKind>> = {
   restartGuard: "word",
   quarantineTtlMs: "number",
   staleAfterMs: "number",
+  addressMoveMs: "number",
   readOnly: "flag",
   allowEviction: "flag",
   waitReplicas: "number",
@@ -140,6 +141,7 @@ function checkedSafetyTerms(given: Given, ttlMs: number, maxTtlMs: number): Safe
   number("driftFactor", terms.driftFactor, 0, { least: 0, most: 0.25 });
   number("clockWindowMs", terms.clockWindowMs, 0, { least: 0, most: DAY_MS });
   number("staleAfterMs", terms.staleAfterMs, 0, { least: 0, most: DAY_MS });
+  integer("addressMoveMs", terms.addressMoveMs, 0, { least: 0, most: DAY_MS });
   integer("quarantineTtlMs", terms.quarantineTtlMs, 0, { least: ttlMs, most: longestMs });
   integer("fenceTtlMs", terms.fenceTtlMs, 0, { least: leastFenceTtlMs(maxTtlMs), most: 366 * DAY_MS });
   integer("waitReplicas", terms.waitReplicas, 0, { least: 0, most: REPLICAS_MAX });

@@ -2,7 +2,6 @@
 import type { RedisOptions } from "ioredis";
 
 export type ServerOptions = { readonly [Name in keyof RedisOptions]?: RedisOptions[Name] | undefined };
-export type SentinelAddress = NonNullable<RedisOptions["sentinels"]>[number];
 
 /** The address without credentials. */
 export function addressOf({ sentinels, name, path, host, port, db }: ServerOptions): string {
@@ -10,7 +9,7 @@ export function addressOf({ sentinels, name, path, host, port, db }: ServerOptio
   return db ? `${address}/${db}` : address;
 }
 
-/** Turns off retries and queues: by default, ioredis resends a timed-out SET after a reconnect. TLS, passwords and Sentinels stay. */
+/** Turns off retries and queues: by default, ioredis resends a timed-out SET after a reconnect. TLS and passwords stay. */
 export function profile(connectTimeout: number): RedisOptions {
   return {
     lazyConnect: true,
@@ -26,9 +25,6 @@ export function profile(connectTimeout: number): RedisOptions {
     socketTimeout: undefined,
     reconnectOnError: null,
     retryStrategy: () => null,
-    sentinelRetryStrategy: () => null,
-    // Without a timeout a Sentinel that hangs keeps the others from being asked.
-    sentinelCommandTimeout: connectTimeout,
     disconnectTimeout: 0,
     stringNumbers: false,
     readOnly: false,

@@ -2,6 +2,8 @@
 import type { RedisOptions } from "ioredis";
 
 import type { Wire } from "../node/wire.ts";
+import type { SharedAuthority } from "./mandate.ts";
+import type { AnnouncedAddress } from "./sentinel-views.ts";
 import type { Server } from "./server.ts";
 
 /**
@@ -76,7 +78,7 @@ export type RedisNodeOptions = RedisOptions & {
 };
 
 /**
- * A URL (`redis://`, `rediss://`), ioredis options with an address, an ioredis client, or an adapter such as `nodeRedis(client)` from
+ * A URL (`redis://`, `rediss://`, `redis+sentinel://`), ioredis options with an address or Sentinels, an ioredis client, or an adapter such as `nodeRedis(client)` from
  * `holdfast/node-redis`. Anything else throws a `ConfigError` that says how to wrap it.
  */
 export type NodeInput = string | RedisNodeOptions | RedisClient | ClientAdapter;
@@ -100,6 +102,19 @@ export interface Dialler extends Omit<ClientAdapter, "at"> {
   open(terms: SessionTerms): Promise<Session>;
   /** Whether one session can subscribe to several channels, and `unsubscribe` from each. */
   readonly sharesChannels?: boolean;
+  /** Set if Sentinels name the server. Sessions are then opened through this, and not by `open`. */
+  readonly sentinels?: SentinelAccess | undefined;
+}
+
+/** What a client library contributes to sentinels.ts: the user's settings, and sessions to a given address. */
+export interface SentinelAccess {
+  readonly primaryName: string;
+  /** As they are now. `discovers`: whether to ask the other Sentinels that the listed ones know. */
+  settings(): { readonly listed: readonly AnnouncedAddress[]; readonly discovers: boolean };
+  /** Applies the user's map from announced addresses to reachable ones. */
+  translated(address: AnnouncedAddress): AnnouncedAddress;
+  /** Sentinels and servers have their own credentials and TLS settings. */
+  open(role: "sentinel" | "primary", address: AnnouncedAddress, terms: SessionTerms): Promise<Session>;
 }
 
 export interface Session extends ClientSession {
@@ -169,6 +184,8 @@ export interface Connection {
   readonly lastError: string;
   /** Changes with every session, which may reach another server. */
   readonly session: number;
+  /** Who names the primary (P1); undefined for a hash slot, whose mandate is the cluster's. */
+  readonly authority?: SharedAuthority | undefined;
   open(events: ConnectionEvents): void;
   /** Asks for a new session, which may reach the new master or pass the login. */
   redial(reason: string): void;

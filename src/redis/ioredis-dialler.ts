@@ -14,7 +14,6 @@ import { addressOf, profile } from "./client-options.ts";
 import {
   type Answered,
   type ClientAdapter,
-  CLOSE_GRACE_MS,
   ConnectionEndedError,
   type Dialler,
   type Failed,
@@ -23,14 +22,17 @@ import {
   type NodeInput,
   type RedisClient,
   type RedisNodeOptions,
+  type SentinelAccess,
   type Session,
   SESSION_DONE,
   type SessionTerms,
 } from "./connection.ts";
 import { DirectSocket } from "./direct-socket.ts";
 import { ioredis } from "./ioredis.ts";
+import { resolvableHost } from "./name-lookups.ts";
 import { escapedUrl } from "./redis-url.ts";
-import { endingSentinels, SentinelTurns } from "./sentinels.ts";
+import { type Route, sentinelAccess } from "./sentinel-options.ts";
+import { isSentinelUrl, parseSentinelUrl } from "./sentinel-url.ts";
 
 type IoredisInput = Exclude<NodeInput, ClientAdapter>;
 
@@ -41,11 +43,11 @@ export class IoredisDialler implements Dialler {
   readonly name: string;
   readonly keyPrefix: string;
   readonly sharesChannels = true;
+  readonly sentinels: SentinelAccess | undefined;
   readonly #input: Exclude<IoredisInput, string>;
   readonly #clock: Clock;
   /** Kept from the start: a lock's database does not change with the options. */
   readonly #db: number | undefined;
-  readonly #turns = new SentinelTurns();
   #asked: { readonly at: Instant; readonly answer: Promise<NodeCredentials> } | undefined;
 
   constructor(given: IoredisInput, clock: Clock) {
@@ -56,32 +58,32 @@ export class IoredisDialler implements Dialler {
     this.#db = options.db;
     this.name = addressOf(options);
     this.keyPrefix = keyPrefixOf(input);
+    this.sentinels = sentinelAccess(
+      () => optionsOf(input),
+      (route, terms) => this.open(terms, route),
+    );
   }
 
   get connectionName(): string | undefined {
     return textIn(this.#input, "connectionName");
   }
 
-  async open(terms: SessionTerms): Promise<Session> {
+  async open(terms: SessionTerms, route: Route = () => ({})): Promise<Session> {
     const { signal, connectTimeoutMs, unref } = terms;
     const credentials = await this.#credentials(signal);
     signal.throwIfAborted();
-    const sentinels = await this.#turns.lookedUp(optionsOf(this.#input), signal);
+    const given = { ...optionsOf(this.#input), ...credentials };
+    const routed = route(given);
+    await resolvableHost({ ...given, ...routed }, signal);
     const redis = createClient(this.#input, {
       ...credentials,
-      ...(sentinels && { sentinels }),
-      ...profile(connectTimeoutMs),
-      // ioredis would count pauses of this process. Its Sentinel clients still need the timeout.
-      ...(sentinels === undefined && { connectTimeout: 0 }),
+      // No connect timeout: ioredis would count pauses of this process.
+      ...profile(0),
       ...RESP_2,
       db: this.#db,
-    });
-    this.#turns.ask(redis);
-    const endSentinels = endingSentinels(redis, CLOSE_GRACE_MS);
-    const over = (): void => {
-      endSentinels();
-      cut(redis, signal.reason);
-    };
+      ...routed,
+    } as OurOptions);
+    const over = (): void => cut(redis, signal.reason);
     signal.addEventListener("abort", over, { once: true });
     const session = new IoredisSession(redis, terms);
     const patience = patiently(this.#clock, connectTimeoutMs, () => terms.ended("connect ETIMEDOUT"));
@@ -265,6 +267,11 @@ export function isClient(input: RedisNodeOptions | RedisClient): input is RedisC
 
 /** The options in a URL. ioredis itself would let a URL's query win over the profile. */
 export function optionsIn(url: string): RedisOptions {
+  if (isSentinelUrl(url)) {
+    const parsed = parseSentinelUrl(url);
+    if ("fault" in parsed) throw new ConfigError(`a Sentinel URL is invalid: ${parsed.fault}`);
+    return parsed;
+  }
   return real(Reflect.construct(clientClass(), [{ lazyConnect: true }, escapedUrl(url)]) as Redis).options;
 }
 

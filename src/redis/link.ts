@@ -18,9 +18,12 @@ import {
 } from "./connection.ts";
 import { identityOf } from "./identity.ts";
 import { IoredisDialler } from "./ioredis-dialler.ts";
+import type { Confirmation, SharedAuthority } from "./mandate.ts";
 import type { Channel } from "./notices.ts";
 import type { Server, ServerUser } from "./server.ts";
 import type { Servers } from "./servers.ts";
+
+const NOT_CONNECTED: Confirmation = { fault: "not connected" };
 
 export class Link implements Connection, ServerUser {
   readonly name: string;
@@ -29,6 +32,7 @@ export class Link implements Connection, ServerUser {
   readonly dialler: Dialler;
   readonly times: ConnectionTimes;
   readonly identity: () => string;
+  readonly authority: SharedAuthority;
   /** Undefined before `open` and after `close`. */
   server: Server | undefined;
   isReady = false;
@@ -49,6 +53,11 @@ export class Link implements Connection, ServerUser {
     this.keyPrefix = this.dialler.keyPrefix ?? "";
     const fixed = identityOf([this.name, times, times.isExclusive === true && this]);
     this.identity = () => fixed + identityOf(input);
+    this.authority = {
+      kind: this.dialler.sentinels === undefined ? "address" : "sentinel",
+      confirm: (runId) => this.#confirm(runId),
+      atNextBeat: (periodMs, run) => servers.clock(times.unref).at(servers.nextBeat(periodMs), run),
+    };
   }
 
   get isListening(): boolean {
@@ -98,6 +107,14 @@ export class Link implements Connection, ServerUser {
 
   read<T>(reading: Reading<T>, maxAgeMs?: number): Promise<T> {
     return this.server?.read(reading, maxAgeMs) ?? Promise.reject(new ConnectionEndedError());
+  }
+
+  /** The lockers that ask in one turn share the question. */
+  #confirm(runId: string): Promise<Confirmation> {
+    const { server } = this;
+    const ask = (): Promise<Confirmation> =>
+      server?.connection.isReady === true ? server.authority.confirm(runId) : Promise.resolve(NOT_CONNECTED);
+    return server?.read({ name: `mandate ${runId}`, ask }) ?? ask();
   }
 
   /** `heard` gets released keys, without the client's prefix. Does nothing if the link listens already. */

@@ -6,6 +6,8 @@ import dns from "node:dns";
 import { isIP } from "node:net";
 import { promisify } from "node:util";
 
+import type { ServerOptions } from "./client-options.ts";
+
 export interface ServerName {
   readonly host?: string | undefined;
   /** 4 or 6; anything else for both. */
@@ -44,25 +46,11 @@ export async function resolvable(name: ServerName, signal: AbortSignal): Promise
   }
 }
 
-/** Falls back to all servers if no name resolves. */
-export async function withResolvableNames<Server extends ServerName>(
-  servers: readonly Server[],
-  family: unknown,
-  signal: AbortSignal,
-): Promise<Server[]> {
-  const isAnswered = await Promise.all(
-    servers.map(async ({ host }) => {
-      // Skips a name whose lookup has already outlived a dial.
-      if ([0, 4, 6].some((each) => underWay.get(`${host} ${each}`)?.isLate === true)) return false;
-      return resolvable({ host, family }, signal).then(
-        () => true,
-        () => false,
-      );
-    }),
-  );
-  signal.throwIfAborted();
-  const answered = servers.filter((_, index) => isAnswered[index]);
-  return answered.length === 0 ? [...servers] : answered;
+/** Resolves the name that ioredis or iovalkey will dial with these options, unless they find the server in another way. */
+export async function resolvableHost(options: ServerOptions, signal: AbortSignal): Promise<void> {
+  const { host, family, path, tls, Connector } = options;
+  const hasOwnWay = path || Connector || (typeof tls === "object" && tls?.lookup !== undefined);
+  if (!hasOwnWay) await resolvable({ host, family }, signal);
 }
 
 function begun(key: string, host: string, family: 0 | 4 | 6): Lookup {

@@ -51,7 +51,7 @@ function escaped(text: string): string {
 }
 
 /** A `%` that begins no escaped character stands for itself. */
-function decoded(text: string): string {
+export function decoded(text: string): string {
   try {
     return decodeURIComponent(text.replaceAll(/%(?![0-9a-f]{2})/gi, "%25"));
   } catch {

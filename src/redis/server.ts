@@ -3,6 +3,7 @@
  * waits, one queue, one limit and one reading of each fact. Lockers use it through a `Link`; it closes with the last one.
  */
 import type { Clock, Instant } from "../clock/clock.ts";
+import { AddressProbe } from "./address-probe.ts";
 import {
   ConnectionEndedError,
   type ConnectionEvents,
@@ -14,6 +15,7 @@ import { type DialEvents, DialledConnection } from "./dialled-connection.ts";
 import { createLimit, type Limit } from "./limit.ts";
 import { Notices } from "./notices.ts";
 import { RequestQueue } from "./request-queue.ts";
+import { Sentinels } from "./sentinels.ts";
 
 export interface ServerUser extends ConnectionEvents {
   readonly dialler: Dialler;
@@ -28,6 +30,7 @@ const ROLE: Reading<unknown> = { name: "role", ask: (server) => server.call("INF
 
 export class Server {
   readonly connection: DialledConnection;
+  readonly authority: Sentinels | AddressProbe;
   readonly notices: Notices;
   readonly queue: RequestQueue = new RequestQueue();
   readonly limit: Limit;
@@ -47,8 +50,12 @@ export class Server {
     this.#dialledIdentity = identity;
     this.#clock = clock;
     this.limit = createLimit(clock);
+    const sentinels = dialler.sentinels && new Sentinels(dialler.sentinels, { ...times, chance }, clock);
+    const leave = (runId: string, reason: string) => runId === this.#runId && this.connection.break(reason);
+    this.authority = sentinels ?? new AddressProbe(dialler, times, clock, leave);
+    const toPrimary = sentinels ? through(sentinels, dialler) : dialler;
     const connect = (events: DialEvents) =>
-      new DialledConnection(dialler, { ...times, chance }, clock, events);
+      new DialledConnection(toPrimary, { ...times, chance }, clock, events);
     const dials = () => void this.#regroup();
     this.notices = new Notices((events) => connect({ ...events, dials }), dialler.sharesChannels === true);
     let dialled = "";
@@ -65,6 +72,15 @@ export class Server {
         for (const user of Array.from(this.users)) if (!this.#probing.delete(user)) user.down(detail);
       },
     });
+  }
+
+  /** Where the Sentinels have led the connection; undefined without Sentinels. */
+  get primaryAddress(): string | undefined {
+    return this.authority.kind === "sentinel" ? this.authority.address : undefined;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.connection.close(), this.authority.close()]);
   }
 
   accepts(identity: string): boolean {
@@ -117,4 +133,14 @@ export class Server {
     result.catch(() => this.#readings.delete(name));
     return result;
   }
+}
+
+function through(sentinels: Sentinels, dialler: Dialler): Dialler {
+  return {
+    name: dialler.name,
+    get connectionName() {
+      return dialler.connectionName;
+    },
+    open: (terms) => sentinels.open(terms),
+  };
 }

@@ -44,6 +44,6 @@ export class Servers {
     server.users.delete(user);
     if (server.users.size > 0) return server.connection.drained();
     this.#open.delete(server);
-    return server.connection.close().then(() => this.#clock.rest?.());
+    return server.close().then(() => this.#clock.rest?.());
   }
 }

@@ -132,7 +132,7 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     name: "another memory that answers a renewal is taken for the one before",
     rule: "G6",
     file: "src/fleet/admission.ts",
-    find: "marker.sinceUs < node.watch.notBeforeUs(nodeUs, askedAt)",
+    find: "marker.sinceUs < node.watch.notBeforeUs(server.nodeUs, server.askedAt)",
     replace: "false",
   },
   {
@@ -272,14 +272,14 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     name: "a client asks a master of a cluster without a mandate",
     rule: "D1",
     file: "src/cluster/mandate.ts",
-    find: "return this.#mandateMs === 0 || this.#clock.now() <= this.#until;",
+    find: "return this.#mandateMs === 0 || this.#mandate.covers(this.#clock.now());",
     replace: "return true;",
   },
   {
     name: "the answers of a minority of the masters are a mandate",
     rule: "D1",
     file: "src/cluster/mandate.ts",
-    find: "Math.floor(this.#masters.length / 2)",
+    find: "majorityOf(this.#masters.length) - 1",
     replace: "0",
   },
   {

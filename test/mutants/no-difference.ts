@@ -33,7 +33,7 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["{ session: -«1»", "changed", "This proof has expired, in any session"],
     ["-Infinity, untilUs: «0»", "changed", "This proof has expired, so its time is never sent"],
     [
-      "replicas = «0»",
+      "server.replicas ?? «0»",
       "to 1",
       "Departures count only with more replicas than `waitReplicas`, which is at least 1",
     ],

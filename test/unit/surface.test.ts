@@ -49,7 +49,7 @@ const SURFACE: Readonly<Record<string, { readonly file: string; readonly names: 
     names: ["HoldfastModule", "Locked", "Locker", "OncePer", "currentLease"],
   },
   "./node-cron": { file: "node-cron/index", names: ["runCoordinator"] },
-  "./node-redis": { file: "node-redis/index", names: ["nodeRedis", "nodeRedisCluster"] },
+  "./node-redis": { file: "node-redis/index", names: ["nodeRedis", "nodeRedisCluster", "nodeRedisSentinel"] },
   "./opentelemetry": { file: "observe/opentelemetry", names: ["openTelemetryObserver"] },
   "./prometheus": { file: "observe/prometheus", names: ["prometheusObserver"] },
   "./redlock": {

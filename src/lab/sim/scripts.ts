@@ -10,6 +10,7 @@ import {
   ADMIT_SCRIPT,
   FORGET_SCRIPT,
   INSPECT_SCRIPT,
+  MANDATE_SCRIPT,
   SPENT_SCRIPT,
   VOTE_SCRIPT,
 } from "../../node/scripts.ts";
@@ -18,11 +19,12 @@ type ValuesOf<F extends Fields> = {
   readonly [name in keyof F]: { text: string; number: number; flag: boolean }[F[name]];
 };
 
-type Script = "vote" | "admit" | "inspect" | "forget" | "spent";
+type Script = "vote" | "admit" | "mandate" | "inspect" | "forget" | "spent";
 
 export const KNOWN_SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
   [VOTE_SCRIPT, "vote"],
   [ADMIT_SCRIPT, "admit"],
+  [MANDATE_SCRIPT, "mandate"],
   [INSPECT_SCRIPT, "inspect"],
   [FORGET_SCRIPT, "forget"],
   [SPENT_SCRIPT, "spent"],
@@ -38,6 +40,7 @@ export type ScriptCall =
     }
   | { readonly kind: "lone release"; readonly request: ReleaseRequest }
   | { readonly kind: "admit"; readonly request: AdmitRequest; readonly terms: NodeTerms }
+  | { readonly kind: "mandate"; readonly key: string; readonly incarnation: string; readonly epoch: number }
   | { readonly kind: "inspect"; readonly keys: readonly string[] }
   | { readonly kind: "forget"; readonly request: ForgetRequest }
   | { readonly kind: "spent"; readonly names: string; readonly forgetAfterUs: number };
@@ -74,6 +77,13 @@ export function parseCall(script: Script, args: Arguments): ScriptCall {
     }
     case "spent":
       return { kind: "spent", names: String(fields[0]), forgetAfterUs: Number(fields[1]) };
+    case "mandate":
+      return {
+        kind: "mandate",
+        key: keys[0] ?? "",
+        incarnation: String(fields[0]),
+        epoch: Number(fields[1]),
+      };
     case "admit":
       return admitCall(read(ADMIT, fields));
     case "vote": {

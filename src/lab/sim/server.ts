@@ -6,6 +6,7 @@ import type { VirtualClock } from "../../clock/virtual-clock.ts";
 import { fenceIn, ownerIn } from "../../node/holder-parts.ts";
 import { noticeChannel } from "../../node/key-names.ts";
 import type { Marker, Request, Vote } from "../../node/lock-node.ts";
+import { type MandateRecord, mandateText, recordMandate } from "../../node/mandate-record.ts";
 import { markerText } from "../../node/marker-text.ts";
 import { type ServerFacts } from "../../node/node-admission.ts";
 import { NodeState, type NodeTerms, type WriteRefusal } from "../../node/node-state.ts";
@@ -104,6 +105,8 @@ export class SimServer {
   readonly #scripts = new Map<string, string>();
   #data: NodeState;
   #markerText: { readonly of: Marker; readonly text: string } | undefined;
+  /** P5, by key. A record of another incarnation counts as none, so no data loss needs to clear them. */
+  readonly #mandates = new Map<string, MandateRecord>();
   /** N11 */
   readonly #spent: { readonly names: string; readonly atUs: number }[] = [];
   #snapshot: NodeState;
@@ -372,6 +375,11 @@ export class SimServer {
         return "woke" in this.#vote(call.request, NO_TERMS, nowUs) ? 2 : 1;
       case "admit":
         return admissionReply(this.#data.admit(call.request, call.terms, nowUs));
+      case "mandate": {
+        const record = recordMandate(this.#mandates.get(call.key), call.incarnation, call.epoch, nowUs);
+        this.#mandates.set(call.key, record);
+        return mandateText(record);
+      }
       case "forget":
         this.#data.refuses = this.refuses;
         return this.#data.forget(call.request, nowUs);

@@ -2,13 +2,13 @@
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { Mandate, SETTLE_MS, viewIn } from "../../../src/cluster/mandate.ts";
+import { ClusterMandate, SETTLE_MS, viewIn } from "../../../src/cluster/mandate.ts";
 
 function cluster() {
   const clock = new VirtualClock();
   const master = (ownEpoch: number) => ({ view: { epoch: 3, ownEpoch, askedAt: 0 } });
   const masters = [master(1), master(2), master(3)] as const;
-  const mandate = new Mandate(2_000, clock);
+  const mandate = new ClusterMandate(2_000, clock);
   const poll = (epoch: number) => {
     for (const { view } of masters) Object.assign(view, { epoch, askedAt: clock.now() });
     mandate.renew();

@@ -21,6 +21,8 @@ class BareNode extends GuardedNode {
   meet(): void {}
   redial(): void {}
   admit = () => Promise.resolve(failed("unused"));
+  writeMandate = () => Promise.resolve(failed("unused"));
+  protected renewMandate = () => Promise.resolve();
   protected onStatus(): void {}
   protected faultOf = () => failed("ended");
 
@@ -33,7 +35,7 @@ class BareNode extends GuardedNode {
   admitted(votesFrom = -Infinity, votesUntil = Infinity): this {
     const marker = { incarnation: "i" } as Marker;
     const server = { runId: "r", replicas: 2 } as ServerInfo;
-    this.countReplicas(server);
+    this.noteReplication(server);
     this.become({ kind: "admitted", server, marker, silenceMs: 0, votesFrom, votesUntil });
     return this;
   }

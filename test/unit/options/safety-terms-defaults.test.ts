@@ -10,6 +10,7 @@ test.each([
 ])("the defaults of %s mode", (mode, own) => {
   expect(safetyTermsOf({ mode }, 60_000)).toEqual({
     ...own,
+    addressMoveMs: 5_000,
     reentrant: false,
     maxTtlMs: 60_000,
     quarantineTtlMs: 60_000,

@@ -11,7 +11,7 @@ import { iovalkey } from "../../../src/clients/iovalkey.ts";
 import { nodeRedis } from "../../../src/clients/node-redis.ts";
 import type { SessionTerms } from "../../../src/redis/connection.ts";
 import { IoredisDialler } from "../../../src/redis/ioredis-dialler.ts";
-import { resolvable, withResolvableNames } from "../../../src/redis/name-lookups.ts";
+import { resolvable } from "../../../src/redis/name-lookups.ts";
 
 type Answer = (error: NodeJS.ErrnoException | null, addresses: dns.LookupAddress[]) => void;
 
@@ -107,23 +107,6 @@ test("a late name whose turn comes when nobody waits any more is not looked up",
 test.each([undefined, "", "10.0.0.1", "::1"])("%j is no name", async (host) => {
   await resolvable({ host }, new AbortController().signal);
   expect(names()).toEqual([]);
-});
-
-test("a Sentinel whose name keeps dials waiting is left out, unless there is no other", async () => {
-  const [dead, alive] = [{ host: "dead.test" }, { host: "alive.test" }];
-  const life = new AbortController();
-  const first = withResolvableNames([dead, alive], 0, life.signal);
-  await settled();
-  await answer("alive.test");
-  life.abort(new Error("given up"));
-  await expect(first).rejects.toThrow("given up");
-  const { signal } = new AbortController();
-  const second = withResolvableNames([dead, alive], 0, signal);
-  await settled();
-  await answer("alive.test");
-  expect(await second).toEqual([alive]);
-  expect(await withResolvableNames([dead], 0, signal)).toEqual([dead]);
-  expect(names()).toEqual(["dead.test"]);
 });
 
 const URL = "redis://dead.test:6379";

@@ -5,10 +5,12 @@ import type { ServerInfo } from "../../../src/fleet/node-status.ts";
 import { argumentsOf } from "../../../src/node/commands.ts";
 import { failed } from "../../../src/node/faults.ts";
 import type { Faulted, Vote } from "../../../src/node/lock-node.ts";
+import type { MandateRecord } from "../../../src/node/mandate-record.ts";
 import type { Admission, AdmitRequest } from "../../../src/node/node-admission.ts";
 import { CALL_HEAD, CALL_REST } from "../../../src/node/opcodes.ts";
 import { encodeRequest } from "../../../src/node/script-codec.ts";
 import type { Wire } from "../../../src/node/wire.ts";
+import type { Authority } from "../../../src/redis/mandate.ts";
 
 export const FIELDS = Object.keys({ ...CALL_HEAD, ...CALL_REST });
 export const TIMES = {
@@ -36,10 +38,11 @@ export function infoOf(more: Partial<ServerInfo> = {}): ServerInfo {
 
 export class ScriptedNode extends GuardedNode {
   readonly name = `n${this.index}`;
-  readonly transport: { session: number; replies: Record<string, unknown> };
+  readonly transport: { session: number; replies: Record<string, unknown>; authority?: Authority };
   /** The calls of `meet` and `redial`. */
   readonly calls: string[] = [];
   onAdmit: (request: AdmitRequest) => Promise<Admission | Faulted> = () => Promise.resolve(failed("unused"));
+  onMandate: GuardedNode["writeMandate"] = () => Promise.resolve(failed("unused"));
   #call: { wire: Wire; decode: Decode } | undefined;
 
   constructor(more: Partial<VoteTerms> = {}, clock = new VirtualClock(0)) {
@@ -64,7 +67,7 @@ export class ScriptedNode extends GuardedNode {
 
   /** As after INFO. */
   read(server: ServerInfo): void {
-    this.countReplicas(server);
+    this.noteReplication(server);
     const { marker } = server;
     if (marker === undefined) this.become({ kind: "unadmitted", server, detail: "" });
     else this.become({ kind: "admitted", server, marker, silenceMs: 0, votesFrom: 0, votesUntil: Infinity });
@@ -79,6 +82,14 @@ export class ScriptedNode extends GuardedNode {
     const keys = rest.splice(0, Number(count));
     const fields = Object.fromEntries(FIELDS.map((name, index) => [name, rest[index]]));
     return { keys, fields, votes, reply: this.#call.decode, mayVote: this.mayVote() };
+  }
+
+  writeMandate(incarnation: string, epoch: number): Promise<MandateRecord | Faulted> {
+    return this.onMandate(incarnation, epoch);
+  }
+
+  protected async renewMandate(): Promise<void> {
+    await this.mandate.renew(this.server?.runId ?? "");
   }
 
   protected onStatus(): void {}
