@@ -1,11 +1,18 @@
 /** Turns server reports and test locks into the findings of `doctor`. Pure. Every warning and failure carries advice. */
 import { QUARANTINE_ADVICE } from "../text.ts";
+import {
+  conflictingList,
+  describedList,
+  LISTS_ADVICE,
+  type OwnList,
+  wasUsed,
+  widerLists,
+} from "../fleet/other-lists.ts";
 import { remedyFor } from "../fleet/remedies.ts";
 import { roleIn, weaknessIn } from "../fleet/server-info.ts";
 import type { RestartGuard } from "../fleet/admission-rules.ts";
 import type { ServerReport } from "./server-report.ts";
 import { lowerMedianOf } from "./fleet-view.ts";
-import { fleetSizeIn, mayBeDisjoint, sizeMismatch } from "./part-of-fleet.ts";
 import type { Trial } from "./trial.ts";
 import { type LockVerdict, verdictOn, bestReason } from "./verdict.ts";
 
@@ -42,7 +49,8 @@ export interface CheckedNode {
   readonly trial: Trial;
 }
 
-export function diagnose(checked: readonly CheckedNode[], terms: Terms): Diagnosis {
+/** A cluster has no `list`. */
+export function diagnose(checked: readonly CheckedNode[], terms: Terms, list?: OwnList): Diagnosis {
   const servers = checked.map(({ server }) => server);
   const reached = servers.filter(({ trouble }) => trouble === undefined);
   const median = lowerMedianOf(reached.map(({ offsetMs }) => offsetMs)) ?? 0;
@@ -51,7 +59,9 @@ export function diagnose(checked: readonly CheckedNode[], terms: Terms): Diagnos
     ...checked.flatMap((each) =>
       findingsOf(each, median, terms).map((found) => ({ node: each.server.node, ...found })),
     ),
-    ...fleetFindings(checked, reached, verdict, terms).map((each) => ({ node: "fleet", ...each })),
+    ...[...fleetFindings(checked, reached, verdict, terms), ...(list ? otherLists(list) : [])].map(
+      (each) => ({ node: "fleet", ...each }),
+    ),
   ];
   const { canLock, voters, quorum } = verdict;
   return { findings, hasQuorum: reached.length >= quorum, voters, quorum, canLock };
@@ -319,7 +329,7 @@ function fleetFindings(
         },
     votes(checked, verdict),
     // A cluster master fails over to its replicas, so the node count says nothing about availability.
-    ...(terms.mode === "cluster" ? [] : [size(servers.length), ...otherFleetSizes(reached, servers.length)]),
+    ...(terms.mode === "cluster" ? [] : [size(servers.length)]),
     ...duplicates(reached),
     ...sharedHosts(servers),
     ...recentRestarts(reached),
@@ -354,22 +364,25 @@ function size(nodes: number): Check {
   };
 }
 
-/** Finds clients with a different node list, whose majorities may not overlap with ours. */
-function otherFleetSizes(reached: readonly ServerReport[], named: number): Check[] {
-  const sizeOf = ({ marker }: ServerReport): number => fleetSizeIn(marker) ?? named;
-  const part = reached
-    .toSorted((a, b) => sizeOf(b) - sizeOf(a))
-    .find((each) => sizeOf(each) > named || mayBeDisjoint(sizeOf(each), named));
-  if (part === undefined) return [];
-  // The marker has the size at admission time. Growing since then, or removing one node, is no fault.
-  const isPart = sizeOf(part) > named && mayBeDisjoint(sizeOf(part), named);
+function otherLists(own: OwnList): Check[] {
+  const [conflict, named] = [conflictingList(own), own.nodes.length];
+  if (conflict === undefined) {
+    // Once a client uses this list, it is a safe step from the wider one.
+    const [wider] = wasUsed(own) ? [] : widerLists(own);
+    const advice = "if the other nodes are still in use, name them too, so that they are checked";
+    return wider ? [{ check: "fleet", verdict: "warning", detail: describedList(wider, named), advice }] : [];
+  }
+  const isInUse = conflict.names !== undefined;
+  const risk = "two processes can hold one lock";
   return [
     {
       check: "fleet",
-      verdict: isPart ? "bad" : "warning",
-      detail: `${part.node} ${sizeMismatch(sizeOf(part), named)}`,
-      advice:
-        "name the same nodes in all clients that share keys, or two of them can hold one lock; a node remembers an earlier size until it restarts",
+      // A marker of a shorter list may be from before the fleet grew.
+      verdict: conflict.size > named ? "bad" : "warning",
+      detail: describedList(conflict, named),
+      advice: isInUse
+        ? `${risk}. ${LISTS_ADVICE}`
+        : `if clients with that list still run, ${risk}. ${LISTS_ADVICE}. If none does, this ends an hour after the first client with your list started`,
     },
   ];
 }

@@ -10,6 +10,7 @@ import { argument, EXIT, UsageError } from "./exit.ts";
 import { lockerOptions, NODE_FLAGS, parsed } from "./flags.ts";
 import { printable, table, wrapped } from "./layout.ts";
 import { mastersOf } from "./masters.ts";
+import { ownListOf } from "./part-of-fleet.ts";
 import type { Terminal } from "./terminal.ts";
 import { tryNodes } from "./trial.ts";
 
@@ -85,7 +86,8 @@ async function diagnosisOf(
     const server = servers[index];
     return server === undefined ? [] : [{ server, trial }];
   });
-  return { shard: shard.name, ...diagnose(checked, settings) };
+  const list = ownListOf(shard.nodes, servers, settings);
+  return { shard: shard.name, ...diagnose(checked, settings, list) };
 }
 
 const MARKS: Readonly<Record<Verdict, string>> = { good: "ok", warning: "warn", bad: "FAIL" };

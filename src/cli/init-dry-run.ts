@@ -10,17 +10,23 @@ import { scanWarnings } from "./lock-rows.ts";
 import { missingNodes } from "./part-of-fleet.ts";
 import type { Terminal } from "./terminal.ts";
 
-export function dryRun(flags: NodeFlags & { readonly json: boolean }, out: Terminal): Promise<number> {
+type Flags = NodeFlags & { readonly json: boolean; readonly "these-are-all": boolean };
+
+export function dryRun(flags: Flags, out: Terminal): Promise<number> {
   return withLocker(
     flags,
     async (locker, options) => {
       await using reader = await FleetReader.of(locker, options);
-      const [view, missing] = await Promise.all([seen(reader, out), missingNodes(options)]);
+      const [view, found] = await Promise.all([seen(reader, out), missingNodes(options)]);
+      // Such a list overlaps with ours, and where all nodes vote, init ends no quarantine.
+      const allVote = view.nodes.every(({ state }) => state === "admitted");
+      const risks = flags["these-are-all"] ? [] : found.filter(({ mayBeStep }) => !(mayBeStep && allVote));
+      const missing = risks.map(({ text }) => text);
       if (flags.json) out.line(printableJson({ dryRun: true, missing, ...plainFleet(view) }));
       else print(view, missing, out);
       if (!view.isComplete) return EXIT.unreachable;
-      const isSafe = view.locks.length === 0 && view.nodes.every(({ isScanned }) => isScanned);
-      return isSafe ? EXIT.ok : EXIT.failed;
+      const seesAll = missing.length === 0 && view.nodes.every(({ isScanned }) => isScanned);
+      return seesAll && view.locks.length === 0 ? EXIT.ok : EXIT.failed;
     },
     { readOnly: true },
   );
@@ -47,7 +53,7 @@ function print(view: FleetView, missing: readonly string[], out: Terminal): void
 }
 
 const NAME_ALL =
-  "Name all nodes of the fleet: after init of a part, a second client could acquire a held lock.";
+  "Name all nodes of the fleet: after init of a part, a second client could acquire a held lock. If the others are no longer in use, give --these-are-all.";
 
 function effectOn({ answered, state, trouble, detail }: NodeView): string {
   if (!answered) return `not reach it: ${printable(trouble ?? detail)}`;

@@ -5,10 +5,10 @@ import type { FleetNodeState, Locker } from "../index.ts";
 import { printableJson } from "../text.ts";
 import type { Command } from "./command.ts";
 import { argument, EXIT, UsageError } from "./exit.ts";
-import { NODE_FLAGS, parsed, withLocker } from "./flags.ts";
+import { lockerOptions, NODE_FLAGS, parsed, withLocker } from "./flags.ts";
 import { dryRun } from "./init-dry-run.ts";
 import { printable, table } from "./layout.ts";
-import { missingNodes } from "./part-of-fleet.ts";
+import { confirmNodes, missingNodes } from "./part-of-fleet.ts";
 
 /** Quarantines end by the nodes' clocks, and this client's estimate lags by a few ms. Poll for up to 200 ms. */
 const POLLS_MAX = 40;
@@ -42,11 +42,12 @@ init says so: a lock may be held on the others.
   --reset-fences   also reset fences that are in the future, after the clocks of
                    the nodes were ahead. Later fences can then be smaller than
                    earlier ones, and a resource that checks fences rejects them
-  --these-are-all  no warning: the fleet has no other nodes any more
+  --these-are-all  declare that no client uses another list of nodes any more.
+                   This also ends the warnings about earlier lists
 
 exit codes: 0 all nodes may vote; ${EXIT.failed} some may not; ${EXIT.unreachable} a majority may not.
-With --dry-run: 0 all nodes answer and no lock is in danger; ${EXIT.failed} otherwise;
-${EXIT.unreachable} too few nodes answer`;
+With --dry-run: 0 all nodes answer, none is missing and no lock is in danger;
+${EXIT.failed} otherwise; ${EXIT.unreachable} too few nodes answer`;
 
 export const initCommand: Command = {
   help: HELP,
@@ -60,14 +61,17 @@ export const initCommand: Command = {
     });
     if (positionals.length > 0) throw new UsageError(`unexpected ${argument(positionals[0])}`);
     if (values["dry-run"]) return dryRun(values, out);
-    return withLocker(values, async (locker, options) => {
-      const missing = values["these-are-all"] ? [] : await missingNodes(options);
-      for (const line of missing) out.error(`holdfast: ${line}. ${RISK}`);
-      const isConfirmed =
-        values.yes || (await out.ask("Is it certain that no client holds a lock on these nodes?"));
-      if (isConfirmed === undefined)
-        throw new UsageError("cannot ask for confirmation without a terminal: give --yes");
-      if (!isConfirmed) return EXIT.failed;
+    const options = lockerOptions(values);
+    const missing = values["these-are-all"] ? [] : await missingNodes(options);
+    for (const { text } of missing) out.error(`holdfast: ${text}. ${RISK}`);
+    // Asked before the locker exists, which would admit the nodes with this list.
+    const isConfirmed =
+      values.yes || (await out.ask("Is it certain that no client holds a lock on these nodes?"));
+    if (isConfirmed === undefined)
+      throw new UsageError("cannot ask for confirmation without a terminal: give --yes");
+    if (!isConfirmed) return EXIT.failed;
+    if (values["these-are-all"]) await confirmNodes(options);
+    return withLocker(values, async (locker) => {
       const nodes = await settledStates(locker, values["reset-fences"]);
       const rows = nodes.map(({ node, state, detail }) => [
         printable(node),

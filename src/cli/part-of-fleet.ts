@@ -1,39 +1,62 @@
-/**
- * Detects a node list that may be incomplete. Each marker has the fleet size of the client that admitted the node, possibly years
- * ago. If the missing nodes are still in use, their locks are invisible, and `init` can give such a lock a second holder.
- */
-import type { LockerOptions } from "../index.ts";
-import type { Marker } from "../node/lock-node.ts";
-import { resolveOptions } from "../options/settings.ts";
-import { readServer } from "./server-report.ts";
-import { quorumOf } from "../protocol/tally.ts";
-import { printable } from "./layout.ts";
+/** Detects that `init` was given a part of a fleet. Locks on the other nodes are invisible, and could get a second holder. */
+import { writeEntry } from "../fleet/list-record.ts";
+import { listTermsOf } from "../fleet/list-watch.ts";
+import { describedList, nextEntry, type OwnList, widerLists } from "../fleet/other-lists.ts";
+import type { LockerOptions, NodeInput } from "../index.ts";
+import { resolveOptions, type Settings } from "../options/settings.ts";
+import { clientOf } from "./node-client.ts";
+import { readServer, type ServerReport } from "./server-report.ts";
 
-/** Undefined if no client has recorded a size. */
-export function fleetSizeIn(marker: Marker | undefined): number | undefined {
-  const [, nodes] = /(?:^| )nodes=(\d+)(?: |$)/.exec(marker?.options ?? "") ?? [];
-  return nodes === undefined ? undefined : Number(nodes);
+export interface MissingNodes {
+  readonly text: string;
+  /** The other list is the even one that a change of one node passes through. */
+  readonly mayBeStep: boolean;
 }
 
-/** One sentence for each node that recorded a larger fleet. Empty in a cluster, whose nodes are discovered. */
-export async function missingNodes(options: LockerOptions): Promise<readonly string[]> {
-  const { mode, shards } = resolveOptions(options);
-  if (mode === "cluster" || mode === "memory") return [];
-  const found = shards.map(async ({ nodes }) => {
-    const servers = await Promise.all(nodes.map(readServer));
-    return servers.flatMap(({ node, marker }) => {
-      const size = fleetSizeIn(marker) ?? 0;
-      return size > nodes.length ? [`${printable(node)} ${sizeMismatch(size, nodes.length)}`] : [];
-    });
+/** One finding for each node that was used with nodes that the options lack. */
+export async function missingNodes(options: LockerOptions): Promise<readonly MissingNodes[]> {
+  return (await listsOf(resolveOptions(options))).flatMap(({ own }) => {
+    const { length } = own.nodes;
+    return widerLists(own).map((other) => ({
+      text: describedList(other, length),
+      mayBeStep: other.size === length + 1 && other.size % 2 === 0,
+    }));
   });
-  return (await Promise.all(found)).flat();
 }
 
-/** Whether a majority of `size` nodes and a majority of `named` nodes can be disjoint, which allows two holders. */
-export function mayBeDisjoint(size: number, named: number): boolean {
-  return quorumOf(size) + quorumOf(named) <= Math.max(size, named);
+/** Records that no other list is in use, which ends the warnings about earlier ones. A node that refuses keeps warning. */
+export async function confirmNodes(options: LockerOptions): Promise<void> {
+  const settings = resolveOptions(options);
+  const writes = (await listsOf(settings)).flatMap(({ nodes, own }) =>
+    nodes.map(async (input, index) => {
+      const sighting = own.nodes[index]?.sighting;
+      if (sighting === undefined) return;
+      const entry = { ...nextEntry(own, sighting, settings.maxTtlMs), confirmedUs: sighting.nowUs };
+      const client = clientOf(input).on("error", () => {});
+      await writeEntry(client, entry).catch(() => {});
+      client.disconnect();
+    }),
+  );
+  await Promise.all(writes);
 }
 
-export function sizeMismatch(size: number, named: number): string {
-  return `was used in a fleet of ${size} nodes, and you named ${named}`;
+/** `servers` has a report for each of `nodes`, which is the list of one shard. */
+export function ownListOf(
+  nodes: readonly NodeInput[],
+  servers: readonly ServerReport[],
+  settings: Settings,
+): OwnList {
+  const { prefix, shard } = listTermsOf(nodes, settings);
+  return { prefix, shard, nodes: servers.map(({ listed }) => listed) };
+}
+
+/** Empty in a cluster, whose nodes are discovered. */
+function listsOf(settings: Settings): Promise<{ nodes: readonly NodeInput[]; own: OwnList }[]> {
+  const shards = settings.mode === "cluster" || settings.mode === "memory" ? [] : settings.shards;
+  return Promise.all(
+    shards.map(async ({ nodes }) => ({
+      nodes,
+      own: ownListOf(nodes, await Promise.all(nodes.map(readServer)), settings),
+    })),
+  );
 }

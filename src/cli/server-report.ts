@@ -1,8 +1,11 @@
 /** Reads the INFO, clock and marker of one server over a temporary connection. */
+import { readEntries } from "../fleet/list-record.ts";
+import type { SightedNode } from "../fleet/other-lists.ts";
 import type { NodeInput } from "../index.ts";
 import { MARKER_KEY } from "../node/key-names.ts";
 import type { Marker } from "../node/lock-node.ts";
 import { parseMarker } from "../node/marker-text.ts";
+import { addressOf } from "../redis/client-options.ts";
 import { clientOf, nameOf, reasonOf } from "./node-client.ts";
 
 export interface ServerReport {
@@ -17,12 +20,15 @@ export interface ServerReport {
   readonly uncertaintyMs: number;
   /** Undefined until a compatible client has admitted the node. */
   readonly marker: Marker | undefined;
+  /** The node as a locker lists it, with the lists of its other clients. */
+  readonly listed: SightedNode;
 }
 
 export async function readServer(input: NodeInput): Promise<ServerReport> {
   const client = clientOf(input);
   const { host = "localhost", path } = client.options;
   const place = { node: nameOf(client), host: path ?? host };
+  const name = addressOf(client.options);
   let lastError = "";
   client.on("error", (error: Error) => (lastError = reasonOf(error)));
   try {
@@ -32,19 +38,23 @@ export async function readServer(input: NodeInput): Promise<ServerReport> {
     const answered = performance.now();
     const halfway = performance.timeOrigin + (asked + answered) / 2;
     const info = parsedInfo(await client.info());
-    const [marker] = await client.mget(MARKER_KEY).catch((): (string | null)[] => []);
-    const offsetMs = Number(seconds) * 1_000 + Number(micros) / 1_000 - halfway;
+    const [text] = await client.mget(MARKER_KEY).catch((): (string | null)[] => []);
+    const entries = await readEntries(client).catch(() => []);
+    const [marker, nowUs] = [parseMarker(text), Number(seconds) * 1_000_000 + Number(micros)];
+    const offsetMs = nowUs / 1_000 - halfway;
     return {
       ...place,
       trouble: undefined,
       info,
       offsetMs,
       uncertaintyMs: (answered - asked) / 2,
-      marker: parseMarker(marker),
+      marker,
+      listed: { name, runId: info.get("run_id"), sighting: { nowUs, marker, entries } },
     };
   } catch (error) {
     const trouble = lastError || reasonOf(error);
-    return { ...place, trouble, info: new Map(), offsetMs: 0, uncertaintyMs: 0, marker: undefined };
+    const unread = { info: new Map(), offsetMs: 0, uncertaintyMs: 0, marker: undefined, listed: { name } };
+    return { ...place, trouble, ...unread };
   } finally {
     client.disconnect();
   }

@@ -10,6 +10,8 @@ import { SystemClock } from "../clock/system-clock.ts";
 import { validityMs } from "../clock/validity.ts";
 import { Slot } from "../cluster/slot-node.ts";
 import { Events } from "../events.ts";
+import { RedisFleet } from "../fleet/fleet.ts";
+import { conflictingList, describedList, type OtherList } from "../fleet/other-lists.ts";
 import { RedisNode } from "../fleet/redis-node.ts";
 import type { LockerOptions, NodeReport } from "../index.ts";
 import { machine } from "../locker/environment.ts";
@@ -26,7 +28,6 @@ import type { NodeInput } from "../redis/connection.ts";
 import { messageOf } from "../text.ts";
 import { FleetReader } from "./fleet-reader.ts";
 import { clientOf, nameOf } from "./node-client.ts";
-import { fleetSizeIn, mayBeDisjoint, sizeMismatch } from "./part-of-fleet.ts";
 import type { NodeHealth } from "./verdict.ts";
 
 export type Trial = NodeHealth & { readonly notice: NoticeTrial };
@@ -185,14 +186,15 @@ class Trials implements AsyncDisposable {
         const state = states[place] ?? { node: node.name, ...NOT_A_MASTER };
         return this.#try(shard, { place, node, state, subscriber: subscriberAt?.(node, place) });
       });
-      const found = await Promise.all(tried);
+      const [found, conflict] = await Promise.all([Promise.all(tried), conflictIn(shard)]);
       return found.map((each, place) => {
         const fault = each.votes ? this.#clockFault(shard, place) : undefined;
         const weakness = redisNodeOf(nodes[place])?.weakness;
-        const health =
-          fault === undefined
-            ? { ...each, warning: this.#warningOf(shard, place), weakness }
-            : refusing(each, fault);
+        const warning =
+          conflict?.node === each.node
+            ? `${describedList(conflict, nodes.length)}: if both lists are in use for one key, it can have two holders`
+            : undefined;
+        const health = fault === undefined ? { ...each, warning, weakness } : refusing(each, fault);
         return [nodes[place], { was: states[place]?.state ?? "", found: health }] as const;
       });
     });
@@ -282,15 +284,6 @@ class Trials implements AsyncDisposable {
     return servers.every((server) => server !== undefined && server.marker === undefined);
   }
 
-  /** Warns if the marker shows a fleet size whose majorities may not overlap with ours. */
-  #warningOf({ fleet }: Shard, place: number): string | undefined {
-    const node = fleet.nodes[place];
-    if (!(node instanceof RedisNode)) return undefined;
-    const [named, size] = [fleet.nodes.length, fleetSizeIn(node.server?.marker)];
-    if (size === undefined || !mayBeDisjoint(size, named)) return undefined;
-    return `${node.name} ${sizeMismatch(size, named)}: if both lists are in use for one key, it can have two holders`;
-  }
-
   /** Rules C4 and G3: votes whose clocks disagree do not count together. */
   #clockFault({ deciders: { nodeTime, quorum } }: Shard, place: number): string | undefined {
     const { clockWindowMs } = this.#settings;
@@ -307,6 +300,13 @@ interface Tried {
   readonly node: LockNode;
   readonly state: FleetNodeState;
   readonly subscriber: Subscription | undefined;
+}
+
+/** A node that hangs must not block the round. */
+async function conflictIn({ fleet }: Shard): Promise<OtherList | undefined> {
+  if (!(fleet instanceof RedisFleet)) return undefined;
+  const own = await Promise.race([fleet.lists?.read(), sleep(TIMEOUT_MS, undefined, { ref: false })]);
+  return own && conflictingList(own);
 }
 
 function redisNodeOf(node: LockNode | undefined): RedisNode | undefined {

@@ -13,6 +13,7 @@ import type { Servers } from "../redis/servers.ts";
 import { type AdmissionReport, admissionReport } from "./admission-report.ts";
 import { Admission, type AdmissionTerms } from "./admission.ts";
 import { Checkups } from "./checkups.ts";
+import { type ListTerms, ListWatch } from "./list-watch.ts";
 import { RedisNode } from "./redis-node.ts";
 import { withRemedy } from "./remedies.ts";
 import type { ReplicaTerms } from "./replica-wait.ts";
@@ -28,6 +29,8 @@ export interface FleetTerms extends AdmissionTerms, KeptTerms, ReplicaTerms {
   readonly ownKeys?: OwnKeys | undefined;
   /** N11: how long after its release the record of a key is forgotten; Infinity for `fenceTtlMs`. */
   readonly forgetAfterMs: number;
+  /** Absent in a cluster, whose clients have no list of nodes. */
+  readonly lists?: ListTerms;
 }
 
 /** A wait rechecks the nodes this often, even without a change. */
@@ -39,6 +42,7 @@ const LAGGARDS_MS = 50;
 
 export class RedisFleet implements Fleet {
   readonly nodes: readonly RedisNode[];
+  readonly lists: ListWatch | undefined;
   readonly #terms: FleetTerms;
   readonly #clock: Clock;
   readonly #events: Events;
@@ -73,6 +77,7 @@ export class RedisFleet implements Fleet {
       (connection, index) => new RedisNode(connection, { ...nodeTerms, index }, clock, { met, changed }),
     );
     const context = { nodes: this.nodes, terms, clock, nodeTime };
+    this.lists = terms.lists && new ListWatch(this.nodes, connections, terms.lists, clock);
     this.#report = admissionReport(context, events, changed);
     this.#admission = new Admission(context, this.#report);
     // A server under two addresses shows only when it is met (G2).
@@ -212,6 +217,7 @@ export class RedisFleet implements Fleet {
   #changed(): void {
     if (this.#admission.learnWhetherUsed()) this.#admission.considerAll();
     for (const each of this.#waiting) each.settle();
+    if (this.#terms.admits && !this.#closed) this.lists?.consider();
     const states = this.state();
     const changed = states.filter(({ state }, index) => this.#lastStates[index] !== state);
     for (const { node, state, detail } of changed)

@@ -6,6 +6,7 @@ import { RateWatch } from "../clock/rate-watch.ts";
 import { leadMs } from "../clock/validity.ts";
 import { Cluster } from "../cluster/cluster.ts";
 import { type FleetTerms, RedisFleet } from "../fleet/fleet.ts";
+import { listTermsOf } from "../fleet/list-watch.ts";
 import { FORGET_AFTER_MS } from "../fleet/spent-records.ts";
 import { clientName } from "../node/client-name.ts";
 import type { Fleet, NoticeSource } from "../node/fleet.ts";
@@ -126,7 +127,8 @@ function createFleet(
   const terms = fleetTermsOf(context, quorumOf(nodes.length));
   const links = nodes.map((node) => new Link(terms.servers, node, terms.times));
   const learnFloor = (floor: number) => proposals.learnFloor(floor);
-  const fleet = new RedisFleet(links, { ...terms, learnFloor }, background, nodeTime, events);
+  const lists = listTermsOf(nodes, settings, context.warn);
+  const fleet = new RedisFleet(links, { ...terms, learnFloor, lists }, background, nodeTime, events);
   const noticeSources = links.map((link, index): NoticeSource => ({
     knowsStay: true,
     get isListening() {

@@ -78,7 +78,9 @@ test("healthy: a lock was taken through each node, and a waiter told; nothing of
   expect(found(report, "votes", "good")[0]?.detail).toBe("3 of 3 nodes vote now, 2 needed");
   // The test lock's fence lasts up to 2 s, and the waiting flag a minute.
   for (const node of cluster.nodes) {
-    const left = ((await node.cli("KEYS", "*")) as string[]).filter((key) => key !== "holdfast:node");
+    const left = ((await node.cli("KEYS", "*")) as string[]).filter(
+      (key) => !key.startsWith("holdfast:node"),
+    );
     for (const key of left) {
       expect(key).toMatch(/^\{holdfast-probe:[0-9a-f-]{36}\}:fence$|^holdfast:waiting$/);
       expect(Number(await node.cli("PTTL", key))).toBeLessThan(key === "holdfast:waiting" ? 60_001 : 2_001);

@@ -8,6 +8,7 @@ import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
 import { ConfigError, createLocker, type Locker, type QuorumOptions } from "../../src/index.ts";
 import { nodeRedis } from "../../src/clients/node-redis.ts";
 import { Redlock } from "../../src/redlock/index.ts";
+import { LISTS_KEY } from "../../src/fleet/list-record.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 
@@ -23,8 +24,9 @@ async function server(): Promise<ServerNode> {
   return node;
 }
 
+/** Without the lists of nodes, which a locker writes beside its calls. */
 async function namesOn(node: ServerNode): Promise<string[]> {
-  return ((await node.cli("KEYS", "*")) as string[]).sort();
+  return ((await node.cli("KEYS", "*")) as string[]).filter((name) => name !== LISTS_KEY).sort();
 }
 
 function lockerOn(node: Node): Locker {

@@ -1,0 +1,228 @@
+/**
+ * Finds other lists of nodes whose majorities may not overlap with ours, so that one key can have two holders. Pure.
+ * A client that writes an entry (list-record.ts) is seen while it runs. Older releases write none: only a marker shows the size of their
+ * list, and not whether they still run.
+ */
+import type { Marker } from "../node/lock-node.ts";
+import { quorumOf } from "../protocol/tally.ts";
+import { counted, printable } from "../text.ts";
+import { outstandingTtlMs } from "./admission-rules.ts";
+import { idOf, type ListedNode, type ListEntry, type NodeList } from "./list-record.ts";
+
+/** What was read from one server. */
+export interface Sighting {
+  readonly nowUs: number;
+  readonly marker: Marker | undefined;
+  readonly entries: readonly ListEntry[];
+}
+
+export interface SightedNode extends ListedNode {
+  /** Undefined if the server did not reply. */
+  readonly sighting?: Sighting | undefined;
+}
+
+export interface OwnList extends NodeList {
+  readonly nodes: readonly SightedNode[];
+}
+
+export interface OtherList {
+  /** The node of ours that shows it. */
+  readonly node: string;
+  readonly size: number;
+  /** Undefined if only the marker shows the list. */
+  readonly names: readonly string[] | undefined;
+}
+
+/** A list whose clients run and lock has an entry younger than this: two check-ups, and a margin. */
+export const RECENT_US = 12_000_000;
+/** After this time beside a marker of another size, a change counts as finished. A longer one prolongs a false alarm. */
+const ROLLOUT_US = 3_600_000_000;
+
+export const LISTS_ADVICE =
+  "Give all clients that share keys the same nodes, and change the nodes or the mode in steps: see docs/operations.md";
+
+/** The best evidence of such a list, if there is any. `watchedMs`: for how long the caller has used its own. */
+export function conflictingList(own: OwnList, watchedMs = 0): OtherList | undefined {
+  const [inUse] = listsInUse(own, watchedMs).filter(({ size, shared }) =>
+    mayBeDisjoint(size, own.nodes.length, shared),
+  );
+  return (
+    inUse ??
+    admittingLists(own).find(
+      ({ size, sighting, admittedUs }) =>
+        mayBeDisjoint(size, own.nodes.length) &&
+        !hasSteps(own, size, admittedUs) &&
+        !hasOutlasted(own, sighting, admittedUs),
+    )
+  );
+}
+
+/** Lists with nodes that ours lacks: locks on those nodes are invisible to us. At most one for each of our nodes. */
+export function widerLists(own: OwnList): OtherList[] {
+  const { length } = own.nodes;
+  const isFinished = (size: number, sinceUs: number): boolean =>
+    // An even list is a step on the way.
+    length % 2 === 1 && wasUsed(own) && hasSteps(own, size, sinceUs);
+  const found = [
+    ...listsInUse(own, 0).filter(({ size, shared }) => size > shared),
+    ...latestLists(own).filter(({ size, shared }) => size > shared),
+    ...admittingLists(own).filter(({ size, admittedUs }) => size > length && !isFinished(size, admittedUs)),
+  ];
+  return found.filter(({ node }, index) => found.findIndex((other) => other.node === node) === index);
+}
+
+/** As a clause, such as "a:6379 was used in a fleet of 3 nodes, and you named 1". */
+export function describedList({ node, size, names }: OtherList, named: number): string {
+  const fleet = `was used in a fleet of ${counted(size, "node")}`;
+  if (names === undefined) return printable(`${node} ${fleet}, and you named ${named}`);
+  return printable(`${node} ${fleet}, and you named ${named} (other clients name ${names.join(", ")})`);
+}
+
+/** Whether a majority of each list can avoid the other's, if the lists have `shared` nodes in common. */
+export function mayBeDisjoint(size: number, named: number, shared = Math.min(size, named)): boolean {
+  const sharedVotes = (nodes: number): number => Math.max(0, quorumOf(nodes) - (nodes - shared));
+  return sharedVotes(size) + sharedVotes(named) <= shared;
+}
+
+/** The entry that records a use of this list now. */
+export function nextEntry(own: OwnList, sighting: Sighting, maxTtlMs: number): ListEntry {
+  const { nowUs, marker } = sighting;
+  const last = ownEntry(own, sighting);
+  const isContinued = last !== undefined && marker !== undefined && last.lastUs >= admittedUsOf(marker);
+  return {
+    nodes: own.nodes.map(({ name, runId }) => ({ name, runId })),
+    prefix: own.prefix,
+    shard: own.shard,
+    maxTtlMs,
+    firstUs: isContinued ? last.firstUs : nowUs,
+    lastUs: nowUs,
+    confirmedUs: last?.confirmedUs ?? 0,
+  };
+}
+
+/** Whether a client has recorded this list. */
+export function wasUsed(own: OwnList): boolean {
+  return sightingsOf(own).some((sighting) => ownEntry(own, sighting) !== undefined);
+}
+
+export function ownEntry(own: NodeList, { entries }: Sighting): ListEntry | undefined {
+  const id = idOf(own);
+  return entries.find((entry) => idOf(entry) === id);
+}
+
+interface EnteredList extends OtherList {
+  readonly shared: number;
+}
+
+/** The lists whose clients run, or whose locks may not have expired. */
+function listsInUse(own: OwnList, watchedMs: number): EnteredList[] {
+  return enteredLists(own, ({ nowUs, marker, entries }) =>
+    entries.filter(({ nodes, lastUs, maxTtlMs }) => {
+      const ageUs = Math.abs(nowUs - lastUs);
+      const ttlMs = marker === undefined ? 0 : Math.min(maxTtlMs, outstandingTtlMs(marker, nowUs));
+      if (ageUs <= ttlMs * 1_000) return true;
+      return ageUs <= RECENT_US && (ageUs < watchedMs * 1_000 || !hasSteps(own, nodes.length, lastUs));
+    }),
+  );
+}
+
+/** The list that each server was last used with, however long ago. */
+function latestLists(own: OwnList): EnteredList[] {
+  return enteredLists(own, ({ entries }) => entries.filter((entry) => sharesKeys(own, entry)).slice(0, 1));
+}
+
+function enteredLists(own: OwnList, chosen: (sighting: Sighting) => readonly ListEntry[]): EnteredList[] {
+  return own.nodes.flatMap(({ name, sighting }) =>
+    (sighting === undefined ? [] : chosen(sighting))
+      .filter((entry) => sharesKeys(own, entry) && !isConfirmed(own, sighting, entry.lastUs))
+      .map((entry) => ({
+        node: name,
+        size: entry.nodes.length,
+        names: entry.nodes.map((node) => node.name),
+        shared: sharedNodes(own, entry),
+      })),
+  );
+}
+
+interface AdmittingList extends OtherList {
+  readonly sighting: Sighting;
+  readonly admittedUs: number;
+}
+
+/** The lists that the markers name, largest first. */
+function admittingLists(own: OwnList): AdmittingList[] {
+  const found = own.nodes.flatMap(({ name, sighting }) => {
+    const size = sizeIn(sighting?.marker);
+    if (sighting?.marker === undefined || size === undefined) return [];
+    const admittedUs = admittedUsOf(sighting.marker);
+    const ofThatSize = sighting.entries.filter(({ nodes }) => nodes.length === size);
+    const isForOtherKeys = ofThatSize.length > 0 && !ofThatSize.some((entry) => sharesKeys(own, entry));
+    if (isForOtherKeys || isConfirmed(own, sighting, admittedUs)) return [];
+    return [{ node: name, size, names: undefined, sighting, admittedUs }];
+  });
+  return found.toSorted((a, b) => b.size - a.size);
+}
+
+/** Whether lists that were used since `sinceUs` lead from one of `size` nodes to ours, each overlapping with the next. */
+function hasSteps(own: OwnList, size: number, sinceUs: number): boolean {
+  const { length } = own.nodes;
+  const isBetween = (step: number): boolean => (step - size) * (length - step) > 0;
+  const steps = sightingsOf(own).flatMap(({ marker, entries }) => [
+    ...entries
+      .filter((entry) => sharesKeys(own, entry) && entry.lastUs > sinceUs - RECENT_US)
+      .map(({ nodes }) => nodes.length),
+    // An added node has the marker of its step, even if an older release made it.
+    ...(marker !== undefined && admittedUsOf(marker) > sinceUs ? [sizeIn(marker) ?? size] : []),
+  ]);
+  const path = [size, ...steps.filter(isBetween), length].toSorted((a, b) => a - b);
+  return size !== length && path.every((step, index) => !mayBeDisjoint(step, path[index + 1] ?? step));
+}
+
+function hasOutlasted(own: OwnList, sighting: Sighting, admittedUs: number): boolean {
+  const { firstUs = Infinity, lastUs = 0 } = ownEntry(own, sighting) ?? {};
+  return lastUs >= admittedUs && sighting.nowUs - firstUs > ROLLOUT_US;
+}
+
+/** Whether an operator has declared since `sinceUs` that these nodes are all. */
+function isConfirmed(own: OwnList, sighting: Sighting | undefined, sinceUs: number): boolean {
+  const { length } = own.nodes;
+  return (sighting?.entries ?? []).some(
+    (entry) =>
+      entry.confirmedUs >= sinceUs && entry.nodes.length === length && sharedNodes(own, entry) === length,
+  );
+}
+
+/** Two shards of one configuration never share a key, nor do two prefixes unless one begins with the other. */
+function sharesKeys(one: NodeList, other: NodeList): boolean {
+  if (one.shard !== "" && other.shard !== "" && one.shard !== other.shard) return false;
+  return one.prefix.startsWith(other.prefix) || other.prefix.startsWith(one.prefix);
+}
+
+/** A server that one side could not identify counts as shared: clients may know it under different addresses. */
+function sharedNodes(own: OwnList, { nodes, lastUs }: ListEntry): number {
+  const isSame = (a: ListedNode, b: ListedNode): boolean =>
+    a.name === b.name || (a.runId !== undefined && a.runId === b.runId);
+  const ours = own.nodes.filter((node) => !nodes.some((other) => isSame(node, other)));
+  const theirs = nodes.filter((node) => !own.nodes.some((other) => isSame(node, other)));
+  // A restart changes the run id.
+  const mayHaveRestarted = ({ sighting }: SightedNode): boolean =>
+    sighting?.marker === undefined || admittedUsOf(sighting.marker) > lastUs;
+  const unknown = ours.filter(mayHaveRestarted).length + theirs.filter(({ runId }) => !runId).length;
+  const matched = Math.min(own.nodes.length - ours.length, nodes.length - theirs.length);
+  return matched + Math.min(unknown, ours.length, theirs.length);
+}
+
+function sightingsOf({ nodes }: OwnList): Sighting[] {
+  return nodes.flatMap(({ sighting }) => sighting ?? []);
+}
+
+/** The size of the list that admitted the node: see `guardWords`. */
+function sizeIn(marker: Marker | undefined): number | undefined {
+  const [, nodes] = /(?:^| )nodes=(\d+)(?: |$)/.exec(marker?.options ?? "") ?? [];
+  return nodes === undefined ? undefined : Number(nodes);
+}
+
+/** The name of an incarnation ends with the time of its admission (G1). `init` moves `sinceUs`, and keeps the options. */
+function admittedUsOf({ incarnation, sinceUs }: Marker): number {
+  return Number(incarnation.slice(incarnation.lastIndexOf(":") + 1)) || sinceUs;
+}

@@ -1,0 +1,161 @@
+/** Which other lists of nodes a client warns of. Nodes are letters, and times are seconds. */
+import { describe, expect, test } from "vitest";
+
+import { type ListEntry, readEntries } from "../../../src/fleet/list-record.ts";
+import {
+  conflictingList,
+  mayBeDisjoint,
+  nextEntry,
+  type OwnList,
+  widerLists,
+} from "../../../src/fleet/other-lists.ts";
+import type { Marker } from "../../../src/node/lock-node.ts";
+
+const NOW = 100_000;
+const us = (secondsAgo: number): number => (NOW - secondsAgo) * 1_000_000;
+const nodesOf = (letters: string) => letters.split("").map((name) => ({ name, runId: name }));
+
+function entry(letters: string, secondsAgo: number, more: Partial<ListEntry> = {}): ListEntry {
+  const [firstUs, lastUs] = [us(secondsAgo), us(secondsAgo)];
+  return {
+    nodes: nodesOf(letters),
+    prefix: "",
+    shard: "",
+    maxTtlMs: 1_000,
+    firstUs,
+    lastUs,
+    confirmedUs: 0,
+    ...more,
+  };
+}
+
+function marker(size: number, secondsAgo: number): Marker {
+  const sinceUs = us(secondsAgo);
+  const ttls = { ttlMs: 60_000, earlierTtlMs: 0, turnUs: 0, forgotTtlMs: undefined };
+  const server = { replicationId: "r", history: "", evictedKeys: 0, contactUs: 0, floor: 0 };
+  const options = `restartGuard=strict nodes=${size}`;
+  return { ...ttls, ...server, incarnation: `r:r:${sinceUs}`, sinceUs, declared: undefined, options };
+}
+
+/** Each server has the entries that name it. Unless `markers` says otherwise, this list admitted it long ago. */
+function own(letters: string, entries: readonly ListEntry[], markers: Record<string, Marker> = {}): OwnList {
+  const nodes = nodesOf(letters).map((node) => ({
+    ...node,
+    sighting: {
+      nowUs: us(0),
+      marker: markers[node.name] ?? marker(letters.length, 90_000),
+      entries: entries.filter((each) => each.nodes.some(({ runId }) => runId === node.runId)),
+    },
+  }));
+  return { nodes, prefix: "", shard: "" };
+}
+
+test("two lists may be disjoint exactly if some pair of their majorities is", () => {
+  const bits = (set: number) => set.toString(2).replaceAll("0", "").length;
+  const sets = Array.from({ length: 63 }, (_, index) => index + 1);
+  const majorities = (list: number) =>
+    sets.filter((set) => (set & list) === set && 2 * bits(set) > bits(list));
+  for (const one of sets)
+    for (const other of sets) {
+      const isDisjoint = majorities(one).some((a) => majorities(other).some((b) => (a & b) === 0));
+      expect(mayBeDisjoint(bits(one), bits(other), bits(one & other))).toBe(isDisjoint);
+    }
+});
+
+describe("clients that record their list", () => {
+  test.each([
+    ["abc", "a", true],
+    ["a", "abc", true],
+    ["abc", "abd", true],
+    ["abcde", "abc", true],
+    ["abc", "cba", false],
+    ["a", "ab", false],
+    ["abc", "ab", false],
+    ["abc", "abcd", false],
+  ])("%s beside %s: %s", (ours, theirs, isConflict) => {
+    expect(conflictingList(own(ours, [entry(theirs, 4)])) !== undefined).toBe(isConflict);
+  });
+
+  test("a list that is no longer used is no conflict, unless its locks may be outstanding", () => {
+    expect(conflictingList(own("abc", [entry("a", 30)]))).toBeUndefined();
+    expect(conflictingList(own("abc", [entry("a", 30, { maxTtlMs: 60_000 })]))).toMatchObject({
+      names: ["a"],
+    });
+  });
+
+  test("steps excuse a list that was used before our start, but not one that is used since", () => {
+    const list = own("abc", [entry("a", 4), entry("ab", 3)]);
+    expect(conflictingList(list, 1_000)).toBeUndefined();
+    expect(conflictingList(list, 5_000)).toMatchObject({ node: "a", size: 1 });
+  });
+
+  test("only clients that can lock the same keys count", () => {
+    const conflict = (ours: object, theirs: object) =>
+      conflictingList({ ...own("abc", [entry("a", 0, theirs)], { a: marker(1, 50) }), ...ours });
+    expect(conflict({ prefix: "shop:" }, { prefix: "mail:" })).toBeUndefined();
+    expect(conflict({ shard: "eu" }, { shard: "us" })).toBeUndefined();
+    expect(conflict({ prefix: "shop:" }, { prefix: "shop:eu:" })).toBeDefined();
+    expect(conflict({ shard: "eu" }, {})).toBeDefined();
+  });
+
+  test("the same servers under other addresses are the same list, even if one is unknown or restarted", () => {
+    const aliases = (...ids: (string | undefined)[]) => [
+      entry("", 4, { nodes: ids.map((runId, index) => ({ name: `10.0.0.${index}`, runId })) }),
+    ];
+    expect(conflictingList(own("abc", aliases("a", "b", "c")))).toBeUndefined();
+    expect(conflictingList(own("abc", aliases("a", "b", undefined)))).toBeUndefined();
+    expect(conflictingList(own("abc", aliases("a", "b", "former"), { c: marker(3, 1) }))).toBeUndefined();
+    expect(conflictingList(own("abc", aliases("a", "b", "other")))).toBeDefined();
+  });
+});
+
+describe("a marker of another size", () => {
+  const single = { a: marker(1, 9_000) };
+
+  test("is a conflict for the first hour of our list", () => {
+    const since = (seconds: number) => [entry("abc", 1, { firstUs: us(seconds) })];
+    expect(conflictingList(own("abc", [], single))).toMatchObject({ node: "a", size: 1, names: undefined });
+    expect(conflictingList(own("abc", since(3_500), single))).toBeDefined();
+    expect(conflictingList(own("abc", since(3_700), single))).toBeUndefined();
+  });
+
+  test("is a conflict again if it is newer than the last use of our list", () => {
+    const list = own("abc", [entry("abc", 9_500)], single);
+    const sighting = list.nodes[0]?.sighting;
+    expect(conflictingList(list)).toBeDefined();
+    expect(sighting && nextEntry(list, sighting, 1_000).firstUs).toBe(us(0));
+  });
+
+  test("is none after steps, which entries or the markers of added nodes show", () => {
+    expect(conflictingList(own("abc", [entry("ab", 500)], single))).toBeUndefined();
+    expect(conflictingList(own("abc", [], { ...single, b: marker(2, 500) }))).toBeUndefined();
+    expect(conflictingList(own("abc", [entry("ab", 9_500)], single))).toBeDefined();
+    expect(conflictingList(own("abcde", [entry("ab", 500)], single))).toBeDefined();
+  });
+
+  test("is none after an operator's confirmation of these nodes", () => {
+    const confirmed = (letters: string) => [entry(letters, 5, { confirmedUs: us(5) })];
+    expect(conflictingList(own("abc", confirmed("abc"), single))).toBeUndefined();
+    expect(conflictingList(own("abc", confirmed("abc"), { a: marker(1, 2) }))).toBeDefined();
+  });
+});
+
+test("a part of a fleet shows in a marker, or in the list that was used last", () => {
+  const sizes = (list: OwnList) => widerLists(list).map(({ size }) => size);
+  expect(sizes(own("ab", [entry("ab", 50)], { a: marker(3, 900) }))).toEqual([3]);
+  expect(sizes(own("a", [entry("abc", 500), entry("ab", 800), entry("a", 900)]))).toEqual([3]);
+  expect(sizes(own("a", [entry("a", 50), entry("ab", 500)], { a: marker(3, 900) }))).toEqual([]);
+  expect(sizes(own("abc", [entry("a", 0)]))).toEqual([]);
+});
+
+test("lines that are no entries are skipped", async () => {
+  const good = entry("ab", 1);
+  const lines = [
+    "",
+    "x\t{",
+    "x\tnull",
+    `x\t${JSON.stringify({ ...good, nodes: [7] })}`,
+    `x\t${JSON.stringify(good)}`,
+  ];
+  expect(await readEntries({ call: () => Promise.resolve([lines.join("\n")]) })).toEqual([good]);
+});
