@@ -1,6 +1,8 @@
 /** Flags shared by the commands, and the format of durations. */
 import { createLocker, loadConfig, type Locker, type LockerOptions, type QuorumOptions } from "../index.ts";
 import { UNITS } from "../lab/usage.ts";
+import { leastFenceTtlMs } from "../options/safety-terms.ts";
+import { resolveOptions } from "../options/settings.ts";
 import { addressesIn } from "../redis/redis-url.ts";
 import { variable, type Variables } from "../variables.ts";
 import { argument, UsageError } from "./exit.ts";
@@ -26,6 +28,11 @@ export interface NodeFlags {
 export function atCommand(args: readonly string[]): [flags: readonly string[], command: readonly string[]] {
   const end = args.indexOf("--");
   return end < 0 ? [args, []] : [args.slice(0, end), args.slice(end + 1)];
+}
+
+/** Whether the user wrote this flag, rather than leaving it at its default. */
+export function isGiven(flag: string, args: readonly string[]): boolean {
+  return args.some((each) => each === flag || each.startsWith(`${flag}=`));
 }
 
 /** Throws unless there is a command after `--` and no stray argument before it. */
@@ -54,23 +61,38 @@ export function lockerOptions({ nodes, mode, ttl, config }: NodeFlags): LockerOp
     env["HOLDFAST_SHARDS"] = "";
   }
   if (mode !== undefined) env["HOLDFAST_MODE"] = mode;
-  if (ttl !== undefined) env["HOLDFAST_TTL_MS"] = String(duration("--ttl", ttl));
-  const options = loadConfig({
-    file: config,
-    env: completed(env, nodes !== undefined, config !== undefined),
-  });
+  const ttlMs = ttl === undefined ? undefined : duration("--ttl", ttl);
+  const sources = { file: config, env: completed(env, nodes !== undefined, config !== undefined) };
+  const options = ttlMs === undefined ? loadConfig(sources) : loadedWithTtl(sources, ttlMs);
   // An application's `unref` would let the command exit before its work is done.
   return options.unref === true ? { ...options, unref: false } : options;
 }
 
+/** --ttl may ask for more than the configured limits allow, and raises them for this process. */
+function loadedWithTtl(sources: { file: string | undefined; env: Variables }, ttlMs: number): LockerOptions {
+  let configured: LockerOptions;
+  try {
+    configured = loadConfig(sources);
+  } catch {
+    // The other options may be valid only with this ttl.
+    return loadConfig({ ...sources, env: { ...sources.env, HOLDFAST_TTL_MS: String(ttlMs) } });
+  }
+  const least = { maxTtlMs: ttlMs, quarantineTtlMs: ttlMs, fenceTtlMs: leastFenceTtlMs(ttlMs) };
+  const given: Partial<Record<string, unknown>> = { ...configured };
+  const raised = Object.entries(least).filter(([name, ms]) => Number(given[name]) < ms);
+  const options = { ...configured, ...Object.fromEntries(raised), ttlMs };
+  resolveOptions(options);
+  return options;
+}
+
 /** Infers the mode from the number of nodes if none is given. */
-function completed(env: Variables, isGiven: boolean, hasFlag: boolean): Variables {
+function completed(env: Variables, hasNodes: boolean, hasFlag: boolean): Variables {
   const hasFile = hasFlag || variable("HOLDFAST_CONFIG", env) !== undefined;
   const known = variable("HOLDFAST_NODES", env);
   if (known === undefined && variable("HOLDFAST_SHARDS", env) === undefined && !hasFile)
     throw new UsageError("no nodes: give --nodes redis://host:6379,..., HOLDFAST_NODES or a --config file");
   // The mode in a config file does not apply to the nodes of --nodes.
-  const mayGuess = variable("HOLDFAST_MODE", env) === undefined && (isGiven || !hasFile);
+  const mayGuess = variable("HOLDFAST_MODE", env) === undefined && (hasNodes || !hasFile);
   if (known === undefined || !mayGuess) return env;
   return { ...env, HOLDFAST_MODE: addressesIn(known).length > 1 ? "quorum" : "single" };
 }
@@ -78,7 +100,7 @@ function completed(env: Variables, isGiven: boolean, hasFlag: boolean): Variable
 export async function withLocker<T>(
   flags: NodeFlags,
   work: (locker: Locker, options: LockerOptions) => Promise<T>,
-  more: Partial<Pick<QuorumOptions, "observer" | "maxTtlMs" | "quarantineTtlMs" | "readOnly">> = {},
+  more: Partial<Pick<QuorumOptions, "observer" | "readOnly">> = {},
 ): Promise<T> {
   const options = { ...lockerOptions(flags), ...more } as LockerOptions;
   await using locker = createLocker(options);

@@ -1,44 +1,49 @@
-/** Chooses the ttl for a command's lock. It must cover the extension interval, a server outage and the grace period in a row. */
+/**
+ * Chooses the ttl and the grace period for a command's lock. The ttl must cover the extension interval, a server outage and the grace
+ * period in a row. It never exceeds `quarantineTtlMs`: after a data loss, other clients with these options wait no longer (G3).
+ */
 import { guardMs, validityMs, type ValidityRules } from "../clock/validity.ts";
 import type { LockerOptions } from "../index.ts";
 import { resolveOptions } from "../options/settings.ts";
-import { duration } from "./flags.ts";
+import { span } from "./flags.ts";
 
 export interface GraceTerms {
   readonly graceMs: number;
   readonly ttlMs: number;
-  /** Locker options that permit this ttl. */
-  readonly allowing: { readonly maxTtlMs: number; readonly quarantineTtlMs: number };
+  /** For the user, if --grace asked for more than fits. */
+  readonly notice: string | undefined;
 }
 
-/** A command survives an outage of at least this fraction of the requested ttl. */
+export interface WantedGrace {
+  readonly graceMs: number;
+  /** False for the default of --grace. */
+  readonly isAsked: boolean;
+}
+
+/** If the limit allows it, a command survives an outage of this fraction of the requested ttl. */
 const SILENCE_PART = 0.5;
-/** The same, where a longer ttl would outlast the quarantine. The default grace still fits into the default 10 s. */
+/** The same at the limit, where the grace period is shortened instead. The default grace fits into the default 10 s. */
 const SILENCE_PART_MIN = 0.25;
+/** Where the default grace does not fit, it takes this fraction of the time, and an outage may take the rest. */
+const GRACE_PART = 1 / 3;
 const LONGER = 1.05;
 /** Extensions per ttl. The library's three (K3) would leave too little time for an outage and the grace period. */
 const EXTENSIONS = 10;
 
-/** `asked` is the value of --grace. `usualTtlMs` applies if the options have no ttl. */
-export function graceTerms(options: LockerOptions, asked: string, usualTtlMs?: number): GraceTerms {
-  const graceMs = duration("--grace", asked);
+/** `usualTtlMs` applies if the options have no ttl. */
+export function graceTerms(options: LockerOptions, wanted: WantedGrace, usualTtlMs?: number): GraceTerms {
+  const wantedMs = wanted.graceMs;
   const settings = resolveOptions(options);
   const askedTtlMs = options.ttlMs ?? usualTtlMs ?? settings.ttlMs;
-  const { mode, restartGuard, quarantineTtlMs } = settings;
-  let ttlMs = ttlCovering(graceMs + SILENCE_PART * askedTtlMs, askedTtlMs, settings);
-  // G3: no other node records a lone server's ttls. After its restart, other clients wait only for their own quarantine.
-  if (mode !== "quorum" && restartGuard !== "trust") {
-    const neededMs = graceMs + SILENCE_PART_MIN * settings.ttlMs;
-    ttlMs = Math.min(ttlMs, ttlCovering(neededMs, Math.max(settings.ttlMs, quarantineTtlMs), settings));
-  }
-  const maxTtlMs = Math.max(ttlMs, settings.maxTtlMs);
-  // G3: these guards use the ttl in the markers, or no quarantine. A longer one would only cause `mixed-options` events.
-  const isUsual = restartGuard === "trust" || (mode === "quorum" && restartGuard === "strict");
-  return {
-    graceMs,
-    ttlMs,
-    allowing: { maxTtlMs, quarantineTtlMs: isUsual ? quarantineTtlMs : Math.max(ttlMs, quarantineTtlMs) },
-  };
+  const roomyMs = ttlCovering(wantedMs + SILENCE_PART * askedTtlMs, askedTtlMs, settings);
+  const ttlMs = Math.min(roomyMs, settings.quarantineTtlMs);
+  const allMs = silenceMs(ttlMs, settings);
+  const mostMs = Math.max(0, Math.floor(allMs - SILENCE_PART_MIN * Math.min(ttlMs, askedTtlMs)));
+  if (wantedMs <= mostMs) return { graceMs: wantedMs, ttlMs, notice: undefined };
+  if (!wanted.isAsked)
+    return { graceMs: Math.min(mostMs, Math.floor(GRACE_PART * allMs)), ttlMs, notice: undefined };
+  const notice = `--grace ${span(wantedMs)} does not fit into a ttl of ${span(ttlMs)}, so the grace is ${span(mostMs)}: raise --ttl, and maxTtlMs in the programs that share the key`;
+  return { graceMs: mostMs, ttlMs, notice };
 }
 
 /** Raises `leastMs` until a command has `neededMs` between the start of an outage and SIGKILL. */

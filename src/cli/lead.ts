@@ -5,7 +5,16 @@ import type { Locker, Term } from "../index.ts";
 import { codeOfSignal } from "../lab/usage.ts";
 import type { Command } from "./command.ts";
 import { EXIT, UsageError } from "./exit.ts";
-import { atCommand, lockerOptions, NODE_FLAGS, parsed, wholeCommand, withLocker } from "./flags.ts";
+import {
+  atCommand,
+  duration,
+  isGiven,
+  lockerOptions,
+  NODE_FLAGS,
+  parsed,
+  wholeCommand,
+  withLocker,
+} from "./flags.ts";
 import { graceTerms } from "./grace.ts";
 import { Job, type JobEnd } from "./job.ts";
 import { printable } from "./layout.ts";
@@ -21,10 +30,11 @@ ttl. If the leader loses its lock, it stops your command and waits again.
   --key KEY       the key of the election
   --value TEXT    what the leader publishes, such as its address (default: host
                   name and process id). holdfast inspect KEY shows it
-  --grace 5s      time between SIGTERM and SIGKILL (default 5s)
-  --ttl 10s       another machine takes over within this time (default 10s). The
-                  servers may be silent for half of it: if the grace does not fit
-                  into the rest, the ttl is longer (13.4s with both defaults)
+  --grace 5s      time between SIGTERM and SIGKILL (default 5s). It is shortened
+                  if it does not fit into the ttl
+  --ttl 10s       another machine takes over within this time (default: ttlMs, or
+                  10s). A larger maxTtlMs lets holdfast raise it, so that the
+                  leader survives a longer outage
   --quiet         write nothing to stderr
   and --nodes, --mode, --config (see holdfast --help)
 
@@ -61,8 +71,10 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   if (key === undefined) throw new UsageError("no key: give --key KEY");
   if (others.length > 0) throw new UsageError("an election has one key: give --key once");
   const [program, ...programArgs] = wholeCommand(positionals, command);
-  const { graceMs, ttlMs, allowing } = graceTerms(lockerOptions(values), values.grace);
+  const grace = { graceMs: duration("--grace", values.grace), isAsked: isGiven("--grace", flags) };
+  const { graceMs, ttlMs, notice } = graceTerms(lockerOptions(values), grace);
   const remark = (text: string) => (values.quiet ? undefined : out.error(`holdfast: ${text}`));
+  if (notice !== undefined) remark(notice);
 
   const work = async (locker: Locker): Promise<number> => {
     const interrupted = new AbortController();
@@ -91,7 +103,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       signals.stop();
     }
   };
-  return withLocker(values, work, allowing);
+  return withLocker(values, work);
 }
 
 const PAUSE_MS = 500;

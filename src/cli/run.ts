@@ -5,7 +5,16 @@ import type { Lease, Locker } from "../index.ts";
 import { codeOfSignal } from "../lab/usage.ts";
 import type { Command } from "./command.ts";
 import { EXIT, UsageError } from "./exit.ts";
-import { atCommand, duration, lockerOptions, NODE_FLAGS, parsed, wholeCommand, withLocker } from "./flags.ts";
+import {
+  atCommand,
+  duration,
+  isGiven,
+  lockerOptions,
+  NODE_FLAGS,
+  parsed,
+  wholeCommand,
+  withLocker,
+} from "./flags.ts";
 import { graceTerms } from "./grace.ts";
 import { Job } from "./job.ts";
 import { isQuit, Signals } from "./signals.ts";
@@ -17,7 +26,7 @@ const HELP = `usage: holdfast run --key KEY [options] -- COMMAND [ARGS]
 Acquires the lock, runs your command, extends the lock meanwhile, and releases
 it afterwards. If the lock cannot be extended, because too few nodes answer, the
 command gets SIGTERM, and SIGKILL after the grace, both before the lock expires.
-With the defaults, the servers may be silent for 10 s before that. If the lock
+With the defaults, the servers may be silent for 2.6 s before that. If the lock
 was deleted, the command gets SIGKILL at once.
 
   --key KEY       the key to lock. Several (--key A --key B) are locked
@@ -25,12 +34,12 @@ was deleted, the command gets SIGKILL at once.
   --shared        take a read lock: many clients with --shared can hold it at
                   the same time, or one without
   --wait 30s      longest wait if another client holds the lock (default 0)
-  --grace 5s      time between SIGTERM and SIGKILL (default 5s)
-  --ttl 21s       the lock of a crashed holdfast expires after this time (default
-                  21s). Servers may be silent for half of it: if the grace does
-                  not fit into the rest, the ttl is longer. With a restart guard
-                  in single or cluster mode, it stays within quarantineTtlMs
-                  unless the grace needs more
+  --grace 5s      time between SIGTERM and SIGKILL (default 5s). It is shortened
+                  if it does not fit into the ttl
+  --ttl 10s       the lock of a crashed holdfast expires after this time (default:
+                  ttlMs, or 10s). A larger maxTtlMs lets holdfast raise it, so
+                  that the command survives a longer outage. Programs that lock
+                  the same key need a maxTtlMs of at least this ttl
   --max 10m       stop the command after this time
   --hold-at-least 30s
                   keep the lock for this time after the acquire, even if the
@@ -52,6 +61,8 @@ The command gets the signals that holdfast gets. If the lock cannot be kept, all
 processes that the command has started are stopped with it; those that it leaves
 in the background when it ends by itself work on without the lock. The command is
 also stopped if holdfast is killed, and paused while holdfast is (Ctrl-Z).
+Run servers in the foreground: holdfast cannot find a daemon that has detached
+and overwritten its environment with a process title, as nginx does.
 
 exit codes: that of your command; 128 + n if signal n ended it; ${EXIT.held} another
 client holds the lock; ${EXIT.unreachable} too few nodes answer; ${EXIT.lost} the lock was lost, and the
@@ -59,7 +70,7 @@ command was stopped; 127 command not found
 
   holdfast run --key report:nightly --wait 30s -- ./make-report --month 11`;
 
-/** Long enough for a server outage of 10 s followed by the default grace period. */
+/** Long enough for a server outage of 10 s followed by the default grace period. Applies only if `maxTtlMs` allows it. */
 const TTL_MS = 21_000;
 
 export const runCommand: Command = {
@@ -85,8 +96,10 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const waitMs = duration("--wait", values.wait);
   const maxMs = values.max === undefined ? undefined : duration("--max", values.max);
   const leastMs = duration("--hold-at-least", values["hold-at-least"]);
-  const { graceMs, ttlMs, allowing } = graceTerms(lockerOptions(values), values.grace, TTL_MS);
+  const grace = { graceMs: duration("--grace", values.grace), isAsked: isGiven("--grace", flags) };
+  const { graceMs, ttlMs, notice } = graceTerms(lockerOptions(values), grace, TTL_MS);
   const remark = (text: string) => (values.quiet ? undefined : out.error(`holdfast: ${text}`));
+  if (notice !== undefined) remark(notice);
 
   const work = async (locker: Locker): Promise<number> => {
     const interrupted = new AbortController();
@@ -121,7 +134,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       signals.stop();
     }
   };
-  return withLocker(values, work, allowing);
+  return withLocker(values, work);
 }
 
 /** --hold-at-least: waits until the ttl covers the remaining time, then leaves the lock to expire. */
