@@ -1,7 +1,8 @@
 /**
  * Finds a command and all its descendants. A signal to the process group misses orphans and processes with their own group
  * (`timeout`, `setsid`, job control). On Linux they are recognised by the inherited HOLDFAST_HOLDER, so a daemon that should
- * outlive the lock must be started without it.
+ * outlive the lock must be started without it. A process title overwrites that variable: such a process is found only by its
+ * session or its parent.
  */
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
@@ -45,6 +46,8 @@ interface Row {
 export class JobProcesses {
   readonly #job: JobIdentity;
   readonly #started: number;
+  /** The start time by pid of each process that got SIGTERM. Its parent may exit first, and leave no other trace of it. */
+  readonly #terminated = new Map<number, number>();
 
   constructor(job: JobIdentity) {
     this.#job = job;
@@ -61,10 +64,17 @@ export class JobProcesses {
   sendToAll(...signals: readonly NodeJS.Signals[]): void {
     const { pid, hasOwnGroup } = this.#job;
     const others = this.living().filter((row) => row.pid !== pid && !(hasOwnGroup && row.group === pid));
+    if (signals.includes("SIGTERM")) for (const row of others) this.#terminated.set(row.pid, row.started);
     for (const signal of signals) {
       this.send(signal);
       for (const other of others) sendTo(other.pid, signal);
     }
+  }
+
+  /** A service manager signals one control group, which a process may have left (`systemd-run --scope`, `su -l`). */
+  sendOutsideService(signal: NodeJS.Signals): void {
+    const own = controlGroupOf(process.pid);
+    for (const { pid } of this.living()) if (controlGroupOf(pid) !== own) sendTo(pid, signal);
   }
 
   /** Repeats until no new process appears. A killed process may stay listed, but runs no more code. */
@@ -105,6 +115,7 @@ export class JobProcesses {
     const { pid: first, hasOwnGroup, holder } = this.#job;
     if (pid === first || (hasOwnGroup && (group === first || session === first))) return true;
     if (started < this.#started) return false;
+    if (started > 0 && this.#terminated.get(pid) === started) return true;
     try {
       const environment = readFileSync(`/proc/${pid}/environ`);
       if (environment.includes(`HOLDFAST_HOLDER=${holder}\0`)) return true;
@@ -120,6 +131,14 @@ function sendTo(pid: number, signal: NodeJS.Signals): void {
     process.kill(pid, signal);
   } catch {
     // The process has exited or belongs to another user.
+  }
+}
+
+function controlGroupOf(pid: number): string | undefined {
+  try {
+    return readFileSync(`/proc/${pid}/cgroup`, "latin1");
+  } catch {
+    return undefined;
   }
 }
 

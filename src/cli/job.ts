@@ -12,6 +12,7 @@ import { killMarginMs } from "./grace.ts";
 import { JobProcesses, variablesOf } from "./job-processes.ts";
 import { printable } from "./layout.ts";
 import { type KeepingTerms, lastsLongEnough, LockKeeper } from "./lock-keeper.ts";
+import { SignalWitness } from "./signal-witness.ts";
 import { isCodeOfStop, isStop, Pauses, type Signals } from "./signals.ts";
 import { Watchdog } from "./watchdog.ts";
 
@@ -31,13 +32,17 @@ export interface JobEnd {
   readonly isLost: boolean;
 }
 
-/** These protect the lock while this process is suspended. */
+/** These start before the command. The first two protect the lock while this process is suspended. */
 interface Guards {
   readonly watchdog: Watchdog;
   readonly pauses: Pauses;
+  /** A service has no terminal, and so a group of its own. */
+  readonly witness: SignalWitness | undefined;
 }
 
 const LOST: JobEnd = { code: EXIT.lost, isLost: true };
+const NO_WATCHDOG =
+  "the watchdog did not start: if holdfast is killed or suspended, the command runs on without the lock";
 const POLL_MS = 50;
 /** On a busy machine, a signal sent to both may reach this process up to this time after the command. */
 const LATE_SIGNAL_MS = 250;
@@ -62,18 +67,20 @@ export class Job {
     const { graceMs, ttlMs } = this.#terms;
     const watchdog = new Watchdog({ graceMs, laterMs: killMarginMs(ttlMs) / 4 });
     const pauses = new Pauses();
+    const witness = this.#hasOwnGroup ? new SignalWitness() : undefined;
     try {
-      await watchdog.ready();
+      if (!(await watchdog.ready()) && !this.#terms.interrupted.aborted) this.#terms.remark(NO_WATCHDOG);
       const isLongEnough = await lastsLongEnough(this.#lease, this.#terms);
       // Checked after the last await: once the command runs, signals are forwarded to it.
       this.#terms.interrupted.throwIfAborted();
-      if (isLongEnough) return await this.#started(program, args, more, { watchdog, pauses });
+      if (isLongEnough) return await this.#started(program, args, more, { watchdog, pauses, witness });
       const { keys } = this.#lease;
       this.#terms.remark(
         `the lock on ${keys.map(printable).join(", ")} expires too soon to start ${printable(program)}: try again, or raise --ttl`,
       );
       return LOST;
     } finally {
+      witness?.close();
       pauses.close();
       watchdog.close();
     }
@@ -105,7 +112,7 @@ export class Job {
     processes: JobProcesses,
     program: string,
     ended: Promise<number>,
-    { watchdog, pauses }: Guards,
+    { watchdog, pauses, witness }: Guards,
   ): Promise<JobEnd> {
     const { graceMs, remark } = this.#terms;
     const termination = new Termination(processes, graceMs);
@@ -126,7 +133,7 @@ export class Job {
       },
       allow: (leftMs) => watchdog.allow(leftMs),
     });
-    const wasStopped = this.#forwardSignals(processes, termination);
+    const wasStopped = this.#forwardSignals(processes, termination, witness);
     // On a terminal, SIGTSTP lets the command restore the screen. Without one, only SIGSTOP suspends it.
     pauses.pause = () => processes.sendToAll(this.#hasOwnGroup ? "SIGSTOP" : "SIGTSTP");
     pauses.resume = () =>
@@ -149,16 +156,26 @@ export class Job {
   }
 
   /** Forwards signals to the command. The returned function tells whether one of them was a stop signal. */
-  #forwardSignals(processes: JobProcesses, termination: Termination): () => boolean {
+  #forwardSignals(
+    processes: JobProcesses,
+    termination: Termination,
+    witness: Guards["witness"],
+  ): () => boolean {
     let wasStopped = false;
     const { signals, onSignal } = this.#terms;
+    const forward = (sent: NodeJS.Signals, wentToAll: boolean): void => {
+      // Many programs take a second SIGTERM as an order to skip their clean-up.
+      if (sent === "SIGTERM" && termination.hasBegun) return;
+      if (wentToAll) processes.sendOutsideService(sent);
+      else if (sent === "SIGTERM") processes.sendToAll(sent);
+      // A terminal already sends Ctrl-C to its whole foreground group.
+      else if (sent !== "SIGINT" || this.#hasOwnGroup) processes.send(sent);
+    };
     signals.handler = (sent) => {
       onSignal?.(sent, termination.hasBegun);
       if (isStop(sent)) wasStopped = true;
-      // Many programs take a second SIGTERM as an order to skip their clean-up.
-      if (sent === "SIGTERM") return termination.hasBegun ? undefined : processes.sendToAll(sent);
-      // A terminal already sends Ctrl-C to its whole foreground group.
-      if (sent !== "SIGINT" || this.#hasOwnGroup) processes.send(sent);
+      if (isStop(sent) && witness !== undefined) witness.ask(sent, (wentToAll) => forward(sent, wentToAll));
+      else forward(sent, false);
     };
     return () => wasStopped;
   }

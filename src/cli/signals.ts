@@ -4,7 +4,7 @@ import { StopRequests } from "../locker/stop-requests.ts";
 
 const FORWARDED: readonly NodeJS.Signals[] = [...ENDING, "SIGUSR1"];
 /** These ask a program to stop. The meaning of other signals is up to the command. */
-const STOPS: ReadonlySet<NodeJS.Signals> = new Set(["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP"]);
+export const STOPS: ReadonlySet<NodeJS.Signals> = new Set(["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP"]);
 /** The catchable signals that suspend a process: Ctrl-Z, and terminal access from the background. */
 const PAUSES: readonly NodeJS.Signals[] = ["SIGTSTP", "SIGTTIN", "SIGTTOU"];
 

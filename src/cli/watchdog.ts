@@ -34,12 +34,12 @@ export class Watchdog {
     this.#terms = terms;
   }
 
-  /** Resolves once the watchdog runs, which can take seconds on a busy machine. The command must not start earlier. */
-  ready(): Promise<void> {
+  /** True once the watchdog runs, which can take seconds on a busy machine; false if it fails. The command must not start earlier. */
+  ready(): Promise<boolean> {
     const started = this.#start();
     return new Promise((resolve) => {
-      started.once("message", () => resolve()).once("exit", () => resolve());
-      started.once("error", () => resolve());
+      started.once("message", () => resolve(true)).once("exit", () => resolve(false));
+      started.once("error", () => resolve(false));
     });
   }
 

@@ -11,8 +11,9 @@ import { expect, test } from "vitest";
 import { createLocker } from "../../src/index.ts";
 import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { parseMarker } from "../../src/node/marker-text.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
-import { CLI_MAIN, type RunningCli, startCli } from "../harness/cli.ts";
+import { CLI_MAIN, runCli, type RunningCli, startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
@@ -67,6 +68,11 @@ test.each([
   ["ignores SIGTERM", `trap "" TERM; ${WRITES}`],
   ["works in a group of its own", `timeout -s KILL 600 sh -c 'trap "" TERM; ${WRITES}' & wait`],
   ["works in a session of its own", `setsid sh -c 'trap "" TERM; ${WRITES}' & wait`],
+  [
+    "works in a session of its own, under a title",
+    `setsid perl -e '$0 = "worker"; $SIG{TERM} = "IGNORE"; my ($book, $fence) = @ENV{"BOOK", "HOLDFAST_FENCE"};
+     for (1 .. 30000) { open my $out, ">>", $book or exit; print $out "$fence\\n"; close $out; select undef, undef, undef, 0.02 }' & wait`,
+  ],
   ["works as an orphan", `(sh -c 'trap "" TERM; ${WRITES}' &); sleep 600`],
   [
     "works under a second lock",
@@ -80,12 +86,14 @@ test.each([
   expect(await first.end()).toMatchObject({ code: 74, err: expect.stringContaining("not extended in time") });
 });
 
-test("with the defaults, a command outlives a server that is silent for ten seconds", async () => {
+test("with a maxTtlMs that allows it, a command outlives a server that is silent for ten seconds", async () => {
   const cluster = await startFleet(1);
   cleanUp(() => cluster.stop());
   const [node] = cluster.nodes;
   const flags = ["--key", "job", "--nodes", ...cluster.urls];
-  const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
+  const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"], {
+    HOLDFAST_MAX_TTL_MS: "60000",
+  });
   await waitFor(async () => (await node?.cli("GET", "job")) !== null, { what: "it has the lock" });
   node?.pause();
   await sleep(10_000);
@@ -107,13 +115,32 @@ test("with the defaults, a command ends before an application's quarantine if a 
   expect(cli.child.exitCode).toBe(74);
 });
 
-test("the whole grace comes before the end of the lock, also where it is longer than the ttl", async () => {
-  const tidyUp = `sleep 2; echo $HOLDFAST_FENCE >> "$BOOK"; echo tidied up; exit`;
+test.each(["run", "lead"])(
+  "with the defaults, %s locks for no longer than an application's quarantine",
+  async (command) => {
+    const cluster = await startFleet(3);
+    cleanUp(() => cluster.stop());
+    const flags = ["--key", "job", "--nodes", cluster.urls.join()];
+    expect(await runCli([command, ...flags, "--", "true"])).toMatchObject({ code: 0 });
+    const markers = await Promise.all(cluster.nodes.map((node) => node.cli("GET", "holdfast:node")));
+    const ttlsMs = markers
+      .map(parseMarker)
+      .flatMap((marker) => [marker?.ttlMs ?? 0, marker?.earlierTtlMs ?? 0]);
+    expect(Math.max(...ttlsMs)).toBe(10_000);
+  },
+);
+
+test("a grace that is longer than the ttl allows is shortened, and comes before the end of the lock", async () => {
+  const tidyUp = `sleep 0.5; echo $HOLDFAST_FENCE >> "$BOOK"; echo tidied up; exit`;
   const { first, cutOff, next, fences } = await start(`trap '${tidyUp}' TERM; ${WRITES}`, "--grace", "5s");
   cutOff();
   await next();
   expectOneAfterTheOther(fences());
-  expect(await first.end()).toMatchObject({ code: 74, out: "tidied up\n" });
+  expect(await first.end()).toMatchObject({
+    code: 74,
+    out: "tidied up\n",
+    err: expect.stringContaining("--grace 5.0 s does not fit into a ttl of 5.0 s, so the grace is 2.4 s"),
+  });
 });
 
 test.each(["SIGSTOP", "SIGKILL", "SIGTSTP"] as const)(
