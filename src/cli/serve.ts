@@ -30,8 +30,8 @@ const HELP = `usage: holdfast serve [--port 7379] [--host 127.0.0.1] [--name NAM
                       [--token TOKEN] [--every 2s] [--nodes ...]
 
 Shows nodes and locks live on a read-only web page. /fleet.json has the same as
-JSON, /metrics is for Prometheus. Takes a test lock on each node every 3 s, so it
-needs the same permissions as your clients. Ctrl-C ends it.
+JSON, /metrics is for Prometheus. Takes a test lock on each node every 3 s. With
+a read-only user it takes none, and reports what it can read. Ctrl-C ends it.
 
   --port 7379    port; 0 for any free one (default 7379)
   --host ADDR    address to listen on (default 127.0.0.1: only this machine)

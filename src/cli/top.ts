@@ -19,7 +19,8 @@ const HELP = `usage: holdfast top [--every 1s] [--nodes ...]
 
 Shows nodes and locks live on a terminal: state, latency and clock skew of each
 node; age and waiting clients of each lock. Takes a test lock on each node every
-3 s. Press ? for help, or r to release a lock after a confirmation.
+3 s, unless its user is read-only. Press ? for help, or r to release a lock after
+a confirmation.
 
   --every 1s   polling interval (default 1s, at least 100ms)
 

@@ -28,6 +28,7 @@ import type { NodeInput } from "../redis/connection.ts";
 import { messageOf } from "../text.ts";
 import { FleetReader } from "./fleet-reader.ts";
 import { clientOf, nameOf } from "./node-client.ts";
+import { isReadOnlyUser } from "./read-only-user.ts";
 import type { NodeHealth } from "./verdict.ts";
 
 export type Trial = NodeHealth & { readonly notice: NoticeTrial };
@@ -90,7 +91,7 @@ const NOT_A_MASTER = {
   detail: "the cluster does not name it as a master",
 } as const;
 
-/** Runs `work` with a reader whose node states come from repeated trials. */
+/** Runs `work` with a reader whose node states come from repeated trials, or from the markers if the user may not write. */
 export async function withTrials<T>(
   options: LockerOptions,
   work: (reader: FleetReader) => Promise<T>,
@@ -114,6 +115,9 @@ class Trials implements AsyncDisposable {
   );
   /** Each node's last result, and its state at that time. Undefined before the first round. */
   #last: ReadonlyMap<LockNode | undefined, { readonly was: string; readonly found: NodeHealth }> | undefined;
+
+  /** Whether the user of each address is read-only, once its server has told. */
+  readonly #isReadOnly = new Map<NodeInput, boolean>();
 
   constructor(settings: Settings, keyPrefix?: string) {
     const traces = { fenceTtlMs: FENCE_TTL_MS, hasFenceTtl: true, lingerMs: 0 };
@@ -164,11 +168,39 @@ class Trials implements AsyncDisposable {
     const { signal } = this.#closing;
     await this.opened();
     while (!signal.aborted) {
+      await this.#learnRights();
       await this.round();
       const dueAt = performance.now() + ROUND_PAUSE_MS;
       do await sleep(ROUND_PAUSE_MIN_MS, undefined, { signal }).catch(() => {});
       while (!signal.aborted && performance.now() < dueAt && !this.#hasChanged());
     }
+  }
+
+  /** Before the first test lock: one that is denied would mark the node as excluded, and reset its connection. */
+  async #learnRights(): Promise<void> {
+    const key = this.#settings.keyPrefix + this.#keyPrefix + machine.entropy.unique();
+    const asked = this.#shards.flatMap((shard) =>
+      shard.fleet.state().flatMap(({ state }, place) => {
+        const isSilent = state === "connecting" || state === "unreachable";
+        return isSilent || this.#readsOnly(shard, place) !== undefined ? [] : this.#inputsOf(shard, place);
+      }),
+    );
+    const answers = [...new Set(asked)].map(async (input) => {
+      const isReadOnly = await isReadOnlyUser(input, key);
+      if (isReadOnly !== undefined) this.#isReadOnly.set(input, isReadOnly);
+    });
+    await Promise.all(answers);
+  }
+
+  #readsOnly(shard: Shard, place: number): boolean | undefined {
+    const answers = this.#inputsOf(shard, place).map((input) => this.#isReadOnly.get(input));
+    return answers.find((answer) => answer !== undefined);
+  }
+
+  /** The masters of a cluster have the user of its seeds. */
+  #inputsOf({ name }: Shard, place: number): readonly NodeInput[] {
+    const { nodes = [] } = this.#settings.shards.find((shard) => shard.name === name) ?? {};
+    return this.#settings.mode === "cluster" ? nodes : nodes.slice(place, place + 1);
   }
 
   #hasChanged(): boolean {
@@ -204,6 +236,11 @@ class Trials implements AsyncDisposable {
   async #try(shard: Shard, tried: Tried): Promise<NodeHealth> {
     const { node, state } = tried;
     const { deciders } = shard;
+    if (this.#readsOnly(shard, tried.place) === true) {
+      const votes =
+        state.state === "unadmitted" ? this.#votesOnceAdmitted(shard) : state.state === "admitted";
+      return { ...state, votes, isUntested: true };
+    }
     const key = this.#keyPrefix + deciders.tagFor(node) + machine.entropy.unique();
     // An admitted server that refused a request stays `excluded` until one succeeds, so try it too.
     if (node.identity !== undefined && state.state !== "quarantined") return this.#vote(shard, tried, key);

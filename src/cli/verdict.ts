@@ -5,6 +5,8 @@ import { quorumOf } from "../protocol/tally.ts";
 /** `votes`: whether the node would grant a free lock now, or undefined if none was tried. `detail` explains a refusal. */
 export interface NodeHealth extends FleetNodeState {
   readonly votes?: boolean | undefined;
+  /** `votes` comes from the node's marker, because this user may not take a test lock. */
+  readonly isUntested?: boolean | undefined;
   /** A risk to exclusion that does not stop the node from voting. */
   readonly warning?: string | undefined;
   /** The server's weaker guarantee, if the trial found one. */
@@ -57,21 +59,24 @@ export function fleetVerdict(nodes: readonly Placed[]): {
       ? { canLock: false, level: "warning", text: `${what} yet: new or restarted servers are in quarantine.` }
       : { canLock: false, level: "bad", text: `${what}: ${reasonsOf(stopped.flatMap(({ own }) => own))}.` };
   }
+  // Without a test lock, a server that refuses writes looks well.
+  const works = nodes.some(({ isUntested }) => isUntested) ? UNTESTED : "Locks work.";
   const warning = nodes.find((node) => node.warning !== undefined)?.warning;
-  if (warning !== undefined) return { canLock: true, level: "warning", text: `Locks work. But ${warning}.` };
+  if (warning !== undefined) return { canLock: true, level: "warning", text: `${works} But ${warning}.` };
   const spares = shards.flatMap(({ own, voters, quorum }) => (own.length > 1 ? [voters - quorum] : []));
   const spare = Math.min(...spares);
-  if (spare === 0)
-    return { canLock: true, level: "warning", text: "Locks work. One more failure stops them." };
+  if (spare === 0) return { canLock: true, level: "warning", text: `${works} One more failure stops them.` };
   const missing = nodes.filter(({ votes }) => !votes).length;
-  if (missing === 0) return { canLock: true, level: "good", text: "Locks work." };
+  if (missing === 0) return { canLock: true, level: "good", text: works };
   const away = missing === 1 ? "One node does not vote" : `${missing} nodes do not vote`;
   return {
     canLock: true,
     level: "warning",
-    text: `Locks work. ${away}; ${spare === 1 ? "one more" : `${spare} more`} may fail.`,
+    text: `${works} ${away}; ${spare === 1 ? "one more" : `${spare} more`} may fail.`,
   };
 }
+
+const UNTESTED = "Locks work, as far as a read-only user can tell.";
 
 /** Redis errors begin with a code, such as OOM or DENIED. */
 function isOfRedis(detail: string): boolean {
