@@ -10,7 +10,7 @@ import {
   ORDERS,
   sorted,
 } from "./fleet-view.ts";
-import { type Column, padded, printable, shortened, tableLines } from "./layout.ts";
+import { type Column, padded, printable, shortened, tableLines, widthOf, wrapped } from "./layout.ts";
 import { lockCells, lockRemarks, ownerOf, troubleOf, waiterName } from "./lock-rows.ts";
 import type { Terminal } from "./terminal.ts";
 import { fleetVerdict } from "./verdict.ts";
@@ -168,8 +168,9 @@ export function frame(state: TopState, columns: number, rows: number, paint: Ter
     view === undefined
       ? ["asking the nodes ..."]
       : [headline(view, state, paint), ...bodyOf(state, view, columns, rows, paint)];
-  const body = Array.from({ length: Math.max(0, rows - 1) }, (_, index) => lines[index] ?? "");
-  return [...body, footer(state, paint)].slice(-rows).map((line) => shortened(line, columns));
+  const foot = footer(state, columns, rows, paint);
+  const body = Array.from({ length: Math.max(0, rows - foot.length) }, (_, index) => lines[index] ?? "");
+  return [...body, ...foot].slice(-rows).map((line) => shortened(line, columns));
 }
 
 function bodyOf(
@@ -357,12 +358,27 @@ const HELP_LINES = [
   '  as a scan finds them; it says "or more" until it has ended.',
 ];
 
-function footer(state: TopState, { strong, dim, bad }: Terminal["paint"]): string {
+/** Long texts take more lines. If the screen has too few, their end stays visible, which has the keys to press or the outcome. */
+function footer(state: TopState, columns: number, rows: number, paint: Terminal["paint"]): string[] {
   const { asked, filter, message, mode, order } = state;
+  const strong = (text: string) => wrapped(text, columns).map((line) => paint.strong(line));
   if (mode === "filter") return strong(`/${filter}_   Enter keeps it, Esc shows all`);
   if (mode === "confirm" && asked !== undefined)
-    return bad(`Release ${printable(asked.key)}, held by ${ownerOf(asked)}? y or n`);
+    return question(asked, columns, rows).map((line) => paint.bad(line));
   if (message !== "") return strong(message);
-  if (mode === "lock") return dim("Esc back  r release  q quit");
-  return dim(`up/down  s sort: ${order}  / filter  Enter inspect  r release  ? help  q quit`);
+  if (mode === "lock") return [paint.dim("Esc back  r release  q quit")];
+  return [paint.dim(`up/down  s sort: ${order}  / filter  Enter inspect  r release  ? help  q quit`)];
 }
+
+/** Shows the key, the holder and the answers on any screen. The key and the holder each get half of the other lines. */
+function question(lock: LockView, columns: number, rows: number): string[] {
+  const parts = [`Release ${printable(lock.key)},`, `held by ${ownerOf(lock)}?`];
+  const whole = [...parts, ANSWERS].join(" ");
+  if (widthOf(whole) <= columns) return [whole];
+  const most = Math.max(1, Math.floor((rows - 1) / 2));
+  const cut = (lines: readonly string[]): readonly string[] =>
+    lines.length <= most ? lines : [...lines.slice(0, most - 1), lines.slice(most - 1).join(" ")];
+  return [...parts.flatMap((part) => cut(wrapped(part, columns))), ANSWERS];
+}
+
+const ANSWERS = "y or n";

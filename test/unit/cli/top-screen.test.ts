@@ -119,6 +119,27 @@ test("a release is of the lock that was asked about, by the holder it had then",
   }
 });
 
+test.each([
+  [70, 9, 80, 24],
+  [5_000, 9, 80, 24],
+  [300, 300, 40, 3],
+])(
+  "the question names the holder and the answers: key %i, owner %i, screen %i x %i",
+  (keyLength, ownerLength, columns, rows) => {
+    const key = "k".repeat(keyLength);
+    const asked = press(stateOf([lock(key, "web-3:812".padEnd(ownerLength, "x"))]), "r").state;
+    const lines = frame(asked, columns, rows, PLAIN);
+    expect([lines.length, lines.at(-1)]).toEqual([rows, "y or n"]);
+    expect(lines.join("\n")).toMatch(/Release\s+kkk[^]*held by\s+web-3:812/);
+    if (keyLength === 70) expect(lines.join("\n")).toContain(`Release ${key},`);
+  },
+);
+
+test("the outcome of a release stays visible after a long key", () => {
+  const state = { ...stateOf([]), message: `${"k".repeat(5_000)}: released` };
+  expect(frame(state, 80, 24, PLAIN).at(-1)).toContain("released");
+});
+
 test("one lock: what each node says; free again, that is said", () => {
   const state = press(stateOf([lock("k")]), "return").state;
   const text = frame(state, 80, 24, PLAIN).join("\n");
