@@ -1,5 +1,5 @@
 /** Turns server reports and test locks into the findings of `doctor`. Pure. Every warning and failure carries advice. */
-import { QUARANTINE_ADVICE } from "../text.ts";
+import { counted, QUARANTINE_ADVICE } from "../text.ts";
 import {
   conflictingList,
   describedList,
@@ -11,7 +11,7 @@ import {
 import { remedyFor } from "../fleet/remedies.ts";
 import { roleIn, weaknessIn } from "../fleet/server-info.ts";
 import type { RestartGuard } from "../fleet/admission-rules.ts";
-import type { ServerReport } from "./server-report.ts";
+import { modeIn, type ServerReport } from "./server-report.ts";
 import { lowerMedianOf } from "./fleet-view.ts";
 import type { Trial } from "./trial.ts";
 import { type LockVerdict, verdictOn, bestReason } from "./verdict.ts";
@@ -32,6 +32,7 @@ export interface Terms {
   readonly clockWindowMs: number;
   readonly allowEviction: boolean;
   readonly restartGuard: RestartGuard;
+  readonly waitReplicas: number;
 }
 
 export interface Diagnosis {
@@ -72,11 +73,13 @@ type Check = Omit<Finding, "node">;
 function findingsOf({ server, trial }: CheckedNode, medianOffsetMs: number, terms: Terms): Check[] {
   const { trouble, info } = server;
   if (trouble !== undefined) return [reachable(bestReason(trouble, trial))];
+  if (modeIn(info) === "sentinel") return [SENTINEL_AS_NODE];
   const weakness = weaknessIn(info) ?? trial.weakness;
   const checks: (Check | undefined)[] = [
     { check: "reachable", verdict: "good", detail: product(info) + uptime(info) },
     mode(info, terms),
-    role(info),
+    role(server),
+    failover(server, terms, weakness === undefined),
     identity(weakness),
     eviction(info, terms),
     memory(info),
@@ -152,8 +155,36 @@ function notices({ notice: { outcome, detail } }: Trial): Check | undefined {
   };
 }
 
+const SENTINEL_AS_NODE: Check = {
+  check: "mode",
+  verdict: "bad",
+  detail: "sentinel",
+  advice:
+    "a Sentinel stores no locks: give redis+sentinel://host:26379,host:26379/name with the name of the primary, or ioredis options with sentinels; see docs/servers.md#sentinel",
+};
+
+/** A server can fail over if it has a replica, or if Sentinels watch it, whose replicas may be down just now. */
+function failover({ info, sentinel }: ServerReport, terms: Terms, allowsStrict: boolean): Check | undefined {
+  const replicas = Number(info.get("connected_slaves") ?? 0);
+  if (roleIn(info) !== "master" || (replicas === 0 && sentinel === undefined)) return undefined;
+  const [check, { restartGuard, waitReplicas }] = ["failover", terms];
+  const setUp = `${counted(replicas, "replica")}${sentinel === undefined ? "" : ", behind Sentinel"}`;
+  if (restartGuard !== "trust")
+    return { check, verdict: "good", detail: `${setUp}: a new primary votes after a quarantine` };
+  if (waitReplicas > 0 && waitReplicas >= replicas)
+    return { check, verdict: "good", detail: `${setUp}: a lock counts once all replicas have it` };
+  return {
+    check,
+    verdict: "warning",
+    detail: `${setUp}: after a failover, two processes can hold one lock (restartGuard: "trust")`,
+    advice: allowsStrict
+      ? 'give all clients restartGuard: "strict", which pauses locks for a ttl and a few seconds after a failover; see docs/servers.md#failover'
+      : "check fences; see docs/servers.md#failover",
+  };
+}
+
 function mode(info: ServerReport["info"], { mode: wanted }: Terms): Check | undefined {
-  const found = info.get("redis_mode") ?? info.get("server_mode") ?? "standalone";
+  const found = modeIn(info);
   if (found === (wanted === "cluster" ? "cluster" : "standalone")) return undefined;
   if (wanted === "cluster" && weaknessIn(info) !== undefined) return undefined;
   return {
@@ -161,11 +192,9 @@ function mode(info: ServerReport["info"], { mode: wanted }: Terms): Check | unde
     verdict: "bad",
     detail: found,
     advice:
-      found === "sentinel"
-        ? "a Sentinel stores no locks: name the servers, or give ioredis options with sentinels in code"
-        : found === "standalone"
-          ? "it does not belong to a cluster: give --mode single"
-          : "a cluster spreads its keys over several servers: give --mode cluster, or standalone servers",
+      found === "standalone"
+        ? "it does not belong to a cluster: give --mode single"
+        : "a cluster spreads its keys over several servers: give --mode cluster, or standalone servers",
   };
 }
 
@@ -176,9 +205,14 @@ function reachable(trouble: string): Check {
   return { check: "reachable", verdict: "bad", detail: trouble, advice };
 }
 
-function role(info: ServerReport["info"]): Check {
+function role({ info, sentinel }: ServerReport): Check {
   const found = roleIn(info);
-  if (found === "master") return { check: "role", verdict: "good", detail: "master" };
+  if (found === "master")
+    return {
+      check: "role",
+      verdict: "good",
+      detail: sentinel === undefined ? "master" : `master of ${sentinel}`,
+    };
   return {
     check: "role",
     verdict: "bad",

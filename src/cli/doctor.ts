@@ -17,9 +17,9 @@ import { tryNodes } from "./trial.ts";
 const HELP = `usage: holdfast doctor [--probe-prefix P] [--json] [--nodes ...]
 
 Reports whether a lock can be taken now, and what to fix if not. Checks of each
-node: reachability, role, independence of the others, eviction policy, memory,
-persistence, clock, right to vote. Then acquires a test lock on each node, as
-your clients do, and releases it at once.
+node: reachability, role, independence of the others, safety of a failover,
+eviction policy, memory, persistence, clock, right to vote. Then acquires a test
+lock on each node, as your clients do, and releases it at once.
 
 Nothing else on the nodes changes, and nothing is left after 2 s.
 

@@ -3,7 +3,10 @@ import { Redis, type RedisOptions } from "ioredis";
 
 import { messageOf } from "../text.ts";
 import type { NodeInput } from "../index.ts";
+import { addressOf } from "../redis/client-options.ts";
+import { optionsIn } from "../redis/ioredis-dialler.ts";
 import { escapedUrl } from "../redis/redis-url.ts";
+import { isSentinelUrl } from "../redis/sentinel-url.ts";
 
 /** A node that takes longer for one command counts as unreachable. */
 export const TIMEOUT_MS = 2_000;
@@ -16,20 +19,23 @@ export function clientOf(input: NodeInput, more: RedisOptions = {}): Redis {
     commandTimeout: TIMEOUT_MS,
     maxRetriesPerRequest: 0,
     retryStrategy: () => null,
+    sentinelRetryStrategy: () => null,
+    sentinelCommandTimeout: TIMEOUT_MS,
     disableClientInfo: true,
     // Callers add the prefix: the marker has none, and fence and queue keys have it inside their hash tag.
     keyPrefix: "",
     ...more,
   } satisfies RedisOptions;
+  if (typeof input === "string" && isSentinelUrl(input)) return clientOf(optionsIn(input), more);
   // In ioredis the first argument wins, so the profile must precede the URL and its query.
   if (typeof input === "string") return Reflect.construct(Redis, [profile, escapedUrl(input)]) as Redis;
   if ("duplicate" in input && typeof input.duplicate === "function") return input.duplicate(profile) as Redis;
   return new Redis({ ...input, ...profile } as object);
 }
 
-/** The node's address without credentials. */
-export function nameOf({ options: { host = "localhost", port = 6379, path } }: Redis): string {
-  return path ?? `${host}:${port}`;
+/** The node's address without credentials, or `sentinel:NAME`. */
+export function nameOf({ options }: Redis): string {
+  return addressOf({ ...options, db: 0 });
 }
 
 export function isTimeout(error: unknown): boolean {

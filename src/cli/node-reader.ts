@@ -25,6 +25,7 @@ const PERSISTENT: RedisOptions = {
   enableReadyCheck: false,
   protocol: 2,
   retryStrategy: () => RECONNECT_MS,
+  sentinelRetryStrategy: () => RECONNECT_MS,
 };
 
 export interface Progress {

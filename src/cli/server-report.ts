@@ -1,4 +1,6 @@
 /** Reads the INFO, clock and marker of one server over a temporary connection. */
+import type { Redis } from "ioredis";
+
 import { readEntries } from "../fleet/list-record.ts";
 import type { SightedNode } from "../fleet/other-lists.ts";
 import type { NodeInput } from "../index.ts";
@@ -12,6 +14,8 @@ export interface ServerReport {
   /** Address without credentials. */
   readonly node: string;
   readonly host: string;
+  /** `sentinel:NAME`, if Sentinels name this server. */
+  readonly sentinel?: string;
   /** Why the server could not be read, if it could not. */
   readonly trouble: string | undefined;
   readonly info: ReadonlyMap<string, string>;
@@ -26,18 +30,19 @@ export interface ServerReport {
 
 export async function readServer(input: NodeInput): Promise<ServerReport> {
   const client = clientOf(input);
-  const { host = "localhost", path } = client.options;
-  const place = { node: nameOf(client), host: path ?? host };
   const name = addressOf(client.options);
+  const unread = { offsetMs: 0, uncertaintyMs: 0, marker: undefined, listed: { name } };
   let lastError = "";
   client.on("error", (error: Error) => (lastError = reasonOf(error)));
   try {
     await client.connect();
+    const [place, info] = [placeOf(client), parsedInfo(await client.info())];
+    // A Sentinel has neither TIME nor keys.
+    if (modeIn(info) === "sentinel") return { ...place, trouble: undefined, info, ...unread };
     const asked = performance.now();
     const [seconds, micros] = await client.time();
     const answered = performance.now();
     const halfway = performance.timeOrigin + (asked + answered) / 2;
-    const info = parsedInfo(await client.info());
     const [text] = await client.mget(MARKER_KEY).catch((): (string | null)[] => []);
     const entries = await readEntries(client).catch(() => []);
     const [marker, nowUs] = [parseMarker(text), Number(seconds) * 1_000_000 + Number(micros)];
@@ -53,11 +58,24 @@ export async function readServer(input: NodeInput): Promise<ServerReport> {
     };
   } catch (error) {
     const trouble = lastError || reasonOf(error);
-    const unread = { info: new Map(), offsetMs: 0, uncertaintyMs: 0, marker: undefined, listed: { name } };
-    return { ...place, trouble, ...unread };
+    return { ...placeOf(client), trouble, info: new Map(), ...unread };
   } finally {
     client.disconnect();
   }
+}
+
+export function modeIn(info: ServerReport["info"]): string {
+  return info.get("redis_mode") ?? info.get("server_mode") ?? "standalone";
+}
+
+/** Behind Sentinels, only a connection shows the address of the primary. */
+function placeOf(client: Redis): Pick<ServerReport, "node" | "host" | "sentinel"> {
+  const { host = "localhost", path, sentinels } = client.options;
+  const name = nameOf(client);
+  if (!sentinels) return { node: name, host: path ?? host };
+  const { remoteAddress, remotePort } = client.status === "ready" ? client.stream : {};
+  if (remoteAddress === undefined) return { node: name, host: name, sentinel: name };
+  return { node: `${remoteAddress}:${remotePort}`, host: remoteAddress, sentinel: name };
 }
 
 function parsedInfo(text: string): Map<string, string> {

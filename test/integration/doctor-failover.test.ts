@@ -1,0 +1,58 @@
+/** The command line and a primary with a replica, behind a real Sentinel. */
+import { expect, test } from "vitest";
+
+import type { Finding } from "../../src/cli/diagnosis.ts";
+import { freePort } from "../../src/lab/chaos/machine/ports.ts";
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import type { ServerNode } from "../../src/lab/chaos/servers/cluster.ts";
+import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { runCli } from "../harness/cli.ts";
+import { replicates, startSentinel } from "../harness/sentinel.ts";
+
+const cleanUp = afterEachTest();
+const startServers = serversFor(cleanUp);
+const NO_FAILOVER_MS = 600_000;
+
+async function examined(nodes: string, env: Readonly<Record<string, string>> = {}) {
+  const { code, out } = await runCli(["doctor", "--json", "--nodes", nodes], env);
+  const { shards } = JSON.parse(out) as { shards: [{ findings: Finding[] }] };
+  return { code, on: (name: string) => shards[0].findings.find(({ check }) => check === name) };
+}
+
+test("a primary with a replica gets a warning under trust, unless locks wait for the replica", async () => {
+  const {
+    nodes,
+    urls: [url = ""],
+  } = await startServers(2);
+  const [primary, replica] = nodes as [ServerNode, ServerNode];
+  expect((await examined(url)).on("failover")).toBeUndefined();
+  await replica.cli("REPLICAOF", "127.0.0.1", primary.port);
+  await waitFor(() => replicates(primary, "connected_slaves:1"), { what: "the replica connects" });
+
+  const advice = expect.stringContaining('restartGuard: "strict"') as string;
+  expect((await examined(url)).on("failover")).toMatchObject({ verdict: "warning", advice });
+  for (const env of [{ HOLDFAST_RESTART_GUARD: "strict" }, { HOLDFAST_WAIT_REPLICAS: "1" }])
+    expect((await examined(url, env)).on("failover")).toMatchObject({ verdict: "good" });
+});
+
+test("a Sentinel's primary has its real address, and the Sentinel itself is no node", async () => {
+  const [primary] = (await startServers(1)).nodes as [ServerNode];
+  const sentinel = await startSentinel("locks", primary, NO_FAILOVER_MS);
+  cleanUp(() => sentinel.stop());
+  const url = `redis+sentinel://127.0.0.1:${sentinel.port}/locks`;
+
+  const through = await examined(url);
+  expect(through.code).toBe(0);
+  expect(through.on("failover")).toMatchObject({ node: `127.0.0.1:${primary.port}`, verdict: "warning" });
+  expect(await runCli(["run", "--key", "job", "--nodes", url, "--", "true"])).toMatchObject({ code: 0 });
+  expect(await runCli(["list", "--nodes", url])).toMatchObject({ code: 0 });
+
+  const direct = await examined(`redis://127.0.0.1:${sentinel.port}`);
+  expect(direct.code).toBe(1);
+  expect(direct.on("mode")?.advice).toContain("redis+sentinel://");
+});
+
+test("doctor ends if no Sentinel answers", async () => {
+  const { code, on } = await examined(`redis+sentinel://127.0.0.1:${await freePort()}/locks`);
+  expect([code, on("reachable")?.node]).toEqual([69, "sentinel:locks"]);
+});
