@@ -8,6 +8,7 @@ import { defineConfig } from "vitest/config";
 
 import SummaryReporter from "./scripts/summary-reporter.mjs";
 import WaitingFirst from "./scripts/waiting-first.mjs";
+import { isWhole } from "./test/harness/extent.ts";
 import { SEED } from "./test/harness/seed.ts";
 
 /** Loading these certificates dominates Node's startup, and tests start thousands of processes. None uses TLS to another machine. */
@@ -37,7 +38,7 @@ const PROMISES = [
   "unwritable",
 ];
 const isQuick =
-  process.env["HOLDFAST_TESTS"] !== "all" &&
+  !isWhole &&
   !process.argv.slice(2).some((argument) => /test\/|\.test\.ts|^--changed|^--project/.test(argument));
 
 /** `--changed` runs the affected unit tests, but only those server tests that were edited: nearly all of them import every file. */
@@ -55,9 +56,18 @@ function chosen(files: readonly string[], ...folders: readonly string[]): string
 /** Nothing is left in the system's temporary folder. */
 const leavesNothing = "test/harness/leave-nothing.ts";
 
+/** `npm test` lists the tests that it has done, and `npm run test:rest` skips them. */
+const isRest = process.env["HOLDFAST_TESTS"] === "rest";
+
 const common = {
+  ...(isQuick && { runner: "test/harness/quick-runner.ts" }),
+  ...(isRest && { runner: "test/harness/rest-runner.ts" }),
   // What tests import, and the processes that they start, run from build/.
-  globalSetup: [leavesNothing, "scripts/build-before-tests.mjs"],
+  globalSetup: [
+    leavesNothing,
+    "scripts/build-before-tests.mjs",
+    ...(isQuick ? ["test/harness/done-list.ts"] : []),
+  ],
   // Tests leave no state in their process, and reloading the library would take longer than most of them.
   isolate: false,
   setupFiles: ["test/harness/seed-properties.ts"],

@@ -2,14 +2,12 @@
 // Debian-based systems with root rights it installs Redis. It never starts, stops or configures a service.
 //
 //   node scripts/setup.mjs [--quiet] [--demo]     --quiet: silent if a server is found; --demo: without the packages of the tests
-//
-// The order: HOLDFAST_REDIS_SERVER (a path), then redis-server, then valkey-server on PATH.
 
 import { spawnSync } from "node:child_process";
-import { accessSync, constants, existsSync, statSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { existsSync } from "node:fs";
 import process from "node:process";
 
+import { findServer, isExecutable, onPath } from "./find-server.mjs";
 import { checkNode, orSay, Stop, withPackages } from "./packages.mjs";
 
 const PACKAGE = "redis-server";
@@ -60,33 +58,6 @@ function withServer() {
     throw new Stop(`could not install the package "${PACKAGE}": ${ADVICE}`);
   }
   say(`installed ${installed}`);
-}
-
-/** @returns {string | undefined} */
-function findServer() {
-  return process.env["HOLDFAST_REDIS_SERVER"] || onPath("redis-server") || onPath("valkey-server");
-}
-
-/**
- * @param {string} name
- * @returns {string | undefined} the first executable of that name
- */
-function onPath(name) {
-  const folders = (process.env["PATH"] ?? "").split(delimiter).filter((folder) => folder !== "");
-  return folders.map((folder) => join(folder, name)).find(isExecutable);
-}
-
-/**
- * @param {string} path
- * @returns {boolean}
- */
-function isExecutable(path) {
-  try {
-    accessSync(path, constants.X_OK);
-    return statSync(path).isFile();
-  } catch {
-    return false;
-  }
 }
 
 /** @returns {string[] | undefined} what to put before a command, or undefined where we cannot be root */

@@ -20,3 +20,10 @@ jobs:
         with:
           node-version: 20 # The oldest supported version.
       - run: .ci/run
+      - name: keep the histories of failed runs
+        if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: reports
+          path: reports
+          if-no-files-found: ignore

@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { extent } from "../harness/extent.ts";
+import { isWhole } from "../harness/extent.ts";
 import { type Release, RELEASES, scratchFolder, unpacked } from "./released.ts";
 import { notReviewed } from "./reviewed.ts";
 import { LINES_BEFORE, linesOf, type Names, programOf } from "./typed-program.ts";
@@ -27,15 +27,18 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
-test.each(extent(["typescript"], ["typescript", "typescript59"]))("with the package %s", async (compiler) => {
-  expect(programs.size).toBeGreaterThan(RELEASES.length);
-  const found = (await compilerErrors(compiler)).map(broken);
-  const unexpected = RELEASES.map((release) => [
-    release,
-    notReviewed(release, causesOf(found.filter((each) => each.release === release))),
-  ]);
-  expect(unexpected).toEqual(RELEASES.map((release) => [release, []]));
-});
+test.each(isWhole ? ["typescript", "typescript59"] : ["typescript"])(
+  "with the package %s",
+  async (compiler) => {
+    expect(programs.size).toBeGreaterThan(RELEASES.length);
+    const found = (await compilerErrors(compiler)).map(broken);
+    const unexpected = RELEASES.map((release) => [
+      release,
+      notReviewed(release, causesOf(found.filter((each) => each.release === release))),
+    ]);
+    expect(unexpected).toEqual(RELEASES.map((release) => [release, []]));
+  },
+);
 
 /** Builds in a copy of the sources, since other tests may build at the same time. */
 async function buildInto(today: string): Promise<void> {

@@ -2,13 +2,15 @@
 import { expect, test } from "vitest";
 
 import type { Simulation } from "../../../src/lab/sim/simulation.ts";
-import { extent } from "../../harness/extent.ts";
+import { isWhole } from "../../harness/extent.ts";
 import { hasFault, RELEASES } from "../released.ts";
 import { type Client, fleetOf } from "./fleet.ts";
 
 const BUILDS = ["released", "today"] as const;
 const PATIENT = { waitMs: 60_000 };
-const CASES = RELEASES.flatMap((release) => extent([3], [1, 3]).map((nodes) => [release, nodes] as const));
+const CASES = RELEASES.flatMap((release) =>
+  (isWhole ? [1, 3] : [3]).map((nodes) => [release, nodes] as const),
+);
 
 /** Half the polling interval of a waiter that gets no notice. */
 const NOTIFIED_MS = 125;
