@@ -49,8 +49,8 @@ const build = (files, shared, packages = []) =>
       dir: join(root, "build"),
       format: "esm",
       sourcemap: true,
-      chunkFileNames: `shared/${shared}/[name].js`,
     },
+    shared: `shared/${shared}`,
     packages,
   });
 

@@ -7,7 +7,7 @@ import { rolldown } from "rolldown";
 
 /** @import { OutputOptions, Plugin } from "rolldown" */
 
-/** A generated module. It is an entry, so it lies at the top of the output folder, and resolves paths from there. */
+/** A generated module. It has a file of its own at a known place, and resolves paths in the output folder. */
 const OUTPUT_URL = "holdfast:output-url";
 
 /**
@@ -15,14 +15,15 @@ const OUTPUT_URL = "holdfast:output-url";
  * @param {string} plan.root the folder of the sources
  * @param {Readonly<Record<string, string>>} plan.entries by the path of the new file: that of the source; both without their endings
  * @param {OutputOptions} plan.output
+ * @param {string} [plan.shared] the folder of what several entries need
  * @param {readonly string[]} [plan.packages] those that go into the bundle, with all that they need
  */
-export async function bundle({ root, entries, output, packages = [] }) {
+export async function bundle({ root, entries, output, shared = "shared", packages = [] }) {
   const input = Object.fromEntries(
     Object.entries(entries).map(([entry, source]) => [entry, join(root, `${source}.ts`)]),
   );
   const made = await rolldown({
-    input: { ...input, "output-url": OUTPUT_URL },
+    input,
     platform: "node",
     external: (id, importer = "") => {
       // The compiler's runtime helpers are bundled.
@@ -32,11 +33,19 @@ export async function bundle({ root, entries, output, packages = [] }) {
     },
     transform: { target: "node20" },
     plugins: [
-      ownUrls(root),
+      // Unbundled output has generated modules in _virtual/.
+      ownUrls(root, output.preserveModules ? "../" : "./"),
       ...(output.format === "cjs" || packages.includes("ioredis") ? [requiredLate] : []),
     ],
   });
-  return (await made.write({ chunkFileNames: "shared/[name].js", ...output })).output;
+  const written = await made.write({
+    ...output,
+    ...(!output.preserveModules && {
+      codeSplitting: { groups: [{ name: "output-url", test: (id) => id === OUTPUT_URL }] },
+    }),
+    chunkFileNames: ({ name }) => (name === "output-url" ? "[name].js" : `${shared}/[name].js`),
+  });
+  return written.output;
 }
 
 /**
@@ -58,14 +67,17 @@ const requiredLate = {
  * to it.
  *
  * @param {string} root
+ * @param {string} top the output folder, relative to the generated module
  * @returns {Plugin}
  */
-function ownUrls(root) {
+function ownUrls(root, top) {
   return {
     name: "own-urls",
     resolveId: (id) => (id === OUTPUT_URL ? id : null),
     load: (id) =>
-      id === OUTPUT_URL ? "export const outputUrl = (path) => new URL(path, import.meta.url).href;" : null,
+      id === OUTPUT_URL
+        ? `export const outputUrl = (path) => new URL("${top}" + path, import.meta.url).href;`
+        : null,
     transform(code, id) {
       if (!id.endsWith(".ts") || !code.includes("import.meta.url")) return null;
       const path = JSON.stringify(relative(root, id).split(sep).join("/").replace(/\.ts$/, ".js"));

@@ -69,7 +69,8 @@ const PROJECTS: Readonly<Record<string, Project>> = {
       "npx esbuild main.cjs --bundle --platform=node --outfile=out/main.cjs",
       "node out/main.cjs",
       // ioredis calls `require` for Node's modules, which an ESM bundle does not provide.
-      `npx esbuild main.mjs --bundle --platform=node --format=esm --outfile=out/main.mjs --banner:js='import { createRequire } from "node:module"; const require = createRequire(import.meta.url);'`,
+      // The brackets keep scripts/bundle.mjs from replacing the URL with that of this file.
+      `npx esbuild main.mjs --bundle --platform=node --format=esm --outfile=out/main.mjs --banner:js='import { createRequire } from "node:module"; const require = createRequire(import.meta["url"]);'`,
       "node out/main.mjs",
     ],
   },
