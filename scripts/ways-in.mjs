@@ -53,7 +53,7 @@ async function walk() {
     const lock = `cp "${file}" .\nnode lock.mjs >lock.out\ngrep "is locked" lock.out`;
     shell(`${blockAfter("## Install", "sh")}${lock}`, newClone());
     mkdirSync(join(scratch, "app"));
-    shell(`npm init -y\nnpm install "git+${pathToFileURL(origin)}"\n${lock}`, join(scratch, "app"));
+    shell(`npm init -y\nnpm install "git+${pathToFileURL(origin).href}"\n${lock}`, join(scratch, "app"));
   } finally {
     server.kill("SIGKILL");
   }
