@@ -2,6 +2,7 @@
 import type { FastifyInstance, FastifyReply } from "fastify";
 
 import { warn } from "../callbacks.ts";
+import { ConfigError } from "../errors.ts";
 import type { Locker } from "../locker/locker.ts";
 import type { LockerOptions } from "../options/options.ts";
 import { answerTo, applicationLocker, started } from "./application.ts";
@@ -35,6 +36,11 @@ const START_MS_MAX = 15_000;
  * await app.close();
  */
 export async function holdfast(app: FastifyInstance, options: LockerOptions): Promise<void> {
+  // Fastify 2 has no `version`.
+  if (app.version === undefined)
+    throw new ConfigError(
+      "holdfast/fastify needs Fastify 3 or later. Upgrade Fastify, or call createLocker yourself",
+    );
   app.decorate("locker", applicationLocker(options));
   app.addHook("onReady", async () => {
     // Fastify closes nothing when an `onReady` hook fails.
@@ -67,7 +73,8 @@ export async function holdfast(app: FastifyInstance, options: LockerOptions): Pr
 /** Every 409 and 503, and any other response that Fastify itself built from the error. */
 function mustRedact({ server, statusCode }: FastifyReply, payload: string): boolean {
   if (statusCode === 409 || statusCode === 503) return true;
-  return server.errorHandler.name === "defaultErrorHandler" || /^\{"statusCode":\d+,"code":/.test(payload);
+  // Early versions of Fastify 3 have neither property.
+  return server?.errorHandler?.name === "defaultErrorHandler" || /^\{"statusCode":\d+,"code":/.test(payload);
 }
 
 /** Replaces only the message: a response schema may have removed other fields. */

@@ -1,9 +1,10 @@
-/** `holdfast/nestjs`: an injectable locker and method decorators, for Nest 10 and later. */
+/** `holdfast/nestjs`: an injectable locker and method decorators, for Nest 8 and later. */
 import { AsyncLocalStorage } from "node:async_hooks";
 
 import {
   type ArgumentsHost,
   Catch,
+  ConsoleLogger,
   type DynamicModule,
   type FactoryProvider,
   Global,
@@ -16,6 +17,7 @@ import {
 import { ApplicationConfig, BaseExceptionFilter, HttpAdapterHost, ModulesContainer } from "@nestjs/core";
 
 import { checkKey } from "../acquire/call.ts";
+import { warn } from "../callbacks.ts";
 import { ConfigError, HoldfastError } from "../errors.ts";
 import type { Lease } from "../lease/lease.ts";
 import { checkBody } from "../locker/deferred-work.ts";
@@ -76,6 +78,12 @@ export class HoldfastModule {
 
   /** @internal */
   constructor(modules: ModulesContainer, config: ApplicationConfig, http: HttpAdapterHost) {
+    // Nest 8 added this class.
+    if (ConsoleLogger === undefined)
+      warn(
+        "holdfast/nestjs supports Nest 8 and later. With this older version, the locker may close before your shutdown hooks run",
+        "HOLDFAST_PEER_VERSION",
+      );
     for (const module of modules.values())
       if (module.metatype === HoldfastModule) module.distance = Infinity;
       else if (module.metatype === NearestModule) module.distance = -1;

@@ -57,3 +57,9 @@ test.each([{ hello: 1 }, new Error("failed")])(
     expect(hasEnded).toBe(true);
   },
 );
+
+test("Fastify 2, which has no `version`, is refused", async () => {
+  await expect(holdfast({} as FastifyInstance, { mode: "memory" })).rejects.toThrow(
+    "needs Fastify 3 or later",
+  );
+});
