@@ -11,7 +11,13 @@ export type { Locks, WorkspaceLocks } from "./locker/workspace.ts";
 export type { OncePer, OncePerOptions } from "./locker/once-per.ts";
 export type { Term } from "./locker/leader/lead.ts";
 export type { Leader } from "./locker/leader/leader-of.ts";
-export type { Permit, PermitAttempt, Semaphore, SemaphoreInspection } from "./locker/semaphore/semaphore.ts";
+export type {
+  Permit,
+  PermitAttempt,
+  PermitOptions,
+  Semaphore,
+  SemaphoreInspection,
+} from "./locker/semaphore/semaphore.ts";
 export type { ReleaseReport } from "./protocol/contract.ts";
 export type { Inspection, NodeInspection, Reader } from "./node/inspection.ts";
 export type { FleetNodeState } from "./node/fleet.ts";

@@ -6,6 +6,7 @@ import { ConfigError, OptionRangeError } from "../errors.ts";
 import { lockKeysOf } from "../lease/lock-keys.ts";
 import type { LeaseRequest, LeaseToken } from "../lease/terms.ts";
 import { isReserved, LOCK_NAME_RULE } from "../node/reserved-names.ts";
+import { slotIn } from "../node/slot-names.ts";
 import { checkCallOptions, KEYS_MAX } from "../options/call-options.ts";
 import { AT_LEAST_0, AT_LEAST_1, checkNote, checkOwner, number } from "../options/checks.ts";
 import type { AcquireOptions, UsingOptions } from "../options/options.ts";
@@ -114,17 +115,26 @@ function withoutKeys(options: UsingOptions, terms: CallTerms, settings: Settings
 /** In bytes, prefix included. Every request carries the keys. */
 const KEY_BYTES_MAX = 1_024;
 
-/** The keys of one lock, each once. */
+/** One request reads or locks all slots of a semaphore; more would block the node for too long. */
+export const PERMITS_MAX = 1_000;
+
+/** The keys of one lock, each once. A lease on many permits may exceed KEYS_MAX, and its token must pass `adopt` and `verify`. */
 export function checkKeys(keys: unknown, prefixes: readonly string[]): readonly string[] {
   if (typeof keys === "string") {
     checkKey(keys, prefixes);
     return [keys];
   }
   const list: readonly unknown[] = Array.isArray(keys) ? keys : [keys];
-  if (list.length === 0 || list.length > KEYS_MAX)
+  if (list.length === 0 || (list.length > KEYS_MAX && !areSlots(list)))
     throw new OptionRangeError("keys", `be 1 to ${KEYS_MAX} keys`, list.length);
   for (const key of list) checkKey(key, prefixes);
   return [...new Set(list as readonly string[])];
+}
+
+function areSlots(keys: readonly unknown[]): boolean {
+  return (
+    keys.length <= PERMITS_MAX && keys.every((key) => typeof key === "string" && slotIn(key) !== undefined)
+  );
 }
 
 /** Checks the key with each prefix. A lock on one of the library's own keys would exclude no client. */

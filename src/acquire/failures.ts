@@ -133,6 +133,11 @@ export class Failures {
   }
 }
 
+/** Whether waiting cannot help. */
+export function isFinal(failure: AcquireFailure): boolean {
+  return failure.kind !== "denied" || failure.denial.isLasting;
+}
+
 /** `held` needs a quorum that can vote, silent nodes included: a holder on a minority may be a leftover. */
 export function meaningOf({ why }: Diagnosis, nodes: readonly NodeReport[], quorum: number): Meaning {
   const isOthers = why !== "unreachable" && why !== "slow";

@@ -32,6 +32,49 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(next?.fence).toBeGreaterThan(leases[1]?.fence ?? Infinity);
   });
 
+  test("calls for different numbers of permits all get their turn, and never share a slot", async ({
+    client,
+    key,
+  }) => {
+    const clients = [await client(), await client(), await client()];
+    const inUse = new Set<number>();
+    const calls = [1, 2, 5, 3, 1, 4].flatMap((permits) =>
+      clients.map((locker) =>
+        locker.semaphore(key, { permits: 5 }).using({ ...PATIENT, permits }, async ({ slots }) => {
+          expect(slots.filter((slot) => slot < 5 && !inUse.has(slot))).toHaveLength(permits);
+          for (const slot of slots) inUse.add(slot);
+          await sleep(2);
+          for (const slot of slots) inUse.delete(slot);
+        }),
+      ),
+    );
+    await Promise.all(calls);
+  });
+
+  test("a lease on more permits than a lock has keys can wait, be extended, verified and adopted", async ({
+    client,
+    key,
+  }) => {
+    const [mine, theirs] = [await client(), await client()];
+    const [here, there] = [
+      mine.semaphore(key, { permits: 1_000 }),
+      theirs.semaphore(key, { permits: 1_000 }),
+    ];
+    const small = await here.acquire({ ...PATIENT, permits: 2, autoExtend: true });
+    expect(await there.tryAcquire({ permits: 999 })).toBeUndefined();
+    const waiting = there.acquire({ ...PATIENT, permits: 1_000, autoExtend: true });
+    await waitFor(() => theirs.leases().some(({ keys }) => keys.length === 998), {
+      what: "the reserved slots",
+    });
+    await small.release();
+    const large = await waiting;
+    await large.extend();
+    expect([large.slots.length, await mine.verify(large)]).toEqual([1_000, "held"]);
+    const adopted = await mine.adopt(await large.detach());
+    expect(adopted.keys).toHaveLength(1_000);
+    await adopted.release();
+  });
+
   test("a lock and a semaphore of one name know nothing of each other", async ({ client, key }) => {
     const locker = await client();
     await using lock = await locker.acquire(key);

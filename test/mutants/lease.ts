@@ -166,9 +166,9 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     name: "a call for all permits leaves one to the others",
     rule: "semaphore",
-    file: "src/locker/semaphore/semaphore.ts",
-    find: "this.#acquire({ ...call, once: true }, this.#keys(KEYS_MAX))",
-    replace: "this.#acquire({ ...call, once: true }, this.#keys(KEYS_MAX).slice(1))",
+    file: "src/locker/semaphore/collector.ts",
+    find: "this.#context.acquire({ ...call, once: true }, this.#keys(KEYS_MAX))",
+    replace: "this.#context.acquire({ ...call, once: true }, this.#keys(KEYS_MAX).slice(1))",
   },
   {
     name: "a leader is not told that it has lost its lock",
@@ -208,8 +208,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     name: "a call for all permits takes those that its process counts",
     rule: "S12",
-    file: "src/locker/semaphore/semaphore.ts",
+    file: "src/locker/semaphore/collector.ts",
     find: "once: true }, this.#keys(KEYS_MAX)",
-    replace: "once: true }, this.#keys(Math.min(this.permits, KEYS_MAX))",
+    replace: "once: true }, this.#keys(Math.min(this.#context.slots.permits, KEYS_MAX))",
   },
 ];

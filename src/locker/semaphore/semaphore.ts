@@ -1,29 +1,38 @@
 /** A semaphore has one slot per permit, and each slot is an ordinary lock, so the nodes need no extra rule. */
-import { type AcquireCall, type CallKind, checkKey, isSingleTry } from "../../acquire/call.ts";
-import type { AcquireFailure, Attempt } from "../../acquire/failures.ts";
+import { type AcquireCall, type CallKind, checkKey, isSingleTry, PERMITS_MAX } from "../../acquire/call.ts";
+import { type AcquireFailure, type Attempt, isFinal } from "../../acquire/failures.ts";
 import { assert } from "../../assert.ts";
 import { type NodeReport, OptionRangeError } from "../../errors.ts";
 import { Lease } from "../../lease/lease.ts";
 import { type Inspection, readAll } from "../../node/inspection.ts";
 import type { NodeSnapshot } from "../../node/lock-node.ts";
-import { gateKey, slotIn, slotKey } from "../../node/slot-names.ts";
+import { slotKey } from "../../node/slot-names.ts";
 import { CALL_OPTION_NAMES, KEYS_MAX } from "../../options/call-options.ts";
 import { flag, integer, namedOptions } from "../../options/checks.ts";
-import type { PermitOptions, SemaphoreOptions } from "../../options/options.ts";
+import type { PermitOptions as SlotOptions, SemaphoreOptions } from "../../options/options.ts";
 import type { Settings } from "../../options/settings.ts";
 import type { LockerParts } from "../environment.ts";
 import type { Shard } from "../shard.ts";
 import { type Body, usingArguments, workUnder } from "../using.ts";
-import { rotated, Slots } from "./slots.ts";
+import { Collector } from "./collector.ts";
+import { rotated, Slots, slotsOf } from "./slots.ts";
 import { WaitingCalls } from "./waiting-calls.ts";
 
-/** The lease of one permit. Its `key` names the slot, so it can be detached and adopted. Fences are comparable only within a slot. */
+/** Options for acquiring permits. The locker's `retry` does not apply. */
+export interface PermitOptions extends SlotOptions {
+  /** How many permits the call takes, all or none, as one lease. Integer, 1 … the semaphore's `permits`; default 1. */
+  readonly permits?: number | undefined;
+}
+
+/** The lease of one or more permits. Its `keys` name the slots, so it can be detached and adopted. Fences are comparable only within a slot. */
 export type Permit = Lease & {
-  /** 0 … `permits` − 1, unique among current holders; 0 for a lease on all permits. */
+  /** 0 … `permits` − 1, unique among current holders. The lowest one if the lease has several permits. */
   readonly slot: number;
+  /** The slot of each permit of this lease, in ascending order. */
+  readonly slots: readonly number[];
 };
 
-/** The outcome of one attempt. `held`: all permits are taken, and `owner` is one of their holders. */
+/** The outcome of one attempt. `held`: too few permits are free, and `owner` is one of their holders. */
 export type PermitAttempt =
   | Exclude<Attempt, { readonly outcome: "acquired" }>
   | { readonly outcome: "acquired"; readonly owner: string; readonly lease: Permit };
@@ -44,10 +53,9 @@ export interface SemaphoreInspection {
   readonly slots: readonly Inspection[];
 }
 
-/** One request reads all slots; more would block the node for too long. */
-const PERMITS = { least: 1, most: 1_000 };
+const PERMITS = { least: 1, most: PERMITS_MAX };
 const { retry: _retry, within: _within, shared: _shared, ...ACQUIRE_OPTION_NAMES } = CALL_OPTION_NAMES;
-const OPTION_NAMES = { ...ACQUIRE_OPTION_NAMES, all: true };
+const OPTION_NAMES = { ...ACQUIRE_OPTION_NAMES, all: true, permits: true };
 
 export function permitsOf(key: string, options: SemaphoreOptions, { nodePrefixes }: Settings): number {
   const permits = integer("permits", namedOptions(options, { permits: true }).permits, NaN, PERMITS);
@@ -66,6 +74,7 @@ export class Semaphore {
   readonly #shard: Shard;
   readonly #slots: Slots;
   readonly #waiting: WaitingCalls;
+  readonly #collector: Collector;
 
   /** @internal */
   constructor(key: string, permits: number, parts: LockerParts) {
@@ -80,14 +89,31 @@ export class Semaphore {
       acquire: (call, slot) => this.#acquireSlot(call, slot),
       freeSlots: () => this.#freeSlots(),
     });
+    this.#collector = new Collector({
+      ...parts,
+      key,
+      slots: this.#slots,
+      waiting: this.#waiting,
+      acquire: (call, keys) => this.#acquire(call, keys),
+      freeSlots: () => this.#freeSlots(),
+      isTaken: (outcome) => this.#isTaken(outcome),
+    });
   }
 
-  /** Acquires a permit, waiting while all are taken. A locker serves its calls in arrival order. Rejects like `locker.acquire`. */
+  /**
+   * Acquires a permit, or `options.permits` of them at once, waiting while too few are free. A locker serves calls for one permit in arrival
+   * order; they may overtake a call for several, but cannot starve it. Rejects like `locker.acquire`.
+   *
+   * @example
+   * const permit = await locker.semaphore("gigabytes", { permits: 16 }).acquire({ permits: 4 });
+   * console.log(permit.slots);
+   * await permit.release();
+   */
   async acquire(options: PermitOptions = {}): Promise<Permit> {
     return this.#acquired(options, this.#parts.kinds.acquire);
   }
 
-  /** Like `locker.tryAcquire`: resolves to a permit, or to undefined if all are taken. */
+  /** Like `locker.tryAcquire`: resolves to a permit, or to undefined if too few are free. */
   async tryAcquire(options: PermitOptions = {}): Promise<Permit | undefined> {
     const attempt = await this.attempt(options);
     if (attempt.outcome === "unknown") throw attempt.error;
@@ -96,9 +122,10 @@ export class Semaphore {
 
   /** As `tryAcquire`, but distinguishes the three outcomes. */
   async attempt(options: PermitOptions = {}): Promise<PermitAttempt> {
-    const { all, call } = this.#checked(options, this.#parts.kinds.attempt);
-    const result = await (all ? this.#tryAll(call) : this.#try(call));
-    if (result instanceof Lease) return { outcome: "acquired", owner: result.owner, lease: result as Permit };
+    const { count, call } = this.#checked(options, this.#parts.kinds.attempt);
+    const result = await this.#outcomeOf(call, count);
+    if (result instanceof Lease)
+      return { outcome: "acquired", owner: result.owner, lease: permitOf(result, count) };
     return this.#shard.failures.attempt(result, call);
   }
 
@@ -121,18 +148,26 @@ export class Semaphore {
   }
 
   #checked(given: Omit<PermitOptions, "retry" | "shared">, kind: CallKind) {
-    const { all, ...options } = namedOptions(given, OPTION_NAMES);
-    if (flag("all", all, false) && this.permits > KEYS_MAX)
+    const { all, permits, ...options } = namedOptions(given, OPTION_NAMES);
+    const isAll = flag("all", all, false);
+    if (isAll && this.permits > KEYS_MAX)
       throw new OptionRangeError("all", `be false with more than ${KEYS_MAX} permits`, this.permits);
-    return { all, call: kind(this.key, "all" in given ? options : given) };
+    if (isAll && permits !== undefined)
+      throw new OptionRangeError("permits", "be omitted with all: true", permits);
+    const count = isAll ? "all" : integer("permits", permits, 1, { least: 1, most: this.permits });
+    return { count, call: kind(this.key, "all" in given || "permits" in given ? options : given) } as const;
   }
 
   async #acquired(options: PermitOptions, kind: CallKind): Promise<Permit> {
-    const { all, call } = this.#checked(options, kind);
-    const result = await (all ? this.#takeAll(call) : this.#take(call));
+    const { count, call } = this.#checked(options, kind);
+    const result = await this.#outcomeOf(call, count);
     if (!(result instanceof Lease)) throw await this.#shard.failures.error(result, call);
-    assert(slotIn(result.key) !== undefined, "a permit would hold no slot");
-    return result as Permit;
+    return permitOf(result, count);
+  }
+
+  #outcomeOf(call: AcquireCall, count: number | "all"): Promise<Lease | AcquireFailure> {
+    if (count === "all") return this.#collector.takeAll(call);
+    return count === 1 ? this.#take(call) : this.#collector.take(call, count);
   }
 
   async #take(call: AcquireCall): Promise<Lease | AcquireFailure> {
@@ -141,53 +176,6 @@ export class Semaphore {
     const first = mustWait ? undefined : await this.#try(call);
     if (first !== undefined && (first instanceof Lease || !mayWait || isFinal(first))) return first;
     return (await this.#waiting.wait(call)) ?? this.#try(call);
-  }
-
-  /** One lock on KEYS_MAX slots, since other processes may count more permits. Its fence is ordered against every permit's. */
-  #tryAll(call: AcquireCall): Promise<Lease | AcquireFailure> {
-    return this.#acquire({ ...call, once: true }, this.#keys(KEYS_MAX));
-  }
-
-  /**
-   * Under load, all slots are rarely free together. So this collects them one by one, then swaps them for a single lock, and starts over if
-   * another client wins the swap. The gate admits one collector at a time: two would deadlock.
-   */
-  async #takeAll(call: AcquireCall): Promise<Lease | AcquireFailure> {
-    const first = await this.#tryAll(call);
-    if (first instanceof Lease || isSingleTry(call) || isFinal(first)) return first;
-    const { clock, settings } = this.#parts;
-    const wait = { ...call, autoExtend: true, maxHoldMs: Infinity, holdAtLeastMs: 0, once: false };
-    const turn = await this.#acquire(wait, [gateKey(this.key)]);
-    if (!(turn instanceof Lease)) return turn;
-    // Slots beyond our own count are added only after they cause a denial.
-    const wanted = new Set(this.#keys());
-    try {
-      for (;;) {
-        const taken = await Promise.all([...wanted].map((slot) => this.#acquire(wait, [slot])));
-        const leases = taken.filter((each) => each instanceof Lease);
-        const release = () => Promise.all(leases.map((lease) => lease.release()));
-        const failure = taken.find((each) => !(each instanceof Lease));
-        if (failure !== undefined) {
-          await release();
-          return failure;
-        }
-        // Paused, or a released slot would be handed over to a local waiter.
-        const outcome = await this.#waiting.paused(async () => {
-          // Sent together, so each node runs the acquire right after the releases.
-          const released = release();
-          const acquired = await this.#tryAll(call);
-          await released;
-          return acquired;
-        });
-        const hasTimedOut = clock.now() >= call.began + call.waitMs;
-        if (outcome instanceof Lease || outcome.kind !== "denied" || hasTimedOut) return outcome;
-        const held = outcome.denial.heldNodeKeys;
-        const refused = this.#keys(KEYS_MAX).filter((slot) => held.includes(settings.keyPrefix + slot));
-        refused.forEach((slot) => wanted.add(slot));
-      }
-    } finally {
-      void turn.release();
-    }
   }
 
   /** Tries the most likely slot, then every slot that appears free. */
@@ -230,9 +218,9 @@ export class Semaphore {
     try {
       const outcome = await this.#parts.shards.acquire({ ...call, keys, nodeKeys: this.#nodeKeys(keys) });
       if (!(outcome instanceof Lease)) return outcome;
-      const slots = keys.flatMap((key) => slotIn(key)?.slot ?? []).filter((slot) => slot < this.permits);
+      const slots = slotsOf(keys).filter((slot) => slot < this.permits);
       for (const slot of slots) this.#slots.noteLease(slot, outcome);
-      return Object.assign(outcome, { slot: slots[0] ?? 0 });
+      return Object.assign(outcome, { slot: slots[0] ?? 0, slots });
     } catch (error) {
       return { kind: "given-up", error };
     }
@@ -258,12 +246,13 @@ export class Semaphore {
     return [...nodeKeys.keys()].filter(isFree);
   }
 
-  #keys(count = this.permits): string[] {
-    return Array.from({ length: count }, (_, slot) => slotKey(this.key, slot));
+  #keys(): string[] {
+    return Array.from({ length: this.permits }, (_, slot) => slotKey(this.key, slot));
   }
 }
 
-/** Whether waiting cannot help. */
-function isFinal(failure: AcquireFailure): boolean {
-  return failure.kind !== "denied" || failure.denial.isLasting;
+function permitOf(lease: Lease, count: number | "all"): Permit {
+  const slots = new Set(slotsOf(lease.keys));
+  assert(count === "all" ? slots.size > 0 : slots.size === count, "a lease would hold too few slots");
+  return lease as Permit;
 }

@@ -1,4 +1,5 @@
 import { controlOf, type Lease } from "../../lease/lease.ts";
+import { slotIn } from "../../node/slot-names.ts";
 
 /** The slots of one semaphore that this process holds or is requesting. */
 export class Slots {
@@ -22,6 +23,12 @@ export class Slots {
     return undefined;
   }
 
+  /** `count` different slots: from the one used last, and those in use only if there are too few others. */
+  likeliest(count: number): number[] {
+    const all = Array.from({ length: this.permits }, (_, step) => (this.#last + step) % this.permits);
+    return all.sort((a, b) => Number(this.isInUse(a)) - Number(this.isInUse(b))).slice(0, count);
+  }
+
   isInUse(slot: number): boolean {
     return this.isHeld(slot) || this.requested.has(slot);
   }
@@ -35,6 +42,10 @@ export class Slots {
     this.#leases.set(slot, lease);
     this.#last = slot;
   }
+}
+
+export function slotsOf(keys: readonly string[]): number[] {
+  return keys.flatMap((key) => slotIn(key)?.slot ?? []);
 }
 
 export function rotated(slots: readonly number[], chance: number): number[] {

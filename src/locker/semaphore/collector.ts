@@ -1,0 +1,176 @@
+/**
+ * Locks several slots at once. Under load they are rarely free together, so a waiting call collects them one by one, then swaps them for a
+ * single lock, and starts over if another client wins the swap. The gate admits one collector at a time: two would deadlock.
+ *
+ * S12 depends on none of this. The caller gets only the single lock, which the nodes grant for all its slots or for none.
+ */
+import { type AcquireCall, isSingleTry } from "../../acquire/call.ts";
+import { type AcquireFailure, isFinal } from "../../acquire/failures.ts";
+import { Latch } from "../../clock/latch.ts";
+import { Lease } from "../../lease/lease.ts";
+import { gateKey, slotKey } from "../../node/slot-names.ts";
+import { KEYS_MAX } from "../../options/call-options.ts";
+import type { LockerParts } from "../environment.ts";
+import { rotated, type Slots, slotsOf } from "./slots.ts";
+import type { WaitingCalls } from "./waiting-calls.ts";
+
+type Outcome = Lease | AcquireFailure;
+
+interface CollectorContext extends LockerParts {
+  readonly key: string;
+  readonly slots: Slots;
+  readonly waiting: WaitingCalls;
+  /** Never rejects. */
+  readonly acquire: (call: AcquireCall, keys: readonly string[]) => Promise<Outcome>;
+  readonly freeSlots: () => Promise<readonly number[]>;
+  /** Whether holders, and not an outage, caused this outcome. */
+  readonly isTaken: (outcome: Outcome) => Promise<boolean>;
+}
+
+/** Collects and swaps once. `wait` has the terms of the temporary leases, and `stop` aborts its signal. Undefined asks for another round. */
+type Round = (wait: AcquireCall, stop: () => void) => Promise<Outcome | undefined>;
+
+/** How often a single try reads the slots and asks for free ones. More would keep `tryAcquire` waiting under contention. */
+const READS_MAX = 3;
+/** The reason with which a round stops its own acquires. */
+const ROUND_OVER = "the call no longer collects slots";
+
+export class Collector {
+  readonly #context: CollectorContext;
+
+  constructor(context: CollectorContext) {
+    this.#context = context;
+  }
+
+  /** Every slot. */
+  async takeAll(call: AcquireCall): Promise<Outcome> {
+    const { acquire, settings, slots } = this.#context;
+    const first = await this.#tryAll(call);
+    if (first instanceof Lease || isSingleTry(call) || isFinal(first)) return first;
+    // Slots beyond our own count are added only after they cause a denial.
+    const wanted = new Set(this.#keys(slots.permits));
+    return this.#behindGate(call, async (wait) => {
+      const taken = await Promise.all([...wanted].map((slot) => acquire(wait, [slot])));
+      const failure = taken.find((each) => !(each instanceof Lease));
+      if (failure !== undefined) return released(taken).then(() => failure);
+      const outcome = await this.#swap(taken, () => this.#tryAll(call));
+      const held = "denial" in outcome ? outcome.denial.heldNodeKeys : [];
+      for (const slot of this.#keys(KEYS_MAX)) if (held.includes(settings.keyPrefix + slot)) wanted.add(slot);
+      return this.#isOver(outcome, call) ? outcome : undefined;
+    });
+  }
+
+  /** Any `count` slots. A call that may wait does not overtake this locker's waiting calls. */
+  async take(call: AcquireCall, count: number): Promise<Outcome> {
+    if (isSingleTry(call) || this.#context.waiting.isEmpty) {
+      const first = await this.#try(call, count);
+      if (first instanceof Lease || isSingleTry(call) || isFinal(first)) return first;
+    }
+    return this.#behindGate(call, async (wait, stop) => {
+      const taken = await this.#collect(wait, count, stop);
+      const failure = taken.find((each) => !(each instanceof Lease));
+      if (failure !== undefined) return released(taken).then(() => failure);
+      // A slot is collected twice if its first lease was lost meanwhile.
+      const slots = [...new Set(taken.flatMap((each) => (each instanceof Lease ? slotsOf(each.keys) : [])))];
+      const outcome = await (slots.length === count
+        ? this.#swap(taken, () => this.#trySlots(call, slots))
+        : released(taken).then(() => this.#try(call, count)));
+      return this.#isOver(outcome, call) ? outcome : undefined;
+    });
+  }
+
+  /** One lock on KEYS_MAX slots, since other processes may count more permits. Its fence is ordered against every permit's. */
+  #tryAll(call: AcquireCall): Promise<Outcome> {
+    return this.#context.acquire({ ...call, once: true }, this.#keys(KEYS_MAX));
+  }
+
+  /** Tries the most likely slots, then slots that appear free. */
+  async #try(call: AcquireCall, count: number): Promise<Outcome> {
+    const { entropy, freeSlots, isTaken, slots } = this.#context;
+    let outcome = await this.#trySlots(call, slots.likeliest(count));
+    for (let reads = 0; reads < READS_MAX && (await isTaken(outcome)); reads++) {
+      const free = (await freeSlots()).filter((slot) => !slots.isInUse(slot));
+      if (free.length < count) break;
+      outcome = await this.#trySlots(call, rotated(free, entropy.random()).slice(0, count));
+    }
+    return outcome;
+  }
+
+  async #trySlots(call: AcquireCall, wanted: readonly number[]): Promise<Outcome> {
+    const { acquire, key, slots } = this.#context;
+    const keys = wanted.toSorted((a, b) => a - b).map((slot) => slotKey(key, slot));
+    for (const slot of wanted) slots.requested.add(slot);
+    const outcome = await acquire({ ...call, once: true }, keys);
+    for (const slot of wanted) slots.requested.delete(slot);
+    return outcome;
+  }
+
+  /** Locks the free slots together, and waits for each missing one like a call for one permit. Has too few slots after `waitMs`. */
+  async #collect(wait: AcquireCall, count: number, stop: () => void): Promise<Outcome[]> {
+    const { freeSlots, waiting } = this.#context;
+    const free = waiting.isEmpty ? (await freeSlots()).slice(0, count) : [];
+    const first = free.length > 0 ? await this.#trySlots(wait, free) : undefined;
+    const taken: Outcome[] = first instanceof Lease ? [first] : [];
+    const waitForOne = async (): Promise<void> => {
+      const outcome = await waiting.wait(wait);
+      if (outcome === undefined) return;
+      taken.push(outcome);
+      if (!(outcome instanceof Lease)) stop();
+    };
+    await Promise.all(
+      Array.from({ length: first instanceof Lease ? count - free.length : count }, waitForOne),
+    );
+    return taken;
+  }
+
+  #swap(taken: readonly Outcome[], tryTogether: () => Promise<Outcome>): Promise<Outcome> {
+    // Paused, or a released slot would be handed over to a local waiter.
+    return this.#context.waiting.paused(async () => {
+      // Sent together, so each node runs the acquire right after the releases.
+      const releases = released(taken);
+      const outcome = await tryTogether();
+      await releases;
+      // A release may have waited for an extension (K5) or for the limit (C8), so that our own slots denied the acquire.
+      const holders = new Set(taken.flatMap((each) => (each instanceof Lease ? each.holder : [])));
+      const wasEarly =
+        "denial" in outcome && outcome.denial.reports().some(({ holder = "" }) => holders.has(holder));
+      return wasEarly ? tryTogether() : outcome;
+    });
+  }
+
+  /** Runs rounds while it holds the gate. If that lock is lost, another collector may be at work, so this one yields its slots. */
+  async #behindGate(call: AcquireCall, round: Round): Promise<Outcome> {
+    const { acquire, clock, key } = this.#context;
+    const wait = { ...call, autoExtend: true, maxHoldMs: Infinity, holdAtLeastMs: 0, once: false };
+    for (;;) {
+      const gate = await acquire(wait, [gateKey(key)]);
+      if (!(gate instanceof Lease)) return gate;
+      const stop = new AbortController();
+      const over = new Latch(clock, Infinity, [call.signal, gate.signal]);
+      void over.settled.then(() =>
+        stop.abort(call.signal?.aborted === true ? call.signal.reason : ROUND_OVER),
+      );
+      let outcome: Outcome | undefined;
+      try {
+        while (outcome === undefined)
+          outcome = await round({ ...wait, signal: stop.signal }, () => over.settle());
+      } finally {
+        over.settle();
+        void gate.release();
+      }
+      if (!("error" in outcome && outcome.error === ROUND_OVER)) return outcome;
+    }
+  }
+
+  #isOver(outcome: Outcome, { began, waitMs }: AcquireCall): boolean {
+    return outcome instanceof Lease || isFinal(outcome) || this.#context.clock.now() >= began + waitMs;
+  }
+
+  #keys(count: number): string[] {
+    return Array.from({ length: count }, (_, slot) => slotKey(this.#context.key, slot));
+  }
+}
+
+function released(taken: readonly Outcome[]): Promise<unknown> {
+  return Promise.all(taken.filter((each) => each instanceof Lease).map((lease) => lease.release()));
+}
