@@ -34,7 +34,7 @@ export default class SummaryReporter {
     const failures = [];
     for (const module of modules) {
       for (const test of module.children.allTests()) {
-        counts["isDone" in test.meta() ? "done" : test.result().state] += 1;
+        counts[isDone(test) ? "done" : test.result().state] += 1;
         const reason = test.result().state === "skipped" ? reasonOf(test.fullName) : undefined;
         if (reason !== undefined) reasons.add(reason);
         if (test.result().state === "failed") failures.push(failureOf(test));
@@ -100,4 +100,16 @@ function reasonOf(name) {
  */
 function plural(count, noun) {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+/**
+ * Whether `test:rest` skipped the test. In a suite that it skips as a whole, tests get neither a result nor their mark.
+ *
+ * @param {TestCase} test
+ */
+function isDone(test) {
+  if (test.result().state !== "pending") return "isDone" in test.meta();
+  let suite = test.parent;
+  while (suite.type === "suite" && suite.state() !== "skipped") suite = suite.parent;
+  return suite.state() === "skipped";
 }
