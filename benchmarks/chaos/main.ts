@@ -6,6 +6,7 @@ import { entriesOf, type Entry, SCRIPTS, verdictsOn } from "../../src/lab/chaos/
 import { type Contestant, isPath, userContestant } from "../../src/lab/chaos/compare/contestants.ts";
 import { tableAsText, tablesOf } from "../../src/lab/chaos/compare/table.ts";
 import { ReportedRun } from "../../src/lab/chaos/reported-run.ts";
+import { repeatedFlag } from "../../src/lab/usage.ts";
 import { environmentWith, save } from "../output.ts";
 import { flagsOf, orUsage, usage, wholeNumber } from "../usage.ts";
 import { CONTESTANTS } from "./contestants.ts";
@@ -15,7 +16,7 @@ const HELP = `${NAME} [--only A,B] [--library A,B] [--adapter COMMAND] [--repeat
 
   --only A,B          only these scenarios
   --library A,B       only these libraries, or modules such as ./lock.mjs
-  --adapter COMMAND   your own adapter, in place of the libraries; with --library, beside them
+  --adapter COMMAND   your own adapter, in place of the libraries; with --library, beside them; can be given several times
   --repeat N          runs of each library in each scenario, for medians and ranges (default 3)
   --seed S            a whole number that draws the times of the faults; each repetition takes the next (default: a new one)
   --json FILE         all figures
@@ -32,21 +33,23 @@ ${CONTESTANTS.map(({ name, missing }) => `  ${missing === undefined ? name : `${
 const flags = flagsOf(HELP, {
   only: { type: "string" },
   library: { type: "string" },
-  adapter: { type: "string" },
+  adapter: { type: "string", multiple: true, default: [] as string[] },
   repeat: { type: "string", default: "3" },
   seed: { type: "string", default: String(Math.floor(Math.random() * 1_000_000)) },
   json: { type: "string" },
   html: { type: "string", default: "reports/chaos-compare.html" },
 });
+const repeated = repeatedFlag(process.argv.slice(2), ["adapter"]);
+if (repeated !== undefined) usage(repeated);
 const only = flags.only?.split(",").map((name) => named("only", name, SCRIPTS));
 const scripts = SCRIPTS.filter((script) => only?.includes(script) ?? true);
 const seeds = Array.from(
   { length: wholeNumber("repeat", flags.repeat) },
   (_, round) => wholeNumber("seed", flags.seed, 0) + round,
 );
-const adapter = flags.adapter === undefined ? undefined : await userContestant({ adapter: flags.adapter });
-if (adapter?.missing !== undefined) usage(`--adapter: ${adapter.missing}`);
-await compare(entriesOf((await libraries()).concat(adapter ?? []), scripts, seeds.map(String)));
+const adapters = await Promise.all(flags.adapter.map((adapter) => userContestant({ adapter })));
+for (const { missing } of adapters) if (missing !== undefined) usage(`--adapter: ${missing}`);
+await compare(entriesOf((await libraries()).concat(adapters), scripts, seeds.map(String)));
 
 function named<T extends { readonly name: string }>(flag: string, name: string, all: readonly T[]): T {
   return all.find((each) => each.name === name) ?? usage(`--${flag}: there is no ${JSON.stringify(name)}`);
@@ -58,22 +61,23 @@ async function libraries(): Promise<Contestant[]> {
       ? userContestant({ module: name })
       : named("library", name, CONTESTANTS);
   if (flags.library !== undefined) return Promise.all(flags.library.split(",").map(find));
-  if (adapter !== undefined) return [];
+  if (adapters.length > 0) return [];
   for (const { name, missing } of CONTESTANTS)
     if (missing !== undefined) console.log(`– ${name}: not run: ${missing}`);
   return CONTESTANTS.filter(({ missing }) => missing === undefined);
 }
 
 function commandOf({ script, contestant, seed }: Entry): string {
-  const who =
-    contestant.command === adapter?.command
-      ? `--adapter "${flags.adapter}"`
-      : `--library "${contestant.name}"`;
+  const adapter = flags.adapter[adapters.findIndex(({ command }) => command === contestant.command)];
+  const who = adapter === undefined ? `--library "${contestant.name}"` : `--adapter "${adapter}"`;
   return `${NAME} --only ${script.name} ${who} --repeat 1 --seed ${seed}`;
 }
 
 async function compare(entries: readonly Entry[]): Promise<void> {
-  const command = [NAME, ...Object.entries(flags).map(([flag, value]) => `--${flag} "${value}"`)].join(" ");
+  const given = Object.entries(flags).flatMap(([flag, all]) =>
+    [all].flat().map((value) => `--${flag} "${value}"`),
+  );
+  const command = [NAME, ...given].join(" ");
   const terms = {
     title: "Locks under chaos, compared",
     seed: flags.seed,

@@ -1,11 +1,14 @@
 /** `holdfast chaos` and `holdfast sim`, which are implemented in src/lab. */
+import { exitSoon } from "../lab/usage.ts";
 import type { Command } from "./command.ts";
 
 export const chaosEntry: Command = {
   help: "Run holdfast chaos --help for its flags.",
   ownHelp: true,
-  run: async (args, { line, error }) =>
-    (await import("../lab/chaos/command.ts")).chaosCommand(args, { line, error, name: "holdfast chaos" }),
+  run: async (args, { line, error }) => {
+    const { chaosCommand } = await import("../lab/chaos/command.ts");
+    return chaosCommand(args, { line, error, name: "holdfast chaos" }).finally(exitSoon);
+  },
 };
 
 export const simEntry: Command = {

@@ -34,6 +34,13 @@ export function parsedFlags<const O extends NonNullable<ParseArgsConfig["options
   }
 }
 
+/** An objection to the first flag that is given twice, since only its last value would count. */
+export function repeatedFlag(args: readonly string[], repeatable: readonly string[]): string | undefined {
+  const names = args.flatMap((word) => /^--([^=]+)/.exec(word)?.[1] ?? []);
+  const twice = names.find((name, index) => names.indexOf(name) < index && !repeatable.includes(name));
+  return twice && `--${twice} is given twice, and only one would count`;
+}
+
 /** The units of times on a command line, in ms. */
 export const UNITS: Readonly<Record<string, number>> = {
   ms: 1,
@@ -92,6 +99,16 @@ export function whenStopped(stop: (signal: NodeJS.Signals) => void): () => void 
   return () => {
     for (const signal of ENDING) process.off(signal, heard);
   };
+}
+
+/** Lets the process end by itself first. */
+const EXIT_MS = 100;
+
+/** Exits once the output is written, with `process.exitCode`: a user's module that the command imported may keep connections open. */
+export function exitSoon(): void {
+  const exit = () => process.stdout.write("", () => process.stderr.write("", () => process.exit()));
+  // oxlint-disable-next-line no-restricted-globals -- The command has ended, so no clock is left to ask.
+  setTimeout(exit, EXIT_MS).unref();
 }
 
 export function codeOfSignal(signal: NodeJS.Signals): number {

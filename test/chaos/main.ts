@@ -1,5 +1,6 @@
 /** `npm run chaos`: see `npm run chaos -- --help`. */
 import { chaosCommand } from "../../src/lab/chaos/command.ts";
+import { exitSoon } from "../../src/lab/usage.ts";
 import { handleBrokenPipes } from "../../src/cli/broken-pipe.ts";
 
 handleBrokenPipes();
@@ -8,3 +9,4 @@ process.exitCode = await chaosCommand(process.argv.slice(2), {
   error: (text) => console.error(text),
   name: "npm run chaos --",
 });
+exitSoon();

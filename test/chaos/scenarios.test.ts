@@ -1,6 +1,5 @@
 /** The standard suite on real servers. Repeat a failure with `npm run chaos -- --seed S --only NAME`. */
 import { execFileSync } from "node:child_process";
-import { randomInt } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -14,9 +13,10 @@ import type { Scenario } from "../../src/lab/chaos/scenario.ts";
 import { SCENARIOS } from "../../src/lab/chaos/scenarios/index.ts";
 import { linesOf } from "../../src/lab/history/history.ts";
 import { isWhole } from "../harness/extent.ts";
+import { SEED as TEST_SEED } from "../harness/seed.ts";
 import { askJudge } from "../judge/ask-judge.ts";
 
-const SEED = process.env["HOLDFAST_CHAOS_SEED"] ?? String(randomInt(1, 2 ** 40));
+const SEED = process.env["HOLDFAST_CHAOS_SEED"] ?? String(TEST_SEED);
 const FOLDER = join("reports", "chaos-failures");
 
 /** One for each kind of fault is enough for `npm test`. */
@@ -33,6 +33,7 @@ const QUICK = [
   "clock-there-and-back",
   "stopped-with-replies-on-the-way",
   "holder-killed",
+  "sentinel-primary-isolated",
 ];
 const CHOSEN = SCENARIOS.filter(({ name }) => isWhole || QUICK.includes(name));
 

@@ -131,7 +131,9 @@ test("an error of the program fails it, with its line", async () => {
 test("a worker that never gets a lock is told why", async () => {
   const module = moduleOf("refused", "export default async () => { throw new Error('WRONGPASS'); };");
   const [result] = await runScenarios([{ ...EMPTIED, work: { module } }], { simulated: true });
-  expect(JSON.stringify(result)).toContain("client 1 has acquired; its last error: WRONGPASS");
+  expect(JSON.stringify(result)).toContain(
+    "took no lock on the servers of this scenario; its last error: WRONGPASS",
+  );
 });
 
 test("a lock in another language takes part by its adapter", async () => {

@@ -18,7 +18,13 @@ export const REDIS_CLUSTER_SIZE = 6;
 export function castOf({ cluster, locker, work }: Plan): Cast {
   const { clients = 3 } = work;
   if (locker?.mode === "cluster") return { nodes: REDIS_CLUSTER_SIZE, clients };
-  return { nodes: cluster?.nodes ?? (locker?.mode === "single" ? 1 : 3), clients };
+  const single = cluster?.failover === undefined ? 1 : 2;
+  return { nodes: cluster?.nodes ?? (locker?.mode === "single" ? single : 3), clients };
+}
+
+/** Whether the user's data decides about late work, and the clients lock only when they have something to do. */
+export function isApplication({ work, expect }: OwnScenario): boolean {
+  return work.program !== undefined || expect.asApplication === true;
 }
 
 export function numbered(prefix: string, count: number): string[] {

@@ -3,7 +3,9 @@ import { join } from "node:path";
 
 import { didYouMean } from "../../options/suggestion.ts";
 import { addressesIn } from "../../redis/redis-url.ts";
-import { folded, orUsage, parsedFlags, UsageError } from "../usage.ts";
+import { folded, orUsage, parsedFlags, repeatedFlag, UsageError } from "../usage.ts";
+import type { ApplicationFlags } from "./application/application.ts";
+import { TOPOLOGIES } from "./application/topology.ts";
 import { type Limit, LIMIT_NAMES, limitIn, spanIn } from "./limits.ts";
 import { drawnSeed } from "./run-scenarios.ts";
 import type { OwnScenario, Scenario } from "./scenario.ts";
@@ -15,11 +17,22 @@ import type { Script } from "./compare/trial.ts";
 import type { ScenarioRecord } from "./record.ts";
 import { summaryIn } from "./report/side-by-side.ts";
 
-export const HELP: string = `usage: holdfast chaos [options]
+export const HELP: string = `usage: holdfast chaos [options] [-- COMMAND]
 
 Breaks real Redis servers while programs work under locks, and checks that no
 two programs held one lock.
 
+your application
+  -- COMMAND          run copies of this Node.js program as it is; HOLDFAST_
+                      variables lead it to the servers of each scenario
+  --worker FILE       the same for a module whose default export does one turn
+  --check FILE        judge your data after each scenario: a module that throws
+                      or returns false, or a shell command that fails
+  --topology KIND     ${TOPOLOGIES.join(", ")} (default:
+                      from your HOLDFAST_ settings, or else single)
+  --copies N          how many copies run (default 3)
+
+scenarios
   --only A,B          only these scenarios
   --list              every scenario in a sentence
   --scenarios FILE    your own scenarios: a module whose default export is a
@@ -41,7 +54,8 @@ two programs held one lock.
 
 for CI
   --time-limit 10m    end the run after this time (90s, 10m, 1h): the rest is
-                      "not run", and the exit code 1
+                      "not run", and the exit code 1 (default: none; 5m for the
+                      built-in scenarios of an application)
   --fail-if LIMIT     fail if a figure is beyond this, such as "overlap > 0 ms";
                       can be given several times. The figures:
 ${folded(`                      ${LIMIT_NAMES.join(", ")}`, " ".repeat(22))}
@@ -56,13 +70,17 @@ library does wrong.
 A scenario that fails while this machine stands still is repeated, up to twice.
 If the machine does so again, it is "not judged".
 
-exit codes: 0 nothing failed; 1 something failed, or nothing could be judged;
-2 wrong arguments; 130 Ctrl-C`;
+exit codes: 0 nothing failed; 1 something failed, nothing could be judged, or
+your code took no lock under the faults; 2 wrong arguments; 130 Ctrl-C`;
 
 export const DEFAULT_OUT: string = join("reports", "chaos");
 
 const OPTIONS = {
   adapter: { type: "string", multiple: true, default: [] as string[] },
+  worker: { type: "string" },
+  check: { type: "string" },
+  topology: { type: "string" },
+  copies: { type: "string" },
   baseline: { type: "string" },
   only: { type: "string" },
   list: { type: "boolean", default: false },
@@ -81,8 +99,31 @@ const OPTIONS = {
   help: { type: "boolean", default: false },
 } as const;
 
+/** `program` is the command after `--`. */
+type Option = keyof typeof OPTIONS | "program";
+
+/** An application's scenarios share its data, so they run one at a time, on servers of their own. */
+const NOT_FOR_APPLICATIONS = ["minutes", "round", "simulated", "compare", "nodes", "concurrency"] as const;
+const ONLY_FOR_RUNS = [
+  "minutes",
+  "round",
+  "seed",
+  "concurrency",
+  "nodes",
+  "simulated",
+  "time-limit",
+  "fail-if",
+  "baseline",
+  "adapter",
+  "check",
+  "copies",
+] as const;
+
 /** Mutually exclusive options. */
-const RIVALS: readonly (readonly [keyof typeof OPTIONS, keyof typeof OPTIONS])[] = [
+const RIVALS: readonly (readonly [Option, Option])[] = [
+  ["worker", "program"],
+  ...NOT_FOR_APPLICATIONS.flatMap((option) => [[option, "worker"] as const, [option, "program"] as const]),
+  ...ONLY_FOR_RUNS.map((option) => [option, "list"] as const),
   ["only", "minutes"],
   ["only", "round"],
   ["scenarios", "minutes"],
@@ -94,9 +135,9 @@ const RIVALS: readonly (readonly [keyof typeof OPTIONS, keyof typeof OPTIONS])[]
   ["compare", "simulated"],
 ];
 
-export interface Arguments {
+export interface Arguments extends ApplicationFlags {
   readonly only: string | undefined;
-  /** Empty until `file` has been read, if one is given. */
+  /** Empty until a file has been read, or an application has named its own. */
   readonly scenarios: readonly (Scenario | OwnScenario)[];
   readonly file: string | undefined;
   readonly list: boolean;
@@ -122,10 +163,14 @@ export interface Arguments {
 }
 
 export function argumentsIn(args: readonly string[]): Arguments {
-  const { values, positionals } = parsedFlags(args, OPTIONS);
-  for (const [one, other] of RIVALS)
-    if (isGiven(values[one]) && isGiven(values[other]))
-      throw new UsageError(`--${one} has no effect with --${other}: give one of them`);
+  const split = args.indexOf("--");
+  const [flags, program] = split < 0 ? [args, undefined] : [args.slice(0, split), args.slice(split + 1)];
+  const { values, positionals } = parsedFlags(flags, OPTIONS);
+  // A wrapper script may name a folder that its caller overrides.
+  const repeated = repeatedFlag(flags, ["adapter", "fail-if", "out"]);
+  if (repeated !== undefined) throw new UsageError(repeated);
+  refuseIdle({ ...values, program });
+  const isApplication = (program ?? values.worker) !== undefined;
   const { only, minutes, round, concurrency, nodes, scenarios: file } = values;
   const judgesLocks = values.compare && positionals.length === 0;
   if (values.adapter.length > 0 && !judgesLocks) throw new UsageError("--adapter needs --compare");
@@ -135,7 +180,8 @@ export function argumentsIn(args: readonly string[]): Arguments {
     ...(judgesLocks ? comparedIn(names, values.adapter) : { locks: [], scripts: [] }),
     baseline: ifGiven(values.baseline, (path) => orUsage(() => summaryIn(path).scenarios, "baseline")),
     only,
-    scenarios: file === undefined && !judgesLocks ? namedIn(SCENARIOS, names) : [],
+    ...applicationIn({ ...values, program }),
+    scenarios: file === undefined && !judgesLocks && !isApplication ? namedIn(SCENARIOS, names) : [],
     file,
     judgesLocks,
     minutes: ifGiven(minutes, (text) => positive("minutes", text)),
@@ -147,8 +193,37 @@ export function argumentsIn(args: readonly string[]): Arguments {
     seed: seedIn(values.seed),
     timeLimitMs: ifGiven(values["time-limit"], (text) => orUsage(() => spanIn(text), "time-limit")),
     limits: values["fail-if"].map((text) => orUsage(() => limitIn(text), "fail-if")),
-    compare: runsIn(values.compare, positionals, { only, baseline: values.baseline }),
+    compare: runsIn(values.compare, positionals, values),
   };
+}
+
+type Given = Readonly<Partial<Record<Option, unknown>>>;
+
+/** An option is obeyed or refused. */
+function refuseIdle(given: Given): void {
+  const has = (option: Option) => isGiven(given[option]);
+  const named = (option: Option) => (option === "program" ? "a command after --" : `--${option}`);
+  if (given.program !== undefined && !has("program")) throw new UsageError("a command must follow --");
+  for (const [one, other] of RIVALS)
+    if (has(one) && has(other))
+      throw new UsageError(`${named(one)} has no effect with ${named(other)}: give one of them`);
+  if (has("program") || has("worker")) return;
+  const idle = (["topology", "copies", ...(has("scenarios") ? [] : ["check" as const])] as const).find(has);
+  if (idle !== undefined)
+    throw new UsageError(`--${idle} needs your application: a command after --, or --worker`);
+}
+
+function applicationIn(
+  given: Pick<ApplicationFlags, "program"> &
+    Partial<Record<"worker" | "check" | "topology" | "copies", string>>,
+): ApplicationFlags {
+  const { program, worker, check } = given;
+  const topology = TOPOLOGIES.find((each) => each === given.topology);
+  if (topology === undefined && given.topology !== undefined)
+    throw new UsageError(
+      `--topology must be one of ${TOPOLOGIES.join(", ")}, got ${JSON.stringify(given.topology)}`,
+    );
+  return { program, worker, check, topology, copies: ifGiven(given.copies, (text) => whole("copies", text)) };
 }
 
 /** In a comparison, --only names locks, scenarios or both. */
@@ -180,24 +255,20 @@ function ifGiven<T>(text: string | undefined, parse: (text: string) => T): T | u
 }
 
 function isGiven(value: unknown): boolean {
-  return value !== undefined && value !== false;
+  return Array.isArray(value) ? value.length > 0 : value !== undefined && value !== false;
 }
 
-function runsIn(
-  isWanted: boolean,
-  positionals: readonly string[],
-  others: Readonly<Record<string, string | undefined>>,
-): Arguments["compare"] {
+function runsIn(isWanted: boolean, positionals: readonly string[], others: Given): Arguments["compare"] {
   const [before, after, ...more] = positionals;
   if (!isWanted && before !== undefined)
     throw new UsageError(
-      `unexpected ${JSON.stringify(before)}; scenarios of your own come after --scenarios, and the names of ready ones after --only`,
+      `unexpected ${JSON.stringify(before)}; your program comes after --, scenarios of your own come after --scenarios, and the names of ready ones after --only`,
     );
   if (!isWanted || before === undefined) return undefined;
   if (after === undefined || more.length > 0)
     throw new UsageError("--compare needs the folders of two runs, such as those in reports/chaos/runs");
-  for (const [flag, value] of Object.entries(others))
-    if (value !== undefined) throw new UsageError(`--${flag} has no effect with the folders of two runs`);
+  for (const flag of ["only", "baseline", "list", "seed", "concurrency", "nodes", "time-limit"] as const)
+    if (isGiven(others[flag])) throw new UsageError(`--${flag} has no effect with the folders of two runs`);
   return [before, after];
 }
 

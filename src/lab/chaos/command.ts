@@ -1,7 +1,9 @@
 /** The `chaos` command: runs the standard suite, a selection or random scenarios, and writes a report. */
-import { printableJson } from "../../text.ts";
+import { printable, printableJson } from "../../text.ts";
 import { type CommandOutput, exitCodeOrUsage, folded, orUsage } from "../usage.ts";
 import { checkAdapterCommand } from "./adapters/command.ts";
+import { Application, withCheck } from "./application/application.ts";
+import { isApplication } from "./cast.ts";
 import { type Arguments, argumentsIn, DEFAULT_OUT, HELP, namedIn } from "./command-arguments.ts";
 import { entriesOf } from "./compare/comparison.ts";
 import { userContestant } from "./compare/contestants.ts";
@@ -12,6 +14,9 @@ import { runVerdictOf } from "./run-verdict.ts";
 import type { OwnScenario, Scenario } from "./scenario.ts";
 import { scenariosInFile } from "./scenario-file.ts";
 import { simulationObstacleTo } from "./simulated/simulated-world.ts";
+
+/** With the clean-up and the report, five minutes. */
+const APPLICATION_LIMIT_MS = 290_000;
 
 /** Resolves to the exit code. */
 export function chaosCommand(args: readonly string[], output: CommandOutput): Promise<number> {
@@ -27,21 +32,67 @@ async function run(given: Arguments, output: CommandOutput): Promise<number> {
     output.line(HELP);
     return 0;
   }
-  const args = given.file === undefined ? given : await withFile(given, given.file);
-  if (!args.list)
-    return args.compare === undefined ? play(args, output) : compareRuns(args.compare, args, output);
-  for (const { name, title } of args.judgesLocks ? args.scripts : args.scenarios)
-    output.line(`${name}\n${folded(`  ${title}`)}`);
+  if (given.compare !== undefined) return compareRuns(given.compare, given, output);
+  const application = (given.program ?? given.worker) === undefined ? undefined : new Application(given);
+  const args = { ...given, scenarios: await scenariosOf(given, application) };
+  if (!args.list) return play(args, application, output);
+  const listed = (args.judgesLocks ? args.scripts : args.scenarios).map(({ name, title }) => ({
+    name,
+    title,
+  }));
+  if (args.json) output.line(printableJson(listed));
+  else
+    for (const { name, title } of listed)
+      output.line(`${printable(name)}\n${folded(`  ${printable(title)}`)}`);
   return 0;
 }
 
-async function withFile(args: Arguments, file: string): Promise<Arguments> {
-  return { ...args, scenarios: namedIn(await scenariosInFile(file), args.only?.split(",")) };
+async function scenariosOf(
+  { file, only, check, scenarios }: Arguments,
+  application: Application | undefined,
+): Promise<Arguments["scenarios"]> {
+  const complete = (scenario: Scenario) => withCheck(application?.complete(scenario) ?? scenario, check);
+  const all =
+    file === undefined
+      ? application?.suite().map((scenario) => withCheck(scenario, check))
+      : await scenariosInFile(file, complete);
+  return all === undefined ? scenarios : namedIn(all, only?.split(","));
 }
 
-async function play(args: Arguments, output: CommandOutput): Promise<number> {
+/** What differs in a run that tests a user's application. */
+function applicationTerms(args: Arguments, application: Application | undefined) {
+  const own = args.scenarios.filter(isApplication);
+  const lacksCheck = own.some(({ expect }) => expect.check === undefined);
+  const isBuiltIn = application !== undefined && args.file === undefined;
+  return {
+    testsApplication: own.length > 0,
+    isolatesChecks: args.check !== undefined,
+    caveat: lacksCheck ? "Your data is not judged, only your locks: there is no --check" : undefined,
+    notes: isBuiltIn ? application.notes : undefined,
+    ...(isBuiltIn &&
+      args.timeLimitMs === undefined && {
+        timeLimitMs: APPLICATION_LIMIT_MS,
+        timeAdvice: "5 minutes; raise --time-limit, or lower HOLDFAST_TTL_MS",
+      }),
+  };
+}
+
+async function play(
+  args: Arguments,
+  application: Application | undefined,
+  output: CommandOutput,
+): Promise<number> {
   const command = repeatCommand(args, output.name);
-  using reported = new ReportedRun({ ...args, title: titleOf(args), command }, output);
+  const hasNames = !args.judgesLocks && args.minutes === undefined && args.round === undefined;
+  const commandFor = hasNames ? (only: string) => repeatCommand({ ...args, only }, output.name) : undefined;
+  const terms = {
+    ...args,
+    ...applicationTerms(args, application),
+    title: titleOf(args),
+    command,
+    commandFor,
+  };
+  using reported = new ReportedRun(terms, output);
   const { signal } = reported;
   if (!args.judgesLocks) {
     await reported.play(chosen(args, signal), args.concurrency);
@@ -83,7 +134,8 @@ function compareRuns(folders: readonly [string, string], args: Arguments, output
   return reported.finish().code;
 }
 
-function titleOf({ minutes, judgesLocks, file }: Arguments): string {
+function titleOf({ minutes, judgesLocks, file, program, worker }: Arguments): string {
+  if ((program ?? worker) !== undefined) return `${program?.join(" ") ?? worker} under chaos`;
   if (judgesLocks) return "Locks of this project under chaos";
   if (file !== undefined) return "Chaos scenarios";
   return minutes === undefined ? "Chaos suite" : `Random chaos, ${minutes} min`;
@@ -110,20 +162,18 @@ function* simulable(scenarios: Iterable<Scenario>): Generator<Scenario> {
   for (const scenario of scenarios) if (simulationObstacleTo(scenario) === undefined) yield scenario;
 }
 
-function repeatCommand(
-  { only, minutes, round, seed, simulated, nodes, judgesLocks, file, adapter, limits }: Arguments,
-  name: string,
-): string {
+function repeatCommand(args: Arguments, name: string): string {
+  const { seed, simulated, nodes, judgesLocks, file, adapter, limits, program } = args;
   const parts = [name, ...(judgesLocks ? ["--compare"] : []), "--seed", seed];
   if (file !== undefined) parts.push("--scenarios", file);
-  if (only !== undefined) parts.push("--only", only);
-  if (minutes !== undefined) parts.push("--minutes", String(minutes));
-  if (round !== undefined) parts.push("--round", String(round));
+  for (const flag of ["only", "minutes", "round", "worker", "check", "topology", "copies"] as const)
+    if (args[flag] !== undefined) parts.push(`--${flag}`, String(args[flag]));
   for (const line of adapter) parts.push("--adapter", line);
   for (const { text } of limits) parts.push("--fail-if", text);
   if (simulated) parts.push("--simulated");
   // The URLs may carry passwords.
   if (nodes !== undefined) parts.push("--nodes", "URLS");
+  if (program !== undefined) parts.push("--", ...program);
   const [command, ...words] = parts;
   return [command, ...words.map(forShell)].join(" ");
 }

@@ -1,6 +1,14 @@
 /** For each fault: the ability it needs, its repair, the condition it causes, and whether it loses data. */
 import type { Condition } from "../history/history.ts";
-import type { ClientFault, ClockFault, ClusterFault, Fault, NetworkFault, Scenario } from "./scenario.ts";
+import type {
+  ClientFault,
+  ClockFault,
+  ClusterFault,
+  FailoverFault,
+  Fault,
+  NetworkFault,
+  Scenario,
+} from "./scenario.ts";
 
 /** What a world may be able to do to its nodes, its network and its clients. */
 export type Ability =
@@ -8,6 +16,7 @@ export type Ability =
   | "change data folders"
   | "command servers"
   | "command a Redis Cluster"
+  | "fail over servers"
   | "set clocks of servers"
   | "break connections"
   | "lose packets"
@@ -58,6 +67,10 @@ export const FACTS: Readonly<Record<Fault["do"], FaultFacts>> = {
   promote: { needs: "command servers", cures: ["demoted"] },
   "take the master's place": { needs: "command a Redis Cluster" },
   "take the slot": { needs: "command a Redis Cluster" },
+  "become the primary": { needs: "fail over servers" },
+  "become a replica": { needs: "fail over servers" },
+  isolate: { needs: "fail over servers", condition: "cut off", undoneBy: "end the isolation" },
+  "end the isolation": { needs: "fail over servers", cures: ["cut off"] },
   "fill memory": { needs: "command servers", condition: "full", undoneBy: "free memory" },
   "free memory": { needs: "command servers", cures: ["full"] },
   evict: { needs: "command servers", condition: "full", undoneBy: "free memory" },
@@ -123,6 +136,7 @@ export function remedyOf(fault: Fault): Fault | undefined {
 export function needsOf({ steps }: Scenario): ReadonlySet<Ability> {
   const needs = new Set<Ability>(steps.map(({ fault }) => factsOf(fault).needs));
   for (const { once } of steps) if (once !== undefined && "node" in once) needs.add("break connections");
+  if (steps.some(({ once }) => once !== undefined && "primary" in once)) needs.add("fail over servers");
   return needs;
 }
 
@@ -137,6 +151,10 @@ export function isAboutNetwork(fault: Fault): fault is NetworkFault {
 
 export function isAboutRedisCluster(fault: Fault): fault is ClusterFault {
   return factsOf(fault).needs === "command a Redis Cluster";
+}
+
+export function isAboutFailover(fault: Fault): fault is FailoverFault {
+  return factsOf(fault).needs === "fail over servers";
 }
 
 export function isAboutClocks(fault: Fault): fault is ClockFault {

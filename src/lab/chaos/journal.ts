@@ -7,7 +7,7 @@ import type { Fault } from "./scenario.ts";
 export class Journal {
   readonly #events: HistoryEvent[] = [];
   readonly #conditions = new Set<string>();
-  readonly #listeners = new Set<() => void>();
+  readonly #listeners = new Set<(event: HistoryEvent) => void>();
 
   /** Also serves as a cursor for reading later events. */
   get length(): number {
@@ -16,7 +16,7 @@ export class Journal {
 
   add(event: HistoryEvent): void {
     this.#events.push(event);
-    for (const listener of this.#listeners) listener();
+    for (const listener of this.#listeners) listener(event);
   }
 
   fault(at: number, fault: Fault): void {
@@ -48,7 +48,7 @@ export class Journal {
   }
 
   /** Returns a function that removes the listener. */
-  listen(listener: () => void): () => void {
+  listen(listener: (event: HistoryEvent) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }

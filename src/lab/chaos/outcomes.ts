@@ -22,6 +22,11 @@ export function isPatient(outcome: Outcome): boolean {
   return PATIENT.has(outcome.is) && !("atMost" in outcome);
 }
 
+/** Whether it is about two holders, which no stall of the machine explains. */
+export function isAboutSafety(outcome: Outcome): boolean {
+  return outcome.is === "overlap";
+}
+
 /** Whether it depends on one client getting a turn, which unfair locks leave to chance. */
 export function isLuck(outcome: Outcome): boolean {
   return outcome.is === "leases" && outcome.client !== undefined && outcome.atMost === undefined;
@@ -42,6 +47,8 @@ function objectionTo(outcome: Outcome, course: Course): string | undefined {
       return notToldInTime(`c${outcome.client}`, course);
     case "leases":
       return wrongNumberOfLeases(outcome, course);
+    case "overlap":
+      return longOverlap(outcome.atMostMs, course);
     case "nothing granted":
       return earlyGrant(outcome, course);
     case "refused with":
@@ -83,15 +90,25 @@ function notToldInTime(client: string, course: Course): string | undefined {
 }
 
 function wrongNumberOfLeases(
-  { atLeast = 0, atMost = Infinity, client, afterStep }: Outcome & { is: "leases" },
+  { atLeast = 0, atMost = Infinity, client, afterStep, withinMs }: Outcome & { is: "leases" },
   course: Course,
 ): string | undefined {
   const who = client === undefined ? "all clients" : `c${client}`;
   const from = afterStep === undefined ? -Infinity : momentOf(afterStep, course);
   const leases = of(course, "acquired", client === undefined ? undefined : who);
-  const count = leases.filter(({ at }) => at > from).length;
-  if (count < atLeast) return `${who}: ${count} leases, expected at least ${atLeast}`;
-  return count > atMost ? `${who}: ${count} leases, expected at most ${atMost}` : undefined;
+  const count = leases.filter(
+    ({ at }) => at > from && (withinMs === undefined || at <= from + withinMs),
+  ).length;
+  const found = `${who}: ${count} leases${withinMs === undefined ? "" : ` within ${withinMs} ms after step ${afterStep}`}`;
+  if (count < atLeast) return `${found}, expected at least ${atLeast}`;
+  return count > atMost ? `${found}, expected at most ${atMost}` : undefined;
+}
+
+function longOverlap(atMostMs: number, { history }: Course): string | undefined {
+  const { overlapMs } = figuresOf(history);
+  return overlapMs > atMostMs
+    ? `two holders for ${Math.round(overlapMs)} ms, expected at most ${atMostMs} ms`
+    : undefined;
 }
 
 function earlyGrant(

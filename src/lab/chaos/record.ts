@@ -1,5 +1,5 @@
 /** One scenario's entry in `summary.json`. */
-import type { Figures, Measurements, ReportedScenario } from "./result.ts";
+import type { Figures, Measurements, PlayedScenario, ReportedScenario } from "./result.ts";
 import { worstMomentOf } from "./worst.ts";
 
 export interface ScenarioRecord {
@@ -19,6 +19,10 @@ export interface ScenarioRecord {
   readonly warning?: string;
   /** The time limit or a signal ended the run first. */
   readonly isCut?: true;
+  /** The user's code took no lock under the faults. */
+  readonly isUntested?: true;
+  /** The command that repeats this scenario alone, if it failed. */
+  readonly repeat?: string;
   readonly version?: string | undefined;
   readonly measured?: Measurements;
 }
@@ -29,22 +33,29 @@ export function recordOf(result: ReportedScenario): ScenarioRecord {
   const about = { name, title, verdict, ...(expect.breaks !== undefined && { breaks: expect.breaks }) };
   if (result.verdict === "not run")
     return { ...about, reasons: [result.reason], ...(result.isCut && { isCut: true }) };
-  const { seed, startedAt, endedAt, figures, failures, violations, warning, measured } = result;
+  const { seed, startedAt, endedAt, figures, warning, measured } = result;
   const worst = (result.worst ?? worstMomentOf(result))?.words;
-  const reasons = new Set([
-    ...(result.verdict === "not judged" ? [result.reason] : []),
-    ...(verdict === "failed" && worst !== undefined ? [worst] : []),
-    ...failures,
-    ...violations.map(({ property, detail }) => `${property} violated: ${detail}`),
-  ]);
   return {
     ...about,
-    reasons: [...reasons],
+    reasons: reasonsOf(result, worst),
     seed,
     ms: Math.round(endedAt - startedAt),
     figures,
     ...(worst !== undefined && { worst }),
     ...(warning !== undefined && { warning }),
+    ...(result.verdict === "not judged" && result.isUntested && { isUntested: true }),
     ...(measured && { measured, version: result.version }),
   };
+}
+
+function reasonsOf(result: PlayedScenario, worst: string | undefined): string[] {
+  const { verdict, failures, violations } = result;
+  const reasons = new Set([
+    ...(result.verdict === "not judged" ? [result.reason] : []),
+    ...(result.hasFailedCheck ? failures.slice(0, 1) : []),
+    ...(verdict === "failed" && worst !== undefined ? [worst] : []),
+    ...failures,
+    ...violations.map(({ property, detail }) => `${property} violated: ${detail}`),
+  ]);
+  return [...reasons];
 }

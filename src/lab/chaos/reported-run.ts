@@ -24,10 +24,19 @@ interface RunTerms
   extends
     Pick<ReportAbout, "title" | "seed" | "command">,
     Pick<RunOptions, "nodes" | "simulated">,
-    Pick<Criteria, "limits" | "baseline"> {
+    Pick<Criteria, "limits" | "baseline" | "caveat"> {
   readonly out: string;
   readonly json?: boolean;
   readonly timeLimitMs?: number | undefined;
+  /** What to do if the time limit ends the run. */
+  readonly timeAdvice?: string | undefined;
+  /** The command that repeats one scenario. */
+  readonly commandFor?: ((scenario: string) => string) | undefined;
+  /** The scenarios test a user's application, one after the other and on the same data. */
+  readonly testsApplication?: boolean;
+  readonly isolatesChecks?: boolean;
+  /** Printed before the first scenario. */
+  readonly notes?: readonly string[] | undefined;
 }
 
 interface Comparison {
@@ -64,12 +73,19 @@ export class ReportedRun implements Disposable {
     this.#folder = orUsage(() => new RunFolder(resolve(out), this.about.startedAt, seed));
     setMaxListeners(0, this.signal);
     if (timeLimitMs !== undefined)
-      this.#timer = setTimeout(() => this.#ending.abort("the time limit of the run was over"), timeLimitMs);
+      this.#timer = setTimeout(
+        () =>
+          this.#ending.abort(
+            `the time limit of the run${terms.timeAdvice ? ` (${terms.timeAdvice})` : ""} was over`,
+          ),
+        timeLimitMs,
+      );
     this.#stopListening = whenStopped((signal) => {
       this.#signalCode = codeOfSignal(signal);
       this.#ending.abort(`${signal} ended the run`);
     });
-    this.#say(`seed ${seed}`);
+    for (const line of [...(terms.caveat ? [terms.caveat] : []), ...(terms.notes ?? []), `seed ${seed}`])
+      this.#say(folded(printable(line)));
   }
 
   get signal(): AbortSignal {
@@ -88,7 +104,8 @@ export class ReportedRun implements Disposable {
   ): Promise<void> {
     const offset = this.records.length;
     const finished = (result: ReportedScenario, index: number): void => {
-      const record = recordOf(result);
+      const repeat = result.verdict === "failed" ? this.#terms.commandFor?.(result.scenario.name) : undefined;
+      const record = { ...recordOf(result), ...(repeat !== undefined && { repeat }) };
       this.records.push(record);
       this.#say(progressLine(record, performance.now() - this.#began));
       if (result.verdict !== "not run") {
@@ -98,7 +115,14 @@ export class ReportedRun implements Disposable {
       }
       this.#pictured[offset + index] = result;
     };
-    return runEach(scenarios, { ...this.#terms, concurrency, over: this.signal, finished });
+    const started = ({ name, title }: OwnScenario, index: number): void => {
+      const place = Array.isArray(scenarios) ? `${index + 1} of ${scenarios.length}` : String(index + 1);
+      this.#say(
+        folded(printable(`${elapsed(performance.now() - this.#began)}  ${place}, ${name}: ${title}`), INDENT),
+      );
+    };
+    const inTurn = this.#terms.testsApplication === true && { started, isLast };
+    return runEach(scenarios, { ...this.#terms, ...inTurn, concurrency, over: this.signal, finished });
   }
 
   /** Scripts mostly wait, so more of them run at once. Every figure links to a timeline, so all are kept. */
@@ -119,6 +143,11 @@ export class ReportedRun implements Disposable {
     );
   }
 
+  #sayRepeats(): void {
+    for (const { name, repeat } of this.records.filter((record) => record.repeat).slice(0, SHOWN_MAX))
+      this.#say(printable(`repeat ${name}: ${repeat}`));
+  }
+
   /** Returns the exit code and the path of the report. */
   finish(comparison?: Comparison): { readonly code: number; readonly report: string } {
     const [folder, about, pictured] = [this.#folder, this.about, this.#pictured.filter(Boolean)];
@@ -132,7 +161,9 @@ export class ReportedRun implements Disposable {
     const tables = comparison && tablesOf(played).map((table) => tableAsMarkup(table, comparison.commandOf));
     const sums = summaryOf(this.records);
     // Asked again for each file, since a file that could not be written fails the run.
-    const verdict = () => runVerdictOf(this.records, { ...this.#terms, locks, trouble: folder.trouble });
+    const needsEveryVerdict = this.#terms.testsApplication;
+    const verdict = () =>
+      runVerdictOf(this.records, { ...this.#terms, needsEveryVerdict, locks, trouble: folder.trouble });
     const summary = () => ({ ...verdict(), ...about, ...sums, locks });
     folder.close();
     const report = folder.write("report.html", reportOf(pictured, { ...about, verdicts }, verdict(), tables));
@@ -140,12 +171,27 @@ export class ReportedRun implements Disposable {
     folder.write("summary.json", `${JSON.stringify(summary(), undefined, 2)}\n`);
     if (this.#terms.json === true) this.#output.line(printableJson(summary()));
     if (verdicts === undefined) this.#say(`\n${renderTable(pictured)}`);
-    const lines = ["", ...(verdicts ?? summaryLines(sums)), "", printable(verdict().headline)];
-    this.#say(lines.map((line) => folded(line)).join("\n"));
-    this.#say(`report: ${report}\nthis run: ${folder.path}\nagain, with the same seed: ${about.command}`);
-    for (const { failure } of verdict().checks) if (failure !== undefined) this.#output.error(failure);
+    const lines = ["", ...(verdicts ?? summaryLines(sums)), "", verdict().headline];
+    this.#say(lines.map((line) => folded(printable(line))).join("\n"));
+    this.#sayRepeats();
+    this.#say(
+      `report: ${report}\nthis run: ${folder.path}\nagain, with the same seed: ${printable(about.command)}`,
+    );
+    for (const { failure } of verdict().checks)
+      if (failure !== undefined) this.#output.error(printable(failure));
     return { code: this.#signalCode ?? (verdict().verdict === "passed" ? 0 : 1), report };
   }
+}
+
+/** Later scenarios would find the same damage in the data, or wait for a lock in vain again. */
+function isLast(result: ReportedScenario): string | undefined {
+  if (result.verdict === "not run") return undefined;
+  if (result.hasFailedCheck) return `the check has failed after ${result.scenario.name}`;
+  return result.figures.leases === 0 ? `no lock was taken in ${result.scenario.name}` : undefined;
+}
+
+function elapsed(ms: number): string {
+  return `${(ms / 1_000).toFixed(1)} s`.padStart(9);
 }
 
 /** Lines of reasons that are printed for one scenario. */
@@ -162,9 +208,8 @@ function progressLine(
   const more = reasons.length > SHOWN_MAX ? [`and ${reasons.length - SHOWN_MAX} more`] : [];
   const sign = `${MARKS[verdict]} ${verdict === "failed" ? "FAILED" : verdict}`;
   const leases = figures === undefined ? "" : ` ${counted(figures.leases, "lease")}`;
-  const seconds = `${(elapsedMs / 1_000).toFixed(1)} s`.padStart(9);
   return [
-    `${seconds}  ${sign.padEnd(13)}${printable(name).padEnd(42)}${leases}`.trimEnd(),
+    `${elapsed(elapsedMs)}  ${sign.padEnd(13)}${printable(name).padEnd(42)}${leases}`.trimEnd(),
     ...[...reasons.slice(0, SHOWN_MAX), ...more].map((text) => folded(INDENT + printable(text), INDENT)),
   ].join("\n");
 }

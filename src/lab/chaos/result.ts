@@ -32,6 +32,8 @@ export interface FinishedScenario {
   readonly worst?: Moment | undefined;
   /** A risk that does not fail the scenario. */
   readonly warning?: string | undefined;
+  /** The user's check failed, so later scenarios may find the same damage. */
+  readonly hasFailedCheck?: true;
   /** Of the compared library. */
   readonly version?: string | undefined;
   /** What the script of a comparison measured. */
@@ -53,6 +55,8 @@ export type Measurements = Readonly<Record<string, number | string | undefined>>
 /** A failure that a stall or an unlucky client may explain. `runScenarios` reports it as "not run", with the reason. */
 export type UnjudgedScenario = Omit<FinishedScenario, "verdict"> & {
   readonly verdict: "not judged";
+  /** The user's code took no lock under the faults, which fails the run. */
+  readonly isUntested?: true;
   readonly reason: string;
 };
 

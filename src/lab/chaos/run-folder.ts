@@ -1,5 +1,14 @@
 /** Each run has a folder under `runs/`. The latest files are also copied to fixed paths for CI to upload. */
-import { copyFileSync, cpSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  cpSync,
+  lstatSync,
+  mkdirSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { basename, join } from "node:path";
 
 import { messageOf } from "../../text.ts";
@@ -18,7 +27,8 @@ export class RunFolder {
   constructor(above: string, startedAt: string, seed: string) {
     const name = `${startedAt.slice(0, 19).replaceAll(":", "-")}-${fileName(seed)}`;
     this.#above = above;
-    this.path = join(above, "runs", name);
+    makeFolder(join(above, "runs"));
+    this.path = newFolder(join(above, "runs", name));
     makeFolder(join(this.path, HISTORIES));
   }
 
@@ -33,8 +43,11 @@ export class RunFolder {
   write(name: string, text: string): string {
     const latest = join(this.#above, name);
     this.#attempt(() => {
-      writeFileSync(join(this.path, name), text);
-      copyFileSync(join(this.path, name), latest);
+      const [own, draft] = [join(this.path, name), join(this.path, `${name}.latest`)];
+      writeFileSync(own, text);
+      copyFileSync(own, draft);
+      // Two runs that end together must not write into one file.
+      renameSync(draft, latest);
     });
     return latest;
   }
@@ -43,12 +56,16 @@ export class RunFolder {
   close(): void {
     const latest = join(this.#above, HISTORIES);
     this.#attempt(() => {
-      rmSync(latest, { recursive: true, force: true });
+      const draft = join(this.path, `${HISTORIES}.latest`);
       try {
-        symlinkSync(join("runs", basename(this.path), HISTORIES), latest);
+        symlinkSync(join("runs", basename(this.path), HISTORIES), draft);
       } catch {
-        cpSync(join(this.path, HISTORIES), latest, { recursive: true });
+        cpSync(join(this.path, HISTORIES), draft, { recursive: true });
       }
+      // A rename replaces the link of another run in one step.
+      if (lstatSync(latest, { throwIfNoEntry: false })?.isDirectory())
+        rmSync(latest, { recursive: true, force: true });
+      renameSync(draft, latest);
     });
   }
 
@@ -57,6 +74,19 @@ export class RunFolder {
       write();
     } catch (error) {
       this.trouble ??= messageOf(error);
+    }
+  }
+}
+
+/** Runs that start in the same second with one seed get a number. */
+function newFolder(wanted: string): string {
+  for (let number = 1; ; number++) {
+    const path = number === 1 ? wanted : `${wanted}-${number}`;
+    try {
+      mkdirSync(path);
+      return path;
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
     }
   }
 }

@@ -2,6 +2,7 @@
 import { randomInt } from "node:crypto";
 import { availableParallelism } from "node:os";
 
+import { isApplication } from "./cast.ts";
 import { fields, flag, listOf, type Rule, text, whole } from "./form/rules.ts";
 import { checkScenario } from "./form/scenario-form.ts";
 import { obstacleTo } from "./real/abilities.ts";
@@ -14,7 +15,7 @@ import { workerIn } from "./worker.ts";
 import type { World } from "./world.ts";
 import { isTrial, obstacleToTrial, runTrial, siteOf } from "./compare/trial.ts";
 import { runIn } from "./runner.ts";
-import { checked } from "./user-check.ts";
+import { type CheckOptions, checked } from "./user-check.ts";
 
 export interface RunOptions {
   /** Seeds the lengths of sections and rests. Default: random; each result includes its seed. */
@@ -62,7 +63,10 @@ function withoutDoubt(result: ReportedScenario): ScenarioResult {
   return { verdict: "not run", scenario: result.scenario, reason: `not judged: ${result.reason}` };
 }
 
-interface EachOptions extends Omit<RunOptions, "finished"> {
+interface EachOptions extends Omit<RunOptions, "finished">, CheckOptions {
+  readonly started?: ((scenario: Scenario, index: number) => void) | undefined;
+  /** Why the scenarios after this one are not worth running. */
+  readonly isLast?: ((result: ReportedScenario) => string | undefined) | undefined;
   readonly finished?: ((result: ReportedScenario, index: number) => void) | undefined;
   /** Aborts when the time of the run is over. */
   readonly over?: AbortSignal | undefined;
@@ -73,15 +77,25 @@ export async function runEach(
   scenarios: Iterable<Scenario | OwnScenario>,
   options: EachOptions,
 ): Promise<void> {
-  const { concurrency = availableParallelism() + 1, finished = () => {} } = options;
+  // Copies of a program share the user's data, which scenarios on different servers would not protect from each other.
+  const sharesData = Array.isArray(scenarios) && (scenarios as readonly Scenario[]).some(isApplication);
+  const { concurrency = sharesData ? 1 : availableParallelism() + 1, finished = () => {} } = options;
   const seed = options.seed ?? drawnSeed();
   const queue = scenarios[Symbol.iterator]();
   const errors: unknown[] = [];
   let started = 0;
+  let reason: string | undefined;
   const work = async (): Promise<void> => {
     for (let next = queue.next(); next.done !== true && errors.length === 0; next = queue.next()) {
       const index = started++;
-      finished(await judged(next.value as Scenario, seed, options), index);
+      const scenario = next.value as Scenario;
+      if (reason === undefined && options.over?.aborted !== true) options.started?.(scenario, index);
+      const result: ReportedScenario =
+        reason === undefined
+          ? await judged(scenario, seed, options)
+          : { verdict: "not run", scenario, reason };
+      reason ??= options.isLast?.(result);
+      finished(result, index);
     }
   };
   // After an error, running scenarios finish but no new ones start.
@@ -97,7 +111,9 @@ const REPEATS = 2;
 async function judged(scenario: Scenario, seed: string, options: EachOptions): Promise<ReportedScenario> {
   const play = () => playedOnce(scenario, `${seed}/${scenario.name}`, options);
   let result = await play();
-  for (let left = REPEATS; left > 0 && result.verdict === "not judged"; left--) result = await play();
+  const mayHelp = (last: ReportedScenario) =>
+    last.verdict === "not judged" && !(last.isUntested && isApplication(scenario));
+  for (let left = REPEATS; left > 0 && mayHelp(result); left--) result = await play();
   return result;
 }
 
@@ -110,8 +126,8 @@ async function playedOnce(scenario: Scenario, seed: string, options: EachOptions
   try {
     over.throwIfAborted();
     const result = await stage.play();
-    // Closing the world fails whatever the scenario was waiting for.
-    over.throwIfAborted();
+    // Closing the world fails whatever the scenario was waiting for, but causes neither two holders nor a wrong fence.
+    if (!isUnsafe(result)) over.throwIfAborted();
     return result;
   } catch (error) {
     if (!over.aborted) throw error;
@@ -121,13 +137,20 @@ async function playedOnce(scenario: Scenario, seed: string, options: EachOptions
   }
 }
 
+function isUnsafe(result: ReportedScenario): boolean {
+  if (result.verdict !== "failed") return false;
+  return (
+    result.hasFailedCheck === true || result.violations.some(({ property }) => /^S[1-4]$/.test(property))
+  );
+}
+
 interface Stage {
   readonly world: World;
   readonly play: () => Promise<ReportedScenario>;
 }
 
 /** A string says why the scenario cannot run. */
-async function stageFor(scenario: Scenario, seed: string, options: RunOptions): Promise<Stage | string> {
+async function stageFor(scenario: Scenario, seed: string, options: EachOptions): Promise<Stage | string> {
   const missingServers = (urls?: readonly string[]) => (urls ? undefined : serversUnavailable());
   if (isTrial(scenario)) {
     const obstacle = missingServers(scenario.urls) ?? obstacleToTrial(scenario);
@@ -137,8 +160,8 @@ async function stageFor(scenario: Scenario, seed: string, options: RunOptions): 
   checkScenario(scenario);
   const { simulated, nodes } = options;
   const { module } = scenario.work;
-  // Loaded up front: a virtual clock cannot wait for an import, and a broken module should fail early.
-  const worker = module === undefined ? undefined : await workerIn(module);
+  // A virtual clock cannot wait for an import. Real clients import the module themselves: here it would lock on the user's servers.
+  const worker = module === undefined || !simulated ? undefined : await workerIn(module);
   const obstacle = simulated
     ? simulationObstacleTo(scenario)
     : (missingServers(nodes) ?? obstacleTo(scenario, nodes?.length));
@@ -146,7 +169,10 @@ async function stageFor(scenario: Scenario, seed: string, options: RunOptions): 
   const world = simulated
     ? new SimulatedWorld(scenario, seed, worker)
     : new RealWorld(scenario, seed, { urls: nodes });
-  return { world, play: () => world.run(runIn(world, scenario, seed)).then(checked) };
+  return {
+    world,
+    play: () => world.run(runIn(world, scenario, seed)).then((result) => checked(result, options)),
+  };
 }
 
 const OPTIONS: Readonly<Record<keyof RunOptions, Rule>> = {

@@ -23,35 +23,49 @@ export interface Criteria {
   /** The scenarios of an earlier run. */
   readonly baseline?: readonly ScenarioRecord[] | undefined;
   readonly locks?: readonly LockVerdict[] | undefined;
+  /** What the run cannot judge, such as data without a check. */
+  readonly caveat?: string | undefined;
+  /** Whether every scenario needs a verdict, as in the test of an application. */
+  readonly needsEveryVerdict?: boolean | undefined;
   /** Why a file could not be written. */
   readonly trouble?: string | undefined;
 }
 
 export function runVerdictOf(
   records: readonly ScenarioRecord[],
-  { limits = [], baseline, locks, trouble }: Criteria,
+  { limits = [], baseline, locks, trouble, caveat, needsEveryVerdict }: Criteria,
 ): RunVerdict {
   const check = (name: string, lead: string, found: string | undefined): RunCheck => ({
     name,
     failure: found ? `${lead}: ${found}` : undefined,
   });
   const open = locks?.filter(({ verdict }) => verdict === "not judged").map(({ lock }) => lock);
+  const gap = missingVerdicts(records, needsEveryVerdict);
   const checks = [
     ...limits.map(({ text, exceededIn }) =>
       check(`limit ${text}`, `beyond the limit "${text}"`, exceededIn(records)),
     ),
     ...(baseline ? [check("earlier run", "worse than the earlier run", regressions(baseline, records))] : []),
     ...[
-      { name: "complete run", failure: incompleteness(records) },
+      { name: "complete run", failure: gap === undefined ? incompleteness(records) : undefined },
+      check("every scenario judged", "no verdict on", gap),
       check("every lock judged", "no verdict on", open?.join(", ")),
       check("complete report", "the report is incomplete", trouble),
     ].filter(({ failure }) => failure !== undefined),
   ];
   const failures = checks.flatMap(({ failure }) => failure ?? []);
-  const hasFailed = failures.length > 0 || records.some(({ verdict }) => verdict === "failed");
+  const failed = records.filter(({ verdict }) => verdict === "failed");
+  const hasFailed = failures.length + failed.length > 0;
+  const isOpen = gap !== undefined && failures.length + failed.length === 1;
+  const word = isOpen ? "NOT JUDGED" : hasFailed ? "FAILED" : "Passed";
   const counts = locks === undefined ? tally(records) : tallyOfLocks(locks);
-  const headline = `${hasFailed ? "FAILED" : "Passed"}: ${[...failures, counts].join("; ")}`;
+  const headline = `${word}: ${[caveat, ...failures, counts].filter(Boolean).join("; ")}`;
   return { verdict: hasFailed ? "failed" : "passed", headline, checks };
+}
+
+function missingVerdicts(records: readonly ScenarioRecord[], needsAll = false): string | undefined {
+  const open = records.filter((each) => each.isUntested || (needsAll && each.verdict === "not judged"));
+  return open[0] && `${open.map(({ name }) => name).join(", ")}: ${open[0].reasons[0]}`;
 }
 
 function tallyOfLocks(locks: readonly LockVerdict[]): string {

@@ -1,15 +1,19 @@
 /** Runs a scenario: starts the work, injects the faults, heals them, checks recovery and judges the history. */
 import { leadMs, quarantineMs } from "../../clock/validity.ts";
 import { CHECKERS, type Property, UNCONDITIONAL } from "../history/checkers.ts";
-import { eventsOf, type History, type HistoryEvent } from "../history/history.ts";
+import type { History } from "../history/history.ts";
+import { Prng } from "../sim/prng.ts";
+import { isApplication } from "./cast.ts";
+import { gapsOf, whyUntested } from "./coverage.ts";
+import { Cues, NoHolder } from "./cues.ts";
 import { remedyOf } from "./faults.ts";
 import { lockerOptionsOf } from "./locker-options.ts";
-import { type Course, isLuck, isPatient, unmet } from "./outcomes.ts";
-import { clientOf } from "./journal.ts";
+import { type Course, isAboutSafety, isLuck, isPatient, unmet } from "./outcomes.ts";
+import { LockWatch } from "./lock-watch.ts";
 import { longestFree, STARVED_MS } from "../history/overlaps.ts";
 import type { PlayedScenario } from "./result.ts";
-import type { Cue, Fault, Scenario, Step } from "./scenario.ts";
-import { type EventCue, type Interception, NoServers, type WireCue, type World } from "./world.ts";
+import type { Fault, Scenario, Step } from "./scenario.ts";
+import { NoServers, type World } from "./world.ts";
 import { judge } from "./verdict.ts";
 import { Defect } from "./worker.ts";
 import { messageOf } from "../../text.ts";
@@ -24,16 +28,23 @@ const LATE_MS = 10_000;
 const LOOK_MS = 100;
 /** Pending releases are sent again as soon as a node is back. */
 const SETTLE_MS = 2_000;
-/** The expiry of a longer lock is not waited for. */
-const LOCK_MS_MAX = 60_000;
+/** Added to the recovery of a primary with replicas: two mandates, and the default `addressMoveMs`. */
+const FAILOVER_MS = 10_000;
+/** How long other clients work on a holder's keys after its locks have expired. */
+const TAKE_OVER_MS = 1_000;
+/** How long an application may take to its first lock, and how often each copy may fail before it. */
+const [START_MS, FAILED_STARTS] = [30_000, 3];
+/** How long an application may take to end. */
+const REST_MS = 8_000;
 
 export async function runIn(world: World, scenario: Scenario, seed: string): Promise<PlayedScenario> {
-  const run = new Run(world, scenario);
+  const run = new Run(world, scenario, seed);
   try {
     await run.play();
   } catch (error) {
     if (error instanceof NoServers) run.obstacle = error.message;
-    (error instanceof Defect ? world.defects : run.failures).push(messageOf(error));
+    if (error instanceof NoHolder) run.unplaced = error.message;
+    else (error instanceof Defect ? world.defects : run.failures).push(messageOf(error));
   } finally {
     await world.close();
   }
@@ -44,6 +55,12 @@ class Run {
   readonly failures: string[] = [];
   /** Why the scenario could not begin. */
   obstacle: string | undefined;
+  /** Why a fault could not be placed. */
+  unplaced: string | undefined;
+  readonly #warnings: string[] = [];
+  readonly #cues: Cues;
+  readonly #locks: LockWatch;
+  readonly #isApplication: boolean;
   readonly #world: World;
   readonly #scenario: Scenario;
   readonly #stepsAt: number[] = [];
@@ -52,10 +69,11 @@ class Run {
   #undoing: Promise<void>[] = [];
   #startedAt: number;
   #healedAt = Infinity;
-  /** A fault never came, since other clients had all the turns. */
-  #isUnlucky = false;
 
-  constructor(world: World, scenario: Scenario) {
+  constructor(world: World, scenario: Scenario, seed: string) {
+    this.#cues = new Cues(world, new Prng(`${seed}/holds`).next());
+    this.#locks = new LockWatch(world.journal);
+    this.#isApplication = isApplication(scenario);
     this.#world = world;
     this.#scenario = scenario;
     this.#startedAt = world.now();
@@ -66,9 +84,10 @@ class Run {
     await world.begin();
     this.#startedAt = world.now();
     world.journal.add({ at: this.#startedAt, type: "promised", promises: this.#promises() });
+    if (this.#isApplication) await this.#awaitApplication();
     let place = 0;
     for (const step of this.#scenario.steps) {
-      await this.#take(step, place);
+      await this.#repeat(step, place);
       place = world.journal.length;
     }
     await world.sleep(this.#scenario.afterMs ?? AFTER_MS);
@@ -77,14 +96,15 @@ class Run {
     await this.#untilMet();
     await world.passed();
     await this.#heal();
+    if (this.#isApplication) return this.#finishApplication();
     await world.rest();
     await world.confirm(this.#recoveryMs());
     await this.#settle();
   }
 
   get #hasOwnWork(): boolean {
-    const { module, command } = this.#scenario.work;
-    return module !== undefined || command !== undefined;
+    const { module, program, command } = this.#scenario.work;
+    return (module ?? program ?? command) !== undefined;
   }
 
   /** Gives a slow machine time to meet the expectations that can still be met. */
@@ -102,102 +122,119 @@ class Run {
   result(seed: string): PlayedScenario {
     const course = this.#course(this.#world.journal.history().filter(({ at }) => at < this.#healedAt));
     const isUnlucky = this.#hasOwnWork && this.#hadNoLuck(course);
+    const untested =
+      this.#hasOwnWork && this.obstacle === undefined && !isUnlucky
+        ? whyUntested(this.#world.journal.history(), this.#world, this.unplaced)
+        : undefined;
+    this.#world.defects.push(...unmet(course, isAboutSafety));
     return judge(this.#world, {
       scenario: this.#scenario,
       seed,
       startedAt: this.#startedAt,
       promises: this.#promises(),
       waits: [...this.failures, ...unmet(course, isPatient)],
-      unmet: unmet(course, (outcome) => !isPatient(outcome)),
+      unmet: unmet(course, (outcome) => !isPatient(outcome) && !isAboutSafety(outcome)),
+      untested,
+      warnings: [...this.#warnings, ...gapsOf(this.#world)],
       doubt: this.obstacle ?? (isUnlucky ? "a client got no turn: others were always first" : undefined),
     });
   }
 
   /** Few locks are fair, so one client may get no turn by chance. */
   #hadNoLuck(course: Course): boolean {
-    if (this.failures.length > 0) return this.#isUnlucky;
+    if (this.failures.length > 0) return this.#cues.isUnlucky;
     const free = longestFree(course.history, this.#healedAt);
     const isStarved = free === undefined || free.to - free.from >= STARVED_MS;
     const unlucky = unmet(course, isLuck).length;
     return !isStarved && unlucky > 0 && unlucky === unmet(course).length;
   }
 
-  async #take(step: Step, place: number): Promise<void> {
-    const { once, afterMs = 0, fault, forMs } = step;
-    const kept = await this.#await(once, place);
-    await this.#world.sleep(afterMs);
+  async #repeat(step: Step, place: number): Promise<void> {
+    const world = this.#world;
+    const { times = 1, withinMs = 0 } = step.repeat ?? {};
+    const began = world.now();
+    this.#stepsAt.push(await this.#take(step, place, this.#cueMs()));
+    for (let taken = 1; taken < times; taken++) {
+      const spentMs = world.now() - began;
+      const spareMs = withinMs - spentMs - spentMs / taken;
+      if (spareMs <= 0) return;
+      try {
+        await this.#take(
+          step,
+          world.journal.length,
+          Math.max(CUE_MS, Math.min(this.#cueMs(), Math.round(spareMs))),
+        );
+      } catch (error) {
+        // The program may have run out of work.
+        if (error instanceof NoHolder) return;
+        throw error;
+      }
+    }
+  }
+
+  /** Resolves to the time of the fault. */
+  async #take(
+    { once, afterMs = 0, fault: given, forMs, untilExpiry }: Step,
+    place: number,
+    cueMs: number,
+  ): Promise<number> {
+    const world = this.#world;
+    const kept = once && (await this.#cues.await(once, place, cueMs));
+    const { holder = 0 } = this.#cues;
+    const fault = "clients" in given && given.clients?.length === 0 ? { ...given, clients: [holder] } : given;
+    await world.sleep(afterMs);
     await this.#inflict(fault);
-    this.#stepsAt.push(this.#world.now());
+    const at = world.now();
     kept?.release();
     const remedy = remedyOf(fault);
-    if (forMs === undefined || remedy === undefined) return;
-    const undoing = this.#undoLater(fault, remedy, forMs);
-    // `play` awaits this later; avoid an unhandled rejection until then.
-    undoing.catch(() => {});
-    this.#undoing.push(undoing);
-  }
-
-  async #await(cue: Cue | undefined, place: number): Promise<Interception | undefined> {
-    if (cue === undefined) return undefined;
-    if ("node" in cue) return this.#intercept(cue);
-    const happening = cue.has === "every node" ? this.#hasEveryNode(cue.client) : this.#happens(cue, place);
-    const client = `c${cue.client}`;
-    try {
-      await this.#within(happening, client, `client ${cue.client} has ${cue.has}`);
-    } catch (error) {
-      if (
-        cue.has === "acquired" &&
-        this.#world.journal.countSince(place, ({ type }) => type === "acquired") > 0
-      )
-        this.#isUnlucky = true;
-      throw error;
+    if (untilExpiry === true) {
+      await world.sleep(LOOK_MS);
+      await world.sleep(Math.max(0, this.#locks.expiryOf(`c${holder}`) - world.now()) + TAKE_OVER_MS);
+      if (remedy !== undefined) await this.#inflict(remedy);
+      // What a resumed holder does next must not be cut off by the next fault.
+      await world.sleep(AFTER_MS);
+    } else if (forMs !== undefined && remedy !== undefined) {
+      const undoing = this.#undoLater(fault, remedy, forMs);
+      // `play` awaits this later; avoid an unhandled rejection until then.
+      undoing.catch(() => {});
+      this.#undoing.push(undoing);
     }
-    return undefined;
+    return at;
   }
 
-  async #hasEveryNode(client: number): Promise<void> {
-    const end = this.#world.now() + CUE_MS;
-    const isOwn = (holder: string | undefined) => holder !== undefined && clientOf(holder) === `c${client}`;
-    while (this.#world.now() < end && !(await this.#world.holders()).every(isOwn))
+  #cueMs(): number {
+    if (this.#isApplication) return Math.round(CUE_MS + this.#recoveryMs() / 2);
+    return CUE_MS + (this.#hasOwnWork ? Math.round(this.#lockLeftMs()) : 0);
+  }
+
+  /** Resolves to whether a lock was granted or extended after `since`. */
+  async #locksAgain(since: number, ms: number, isHopeless = () => false): Promise<boolean> {
+    const end = this.#world.now() + ms;
+    while (this.#locks.grantedAt <= since && this.#world.now() < end && !isHopeless())
       await this.#world.sleep(LOOK_MS);
+    return this.#locks.grantedAt > since;
   }
 
-  async #intercept(cue: WireCue): Promise<Interception> {
-    const interception = this.#world.intercept(cue);
-    const happens =
-      "hears" in cue
-        ? `client ${cue.client} hears ${cue.hears} from node ${cue.node}`
-        : `client ${cue.client} sends a request to ${cue.request} to node ${cue.node}`;
-    try {
-      await this.#within(interception.caught, `c${cue.client}`, happens);
-    } catch (error) {
-      interception.release();
-      throw error;
-    }
-    return interception;
+  async #awaitApplication(): Promise<void> {
+    const { elsewhere, exits, defects, clients } = this.#world;
+    const end = this.#world.now() + CUE_MS;
+    const keepsFailing = (client: string) => (exits.get(client)?.length ?? 0) >= FAILED_STARTS;
+    const isHopeless = () =>
+      defects.length > 0 || clients.every(keepsFailing) || (elsewhere.size > 0 && this.#world.now() > end);
+    if (!(await this.#locksAgain(-Infinity, START_MS, isHopeless))) throw new NoHolder("it took no lock");
+    await this.#world.sleep(OWN_MS);
   }
 
-  #happens({ client, has, times = 1 }: EventCue, place: number): Promise<void> {
-    const { journal } = this.#world;
-    const type = has === "asked" ? "acquiring" : has;
-    const isIt = (event: HistoryEvent) =>
-      event.type === type && "client" in event && event.client === `c${client}`;
-    return new Promise((resolve) => {
-      const look = () => {
-        if (journal.countSince(place, isIt) < times) return;
-        stop();
-        resolve();
-      };
-      const stop = journal.listen(look);
-      look();
-    });
-  }
-
-  async #within(happening: Promise<void>, who: string, what: string): Promise<void> {
-    const ms = CUE_MS + (this.#hasOwnWork ? Math.max(0, Math.round(this.#lockLeftMs())) : 0);
-    const late = this.#world.sleep(ms).then(() => "late");
-    if ((await Promise.race([happening, late])) === "late")
-      throw new Error(`waited ${ms} ms in vain for this: ${what}${this.#world.lastErrors.get(who) ?? ""}`);
+  /** An application may have no work left, so only a refusal shows that it has not recovered. */
+  async #finishApplication(): Promise<void> {
+    const world = this.#world;
+    const ms = Math.round(this.#recoveryMs());
+    if (await this.#locksAgain(this.#healedAt, ms)) await world.sleep(OWN_MS);
+    else if (this.#locks.refusedAt > this.#healedAt + ms / 2)
+      this.failures.push(`no client got a lock within ${ms} ms after everything was repaired`);
+    else this.#warnings.push("it took no lock after the repair, so its recovery was not tested");
+    // A turn that waits for a lock without a limit never ends.
+    await Promise.race([world.rest(), world.sleep(REST_MS)]);
   }
 
   async #inflict(fault: Fault): Promise<void> {
@@ -232,17 +269,19 @@ class Run {
 
   /** The longest wait of a client after the healing: connections, quarantines, locks of dead clients, and the turns of others. */
   #recoveryMs(): number {
-    const { maxTtlMs, clockWindowMs, rules } = lockerOptionsOf(this.#scenario.locker);
+    const { maxTtlMs, clockWindowMs, addressMoveMs = 0, rules } = lockerOptionsOf(this.#scenario);
     const { clients = 3 } = this.#scenario.work;
     const lockMs = Math.max(maxTtlMs, this.#lockLeftMs());
-    return 5_000 + 2 * quarantineMs(maxTtlMs, rules) + lockMs + leadMs(clockWindowMs) + clients * 500;
+    const failoverMs = this.#scenario.cluster?.failover === undefined ? 0 : FAILOVER_MS + addressMoveMs;
+    const quarantinesMs =
+      2 * quarantineMs(Math.max(maxTtlMs, this.#isApplication ? this.#locks.longestMs : 0), rules) +
+      failoverMs;
+    return 5_000 + quarantinesMs + lockMs + leadMs(clockWindowMs) + clients * 500;
   }
 
   /** A worker's own lock may last for longer than the scenario knows, and its holder may be dead. */
   #lockLeftMs(): number {
-    const now = this.#world.now();
-    const ends = eventsOf(this.#world.journal.history(), "acquired").map(({ until }) => until);
-    return Math.max(0, ...ends.filter((end) => end < now + LOCK_MS_MAX)) - now;
+    return Math.max(0, this.#locks.expiryOf() - this.#world.now());
   }
 
   /** The properties whose assumptions the scenario respects. */

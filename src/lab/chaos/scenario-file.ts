@@ -3,12 +3,23 @@
 import { dataInFile, flagIn, numberIn, withTexts } from "../../options/data-file.ts";
 import { messageOf, shown } from "../../text.ts";
 import { orUsage, UsageError } from "../usage.ts";
+import { isObject } from "./form/rules.ts";
 import { checkScenario } from "./form/scenario-form.ts";
 import type { Scenario } from "./scenario.ts";
 import { defaultExportOf } from "./user-module.ts";
 
 /** Free-text fields. Other strings are normalised to a number, a boolean or a lower-case word. */
-const FREE: readonly string[] = ["name", "title", "breaks", "code", "module", "command", "check", "args"];
+const FREE: readonly string[] = [
+  "name",
+  "title",
+  "breaks",
+  "code",
+  "module",
+  "program",
+  "command",
+  "check",
+  "args",
+];
 
 function meantBy(text: string, field: string): unknown {
   if (FREE.includes(field)) return text;
@@ -16,8 +27,11 @@ function meantBy(text: string, field: string): unknown {
   return numberIn(value) ?? flagIn(value) ?? value.toLowerCase();
 }
 
-/** `file`: a module whose default export is a list of scenarios, or the same list as JSON. */
-export async function scenariosInFile(file: string): Promise<readonly Scenario[]> {
+/** `file`: a module whose default export is a list of scenarios, or the same list as JSON. `complete` adds what the command line says. */
+export async function scenariosInFile(
+  file: string,
+  complete: (scenario: Scenario) => Scenario = (scenario) => scenario,
+): Promise<readonly Scenario[]> {
   let list: unknown;
   try {
     list = /\.jsonc?$/i.test(file) ? withTexts(dataInFile(file), meantBy) : await defaultExportOf(file);
@@ -28,7 +42,7 @@ export async function scenariosInFile(file: string): Promise<readonly Scenario[]
   }
   if (!Array.isArray(list) || list.length === 0)
     throw new UsageError(`--scenarios: ${shown(file)} needs a default export that is a list of scenarios`);
-  const scenarios = list as Scenario[];
+  const scenarios = (list as Scenario[]).map((each) => (isObject(each) ? complete(each) : each));
   orUsage(() => scenarios.forEach(checkScenario), "scenarios");
   const names = scenarios.map(({ name }) => name);
   const twice = names.find((name, index) => names.indexOf(name) < index);

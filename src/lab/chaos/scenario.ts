@@ -20,7 +20,7 @@ export interface Scenario {
   readonly expect: Expectation;
 }
 
-/** A scenario with your own worker: `work` has a `module` or a `command` in place of a kind. */
+/** A scenario with your own worker: `work` has a `module`, a `program` or a `command` in place of a kind. */
 export type OwnScenario = Omit<Scenario, "work"> & { readonly work: Omit<Work, "kind"> };
 
 export interface ClusterPlan {
@@ -30,6 +30,11 @@ export interface ClusterPlan {
   readonly aof?: boolean;
   /** More arguments for redis-server. */
   readonly args?: readonly string[];
+  /**
+   * In `single` mode: node 1 is a primary, and the other nodes are its replicas (default 2 nodes). Clients find the primary through three
+   * Sentinels, or through one address that moves; network faults call that address node 1. Default: no replicas.
+   */
+  readonly failover?: "sentinel" | "address";
 }
 
 /** The options of every client's locker. */
@@ -47,6 +52,8 @@ export interface LockerPlan {
   readonly clockWindowMs?: number;
   readonly nodeTimeoutMs?: number;
   readonly restartGuard?: "strict" | "trust";
+  /** Default that of the library. A scenario's address moves for all clients at once, so 0 is safe. */
+  readonly addressMoveMs?: number;
 }
 
 /** The clients' work with the lock of one key until the steps are over; every client is a process of its own. */
@@ -59,6 +66,11 @@ export interface Work {
   readonly kind: "mutex" | "counter" | "register" | "herd" | "long-hold";
   /** Your own worker in place of a kind: a JavaScript module whose default export is a `Worker`. A path from the current folder, or a `file:` URL. */
   readonly module?: string | undefined;
+  /**
+   * Your own Node.js program in place of a kind, such as `["node", "app.js"]`. Each client is a copy of it, which is restarted when it ends.
+   * `HOLDFAST_` variables give it the servers, and those options that `locker` names.
+   */
+  readonly program?: readonly string[] | undefined;
   /** Your own lock or worker in any language, in place of a kind: the command of its adapter. */
   readonly command?: readonly string[] | undefined;
   /** How many clients; default 3. */
@@ -86,9 +98,18 @@ export interface Step {
   readonly fault: Fault;
   /** The step is repaired after this time, while the next steps run. */
   readonly forMs?: number;
+  /** In place of `forMs`: the next step waits until the caught holder's locks have expired, and the fault is then repaired. */
+  readonly untilExpiry?: boolean;
+  /** Takes the step `times` times, or fewer if another one would end after `withinMs`. Default once. */
+  readonly repeat?: { readonly times: number; readonly withinMs: number };
 }
 
 export type Cue =
+  /**
+   * A module or program is in the middle of a hold, and is frozen until the fault has happened. From this step on, `clients: []` in a fault
+   * means that client.
+   */
+  | { readonly holds: "any client" }
   /** An event of this client, since the step before. */
   | {
       readonly client: number;
@@ -97,6 +118,8 @@ export type Cue =
     }
   /** This client's lock is on every node. */
   | { readonly client: number; readonly has: "every node" }
+  /** With `cluster.failover`: a majority of the Sentinels names this node, or the address leads to it. */
+  | { readonly primary: number }
   /** A request on its way to a node: the request, or its reply, waits until the fault has happened. */
   | {
       readonly client: number;
@@ -107,7 +130,7 @@ export type Cue =
   /** A node notifies this waiting client that the key is free: the notice waits until the fault has happened. */
   | { readonly client: number; readonly node: number; readonly hears: "a release" };
 
-export type Fault = NodeFault | ClusterFault | ClockFault | NetworkFault | ClientFault;
+export type Fault = NodeFault | ClusterFault | FailoverFault | ClockFault | NetworkFault | ClientFault;
 
 /**
  * `kill` is SIGKILL and `pause` is SIGSTOP. `hang up on listeners` closes subscriber connections, `forbid notices` blocks release
@@ -152,6 +175,15 @@ export interface ClusterFault {
   readonly do: "take the master's place" | "take the slot";
   /** The new master. */
   readonly nodes: readonly [number];
+}
+
+/**
+ * With `cluster.failover` only. `become the primary` is `SENTINEL FAILOVER`, or a promotion and a move of the address; the old primary keeps
+ * its connections and accepts writes. `isolate` cuts a server off from Sentinels and replicas, but not from its clients.
+ */
+export interface FailoverFault {
+  readonly do: "become the primary" | "become a replica" | "isolate" | "end the isolation";
+  readonly nodes: readonly number[];
 }
 
 export interface ClockFault {
@@ -205,6 +237,11 @@ export interface Expectation {
    * returning `false` or a message, or a command, which fails by its exit code.
    */
   readonly check?: string | readonly string[];
+  /**
+   * Judges a module as an application, like every `program`: work after the end of a lease is only a warning, since your fences or
+   * idempotency keys may make it harmless, and one lock after the repair is enough. Default false.
+   */
+  readonly asApplication?: boolean;
 }
 
 /** The expectations of the history, besides the properties. */
@@ -221,7 +258,11 @@ export type Outcome =
       readonly client?: number;
       /** Counts only leases after this step, counted from 1. */
       readonly afterStep?: number;
+      /** Counts only leases within this time after that step. */
+      readonly withinMs?: number;
     }
+  /** Where `breaks` permits two holders: for at most this time in all. */
+  | { readonly is: "overlap"; readonly atMostMs: number }
   /** For `forMs` after the step (counted from 1), no client was granted a lock. */
   | { readonly is: "nothing granted"; readonly afterStep: number; readonly forMs: number }
   | { readonly is: "refused with"; readonly code: string }

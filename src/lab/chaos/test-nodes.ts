@@ -18,7 +18,7 @@ export interface TestNodesOptions {
 export interface TestNodes extends ReadonlyArray<TestNode>, AsyncDisposable {
   /** The addresses, for `createLocker({ nodes: nodes.urls })`. */
   readonly urls: string[];
-  /** Ends the servers and removes their files. The exit of this process does so, too. */
+  /** Ends the servers and removes their files. The exit of this process does so, too, and they do not prevent it. */
   stop(): Promise<void>;
 }
 
@@ -37,11 +37,12 @@ export async function startNodes(size: number = 3, options: TestNodesOptions = {
   const { aof = false, args = [], clocks = false } = options;
   const reason = clocks ? clockShimUnavailable() : undefined;
   if (reason !== undefined) throw new Error(`servers cannot have clocks of their own: ${reason}`);
-  const cluster = await startCluster(size, { aof, args, clockShim: clocks });
+  const cluster = await startCluster(size, { aof, args, clockShim: clocks, unref: true });
   const proxies = await proxied(cluster).catch(async (error: unknown) => {
     await cluster.stop();
     throw error;
   });
+  for (const proxy of proxies) proxy.unref();
   const nodes = cluster.nodes.map((server, index) => new TestNode(server, proxies[index] as Proxy));
   const stop = async (): Promise<void> => {
     await Promise.all(proxies.map((proxy) => proxy.close()));

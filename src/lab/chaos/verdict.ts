@@ -1,11 +1,13 @@
 /** The referee: turns what was observed in a world into a verdict. Every scenario, worker and compared lock is judged here. */
 import { check, type Property } from "../history/checkers.ts";
+import type { History } from "../history/history.ts";
 import { lengthOf } from "../history/spans.ts";
+import { isApplication } from "./cast.ts";
 import { figuresOf } from "./figures.ts";
 import { delayOf, stallBehind, stallInWords, unplannedStalls } from "./interference.ts";
 import { type Overrun, overrunsOf } from "./overruns.ts";
 import { duration } from "./report/words.ts";
-import type { Moment, PlayedScenario } from "./result.ts";
+import type { Figures, Moment, PlayedScenario } from "./result.ts";
 import type { Scenario } from "./scenario.ts";
 import type { World } from "./world.ts";
 import { worstMomentOf } from "./worst.ts";
@@ -23,6 +25,9 @@ export interface Observed {
   readonly mistake?: string | undefined;
   /** Why the run proves nothing, unless it found a violation or a defect. */
   readonly doubt?: string | undefined;
+  /** A doubt that a calm machine would not remove: the user's code took no lock under the faults. */
+  readonly untested?: string | undefined;
+  readonly warnings?: readonly string[];
 }
 
 type Scene = Pick<
@@ -31,11 +36,11 @@ type Scene = Pick<
 >;
 
 export function judge(world: Scene, observed: Observed): PlayedScenario {
-  const { scenario, seed, startedAt, promises, unmet = [], mistake, doubt } = observed;
+  const { scenario, seed, startedAt, promises, unmet = [], mistake, untested, doubt = untested } = observed;
   const [history, endedAt] = [world.journal.history(), world.now()];
   const run = { history, startedAt, endedAt, violations: check(history, promises) };
   const stalls = unplannedStalls({ ...run, stalls: world.stalls });
-  const overruns = world.judgesWork ? overrunsOf(history) : [];
+  const { late, overruns } = lateWorkIn(history, world, scenario);
   const certain = overruns.find((each) => each.excessMs > delayOf(each.client, each, stalls));
   const overrun = momentOf(certain ?? overruns.find(({ excessMs }) => excessMs > 0));
   const worked = overrun.map(({ words }) => words);
@@ -46,22 +51,28 @@ export function judge(world: Scene, observed: Observed): PlayedScenario {
   const stall = isWrong ? stallBehind({ ...run, stalls, waits, defects }) : undefined;
   const isSound = run.violations.length + defects.length + world.troubles.length === 0;
   const reason = (isSound ? doubt : undefined) ?? (stall && stallInWords(stall));
+  const figures = figuresOf(history);
   return {
-    ...verdictOf(isWrong, reason),
+    ...verdictOf(isWrong, reason, untested),
     ...run,
     scenario,
     seed,
     nodes: world.nodes,
     clients: world.clients,
     failures,
-    figures: figuresOf(history),
+    figures,
     worst: worstMomentOf({ ...run, failures: waits }, stalls, mistake) ?? overrun[0],
-    warning: warningOf(overruns[0], scenario),
+    warning: reason === undefined ? warningOf(observed, figures, late[0]) : undefined,
   };
 }
 
-function verdictOf(isWrong: boolean, reason: string | undefined) {
-  if (reason !== undefined) return { verdict: "not judged", reason } as const;
+function verdictOf(isWrong: boolean, reason: string | undefined, untested: string | undefined) {
+  if (reason !== undefined)
+    return {
+      verdict: "not judged",
+      reason,
+      ...(reason === untested && { isUntested: true as const }),
+    } as const;
   return { verdict: isWrong ? "failed" : "passed" } as const;
 }
 
@@ -73,7 +84,41 @@ function momentOf(overrun: Overrun | undefined): Moment[] {
 }
 
 /** From outside, a last step that pays looks the same as one that checks the lease and returns. */
-function warningOf(overrun: Overrun | undefined, { expect }: Scenario): string | undefined {
-  if (overrun === undefined || overrun.excessMs > 0 || expect.check !== undefined) return undefined;
-  return `the worker of ${overrun.client} finished a step without its lock, ${duration(lengthOf(overrun))} after it had expired; add expect.check to test what it wrote`;
+function lateWarning(overrun: Overrun | undefined, scenario: Scenario): string[] {
+  if (overrun === undefined) return [];
+  const { client, excessMs, runningMs } = overrun;
+  if (excessMs > 0)
+    return isApplication(scenario)
+      ? [`${client} went on for ${duration(runningMs)} after its lock had expired`]
+      : [];
+  if (scenario.expect.check !== undefined) return [];
+  const advice = isApplication(scenario)
+    ? "only a check of your data can tell whether that did harm"
+    : "add expect.check to test what it wrote";
+  return [
+    `the worker of ${client} finished a step without its lock, ${duration(lengthOf(overrun))} after it had expired; ${advice}`,
+  ];
+}
+
+function overlapWarning({ overlapMs }: Figures, scenario: Scenario): string[] {
+  return overlapMs > 0 && isApplication(scenario) && scenario.expect.breaks !== undefined
+    ? [`two holders for ${duration(overlapMs)}, since the lock assumes that ${scenario.expect.breaks}`]
+    : [];
+}
+
+/** `overruns`: the late work that can fail the scenario. */
+function lateWorkIn(history: History, { judgesWork }: Scene, scenario: Scenario) {
+  const late = judgesWork ? overrunsOf(history) : [];
+  return { late, overruns: isApplication(scenario) ? [] : late };
+}
+
+function warningOf(
+  { scenario, warnings = [] }: Observed,
+  figures: Figures,
+  overrun: Overrun | undefined,
+): string | undefined {
+  return (
+    [...overlapWarning(figures, scenario), ...lateWarning(overrun, scenario), ...warnings].join("; ") ||
+    undefined
+  );
 }

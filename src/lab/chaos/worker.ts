@@ -52,7 +52,10 @@ export class Defect extends Error {}
 
 /** Errors of a lock that was refused or lost, or of a connection, which faults cause. */
 export function isExpected(error: unknown): boolean {
-  const code = (error as { code?: unknown } | undefined)?.code;
+  const { code, cause } = (error ?? {}) as { code?: unknown; cause?: { code?: unknown } };
+  // `fetch` reports a connection that a pause has broken as a TypeError.
+  if (error instanceof TypeError && /^(?:ECONN|EPIPE|ETIMEDOUT|UND_ERR_)/.test(String(cause?.code)))
+    return true;
   return !(
     error instanceof Defect ||
     error instanceof TypeError ||

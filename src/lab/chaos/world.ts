@@ -25,6 +25,10 @@ export interface World {
   passed(): Promise<void>;
   /** Waits for a request, its reply or a notice, and holds it back. */
   intercept(cue: WireCue): Interception;
+  /** Freezes the next client that is `share` (0 to 1) of the way through a hold. */
+  catchHolder(share: number): Catch;
+  /** Resolves when this node of a primary with replicas, counted from 1, is the primary. */
+  untilPrimary(node: number): Promise<void>;
   /** Ends the work of every client. */
   rest(): Promise<void>;
   /** Lets every living client take the lock once. */
@@ -39,6 +43,10 @@ export interface World {
   readonly defects: string[];
   /** By client: the last error that ended a turn of its worker, for the end of a sentence. */
   readonly lastErrors: ReadonlyMap<string, string>;
+  /** Where a user's code took locks other than on these servers. */
+  readonly elsewhere: ReadonlySet<string>;
+  /** By client: how its program failed by itself, each time. */
+  readonly exits: ReadonlyMap<string, readonly string[]>;
   /** Includes pauses caused by faults. */
   readonly stalls: readonly Stall[];
   close(): Promise<void>;
@@ -48,12 +56,19 @@ export interface World {
 export type WireCue = Extract<Cue, { node: number }>;
 
 /** An event of a client. */
-export type EventCue = Exclude<Cue, WireCue | { has: "every node" }>;
+export type EventCue = Exclude<Extract<Cue, { has: string }>, { has: "every node" }>;
 
 export interface Interception {
   /** Resolves when the message is held back. */
   readonly caught: Promise<void>;
   /** Lets the message go, or stops waiting for it. */
+  release(): void;
+}
+
+export interface Catch {
+  /** Resolves to the number of the frozen client. */
+  readonly caught: Promise<number>;
+  /** Lets the client go on, or stops waiting for one. */
   release(): void;
 }
 

@@ -63,6 +63,8 @@ const PHRASES: Readonly<Record<string, string>> = {
   restart: "% restarted",
   "restart empty": "% restarted empty",
   pause: "% hung",
+  "become the primary": "a failover",
+  isolate: "the primary was isolated",
   stop: "% was stopped",
   "kill a client": "% was killed",
   cut: "a client was cut off",

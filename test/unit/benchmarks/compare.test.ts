@@ -57,7 +57,11 @@ test("a lock holds only if every scenario has a verdict, and is broken if one fa
 
 test("a lock gets the number of servers that it was written for", () => {
   const sizes = (servers: Contestant["servers"]) =>
-    new Set(SCRIPTS.map((each) => trialOf(each, { ...lock("redsync"), servers }, "7").cluster?.nodes));
+    new Set(
+      SCRIPTS.filter(({ failover }) => !failover).map(
+        (each) => trialOf(each, { ...lock("redsync"), servers }, "7").cluster?.nodes,
+      ),
+    );
   expect([sizes(1), sizes(5), sizes("any")]).toEqual([new Set([1]), new Set([5]), new Set([2, 3, 4, 5])]);
 });
 

@@ -1,6 +1,6 @@
 /** An adapter as the client of a scenario. The referee drives its turns, so faults hit only the adapter's process. */
-import { createLocker } from "../../../locker/locker.ts";
 import { Prng } from "../../sim/prng.ts";
+import { declareNew } from "../client/declare-new.ts";
 import type { ClientTerms } from "../client/terms.ts";
 import { between, DEFAULTS } from "../client/work.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
@@ -17,8 +17,7 @@ export function adapterClient(
   { fresh, refused, defective }: Terms,
 ): Omit<ClientProcess, "on"> {
   const { adapter, witness } = contender;
-  const { name, resource, locker } = terms;
-  const servers = (locker.nodes ?? []).map(String);
+  const { name, resource, locker, servers, sentinel } = terms;
   const work = inTurns(turnOf(contender, terms), witness, {
     name,
     now: monotonicMs,
@@ -27,16 +26,13 @@ export function adapterClient(
     defective,
   });
   let started: Promise<void> | undefined;
-  const ready = () => (started ??= contender.start({ servers, client: name, resource, fresh }));
+  const ready = () => (started ??= contender.start({ servers, sentinel, client: name, resource, fresh }));
   const methods: Readonly<Record<string, (ms: number) => Promise<void>>> = {
     ...work,
     ready,
     begin: () => ready().then(() => work.begin()),
-    // The adapter may use holdfast, which would otherwise quarantine the new servers.
-    async init() {
-      await using temporary = createLocker(locker);
-      await temporary.init();
-    },
+    // The adapter may use holdfast.
+    init: () => declareNew(locker),
     async block(ms) {
       adapter.pause();
       await sleep(ms);

@@ -1,13 +1,16 @@
 /** The adapter protocol, which lets a lock in any language be tested: JSON lines on standard input and output (docs/testing.md). */
 import { isObject } from "../form/rules.ts";
+import type { SentinelOptions } from "../servers/sentinels.ts";
 
 export const PROTOCOL = 1;
 
-const ABILITIES = ["extend", "keep", "loss", "fence", "quorum", "work"] as const;
+const ABILITIES = ["extend", "keep", "loss", "fence", "quorum", "sentinel", "work"] as const;
 export type Ability = (typeof ABILITIES)[number];
 
 export interface Greeting {
   readonly servers: readonly string[];
+  /** Present if the client must ask Sentinels which of the servers is the primary. */
+  readonly sentinel?: SentinelOptions | undefined;
   /** `c1`, `c2` … */
   readonly client?: string;
   /** URL of the fenced resource. */

@@ -4,6 +4,7 @@ import { subscribe } from "node:diagnostics_channel";
 import { CHANNEL_NAME, type HoldfastEvent } from "../../../events.ts";
 import { createLocker } from "../../../locker/locker.ts";
 import { resolveOptions } from "../../../options/settings.ts";
+import { messageOf } from "../../../text.ts";
 import { Prng } from "../../sim/prng.ts";
 import { takeTurns, type TurnsPlan } from "../load/turns.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
@@ -12,6 +13,7 @@ import { watchOwnStalls } from "../machine/stalls.ts";
 import { sleep } from "../machine/wait-for.ts";
 import { remoteResource } from "./resource.ts";
 import type { ClientTerms } from "./terms.ts";
+import { watchOver } from "./user-code.ts";
 import { participant } from "./participant.ts";
 import { workerIn } from "../worker.ts";
 
@@ -23,7 +25,7 @@ const { name, life, quorum, work } = terms;
 const worker = work.module === undefined ? undefined : workerIn(work.module);
 
 const tell = serveClient({
-  ready: () => locker.ready(),
+  ready: () => Promise.all([locker.ready(), worker]).then(() => {}),
   init: () => locker.init(),
   begin: () => client.begin(),
   end: () => client.end(),
@@ -34,6 +36,9 @@ const tell = serveClient({
   close: () => locker.close(),
 });
 
+worker?.catch((error: unknown) =>
+  tell("defect", `the worker of ${name} cannot be loaded: ${messageOf(error)}`),
+);
 watchOwnStalls((stall) => tell("stall", stall));
 
 const locker = createLocker({
@@ -49,9 +54,18 @@ const client = participant(
   {
     ...terms,
     locker,
-    servers: (terms.locker.nodes ?? []).map(String),
     resource: remoteResource(terms.resource),
-    ledger: { client: name, life, now: monotonicMs, record, quorum, ttlMs: rules.ttlMs, rules, nameOf },
+    ledger: {
+      client: name,
+      life,
+      now: monotonicMs,
+      record,
+      quorum,
+      ttlMs: rules.ttlMs,
+      rules,
+      nameOf,
+      ...(worker && watchOver(terms, (place) => tell("elsewhere", place))),
+    },
     now: monotonicMs,
     sleep,
     random: () => prng.next(),

@@ -1,6 +1,7 @@
 /** The start-up settings of a client process. */
 import type { ClusterOptions, QuorumOptions, SingleOptions } from "../../../options/options.ts";
 import type { Work } from "../scenario.ts";
+import type { SentinelOptions } from "../servers/sentinels.ts";
 
 export interface ClientTerms {
   readonly name: string;
@@ -10,12 +11,17 @@ export interface ClientTerms {
   readonly seed: string;
   readonly key: string;
   readonly locker: QuorumOptions | SingleOptions | ClusterOptions;
+  /** The addresses that this client dials. */
+  readonly servers: readonly string[];
+  readonly sentinel: SentinelOptions | undefined;
   /** By the addresses that this client uses. */
   readonly nodeNames: Readonly<Record<string, string>>;
   readonly quorum: number;
   /** URL of the resource. */
   readonly resource: string;
   readonly work: Work;
+  /** Shared with the referee, if the client runs a user's code: it has the trap and the logs. */
+  readonly folder?: string | undefined;
 }
 
 export interface NodeSighting {

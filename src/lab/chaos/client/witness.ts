@@ -1,7 +1,10 @@
 /** Writes the history of a worker or adapter: from the events of its lockers, and from its claims to other locks. */
+import type { NodeReport } from "../../../errors.ts";
 import type { HoldfastEvent } from "../../../events.ts";
+import { CONTROL, type LeaseControl } from "../../../lease/lease-control.ts";
 import { type HistoryEvent, OPEN_END, type Operation } from "../../history/history.ts";
 import type { Worker } from "../worker.ts";
+import type { Trap } from "./trap.ts";
 
 export interface WitnessTerms {
   readonly client: string;
@@ -9,6 +12,17 @@ export interface WitnessTerms {
   readonly life: number;
   readonly now: () => number;
   readonly record: (event: HistoryEvent) => void;
+  /** Whether a locker's node is a server of the scenario; default all are. No fault touches other locks, so they are not recorded. */
+  readonly isScenarioNode?: ((node: string) => boolean) | undefined;
+  /** Receives the place of each such lock. */
+  readonly elsewhere?: ((place: string) => void) | undefined;
+  readonly trap?: Trap | undefined;
+}
+
+interface Held {
+  readonly op: Operation;
+  readonly control: LeaseControl;
+  isReleasing: boolean;
 }
 
 /** A lock of another library, as its holder knows it. */
@@ -38,8 +52,8 @@ const MARK = "w";
 
 export class Witness {
   readonly #terms: WitnessTerms;
-  /** By key and fence: events name no operation. */
-  readonly #held = new Map<string, { readonly op: Operation; readonly since: number }>();
+  /** By key and fence: events name no operation. Readers, and leases of lockers with different prefixes, can share both. */
+  readonly #held = new Map<string, readonly Held[]>();
   readonly #operationsByFence = new Map<number, Operation>();
   #operations = 0;
   locks = 0;
@@ -69,15 +83,12 @@ export class Witness {
   }
 
   heard(event: HoldfastEvent): void {
-    const now = this.#terms.now();
     if (event.type === "acquired") {
-      const { keys, fence, holder, waitedMs, remainingMs } = event;
-      const op = this.#began(now - waitedMs, keys);
-      this.#got(op, { keys, fence, holder, at: now, until: now + remainingMs, remainingMs });
-      this.#held.set(nameOf(keys, fence), { op, since: now });
-    } else if (event.type === "acquire-failed") this.refused(now - event.waitedMs, event.keys, event.code);
-    else if (event.type === "extended" || event.type === "lost" || event.type === "released")
-      this.#changed(event, now);
+      if (this.#isHere(event.nodes)) this.#acquired(event);
+    } else if (event.type === "acquire-failed") {
+      if (this.#isHere(event.nodes)) this.refused(this.#terms.now() - event.waitedMs, event.keys, event.code);
+    } else if (event.type === "extended" || event.type === "lost" || event.type === "released")
+      for (const held of this.#held.get(nameOf(event)) ?? []) this.#changed(held, event);
   }
 
   refused(askedAt: number, keys: readonly string[], code: string): void {
@@ -103,12 +114,56 @@ export class Witness {
       hasEnded = true;
       const fact = { ...this.#fact(op), at: Math.max(at, why === "lost" ? now - TIMER_MS : now) };
       if (why === "lost") this.#terms.record({ ...fact, type: "lost", cause: "gone", until: fact.at });
-      else this.#released(op, fact.at, "released");
+      else {
+        this.#releasing(op, fact.at);
+        this.#terms.record({ ...this.#fact(op), type: "released", outcome: "released" });
+      }
     };
     return { op, at, until, fence, end };
   }
 
-  #released(op: Operation, beganAt: number, outcome: string): void {
+  #isHere(nodes: readonly NodeReport[]): boolean {
+    const { isScenarioNode = () => true, elsewhere } = this.#terms;
+    if (nodes.some(({ node }) => isScenarioNode(node))) return true;
+    for (const { node } of nodes) elsewhere?.(node);
+    return false;
+  }
+
+  /**
+   * A delay of this process can only shorten a lease in the history and lengthen its call: the clock is read before the validity and before
+   * the age of the call, and the end is recorded before the release is sent.
+   */
+  #acquired(event: HoldfastEvent & { type: "acquired"; [CONTROL]?: LeaseControl }): void {
+    const { [CONTROL]: control, fence, holder, waitedMs } = event;
+    if (control === undefined) return this.#terms.elsewhere?.("an older copy of holdfast");
+    const { lease, lock, terms, acquiredAt } = control;
+    const at = this.#terms.now();
+    const remainingMs = lease.remainingMs();
+    // With their prefix: lockers with different prefixes do not exclude each other.
+    const { nodeKeys: keys, sharedKeys: shared } = lock;
+    const op = this.#began(at - waitedMs - (terms.home.clock.now() - acquiredAt), keys);
+    this.#got(op, {
+      keys,
+      fence,
+      holder,
+      at,
+      until: at + remainingMs,
+      remainingMs,
+      ...(shared && { shared }),
+    });
+    const held = { op, control, isReleasing: false };
+    const name = nameOf(event);
+    this.#held.set(name, [...(this.#held.get(name) ?? []), held]);
+    control.onYield = (step) => {
+      if (step === "downgrade") return this.#terms.record({ ...this.#fact(op), type: "shared" });
+      held.isReleasing = true;
+      this.#releasing(op, this.#terms.now());
+      this.#terms.trap?.ended(lease);
+    };
+    this.#terms.trap?.granted(lease);
+  }
+
+  #releasing(op: Operation, beganAt: number): void {
     const { count, at } = this.#steps;
     this.#terms.record({
       ...this.#fact(op),
@@ -116,25 +171,22 @@ export class Witness {
       type: "releasing",
       ...(count > 1 && at <= beganAt && { stepAt: at }),
     });
-    this.#terms.record({ ...this.#fact(op), type: "released", outcome });
   }
 
-  #changed(event: HoldfastEvent & { type: "extended" | "lost" | "released" }, now: number): void {
-    const name = nameOf(event.keys, event.fence);
-    const { op, since = 0 } = this.#held.get(name) ?? {};
-    if (op === undefined) return;
-    const fact = { ...this.#fact(op), at: now };
-    if (event.type === "extended") {
-      const startedAt = now - event.durationMs;
-      const until = now + event.remainingMs;
+  #changed(held: Held, event: HoldfastEvent & { type: "extended" | "lost" | "released" }): void {
+    const { op, control, isReleasing } = held;
+    const fact = this.#fact(op);
+    const until = fact.at + control.remainingMs();
+    if (event.type === "released" && isReleasing) {
+      const others = this.#held.get(nameOf(event))?.filter((each) => each !== held) ?? [];
+      if (others.length > 0) this.#held.set(nameOf(event), others);
+      else this.#held.delete(nameOf(event));
+      this.#terms.record({ ...fact, type: "released", outcome: event.outcome });
+    } else if (event.type === "extended" && until > fact.at) {
+      const startedAt = fact.at - event.durationMs;
       this.#terms.record({ ...fact, type: "extended", startedAt, startedBy: startedAt, until });
-    } else if (event.type === "lost")
-      this.#terms.record({ ...fact, type: "lost", cause: event.cause, until: now + event.marginMs });
-    else {
-      this.#held.delete(name);
-      // The locker's coarse clock could date an immediate release before its grant.
-      this.#released(op, Math.max(since, now - event.durationMs), event.outcome);
-    }
+    } else if (event.type === "lost" && !control.isOpen && !isReleasing)
+      this.#terms.record({ ...fact, type: "lost", cause: event.cause, until });
   }
 
   #began(at: number, keys: readonly string[]): Operation {
@@ -167,6 +219,6 @@ const REPLY_MS = 150;
 /** A timer that reports a loss at the exact expiry may fire this late. */
 const TIMER_MS = 50;
 
-function nameOf(keys: readonly string[], fence: number): string {
+function nameOf({ keys, fence }: { readonly keys: readonly string[]; readonly fence: number }): string {
   return JSON.stringify([keys, fence]);
 }

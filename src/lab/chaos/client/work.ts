@@ -33,7 +33,9 @@ export interface Actor {
   isOn(): boolean;
 }
 
-type Terms = Required<Omit<Work, "kind" | "module" | "command" | "clients" | "permits" | "readers">>;
+type Terms = Required<
+  Omit<Work, "kind" | "module" | "program" | "command" | "clients" | "permits" | "readers">
+>;
 
 export const DEFAULTS: Terms = {
   contenders: 10,

@@ -1,4 +1,4 @@
-/** The built-in adapter, as a program: `adapter.js library NAME [fail-fast]` or `adapter.js module PATH`. */
+/** The built-in adapter, as a program: `adapter.js library NAME [fail-fast | failover]` or `adapter.js module PATH`. */
 import { createInterface } from "node:readline";
 
 import { messageOf } from "../../../text.ts";
@@ -43,6 +43,7 @@ function libraryHandler(libraryName: LibraryName): Handler {
       if (request.do === "hello") {
         library = await openLibrary(libraryName, request.servers, {
           client: { enableOfflineQueue: variant !== "fail-fast" },
+          failover: variant === "failover" ? { sentinel: request.sentinel } : undefined,
         });
         if (request.fresh === true) await library.prepare?.();
         return reply({ name, version: versionOf(libraryName), can, redisKey });

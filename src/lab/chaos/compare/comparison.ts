@@ -4,13 +4,14 @@ import { remedyOf } from "../faults.ts";
 import type { ScenarioRecord } from "../record.ts";
 import type { Fault, OwnScenario } from "../scenario.ts";
 import type { Contestant } from "./contestants.ts";
+import { FAILOVERS } from "./failovers.ts";
 import { MEASUREMENTS } from "./measurements.ts";
 import { MISTAKES } from "./mistakes.ts";
 import { type Script, trialOf } from "./trial.ts";
 import { TURNS } from "./turns.ts";
 import { groupedBy } from "../../history/history.ts";
 
-export const SCRIPTS: readonly Script[] = [...MISTAKES, ...MEASUREMENTS, ...TURNS];
+export const SCRIPTS: readonly Script[] = [...MISTAKES, ...MEASUREMENTS, ...FAILOVERS, ...TURNS];
 
 export interface Entry {
   readonly contestant: Contestant;

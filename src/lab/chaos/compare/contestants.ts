@@ -27,6 +27,10 @@ export interface Contestant extends Partial<Documented> {
   readonly work?: OwnScenario["work"];
   /** The command of the same library with `enableOfflineQueue: false`. */
   readonly failFast?: readonly string[] | undefined;
+  /** The command of the same library with the settings that suit a failover best. */
+  readonly forFailover?: readonly string[];
+  /** Whether it promises one holder through a failover. Other locks are measured, but not judged. */
+  readonly survivesFailover?: boolean;
   /** Why it cannot run on this machine. */
   readonly missing?: string | undefined;
   /** Why its wall clock cannot be changed. */
@@ -43,7 +47,8 @@ export function libraryContestant(name: LibraryName): Contestant {
   const { binding, ...about } = DESCRIPTIONS[name];
   const command = builtIn("library", name);
   const failFast = typeof binding === "string" ? undefined : [...command, "fail-fast"];
-  return { ...about, name, command, failFast, servers: about.can.includes("quorum") ? "any" : 1 };
+  const servers = about.can.includes("quorum") ? "any" : 1;
+  return { ...about, name, command, failFast, forFailover: [...command, "failover"], servers };
 }
 
 /** Holdfast and the libraries that the project has installed, or those of `only`. */

@@ -8,6 +8,7 @@ import type { Redis } from "ioredis";
 
 import { createLocker } from "../../../locker/locker.ts";
 import type { Ability } from "../adapters/messages.ts";
+import type { SentinelOptions } from "../servers/sentinels.ts";
 import {
   type Acquire,
   type Binding,
@@ -26,6 +27,7 @@ interface Description extends Documented {
   readonly versions?: RegExp;
   readonly can: readonly Ability[];
   readonly redisKey?: string;
+  readonly survivesFailover?: boolean;
   readonly binding: Binding | "quorum" | "single";
 }
 
@@ -50,8 +52,9 @@ export type LibraryName = (typeof LIBRARIES)[number];
 export const DESCRIPTIONS: Readonly<Record<LibraryName, Description>> = {
   holdfast: {
     packages: ["holdfast"],
-    can: ["extend", "keep", "loss", "fence", "quorum"],
+    can: ["extend", "keep", "loss", "fence", "quorum", "sentinel"],
     binding: "quorum",
+    survivesFailover: true,
     settings: "defaults, quorum mode",
     settingsFrom: "README.md",
     promise: "one holder, while a minority of the servers fails or loses its data; fences; a signal in time",
@@ -59,7 +62,7 @@ export const DESCRIPTIONS: Readonly<Record<LibraryName, Description>> = {
   },
   "holdfast single": {
     packages: ["holdfast"],
-    can: ["extend", "keep", "loss", "fence"],
+    can: ["extend", "keep", "loss", "fence", "sentinel"],
     binding: "single",
     settings: 'defaults, single mode: one server, and restartGuard: "trust"',
     settingsFrom: "README.md",
@@ -69,7 +72,7 @@ export const DESCRIPTIONS: Readonly<Record<LibraryName, Description>> = {
   "redlock 5": {
     packages: ["redlock"],
     versions: /^(?![0-4]\.)/,
-    can: ["extend", "keep", "loss", "quorum"],
+    can: ["extend", "keep", "loss", "quorum", "sentinel"],
     binding: redlock,
     settings: `${RETRIES}, automaticExtensionThreshold 500; \`using\` where locks are extended`,
     settingsFrom: `${REDLOCK}#configuration`,
@@ -79,7 +82,7 @@ export const DESCRIPTIONS: Readonly<Record<LibraryName, Description>> = {
   "redlock 4": {
     packages: ["redlock", "redlock4"],
     versions: /^[0-4]\./,
-    can: ["extend", "quorum"],
+    can: ["extend", "quorum", "sentinel"],
     binding: redlock,
     settings: RETRIES,
     settingsFrom: `${REDLOCK}/tree/v4.2.0#configuration`,
@@ -88,7 +91,7 @@ export const DESCRIPTIONS: Readonly<Record<LibraryName, Description>> = {
   },
   "@sesamecare-oss/redlock": {
     packages: ["@sesamecare-oss/redlock"],
-    can: ["extend", "keep", "loss", "quorum"],
+    can: ["extend", "keep", "loss", "quorum", "sentinel"],
     binding: redlock,
     settings: "as redlock 5",
     settingsFrom: `${SESAME}#configuration`,
@@ -97,7 +100,7 @@ export const DESCRIPTIONS: Readonly<Record<LibraryName, Description>> = {
   },
   "redis-semaphore": {
     packages: ["redis-semaphore"],
-    can: ["keep", "loss", "quorum"],
+    can: ["keep", "loss", "quorum", "sentinel"],
     redisKey: "mutex:{key}",
     binding: redisSemaphore,
     settings:
@@ -108,7 +111,7 @@ export const DESCRIPTIONS: Readonly<Record<LibraryName, Description>> = {
   },
   "redlock-universal": {
     packages: ["redlock-universal"],
-    can: ["extend", "keep", "loss", "quorum"],
+    can: ["extend", "keep", "loss", "quorum", "sentinel"],
     binding: redlockUniversal,
     settings: "createRedlock, on one server createLock; ttl; `using` where locks are extended",
     settingsFrom: `${UNIVERSAL}#core-api`,
@@ -128,6 +131,29 @@ export interface OpenOptions {
   /** For the ioredis clients of the other libraries; holdfast creates its own. */
   readonly client?: { readonly enableOfflineQueue?: boolean; readonly enableAutoPipelining?: boolean };
   readonly queueLengthMax?: number;
+  /** The server is a primary with replicas, behind its address or these Sentinels. */
+  readonly failover?: { readonly sentinel: SentinelOptions | undefined } | undefined;
+}
+
+export const FAILOVER_TTL_MS = 2_000;
+
+/** The best that ioredis offers: it leaves a primary that Sentinel has replaced, that was demoted, or that no longer replies. */
+const FOR_FAILOVER = {
+  failoverDetector: true,
+  reconnectOnError: (error: Error) => error.message.includes("READONLY") && 2,
+  socketTimeout: FAILOVER_TTL_MS / 2,
+} as const;
+
+/** `strict` is what the manual recommends for a failover. The proxy moves the address for all clients at once. */
+function holdfastOptions(mode: "quorum" | "single", urls: readonly string[], { failover }: OpenOptions) {
+  if (failover === undefined) return { mode, nodes: mode === "single" ? urls.slice(0, 1) : [...urls] };
+  const { sentinel } = failover;
+  return {
+    mode: "single",
+    restartGuard: mode === "quorum" ? "strict" : "trust",
+    ttlMs: FAILOVER_TTL_MS,
+    ...(sentinel === undefined ? { nodes: [...urls], addressMoveMs: 0 } : { nodes: [sentinel] }),
+  } as const;
 }
 
 /** Packages come from the project in the current folder. */
@@ -159,22 +185,22 @@ export function versionOf(library: LibraryName): string {
 export async function openLibrary(
   name: LibraryName,
   urls: readonly string[],
-  { client = {}, ...own }: OpenOptions = {},
+  { client = {}, failover, ...own }: OpenOptions = {},
 ): Promise<Library> {
   const { binding } = DESCRIPTIONS[name];
   if (typeof binding === "string") {
-    const locker = createLocker({
-      mode: binding,
-      nodes: binding === "single" ? urls.slice(0, 1) : [...urls],
-      ...own,
-    });
+    const locker = createLocker({ ...holdfastOptions(binding, urls, { failover }), ...own });
     return { prepare: () => locker.init(), acquire: holdfast(locker), close: () => void locker.close() };
   }
   // These libraries were written for ioredis 5, which this repository installs under an alias.
   const loaded = (await load(versionOfPackage("ioredis5") === undefined ? "ioredis" : "ioredis5")) as {
     default: typeof Redis;
   };
-  const clients = urls.map((url) => new loaded.default(url, client).on("error", () => {}));
+  const options = { ...client, ...(failover && FOR_FAILOVER) };
+  const clients = failover?.sentinel
+    ? [new loaded.default({ ...failover.sentinel, ...options })]
+    : urls.map((url) => new loaded.default(url, options));
+  for (const each of clients) each.on("error", () => {});
   // Without its offline queue, a client rejects commands until it is connected.
   if (client.enableOfflineQueue === false)
     await Promise.all(clients.map((each) => new Promise((ready) => each.once("ready", ready))));

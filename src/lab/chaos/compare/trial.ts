@@ -33,6 +33,8 @@ export interface Script {
   readonly uses?: readonly Ability[];
   /** A server loses its data, which no lock on one server survives. */
   readonly losesData?: boolean;
+  /** It runs on a primary with one replica, which few locks promise to survive. */
+  readonly failover?: "sentinel" | "address";
   /** Connections end, so the offline queue of ioredis matters. */
   readonly disconnects?: boolean;
   /** Its figures are times that other scenarios on the machine would distort. */
@@ -45,6 +47,7 @@ const LACKS = {
   extend: "it has no call that extends a lock",
   keep: "it does not extend locks by itself",
   fence: "it has no fences",
+  sentinel: "its adapter does not use Sentinel",
 } as const;
 
 export interface Trial extends Scenario {
@@ -63,7 +66,7 @@ export function trialOf(
 ): Trial {
   const { name, servers, command, ttlMs = script.ttlMs ?? 2_000 } = contestant;
   const nodes = servers === "any" ? (given?.length ?? script.nodes ?? 3) : servers;
-  return {
+  const trial: Trial = {
     name: `${name} under ${script.name}`,
     title: script.title,
     cluster: { nodes, aof: script.aof ?? false },
@@ -76,6 +79,23 @@ export function trialOf(
     seed,
     urls: given?.slice(0, nodes),
   };
+  return onReplicas(trial);
+}
+
+function onReplicas(trial: Trial): Trial {
+  const {
+    script: { failover },
+    contestant,
+    locker,
+  } = trial;
+  if (failover === undefined) return trial;
+  return {
+    ...trial,
+    cluster: { failover, nodes: 2 },
+    locker: { ...locker, mode: "single" },
+    work: { ...trial.work, command: contestant.forFailover ?? contestant.command },
+    expect: contestant.survivesFailover === true ? {} : { breaks: "its server is not replaced" },
+  };
 }
 
 export function isTrial(scenario: object): scenario is Trial {
@@ -84,12 +104,12 @@ export function isTrial(scenario: object): scenario is Trial {
 
 /** Why the lock cannot take part, as far as that is known before it starts. */
 export function obstacleToTrial(
-  { script, contestant, cluster, urls }: Trial,
-  can: Contestant["can"] = contestant.can,
+  trial: Trial,
+  can: Contestant["can"] = trial.contestant.can,
 ): string | undefined {
-  if (contestant.missing !== undefined) return contestant.missing;
-  if (urls !== undefined && urls.length !== cluster?.nodes)
-    return `it needs ${cluster?.nodes} nodes, and ${urls.length} were given`;
+  const { script, contestant, cluster } = trial;
+  const obstacle = contestant.missing ?? obstacleOfServers(trial);
+  if (obstacle !== undefined) return obstacle;
   const lacking = script.needs?.find((each) =>
     each === "quorum" ? cluster?.nodes === 1 : can?.includes(each) === false,
   );
@@ -97,6 +117,16 @@ export function obstacleToTrial(
   return script.uses?.includes("set clocks of clients")
     ? (contestant.fixedClock ?? clockShimUnavailable())
     : undefined;
+}
+
+function obstacleOfServers({ script, contestant, cluster, urls }: Trial): string | undefined {
+  if (script.failover === undefined)
+    return urls !== undefined && urls.length !== cluster?.nodes
+      ? `it needs ${cluster?.nodes} nodes, and ${urls.length} were given`
+      : undefined;
+  if (urls !== undefined) return "it needs a primary with a replica of its own";
+  const needsOthers = contestant.kind !== undefined || Number(contestant.servers) > 1;
+  return needsOthers ? "it does not run on one Redis primary" : undefined;
 }
 
 export function siteOf(trial: Trial): Site {
@@ -152,7 +182,8 @@ async function warmUp(site: Site): Promise<void> {
 
 async function play(site: Site): Promise<Measurements> {
   const { script } = site.trial;
-  site.watch().catch(() => {});
+  // A primary and its replica are no quorum.
+  if (script.failover === undefined) site.watch().catch(() => {});
   const updates = script.mistake === undefined ? undefined : countUpdates(site);
   const figures = (await script.play(site)) ?? {};
   return { ...(await updates?.()), ...figures };

@@ -167,6 +167,8 @@ function termsOf(number: number, nodes: readonly string[]): ClientTerms {
     seed: "load",
     key: "load",
     locker: { mode: "quorum", nodes },
+    servers: nodes,
+    sentinel: undefined,
     nodeNames: {},
     quorum: 2,
     resource: "",

@@ -21,6 +21,7 @@ export function hasEnded(child: ChildProcess): boolean {
 export async function kill(child: ChildProcess): Promise<void> {
   if (hasEnded(child)) return;
   const gone = once(child, "exit");
+  child.ref();
   child.kill("SIGKILL");
   await gone;
 }

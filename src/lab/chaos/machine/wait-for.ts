@@ -4,6 +4,10 @@ export interface Patience {
   readonly what: string;
   /** The timeout in ms; default 60 000: on a busy machine a process may need many seconds to start. */
   readonly timeoutMs?: number;
+  /** Default 5. */
+  readonly pollMs?: number;
+  /** Ends the wait with its reason. */
+  readonly signal?: AbortSignal;
 }
 
 const POLL_MS = 5;
@@ -13,13 +17,14 @@ export async function waitFor(isIt: () => boolean | Promise<boolean>, patience: 
 }
 
 export async function waitForValue<T>(find: () => Promise<T | undefined>, patience: Patience): Promise<T> {
-  const { what, timeoutMs = 60_000 } = patience;
+  const { what, timeoutMs = 60_000, pollMs = POLL_MS, signal } = patience;
   const deadline = performance.now() + timeoutMs;
   for (;;) {
+    signal?.throwIfAborted();
     const found = await find();
     if (found !== undefined) return found;
     if (performance.now() > deadline) throw new Error(`waited ${timeoutMs} ms in vain: ${what}`);
-    await sleep(POLL_MS);
+    await sleep(pollMs);
   }
 }
 

@@ -50,6 +50,10 @@ export class Link {
     this.#server.destroySoon();
   }
 
+  unref(): void {
+    this.#server.unref();
+  }
+
   /** Discards bytes in flight. */
   destroy(): void {
     this.up.clear();

@@ -32,6 +32,7 @@ class FaultProxy implements AsyncDisposable {
   readonly #lost = new Set<Socket>();
   #server: Server | undefined;
   #blackhole = false;
+  #isUnref = false;
   /** `link` is the connection on which the request was seen. */
   #pendingCut: { readonly request: string | undefined; readonly link?: Link } | undefined;
   #catch: { readonly trigger: Trigger; readonly caught: () => void } | undefined;
@@ -44,6 +45,12 @@ class FaultProxy implements AsyncDisposable {
 
   get connections(): number {
     return this.#links.size + this.#lost.size;
+  }
+
+  /** Lets this process exit while the proxy is open. Call it before the first connection. */
+  unref(): void {
+    this.#isUnref = true;
+    this.#server?.unref();
   }
 
   /** Delays later bytes by `ms` plus at most `jitterMs`, in their order. */
@@ -76,8 +83,13 @@ class FaultProxy implements AsyncDisposable {
 
   /** Connects new clients to another server, as behind a name or a virtual address that moves; resets the existing connections. */
   leadTo(port: number, host = "127.0.0.1"): void {
-    this.#target = { port, host };
+    this.moveTo(port, host);
     this.cut();
+  }
+
+  /** As `leadTo`, but the existing connections stay with their server. */
+  moveTo(port: number, host = "127.0.0.1"): void {
+    this.#target = { port, host };
   }
 
   /** Resets all connections. The server still executes the commands that have reached it. */
@@ -114,6 +126,7 @@ class FaultProxy implements AsyncDisposable {
     const server = createServer({ allowHalfOpen: true }, (client) => this.#accept(client));
     this.#server = server.listen(this.port, "127.0.0.1");
     await once(server, "listening");
+    if (this.#isUnref) server.unref();
   }
 
   /** Holds back both directions; new connections are accepted but reach no server. */
@@ -149,6 +162,7 @@ class FaultProxy implements AsyncDisposable {
   }
 
   #accept(client: Socket): void {
+    if (this.#isUnref) client.unref();
     if (this.#blackhole) {
       this.#lost.add(client);
       client.on("error", () => {}).on("close", () => this.#lost.delete(client));
@@ -168,6 +182,7 @@ class FaultProxy implements AsyncDisposable {
       },
       () => this.#links.delete(link),
     );
+    if (this.#isUnref) link.unref();
     this.#links.add(link);
   }
 

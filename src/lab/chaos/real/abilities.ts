@@ -10,7 +10,9 @@ export function obstacleTo(scenario: Scenario, given?: number): string | undefin
   const reasons = [...needsOf(scenario)].flatMap(
     (ability) => (given === undefined ? undefined : obstacleOfOthers(ability)) ?? obstacleHere(ability) ?? [],
   );
-  reasons.push(...obstaclesOfMode(scenario));
+  reasons.push(...obstaclesOfMode(scenario), ...obstaclesOfReplicas(scenario));
+  if (scenario.work.program !== undefined && process.platform === "win32")
+    reasons.push("a program needs process groups, which Windows lacks");
   if (given !== undefined) reasons.push(...obstaclesOfPlan(scenario, given));
   return reasons.length === 0 ? undefined : reasons.join("; ");
 }
@@ -39,9 +41,21 @@ function obstacleOfOthers(ability: Ability): string | undefined {
 function obstaclesOfPlan(scenario: Scenario, given: number): string[] {
   const { locker } = scenario;
   if (locker?.mode === "cluster") return ["it needs a Redis Cluster of its own"];
+  if (scenario.cluster?.failover !== undefined) return ["it needs a primary with replicas of its own"];
   const wanted = castOf(scenario).nodes;
   return [
     ...(wanted === given ? [] : [`it needs ${wanted} nodes, and ${given} were given`]),
     ...(locker?.restartGuard === "trust" ? ["it trusts restarts, and these nodes may be in use"] : []),
   ];
+}
+
+function obstaclesOfReplicas(scenario: Scenario): string[] {
+  const needs = needsOf(scenario);
+  if (scenario.cluster?.failover === undefined && needs.has("fail over servers"))
+    return ["it needs replicas: set cluster.failover"];
+  if (scenario.cluster?.failover !== undefined && needs.has("lose packets"))
+    return ["it loses packets, and replicas have no network of their own"];
+  if (scenario.cluster?.failover === "sentinel" && scenario.work.program && needs.has("break connections"))
+    return ["it breaks the network, and the Sentinels lead a program past the proxies"];
+  return [];
 }

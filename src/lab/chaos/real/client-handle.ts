@@ -15,20 +15,28 @@ import { adapterClient } from "../adapters/client.ts";
 import { Contender } from "../adapters/contender.ts";
 import { Witness } from "../client/witness.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
+import { ProgramClient } from "../program/program-client.ts";
 import { Defect } from "../worker.ts";
+import type { Access } from "./access.ts";
 
-export interface ClientPlan {
-  readonly terms: Omit<ClientTerms, "life" | "quorum" | "nodeNames" | "locker"> & {
+export interface ClientPlan extends Access, ClientReports {
+  readonly terms: Omit<ClientTerms, "life" | "quorum" | "nodeNames" | "locker" | "servers" | "sentinel"> & {
     readonly locker: Omit<ClientTerms["locker"], "nodes">;
   };
-  readonly urls: readonly string[];
-  /** Direct addresses, bypassing the proxies. */
-  readonly servers: readonly string[];
-  /** One proxy per node, if the scenario can break the network. */
-  readonly proxies: readonly Proxy[];
+  /** The client's one node is whichever server is the primary, so its votes are not those of `n1`. */
+  readonly hasReplicas: boolean;
   readonly hasOwnClock: boolean;
   /** Whether the servers were started for this scenario. */
   readonly fresh: boolean;
+  /** For the lockers that a user's code creates. */
+  readonly variables: Readonly<Record<string, string>>;
+}
+
+export interface ClientReports {
+  /** Receives the place of a lock that is not on the scenario's servers. */
+  readonly elsewhere: (place: string) => void;
+  /** Receives how a user's program failed by itself. */
+  readonly exited: (words: string) => void;
   readonly heard: (event: HistoryEvent) => void;
   readonly saw: (sighting: NodeSighting) => void;
   readonly stalled: (stall: Omit<Stall, "who">) => void;
@@ -111,19 +119,26 @@ export class ClientHandle {
   }
 
   #spawn(): Omit<ClientProcess, "on"> {
-    const { terms, urls, heard, saw, stalled, defective, refused } = this.#plan;
-    const nodeNames = Object.fromEntries(urls.map((url, index) => [hostOf(url), `n${index + 1}`]));
+    const { terms, urls, sentinel, hasReplicas, heard, saw, stalled, defective, refused } = this.#plan;
+    const names = urls.map((url, index) => [hostOf(url), hasReplicas ? "primary" : `n${index + 1}`] as const);
     const { mode } = terms.locker;
     const all: ClientTerms = {
       ...terms,
       life: ++this.#lives,
-      locker: { ...terms.locker, mode, nodes: [...urls] },
-      nodeNames,
+      locker: { ...terms.locker, mode, nodes: sentinel ? [sentinel] : [...urls] },
+      servers: urls,
+      sentinel,
+      nodeNames: Object.fromEntries(names),
       quorum: mode === "quorum" ? quorumOf(urls.length) : 1,
     };
     // Suppresses warnings about servers that the scenario took down.
     const quiet = { NODE_NO_WARNINGS: "1" };
-    const env = this.clock === undefined ? quiet : { ...quiet, ...clockShimEnv(this.clock.controlFile) };
+    const env = {
+      ...quiet,
+      ...this.#plan.variables,
+      ...(this.clock && clockShimEnv(this.clock.controlFile)),
+    };
+    if (terms.work.program !== undefined) return new ProgramClient(all, env, this.#plan);
     if (terms.work.command !== undefined) {
       const witness = new Witness({ client: this.name, life: all.life, now: monotonicMs, record: heard });
       this.contender = new Contender(new AdapterProcess(terms.work.command, { env }), witness, terms.key);
@@ -134,6 +149,7 @@ export class ClientHandle {
     process.on("history", (event) => heard(event as HistoryEvent));
     process.on("node", (sighting) => saw(sighting as NodeSighting));
     process.on("stall", (stall) => stalled(stall as Omit<Stall, "who">));
+    process.on("elsewhere", (place) => this.#plan.elsewhere(String(place)));
     process.on("defect", (words) => defective(this.#inWords(String(words))));
     process.on("refused", (words) => refused(this.#inWords(String(words))));
     return process;

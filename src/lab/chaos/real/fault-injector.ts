@@ -1,12 +1,28 @@
 /** Inflicts faults on real servers, clients and proxies, and writes each into the journal. */
 import { LETTER } from "../../../node/opcodes.ts";
 import type { Condition } from "../../history/history.ts";
-import { factsOf, isAboutClients, isAboutClocks, isAboutNetwork, isAboutRedisCluster } from "../faults.ts";
+import {
+  factsOf,
+  isAboutClients,
+  isAboutClocks,
+  isAboutFailover,
+  isAboutNetwork,
+  isAboutRedisCluster,
+} from "../faults.ts";
 import type { Journal } from "../journal.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import type { Trigger } from "../network/proxy.ts";
-import type { ClientFault, ClockFault, ClusterFault, Fault, NetworkFault, NodeFault } from "../scenario.ts";
+import type {
+  ClientFault,
+  ClockFault,
+  ClusterFault,
+  FailoverFault,
+  Fault,
+  NetworkFault,
+  NodeFault,
+} from "../scenario.ts";
 import type { RedisCluster } from "../servers/redis-cluster.ts";
+import type { ReplicaSet } from "../servers/replica-set.ts";
 import type { ChaosNode } from "../servers/server-node.ts";
 import type { Interception, WireCue } from "../world.ts";
 import type { ClientHandle } from "./client-handle.ts";
@@ -22,6 +38,8 @@ export interface Stage {
   readonly servers: readonly ChaosNode[];
   /** The servers as a Redis Cluster, and the slot of the lock; undefined if they are independent. */
   readonly redisCluster: { readonly cluster: RedisCluster; readonly slot: number } | undefined;
+  /** The servers as a primary with replicas. */
+  readonly replicaSet: ReplicaSet | undefined;
   readonly handles: readonly ClientHandle[];
   readonly key: string;
   readonly journal: Journal;
@@ -55,6 +73,8 @@ export class FaultInjector {
     else if (isAboutClocks(fault)) for (const node of this.#servers(fault)) this.#setClock(node, fault);
     else if (isAboutRedisCluster(fault))
       for (const node of this.#servers(fault)) await this.#harmCluster(node, fault);
+    else if (isAboutFailover(fault))
+      for (const node of this.#servers(fault)) await this.#failOver(node, fault);
     else await Promise.all(this.#servers(fault).map((node) => this.#harmServer(node, fault)));
   }
 
@@ -111,6 +131,15 @@ export class FaultInjector {
     if (master !== undefined && master !== before) this.#memoryLost(this.#nameOf(master), began);
   }
 
+  async #failOver(node: ChaosNode, { do: action }: FailoverFault): Promise<void> {
+    const { replicaSet } = this.#stage;
+    if (replicaSet === undefined) throw new Error("this fault needs replicas: set cluster.failover");
+    if (action === "become the primary") return replicaSet.failOverTo(node);
+    if (action === "become a replica") return replicaSet.rejoin(node);
+    await replicaSet.isolate(node, action === "isolate");
+    this.#note(this.#nameOf(node), "cut off", action === "isolate");
+  }
+
   #setClock(node: ChaosNode, { do: action, ms = 0, rate = 1 }: ClockFault): void {
     const { clock } = node;
     if (clock === undefined) throw new Error("this server has no clock of its own");
@@ -164,11 +193,13 @@ export class FaultInjector {
     switch (fault.do) {
       case "stop":
         handle.stop();
+        this.#stage.sightings.gone(name);
         break;
       case "continue":
         handle.continue();
         break;
       case "block": {
+        this.#stage.sightings.gone(name);
         const over = () => this.#note(name, "blocked", false);
         this.#own(handle.call("block", fault.ms ?? 1_000).then(over));
         break;

@@ -12,23 +12,36 @@ import { keySnapshotOf } from "../../../node/lock-record.ts";
 import { messageOf } from "../../../text.ts";
 import { castOf, numbered } from "../cast.ts";
 import { type ResourceServer, serveResource } from "../client/resource.ts";
+import { clearTrap } from "../client/trap.ts";
 import type { NodeSighting } from "../client/terms.ts";
 import { type Ability, needsOf } from "../faults.ts";
 import { clientOf, Journal } from "../journal.ts";
 import { lockerOptionsOf, type PlannedOptions, silentMs } from "../locker-options.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { type Stall, watchOwnStalls, watchStallsOf } from "../machine/stalls.ts";
-import { startProxy } from "../network/proxy.ts";
-import type { Fault, Scenario } from "../scenario.ts";
+import type { Fault, LockerPlan, Scenario } from "../scenario.ts";
 import { startCluster } from "../servers/cluster.ts";
-import { type GivenNode, givenNode, throughPort } from "../servers/given.ts";
+import { type GivenNode, givenNode } from "../servers/given.ts";
 import { startNamespaceCluster } from "../servers/namespaces.ts";
 import { RedisCluster, startRedisCluster } from "../servers/redis-cluster.ts";
+import { ReplicaSet, startReplicaSet } from "../servers/replica-set.ts";
 import type { ClusterOptions, Servers } from "../servers/server-node.ts";
-import { type Interception, type LeftLock, NoServers, type WireCue, type World } from "../world.ts";
+import {
+  type Catch,
+  type Interception,
+  type LeftLock,
+  NoServers,
+  type WireCue,
+  type World,
+} from "../world.ts";
+import { openAccess } from "./access.ts";
+import { catchHolder } from "./catch-holder.ts";
 import { ClientHandle } from "./client-handle.ts";
 import { FaultInjector, type Stage } from "./fault-injector.ts";
+import { watchRoles } from "./roles.ts";
 import { Sightings } from "./sightings.ts";
+import { variablesFor } from "./variables.ts";
+import { makeScratch, type Scratch } from "../machine/scratch.ts";
 import { within } from "../machine/wait-for.ts";
 
 /** After this time a client is considered hung. */
@@ -57,6 +70,8 @@ export class RealWorld implements World {
   readonly defects: string[] = [];
   readonly lastErrors: Map<string, string> = new Map<string, string>();
   readonly stalls: Stall[] = [];
+  readonly elsewhere: Set<string> = new Set<string>();
+  readonly exits: Map<string, readonly string[]> = new Map<string, readonly string[]>();
   readonly #scenario: Scenario;
   readonly #seed: string;
   readonly #needs: ReadonlySet<Ability>;
@@ -72,20 +87,24 @@ export class RealWorld implements World {
   #closed: Promise<void> | undefined;
   #cluster: Servers | undefined;
   #resource: ResourceServer | undefined;
+  /** Shared with clients that run a user's code. */
+  #scratch: Scratch | undefined;
   handles: ClientHandle[] = [];
   #faults: FaultInjector | undefined;
+  /** Of a primary with replicas, which is one node to its clients. */
+  #primary = "n1";
 
   constructor(scenario: Scenario, seed: string, { urls, start, address, needs = [] }: RealWorldOptions = {}) {
     this.#scenario = scenario;
     this.#seed = seed;
     this.#needs = new Set([...needsOf(scenario), ...needs]);
     this.#address = address;
-    this.#options = lockerOptionsOf(scenario.locker);
+    this.#options = lockerOptionsOf(scenario);
     const isRedisCluster = this.#options.mode === "cluster";
     // The first master of a new Redis Cluster has slot 0.
     this.key = `chaos:${scenario.name.replaceAll(/[^\w-]+/g, "-")}:${isRedisCluster ? `{${tagOf(0)}}:` : ""}${randomUUID()}`;
     this.#given = urls?.map(givenNode);
-    this.#start = start ?? startFor(this.#options, this.#needs);
+    this.#start = start ?? startFor(scenario, this.#needs);
     const cast = castOf(scenario);
     this.nodes = numbered("n", urls?.length ?? cast.nodes);
     this.clients = numbered("c", cast.clients);
@@ -123,9 +142,12 @@ export class RealWorld implements World {
   }
 
   get judgesWork(): boolean {
-    return (
-      this.#scenario.work.module !== undefined || this.handles.some(({ contender }) => contender?.can("work"))
-    );
+    return this.#runsUserCode || this.handles.some(({ contender }) => contender?.can("work"));
+  }
+
+  get #runsUserCode(): boolean {
+    const { module, program } = this.#scenario.work;
+    return module !== undefined || program !== undefined;
   }
 
   /** Rejects if the world closes meanwhile; closing stops whatever has started. */
@@ -140,6 +162,7 @@ export class RealWorld implements World {
     signal.throwIfAborted();
     this.#resource = await serveResource(this.journal.resource(monotonicMs));
     signal.throwIfAborted();
+    if (this.#runsUserCode) this.#scratch = makeScratch("clients");
     this.handles = await Promise.all(this.clients.map((name, index) => this.#client(name, index + 1)));
     signal.throwIfAborted();
   }
@@ -153,6 +176,24 @@ export class RealWorld implements World {
     this.#cluster?.nodes.forEach((node, index) => {
       this.#watches.push(watchStallsOf(() => node.pid, heard(this.nodes[index] ?? "")));
     });
+    const set = this.#replicaSet;
+    if (set === undefined) return;
+    for (const node of set.sentinels?.nodes ?? [])
+      this.#watches.push(watchStallsOf(() => node.pid, heard("a Sentinel")));
+    watchRoles(set, this, (primary) => {
+      this.#primary = primary;
+      for (const client of this.clients) this.#sightings.gone(client);
+    }).catch(() => {});
+  }
+
+  get #replicaSet(): ReplicaSet | undefined {
+    return this.#cluster instanceof ReplicaSet ? this.#cluster : undefined;
+  }
+
+  untilPrimary(number: number): Promise<void> {
+    const node = this.#replicaSet?.nodes[number - 1];
+    if (node === undefined) throw new RangeError(`there is no node ${number} in a primary with replicas`);
+    return this.#replicaSet?.untilPrimary(node) ?? Promise.resolve();
   }
 
   inflict(fault: Fault): Promise<void> {
@@ -165,6 +206,11 @@ export class RealWorld implements World {
 
   intercept(cue: WireCue): Interception {
     return this.#injector.intercept(cue);
+  }
+
+  catchHolder(share: number): Catch {
+    if (this.#scratch === undefined) throw new Error("only a module or a program can be caught in a hold");
+    return catchHolder(this, this.#scratch.folder, share);
   }
 
   rest(): Promise<void> {
@@ -189,10 +235,12 @@ export class RealWorld implements World {
     await this.#starting?.catch(() => {});
     for (const stop of this.#watches) stop();
     this.#faults?.close();
+    if (this.#scratch !== undefined) clearTrap(this.#scratch.folder);
     // A stopped client could not reply to "close".
     for (const handle of this.handles) if (handle.isAlive) handle.continue();
     await this.#callAll("close", CLOSE_MS).catch(() => {});
     await Promise.all(this.handles.map((handle) => handle.dispose()));
+    this.#scratch?.remove();
     this.#resource?.close();
     await this.#cluster?.stop();
   }
@@ -202,27 +250,37 @@ export class RealWorld implements World {
   }
 
   async #client(name: string, number: number): Promise<ClientHandle> {
-    const { mode, ttlMs, maxTtlMs, clockWindowMs, nodeTimeoutMs, restartGuard } = this.#options;
-    const nodes = this.servers;
-    const proxies = this.#needs.has("break connections")
-      ? await Promise.all(nodes.map(({ port, host }) => startProxy(port, host)))
-      : [];
-    const locker = { mode, ttlMs, maxTtlMs, clockWindowMs, nodeTimeoutMs, restartGuard, owner: name };
+    const { rules: _, addressMoveMs, ...options } = this.#options;
+    const locker = { ...options, ...(addressMoveMs !== undefined && { addressMoveMs }), owner: name };
+    const replicaSet = this.#replicaSet;
+    const hasProxies = this.#needs.has("break connections");
+    const access = await openAccess({ nodes: this.servers, replicaSet, hasProxies, address: this.#address });
     const { work } = this.#scenario;
     const resource = this.#resource?.url ?? "";
+    // A program is tested as it is, so it gets only the options that the scenario names.
+    const named =
+      work.program === undefined ? this.#options : { ...this.#scenario.locker, mode: options.mode };
     return new ClientHandle({
-      terms: { name, number, seed: this.#seed, key: this.key, locker, resource, work },
-      urls: nodes.map(({ url, port }, index) => {
-        const proxy = proxies[index];
-        if (this.#address !== undefined) return this.#address(proxy?.port ?? port);
-        return proxy === undefined ? url : throughPort(url, proxy.port);
-      }),
-      servers: nodes.map(({ url }) => url),
-      proxies,
+      variables: this.#runsUserCode ? variablesFor(named as LockerPlan, access) : {},
+      elsewhere: (place) => void this.elsewhere.add(place),
+      exited: (words) => void this.exits.set(name, [...(this.exits.get(name) ?? []), words]),
+      terms: {
+        name,
+        number,
+        seed: this.#seed,
+        key: this.key,
+        locker,
+        resource,
+        work,
+        folder: this.#scratch?.folder,
+      },
+      ...access,
+      hasReplicas: replicaSet !== undefined,
       fresh: this.#given === undefined,
       hasOwnClock: this.#needs.has("set clocks of clients"),
       heard: (event) => this.journal.add(event),
-      saw: (sighting: NodeSighting) => this.#sightings.saw(name, sighting),
+      saw: (sighting: NodeSighting) =>
+        this.#sightings.saw(name, replicaSet ? { ...sighting, node: this.#primary } : sighting),
       defective: (words) => void this.defects.push(words),
       refused: (words) => void this.lastErrors.set(name, words),
       stalled: (stall) => void this.stalls.push({ who: name, ...stall }),
@@ -235,6 +293,7 @@ export class RealWorld implements World {
     return {
       servers: cluster?.nodes ?? [],
       redisCluster: cluster instanceof RedisCluster ? { cluster, slot: slotOf(this.key) } : undefined,
+      replicaSet: this.#replicaSet,
       handles: this.handles,
       key: this.key,
       journal: this.journal,
@@ -261,9 +320,11 @@ export class RealWorld implements World {
     return this.clients.includes(client) && !this.#injector.killed.has(client);
   }
 
-  /** In a Redis Cluster, only the master of the slot replies. */
+  /** Replicas and former primaries decide nothing. In a Redis Cluster, only the master of the slot replies. */
   async #views(): Promise<{ node: string; holder: string | undefined }[]> {
+    const primary = await this.#replicaSet?.primary();
     const views = this.servers.map(async (server, index) => {
+      if (primary !== undefined && server !== primary) return [];
       try {
         return [{ node: this.nodes[index] ?? "", holder: await this.#holderOn(server) }];
       } catch (error) {
@@ -291,7 +352,10 @@ export class RealWorld implements World {
   }
 }
 
-function startFor({ mode }: PlannedOptions, needs: ReadonlySet<Ability>): StartServers {
-  if (mode === "cluster") return (_, options) => startRedisCluster(options);
+function startFor({ locker, cluster }: Scenario, needs: ReadonlySet<Ability>): StartServers {
+  if (locker?.mode === "cluster") return (_, options) => startRedisCluster(options);
+  const failover = cluster?.failover;
+  if (failover !== undefined)
+    return (size, options) => startReplicaSet(size, options, failover === "sentinel");
   return needs.has("lose packets") ? startNamespaceCluster : startCluster;
 }

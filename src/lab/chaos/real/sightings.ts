@@ -1,4 +1,4 @@
-/** Merges the clients' views: a node counts as quarantined while any client sees it so. */
+/** Merges the views of the running clients: a node counts as quarantined while one sees it so, and none has seen it vote since. */
 import type { Condition } from "../../history/history.ts";
 import type { NodeSighting } from "../client/terms.ts";
 import type { Journal } from "../journal.ts";
@@ -17,11 +17,12 @@ export class Sightings {
 
   saw(client: string, { node, state }: NodeSighting): void {
     const states = this.#states.get(node) ?? new Map<string, Condition | undefined>();
+    if (state === "admitted") states.clear();
     this.#states.set(node, states.set(client, CONDITIONS[state]));
     this.#record(node, states);
   }
 
-  /** Forgets the view of a client that is gone. */
+  /** Forgets the view of a client that is dead or stopped. */
   gone(client: string): void {
     for (const [node, states] of this.#states) if (states.delete(client)) this.#record(node, states);
   }

@@ -1,4 +1,5 @@
 /** The figures of a run as a table, for the page and, as plain text, for the terminal. */
+import { printable } from "../../../text.ts";
 import { folded } from "../../usage.ts";
 import type { ReportedScenario } from "../result.ts";
 import { ms, seconds } from "./words.ts";
@@ -53,10 +54,10 @@ export const MARKS: Readonly<Record<ReportedScenario["verdict"], string>> = {
 };
 
 function lineOf(result: ReportedScenario): string {
-  const { name } = result.scenario;
+  const name = printable(result.scenario.name);
   const cells = cellsOf(result);
   if (cells === undefined)
-    return folded(`– ${name}: not run${result.verdict === "not run" ? `: ${result.reason}` : ""}`);
+    return folded(`– ${name}: not run${result.verdict === "not run" ? `: ${printable(result.reason)}` : ""}`);
   const figures = NARROW.map(([column, width]) => (cells[column] ?? "").padStart(width));
   return row(MARKS[result.verdict], name, figures);
 }

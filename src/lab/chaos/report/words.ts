@@ -32,6 +32,8 @@ export function outcomeInWords(outcome: Outcome): string {
       return `c${outcome.client} gets its loss signal before the validity ends`;
     case "leases":
       return leasesInWords(outcome);
+    case "overlap":
+      return `there are two holders for at most ${outcome.atMostMs} ms`;
     case "nothing granted":
       return `nothing is granted for ${outcome.forMs} ms after step ${outcome.afterStep}`;
     case "refused with":
@@ -45,12 +47,12 @@ export function outcomeInWords(outcome: Outcome): string {
   }
 }
 
-function leasesInWords({ client, atLeast, atMost, afterStep }: Outcome & { is: "leases" }): string {
+function leasesInWords({ client, atLeast, atMost, afterStep, withinMs }: Outcome & { is: "leases" }): string {
   const who = client === undefined ? "all clients together have" : `c${client} has`;
   const bounds = [
     ...(atLeast === undefined ? [] : [`at least ${atLeast}`]),
     ...(atMost === undefined ? [] : [`at most ${atMost}`]),
   ];
   const since = afterStep === undefined ? "" : ` after step ${afterStep}`;
-  return `${who} ${bounds.join(" and ")} leases${since}`;
+  return `${who} ${bounds.join(" and ")} leases${withinMs === undefined ? "" : ` within ${withinMs} ms`}${since}`;
 }

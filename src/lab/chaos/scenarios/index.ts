@@ -3,6 +3,7 @@ import type { Scenario } from "../scenario.ts";
 import { CLIENT_SCENARIOS } from "./clients.ts";
 import { CLOCK_SCENARIOS } from "./clocks.ts";
 import { COMBINED_SCENARIOS } from "./combinations.ts";
+import { FAILOVER_SCENARIOS } from "./failovers.ts";
 import { NETWORK_SCENARIOS } from "./network.ts";
 import { NODE_SCENARIOS } from "./nodes.ts";
 import { READER_SCENARIOS } from "./readers.ts";
@@ -19,5 +20,6 @@ export const SCENARIOS: readonly Scenario[] = [
   ...SEMAPHORE_SCENARIOS,
   ...READER_SCENARIOS,
   ...REDIS_CLUSTER_SCENARIOS,
+  ...FAILOVER_SCENARIOS,
   ...COMBINED_SCENARIOS,
 ];

@@ -1,6 +1,7 @@
 /** A redis-server process that can be killed, paused and wiped. It keeps its port and folder across restarts. */
 import { type ChildProcess, spawn } from "node:child_process";
-import { cpSync, mkdirSync, readdirSync, rmSync, statSync, truncateSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import type { Socket } from "node:net";
 import { join } from "node:path";
 
 import type { Redis } from "ioredis";
@@ -15,6 +16,10 @@ import { sleep } from "../machine/wait-for.ts";
 export interface ClusterOptions {
   /** More arguments for every server. */
   readonly args?: readonly string[];
+  /** Whether this process may exit while the server runs, which kills the server. */
+  readonly unref?: boolean;
+  /** The lines of a config file, which the server may rewrite. */
+  readonly config?: readonly string[];
   /** Whether to keep an append-only file, so that every acknowledged write survives a kill. */
   readonly aof?: boolean;
   /** Whether every server has a wall clock of its own: `node.clock`. */
@@ -78,11 +83,16 @@ export class ServerNode {
     this.#removeFolder = scratch.remove;
     mkdirSync(this.dataFolder);
     // Outside the data folder, which restartEmpty deletes.
+    if (options.config !== undefined) writeFileSync(this.#configFile, `${options.config.join("\n")}\n`);
     if (options.clockShim === true) this.clock = new NodeClock(join(this.#folder, "clock"));
   }
 
   get dataFolder(): string {
     return join(this.#folder, "data");
+  }
+
+  get #configFile(): string {
+    return join(this.#folder, "redis.conf");
   }
 
   get #snapshotFolder(): string {
@@ -123,6 +133,8 @@ export class ServerNode {
     child.stderr.on("data", listen);
     child.on("error", listen);
     killWhenWeExit(child);
+    if (this.#options.unref === true)
+      for (const each of [child, child.stdout, child.stderr]) (each as Socket).unref();
     await this.#answers(child);
   }
 
@@ -205,12 +217,13 @@ export class ServerNode {
   }
 
   #arguments(): string[] {
-    const { aof = false, args = [] } = this.#options;
+    const { aof = false, args = [], config } = this.#options;
     // With "everysec", Redis acknowledges a write before appending it while a sync is slow. With "no" it always
     // appends first, and the page cache survives a kill.
     const persistence = aof ? ["--appendonly", "yes", "--appendfsync", "no"] : ["--appendonly", "no"];
     const address = ["--port", String(this.port), "--bind", this.host, "--protected-mode", "no"];
-    return [...address, "--dir", this.dataFolder, "--save", "", ...persistence, ...allowDebug(), ...args];
+    const storage = ["--dir", this.dataFolder, "--save", "", ...persistence];
+    return [...(config ? [this.#configFile] : []), ...address, ...storage, ...allowDebug(), ...args];
   }
 
   async #answers(child: ChildProcess): Promise<void> {

@@ -10,7 +10,7 @@ import { clientOf, Journal } from "../journal.ts";
 import { lockerOptionsOf, type PlannedOptions, silentMs } from "../locker-options.ts";
 import type { Stall } from "../machine/stalls.ts";
 import type { Fault, Scenario } from "../scenario.ts";
-import type { Interception, LeftLock, World } from "../world.ts";
+import type { Catch, Interception, LeftLock, World } from "../world.ts";
 import { type Participant, participant } from "../client/participant.ts";
 import type { Worker } from "../worker.ts";
 import type { Condition } from "../../history/history.ts";
@@ -84,6 +84,8 @@ export class SimulatedWorld implements World {
   readonly stalls: readonly Stall[] = [];
   readonly defects: string[] = [];
   readonly lastErrors: Map<string, string> = new Map<string, string>();
+  readonly elsewhere: ReadonlySet<string> = new Set<string>();
+  readonly exits: ReadonlyMap<string, readonly string[]> = new Map<string, readonly string[]>();
   readonly #worker: Worker | undefined;
   readonly #members: Member[] = [];
   readonly #killed = new Set<string>();
@@ -94,7 +96,7 @@ export class SimulatedWorld implements World {
     this.#worker = worker;
     this.judgesWork = worker !== undefined;
     this.#scenario = scenario;
-    this.#options = lockerOptionsOf(scenario.locker);
+    this.#options = lockerOptionsOf(scenario);
     this.#prng = new Prng(seed);
     this.#simulation = new Simulation({ seed, nodes: castOf(scenario).nodes });
     this.nodes = this.#simulation.servers.map(({ name }) => name);
@@ -136,6 +138,14 @@ export class SimulatedWorld implements World {
 
   intercept(): Interception {
     throw new Error("a simulated connection cannot hold back one request");
+  }
+
+  catchHolder(): Catch {
+    throw new Error("a simulated client cannot be caught in a hold");
+  }
+
+  untilPrimary(): Promise<void> {
+    throw new Error("simulated servers have no replicas");
   }
 
   async rest(): Promise<void> {
@@ -187,7 +197,7 @@ export class SimulatedWorld implements World {
   #start(index: number): Participant {
     const name = this.clients[index] ?? "";
     const life = (this.#members[index]?.life ?? 0) + 1;
-    const { mode: _, rules, ...options } = this.#options;
+    const { mode: _, addressMoveMs: _moveMs, rules, ...options } = this.#options;
     const client = this.#simulation.start(name, { ...options, observer: (event) => work.heard(event) });
     const prng = this.#prng.fork(`${name} ${life}`);
     const work: Participant = participant(
@@ -271,7 +281,12 @@ function amountOf(fault: Fault): number {
 
 export function simulationObstacleTo({ steps, locker, work }: Scenario): string | undefined {
   if (work.command !== undefined) return "an adapter is a real process, so it cannot run on a virtual clock";
+  if (work.program !== undefined) return "a program is a real process, so it cannot run on a virtual clock";
+  if (steps.some(({ once }) => once !== undefined && "holds" in once))
+    return "a simulated client cannot be caught in a hold";
   if (locker?.mode === "single") return "simulated clients use a quorum";
+  if (steps.some(({ once }) => once !== undefined && "primary" in once))
+    return "simulated servers have no replicas";
   if (locker?.mode === "cluster") return "a Redis Cluster cannot be simulated";
   if (steps.some(({ once }) => once !== undefined && "node" in once))
     return "a simulated connection cannot hold back one message";

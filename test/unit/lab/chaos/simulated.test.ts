@@ -19,8 +19,8 @@ function simulated(scenario: Scenario, seed: string): Promise<PlayedScenario> {
 
 const able = SCENARIOS.filter((scenario) => simulationObstacleTo(scenario) === undefined);
 
-test("most scenarios can be simulated", () => {
-  expect(able.length).toBeGreaterThan(SCENARIOS.length / 2);
+test("most scenarios without replicas can be simulated", () => {
+  expect(able.length).toBeGreaterThan(SCENARIOS.filter(({ cluster }) => !cluster?.failover).length / 2);
 });
 
 /** One of each part of the catalogue is enough for `npm test`, which runs others on real servers. */

@@ -1,0 +1,119 @@
+/** A user's program or worker as the subject of a run: the built-in scenarios for its topology, or those of a file. */
+import { existsSync } from "node:fs";
+
+import { shown } from "../../../text.ts";
+import { UsageError } from "../../usage.ts";
+import { lockerOptionsOf, withLibraryDefaults } from "../locker-options.ts";
+import { onPath } from "../machine/on-path.ts";
+import { duration } from "../report/words.ts";
+import type { Scenario } from "../scenario.ts";
+import { suiteFor } from "./suite.ts";
+import { type Setting, settingOf, type Topology } from "./topology.ts";
+
+export interface ApplicationFlags {
+  /** The command after `--`. */
+  readonly program: readonly string[] | undefined;
+  readonly worker: string | undefined;
+  readonly check: string | undefined;
+  readonly topology: Topology | undefined;
+  readonly copies: number | undefined;
+}
+
+const COPIES = 3;
+
+export class Application {
+  readonly #flags: ApplicationFlags;
+  readonly #setting: Setting;
+
+  constructor(flags: ApplicationFlags) {
+    const { program: [command] = [], worker } = flags;
+    if (worker !== undefined && !existsSync(worker))
+      throw new UsageError(`--worker: there is no file ${shown(worker)}`);
+    if (command !== undefined && !(command.includes("/") ? existsSync(command) : onPath(command)))
+      throw new UsageError(
+        `there is no program ${shown(command)}; give the command and each argument as a word of its own after --`,
+      );
+    this.#flags = flags;
+    this.#setting = settingOf(flags.topology);
+  }
+
+  /** What is tested on what, for the first lines of the output. */
+  get notes(): string[] {
+    const { program, worker, copies = COPIES } = this.#flags;
+    const { topology, isAssumed, locker } = this.#setting;
+    const { ttlMs, restartGuard } = lockerOptionsOf({
+      locker: withLibraryDefaults(locker),
+      work: { kind: "mutex" },
+    });
+    const source = isAssumed ? " (assumed: see --topology)" : "";
+    const subject = `${copies} ${copies === 1 ? "copy" : "copies"} of ${program?.join(" ") ?? worker}`;
+    const mayFailOver = topology !== "single" && topology !== "quorum";
+    return [
+      `${subject}; topology ${topology}${source}; configured: TTL ${duration(ttlMs)}, restartGuard ${restartGuard}`,
+      ...(mayFailOver && restartGuard === "trust"
+        ? ['Under "trust" a failover can give two holders, which fails the run; "strict" prevents it.']
+        : []),
+    ];
+  }
+
+  suite(): Scenario[] {
+    const isTrusting = withLibraryDefaults(this.#setting.locker).restartGuard === "trust";
+    return suiteFor(this.#setting).map(({ losesLocks, ...plan }) => {
+      const expect =
+        losesLocks && isTrusting ? { breaks: 'its servers keep their data (restartGuard "trust")' } : {};
+      return this.complete({ ...plan, expect } as Scenario);
+    });
+  }
+
+  /** A scenario that names its servers or its mode keeps both; others get the user's topology. */
+  complete(scenario: Scenario): Scenario {
+    const { program, worker, copies, topology } = this.#flags;
+    const { name, work } = scenario;
+    refuseOwnWork(scenario, copies);
+    const hasServers = scenario.locker?.mode !== undefined || scenario.cluster?.nodes !== undefined;
+    if (hasServers && topology !== undefined)
+      throw new UsageError(
+        `--topology has no effect on the scenario ${shown(name)}, which names its servers`,
+      );
+    const { cluster, locker } = hasServers ? { cluster: {}, locker: {} } : this.#setting;
+    const named = { ...locker, ...scenario.locker };
+    return {
+      ...scenario,
+      cluster: { ...cluster, ...scenario.cluster },
+      // A scenario's own defaults are scaled to a TTL of 1 s.
+      locker: worker === undefined ? named : withLibraryDefaults(named),
+      work: { clients: copies ?? COPIES, ...work, ...(program ? { program } : { module: worker }) },
+      expect: { ...scenario.expect, asApplication: true },
+    };
+  }
+}
+
+/** `check`: the path of a module, or else a shell command. */
+export function withCheck(scenario: Scenario, check: string | undefined): Scenario {
+  if (check === undefined) return scenario;
+  if (scenario.expect?.check !== undefined)
+    throw new UsageError(
+      `the scenario ${shown(scenario.name)} has expect.check, and --check is given too: give one of them`,
+    );
+  return { ...scenario, expect: { ...scenario.expect, check: checkIn(check) } };
+}
+
+/** A mistyped path must not look like damaged data. */
+function checkIn(text: string): string | string[] {
+  if (/\.[cm]?[jt]s$/.test(text) && existsSync(text)) return text;
+  const [word = ""] = text.trim().split(/\s+/);
+  const isPath = word.includes("/") || /\.[cm]?[jt]s$/.test(word);
+  const isCommand = isPath ? existsSync(word) : word !== "" && (word !== text || onPath(word) !== undefined);
+  if (!isCommand) throw new UsageError(`--check: there is no file or program ${shown(word)}`);
+  return ["sh", "-c", text];
+}
+
+/** A scenario of a file may lack `work`, and has not been validated yet. */
+function refuseOwnWork({ name, work }: Partial<Scenario>, copies: number | undefined): void {
+  const fields = ["kind", "module", "program", "command", ...(copies ? ["clients"] : [])];
+  const own = fields.find((field) => Object.hasOwn(work ?? {}, field));
+  if (own !== undefined)
+    throw new UsageError(
+      `the scenario ${shown(name)} has work.${own}, and the command line has one too: give one of them`,
+    );
+}

@@ -1,0 +1,161 @@
+/**
+ * The built-in scenarios for an application. They keep its TTL, since a shorter one would change the program, and fit into five minutes
+ * with the default of 10 s. Faults of the holder come first: they find the most mistakes.
+ */
+import type { Fault, Scenario, Step } from "../scenario.ts";
+import type { Setting, Topology } from "./topology.ts";
+
+export type Plan = Pick<Scenario, "name" | "title" | "steps" | "afterMs"> & {
+  /** Under `trust`, the manual allows two holders after this fault. */
+  readonly losesLocks?: boolean;
+};
+
+const CAUGHT = { once: { holds: "any client" } } as const;
+const HOLDER = { clients: [] } as const;
+/** Each time at another point of the hold. */
+const REPEATED = { untilExpiry: true, repeat: { times: 6, withinMs: 52_000 } } as const;
+/** Longer than a mandate, so that a lock after this time is one of the new primary. */
+const SWITCHED = { afterMs: 3_000 } as const;
+
+const HOLDER_FAULTS: readonly Plan[] = [
+  {
+    name: "holder-killed",
+    title: "A copy is killed while it holds a lock, and is restarted when the lock has expired.",
+    steps: [{ ...CAUGHT, ...REPEATED, fault: { do: "kill a client", ...HOLDER } }],
+  },
+  {
+    name: "holder-paused",
+    title: "A copy is paused while it holds a lock, and goes on after the lock has expired.",
+    steps: [{ ...CAUGHT, ...REPEATED, fault: { do: "stop", ...HOLDER } }],
+  },
+];
+
+function networkFaults(nodes: readonly number[]): Plan[] {
+  return [
+    {
+      name: "holder-cut-off",
+      title: "A copy loses its servers while it holds a lock, until the lock has expired.",
+      steps: [{ ...CAUGHT, fault: { do: "cut", nodes, ...HOLDER }, untilExpiry: true }],
+    },
+    {
+      name: "bad-network",
+      title: "The network is slow, then resets connections, then loses replies.",
+      steps: [
+        { ...CAUGHT, fault: { do: "delay", nodes, ms: 30, jitterMs: 100 }, forMs: 1_500 },
+        { afterMs: 2_000, fault: { do: "reset connections", nodes } },
+        { afterMs: 500, fault: { do: "drop replies", nodes }, forMs: 700 },
+      ],
+    },
+  ];
+}
+
+/** The holder sleeps through the fault, and wakes up soon enough that its lease may still be valid. */
+function underSleepingHolder(...faults: readonly Fault[]): Step[] {
+  return [
+    { ...CAUGHT, fault: { do: "stop", ...HOLDER } },
+    ...faults.map((fault) => ({ fault })),
+    { afterMs: 700, fault: { do: "continue", ...HOLDER } },
+  ];
+}
+
+function serverFaults(nodes: readonly number[]): Plan[] {
+  const majority = nodes.slice(0, (nodes.length >> 1) + 1);
+  const minority = nodes.slice(majority.length);
+  const [who, s] = nodes.length === 1 ? ["The server", "s"] : ["Most servers", ""];
+  const killed: Plan = {
+    name: "minority-killed",
+    title: "A minority of the servers dies while a lock is held, and returns empty.",
+    steps: [{ ...CAUGHT, fault: { do: "kill", nodes: minority }, forMs: 2_000 }],
+  };
+  return [
+    ...(minority.length > 0 ? [killed] : []),
+    {
+      name: "servers-paused",
+      title: `${who} hang${s} while a lock is held, until the lock has expired.`,
+      steps: [{ ...CAUGHT, fault: { do: "pause", nodes: majority }, untilExpiry: true }],
+    },
+    {
+      name: "servers-restart-empty",
+      title: `${who} restart${s} without data while a lock is held.`,
+      steps: underSleepingHolder({ do: "restart empty", nodes: majority }),
+      losesLocks: true,
+    },
+  ];
+}
+
+function failovers({ topology, waitReplicas }: Setting): Plan[] {
+  const promote: Fault = { do: "become the primary", nodes: [2] };
+  // A replica that merely lags has an earlier lock of a busy key, which would hide the loss.
+  const unreplicated: Fault[] = [
+    { do: "isolate", nodes: [1] },
+    { do: "restart empty", nodes: [2] },
+  ];
+  // With waitReplicas, an isolated primary grants nothing, and a new one needs the old one as its replica.
+  const rejoin = (repair: Fault["do"] | undefined): Step[] => {
+    const repairs = repair === undefined ? [] : [repair];
+    const faults = [...repairs, "become a replica"].map((name) => ({ do: name, nodes: [1] }) as Fault);
+    return waitReplicas === 0 ? [] : faults.map((fault) => ({ afterMs: 1_000, fault }));
+  };
+  const reconnect: Fault[] = topology === "address" ? [{ do: "reset connections", nodes: [1] }] : [];
+  const replaced: Step =
+    topology === "address"
+      ? { fault: promote }
+      : { once: { primary: 2 }, fault: { do: "restart", nodes: [1] } };
+  return [
+    {
+      name: "failover-loses-a-lock",
+      title: "A replica that lacks a held lock becomes the primary.",
+      steps: [
+        ...underSleepingHolder(...(waitReplicas === 0 ? unreplicated : []), promote, ...reconnect),
+        ...rejoin(undefined),
+      ],
+      ...SWITCHED,
+    },
+    {
+      name: "planned-failover",
+      title: "The old primary still accepts writes after a failover, and one copy is restarted.",
+      steps: [
+        { ...CAUGHT, fault: promote },
+        { fault: { do: "kill a client", clients: [1] }, forMs: 1 },
+        ...rejoin(undefined),
+      ],
+      ...SWITCHED,
+    },
+    {
+      name: "primary-killed",
+      title: "The primary dies while a lock is held, and its replica takes over.",
+      steps: [{ ...CAUGHT, fault: { do: "kill", nodes: [1] } }, replaced, ...rejoin("restart")],
+      ...SWITCHED,
+    },
+  ];
+}
+
+/** Any primary may have the slot of the held lock. */
+const CLUSTER_FAULTS: readonly Plan[] = [
+  {
+    name: "planned-failover",
+    title: "Every replica of the cluster takes the place of its primary.",
+    steps: underSleepingHolder(
+      ...[4, 5, 6].map((node): Fault => ({ do: "take the master's place", nodes: [node] })),
+    ),
+    ...SWITCHED,
+  },
+  {
+    name: "primary-killed",
+    title: "A primary of the cluster dies while a lock is held, and its replica is elected.",
+    steps: [{ ...CAUGHT, fault: { do: "kill", nodes: [1] }, forMs: 4_000 }],
+    ...SWITCHED,
+  },
+];
+
+export function suiteFor(setting: Setting): Plan[] {
+  const nodes = Array.from({ length: setting.cluster.nodes ?? 1 }, (_, index) => index + 1);
+  const others: Readonly<Record<Topology, () => readonly Plan[]>> = {
+    single: () => [...networkFaults(nodes), ...serverFaults(nodes)],
+    quorum: () => [...networkFaults(nodes), ...serverFaults(nodes)],
+    sentinel: () => failovers(setting),
+    address: () => [...failovers(setting), ...networkFaults([1])],
+    cluster: () => CLUSTER_FAULTS,
+  };
+  return [...HOLDER_FAULTS, ...others[setting.topology]()];
+}

@@ -1,0 +1,108 @@
+/**
+ * Freezes a process in the middle of a hold, so that a fault hits it there however short its holds are. The referee sets the trap by writing
+ * a file. The first holder that renames the file is caught, and blocks until the referee removes it.
+ */
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import type { Lease } from "../../../lease/lease.ts";
+import { monotonicMs } from "../machine/monotonic.ts";
+
+const SET = "trap";
+const CAUGHT = "caught-";
+const LOOK_MS = 50;
+const BLOCK_MS = 2;
+/** The longest of this many holds is taken for one that does work: many only find that nothing is left to do. */
+const REMEMBERED = 20;
+/** Each hold that ends too early shortens the next delay by this factor. */
+const SHRINK = 0.85;
+/** Holds with no timer tick in them are caught at their grant. */
+const TICK_MS = 0.5;
+/** An older hold is caught at once: a leader may never take another lock. */
+const LONG_HOLD_MS = 1_000;
+
+/** The side of a process that holds locks. */
+export class Trap {
+  readonly #file: string;
+  readonly #caughtFile: string;
+  readonly #held = new Map<Lease, { readonly since: number; readonly timer: NodeJS.Timeout | undefined }>();
+  #lengths: number[] = [];
+  #misses = 0;
+  #caughtAt = -Infinity;
+
+  constructor(folder: string, client: string) {
+    this.#file = join(folder, SET);
+    this.#caughtFile = join(folder, CAUGHT + client);
+    setInterval(() => this.#catchLongHolds(), LOOK_MS).unref();
+  }
+
+  granted(lease: Lease): void {
+    const share = this.#share();
+    const delayMs = (share ?? 0) * Math.max(0, ...this.#lengths) * SHRINK ** this.#misses;
+    const isLater = share !== undefined && delayMs >= TICK_MS;
+    const timer = isLater ? setTimeout(() => this.#spring(lease), delayMs).unref() : undefined;
+    this.#held.set(lease, { since: monotonicMs(), timer });
+    if (share === undefined) this.#misses = 0;
+    else if (!isLater) this.#spring(lease);
+  }
+
+  ended(lease: Lease): void {
+    const { since = -Infinity, timer } = this.#held.get(lease) ?? {};
+    this.#held.delete(lease);
+    clearTimeout(timer);
+    if (since <= this.#caughtAt) return;
+    if (timer !== undefined) this.#misses++;
+    this.#lengths = [...this.#lengths.slice(1 - REMEMBERED), monotonicMs() - since];
+  }
+
+  /** How far into a hold the trap springs, from 0 to 1; undefined if it is not set. */
+  #share(): number | undefined {
+    try {
+      return existsSync(this.#file) ? Number(readFileSync(this.#file, "utf8")) : undefined;
+    } catch {
+      // Another process was caught meanwhile.
+      return undefined;
+    }
+  }
+
+  #catchLongHolds(): void {
+    for (const [lease, { since, timer }] of this.#held)
+      if (!lease.isHeld()) this.#held.delete(lease);
+      else if (timer === undefined && monotonicMs() > since + LONG_HOLD_MS) return this.#spring(lease);
+  }
+
+  #spring(lease: Lease): void {
+    const held = this.#held.get(lease);
+    if (held !== undefined) this.#held.set(lease, { ...held, timer: undefined });
+    if (!lease.isHeld() || this.#share() === undefined) return;
+    try {
+      renameSync(this.#file, this.#caughtFile);
+    } catch {
+      return;
+    }
+    [this.#misses, this.#caughtAt] = [0, monotonicMs()];
+    const nothing = new Int32Array(new SharedArrayBuffer(4));
+    while (existsSync(this.#caughtFile)) Atomics.wait(nothing, 0, 0, BLOCK_MS);
+  }
+}
+
+/** `share`: how far into a typical hold the trap springs, from 0 to 1. */
+export function setTrap(folder: string, share: number): void {
+  const draft = join(folder, `${SET}.draft`);
+  writeFileSync(draft, String(share));
+  renameSync(draft, join(folder, SET));
+}
+
+export function caughtClient(folder: string): string | undefined {
+  return readdirSync(folder)
+    .find((name) => name.startsWith(CAUGHT))
+    ?.slice(CAUGHT.length);
+}
+
+/** Removes the trap, and frees the process that it caught. */
+export function clearTrap(folder: string): void {
+  if (!existsSync(folder)) return;
+  rmSync(join(folder, SET), { force: true });
+  const client = caughtClient(folder);
+  if (client !== undefined) rmSync(join(folder, CAUGHT + client), { force: true });
+}

@@ -1,0 +1,192 @@
+/** `holdfast chaos -- COMMAND` on sound and broken programs, among them the payment of docs/once.md as docs/testing.md tests it. */
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { fileURLToPath } from "node:url";
+
+import { PGlite } from "@electric-sql/pglite";
+import { transform } from "rolldown/utils";
+import { afterAll, expect, test } from "vitest";
+
+import { runScript } from "../harness/program.ts";
+import { SEED } from "../harness/seed.ts";
+
+const root = fileURLToPath(new URL("../..", import.meta.url));
+const read = (path: string) => readFileSync(join(root, path), "utf8");
+const scratch = mkdtempSync(join(tmpdir(), "holdfast-application-"));
+afterAll(() => rmSync(scratch, { recursive: true, force: true }));
+
+type Texts = Readonly<Record<string, string>>;
+
+function project(files: Texts): string {
+  const folder = mkdtempSync(join(scratch, "project-"));
+  const library = JSON.stringify(join(root, "build", "src", "index.js"));
+  for (const [name, code] of Object.entries({ "package.json": '{ "type": "module" }', ...files }))
+    writeFileSync(join(folder, name), code.replaceAll('"holdfast"', library));
+  return folder;
+}
+
+function chaos(cwd: string, args: string, more: Texts = {}): Promise<{ code: unknown; said: string }> {
+  const command = [
+    join(root, "build", "test", "chaos", "main.js"),
+    "--seed",
+    String(SEED),
+    ...args.split(" "),
+  ];
+  const env = { ...process.env, HOLDFAST_MODE: "single", HOLDFAST_TTL_MS: "1000", ...more };
+  return new Promise((resolve) => {
+    execFile(process.execPath, command, { cwd, env }, (error, stdout, stderr) =>
+      resolve({ code: error?.code ?? 0, said: (stdout + stderr).replaceAll(/\s+/g, " ") }),
+    );
+  });
+}
+
+/** Runs the manual's files against a database and a provider that takes 100 ms to reply. */
+async function payUnderChaos(change: (payment: string) => string) {
+  const page = read("docs/testing.md");
+  const block = (name: string) => page.split(`\`\`\`mjs [${name}]\n`)[1]?.split("```")[0] ?? "";
+  const db = new PGlite();
+  await db.exec("CREATE TABLE invoices (id serial PRIMARY KEY, amount serial)");
+  await db.exec(/ALTER TABLE invoices.*?;/s.exec(read("docs/once.md"))?.[0] ?? "");
+  const charges = new Map<unknown, unknown>();
+  const answer = async (path: string | undefined, body: string, key: unknown = charges.size) => {
+    if (body === "") return [...charges.values()];
+    const sent = JSON.parse(body) as { sql: string; values?: unknown[] };
+    if (path === "/db") return db.query(sent.sql, sent.values);
+    charges.set(key, sent);
+    return new Promise((resolve) => setTimeout(resolve, 100, {}));
+  };
+  const server = createServer((request, response) => {
+    text(request)
+      .then((body) => answer(request.url, body, request.headers["idempotency-key"]))
+      .then((value) => response.end(JSON.stringify(value)))
+      .catch((error: unknown) => response.writeHead(500).end(String(error)));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const local = (code: string) =>
+    code.replaceAll("https://payments.example", url).replace("./db.ts", "./db.js");
+  const compiled = async (name: string, edit = (code: string) => code) =>
+    (await transform(name, edit(local(read(`examples/once/${name}`))))).code;
+  const folder = project({
+    "db.js": await compiled("db.ts"),
+    "payment.js": await compiled("payment.ts", change),
+    "app.js": block("app.js"),
+    "ledger.mjs": local(block("ledger.mjs")),
+  });
+  try {
+    const args = "--only holder-killed,holder-paused --check ./ledger.mjs -- node app.js";
+    return await chaos(folder, args, { TEST_URL: url });
+  } finally {
+    server.close().closeAllConnections();
+    await db.close();
+  }
+}
+
+test.concurrent("the manual's payment passes as it is", async () => {
+  const { code, said } = await payUnderChaos((payment) => payment);
+  expect([code, said]).toEqual([0, expect.stringContaining("Passed: 2 passed, 0 failed")]);
+});
+
+test.concurrent(
+  "without its idempotency key it fails, with the command that repeats the failure",
+  async () => {
+    const { code, said } = await payUnderChaos((payment) => payment.replace(/headers: .*/, ""));
+    expect(said).toMatch(/the check \.\/ledger\.mjs failed: invoice \d+ was charged twice/);
+    expect(said).toMatch(
+      /repeat holder-\w+: .* --seed \d+ --only holder-\w+ --check \.\/ledger\.mjs -- node app\.js/,
+    );
+    expect(code).toBe(1);
+  },
+);
+
+const LOCKER = `import { createLocker, loadConfig } from "holdfast";
+import { setTimeout as sleep } from "node:timers/promises";
+const locker = createLocker(loadConfig());`;
+const LOOP = `${LOCKER}
+for (;;) await locker.using("a", () => sleep(20)).catch(() => {});`;
+
+test.concurrent(
+  "readers, prefixes and slow listeners cause no accusation, and SIGTERM may be ignored",
+  async () => {
+    const app = `${LOCKER}
+    import { subscribe } from "node:diagnostics_channel";
+    const nothing = new Int32Array(new SharedArrayBuffer(4));
+    subscribe("holdfast", ({ type }) => type === "released" && Atomics.wait(nothing, 0, 0, 10));
+    process.on("SIGTERM", () => {});
+    const own = createLocker({ ...loadConfig(), keyPrefix: process.env.CHAOS_COPY });
+    for (;;) {
+      await own.using("a", () => sleep(20)).catch(() => {});
+      await locker.using("b", { shared: true }, () => sleep(20)).catch(() => {});
+      await locker.using("b", (lease) => lease.downgrade().then(() => sleep(20))).catch(() => {});
+    }`;
+    const { code, said } = await chaos(project({ "app.js": app }), "--only holder-cut-off -- node app.js");
+    expect([code, said]).toEqual([
+      0,
+      expect.stringMatching(/^Your data is not judged.*Passed: Your data is not/),
+    ]);
+  },
+);
+
+test.concurrent("a worker's own locker gets the scenario's servers, and the command exits", async () => {
+  const worker = `${LOCKER}\nexport default () => locker.using("a", () => sleep(20));`;
+  const { code, said } = await chaos(
+    project({ "pay.mjs": worker }),
+    "--only servers-paused --worker ./pay.mjs",
+  );
+  expect([code, said]).toEqual([0, expect.stringContaining("1 passed")]);
+});
+
+test.concurrent(
+  "a program finds its primary through Sentinels, and survives a failover under strict",
+  async () => {
+    const args = "--topology sentinel --only failover-loses-a-lock -- node app.js";
+    const { code, said } = await chaos(project({ "app.js": LOOP }), args, {
+      HOLDFAST_RESTART_GUARD: "strict",
+    });
+    expect([code, said]).toEqual([0, expect.stringContaining("1 passed")]);
+  },
+);
+
+test.concurrent.for([
+  [
+    LOOP.replace("loadConfig())", '{ mode: "memory" })'),
+    /took no lock on the servers of this scenario, but on memory/,
+  ],
+  ['throw new Error("no database");', /took no lock .* exit code 1: Error: no database/],
+] as const)(
+  "a program without a lock on the scenario's servers is not judged (%#)",
+  async ([app, reason]) => {
+    const { code, said } = await chaos(project({ "app.js": app }), "-- node app.js");
+    expect([code, said]).toEqual([1, expect.stringMatching(reason)]);
+    expect(said).toContain("NOT JUDGED");
+  },
+);
+
+test.each([
+  ["--check ./nothing.mjs -- node app.js", "--check: there is no file"],
+  ["--concurrency 2 -- node app.js", "--concurrency has no effect with a command"],
+  ["--topology sentinel", "--topology needs your application"],
+  ["--only counter --only herd", "--only is given twice"],
+])("%s is refused", async (args, words) => {
+  expect(await chaos(project({}), args)).toEqual({ code: 2, said: expect.stringContaining(words) as string });
+});
+
+test("runs that start together keep their own results", async () => {
+  const folder = project({});
+  await Promise.all([1, 2, 3].map(() => chaos(folder, "--simulated --only counter")));
+  expect(readdirSync(join(folder, "reports", "chaos", "runs"))).toHaveLength(3);
+});
+
+test("a test that forgets to stop its servers still ends", async () => {
+  const script = `import { startNodes } from "holdfast/chaos";
+    const nodes = await startNodes(2);
+    await nodes[0].restart();
+    console.log(await nodes[0].command("PING"));`;
+  expect(await runScript(script)).toBe("PONG\n");
+});
