@@ -15,7 +15,9 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 const PROGRAMS = [
   "src/cli/main",
   "src/cli/watchdog-process",
+  "src/lab/chaos/check-process",
   "src/lab/chaos/client/main",
+  "src/lab/chaos/program/probe",
   "src/lab/chaos/compare/adapter",
   "src/lab/demo/client",
   "src/lab/sim/worker",

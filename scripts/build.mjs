@@ -39,7 +39,9 @@ const LAST = join(root, "dist", "cli", "main.js");
 /** Programs that other modules spawn by path. */
 const STARTED = [
   "cli/watchdog-process",
+  "lab/chaos/check-process",
   "lab/chaos/client/main",
+  "lab/chaos/program/probe",
   "lab/chaos/compare/adapter",
   "lab/demo/client",
   "lab/sim/worker",
