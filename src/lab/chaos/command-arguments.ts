@@ -262,7 +262,7 @@ function runsIn(isWanted: boolean, positionals: readonly string[], others: Given
   const [before, after, ...more] = positionals;
   if (!isWanted && before !== undefined)
     throw new UsageError(
-      `unexpected ${JSON.stringify(before)}; your program comes after --, scenarios of your own come after --scenarios, and the names of ready ones after --only`,
+      `unexpected ${JSON.stringify(before)}; scenarios of your own come after --scenarios, the names of ready ones after --only, and your program after --`,
     );
   if (!isWanted || before === undefined) return undefined;
   if (after === undefined || more.length > 0)
