@@ -1,6 +1,6 @@
 /** Recognizes the library's keys in the results of SCAN. */
 import { BRACED_PREFIX, FENCE_SUFFIX, fenceKey, hasHashTag, QUEUE_SUFFIX, taggedKey } from "./key-names.ts";
-import { isReserved } from "./reserved-names.ts";
+import { mayHoldOwnData } from "./reserved-names.ts";
 
 /** The prefix of the test locks of `serve` and `top`. */
 export const PROBE_PREFIX = "holdfast:probe:";
@@ -10,7 +10,7 @@ export function lockOfFence(name: string): string | undefined {
   if (!name.endsWith(FENCE_SUFFIX)) return undefined;
   const tagged = name.slice(0, -FENCE_SUFFIX.length);
   const candidates = [tagged.slice(1, -1), tagged.slice(BRACED_PREFIX.length), tagged];
-  return candidates.find((key) => key !== "" && !isReserved(key) && fenceKey(key) === name);
+  return candidates.find((key) => key !== "" && !mayHoldOwnData(key) && fenceKey(key) === name);
 }
 
 /** Also matches keys of other programs: filter with `isFenceKey`. */

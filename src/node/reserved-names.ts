@@ -24,3 +24,11 @@ export function isReserved(nodeKey: string): boolean {
   if (nodeKey.startsWith(names.BRACED_PREFIX)) return true;
   return OWN_NAMES.some((name) => nodeKey === name || nodeKey.startsWith(`${name}:{`));
 }
+
+/** The reserved names that can really collide. The name of a fence, queue or set of readers always has braces: see `taggedKey`. */
+export function mayHoldOwnData(nodeKey: string): boolean {
+  return (
+    isReserved(nodeKey) &&
+    ((nodeKey.includes("{") && nodeKey.includes("}")) || nodeKey.startsWith("holdfast:"))
+  );
+}

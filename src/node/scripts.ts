@@ -20,7 +20,8 @@ local now = time[1] * 1000000 + time[2]
 local keys, args, try, match = KEYS, ARGV, redis.pcall, string.match
 local opcodes, window, proposal_max, now_ms = args[12], args[4], now + args[5], math.floor(now / 1000)
 local is_in_window = window == '0' or math.abs(args[10] - now) <= window + 0
-local values = redis.call('MGET', unpack(keys, 1, #opcodes + 2))
+local values = redis.call('MGET', unpack(keys, 1, #opcodes + 2 < 4000 and #opcodes + 2 or 4000))
+for i = 4000 + 1, #opcodes + 2 do values[i] = redis.call('MGET', keys[i])[1] end
 local first, last, queues, field = 3, 1, #opcodes + 3, 12 + 1
 local is_admitted, floor, votes_from, is_ttl_noted, usual_end
 if opcodes == 'a2' or match(opcodes, '[aAeE]') then usual_end = string.format(' %.0f ', now_ms + args[6])
@@ -49,7 +50,8 @@ if i > #opcodes then return now end values[i + 1], last, queues, field = record,
 end
 if redis.replicate_commands then redis.replicate_commands() end
 local freed = {}
-local function delete_freed() redis.call('DEL', unpack(freed)) freed = {}
+local function delete_freed()
+for i = 1, #freed, 4000 do redis.call('DEL', unpack(freed, i, math.min(#freed, i + 4000 - 1))) end freed = {}
 end
 local function whole(x) return string.format('%.0f', x) end
 local function set(i, text, ttl) if freed[1] then delete_freed() end local done

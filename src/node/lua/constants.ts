@@ -30,6 +30,8 @@ export const LOCKING_OPS = "[aAeE]";
 export const FENCE_DIGITS = 16;
 /** N11: beyond this number of entries, of up to 200 keys each, the oldest are due early. */
 export const SPENT_MAX = 5_000;
+/** The most values passed to one command; Lua's limit is 8,000. Only holdfast/redlock has requests with more keys. */
+export const UNPACK_MAX = 4_000;
 export const FOREIGN_VALUE = " holds something else: delete it, or use another lock name or keyPrefix";
 export const NOTICE_CHANNEL: string = noticeChannel("");
 export const MARKER_VERSION: string = String(VERSION);

@@ -1,7 +1,7 @@
 -- Released locks, which share one DEL.
 local freed = {}
 local function delete_freed()
-  redis.call('DEL', unpack(freed))
+  for i = 1, #freed, UNPACK_MAX do redis.call('DEL', unpack(freed, i, math.min(#freed, i + UNPACK_MAX - 1))) end
   freed = {}
 end
 local function whole(x) return string.format('%.0f', x) end

@@ -14,7 +14,8 @@ local keys, args, try, match = KEYS, ARGV, redis.pcall, string.match
 local opcodes, window, proposal_max, now_ms = args[CALL.opcodes], args[CALL.windowUs], now + args[CALL.leadUs], math.floor(now / 1000)
 local is_in_window = window == '0' or math.abs(args[CALL.tauUs] - now) <= window + 0 -- N8
 -- values[i] is the text under keys[i], or false. The record of the lock keys[i] is values[i + 1].
-local values = redis.call('MGET', unpack(keys, 1, #opcodes + 2))
+local values = redis.call('MGET', unpack(keys, 1, #opcodes + 2 < UNPACK_MAX and #opcodes + 2 or UNPACK_MAX))
+for i = UNPACK_MAX + 1, #opcodes + 2 do values[i] = redis.call('MGET', keys[i])[1] end
 -- The current request: its locks keys[first], keys[first + 2] … keys[last], its first queue and its first field.
 local first, last, queues, field = 3, 1, #opcodes + 3, CALL.count + 1
 -- include admission.lua
