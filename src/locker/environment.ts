@@ -1,7 +1,7 @@
 /** The process around a locker: this machine, or a simulated one (lab/sim). */
 import { type CallKinds, callKindsOf } from "../acquire/call.ts";
 import { outside } from "../callbacks.ts";
-import type { Entropy } from "../clock/clock.ts";
+import type { Clock, Entropy } from "../clock/clock.ts";
 import { MachineClocks } from "../clock/machine-clocks.ts";
 import { processMicros, systemEntropy } from "../clock/machine-time.ts";
 import type { ClockSource } from "../clock/system-clock.ts";
@@ -12,7 +12,7 @@ import { sharedMemory } from "../node/memory-fleet.ts";
 import { type Memory, MemoryNode } from "../node/memory-node.ts";
 import { debugObserver } from "../observe/log.ts";
 import type { LockerOptions } from "../options/options.ts";
-import { resolveOptions } from "../options/settings.ts";
+import { resolveOptions, type Settings } from "../options/settings.ts";
 import { Servers } from "../redis/servers.ts";
 import { variable } from "../variables.ts";
 import type { ShardContext } from "./build.ts";
@@ -29,6 +29,8 @@ export interface Environment {
   readonly warn: (code: string, message: string) => void;
   /** N11: how long after its release the record of a key is forgotten, unless `fenceTtlMs` is given; default an hour. */
   readonly forgetAfterMs?: number;
+  /** Checks the arguments of calls; default `callKindsOf`. holdfast/redlock accepts more keys. */
+  readonly callKinds?: (settings: Settings, clock: Clock) => CallKinds;
   /** Hears every event beside the locker's own observer. */
   readonly debugging?: () => Observer | undefined;
 }
@@ -87,7 +89,7 @@ export function partsOf(options: LockerOptions, environment: Environment, closin
       ...context,
       // Programs often make their locker in the first request that needs one.
       shards: outside(() => new Shards(context)),
-      kinds: callKindsOf(settings, clock),
+      kinds: (environment.callKinds ?? callKindsOf)(settings, clock),
       awake: (work) => (background === undefined ? work : heldBy(clock, work)),
       closeClocks,
     };

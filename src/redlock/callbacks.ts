@@ -5,7 +5,8 @@ import { callGuarded, warn } from "../callbacks.ts";
 import { textOf } from "../text.ts";
 
 /** The callbacks of redlock 4. */
-export type Callback<T> = (error: unknown, result?: T) => void;
+// oxlint-disable-next-line typescript/no-explicit-any -- As in its declarations.
+export type Callback<T> = (error: any, result?: T) => void;
 
 /** Returns the promise, and reports its outcome to the callback, if any. */
 export function nodeified<T>(promise: Promise<T>, callback: unknown): Promise<T> {

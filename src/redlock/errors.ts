@@ -1,16 +1,6 @@
-/** redlock's errors and statistics, built from node reports. */
-import { helpOn, HoldfastError, LeaseLostError, markErrors, type NodeReport, withCode } from "../errors.ts";
-import type { ReleaseReport } from "../protocol/contract.ts";
-import { quorumOf } from "../protocol/tally.ts";
-import type { RedisClient } from "../redis/connection.ts";
-import type { Inspection } from "../node/inspection.ts";
-
-/** The part of an ioredis client that this facade uses. */
-export type RedlockClient = RedisClient & {
-  readonly status?: string;
-  quit?(): Promise<unknown>;
-  on?(event: string, listener: () => void): unknown;
-};
+/** redlock's errors and results. Messages are exactly redlock's, because programs compare them; the details are in `cause`. */
+import { helpOn, HoldfastError, markErrors } from "../errors.ts";
+import type { Client } from "./clients.ts";
 
 /** The votes of one attempt, as in redlock. */
 export interface ExecutionStats {
@@ -19,27 +9,32 @@ export interface ExecutionStats {
   /** How many of them must agree. */
   readonly quorumSize: number;
   /** The clients of the servers that agreed. */
-  readonly votesFor: Set<RedlockClient>;
+  readonly votesFor: Set<Client>;
   /** The clients of the other servers, each with its error. */
-  readonly votesAgainst: Map<RedlockClient, Error>;
+  readonly votesAgainst: Map<Client, Error>;
 }
+
+/** The vote of one server, as in redlock. */
+export type ClientExecutionResult =
+  { client: Client; vote: "for"; value: number } | { client: Client; vote: "against"; error: Error };
 
 /** The outcome of a release, as in redlock. */
 export interface ExecutionResult {
   /** The statistics of each attempt. */
-  readonly attempts: readonly Promise<ExecutionStats>[];
-  /** When the call began, in ms since the epoch. */
-  readonly start: number;
+  attempts: readonly Promise<ExecutionStats>[];
+  /** When the call began, in ms since the epoch. Always a number; only `any` lets a fake omit it, as redlock 5 does. */
+  // oxlint-disable-next-line typescript/no-explicit-any
+  start?: any;
 }
 
-/** Another client holds a resource on this node. The message matches redlock's, because programs may compare it. */
+/** Another client holds a resource on this node. */
 export class ResourceLockedError extends HoldfastError {
   override readonly name = "ResourceLockedError";
   readonly code = "RESOURCE_LOCKED" as const;
   readonly help: string = helpOn(this.code);
 }
 
-/** An operation did not reach a quorum. `cause` is the holdfast error, with each node's report. */
+/** An operation did not reach a quorum. The message is redlock's; `cause` says why, with each node's report. */
 export class ExecutionError extends HoldfastError {
   override readonly name = "ExecutionError";
   readonly code = "EXECUTION_FAILED" as const;
@@ -48,19 +43,17 @@ export class ExecutionError extends HoldfastError {
   readonly attempts: readonly Promise<ExecutionStats>[];
 
   constructor(
-    message: string,
-    attempts: readonly Promise<ExecutionStats>[],
+    message?: string,
+    attempts: readonly Promise<ExecutionStats>[] = [],
     options?: { readonly cause?: unknown },
   ) {
-    super(withCode("EXECUTION_FAILED", message), options);
+    super(message, options);
     this.attempts = attempts;
   }
 }
 
 markErrors(ResourceLockedError, "RESOURCE_LOCKED");
 markErrors(ExecutionError, "EXECUTION_FAILED");
-
-const NO_QUORUM = "The operation was unable to achieve a quorum during its retry window.";
 
 /** Whether the error becomes an `ExecutionError`. Invalid arguments do not. */
 export function isOutcome(error: unknown): error is Error & { readonly code: string } {
@@ -69,77 +62,49 @@ export function isOutcome(error: unknown): error is Error & { readonly code: str
 
 const OUTCOMES = ["ACQUIRE_TIMEOUT", "QUORUM_UNREACHABLE", "QUEUE_FULL", "LEASE_LOST", "LOCKER_CLOSED"];
 
-export function executionErrorOf(error: Error, attempts: ExecutionError["attempts"]): ExecutionError {
-  const headline = error instanceof LeaseLostError ? error.message : `${NO_QUORUM}\n${error.message}`;
-  return new ExecutionError(headline, attempts, { cause: error });
+/** For a bad argument that redlock refuses too: keeps our class and code, with redlock's message. */
+export function reworded<E extends Error>(error: E, message: string): E {
+  error.message = message;
+  return error;
 }
 
-export function reportsIn(error: Error): readonly NodeReport[] {
-  return "nodes" in error ? (error.nodes as readonly NodeReport[]) : [];
+/** The redlock release whose API a call uses. */
+export type Version = 4 | 5;
+
+export interface Failure {
+  readonly version: Version;
+  /** `lock`: an acquire or extension. `expired`: an extension after the lock's `expiration`. */
+  readonly step: "lock" | "expired" | "release";
+  readonly resources: readonly unknown[];
+  readonly retryCount: number;
+  readonly attempts: ExecutionError["attempts"];
+  readonly cause: Error;
 }
 
-/** A server's vote, by the index of its client; undefined if it did not vote. */
-export type VoteOf = (index: number) => "for" | Error | undefined;
-
-export function statsOf(clients: ReadonlySet<RedlockClient>, voteOf: VoteOf): ExecutionStats {
-  const [votesFor, votesAgainst] = [new Set<RedlockClient>(), new Map<RedlockClient, Error>()];
-  [...clients].forEach((client, index) => {
-    const vote = voteOf(index);
-    if (vote === "for") votesFor.add(client);
-    else if (vote !== undefined) votesAgainst.set(client, vote);
-  });
-  return { membershipSize: clients.size, quorumSize: quorumOf(clients.size), votesFor, votesAgainst };
+export function executionErrorOf(failure: Failure): ExecutionError {
+  const { version, step, attempts, cause } = failure;
+  if (version === 4)
+    return Object.assign(new ExecutionError(messageOf4(failure), asCount(attempts), { cause }), {
+      name: "LockError",
+    });
+  const message =
+    step === "expired"
+      ? "Cannot extend an already-expired lock."
+      : "The operation was unable to achieve a quorum during its retry window.";
+  return new ExecutionError(message, attempts, { cause });
 }
 
-export function votesIn(reports: readonly NodeReport[], keys: readonly string[]): VoteOf {
-  return (index) => {
-    const report = reports[index];
-    if (report === undefined || report.verdict === "unanswered") return undefined;
-    return report.verdict === "granted" ? "for" : voteError(report, keys);
-  };
+/** In redlock 4, `attempts` is a number. The list compares and prints as that number. */
+export function asCount<List extends readonly unknown[]>(
+  attempts: List,
+  count: number = attempts.length,
+): List {
+  return Object.defineProperty(attempts, Symbol.toPrimitive, { value: () => count });
 }
 
-/** Votes inferred from inspections. A node whose keys are all free did not vote. */
-export function votesSeen(inspections: readonly Inspection[]): VoteOf {
-  const keys = inspections.map(({ key }) => key);
-  return (index) => {
-    const seen = inspections.map(({ nodes }) => nodes[index]);
-    const held = seen.find((each) => each?.holder !== undefined);
-    if (held !== undefined) return lockedError(`${held.node}: held by ${held.holder}`, keys);
-    const silent = seen.find((each) => each?.answered === false);
-    return silent && new Error(`${silent.node}: ${silent.detail}`);
-  };
-}
-
-/** The votes after all connections have closed. */
-export const votesOfEnded: VoteOf = () => new Error(CONNECTION_CLOSED);
-
-/** After a confirmed release, nodes that have not replied count as not voting. */
-export function votesOnRelease(
-  { outcome, uncertain }: ReleaseReport,
-  names: readonly string[],
-  keys: readonly string[],
-): VoteOf {
-  return (index) => {
-    const name = names[index] ?? "";
-    if (outcome === "expired") return lockedError(`${name}: it had expired`, keys);
-    if (!uncertain.includes(name)) return "for";
-    return outcome === "uncertain" ? new Error(`${name}: did not confirm the release`) : undefined;
-  };
-}
-
-/** ioredis's message for a request on a closed connection. */
-const CONNECTION_CLOSED = "Connection is closed.";
-
-/** Uses the familiar messages of redlock and ioredis, with the report as cause. */
-function voteError({ node, reason, detail }: NodeReport, keys: readonly string[]): Error {
-  const report = `${node}: ${detail}`;
-  if (reason === "held" || reason === "missing") return lockedError(report, keys);
-  if (reason === "unreachable") return new Error(CONNECTION_CLOSED, { cause: new Error(report) });
-  return new Error(report);
-}
-
-function lockedError(report: string, keys: readonly string[]): ResourceLockedError {
-  const message = `The operation was applied to: 0 of the ${keys.length} requested resources.`;
-  return new ResourceLockedError(message, { cause: new Error(report) });
+function messageOf4({ step, resources, retryCount }: Failure): string {
+  const resource = `resource "${resources.join()}"`;
+  if (step === "lock") return `Exceeded ${retryCount} attempts to lock the ${resource}.`;
+  if (step === "release") return `Unable to fully release the lock on ${resource}.`;
+  return `Cannot extend lock on ${resource} because the lock has already expired.`;
 }

@@ -1,22 +1,24 @@
 import { ConfigError } from "../errors.ts";
-import { Lease } from "../lease/lease.ts";
+import type { Lease } from "../lease/lease.ts";
+import { fenceIn } from "../node/holder-parts.ts";
 import type { Callback } from "./callbacks.ts";
-import type { ExecutionResult, ExecutionStats } from "./errors.ts";
+import type { ExecutionResult, ExecutionStats, Version } from "./errors.ts";
+import type { Redlock } from "./redlock.ts";
+import { listOf } from "./resources.ts";
 import type { Settings } from "./settings.ts";
 
-/** The Redlock instance of a lock. */
-export interface LockOrigin {
-  readonly settings: Settings;
-  release(lock: Lock, callback?: Callback<ExecutionResult> | Partial<Settings>): Promise<ExecutionResult>;
-  extend(lock: Lock, duration: number, callback?: Callback<Lock> | Partial<Settings>): Promise<Lock>;
-  unlock(lock: Lock, callback?: Callback<ExecutionResult>): Promise<ExecutionResult>;
-}
+/** What is behind a lock that a call returned. A lock that was rebuilt from its value has none. */
+export const origins: WeakMap<Lock, { readonly lease: Lease; readonly version: Version }> = new WeakMap();
 
-/** A redlock lock, backed by a lease. Only `acquire` and `extend` create one. */
+/** Typed `any` where redlock 4's declarations and this facade's results differ, so that programs written for either compile. */
+// oxlint-disable-next-line typescript/no-explicit-any
+export type Loose = any;
+
+/** A redlock lock, backed by a lease. */
 export class Lock {
   /** The instance that made the lock. */
-  readonly redlock: LockOrigin;
-  /** The keys. */
+  readonly redlock: Redlock;
+  /** The resources, as they were given. */
   readonly resources: string[];
   /** The value of the lock keys on the nodes. */
   readonly value: string;
@@ -24,45 +26,75 @@ export class Lock {
   readonly attempts: readonly Promise<ExecutionStats>[];
   /** The expiry, in ms since the epoch; 0 after release or extension. The lease itself ignores the wall clock. */
   expiration: number;
-  /** The lease of the lock, with `fence`, `signal`, `verify()` and more. */
-  readonly lease: Lease;
+  /** The settings for `extend`, as in `@sesamecare-oss/redlock`; default those of the instance. */
+  readonly settings?: Partial<Settings> | undefined;
 
-  /** @internal */
-  constructor(redlock: LockOrigin, lease: Lease, expiration: number, attempts: Lock["attempts"]) {
-    if (!(lease instanceof Lease))
-      throw new ConfigError(
-        "a Lock cannot be constructed: call acquire, or move a lock with lease.detach() and adopt()",
-      );
+  /** Rebuilds a lock with the arguments of redlock 4. */
+  constructor(
+    redlock: Redlock,
+    resource: string | string[],
+    value: string | null,
+    expiration: number,
+    attempts?: number,
+  );
+  /** Rebuilds a lock from its value, to extend or release it in another process. Its earlier holder must stop using it. */
+  constructor(
+    redlock: Redlock,
+    resources: string[],
+    value: string,
+    attempts: readonly Promise<ExecutionStats>[],
+    expiration: number,
+    settings?: Partial<Settings>,
+  );
+  constructor(
+    redlock: Redlock,
+    resources: string | string[],
+    value: string | null,
+    attempts: Lock["attempts"] | number,
+    expiration: number = 0,
+    settings?: Partial<Settings>,
+  ) {
     this.redlock = redlock;
-    this.resources = [...lease.keys];
-    this.value = lease.holder;
-    this.attempts = attempts;
-    this.expiration = expiration;
-    this.lease = lease;
+    this.resources = listOf(resources);
+    this.value = value ?? "";
+    this.attempts = typeof attempts === "number" ? [] : attempts;
+    this.expiration = typeof attempts === "number" ? attempts : expiration;
+    this.settings = settings;
   }
 
-  /** The fencing token, larger than any earlier one for these resources. */
+  /** The lease of the lock, with `fence`, `signal`, `verify()` and more. Throws a `ConfigError` for a rebuilt lock that was not extended. */
+  get lease(): Lease {
+    const lease = origins.get(this)?.lease;
+    if (lease === undefined)
+      throw new ConfigError("a rebuilt lock has no lease: use the lock that its extend returns");
+    return lease;
+  }
+
+  /** The fencing token, larger than any earlier one for these resources; 0 for a lock that redlock itself acquired. */
   get fence(): number {
-    return this.lease.fence;
+    return origins.get(this)?.lease.fence ?? fenceIn(this.value) ?? 0;
   }
 
-  /** The name of `resources` in redlock 4. */
-  get resource(): string | string[] {
-    return this.resources.length === 1 ? (this.resources[0] ?? "") : this.resources;
+  /** The name of `resources` in redlock 4: a string for one resource, otherwise an array. */
+  get resource(): Loose {
+    return this.resources.length === 1 ? this.resources[0] : this.resources;
   }
 
   /** As `redlock.release`. */
   release(callback?: Callback<ExecutionResult> | Partial<Settings>): Promise<ExecutionResult> {
-    return this.redlock.release(this, callback);
+    return callback === undefined ? this.redlock.release(this) : this.redlock.release(this, callback);
   }
 
   /** As `redlock.extend`. */
   extend(duration: number, callback?: Callback<Lock> | Partial<Settings>): Promise<Lock> {
-    return this.redlock.extend(this, duration, callback);
+    const last = callback ?? this.settings;
+    return last === undefined
+      ? this.redlock.extend(this, duration)
+      : this.redlock.extend(this, duration, last);
   }
 
   /** redlock 4's `release`. */
-  unlock(callback?: Callback<ExecutionResult>): Promise<ExecutionResult> {
+  unlock(callback?: Callback<Loose>): Promise<Loose> {
     return this.redlock.unlock(this, callback);
   }
 }

@@ -3,7 +3,9 @@ import { ConfigError, OptionRangeError } from "../errors.ts";
 import { shown } from "../text.ts";
 import type { AcquireOptions, LockerOptions, QuorumOptions } from "../options/options.ts";
 import { TTL_MS_MAX, TTL_MS_MIN } from "../options/settings.ts";
-import type { RedlockClient } from "./errors.ts";
+import { nodesOf, type RedlockClient } from "./clients.ts";
+import { reworded } from "./errors.ts";
+import { warnOnce } from "./warnings.ts";
 
 /** The settings of redlock. */
 export interface Settings {
@@ -20,6 +22,15 @@ export interface Settings {
   /** The database of the locks, as in `@sesamecare-oss/redlock`. Integer, at least 0; default the database of each client. */
   readonly db?: number | undefined;
 }
+
+type ScriptOf4 = string | ((script: string) => string);
+
+/** The settings of redlock 4. A function for a script is refused. */
+export type Options = {
+  -readonly [Name in "driftFactor" | "retryCount" | "retryDelay" | "retryJitter"]?: number;
+} & {
+  [Name in "lockScript" | "unlockScript" | "extendScript"]?: ScriptOf4 | undefined;
+};
 
 /** Options that redlock does not have; see the options of `createLocker`. */
 export type HoldfastSettings = Partial<
@@ -55,20 +66,36 @@ export function settingsOf(given: object | null | undefined, base: Settings = DE
   const chosen: Record<string, unknown> = { ...base };
   for (const name of NAMES) {
     const value: unknown = (given as Record<string, unknown>)[name];
-    if (value !== undefined && value !== null) chosen[name] = checked(name, value);
+    if (value !== undefined && value !== null) chosen[name] = usable(name, value, chosen[name]);
   }
   return chosen as unknown as Settings;
 }
 
-function checked(name: string, value: unknown): number {
-  const isCount = name === "retryCount" || name === "db";
-  const least = name === "retryCount" ? -1 : 0;
-  // redlock also accepts Infinity for unlimited retries.
-  const isWhole = Number.isInteger(value) || value === Infinity;
-  const isFine = typeof value === "number" && value >= least && (isCount ? isWhole : value < Infinity);
-  if (isFine) return value;
-  const kind = isCount ? "an integer" : "a number";
-  throw new OptionRangeError(name, `be ${kind} of at least ${least}`, value);
+/** redlock runs with any value, such as text from an environment variable. So does this facade, with a warning. */
+function usable(name: string, value: unknown, fallback: unknown): unknown {
+  const used = typeof value === "number" ? inRange(name, value) : fallback;
+  if (used !== value)
+    warnOnce(name, `the setting ${name} cannot be ${shown(value)}, and counts as ${shown(used)}`);
+  return used;
+}
+
+/** The number that has the same effect in redlock. */
+function inRange(name: string, value: number): number {
+  if (name === "db") return Number.isInteger(value) && value >= 0 ? value : 0;
+  if (name === "retryCount") return value === -1 ? value : Math.max(0, Math.ceil(value)) || 0;
+  if (name === "driftFactor" && !(value >= 0)) return DEFAULTS.driftFactor;
+  return value >= 0 && value < Infinity ? value : 0;
+}
+
+/** Like redlock, ignores a script that is not a function. */
+export function refuseScripts(given: object): void {
+  const names = Object.entries(given)
+    .filter(([name, value]) => name.endsWith("Script") && typeof value === "function")
+    .map(([name]) => name);
+  if (names.length > 0)
+    throw new ConfigError(
+      `custom scripts (${names.join(", ")}) are not supported: remove them, because exclusion depends on the scripts of holdfast`,
+    );
 }
 
 /** The ttl on the nodes. A lock's `expiration` still follows the requested duration. */
@@ -76,46 +103,45 @@ export function ttlOf(duration: number): number {
   if (Number.isSafeInteger(duration) && duration >= 1)
     return Math.min(Math.max(TTL_MS_MIN, duration), TTL_MS_MAX);
   const rule = `be an integer from 1 to ${Number.MAX_SAFE_INTEGER} in milliseconds`;
-  if (Number.isInteger(duration) || Math.abs(duration) === Infinity)
-    throw new OptionRangeError("duration", rule, duration);
-  throw new FractionalDurationError("duration", rule, duration);
-}
-
-/** Keeps redlock's message, because programs may compare it. */
-class FractionalDurationError extends OptionRangeError {
-  override readonly message = "Duration must be an integer value in milliseconds.";
+  const error = new OptionRangeError("duration", rule, duration);
+  if (Number.isInteger(duration) || Math.abs(duration) === Infinity) throw error;
+  throw reworded(error, "Duration must be an integer value in milliseconds.");
 }
 
 /** Waits as long as redlock's retries would take. */
 export function waitingOf({ retryCount, retryDelay, retryJitter }: Settings): AcquireOptions {
-  const isEndless = retryCount < 0 || retryCount === Infinity;
-  const waitMs = isEndless ? Infinity : retryCount * (retryDelay + retryJitter / 2);
+  // Each of redlock's retries takes at least one timer tick.
+  const waitMs = isEndless(retryCount) ? Infinity : retryCount * Math.max(1, retryDelay + retryJitter / 2);
   return { waitMs, retry: { retryCount: -1, retryDelay, retryJitter } };
+}
+
+/** Bounds the memory of an error when a huge `retryCount` stands for "forever". */
+const LISTED_ATTEMPTS_MAX = 10_000;
+
+/** How many attempts redlock would list after a failed acquire. */
+export function attemptCountOf({ retryCount }: Settings): number {
+  return isEndless(retryCount) ? 1 : Math.min(retryCount + 1, LISTED_ATTEMPTS_MAX);
+}
+
+function isEndless(retryCount: number): boolean {
+  return retryCount < 0 || retryCount === Infinity;
 }
 
 /** redlock accepts any duration, so the user's `maxTtlMs` only sets the shortest quarantine. */
 export function optionsOf(
   clients: readonly RedlockClient[],
   { driftFactor, db }: Settings,
-  { maxTtlMs: quarantineTtlMs = 60_000, ...extra }: HoldfastSettings = {},
+  { maxTtlMs: quarantineTtlMs = 60_000, allowEviction = true, ...extra }: HoldfastSettings = {},
 ): LockerOptions {
-  const isSingle = clients.length === 1;
-  return {
-    mode: isSingle ? "single" : "quorum",
-    nodes: db === undefined ? clients : clients.map((client) => inDatabase(client, db)),
+  const terms = {
     ttlMs: Math.min(10_000, quarantineTtlMs),
     maxTtlMs: TTL_MS_MAX,
     quarantineTtlMs,
     driftFactor,
     clockWindowMs: 0, // A window would consume the validity of short locks.
+    queueLengthMax: Number.MAX_SAFE_INTEGER,
     redlockClients: true,
-    restartGuard: isSingle ? "trust" : "first-use",
-    ...extra,
+    allowEviction,
   };
-}
-
-/** The same client, but its duplicates select another database. */
-function inDatabase(client: RedlockClient, db: number): RedlockClient {
-  const duplicate = (override?: object): unknown => client.duplicate({ ...override, db });
-  return Object.create(client, { duplicate: { value: duplicate } }) as RedlockClient;
+  return { ...nodesOf(clients, db), ...terms, ...extra };
 }

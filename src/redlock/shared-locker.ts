@@ -12,8 +12,12 @@ import { outside } from "../callbacks.ts";
 import { unlessIdle } from "../clock/machine-clocks.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
 import { LockerClosedError } from "../errors.ts";
-import type { Locker } from "../locker/locker.ts";
-import type { RedlockClient } from "./errors.ts";
+import { machine } from "../locker/environment.ts";
+import { Locker } from "../locker/locker.ts";
+import type { LockerOptions } from "../options/options.ts";
+import { resolveOptions } from "../options/settings.ts";
+import { isStub, type RedlockClient } from "./clients.ts";
+import { unlimitedKinds } from "./resources.ts";
 
 /** Polling interval for reconnecting clients. */
 const LOOK_MS = 250;
@@ -25,32 +29,32 @@ export class SharedLocker {
   /** The routines of `using`, which `close` waits for. */
   readonly routines: OpenCalls = new OpenCalls();
   readonly #clients: readonly RedlockClient[];
-  readonly #options: string;
-  readonly #make: () => Locker;
+  readonly #likeness: string;
+  readonly #options: LockerOptions;
   #locker: Locker | undefined;
   #calls = 0;
   #isLooking = false;
 
-  /** Throws on an invalid configuration. Callers with equal `options` share a locker; undefined disables sharing. */
+  /** Throws on an invalid configuration. Callers with equal `likeness` share a locker; undefined disables sharing. */
   static over(
     clients: readonly RedlockClient[],
-    options: string | undefined,
-    make: () => Locker,
+    likeness: string | undefined,
+    options: LockerOptions,
   ): SharedLocker {
     const [first] = clients;
-    if (options === undefined || first === undefined) return new SharedLocker(clients, "", make);
+    if (likeness === undefined || first === undefined) return new SharedLocker(clients, "", options);
     const others = known.get(first) ?? [];
-    const same = others.find((each) => each.#isOver(clients, options));
+    const same = others.find((each) => each.#isOver(clients, likeness));
     if (same !== undefined) return same.#opened();
-    const made = new SharedLocker(clients, options, make);
+    const made = new SharedLocker(clients, likeness, options);
     known.set(first, [...others, made]);
     return made;
   }
 
-  private constructor(clients: readonly RedlockClient[], options: string, make: () => Locker) {
+  private constructor(clients: readonly RedlockClient[], likeness: string, options: LockerOptions) {
     this.#clients = clients;
+    this.#likeness = likeness;
     this.#options = options;
-    this.#make = make;
     this.#opened();
     for (const client of clients) {
       client.on?.("end", () => this.#afterAnEnd());
@@ -63,11 +67,6 @@ export class SharedLocker {
   get locker(): Locker {
     if (this.#areEnded() && this.#wereEndedByHand()) throw new LockerClosedError();
     return (this.#locker ??= this.#make());
-  }
-
-  /** Node names, in client order. */
-  get names(): readonly string[] {
-    return this.#locker?.nodes().map(({ node }) => node) ?? [];
   }
 
   /** Keeps the locker open until the call settles. */
@@ -91,13 +90,20 @@ export class SharedLocker {
   }
 
   #opened(): this {
-    if (!this.#areEnded()) this.#locker ??= this.#make();
+    if (this.#areEnded() || this.#clients.some(isStub)) return this;
+    // With `lazyConnect`, a program that never locks opens no connection.
+    if (this.#clients.every(({ status }) => status === "wait")) resolveOptions(this.#options);
+    else this.#locker ??= this.#make();
     return this;
   }
 
-  #isOver(clients: readonly RedlockClient[], options: string): boolean {
+  #make(): Locker {
+    return new Locker(this.#options, { ...machine, callKinds: unlimitedKinds });
+  }
+
+  #isOver(clients: readonly RedlockClient[], likeness: string): boolean {
     return (
-      options === this.#options &&
+      likeness === this.#likeness &&
       clients.length === this.#clients.length &&
       clients.every((client, index) => client === this.#clients[index])
     );

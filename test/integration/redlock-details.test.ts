@@ -3,6 +3,7 @@
  * redlock.test.ts compares the API with redlock itself.
  */
 import { execFile } from "node:child_process";
+import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
@@ -133,7 +134,7 @@ describe("what each try came to", () => {
     const released = await redlock.release(first);
     expect(released.start).toBeGreaterThanOrEqual(before);
     expect((await statsOf(released))[0]?.votesFor.size).toBeGreaterThanOrEqual(2);
-    expect((await failed(second.release())).message).toContain("released before");
+    expect((await failed(second.release())).cause).toMatchObject({ lossCause: "released" });
     const expired = await redlock.acquire(["b"], 500);
     await waitFor(() => !expired.lease.isHeld(), { what: "it has expired" });
     const [stats] = await statsOf(await failed(expired.release()));
@@ -154,18 +155,22 @@ describe("what each try came to", () => {
 });
 
 describe("settings, durations and arguments", () => {
-  test("what is no number is refused by name; null and undefined hide nothing", async () => {
+  test("a value that makes no sense has the effect that it has in redlock, with a warning", async () => {
     const clients = clientsOf(await servers(1));
-    const bad = (settings: object) => () => new Redlock(clients, settings);
-    expect(bad({ retryCount: "3" })).toThrow(/retryCount must be an integer of at least -1, got "3"/);
-    expect(bad({ retryCount: 1.5 })).toThrow(/retryCount/);
-    expect(bad({ retryDelay: -1 })).toThrow(/retryDelay must be a number of at least 0/);
-    expect(bad({ retryJitter: Number.NaN })).toThrow(/retryJitter/);
-    expect(bad({ db: -1 })).toThrow(/db must be an integer of at least 0/);
-    const redlock = over(clients, { retryCount: null, retryDelay: undefined } as unknown as Settings);
-    expect(redlock.settings).toMatchObject({ retryCount: 10, retryDelay: 200, driftFactor: 0.01 });
-    const nothing = await failure(redlock.acquire(["a"], 1_000, { retryDelay: "5" } as never));
-    expect(nothing).toMatchObject({ code: "OPTION_RANGE", option: "retryDelay" });
+    const warned = once(process, "warning");
+    const read = (settings: object) => new Redlock(clients, settings).settings;
+    expect(read({ retryCount: "3" }).retryCount).toBe(10);
+    expect(String(await warned)).toContain('the setting retryCount cannot be "3", and counts as 10');
+    expect(read({ retryCount: 1.5, retryDelay: -1, retryJitter: Number.NaN, db: -1 })).toMatchObject({
+      retryCount: 2,
+      retryDelay: 0,
+      retryJitter: 0,
+      db: 0,
+    });
+    expect(read({ retryCount: null, retryDelay: undefined })).toMatchObject({
+      retryCount: 10,
+      retryDelay: 200,
+    });
   });
 
   test("a call's own driftFactor makes its lock expire earlier", async () => {
@@ -198,14 +203,13 @@ describe("settings, durations and arguments", () => {
     expect(error).toBe(null);
   });
 
-  test("a lock made by hand is refused with the reason", async () => {
+  test("what is no lock is refused with the reason", async () => {
     const redlock = over(clientsOf(await servers(1)));
-    expect(() => Reflect.construct(Lock, [redlock, ["a"], "value", [], Date.now() + 1_000]) as Lock).toThrow(
-      /cannot be constructed: call acquire/,
-    );
-    const byHand = { resources: ["a"], value: "value", expiration: Date.now() + 1_000 } as unknown as Lock;
-    for (const use of [redlock.release(byHand), redlock.extend(byHand, 1_000), redlock.unlock(byHand)])
-      expect(await failure(use)).toMatchObject({ code: "OPTION_RANGE", option: "lock" });
+    for (const lock of [undefined, { resources: ["a"] }, { value: "value" }] as unknown as Lock[])
+      for (const use of [redlock.release(lock), redlock.extend(lock, 1_000), redlock.unlock(lock)].map(
+        failure,
+      ))
+        expect(await use).toMatchObject({ code: "OPTION_RANGE", option: "lock" });
   });
 });
 

@@ -198,7 +198,7 @@ describe("the shape of redlock 5", () => {
     expect(
       [...(stats?.votesAgainst.values() ?? [])].every((vote) => vote instanceof ResourceLockedError),
     ).toBe(true);
-    expect(foreign.message).toContain(`held by ${lock.value}`);
+    expect(String(foreign.cause)).toContain(`held by ${lock.value}`);
     // A held lock emits no error event.
     expect(errors).toEqual([]);
   });
@@ -227,22 +227,23 @@ describe("the shape of redlock 5", () => {
       redlock.using(["a"], 1_000, async (signal) => {
         await cluster.nodes[0]?.cli("DEL", "a");
         await waitFor(() => signal.aborted, { what: "it is told" });
-        expect(signal.error).toMatchObject({ code: "LEASE_LOST" });
+        expect(signal.error).toMatchObject({ name: "ExecutionError", cause: { code: "LEASE_LOST" } });
         return "done all the same";
       }),
     );
     expect(error).toBeInstanceOf(ExecutionError);
-    expect(error.message).toContain("no longer holds it");
+    expect(String(error.cause)).toContain("no longer holds it");
   });
 
   test("what cannot be right is refused with the reason", async () => {
     const cluster = await servers(1);
     const redlock = ours(cluster);
     expect(() => new Redlock([])).toThrow("at least one redis client");
-    expect(() => new Redlock(redlock.clients, {}, { acquireScript: "return 1" })).toThrow(/acquireScript/);
+    expect(() => new Redlock(redlock.clients, {}, { acquireScript: () => "return 1" })).toThrow(
+      /acquireScript/,
+    );
     for (const duration of [0, 1.5, -1, Number.NaN])
       expect(await failure(redlock.acquire(["a"], duration))).toMatchObject({ code: "OPTION_RANGE" });
-    expect(await failure(redlock.acquire([], 1_000))).toMatchObject({ code: "OPTION_RANGE" });
     expect(await failure(redlock.using(["a"], 1_000, "no function" as never))).toMatchObject({
       code: "OPTION_RANGE",
     });
@@ -266,7 +267,7 @@ describe("the shape of redlock 5", () => {
     await waitFor(() => !lock.lease.isHeld(), { what: "it has expired" });
     const error = await failure(lock.release());
     expect(error).toBeInstanceOf(ExecutionError);
-    expect(error.message).toContain("had expired");
+    expect(error.cause).toMatchObject({ lossCause: "expired" });
   });
 });
 

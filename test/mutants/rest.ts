@@ -40,7 +40,7 @@ export const REST_MUTANTS: readonly Mutant[] = [
   {
     name: "a class lacks a static property",
     rule: "released",
-    file: "src/redlock/index.ts",
+    file: "src/redlock/redlock.ts",
     find: "  static readonly LockError: typeof ExecutionError = ExecutionError;\n",
     replace: "",
   },

@@ -2,9 +2,27 @@
 import { differences, type Reviewed, type Said } from "./program/differences.ts";
 import type { Release } from "./released.ts";
 
+const TYPES_OF_REDLOCK =
+  "TypeScript: `holdfast/redlock` has redlock's types for clients, `scripts`, `Lock` and `ExecutionResult`.";
+
+const AS_IN_REDLOCK: readonly Reviewed[] = [
+  {
+    promise: "new ExecutionError().ends with its code",
+    reason: "`holdfast/redlock` has exactly redlock's messages; the details are in `error.cause`.",
+  },
+  ...[
+    "default is not what it was: Target signature provides too few",
+    "ExecutionError is not what it was: Type 'RedlockClient'",
+    "default.release is not what it was: Type 'LockOrigin'",
+    "default of a program's own is not what it was: Type '\"scripts\"'",
+    "ExecutionResult is not what it was: Property 'start'",
+  ].map((what) => ({ promise: `holdfast/redlock: ${what}`, reason: TYPES_OF_REDLOCK })),
+];
+
 export const REVIEWED: Readonly<Record<Release, readonly Reviewed[]>> = {
-  "0.1.0": [],
+  "0.1.0": AS_IN_REDLOCK,
   "0.2.0": [
+    ...AS_IN_REDLOCK,
     {
       promise: "holdfast: Locks is not what it was: Property 'oncePer' is optional",
       reason:
@@ -15,7 +33,7 @@ export const REVIEWED: Readonly<Record<Release, readonly Reviewed[]>> = {
       reason: "TypeScript: `NodeInspection.fence` is optional and untyped; read `largestFence`.",
     },
   ],
-  "0.3.0": [],
+  "0.3.0": AS_IN_REDLOCK,
 };
 
 export function unexpected(release: Release, released: Said, today: Said): readonly string[] {

@@ -48,7 +48,8 @@ test.each(Object.entries(BY_CODE))("%s has a section, where error.help leads", (
   const [, section = ""] = new RegExp(`^## ${code}\n(.*?)^## `, "ms").exec(page) ?? [];
   expect(section).toContain("**Fix.**");
   // redlock's users may compare the message of redlock.
-  if (code !== "RESOURCE_LOCKED") expect(error.message.endsWith(`code: ${code}`), error.message).toBe(true);
+  if (code !== "RESOURCE_LOCKED" && code !== "EXECUTION_FAILED")
+    expect(error.message.endsWith(`code: ${code}`), error.message).toBe(true);
 });
 
 test("the code ends a message of one line, of a sentence and of several lines", () => {

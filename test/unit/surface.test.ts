@@ -54,7 +54,7 @@ const SURFACE: Readonly<Record<string, { readonly file: string; readonly names: 
   "./prometheus": { file: "observe/prometheus", names: ["prometheusObserver"] },
   "./redlock": {
     file: "redlock/index",
-    names: ["ExecutionError", "Lock", "Redlock", "ResourceLockedError", "default"],
+    names: ["ExecutionError", "Lock", "LockError", "Redlock", "ResourceLockedError", "default"],
   },
   "./sim": { file: "sim/index", names: ["CALM", "Simulation"] },
   "./testing": { file: "testing/index", names: ["createTestLocker"] },

@@ -1,0 +1,252 @@
+/** Acquires, extends and releases through a locker, with redlock's results and errors. */
+import { pause } from "../clock/machine-clocks.ts";
+import { systemEntropy, wallMs } from "../clock/machine-time.ts";
+import { LeaseLostError, LockerClosedError, OptionRangeError, QuorumUnreachableError } from "../errors.ts";
+import { controlOf, type Lease } from "../lease/lease.ts";
+import type { Locker } from "../locker/locker.ts";
+import { fenceIn } from "../node/holder-parts.ts";
+import { isObject } from "../options/checks.ts";
+import { emitTo } from "./callbacks.ts";
+import { cancelEnd, endAfter } from "./early-ends.ts";
+import {
+  asCount,
+  type ExecutionError,
+  executionErrorOf,
+  type ExecutionResult,
+  type ExecutionStats,
+  type Failure,
+  isOutcome,
+  ResourceLockedError,
+  type Version,
+} from "./errors.ts";
+import { Lock, origins } from "./lock.ts";
+import type { Redlock } from "./redlock.ts";
+import { keysOf, listOf } from "./resources.ts";
+import { contextOf, type Routine, signalOf } from "./routine.ts";
+import { attemptCountOf, type Settings, settingsOf, ttlOf, waitingOf } from "./settings.ts";
+import type { SharedLocker } from "./shared-locker.ts";
+import { statsOf, type VoteOf, votesBehind, votesIn, votesOnRelease } from "./votes.ts";
+import { warnOfBarredServers, warnOfEviction, warnOfSelect } from "./warnings.ts";
+
+/** redlock's margin for the servers' timer resolution. */
+const GRID_MS = 2;
+/** A rebuilt lock is adopted for this long, and then released. */
+const RELEASE_TTL_MS = 2_000;
+
+interface Call extends Settings {
+  readonly version: Version;
+  readonly resources: string[];
+}
+
+/** The settings that the user gave, and needs no warning about. */
+type Chosen = Readonly<Record<"db" | "allowEviction", boolean>>;
+
+export class Operations {
+  readonly #redlock: Redlock;
+  readonly #shared: SharedLocker;
+  readonly #chosen: Chosen;
+  #hasQuit = false;
+
+  constructor(redlock: Redlock, shared: SharedLocker, chosen: Chosen) {
+    this.#redlock = redlock;
+    this.#shared = shared;
+    this.#chosen = chosen;
+  }
+
+  async acquire(version: Version, resources: unknown, duration: number, settings?: object): Promise<Lock> {
+    const ttlMs = ttlOf(duration);
+    const call = this.#callOf(version, resources, settings);
+    const lease = await this.#attempted(call, (locker, keys) =>
+      locker.acquire(keys, { ttlMs, ...waitingOf(call) }),
+    );
+    return this.#handOut(lease, duration, call);
+  }
+
+  async using<T>(
+    resources: unknown,
+    duration: number,
+    settings: object | undefined,
+    routine: Routine<T>,
+  ): Promise<T> {
+    const call = this.#callOf(5, resources, settings);
+    const options = { ttlMs: ttlOf(duration), ...waitingOf(call) };
+    let outcome: PromiseSettledResult<T> | undefined;
+    const body = async (lease: Lease): Promise<void> => {
+      const signal = signalOf(lease, (reason) =>
+        this.#errorOf(call, "lock", reason, [this.#statsOn(reason, call)]),
+      );
+      const context = contextOf(lease, () => this.#lockOf(lease, duration, call));
+      const run = async (): Promise<T> => routine(signal, context);
+      [outcome] = await Promise.allSettled([run()]);
+    };
+    await this.#attempted(call, (locker, keys) =>
+      this.#shared.routines.during(locker.using(keys, options, body)),
+    ).catch((error: unknown) => {
+      // The routine's own error takes precedence.
+      if (outcome?.status !== "rejected") throw error;
+    });
+    if (outcome === undefined) throw new Error("the routine did not run");
+    if (outcome.status === "rejected") throw outcome.reason;
+    return outcome.value;
+  }
+
+  async release(version: Version, lock: Lock): Promise<ExecutionResult> {
+    const call = this.#callOn(version, lock);
+    const start = wallMs();
+    lock.expiration = 0;
+    const lease =
+      origins.get(lock)?.lease ?? (await this.#leaseBehind(lock, RELEASE_TTL_MS, call, "release"));
+    const control = controlOf(lease);
+    cancelEnd(lease);
+    const wasReleased = control.isReleased;
+    const report = await this.#shared.during(() => lease.release());
+    const outcome = wasReleased ? "expired" : report.outcome;
+    const votes = votesOnRelease({ ...report, outcome }, control.lock.nodes, call.resources.length);
+    const stats = statsOf(this.#redlock.clients, votes);
+    if (outcome === "released") return { attempts: [Promise.resolve(stats)], start };
+    const cause =
+      outcome === "expired"
+        ? new LeaseLostError(lease, wasReleased ? "released" : "expired")
+        : new Error(`no quorum of nodes confirmed the release: ${report.uncertain.join(", ")}`);
+    throw this.#errorOf(call, "release", cause, [stats]);
+  }
+
+  async extend(version: Version, lock: Lock, duration: number, settings?: object): Promise<Lock> {
+    const ttlMs = ttlOf(duration);
+    const call = this.#callOn(version, lock, settings);
+    if (lock.expiration < wallMs()) {
+      const why = lock.expiration === 0 ? "was released, or replaced by the result of extend" : "has expired";
+      throw this.#errorOf(call, "expired", new Error(`this lock ${why}`), []);
+    }
+    const lease = origins.get(lock)?.lease ?? (await this.#leaseBehind(lock, ttlMs, call, "lock"));
+    cancelEnd(lease);
+    const failed = await this.#shared.during(() => this.#extendInTries(lease, ttlMs, call));
+    const extended = this.#handOut(lease, duration, call, failed);
+    // redlock 4 updates the lock, and redlock 5 replaces it.
+    lock.expiration = call.version === 4 ? extended.expiration : 0;
+    if (call.version === 5) return extended;
+    origins.set(lock, { lease, version: 4 });
+    return lock;
+  }
+
+  async quit(): Promise<void> {
+    this.#hasQuit = true;
+    await this.#shared.close();
+    await Promise.all([...this.#redlock.clients].map(async (client) => client.quit?.()));
+  }
+
+  #callOf(version: Version, resources: unknown, settings?: object): Call {
+    return { ...settingsOf(settings, this.#redlock.settings), version, resources: listOf(resources) };
+  }
+
+  /** As in redlock, any object with the resources and the value of a lock will do. */
+  #callOn(version: Version, lock: Lock, settings?: object): Call {
+    const resources: unknown = isObject(lock) ? (lock.resources ?? lock.resource) : undefined;
+    if (resources === undefined || typeof lock.value !== "string" || lock.value === "")
+      throw new OptionRangeError("lock", "have the resources and the value of a lock", lock);
+    return this.#callOf(origins.get(lock)?.version === 4 ? 4 : version, resources, settings);
+  }
+
+  /** H1: takes over a rebuilt lock, unless this process still holds it. */
+  #leaseBehind({ value: holder }: Lock, ttlMs: number, call: Call, step: Failure["step"]): Promise<Lease> {
+    const fence = fenceIn(holder) ?? 0;
+    const find = async (locker: Locker, keys: readonly string[]): Promise<Lease> => {
+      const isSame = (lease: Lease) => lease.holder === holder && lease.keys.join("\n") === keys.join("\n");
+      return locker.leases().find(isSame) ?? locker.adopt({ keys, holder, fence, proposal: fence, ttlMs });
+    };
+    return this.#attempted(call, find, step);
+  }
+
+  /** Returns the statistics of the failed attempts. */
+  async #extendInTries(lease: Lease, ttlMs: number, call: Call): Promise<ExecutionStats[]> {
+    const failed: ExecutionStats[] = [];
+    for (let left = call.retryCount; ; left--) {
+      try {
+        await lease.extend(ttlMs);
+        return failed;
+      } catch (error) {
+        if (!isOutcome(error)) throw error;
+        failed.push(this.#emitFaults(this.#statsOn(error, call)));
+        const mayTryAgain = error instanceof QuorumUnreachableError && left !== 0;
+        if (!mayTryAgain) throw this.#errorOf(call, "lock", error, failed);
+      }
+      await pause(Math.max(0, call.retryDelay + (2 * systemEntropy.random() - 1) * call.retryJitter));
+    }
+  }
+
+  /** Converts a failure of `ask` into an `ExecutionError`. */
+  async #attempted<T>(
+    call: Call,
+    ask: (locker: Locker, keys: readonly string[]) => Promise<T>,
+    step: Failure["step"] = "lock",
+  ): Promise<T> {
+    const keys = keysOf(call.resources, () => systemEntropy.unique());
+    if (!this.#chosen.db) warnOfSelect(this.#redlock.clients);
+    return this.#shared.during(async () => {
+      let locker: Locker | undefined;
+      try {
+        if (this.#hasQuit) throw new LockerClosedError();
+        locker = this.#shared.locker;
+        return await ask(locker, keys);
+      } catch (error) {
+        if (!isOutcome(error)) throw error;
+        // The reply comes after the nodes have undone a failed acquire, which redlock also waits for.
+        await locker?.inspect(keys[0] ?? "").catch(() => {});
+        warnOfBarredServers(error);
+        const stats = this.#emitFaults(this.#statsOn(error, call));
+        throw this.#errorOf(call, step, error, Array<ExecutionStats>(attemptCountOf(call)).fill(stats));
+      }
+    });
+  }
+
+  #statsOn(error: Error, { resources }: Call): ExecutionStats {
+    return statsOf(this.#redlock.clients, votesBehind(error, resources.length));
+  }
+
+  #errorOf(
+    call: Call,
+    step: Failure["step"],
+    cause: Error,
+    attempts: readonly ExecutionStats[],
+  ): ExecutionError {
+    return executionErrorOf({ ...call, step, cause, attempts: attempts.map(async (stats) => stats) });
+  }
+
+  /** Another process may release this lock by its value, or delete its key. Later calls must therefore ask the servers, not wait for the lease. */
+  #handOut(lease: Lease, duration: number, call: Call, failed?: readonly ExecutionStats[]): Lock {
+    const { terms } = controlOf(lease);
+    if (!terms.call.autoExtend) terms.home.queue.leave(terms);
+    const lock = this.#lockOf(lease, duration, call, failed);
+    endAfter(lease, duration);
+    return lock;
+  }
+
+  #lockOf(lease: Lease, duration: number, call: Call, failed: readonly ExecutionStats[] = []): Lock {
+    const { resources, version, driftFactor } = call;
+    if (!this.#chosen.allowEviction) warnOfEviction(lease);
+    const statsBy = (votes: VoteOf) => this.#emitFaults(statsOf(this.#redlock.clients, votes));
+    const last = controlOf(lease)
+      .allReports()
+      .then((reports) => statsBy(votesIn(reports, resources.length)));
+    const drift = Math.round(driftFactor * duration) + GRID_MS;
+    const expiration = Math.floor(wallMs() + Math.min(lease.remainingMs(), duration - drift));
+    const attempts = [...failed.map(async (stats) => stats), last];
+    const lock = new Lock(this.#redlock, resources, lease.holder, attempts, expiration);
+    if (version === 4) {
+      const { attempts: count = 1 } = controlOf(lease).terms as { readonly attempts?: number };
+      Object.assign(lock, { attempts: asCount(attempts, count), attemptsRemaining: call.retryCount - count });
+    }
+    origins.set(lock, { lease, version });
+    return lock;
+  }
+
+  /** Emits the errors of servers, but not contention. */
+  #emitFaults(stats: ExecutionStats): ExecutionStats {
+    for (const error of stats.votesAgainst.values()) {
+      if (this.#hasQuit || error instanceof ResourceLockedError) continue;
+      emitTo(this.#redlock, "error", error);
+      emitTo(this.#redlock, "clientError", error);
+    }
+    return stats;
+  }
+}

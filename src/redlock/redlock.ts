@@ -1,0 +1,193 @@
+/** The class of redlock 4 and 5, with the signatures of both. operations.ts does the work. */
+import { EventEmitter } from "node:events";
+
+import { ConfigError, OptionRangeError } from "../errors.ts";
+import { VOTE } from "../fleet/node-scripts.ts";
+import type { Keys } from "../locker/workspace.ts";
+import { type Callback as AnyCallback, nodeified } from "./callbacks.ts";
+import { type Client, databaseOf, type RedlockClient } from "./clients.ts";
+import { ExecutionError, type ExecutionResult, reworded, type Version } from "./errors.ts";
+import { Lock as AnyLock, type Loose } from "./lock.ts";
+import { Operations } from "./operations.ts";
+import type { RedlockAbortSignal, Routine } from "./routine.ts";
+import {
+  type HoldfastSettings,
+  type Options as OptionsOf4,
+  optionsOf,
+  refuseScripts,
+  type Settings,
+  settingsOf,
+  ttlOf,
+} from "./settings.ts";
+import { SharedLocker } from "./shared-locker.ts";
+
+type Lock = AnyLock;
+type Callback<T> = AnyCallback<T>;
+type ScriptName = "acquireScript" | "extendScript" | "releaseScript";
+
+/**
+ * A drop-in replacement for the class of redlock 4 and 5.
+ *
+ * @example
+ * import { Redlock } from "holdfast/redlock";
+ * import { Redis } from "ioredis";
+ *
+ * const redlock = new Redlock([new Redis("redis://10.0.0.1:6379")]);
+ * const lock = await redlock.acquire(["invoice:42"], 10_000);
+ * await lock.release();
+ * await redlock.quit();
+ */
+export class Redlock extends EventEmitter {
+  /** The class of locks. */
+  static readonly Lock: typeof AnyLock = AnyLock;
+  /** The name of `ExecutionError` in redlock 4. */
+  static readonly LockError: typeof ExecutionError = ExecutionError;
+
+  /** The given clients. */
+  readonly clients: Set<Client>;
+  /** The settings, with defaults filled in. */
+  readonly settings: Settings;
+  /** The Lua script of each operation. holdfast has one for all three. */
+  readonly scripts: Readonly<Record<ScriptName, { value: string; hash: string }>> = SCRIPTS;
+  readonly #operations: Operations;
+
+  /**
+   * `clients`: ioredis clients of independent servers, or one Cluster client. Each is duplicated; the duplicates end with `quit()`, or when
+   * the last of the clients ends. Instances over the same clients share the duplicates, unless they have `holdfast` settings. Functions in
+   * `scripts` are refused, since they would change the rules of the nodes. Throws `ConfigError` or `OptionRangeError`.
+   */
+  constructor(
+    clients: Iterable<RedlockClient>,
+    settings?: Partial<Settings> & OptionsOf4 & { readonly holdfast?: HoldfastSettings },
+    scripts?: { readonly [Name in ScriptName]?: string | ((script: string) => string) } | object,
+  ) {
+    super();
+    this.on("error", () => {}); // As in redlock, a minority's errors must not crash a program without a listener.
+    const given = [...new Set(clients)];
+    if (given.length === 0) throw reworded(new ConfigError(NO_CLIENT), NO_CLIENT);
+    refuseScripts({ ...settings, ...scripts });
+    this.clients = new Set(given as Client[]);
+    const terms = settingsOf(settings);
+    const holdfast = settings?.holdfast;
+    const { driftFactor, db } = terms;
+    const likeness = holdfast === undefined ? JSON.stringify([driftFactor, db]) : undefined;
+    const shared = SharedLocker.over(given, likeness, optionsOf(given, terms, holdfast));
+    // Only @sesamecare-oss/redlock has a default `db`, so comparisons with redlock's settings must not see it.
+    this.settings =
+      db === undefined ? Object.defineProperty({ ...terms }, "db", { value: databaseOf(given[0]) }) : terms;
+    const chosen = { db: db !== undefined, allowEviction: holdfast?.allowEviction !== undefined };
+    this.#operations = new Operations(this, shared, chosen);
+  }
+
+  // Each method's last overload is that of redlock 5: `Parameters` and typed mocks see only the last.
+
+  /** Locks all resources, or none, for `duration` ms. Rejects with an `ExecutionError` after the last attempt. */
+  acquire(resources: Keys, duration: number, settings?: Partial<Settings> | Callback<Lock>): Promise<Lock>;
+  acquire(resources: string[], duration: number, settings?: Partial<Settings>): Promise<Lock>;
+  acquire(resources: Keys, duration: number, settings?: object): Promise<Lock> {
+    return nodeified(this.#operations.acquire(versionBy(settings), resources, duration, settings), settings);
+  }
+
+  /** Releases the lock. Rejects with `ExecutionError` if it had already expired or been released, or if no quorum confirms. */
+  release(lock: Lock, callback?: Callback<ExecutionResult> | Partial<Settings>): Promise<ExecutionResult>;
+  release(lock: Lock, settings?: Partial<Settings>): Promise<ExecutionResult>;
+  release(lock: Lock, callback?: object): Promise<ExecutionResult> {
+    return nodeified(this.#operations.release(versionBy(callback), lock), callback);
+  }
+
+  /** Extends the lock to `duration` ms from now, and resolves to the lock that replaces it. Retries while there is no quorum. */
+  extend(lock: Lock, duration: number, settings?: Callback<Lock> | Partial<Settings>): Promise<Lock>;
+  extend(lock: Lock, duration: number, settings?: Partial<Settings>): Promise<Lock>;
+  extend(lock: Lock, duration: number, settings?: object): Promise<Lock> {
+    return nodeified(this.#operations.extend(versionBy(settings), lock, duration, settings), settings);
+  }
+
+  /** Runs `routine` under an automatically extended lock. Rejects with its error, or with `ExecutionError` if the lock was lost. */
+  using<T>(resources: Keys, duration: number, routine: Routine<T>): Promise<T>;
+  using<T>(
+    resources: Keys,
+    duration: number,
+    settings: Partial<Settings> | undefined,
+    routine?: Routine<T>,
+  ): Promise<T>;
+  using<T>(
+    resources: string[],
+    duration: number,
+    routine: (signal: RedlockAbortSignal) => Promise<T>,
+  ): Promise<T>;
+  async using<T>(resources: Keys, duration: number, settings?: object, last?: Routine<T>): Promise<T> {
+    ttlOf(duration);
+    const routine = last ?? settings;
+    if (typeof routine !== "function")
+      throw reworded(new OptionRangeError("routine", "be a function", routine), NO_ROUTINE);
+    return this.#operations.using(resources, duration, settings, routine as Routine<T>);
+  }
+
+  /**
+   * Aborts the signals of running routines, waits for them, then closes all connections, including the given clients. As in redlock,
+   * unreleased locks from `acquire` are left to expire.
+   */
+  quit(callback?: Callback<void>): Promise<void> {
+    return nodeified(this.#operations.quit(), callback);
+  }
+
+  /** redlock 4's `acquire`. Its errors have redlock 4's name and messages, and `extend` updates its lock. */
+  lock(resource: Keys, ttl: number, callback?: Callback<Lock>): Promise<Lock> {
+    return nodeified(this.#operations.acquire(4, resource, numeric(ttl)), callback);
+  }
+
+  /** redlock 4's `acquire` with settings. */
+  acquireWithOptions(
+    resource: Keys,
+    ttl: number,
+    options: Partial<Settings>,
+    callback?: Callback<Lock>,
+  ): Promise<Lock> {
+    return nodeified(this.#operations.acquire(4, resource, numeric(ttl), options), callback ?? options);
+  }
+
+  /** redlock 4's alias of `acquireWithOptions`. */
+  lockWithOptions(
+    resource: Keys,
+    ttl: number,
+    options: Partial<Settings>,
+    callback?: Callback<Lock>,
+  ): Promise<Lock> {
+    return this.acquireWithOptions(resource, ttl, options, callback);
+  }
+
+  /** redlock 4's `release`. */
+  unlock(lock: Lock, callback?: Callback<Loose>): Promise<Loose> {
+    return nodeified(this.#operations.release(4, lock), callback);
+  }
+}
+
+/** The names of types in redlock 4. */
+export declare namespace Redlock {
+  /** A lock. */
+  type Lock = AnyLock;
+  /** The error of a failed operation. */
+  type LockError = ExecutionError;
+  /** The constructor's settings. */
+  type Options = OptionsOf4;
+  /** A callback. */
+  type Callback<T> = AnyCallback<T>;
+  /** A client. */
+  type CompatibleRedisClient = RedlockClient;
+}
+
+const SCRIPT = Object.freeze({ value: VOTE.lua, hash: VOTE.sha });
+const SCRIPTS = Object.freeze({ acquireScript: SCRIPT, extendScript: SCRIPT, releaseScript: SCRIPT });
+
+const NO_CLIENT = "Redlock must be instantiated with at least one redis client.";
+const NO_ROUTINE = "INVARIANT: routine is not a function.";
+
+/** Only redlock 4 has callbacks. */
+function versionBy(lastArgument: unknown): Version {
+  return typeof lastArgument === "function" ? 4 : 5;
+}
+
+/** redlock 4 passes a ttl from an environment variable on to the server. */
+function numeric(ttl: number | string): number {
+  return typeof ttl === "string" ? Number(ttl) : ttl;
+}

@@ -1,0 +1,61 @@
+/** redlock's resources as keys. They keep their exact names on the servers, so that both libraries contend for the same keys. */
+import { isUtf8 } from "node:buffer";
+
+import { type CallKind, type CallKinds, callKindsOf } from "../acquire/call.ts";
+import type { Clock } from "../clock/clock.ts";
+import { checkSlots } from "../cluster/slots.ts";
+import { ConfigError, OptionRangeError } from "../errors.ts";
+import { lockKeysOf } from "../lease/lock-keys.ts";
+import { mayHoldOwnData } from "../node/reserved-names.ts";
+import type { Settings } from "../options/settings.ts";
+import { shown } from "../text.ts";
+
+/** A copy of the list; redlock 4 also takes one resource. At run time, its items may be numbers or ids of any class. */
+export function listOf(resources: unknown): string[] {
+  if (Array.isArray(resources)) return [...(resources as string[])];
+  if (resources instanceof Set) throw new OptionRangeError("resources", "be an array", resources);
+  return [resources as string];
+}
+
+/** Each key once. redlock always grants an empty list, so that gets a key of its own, from `unique`. */
+export function keysOf(resources: readonly unknown[], unique: () => string): readonly string[] {
+  return resources.length === 0 ? [`holdfast:nothing:${unique()}`] : [...new Set(resources.map(keyOf))];
+}
+
+/** The text that ioredis sends for the value. */
+function keyOf(resource: unknown): string {
+  if (resource === undefined || resource === null)
+    throw new OptionRangeError("resource", "be a string or an id", resource);
+  if (Buffer.isBuffer(resource) && !isUtf8(resource))
+    throw new OptionRangeError("resource", "be UTF-8 if it is a Buffer", resource);
+  // oxlint-disable-next-line typescript/no-base-to-string -- As ioredis does, for ids such as an ObjectId.
+  return String(resource).toWellFormed();
+}
+
+/** A locker's calls, for the result of `keysOf`: without limits on the number and length of keys. */
+export function unlimitedKinds(settings: Settings, clock: Clock): CallKinds {
+  const unlimited =
+    (kind: CallKind): CallKind =>
+    (given, options) => {
+      const keys = given as readonly string[];
+      checkNames(keys, settings);
+      return { ...kind(PLACEHOLDER, options), keys, ...lockKeysOf(keys, false, settings.keyPrefix) };
+    };
+  const { acquire, attempt, using, work } = callKindsOf(settings, clock);
+  return {
+    acquire: unlimited(acquire),
+    attempt: unlimited(attempt),
+    using: unlimited(using),
+    work: unlimited(work),
+  };
+}
+
+/** Passes a locker's checks of keys. Nothing else in a call depends on them. */
+const PLACEHOLDER = "key";
+
+function checkNames(keys: readonly string[], { mode, nodePrefixes }: Settings): void {
+  const taken = keys.find((key) => nodePrefixes.some((prefix) => mayHoldOwnData(prefix + key)));
+  if (taken !== undefined)
+    throw new ConfigError(`the resource ${shown(taken)} may be a key of holdfast's own data: rename it`);
+  if (mode === "cluster") checkSlots(keys, nodePrefixes[0] ?? "");
+}

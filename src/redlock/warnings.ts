@@ -1,0 +1,55 @@
+/** Process warnings for what redlock's results and messages cannot express. Each comes once per process. */
+import { warn } from "../callbacks.ts";
+import { Slot } from "../cluster/slot-node.ts";
+import { type NodeReport, QuorumUnreachableError } from "../errors.ts";
+import { mayEvict } from "../fleet/node-status.ts";
+import { RedisNode } from "../fleet/redis-node.ts";
+import { controlOf, type Lease } from "../lease/lease.ts";
+import { printable } from "../text.ts";
+import { databaseOf, type RedlockClient } from "./clients.ts";
+
+const warned = new Set<string>();
+
+export function warnOnce(topic: string, message: string): void {
+  if (!warned.has(topic)) warn(`holdfast/redlock: ${message}`, "HOLDFAST_REDLOCK");
+  warned.add(topic);
+}
+
+export function warnOfEviction(lease: Lease): void {
+  if (warned.has("eviction")) return;
+  for (const voter of controlOf(lease).lock.nodes) {
+    const node = voter instanceof Slot ? voter.fleet.nodes[0] : voter;
+    const server = node instanceof RedisNode ? node.status.server : undefined;
+    if (server === undefined || !mayEvict(server)) continue;
+    warnOnce(
+      "eviction",
+      `${printable(`${voter.name} has the maxmemory-policy ${server.maxMemoryPolicy}`)}. When its memory is full, it may evict a held lock, ` +
+        "and a second holder can get it. Set noeviction, or accept that with the setting holdfast: { allowEviction: true }",
+    );
+  }
+}
+
+/** These servers reply, so redlock would have locked on them. Programs would take its message for contention. */
+export function warnOfBarredServers(error: Error): void {
+  if (error instanceof QuorumUnreachableError && error.nodes.some(isBarred))
+    warnOnce("barred", error.message);
+}
+
+function isBarred({ reason }: NodeReport): boolean {
+  return ["excluded", "quarantined", "not-admitted", "unadmitted", "clock"].includes(reason);
+}
+
+/** redlock follows a client's `select()`. The duplicates do not: locks would move, and running processes would not exclude each other. */
+export function warnOfSelect(clients: Iterable<RedlockClient>): void {
+  for (const client of clients) {
+    const configured = databaseOf(client);
+    const { condition } = client as { readonly condition?: { readonly select?: unknown } };
+    const selected = Number(condition?.select ?? configured);
+    if (selected === configured) continue;
+    warnOnce(
+      "select",
+      `a client has selected database ${selected}, but its locks are in database ${configured}, that of its options. ` +
+        `To exclude processes that still use redlock, give the setting db: ${selected}`,
+    );
+  }
+}
