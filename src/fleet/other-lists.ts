@@ -79,7 +79,7 @@ export function describedList({ node, size, names }: OtherList, named: number): 
 }
 
 /** Whether a majority of each list can avoid the other's, if the lists have `shared` nodes in common. */
-export function mayBeDisjoint(size: number, named: number, shared = Math.min(size, named)): boolean {
+export function mayBeDisjoint(size: number, named: number, shared: number = Math.min(size, named)): boolean {
   const sharedVotes = (nodes: number): number => Math.max(0, quorumOf(nodes) - (nodes - shared));
   return sharedVotes(size) + sharedVotes(named) <= shared;
 }
