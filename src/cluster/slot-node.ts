@@ -143,11 +143,12 @@ export class Slot implements LockNode {
   }
 }
 
-/** A backlog is left out: retries would make it worse. */
+/** Retries would make a backlog worse, and would not bring a replica back, but would hold up calls to the other masters (C8). */
 function isUnexecuted(vote: Vote | NodeSnapshot): boolean {
   if (!("kind" in vote)) return false;
   if (vote.kind === "refused") return vote.reason === "unadmitted";
-  return vote.kind === "faulted" && !vote.sent && vote.isLasting !== true && vote.reason !== "backlog";
+  if (vote.kind !== "faulted" || vote.sent || vote.isLasting === true) return false;
+  return vote.reason !== "backlog" && vote.reason !== "replicas";
 }
 
 const OF_A_SERVER: ReadonlySet<HoldfastEvent["type"]> = new Set(["node", "node-clock", "mixed-options"]);

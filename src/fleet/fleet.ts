@@ -203,13 +203,14 @@ export class RedisFleet implements Fleet {
   }
 
   #standingOf(node: RedisNode): FleetNodeState {
-    const { status, name, refusal, mandateFault } = node;
+    const { status, name, refusal, mandateFault, replicaShortage } = node;
     const leftMs = this.#admission.quarantineLeftMs(node);
     if (leftMs > 0) return { node: name, state: "quarantined", detail: `may vote in ${leftMs} ms` };
     const detail = "detail" in status ? withRemedy(status.detail) : "connecting";
     if (status.kind !== "admitted") return { node: name, state: status.kind, detail };
     if (mandateFault !== undefined)
       return { node: name, state: "unadmitted", detail: withRemedy(mandateFault) };
+    if (replicaShortage !== undefined) return { node: name, state: "excluded", detail: replicaShortage };
     if (refusal === undefined) return { node: name, state: "admitted", detail: "may vote" };
     return { node: name, state: "excluded", detail: `answers no request for a vote: ${refusal}` };
   }

@@ -11,6 +11,7 @@ import type { NodeTerms } from "../node/node-state.ts";
 import { decodeVotes } from "../node/replies.ts";
 import * as codec from "../node/script-codec.ts";
 import type { Wire } from "../node/wire.ts";
+import type { ReplicaWaits } from "../redis/replica-waits.ts";
 import type { GuardTerms } from "./admission-rules.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";
 import { type NamedConnection, NodeMandate } from "./node-mandate.ts";
@@ -31,7 +32,7 @@ export interface VoteTerms extends ScriptTerms, ReplicaTerms, Partial<Omit<Guard
 interface Transport extends NamedConnection {
   /** D1, for a hash slot. */
   readonly hasMandate?: boolean;
-  call(command: string, ...args: (string | number)[]): Promise<unknown>;
+  readonly server?: { readonly replicas: Pick<ReplicaWaits, "wait"> } | undefined;
 }
 
 export type Requests = readonly codec.EncodedRequest[];
@@ -223,8 +224,14 @@ export abstract class GuardedNode {
   protected async replicaFault(session: number, isNewLock: boolean): Promise<Faulted | undefined> {
     // WAIT covers only the writes of its own session, so it would succeed on a new one.
     if (session !== this.#transport.session) return this.faultOf();
-    const call = this.#transport.call.bind(this.#transport);
-    return this.#replicas.wait(call, this.#terms, isNewLock).catch((error: unknown) => this.faultOf(error));
+    const watch = this.#replicas;
+    const request = watch.requestFor(this.#terms, isNewLock);
+    try {
+      const result = await this.#transport.server?.replicas.wait(request);
+      return result === undefined ? this.faultOf() : watch.faultOf(request, result);
+    } catch (error) {
+      return this.faultOf(error);
+    }
   }
 
   async #replicated(requests: Requests, votes: readonly Vote[], session: number): Promise<readonly Vote[]> {

@@ -118,6 +118,13 @@ export class RedisNode extends GuardedNode implements LockNode {
       : undefined;
   }
 
+  /** Why the server can grant no lock under `waitReplicas` (G10). */
+  get replicaShortage(): string | undefined {
+    const shortage = this.#connection.server?.replicas.shortage;
+    if (shortage === undefined) return undefined;
+    return `a replica is missing or lags: ${shortage.acknowledged} of ${this.#terms.waitReplicas} replicas acknowledge writes; restore it, or lower waitReplicas`;
+  }
+
   /** Where the Sentinels have led the connection; undefined without Sentinels. */
   get primaryAddress(): string | undefined {
     return this.#connection.isReady ? this.#connection.server?.primaryAddress : undefined;
@@ -273,8 +280,21 @@ export class RedisNode extends GuardedNode implements LockNode {
   }
 
   #mayBeAsked(): boolean {
-    return this.mayVote() && this.mandateFault === undefined;
+    return this.mayVote() && this.mandateFault === undefined && this.replicaShortage === undefined;
   }
+
+  protected override async replicaFault(session: number, isNewLock: boolean): Promise<Faulted | undefined> {
+    const fault = await super.replicaFault(session, isNewLock);
+    if (this.replicaShortage !== undefined) this.#reportShortage();
+    return fault;
+  }
+
+  /** Reports the state now, and again when the shortage ends. */
+  #reportShortage(): void {
+    if (this.#connection.server?.replicas.afterShortage(this.#reportChange) === true) this.#reportChange();
+  }
+
+  readonly #reportChange = (): void => this.#events.changed(this);
 
   /** A missing mandate is asked for beside the request. Under `trust`, the same questions find a failover whose announcement was lost. */
   #keepMandate(): void {
@@ -423,8 +443,12 @@ export class RedisNode extends GuardedNode implements LockNode {
       const detail = "detail" in status ? withRemedy(status.detail) : "not examined yet";
       return unsent(status.kind === "excluded" ? "excluded" : "not-admitted", detail, this.isLastinglyOut);
     }
-    const { mandateFault } = this;
+    const { mandateFault, replicaShortage } = this;
     if (mandateFault !== undefined) return unsent("not-admitted", withRemedy(mandateFault));
+    if (replicaShortage !== undefined) {
+      this.#reportShortage();
+      return unsent("replicas", replicaShortage);
+    }
     const now = this.#clock.now();
     if (now > status.votesUntil) {
       this.meet();

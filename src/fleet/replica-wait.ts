@@ -1,6 +1,7 @@
 /** G10: a grant counts only once `waitReplicas` replicas have it. A release may be lost in a failover: the lock then expires. */
 import type { Clock, Instant } from "../clock/clock.ts";
 import type { Faulted, Vote } from "../node/lock-node.ts";
+import type { WaitRequest, WaitResult } from "../redis/replica-waits.ts";
 
 export interface ReplicaTerms {
   readonly waitReplicas: number;
@@ -9,8 +10,6 @@ export interface ReplicaTerms {
 
 /** Sentinel reconfigures the other replicas in about 1 s. Less risks two masters; more blocks locks longer. */
 const AFTER_DEPARTURE_MS = 3_000;
-
-type Call = (command: string, ...args: (string | number)[]) => Promise<unknown>;
 
 export const REPLICA_LEFT: Faulted = fault("a replica has just left the server, and may be the new master");
 
@@ -33,22 +32,19 @@ export class ReplicaWatch {
     return true;
   }
 
-  async wait(call: Call, terms: ReplicaTerms, isNewLock: boolean): Promise<Faulted | undefined> {
-    const { waitReplicas, nodeTimeoutMs } = terms;
-    const [count, info] = await Promise.all([
-      call("WAIT", waitReplicas, Math.max(1, Math.round(nodeTimeoutMs))),
-      // If WAIT covers all replicas, none can leave unnoticed.
-      isNewLock && this.most > waitReplicas ? call("INFO", "replication").then(String) : undefined,
-    ]);
-    if (!(Number(count) >= waitReplicas))
-      return fault(`${Number(count)} of ${waitReplicas} replicas have it`);
-    return info === undefined || this.see(replicasIn(info)) ? undefined : REPLICA_LEFT;
+  requestFor({ waitReplicas, nodeTimeoutMs }: ReplicaTerms, isNewLock: boolean): WaitRequest {
+    // If WAIT covers all replicas, none can leave unnoticed.
+    const countsOnline = isNewLock && this.most > waitReplicas;
+    return { replicas: waitReplicas, timeoutMs: nodeTimeoutMs, countsOnline };
   }
-}
 
-/** A backup connects as a replica, but is never `online`. */
-export function replicasIn(info: string): number {
-  return info.match(/^slave\d+:.*\bstate=online\b/gm)?.length ?? 0;
+  faultOf(
+    { replicas, countsOnline }: WaitRequest,
+    { acknowledged, online = 0 }: WaitResult,
+  ): Faulted | undefined {
+    if (acknowledged < replicas) return fault(`${acknowledged} of ${replicas} replicas have it`);
+    return !countsOnline || this.see(online) ? undefined : REPLICA_LEFT;
+  }
 }
 
 /** Also replaces each grant within a batched extension (K3). */

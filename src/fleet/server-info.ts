@@ -1,7 +1,7 @@
 /** Reads a server's identity and marker (G1), and decides whether it may vote (G2). */
 import type { Clock } from "../clock/clock.ts";
 import type { Connection, Reading } from "../redis/connection.ts";
-import { replicasIn } from "./replica-wait.ts";
+import { replicasIn } from "../redis/replica-waits.ts";
 import { type MarkerReading, mayEvict, readMarker, type ServerInfo } from "./node-status.ts";
 import { otherVersionDetail } from "../node/marker-text.ts";
 

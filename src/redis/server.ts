@@ -14,6 +14,7 @@ import {
 import { type DialEvents, DialledConnection } from "./dialled-connection.ts";
 import { createLimit, type Limit } from "./limit.ts";
 import { Notices } from "./notices.ts";
+import { ReplicaWaits } from "./replica-waits.ts";
 import { RequestQueue } from "./request-queue.ts";
 import { Sentinels } from "./sentinels.ts";
 
@@ -34,6 +35,7 @@ export class Server {
   readonly notices: Notices;
   readonly queue: RequestQueue = new RequestQueue();
   readonly limit: Limit;
+  readonly replicas: ReplicaWaits;
   readonly users: Set<ServerUser> = new Set();
   /** Of the inputs with which the session was made; undefined if they have changed, so that no locker joins. */
   #identity: string | undefined;
@@ -72,6 +74,7 @@ export class Server {
         for (const user of Array.from(this.users)) if (!this.#probing.delete(user)) user.down(detail);
       },
     });
+    this.replicas = new ReplicaWaits(this.connection, clock);
   }
 
   /** Where the Sentinels have led the connection; undefined without Sentinels. */
@@ -80,6 +83,7 @@ export class Server {
   }
 
   async close(): Promise<void> {
+    this.replicas.close();
     await Promise.all([this.connection.close(), this.authority.close()]);
   }
 

@@ -9,7 +9,7 @@ import type { Marker, Request, Vote } from "../../../src/node/lock-node.ts";
 import { argumentsOf } from "../../../src/node/commands.ts";
 import { encodeRequest } from "../../../src/node/script-codec.ts";
 import type { Wire } from "../../../src/node/wire.ts";
-import { FIELDS, TIMES } from "../support/guarded-nodes.ts";
+import { FIELDS, TIMES, transportOf } from "../support/guarded-nodes.ts";
 
 const BID = { keys: ["k"], holder: "o#1", proposal: 1, tauUs: 0, ttlMs: 1_000, wakes: true };
 
@@ -53,7 +53,7 @@ class BareNode extends GuardedNode {
 
 function nodeOf(more: Partial<VoteTerms> = {}, replies: Record<string, unknown> = {}) {
   const clock = new VirtualClock();
-  const transport = { session: 1, hasMandate: false, call: (name: string) => Promise.resolve(replies[name]) };
+  const transport = Object.assign(transportOf(replies, clock), { hasMandate: false });
   const nodeTime = { estimateUs: () => 0, observe: () => {} };
   const terms = { index: 0, fleetSize: 1, waitReplicas: 0, nodeTime, ...TIMES, ...more };
   return { clock, transport, node: new BareNode(transport, terms, clock) };

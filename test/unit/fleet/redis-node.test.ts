@@ -8,6 +8,7 @@ import { argumentsOf } from "../../../src/node/commands.ts";
 import type { Marker, Vote } from "../../../src/node/lock-node.ts";
 import { CALL_HEAD, CALL_REST } from "../../../src/node/opcodes.ts";
 import { type Connection, ConnectionEndedError } from "../../../src/redis/connection.ts";
+import { ReplicaWaits } from "../../../src/redis/replica-waits.ts";
 import { RequestQueue } from "../../../src/redis/request-queue.ts";
 import { admissionOf } from "../support/admission.ts";
 
@@ -22,7 +23,7 @@ function nodeOver(
     name: "n1",
     keyPrefix: "",
     isReady: true,
-    server: { queue: new RequestQueue(), identify: () => {} } as never,
+    server: undefined,
     read: ({ ask }) => ask(whole),
     lastError: "",
     session: 1,
@@ -32,6 +33,8 @@ function nodeOver(
     run: () => {},
     close: () => Promise.resolve(),
   };
+  const replicas = new ReplicaWaits(whole, new VirtualClock());
+  Object.assign(whole, { server: { queue: new RequestQueue(), replicas, identify: () => {} } });
   return new RedisNode(
     // Accessors stay what they are.
     Object.defineProperties(whole, Object.getOwnPropertyDescriptors(connection)),

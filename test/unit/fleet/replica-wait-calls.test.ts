@@ -18,32 +18,26 @@ test("a server may have no replicas, and each departure blocks locks for 3 s", (
     expect([0, 2_999, 1].map((ms) => seeAfter(ms, replicas))).toEqual([false, false, true]);
 });
 
-test("WAIT never gets 0, which means for ever, and an unconfirmed grant needs a release", async () => {
-  const calls: unknown[] = [];
-  const call = (...words: unknown[]) => Promise.resolve(calls.push(words) && 0);
-  const fault = await new ReplicaWatch(new VirtualClock()).wait(
-    call,
-    { waitReplicas: 2, nodeTimeoutMs: 0.2 },
-    true,
-  );
-  expect(calls).toEqual([["WAIT", 2, 1]]);
-  expect(fault).toMatchObject({ reason: "replicas", sent: true });
+test("a grant that too few replicas have needs a release", () => {
+  const watch = new ReplicaWatch(new VirtualClock());
+  const request = watch.requestFor({ waitReplicas: 2, nodeTimeoutMs: 50 }, true);
+  expect(watch.faultOf(request, { acknowledged: 1 })).toMatchObject({ reason: "replicas", sent: true });
+  expect(watch.faultOf(request, { acknowledged: 2 })).toBeUndefined();
 });
 
 test.each([
-  [3, true, ["WAIT 2 50", "INFO replication"]],
-  [2, true, ["WAIT 2 50"]],
-  [3, false, ["WAIT 2 50"]],
-])("with %d replicas, and a new lock: %s, the calls are %j", async (replicas, isNewLock, expected) => {
-  const [watch, calls] = [new ReplicaWatch(new VirtualClock()), [] as string[]];
-  watch.see(replicas);
-  await watch.wait(
-    (...words) => Promise.resolve(calls.push(words.join(" "))),
-    { waitReplicas: 2, nodeTimeoutMs: 50 },
-    isNewLock,
-  );
-  expect(calls).toEqual(expected);
-});
+  [3, true, true],
+  [2, true, false],
+  [3, false, false],
+])(
+  "with %d replicas, and a new lock: %s, the replicas are counted: %s",
+  (replicas, isNewLock, countsOnline) => {
+    const watch = new ReplicaWatch(new VirtualClock());
+    watch.see(replicas);
+    const request = watch.requestFor({ waitReplicas: 2, nodeTimeoutMs: 50 }, isNewLock);
+    expect(request).toEqual({ replicas: 2, timeoutMs: 50, countsOnline });
+  },
+);
 
 test("K3: every grant of a common extension is withdrawn, and every refusal stays", () => {
   const each = votesOf("m g") as [Vote, Vote];

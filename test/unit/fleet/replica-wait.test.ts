@@ -2,7 +2,8 @@
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { replicasIn, ReplicaWatch } from "../../../src/fleet/replica-wait.ts";
+import { ReplicaWatch } from "../../../src/fleet/replica-wait.ts";
+import { replicasIn } from "../../../src/redis/replica-waits.ts";
 
 test("a server that a replica has left gives no lock for a while, and then goes on with the others", async () => {
   const clock = new VirtualClock();

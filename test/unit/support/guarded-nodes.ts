@@ -11,6 +11,7 @@ import { CALL_HEAD, CALL_REST } from "../../../src/node/opcodes.ts";
 import { encodeRequest } from "../../../src/node/script-codec.ts";
 import type { Wire } from "../../../src/node/wire.ts";
 import type { Authority } from "../../../src/redis/mandate.ts";
+import { ReplicaWaits } from "../../../src/redis/replica-waits.ts";
 
 export const FIELDS = Object.keys({ ...CALL_HEAD, ...CALL_REST });
 export const TIMES = {
@@ -36,6 +37,12 @@ export function infoOf(more: Partial<ServerInfo> = {}): ServerInfo {
   return { ...reading, ...memory, ...server, ...more };
 }
 
+/** A connection that gives each command the reply under its name. */
+export function transportOf(replies: Record<string, unknown>, clock: VirtualClock) {
+  const connection = { session: 1, isReady: true, call: (name: string) => Promise.resolve(replies[name]) };
+  return Object.assign(connection, { server: { replicas: new ReplicaWaits(connection, clock) } });
+}
+
 export class ScriptedNode extends GuardedNode {
   readonly name = `n${this.index}`;
   readonly transport: { session: number; replies: Record<string, unknown>; authority?: Authority };
@@ -47,7 +54,7 @@ export class ScriptedNode extends GuardedNode {
 
   constructor(more: Partial<VoteTerms> = {}, clock = new VirtualClock(0)) {
     const replies: Record<string, unknown> = {};
-    const transport = { session: 1, replies, call: (name: string) => Promise.resolve(replies[name]) };
+    const transport = Object.assign(transportOf(replies, clock), { replies });
     const nodeTime = { estimateUs: () => 0, observe: () => {} };
     super(transport, { index: 0, fleetSize: 1, waitReplicas: 0, nodeTime, ...TIMES, ...more }, clock);
     this.transport = transport;

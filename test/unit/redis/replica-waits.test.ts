@@ -1,0 +1,82 @@
+/** G10: one WAIT at a time, which covers only what its session wrote before it. */
+import { expect, test } from "vitest";
+
+import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { ReplicaWaits } from "../../../src/redis/replica-waits.ts";
+
+const REQUEST = { replicas: 1, timeoutMs: 50, countsOnline: false };
+const ONLINE = "slave0:state=online";
+
+function setUp() {
+  const clock = new VirtualClock(0);
+  const sent: string[] = [];
+  const open: ((reply: unknown) => void)[] = [];
+  const call = (...words: unknown[]) =>
+    new Promise((resolve) => (sent.push(words.join(" ")), open.push(resolve)));
+  const connection = { session: 1, isReady: true, call };
+  const reply = async (answer: unknown): Promise<void> => {
+    await clock.advance(0);
+    open.shift()?.(answer);
+    await clock.advance(0);
+  };
+  return { clock, connection, sent, reply, waits: new ReplicaWaits(connection, clock) };
+}
+
+test("calls that are answered while a WAIT is in flight share the next one", async () => {
+  const { clock, sent, reply, waits } = setUp();
+  const first = waits.wait(REQUEST);
+  await clock.advance(0);
+  const later = [waits.wait(REQUEST), waits.wait({ ...REQUEST, countsOnline: true }), waits.wait(REQUEST)];
+  await reply(1);
+  expect(await first).toEqual({ acknowledged: 1 });
+  await reply(2);
+  await reply(ONLINE);
+  expect(await Promise.all(later)).toEqual(later.map(() => ({ acknowledged: 2, online: 1 })));
+  expect(sent).toEqual(["WAIT 1 50", "WAIT 1 50", "INFO replication"]);
+});
+
+test("a WAIT is never sent on a later session than the write", async () => {
+  const { connection, sent, reply, waits } = setUp();
+  const old = waits.wait(REQUEST);
+  connection.session++;
+  const present = waits.wait({ ...REQUEST, timeoutMs: 0.2 });
+  await reply(1);
+  expect([await old, await present, sent]).toEqual([undefined, { acknowledged: 1 }, ["WAIT 1 1"]]);
+});
+
+test("after a WAIT falls short, none is sent until the replica is online and has caught up", async () => {
+  const { clock, sent, reply, waits } = setUp();
+  void waits.wait(REQUEST);
+  await reply(0);
+  let ends = 0;
+  const listener = () => ends++;
+  expect([waits.afterShortage(listener), waits.afterShortage(listener)]).toEqual([true, false]);
+  expect(await waits.wait(REQUEST)).toEqual({ acknowledged: 0 });
+  for (const [pauseMs, ...answers] of [
+    [50, ""],
+    [100, ONLINE, 0],
+    [200, ONLINE, 1],
+  ] as const) {
+    expect([waits.shortage, ends]).toEqual([{ acknowledged: 0 }, 0]);
+    await clock.advance(pauseMs);
+    for (const answer of answers) await reply(answer);
+  }
+  expect([waits.shortage, ends, clock.pending]).toEqual([undefined, 1, 0]);
+  expect(sent.map((command) => command.slice(0, 4))).toEqual([
+    "WAIT",
+    "INFO",
+    "INFO",
+    "WAIT",
+    "INFO",
+    "WAIT",
+  ]);
+});
+
+test("a shortage doesn't outlast its session, and leaves no timer after close", async () => {
+  const { clock, connection, reply, waits } = setUp();
+  void waits.wait(REQUEST);
+  await reply(0);
+  connection.session++;
+  waits.close();
+  expect([waits.shortage, clock.pending]).toEqual([undefined, 0]);
+});
