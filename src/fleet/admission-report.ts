@@ -41,7 +41,7 @@ export function admissionReport(
       if (status.kind === "unadmitted" && status.detail !== detail) node.become({ ...status, detail });
     },
     admitted({ name }, { options }) {
-      // Release af0970db appends its lists of nodes.
+      // Release 0.2.0 appends its lists of nodes.
       const [others = ""] = options.split(" lists=", 1);
       if (others === "" || others === own || reportedOptions.get(name) === others) return;
       reportedOptions.set(name, others);

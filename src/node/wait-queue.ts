@@ -9,7 +9,7 @@ export const QUEUE_LENGTH_MAX = 10_000;
 export const DEAD_WAITERS_MAX = 8;
 /** J7: how long a key is reserved for the notified writer after its last reader left. */
 export const KEPT_FOR_WRITER_MS = 100;
-/** J7: suffix of waiters for which a key may be reserved. Release 73e5bcb lacks it, and would see that key as held. */
+/** J7: suffix of waiters for which a key may be reserved. Release 0.1.0 lacks it, and would see that key as held. */
 export const KEEPABLE = "+";
 
 /** Returns whether the waiter is subscribed. Without a key, it only checks. */

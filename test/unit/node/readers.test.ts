@@ -285,7 +285,7 @@ describe("J7: a writer that was notified", () => {
     expect(read("r3", 5)).toBe("granted");
   });
 
-  test("a client of release 73e5bcb would take a key that is kept for held", () => {
+  test("a client of release 0.1.0 would take a key that is kept for held", () => {
     read("r1", 1);
     write("w", 2, waiterOf("web-1#w"));
     end("r1", 1);
