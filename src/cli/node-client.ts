@@ -4,9 +4,8 @@ import { Redis, type RedisOptions } from "ioredis";
 import { messageOf } from "../text.ts";
 import type { NodeInput } from "../index.ts";
 import { addressOf } from "../redis/client-options.ts";
-import { optionsIn } from "../redis/ioredis-dialler.ts";
-import { escapedUrl } from "../redis/redis-url.ts";
-import { isSentinelUrl } from "../redis/sentinel-url.ts";
+import { isClient, optionsIn } from "../redis/ioredis-dialler.ts";
+import { withServerName } from "../redis/server-name.ts";
 
 /** A node that takes longer for one command counts as unreachable. */
 export const TIMEOUT_MS = 2_000;
@@ -24,13 +23,14 @@ export function clientOf(input: NodeInput, more: RedisOptions = {}): Redis {
     disableClientInfo: true,
     // Callers add the prefix: the marker has none, and fence and queue keys have it inside their hash tag.
     keyPrefix: "",
+    himportFieldsets: undefined,
     ...more,
   } satisfies RedisOptions;
-  if (typeof input === "string" && isSentinelUrl(input)) return clientOf(optionsIn(input), more);
-  // In ioredis the first argument wins, so the profile must precede the URL and its query.
-  if (typeof input === "string") return Reflect.construct(Redis, [profile, escapedUrl(input)]) as Redis;
-  if ("duplicate" in input && typeof input.duplicate === "function") return input.duplicate(profile) as Redis;
-  return new Redis({ ...input, ...profile } as object);
+  if (typeof input === "string") return clientOf(optionsIn(input), more);
+  const given: RedisOptions = isClient(input) ? input.options : input;
+  // Behind Sentinels, ioredis chooses the host.
+  const ours = { ...profile, ...(!given.sentinels && withServerName(given)) };
+  return isClient(input) ? (input.duplicate(ours) as Redis) : new Redis({ ...input, ...ours } as object);
 }
 
 /** The node's address without credentials, or `sentinel:NAME`. */

@@ -6,6 +6,7 @@ import { madeFrom } from "../redis/identity.ts";
 import { addressOf, profile, type ServerOptions } from "../redis/client-options.ts";
 import { resolvableHost } from "../redis/name-lookups.ts";
 import { type Route, sentinelAccess } from "../redis/sentinel-options.ts";
+import { foundThrough, withServerName } from "../redis/server-name.ts";
 import { isIovalkeyClient, kindOf } from "../options/node-input.ts";
 
 /** The part of an iovalkey client that this adapter needs. */
@@ -66,7 +67,14 @@ function adapterTo(client: IovalkeyClient, address: object): ClientAdapter & Dia
       failed !== undefined && failed.host === host ? otherFamily(failed.session.options) : givenFamily;
     failed = undefined;
     await resolvableHost({ ...given, ...target, family }, terms.signal);
-    const overrides = { ...profile(terms.connectTimeoutMs), db, ...target, family };
+    const tls = foundThrough(given.tls, given.host);
+    const overrides = {
+      ...profile(terms.connectTimeoutMs),
+      db,
+      ...target,
+      family,
+      ...withServerName({ ...given, tls, ...target }),
+    };
     const session = client.duplicate(overrides) as IovalkeySession;
     failed = { host, session };
     const opened = await connected(session, terms);

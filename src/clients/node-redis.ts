@@ -6,6 +6,7 @@ import type { ClientAdapter, Dialler, SentinelAccess, Session } from "../redis/c
 import { addressOf } from "../redis/client-options.ts";
 import { madeFrom } from "../redis/identity.ts";
 import { resolvable } from "../redis/name-lookups.ts";
+import { firstNameIn, naming } from "../redis/server-name.ts";
 import { type Address, mapped } from "../redis/address-map.ts";
 import { foreignKind, isNodeRedisClient, isNodeRedisCluster, kindOf } from "../options/node-input.ts";
 
@@ -150,11 +151,13 @@ export function nodeRedisSentinel(
     primary: createdBy(createClient, { keyPrefix: options.keyPrefix, ...nodeClientOptions }),
     sentinel: createdBy(createClient, { ...sentinelClientOptions }),
   };
+  const sentinelHosts = sentinelRootNodes.map(({ host }) => host);
   const sentinels: SentinelAccess = {
     primaryName: name,
     settings: () => ({ listed: sentinelRootNodes, discovers: true }),
     translated: ({ host, port }) => mapped({ host, port }, nodeAddressMap, "nodeAddressMap"),
-    open: (role, { host, port }, terms) => adapterTo(clients[role], { host, port }).open(terms),
+    open: (role, { host, port }, terms) =>
+      adapterTo(clients[role], { host, port }, undefined, sentinelHosts).open(terms),
   };
   const { keyPrefix, connectionName, sharesChannels } = adapterTo(clients.primary, {});
   const db = clients.primary.options?.database;
@@ -198,8 +201,10 @@ function adapterTo(
   client: NodeRedisClient,
   address: Partial<Address>,
   reached: (named: Address) => Address = (named) => named,
+  sentinelHosts: readonly string[] = [],
 ): ClientAdapter & Dialler {
   const given = { ...client.options };
+  const foundThrough = firstNameIn([...sentinelHosts, hostIn(given.url, { ...given.socket })]);
   // An explicit RESP 2 makes node-redis 5 send HELLO, which Redis 5 lacks.
   const RESP = defaultsToResp3(client) ? 2 : undefined;
   return {
@@ -212,8 +217,9 @@ function adapterTo(
     },
     open: async ({ ended, signal, connectTimeoutMs, unref }): Promise<Session> => {
       const socket: SocketOptions = socketAt(client.options?.socket, address);
+      const host = hostIn(client.options?.url, socket);
       if (socket.path === undefined && socket.lookup === undefined)
-        await resolvable({ host: hostIn(client.options?.url, socket), family: socket.family }, signal);
+        await resolvable({ host, family: socket.family }, signal);
       const session = client.duplicate({
         ...OVERRIDES,
         RESP,
@@ -221,6 +227,9 @@ function adapterTo(
         // `socketTimeout` would close idle connections. The signal destroys a socket that is still connecting.
         socket: {
           ...socket,
+          ...(socket.tls === true &&
+            socket.path === undefined &&
+            naming({ foundThrough, ...socket }, host ?? "localhost")),
           connectTimeout: connectTimeoutMs,
           signal,
           socketTimeout: undefined,
@@ -255,10 +264,14 @@ const OVERRIDES: object = {
   commandOptions: undefined,
 };
 
-/** True for node-redis 6, which therefore accepts `emitInvalidate`. */
+/** True for node-redis 6. `emitInvalidate` needs RESP 3; early versions of 5 don't know the option, and accept it with any protocol. */
 function defaultsToResp3(client: NodeRedisClient): boolean {
+  return acceptsInvalidations(client, undefined) && !acceptsInvalidations(client, 2);
+}
+
+function acceptsInvalidations(client: NodeRedisClient, RESP: 2 | undefined): boolean {
   try {
-    client.duplicate({ ...OVERRIDES, RESP: undefined, emitInvalidate: true });
+    client.duplicate({ ...OVERRIDES, RESP, emitInvalidate: true });
     return true;
   } catch {
     return false;
@@ -271,6 +284,7 @@ interface SocketOptions {
   readonly path?: string;
   readonly family?: unknown;
   readonly lookup?: unknown;
+  readonly tls?: boolean;
 }
 
 /** Omits `path` for another server: node-redis treats even `path: undefined` as a Unix socket. */

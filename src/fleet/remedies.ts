@@ -43,8 +43,12 @@ const REMEDIES: readonly (readonly [sign: RegExp, remedy: string])[] = [
     "this server has no such database: correct the number in the node's URL or options",
   ],
   [
+    /\b(unsupported|disallowed) command\b|\bcommand (['"`]\S+['"`] )?(is )?not (supported|available)\b|\bcommand ['"`]\S+['"`] (is )?not allowed\b/i,
+    "a proxy or the service refuses a command that holdfast needs: connect to the server itself, or allow the commands that docs/operations.md lists",
+  ],
+  [
     /\bunknown (redis |valkey )?command\b/i,
-    "the server lacks a command that holdfast needs, or it was renamed: docs/operations.md lists all required commands",
+    "the server lacks a command that holdfast needs, or it was renamed, or a proxy does not pass it on: docs/operations.md lists all required commands",
   ],
   [
     /\b(CROSSSLOT|MOVED|CLUSTERDOWN)\b/,

@@ -4,7 +4,7 @@
  */
 import { shown } from "../text.ts";
 import { isClusterClient } from "../redis/cluster-client.ts";
-import { faultInUrl } from "../redis/redis-url.ts";
+import { faultInUrl, isServerUrl } from "../redis/redis-url.ts";
 import { isSentinelUrl, parseSentinelUrl } from "../redis/sentinel-url.ts";
 import { isObject } from "./checks.ts";
 import { didYouMean } from "./suggestion.ts";
@@ -93,16 +93,15 @@ function faultOfUrl(text: string): string | undefined {
     return "fault" in parsed ? `a Sentinel URL: ${parsed.fault}` : undefined;
   }
   if (/^\/[^/]/.test(text) || /^unix:\/\/\/./.test(text)) return undefined;
-  const fault = /^rediss?:\/\//.test(text) ? faultInUrl(text) : schemeHint(text);
+  const fault = isServerUrl(text) ? faultInUrl(text) : schemeHint(text);
   return fault === undefined ? undefined : `${JSON.stringify(withoutSecrets(text))}: ${fault}`;
 }
 
 function schemeHint(text: string): string {
   if (text.trim() !== text) return "there is white space around it";
-  if (/^valkeys?:/i.test(text)) return "give redis:// or rediss:// for Valkey, too";
   return text === ""
     ? "it is empty"
-    : "it must begin with redis:// or rediss://, or with / for a socket's path";
+    : "it must begin with redis://, rediss://, valkey:// or valkeys://, or with / for a socket's path";
 }
 
 function faultOfOptions(options: object): string | undefined {

@@ -30,5 +30,7 @@ export function profile(connectTimeout: number): RedisOptions {
     readOnly: false,
     monitor: false,
     keyPrefix: "",
+    // ioredis 6 would prepare them on every connection, which a server or its ACL may refuse.
+    himportFieldsets: undefined,
   };
 }

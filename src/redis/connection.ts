@@ -78,7 +78,7 @@ export type RedisNodeOptions = RedisOptions & {
 };
 
 /**
- * A URL (`redis://`, `rediss://`, `redis+sentinel://`), ioredis options with an address or Sentinels, an ioredis client, or an adapter such as `nodeRedis(client)` from
+ * A URL (`redis://`, `rediss://`, `valkey://`, `valkeys://`, `redis+sentinel://`), ioredis options with an address or Sentinels, an ioredis client, or an adapter such as `nodeRedis(client)` from
  * `holdfast/node-redis`. Anything else throws a `ConfigError` that says how to wrap it.
  */
 export type NodeInput = string | RedisNodeOptions | RedisClient | ClientAdapter;

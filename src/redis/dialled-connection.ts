@@ -29,6 +29,12 @@ const REDIAL_MS_MAX = 1_000;
 /** The backoff starts over after 5 s without a failure. Must exceed the longest backoff. */
 const QUIET_MS = 5_000;
 
+/** How the client libraries say that the other side ended a connection. */
+const HUNG_UP = /\b(closed|ECONNRESET|EPIPE)\b/;
+/** Such a proxy answers a command that it does not know by hanging up. So does any proxy whose server is down, so this is no lasting fault. */
+const TURNED_AWAY =
+  "at the first command (a proxy that cannot run holdfast's scripts does that, such as twemproxy: connect to the server itself)";
+
 /** One session, from its dial to its end. */
 interface Dial {
   readonly life: AbortController;
@@ -151,7 +157,10 @@ export class DialledConnection {
 
   async #dial(): Promise<void> {
     const { connectTimeoutMs, silenceMs, isBusy, unref } = this.#times;
-    const ended = (reason: string): void => this.#failed(dial, reason);
+    const ended = (reason: string): void => {
+      const isTurnedAway = dial === this.#next && dial.session !== undefined && HUNG_UP.test(reason);
+      this.#failed(dial, isTurnedAway ? `${reason} ${TURNED_AWAY}` : reason);
+    };
     const dial: Dial = { life: new AbortController(), health: new Health(this.#clock, silenceMs, ended) };
     const { signal } = dial.life;
     this.#next = dial;

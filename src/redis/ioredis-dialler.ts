@@ -33,6 +33,7 @@ import { resolvableHost } from "./name-lookups.ts";
 import { escapedUrl } from "./redis-url.ts";
 import { type Route, sentinelAccess } from "./sentinel-options.ts";
 import { isSentinelUrl, parseSentinelUrl } from "./sentinel-url.ts";
+import { withServerName } from "./server-name.ts";
 
 type IoredisInput = Exclude<NodeInput, ClientAdapter>;
 
@@ -82,6 +83,7 @@ export class IoredisDialler implements Dialler {
       ...RESP_2,
       db: this.#db,
       ...routed,
+      ...withServerName({ ...given, ...routed }),
     } as OurOptions);
     const over = (): void => cut(redis, signal.reason);
     signal.addEventListener("abort", over, { once: true });
@@ -226,7 +228,8 @@ function real(client: Redis): Redis {
 }
 
 export function clientClass(): typeof Redis {
-  const { Redis: found } = ioredis();
+  // Before 5.3, the class is only the default export.
+  const found = ioredis().Redis ?? ioredis().default;
   if (typeof found !== "function") throw mocked();
   return found;
 }

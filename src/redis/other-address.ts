@@ -4,6 +4,7 @@ import { isAdapter, type NodeInput, type RedisClient, type RedisNodeOptions } fr
 import { madeFrom } from "./identity.ts";
 import { isClient, optionsIn } from "./ioredis-dialler.ts";
 import { escapedUrl } from "./redis-url.ts";
+import { foundThrough, nameIn } from "./server-name.ts";
 
 /** Applies ioredis's `natMap`. An adapter without `at` reaches only its own server. */
 export function atAddress(input: NodeInput, named: Address): NodeInput {
@@ -13,10 +14,13 @@ export function atAddress(input: NodeInput, named: Address): NodeInput {
   return isClient(input) ? madeFrom([input], clientAt(input, address)) : optionsAt(input, address);
 }
 
-/** A socket path has no place for a host. */
+/** A socket path has no place for a host, and a URL none for the name through which an IP address was found. */
 function urlAt(url: string, { host, port }: Address): NodeInput {
-  if (!/^rediss?:/i.test(url)) return optionsAt(optionsIn(url), { host, port });
-  const other = new URL(escapedUrl(url));
+  const escaped = escapedUrl(url);
+  const isUrlEnough =
+    escaped.startsWith("redis:") || (escaped.startsWith("rediss:") && nameIn(host) !== undefined);
+  if (!isUrlEnough) return optionsAt(optionsIn(url), { host, port });
+  const other = new URL(escaped);
   other.hostname = host.includes(":") ? `[${host}]` : host;
   other.port = String(port);
   return other.href;
@@ -34,7 +38,8 @@ function clientAt(client: RedisClient, address: Address): RedisClient {
 
 function optionsAt(options: object, { host, port }: Address): RedisNodeOptions {
   const { path: _, ...others }: RedisNodeOptions = options;
-  return { ...others, host, port };
+  const tls = foundThrough(others.tls, others.host);
+  return { ...others, host, port, ...(tls && { tls }) };
 }
 
 function translated(input: NodeInput, address: Address): Address {

@@ -4,7 +4,7 @@
  */
 
 interface Parts {
-  /** With its slashes. */
+  /** `redis://` or `rediss://`, also for the schemes of Valkey. */
   readonly scheme: string;
   /** What stands before the host's `@`, as written; undefined where there is none. */
   readonly credentials: string | undefined;
@@ -12,6 +12,7 @@ interface Parts {
   readonly tail: string;
 }
 
+const SCHEME = /^(?:redis|valkey)(s?):\/\//;
 const ADDRESS = String.raw`(?:\[[^\]@]+\]|[^\s@:/?#,;[\]]+)(?::\d*)?(?:/\d*)?`;
 /** Options in the query whose values may have an `@`. */
 const TEXTS = "(?:username|password|sentinelUsername|sentinelPassword|connectionName|keyPrefix|name)";
@@ -20,9 +21,15 @@ const TAILS = [
   new RegExp(String.raw`^${ADDRESS}\?(?:(?:${TEXTS}=[^&]*|\w+=[^&@#]*)(?:&|$))+$`),
 ];
 
+export function isServerUrl(text: string): boolean {
+  return SCHEME.test(text);
+}
+
 function partsOf(text: string): Parts | undefined {
-  const [, scheme = "", rest] = /^(rediss?:\/\/)(.*)$/s.exec(text.trim()) ?? [];
-  if (rest === undefined) return undefined;
+  const url = text.trim();
+  const [written, secure] = SCHEME.exec(url) ?? [];
+  if (written === undefined) return undefined;
+  const [scheme, rest] = [`redis${secure}://`, url.slice(written.length)];
   const starts = [-1, ...[...rest.matchAll(/@/g)].map(({ index }) => index)];
   const at = starts.find((start) => TAILS.some((tail) => tail.test(rest.slice(start + 1))));
   if (at === undefined) return undefined;
@@ -67,11 +74,11 @@ const MAYBE_MANY = new RegExp(
   String.raw`@(?:\[[^\]@]+\]|[^\s@:/?#,;[\]]+)(?::\d+)?(?:/\d*)?[\s,;]+[^@]*:|^[^:@]+:\d+[\s,;]+[^:@]*:`,
 );
 
-/** What is wrong or ambiguous in a `redis://` or `rediss://` URL, if anything. */
+/** What is wrong or ambiguous in the URL of a server, if anything. */
 export function faultInUrl(text: string): string | undefined {
   if (MANY_URLS.test(text)) return "give each URL as a node of its own";
   const parts = partsOf(text);
-  if (parts === undefined) return faultAfter(text.replace(/^(.*@|rediss?:\/\/)/s, ""));
+  if (parts === undefined) return faultAfter(text.replace(SCHEME, "").replace(/^.*@/s, ""));
   if (MAYBE_MANY.test(parts.credentials ?? ""))
     return "give each URL as a node of its own; or, if this is one node, write @ in its password as %40, and a comma as %2C";
   const url = escapedUrl(text);

@@ -3,6 +3,7 @@ import { mapped } from "./address-map.ts";
 import type { ServerOptions } from "./client-options.ts";
 import type { SentinelAccess, Session, SessionTerms } from "./connection.ts";
 import type { AnnouncedAddress } from "./sentinel-views.ts";
+import { foundThrough } from "./server-name.ts";
 
 export const SENTINEL_PORT = 26_379;
 
@@ -32,12 +33,18 @@ export function sentinelAccess(
   };
 }
 
+function hostsOf({ sentinels }: ServerOptions): (string | undefined)[] {
+  return (sentinels ?? []).map(({ host }) => host);
+}
+
 function toSentinel(address: AnnouncedAddress, given: ServerOptions): ServerOptions {
-  const { sentinelUsername: username, sentinelPassword: password, sentinelTLS: tls } = given;
+  const { sentinelUsername: username, sentinelPassword: password, sentinelTLS } = given;
+  const tls = foundThrough(sentinelTLS, ...hostsOf(given));
   return { ...address, sentinels: undefined, path: undefined, db: 0, username, password, tls };
 }
 
 function toPrimary(address: AnnouncedAddress, given: ServerOptions): ServerOptions {
-  const tls = given.enableTLSForSentinelMode === true ? given.tls : undefined;
+  const tls =
+    given.enableTLSForSentinelMode === true ? foundThrough(given.tls, ...hostsOf(given)) : undefined;
   return { ...address, sentinels: undefined, path: undefined, tls };
 }

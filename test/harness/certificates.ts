@@ -19,6 +19,14 @@ export function tlsArguments(port: number): string[] {
 
 /** For ioredis's `tls`. */
 export function clientTls(): { ca: string; cert: string; key: string } {
-  const read = (name: string) => readFileSync(join(FOLDER, name), "utf8");
   return { ca: read("ca.crt"), cert: read("client.crt"), key: read("client.key") };
+}
+
+/** For a TLS server of Node. The certificate is for localhost and 127.0.0.1. */
+export function serverTls(): { cert: string; key: string } {
+  return { cert: read("server.crt"), key: read("server.key") };
+}
+
+function read(name: string): string {
+  return readFileSync(join(FOLDER, name), "utf8");
 }

@@ -1,0 +1,218 @@
+/** Ordinary addresses work with every client library, or the message names the cause. */
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
+import { createServer as createTlsServer } from "node:tls";
+
+import { Redis } from "ioredis";
+import { Redis as Redis5 } from "ioredis5";
+import { Redis as Valkey } from "iovalkey";
+import { createClient } from "redis";
+import { createClient as createClient6 } from "redis6";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+
+import { clientOf } from "../../src/cli/node-client.ts";
+import { iovalkey } from "../../src/clients/iovalkey.ts";
+import { nodeRedis, type NodeRedisClient, nodeRedisSentinel } from "../../src/clients/node-redis.ts";
+import { remedyFor } from "../../src/fleet/remedies.ts";
+import { createLocker, type Locker, type NodeInput } from "../../src/index.ts";
+import { optionsIn } from "../../src/redis/ioredis-dialler.ts";
+import { atAddress } from "../../src/redis/other-address.ts";
+import { clientTls, serverTls } from "../harness/certificates.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { failure } from "../harness/failure.ts";
+import { type Cluster, type ServerNode, startCluster } from "../harness/index.ts";
+import { type Sentinel, startSentinel } from "../harness/sentinel.ts";
+
+const cleanUp = afterEachTest();
+const tls = { ca: clientTls().ca };
+let cluster: Cluster;
+let server: ServerNode;
+
+beforeAll(async () => {
+  // Redis 5 has no HELLO.
+  cluster = await startCluster(1, { args: ["--rename-command", "HELLO", ""] });
+  server = cluster.nodes[0] as ServerNode;
+});
+afterAll(() => cluster.stop());
+
+function lockerOn(node: NodeInput): Locker {
+  const locker = createLocker({ mode: "single", nodes: [node] });
+  cleanUp(() => locker.close({ withinMs: 0 }));
+  return locker;
+}
+
+const locks = (node: NodeInput) => lockerOn(node).using("k", () => "locked");
+
+/** What a cluster derives from an ioredis client lacks the fields by which `createLocker` knows a client. */
+function announced(seed: NodeInput, address: { host: string; port: number }): NodeInput {
+  const node = atAddress(seed, address);
+  const isClient = typeof node === "object" && "duplicate" in node;
+  return isClient ? Object.assign(node, { status: "wait", sendCommand: () => {} }) : node;
+}
+
+async function listening(proxy: Server, host = "127.0.0.1"): Promise<number> {
+  proxy.on("connection", (socket: Socket) => cleanUp(() => void socket.destroy()));
+  cleanUp(() => void proxy.close());
+  await once(proxy.listen(0, host), "listening");
+  return (proxy.address() as AddressInfo).port;
+}
+
+/** Ends TLS in front of `target`, and collects the server names that clients send. */
+async function tlsProxy(target: number, host?: string): Promise<{ port: number; names: Set<unknown> }> {
+  const names = new Set<unknown>();
+  const proxy = createTlsServer(serverTls(), (client) => {
+    names.add(client.servername);
+    const behind = connect(target, "127.0.0.1").on("error", () => {});
+    client.on("error", () => {}).on("close", () => behind.destroy());
+    client.pipe(behind).pipe(client);
+  });
+  return { port: await listening(proxy, host), names };
+}
+
+describe.each<[string, (host: string, port: number, more?: object) => NodeInput]>([
+  ["options", (host, port, more) => ({ host, port, tls: { ...tls, ...more } })],
+  [
+    "ioredis 5",
+    (host, port, more) => new Redis5({ host, port, tls: { ...tls, ...more }, lazyConnect: true }),
+  ],
+  [
+    "iovalkey",
+    (host, port, more) => iovalkey(new Valkey({ host, port, tls: { ...tls, ...more }, lazyConnect: true })),
+  ],
+  [
+    "node-redis 5",
+    (host, port, more) =>
+      nodeRedis(createClient({ url: `rediss://${host}:${port}`, socket: { tls: true, ...tls, ...more } })),
+  ],
+])("TLS with %s", (_, node) => {
+  test("sends the host name", async () => {
+    const { port, names } = await tlsProxy(server.port);
+    expect(await locks(node("localhost", port))).toBe("locked");
+    expect([...names]).toEqual(["localhost"]);
+  });
+
+  test("sends no IP address, and keeps the user's own server name", async () => {
+    const { port, names } = await tlsProxy(server.port);
+    await locks(node("127.0.0.1", port));
+    await locks(node("localhost", port, { servername: "own", checkServerIdentity: () => undefined }));
+    expect([...names]).toEqual([false, "own"]);
+  });
+
+  test.each([
+    ["the name that the user gave", "localhost", "127.0.0.2"],
+    ["its address", "seed.invalid", "127.0.0.1"],
+  ])(
+    "a server that a cluster announces by address may have a certificate for %s",
+    async (_for, seed, host) => {
+      const { port, names } = await tlsProxy(server.port, host);
+      const first = atAddress(node(seed, 1), { host: "127.0.0.3", port: 1 });
+      expect(await locks(announced(first, { host, port }))).toBe("locked");
+      expect([...names]).toEqual([seed]);
+    },
+  );
+
+  test("a certificate for neither is refused", async () => {
+    const { port } = await tlsProxy(server.port, "127.0.0.2");
+    const error = await failure(locks(announced(node("seed.invalid", 1), { host: "127.0.0.2", port })));
+    expect(error.message).toContain("does not match certificate's altnames");
+  });
+});
+
+describe("TLS behind a Sentinel that announces an address", () => {
+  let sentinel: Sentinel;
+  beforeAll(async () => void (sentinel = await startSentinel("locks", server, 60_000)));
+  afterAll(() => sentinel.stop());
+
+  const options = (port: number, natMap: object) => ({
+    name: "locks",
+    sentinels: [{ host: "localhost", port }],
+    tls,
+    sentinelTLS: tls,
+    enableTLSForSentinelMode: true,
+    lazyConnect: true,
+    natMap: natMap as never,
+  });
+  const secure = { socket: { tls: true, ...tls } };
+
+  test.each<[string, (port: number, map: object) => NodeInput]>([
+    ["options", options],
+    ["iovalkey", (port, map) => iovalkey(new Valkey(options(port, map)))],
+    [
+      "node-redis",
+      (port, nodeAddressMap) =>
+        nodeRedisSentinel(
+          {
+            name: "locks",
+            sentinelRootNodes: [{ host: "localhost", port }],
+            nodeClientOptions: secure,
+            sentinelClientOptions: secure,
+            nodeAddressMap,
+          },
+          createClient6,
+        ),
+    ],
+  ])("%s", async (_, node) => {
+    const [first, second] = [await tlsProxy(sentinel.port), await tlsProxy(server.port, "127.0.0.2")];
+    const map = { [`127.0.0.1:${server.port}`]: { host: "127.0.0.2", port: second.port } };
+    expect(await locks(node(first.port, map))).toBe("locked");
+    expect([...first.names, ...second.names]).toEqual(["localhost", "localhost"]);
+  });
+});
+
+test("the command line sends the host name", async () => {
+  const { port, names } = await tlsProxy(server.port);
+  const client = clientOf({ host: "localhost", port, tls });
+  cleanUp(() => client.disconnect());
+  await client.ping();
+  expect([...names]).toEqual(["localhost"]);
+});
+
+test.each(["rediss", "valkeys"])(
+  "%s:// means TLS with the host name, also for an announced address",
+  (scheme) => {
+    const url = `${scheme}://user:p#w@locks.invalid:7000/2`;
+    const expected = { username: "user", password: "p#w", db: 2, tls: { servername: "locks.invalid" } };
+    expect(optionsIn(url).tls).toBeTruthy();
+    expect(clientOf(url).options).toMatchObject({ ...expected, host: "locks.invalid", port: 7000 });
+    const other = atAddress(url, { host: "127.0.0.2", port: 7001 });
+    expect(clientOf(other).options).toMatchObject({ ...expected, host: "127.0.0.2", port: 7001 });
+  },
+);
+
+test("valkey:// is redis://", async () => {
+  await using _lease = await lockerOn(`valkey://127.0.0.1:${server.port}/3`).acquire("both");
+  expect(await lockerOn(`redis://127.0.0.1:${server.port}/3`).tryAcquire("both")).toBeUndefined();
+});
+
+test("an ioredis client may have fieldsets that the server refuses", async () => {
+  const himportFieldsets = [{ name: "orders", fields: ["id"] }];
+  expect(
+    await locks(new Redis({ port: server.port, host: "127.0.0.1", lazyConnect: true, himportFieldsets })),
+  ).toBe("locked");
+});
+
+test("a node-redis 5 that ignores emitInvalidate, as the early ones do, sends no HELLO", async () => {
+  const client = createClient({ url: server.url });
+  const duplicate = (overrides?: object) => client.duplicate({ ...overrides, emitInvalidate: false });
+  const early = Object.assign(Object.create(client) as NodeRedisClient, { duplicate });
+  expect(await locks(nodeRedis(early))).toBe("locked");
+});
+
+describe("a proxy that cannot run the scripts", () => {
+  test("is named if it hangs up at the first command", async () => {
+    const port = await listening(createServer((client) => client.once("data", () => client.end())));
+    const error = await failure(lockerOn(`redis://127.0.0.1:${port}`).acquire("k", { waitMs: 0 }));
+    expect(error.message).toContain("a proxy that cannot run holdfast's scripts");
+  });
+
+  test.each([
+    "ERR unsupported command 'script'",
+    "ERR unknown command 'evalsha', with args beginning with: ",
+    "ERR handle request, command 'TIME' is not allowed",
+    "ERR command not supported",
+  ])("is named if it says %j", (said) => expect(remedyFor(said)).toContain("a proxy"));
+
+  test("is not blamed for a full memory", () => {
+    expect(remedyFor("OOM command not allowed when used memory > 'maxmemory'.")).toBeUndefined();
+  });
+});
