@@ -95,6 +95,8 @@ export class SimServer {
   refuses: WriteRefusal | undefined;
   /** The number of replicas that acknowledge writes (WAIT). */
   replicas = 0;
+  /** @internal Whether INFO reports a backlog and past promotions, so that guarded clients need a mandate (P1). */
+  hasBacklog = false;
   /** Whether INFO reports a memory policy that may evict locks. `evict` evicts one in any case. */
   mayEvict = false;
   /** How long each script request blocks the server, in ms. Default 0. */
@@ -231,6 +233,11 @@ export class SimServer {
 
   subscribe(channel: string, subscriber: Subscriber): void {
     this.#channels.subscribe(channel, subscriber);
+  }
+
+  /** @internal */
+  publish(channel: string, message: string): void {
+    this.#channels.publish(channel, message, this.noticeWeather);
   }
 
   /** Promotes a replica with the given data, at the same address and without breaking connections. */
@@ -435,11 +442,12 @@ export class SimServer {
   }
 
   #info(): string {
-    const { runId, isReplica, replicationId, evictedKeys } = this.#facts;
+    const { runId, isReplica, wasReplica, replicationId, evictedKeys } = this.#facts;
     return [
       `run_id:${runId}`,
       `role:${isReplica ? "slave" : "master"}`,
       `master_replid:${replicationId}`,
+      ...(this.hasBacklog ? ["repl_backlog_active:1", `master_replid2:${Number(wasReplica)}`] : []),
       `evicted_keys:${evictedKeys}`,
       this.mayEvict ? EVICTING : "maxmemory:0\r\nmaxmemory_policy:noeviction",
       "",

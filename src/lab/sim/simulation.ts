@@ -5,6 +5,7 @@ import type { Environment } from "../../locker/environment.ts";
 import { Locker } from "../../locker/locker.ts";
 import { MemoryNode } from "../../node/memory-node.ts";
 import type { LockerOptions, QuorumOptions } from "../../options/options.ts";
+import type { Dialler } from "../../redis/connection.ts";
 import { Servers } from "../../redis/servers.ts";
 import { SimAdapter } from "./adapter.ts";
 import { Network } from "./network.ts";
@@ -55,6 +56,8 @@ export class Simulation {
   readonly prng: Prng;
   readonly network: Network;
   readonly servers: readonly SimServer[];
+  /** @internal Names of nodes that are no server's own, such as the address of a replica set. */
+  readonly names: Map<string, (adapterTo: (server: SimServer) => SimAdapter) => Dialler> = new Map();
 
   constructor({ seed, nodes = 5 }: SimulationOptions) {
     this.prng = new Prng(String(seed));
@@ -85,12 +88,14 @@ export class Simulation {
     const process = new SimProcess(name, this.clock, clockRate);
     const prng = this.prng.fork(`process ${name} at ${this.clock.now()}`);
     const adapters = new Map<string, SimAdapter>();
-    const nodeOf = (address: string): SimAdapter => {
-      const place = { process, server: this.server(address), network: this.network, prng };
-      const node = adapters.get(address) ?? new SimAdapter(place);
-      adapters.set(address, node);
-      return node;
+    const adapterTo = (server: SimServer): SimAdapter => {
+      const adapter =
+        adapters.get(server.name) ?? new SimAdapter({ process, server, network: this.network, prng });
+      adapters.set(server.name, adapter);
+      return adapter;
     };
+    const nodeOf = (address: string): Dialler =>
+      this.names.get(address)?.(adapterTo) ?? adapterTo(this.server(address));
     const environment = environmentOf(process, prng);
     return {
       process,

@@ -1,0 +1,280 @@
+/** P1 to P5: the production code through failovers in which the old primary keeps its clients and accepts their writes. */
+import { describe, expect, test, vi } from "vitest";
+
+import type { Lease } from "../../../../src/index.ts";
+import { type Client, Simulation, type SimLockerOptions } from "../../../../src/lab/sim/index.ts";
+import { SimReplicaSet } from "../../../../src/lab/sim/replica-set.ts";
+import type { SimServer } from "../../../../src/lab/sim/server.ts";
+import { extent } from "../../../harness/extent.ts";
+import { SEED } from "../../../harness/seed.ts";
+
+const { BY_ADDRESS, BY_SENTINEL } = SimReplicaSet;
+const TTL_MS = 1_000;
+const MOVE_MS = 3_000;
+/** Of a new primary behind Sentinel. */
+const QUARANTINE_MS = 1_010 + 2_000;
+
+async function site(name: string, seed: string | number = name) {
+  const simulation = new Simulation({ seed, nodes: 3 });
+  const set = new SimReplicaSet(simulation);
+  const [a, b] = [simulation.server("n1"), simulation.server("n2")];
+  const leases: Lease[] = [];
+  const violations: string[] = [];
+  const options = { mode: "single", restartGuard: "strict", ttlMs: TTL_MS, addressMoveMs: MOVE_MS } as const;
+  const start = (process: string, more: SimLockerOptions = {}) =>
+    simulation.start(process, { ...options, knows: [name], ...more });
+  const judged = (lease: Lease): Lease => {
+    if (leases.some((other) => other.isHeld()))
+      violations.push(`two holders at ${simulation.clock.now()} ms`);
+    if (lease.fence <= (leases.at(-1)?.fence ?? 0))
+      violations.push(`no larger fence at ${simulation.clock.now()} ms`);
+    leases.push(lease);
+    return lease;
+  };
+  const acquire = ({ locker }: Client) =>
+    locker.acquire("k", { waitMs: 60_000, autoExtend: true }).then(judged);
+  const take = (client: Client) => simulation.run(acquire(client));
+  /** Everything that names the primary names this server. */
+  const nameAll = (server: SimServer, epoch: number): void => {
+    set.addressed = server;
+    for (const sentinel of set.sentinels) sentinel.switchTo(server, epoch);
+  };
+  const first = start("first");
+  await simulation.run(first.locker.init());
+  return { simulation, set, a, b, first, leases, violations, start, acquire, take, nameAll };
+}
+
+function detailOf({ locker }: Client): string | undefined {
+  return locker.nodes()[0]?.detail;
+}
+
+describe.each([BY_SENTINEL, BY_ADDRESS])("behind %s", (name) => {
+  test("a holder on the old primary stops before the next one begins, who waits one quarantine", async () => {
+    const { simulation, b, first, violations, start, take, nameAll } = await site(name);
+    const lease = await take(first);
+    b.promote();
+    nameAll(b, 1);
+    const switchedAt = simulation.clock.now();
+    await take(start("second"));
+    expect([lease.signal.aborted, violations]).toEqual([true, []]);
+    const pauseMs = QUARANTINE_MS + (name === BY_ADDRESS ? MOVE_MS : 0);
+    expect(simulation.clock.now() - switchedAt).toBeLessThan(pauseMs + 1_500);
+  });
+
+  test("P1: a holder that can't learn of the failover stops when its mandate ends", async () => {
+    const { simulation, set, b, first, violations, start, take, nameAll } = await site(name);
+    await take(first);
+    await simulation.pass(1_500);
+    for (const other of [b, ...set.sentinels]) simulation.network.cut("first", other.name);
+    b.promote();
+    nameAll(b, 1);
+    await take(start("second", { addressMoveMs: 0 }));
+    await simulation.pass(3_000);
+    expect(violations).toEqual([]);
+    expect(detailOf(first)).toMatch(/^no mandate: (0 of 3 Sentinels name n1:6379|a new connection)/);
+  });
+
+  test("P5: a trust client that admits the new primary early doesn't shorten its quarantine", async () => {
+    const { simulation, set, b, first, violations, start, take, nameAll } = await site(name);
+    await take(first);
+    b.promote();
+    await simulation.run(start("tool", { restartGuard: "trust", knows: ["n2"] }).locker.ready());
+    await simulation.pass(20_000);
+    for (const other of [b, ...set.sentinels]) simulation.network.cut("first", other.name);
+    nameAll(b, 1);
+    await take(start("second"));
+    expect(violations).toEqual([]);
+  });
+
+  test("a late or idle client neither waits again nor ends the leases on the new primary", async () => {
+    const { simulation, set, b, first, start, take, nameAll } = await site(name);
+    await simulation.run((await take(first)).release());
+    for (const { name: sentinel } of set.sentinels) simulation.network.cut("first", sentinel);
+    await simulation.pass(10_000);
+    b.promote();
+    nameAll(b, 1);
+    const lease = await take(start("second"));
+    await simulation.pass(20_000);
+    simulation.network.healAll();
+    for (const { locker } of [first, start("third")])
+      await simulation.run(locker.acquire(`${Math.floor(simulation.clock.now())}`, { waitMs: 2_000 }));
+    await simulation.pass(2 * TTL_MS);
+    expect(lease.isHeld()).toBe(true);
+  });
+
+  test("under steady use no lock waits for a mandate, and an idle locker asks for none", async () => {
+    const { simulation, set, a, first } = await site(name);
+    const executed = [a, ...set.sentinels].map((server) => vi.spyOn(server, "execute"));
+    const questions = () =>
+      executed
+        .flatMap(({ mock }) => mock.calls)
+        .filter(([command, [word]]) => command === "SENTINEL" || word === "server").length;
+    await simulation.run(first.locker.using("k", () => {}));
+    await simulation.pass(100);
+    simulation.network.weather = { delayMsMin: 5, delayMsMax: 5, stormChance: 0, stormMs: 0 };
+    for (const sentinel of set.sentinels)
+      vi.spyOn(sentinel, "perform").mockImplementation(
+        (execute) => void simulation.clock.at(simulation.clock.now() + 50, execute),
+      );
+    for (let turn = 0; turn < 20; turn++) {
+      const began = simulation.clock.now();
+      const lease = await simulation.run(first.locker.acquire("k"));
+      expect(simulation.clock.now() - began).toBeCloseTo(10, 0);
+      await simulation.run(lease.release());
+      await simulation.pass(700);
+    }
+    await simulation.pass(8_000);
+    const before = questions();
+    await simulation.pass(60_000);
+    expect([before > 0, questions()]).toEqual([true, before]);
+  });
+
+  const seeds = Array.from({ length: extent(10, 100) }, (_, index) => `${SEED}.${index}`);
+  test.each(seeds)("random failovers, partitions and pauses, seed %s", async (seed) => {
+    const { simulation, set, leases, violations, start, acquire, take } = await site(name, seed);
+    const { clock, network, servers } = simulation;
+    const prng = simulation.prng.fork("faults");
+    const clients = ["c1", "c2", "c3"].map((each) => start(each, { clockRate: prng.pick([1, 1, 0.92]) }));
+    let isOver = false;
+    for (const client of clients)
+      void (async () => {
+        while (!isOver) {
+          const lease = await acquire(client).catch(() => undefined);
+          await new Promise<void>((resolve) => client.process.after(prng.pick([5, 300, 20_000]), resolve));
+          await lease?.release();
+        }
+      })();
+    for (let epoch = 1; epoch <= 4; epoch++) {
+      const old = set.addressed;
+      const next = prng.pick(servers.filter((server) => server !== old));
+      next.demote(old);
+      await simulation.pass(prng.between(0, 8_000));
+      for (const { process } of clients) {
+        for (const { name: host } of prng.some([next, ...set.sentinels], 0.4))
+          network.cut(process.name, host);
+        if (prng.chance(0.2)) process.stop(prng.between(0, 8_000));
+      }
+      next.promote();
+      set.addressed = next;
+      for (const sentinel of set.sentinels) {
+        await simulation.pass(prng.pick([0, 100, 5_000]));
+        sentinel.switchTo(next, epoch);
+      }
+      await simulation.pass(prng.between(0, 10_000));
+      network.healAll();
+    }
+    isOver = true;
+    await simulation.pass(90_000);
+    await take(start("last"));
+    expect([violations, leases.length > 1]).toEqual([[], true]);
+  });
+});
+
+describe("with Sentinels", () => {
+  test("P2: a minority that stays with the old primary gives no mandate, even if it believes that it is alone", async () => {
+    const { simulation, set, b, violations, start, take } = await site(BY_SENTINEL);
+    const [stale, ...rest] = set.sentinels;
+    Object.assign(stale ?? {}, { others: 0 });
+    b.promote();
+    for (const sentinel of rest) {
+      sentinel.switchTo(b, 1);
+      simulation.network.cut("cut off", sentinel.name);
+    }
+    await take(start("second"));
+    const error = await simulation.run(
+      start("cut off")
+        .locker.acquire("k", { waitMs: 9_000 })
+        .catch((thrown: unknown) => thrown),
+    );
+    expect([String(error), violations]).toEqual([
+      expect.stringContaining("1 of 3 Sentinels name n1:6379 as the primary, and 2 must"),
+      [],
+    ]);
+  });
+
+  test("P5: a primary that is named again without having been demoted has a new quarantine, despite its init", async () => {
+    const { simulation, set, a, b, first, violations, start, take, nameAll } = await site(BY_SENTINEL);
+    first.crash();
+    b.promote();
+    nameAll(b, 1);
+    await take(start("second"));
+    for (const { name } of set.sentinels) simulation.network.cut("second", name);
+    nameAll(a, 2);
+    await take(start("third"));
+    expect(violations).toEqual([]);
+  });
+
+  test("locks come back with the majority", async () => {
+    const { simulation, set, first, take } = await site(BY_SENTINEL);
+    const dead = set.sentinels.slice(1);
+    for (const sentinel of dead) sentinel.kill();
+    await simulation.pass(3_000);
+    await expect(simulation.run(first.locker.acquire("k", { waitMs: 3_000 }))).rejects.toThrow(
+      /1 of 3 Sentinels name/,
+    );
+    dead[0]?.start("everything");
+    const startedAt = simulation.clock.now();
+    await take(first);
+    expect(simulation.clock.now() - startedAt).toBeLessThan(1_500);
+  });
+
+  test("under trust, an idle client leaves the old primary at the first announcement", async () => {
+    const { simulation, set, b, start } = await site(BY_SENTINEL);
+    const { locker } = start("trusting", { restartGuard: "trust" });
+    await simulation.pass(1_000);
+    b.promote();
+    set.sentinels[0]?.switchTo(b, 1);
+    await simulation.pass(100);
+    expect(locker.nodes()).toMatchObject([{ address: "n2:6379", state: "admitted" }]);
+  });
+});
+
+describe("behind an address", () => {
+  test("P3: the quarantine covers the time for which the old primary can still be reached", async () => {
+    const { simulation, set, a, b, first, violations, start, acquire, take } = await site(BY_ADDRESS);
+    await take(first);
+    b.promote();
+    set.addressed = b;
+    const next = acquire(start("second"));
+    await simulation.pass(20);
+    // Only the first client uses the address meanwhile, as if its DNS cache were late.
+    set.addressed = a;
+    await simulation.pass(MOVE_MS - 100);
+    set.addressed = b;
+    simulation.network.cut("first", b.name);
+    await simulation.run(next);
+    expect(violations).toEqual([]);
+  });
+
+  test("P1: an idle client still needs a mandate after the old primary has freed its backlog", async () => {
+    const { simulation, a, b, first, violations, start, take, acquire, nameAll } = await site(BY_ADDRESS);
+    b.promote();
+    nameAll(b, 1);
+    await take(start("second"));
+    a.hasBacklog = false;
+    await simulation.pass(20_000);
+    void acquire(first).catch(() => {});
+    await simulation.pass(3_000);
+    expect(violations).toEqual([]);
+  });
+
+  test("P1: a server gets its first replica and is replaced while its client is paused", async () => {
+    const { simulation, a, b, violations, start, acquire, take, nameAll } = await site(BY_ADDRESS);
+    a.hasBacklog = false;
+    const paused = start("paused");
+    await simulation.run(paused.locker.ready());
+    const executed = vi.spyOn(a, "execute");
+    await simulation.run((await take(paused)).release());
+    expect(executed.mock.calls.filter(([, [section]]) => section === "server")).toEqual([]);
+    // Its check-up would show the replica, so it must come after the vote.
+    paused.process.after(1, () => void acquire(paused));
+    paused.process.stop(10_000);
+    a.renewReplicationId();
+    a.hasBacklog = true;
+    b.promote();
+    nameAll(b, 1);
+    await take(start("second"));
+    await simulation.pass(6_000);
+    expect(violations).toEqual([]);
+  });
+});
