@@ -38,6 +38,9 @@ export class NodeMandate {
   #record: MandateRecord | undefined;
   #runId: string | undefined;
   #hadReplicas = false;
+  #hasBacklog = false;
+  /** Redis frees the backlog an hour after the last replica has left, perhaps to become the primary. Only a later mandate rules that out. */
+  #hadBacklog = false;
   /** Whether the server may have taken the place of another primary. */
   #isSuccessor = false;
 
@@ -54,14 +57,16 @@ export class NodeMandate {
   }
 
   /** Call with every reading of the server. */
-  meet({ runId, replicas = 0, wasReplica = false }: ServerInfo): void {
+  meet({ runId, replicas = 0, hasBacklog = false, wasReplica = false }: ServerInfo): void {
     if (runId !== this.#runId) {
       // A promoted replica that has restarted shows no trace of its promotion.
       this.#isSuccessor ||= this.#hadReplicas;
-      this.#hadReplicas = false;
+      this.#hadReplicas = this.#hadBacklog = false;
       this.#runId = runId;
     }
     this.#hadReplicas ||= replicas > 0;
+    this.#hasBacklog = hasBacklog;
+    this.#hadBacklog ||= hasBacklog;
     this.#isSuccessor ||= wasReplica;
   }
 
@@ -71,7 +76,7 @@ export class NodeMandate {
    */
   isNeeded(server: ServerInfo, marker: Marker | undefined = server.marker): boolean {
     if (!this.#isGuarded) return false;
-    const isReplicated = server.hasBacklog === true || this.#isSuccessor;
+    const isReplicated = this.#hadReplicas || this.#hadBacklog || this.#isSuccessor;
     const mayBeReplicated = marker !== undefined && marker.replicationId !== server.replicationId;
     return this.#connection.authority?.kind === "sentinel" || isReplicated || mayBeReplicated;
   }
@@ -86,7 +91,7 @@ export class NodeMandate {
   /** Asks whoever names the primary. True if it has confirmed this process. */
   async renew(runId: string): Promise<boolean> {
     const { session, authority } = this.#connection;
-    const askedAt = this.#clock.now();
+    const [askedAt, hadBacklog] = [this.#clock.now(), this.#hasBacklog];
     const reply = await authority?.confirm(runId);
     if (reply === undefined || session !== this.#connection.session) return false;
     if ("fault" in reply) {
@@ -96,6 +101,7 @@ export class NodeMandate {
     const mandate = new Mandate(MANDATE_MS, this.#terms.driftFactor ?? 0);
     mandate.confirm(askedAt);
     this.#held = { session, runId, epoch: reply.epoch, mandate };
+    this.#hadBacklog = hadBacklog || this.#hasBacklog;
     this.#confirmed(askedAt);
     this.fault = undefined;
     return true;

@@ -2,7 +2,13 @@
 import { messageOf } from "../text.ts";
 import type { ConnectionEvents } from "./connection.ts";
 import type { DialledConnection } from "./dialled-connection.ts";
-import { type AnnouncedAddress, fieldsIn, type SentinelView, viewIn } from "./sentinel-views.ts";
+import {
+  type AnnouncedAddress,
+  fieldsIn,
+  isSamePrimary,
+  type SentinelView,
+  viewIn,
+} from "./sentinel-views.ts";
 
 /** The leader of a failover names the new primary from `+promoted-slave` on, which can be seconds before its `+switch-master`. */
 const ANNOUNCEMENTS = ["+promoted-slave", "+switch-master"];
@@ -26,6 +32,8 @@ export class SentinelPeer {
   readonly name: string;
   /** The last reply, kept while the Sentinel is unreachable. */
   view: SentinelView | undefined;
+  /** The process that it had found at the primary's address before the present one. */
+  formerRunId: string | undefined;
   others: readonly OtherSentinel[] = [];
   /** The poll to which `view` replied; 0 once its session has ended. */
   viewPoll = 0;
@@ -106,6 +114,8 @@ export class SentinelPeer {
     if (address instanceof Error) return this.#refused(address.message);
     const view = viewIn(id, address, details);
     if (view === undefined) return this.#fail(`it monitors no primary named ${JSON.stringify(primaryName)}`);
+    if (view.runId && this.view?.runId && view.runId !== this.view.runId) this.formerRunId = this.view.runId;
+    if (!isSamePrimary(view.primary, this.view?.primary)) this.formerRunId = undefined;
     this.view = view;
     this.viewPoll = poll;
     this.others = othersIn(others);

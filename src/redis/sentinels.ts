@@ -22,6 +22,8 @@ import {
 
 type Times = ConnectionTimes & { readonly chance: () => number };
 
+const REPLACED = "a Sentinel has found another server at the address of the primary";
+
 export class Sentinels implements Authority {
   readonly kind = "sentinel";
   readonly #access: SentinelAccess;
@@ -74,8 +76,14 @@ export class Sentinels implements Authority {
     const poll = this.#beginPoll();
     const count = () => countConfirming(this.#viewsSince(poll), primary, runId);
     const isConfirmed = () => isMajority(count(), this.#setSize());
-    await this.#until(() => this.#primary !== primary || isConfirmed(), 2);
+    const isHopeless = this.#redialUnreachable(poll);
+    await this.#until(() => this.#primary !== primary || isConfirmed() || isHopeless(), 2);
     if (this.#primary !== primary) return { fault: this.#moveDetail() };
+    // The announced address may be a name or a proxy, which can move without a failover.
+    if ([...this.#peers.values()].some(({ formerRunId }) => formerRunId === runId)) {
+      this.#endSessions(REPLACED);
+      return { fault: REPLACED };
+    }
     if (isConfirmed()) return { epoch: primary.epoch };
     const size = this.#setSize();
     const tally = `${count()} of ${size} Sentinels name ${nameOf(primary)} as the primary, and ${majorityOf(size)} must`;
@@ -91,6 +99,20 @@ export class Sentinels implements Authority {
     const poll = ++this.#poll;
     for (const peer of this.#peers.values()) void peer.ask();
     return poll;
+  }
+
+  /**
+   * Returns a check for whether they have all failed again, and the others are too few. A connection that breaks during the poll gets the
+   * whole timeout instead: the process may merely have been frozen.
+   */
+  #redialUnreachable(poll: number): () => boolean {
+    const unreachable = new Set([...this.#peers.values()].filter(({ isReady }) => !isReady));
+    for (const peer of unreachable) peer.open();
+    const isSettled = (peer: SentinelPeer) =>
+      peer.viewPoll >= poll || (unreachable.has(peer) && peer.failedPoll >= poll);
+    return () =>
+      [...this.#peers.values()].every(isSettled) &&
+      !isMajority(countSentinels(this.#viewsSince(poll)), this.#setSize());
   }
 
   /** Waits for at most `timeouts` times the connect timeout. */
@@ -133,7 +155,11 @@ export class Sentinels implements Authority {
   #follow(primary: Primary | undefined): void {
     if (primary === undefined || isSamePrimary(primary, this.#primary)) return;
     this.#primary = primary;
-    for (const { ended } of Array.from(this.#sessions)) ended(this.#moveDetail());
+    this.#endSessions(this.#moveDetail());
+  }
+
+  #endSessions(reason: string): void {
+    for (const { ended } of Array.from(this.#sessions)) ended(reason);
   }
 
   #moveDetail(): string {
