@@ -162,6 +162,10 @@ export class Redlock extends EventEmitter {
   }
 }
 
+// The bundler restores the names of imports, which the namespace's own names would then shadow.
+type OuterLock = AnyLock;
+type OuterOptions = OptionsOf4;
+
 /** The names of types in redlock 4. */
 export declare namespace Redlock {
   /** A lock. */
@@ -169,7 +173,7 @@ export declare namespace Redlock {
   /** The error of a failed operation. */
   type LockError = ExecutionError;
   /** The constructor's settings. */
-  type Options = OptionsOf4;
+  type Options = OuterOptions;
   /** A callback. */
   type Callback<T> = AnyCallback<T>;
   /** A client. */
