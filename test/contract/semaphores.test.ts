@@ -40,7 +40,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     const inUse = new Set<number>();
     const calls = [1, 2, 5, 3, 1, 4].flatMap((permits) =>
       clients.map((locker) =>
-        locker.semaphore(key, { permits: 5 }).using({ ...PATIENT, permits }, async ({ slots }) => {
+        locker.semaphore(key, { permits: 5 }).using({ ...PATIENT, permits }, async ({ slots = [] }) => {
           expect(slots.filter((slot) => slot < 5 && !inUse.has(slot))).toHaveLength(permits);
           for (const slot of slots) inUse.add(slot);
           await sleep(2);
@@ -69,7 +69,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     await small.release();
     const large = await waiting;
     await large.extend();
-    expect([large.slots.length, await mine.verify(large)]).toEqual([1_000, "held"]);
+    expect([large.slots?.length, await mine.verify(large)]).toEqual([1_000, "held"]);
     const adopted = await mine.adopt(await large.detach());
     expect(adopted.keys).toHaveLength(1_000);
     await adopted.release();
