@@ -19,10 +19,20 @@ const AS_IN_REDLOCK: readonly Reviewed[] = [
   ].map((what) => ({ promise: `holdfast/redlock: ${what}`, reason: TYPES_OF_REDLOCK })),
 ];
 
+/** A program can still write every scenario that it could. */
+const MORE_FAULTS: readonly Reviewed[] = ["Scenario", "OwnScenario"]
+  .flatMap((type) => [`${type}.steps`, `${type}.expect`])
+  .map((field) => ({
+    promise: `holdfast/chaos: ${field} is not what it was:`,
+    reason:
+      "TypeScript: a scenario's `steps` and `expect` have more variants, which an exhaustive `switch` must handle.",
+  }));
+
 export const REVIEWED: Readonly<Record<Release, readonly Reviewed[]>> = {
-  "0.1.0": AS_IN_REDLOCK,
+  "0.1.0": [...AS_IN_REDLOCK, ...MORE_FAULTS],
   "0.2.0": [
     ...AS_IN_REDLOCK,
+    ...MORE_FAULTS,
     {
       promise: "holdfast: Locks is not what it was: Property 'oncePer' is optional",
       reason:
@@ -33,7 +43,7 @@ export const REVIEWED: Readonly<Record<Release, readonly Reviewed[]>> = {
       reason: "TypeScript: `NodeInspection.fence` is optional and untyped; read `largestFence`.",
     },
   ],
-  "0.3.0": AS_IN_REDLOCK,
+  "0.3.0": [...AS_IN_REDLOCK, ...MORE_FAULTS],
 };
 
 export function unexpected(release: Release, released: Said, today: Said): readonly string[] {

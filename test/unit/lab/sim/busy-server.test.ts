@@ -30,6 +30,8 @@ test.each([1, 3])(
   async (nodes) => {
     const here = await world("a", {}, nodes);
     const { locker } = client(here, 0);
+    // A reply to a request from the admission would show the servers as busy, and the first attempt would wait for them.
+    await here.simulation.pass(NODE_TIMEOUT_MS);
     here.simulation.network.weather = {
       ...CALM,
       delayMsMin: 0.8 * NODE_TIMEOUT_MS,

@@ -1,6 +1,7 @@
 /** K3: one request extends many leases, and the failure of one does not affect the others. */
 import { expect, test } from "vitest";
 
+import { VOTE } from "../../../../src/fleet/node-scripts.ts";
 import type { Lease } from "../../../../src/index.ts";
 import { controlOf } from "../../../../src/lease/lease.ts";
 import { client, reasonOf, timed, TTL_MS, type World, world } from "../../support/sim-world.ts";
@@ -26,7 +27,7 @@ test.each([1, 3])("they are extended by one request to each of %i nodes", async 
   for (const server of here.simulation.servers) {
     const execute = server.execute.bind(server);
     server.execute = (command, args) => {
-      if (/^EVAL/i.test(command)) calls++;
+      if (args[0] === VOTE.sha) calls++;
       return execute(command, args);
     };
   }
@@ -34,6 +35,7 @@ test.each([1, 3])("they are extended by one request to each of %i nodes", async 
   expect(lostOf(leases)).toEqual([]);
   expect(Math.min(...leases.map(controlOf).map(({ extensions }) => extensions))).toBeGreaterThanOrEqual(8);
   // Nine batches, rather than nine calls per lease.
+  expect(calls).toBeGreaterThanOrEqual(nodes * 8);
   expect(calls).toBeLessThan(nodes * 12);
 });
 
