@@ -6,6 +6,7 @@ import { ACQUIRE_MUTANTS } from "./acquire.ts";
 import { CLOCK_MUTANTS } from "./clock.ts";
 import { FLEET_MUTANTS } from "./fleet.ts";
 import { LEASE_MUTANTS } from "./lease.ts";
+import { MANDATE_MUTANTS } from "./mandate.ts";
 import { NODE_MUTANTS } from "./node.ts";
 import { PROTOCOL_MUTANTS } from "./protocol.ts";
 import { REDIS_MUTANTS } from "./redis.ts";
@@ -24,6 +25,7 @@ export interface Mutant {
 export const MUTANTS: readonly Mutant[] = [
   ...NODE_MUTANTS,
   ...FLEET_MUTANTS,
+  ...MANDATE_MUTANTS,
   ...PROTOCOL_MUTANTS,
   ...ACQUIRE_MUTANTS,
   ...LEASE_MUTANTS,

@@ -3,6 +3,7 @@
  * code, not by what the runs find. A bug counts as unsafe if it does so in any case that docs/algorithm.md promises to be safe.
  */
 import { kernelFiles } from "../../scripts/kernel.mjs";
+import { MANDATE_MUTANTS } from "./mandate.ts";
 import { type Mutant, MUTANTS } from "./mutants.ts";
 
 /** scripts.ts is the generated copy of the kernel's Lua. */
@@ -113,6 +114,9 @@ export const OUT_OF_REACH: Readonly<Record<string, Readonly<Record<string, strin
     "an election that is won late is not noticed": "unit/cluster/topology",
     "the quarantine in a cluster is as short as elsewhere": "unit/clock/validity",
   },
+  "The short runs have no replica set; the simulated failovers do": Object.fromEntries(
+    MANDATE_MUTANTS.map(({ name }) => [name, "unit/lab/sim/failovers"]),
+  ),
   "The simulated WAIT does not depend on what its session wrote": {
     "replicas are asked on a session that wrote nothing": "unit/fleet/redis-node",
   },

@@ -132,7 +132,7 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("behind %s", (name) => {
   const seeds = Array.from({ length: extent(10, 100) }, (_, index) => `${SEED}.${index}`);
   test.each(seeds)("random failovers, partitions and pauses, seed %s", async (seed) => {
     const { simulation, set, leases, violations, start, acquire, take } = await site(name, seed);
-    const { clock, network, servers } = simulation;
+    const { network, servers } = simulation;
     const prng = simulation.prng.fork("faults");
     const clients = ["c1", "c2", "c3"].map((each) => start(each, { clockRate: prng.pick([1, 1, 0.92]) }));
     let isOver = false;

@@ -1,0 +1,99 @@
+/** The mandate on real servers: every client package through a Sentinel failover, the MANDATE script, and a missing replica. */
+import { Redis } from "ioredis";
+import { Redis as Valkey } from "iovalkey";
+import { createClient } from "redis";
+import { expect, test } from "vitest";
+
+import { iovalkey } from "../../src/clients/iovalkey.ts";
+import { nodeRedisSentinel } from "../../src/clients/node-redis.ts";
+import { createLocker, type NodeInput } from "../../src/index.ts";
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { startNode } from "../../src/lab/chaos/servers/cluster.ts";
+import { startReplicaSet } from "../../src/lab/chaos/servers/replica-set.ts";
+import {
+  type MandateRecord,
+  mandateText,
+  parseMandate,
+  recordMandate,
+} from "../../src/node/mandate-record.ts";
+import { MANDATE_SCRIPT } from "../../src/node/scripts.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { failure } from "../harness/failure.ts";
+
+const cleanUp = afterEachTest();
+
+test("P2: every client package follows the Sentinels to the new primary, and locks there", async () => {
+  const set = await startReplicaSet(2, {}, true);
+  cleanUp(() => set.stop());
+  const [, replica] = set.nodes;
+  if (set.sentinels === undefined || replica === undefined) throw new Error("the set is incomplete");
+  const { name, sentinels } = set.sentinels.options;
+  const inputs: NodeInput[] = [
+    { name, sentinels: sentinels.slice(0, 1) },
+    `redis+sentinel://${sentinels.map(({ host, port }) => `${host}:${port}`).join()}/${name}`,
+    new Redis({ name, sentinels, lazyConnect: true }),
+    iovalkey(new Valkey({ name, sentinels, lazyConnect: true })),
+    nodeRedisSentinel({ name, sentinelRootNodes: sentinels }, createClient),
+  ];
+  const options = { mode: "single", restartGuard: "strict", ttlMs: 2_000, waitMs: Infinity } as const;
+  const lockers = inputs.map((node) => createLocker({ ...options, nodes: [node] }));
+  cleanUp(() => Promise.all(lockers.map((locker) => locker.close({ withinMs: 0 }))));
+  const fences: number[] = [];
+  const lockInTurn = async (): Promise<void> => {
+    for (const locker of lockers) {
+      await using lease = await locker.acquire("k");
+      fences.push(lease.fence);
+    }
+  };
+  await lockInTurn();
+  await set.failOverTo(replica);
+  const address = `${replica.host}:${replica.port}`;
+  await waitFor(() => lockers.every((locker) => locker.nodes()[0]?.address === address), {
+    what: "all have followed",
+  });
+  await lockInTurn();
+  expect(fences).toEqual([...new Set(fences)].toSorted((a, b) => a - b));
+});
+
+test("P5: the MANDATE script keeps the rules of its TypeScript twin", async () => {
+  const node = await startNode({});
+  cleanUp(() => node.dispose());
+  const past = { incarnation: "a", epoch: 1, sinceUs: 1, isFirst: true };
+  const future = { ...past, sinceUs: Number.MAX_SAFE_INTEGER, isFirst: false };
+  const olds: (MandateRecord | undefined)[] = [undefined, past, future];
+  for (const old of olds)
+    for (const [incarnation, epoch] of [
+      ["a", 1],
+      ["a", 2],
+      ["b", 1],
+    ] as const) {
+      await node.cli("SET", "record", old === undefined ? "foreign" : mandateText(old));
+      const reply = await node.cli("EVAL", MANDATE_SCRIPT, 1, "record", incarnation, epoch);
+      const [seconds] = (await node.cli("TIME")) as string[];
+      const nowUs = Math.max(2, parseMandate(reply)?.sinceUs ?? NaN);
+      expect(nowUs).toBeLessThan((Number(seconds) + 1) * 1_000_000);
+      expect(parseMandate(reply)).toEqual(recordMandate(old, incarnation, epoch, nowUs));
+      expect(await node.cli("GET", "record")).toBe(reply);
+    }
+});
+
+test("G10: errors and nodes() name a missing replica, and locks come back with it", async () => {
+  const set = await startReplicaSet(2, {}, false);
+  cleanUp(() => set.stop());
+  const [primary, replica] = set.nodes;
+  const locker = createLocker({
+    mode: "single",
+    nodes: [primary?.url ?? ""],
+    waitReplicas: 1,
+    waitMs: Infinity,
+  });
+  cleanUp(() => locker.close({ withinMs: 0 }));
+  await (await locker.acquire("k")).release();
+  await replica?.kill();
+  const waiting = locker.acquire("k");
+  await waitFor(() => locker.nodes()[0]?.state === "excluded", { what: "the server is excluded" });
+  expect(locker.nodes()[0]?.detail).toMatch(/replica is missing/);
+  expect((await failure(locker.tryAcquire("other"))).message).toMatch(/replica is missing/);
+  await replica?.start();
+  await (await waiting).release();
+});

@@ -1,0 +1,82 @@
+/** Seeded bugs of the mandate behind Sentinel or an address. */
+import type { Mutant } from "./mutants.ts";
+
+export const MANDATE_MUTANTS: readonly Mutant[] = [
+  {
+    name: "a vote counts without a mandate",
+    rule: "P1",
+    file: "src/fleet/guarded-node.ts",
+    find: "if (isCovered()) return undefined;",
+    replace: "if (now > 0) return undefined;",
+  },
+  {
+    name: "a mandate never ends",
+    rule: "P1",
+    file: "src/redis/mandate.ts",
+    find: "return sentAt <= this.#until;",
+    replace: "return this.#until > -Infinity;",
+  },
+  {
+    name: "a first replica is noticed only at the next check-up",
+    rule: "P1",
+    file: "src/fleet/guarded-node.ts",
+    find: "return this.mandate.isNeeded(this.server, marker);",
+    replace: "return false;",
+  },
+  {
+    name: "a freed backlog ends the need for a mandate",
+    rule: "P1",
+    file: "src/fleet/node-mandate.ts",
+    find: "this.#hadBacklog ||= hasBacklog;",
+    replace: "this.#hadBacklog = hasBacklog;",
+  },
+  {
+    name: "one Sentinel is a majority",
+    rule: "P2",
+    file: "src/redis/sentinel-views.ts",
+    find: "return count >= majorityOf(setSize);",
+    replace: "return count >= Math.min(1, setSize);",
+  },
+  {
+    name: "a Sentinel that has forgotten the others is believed",
+    rule: "P2",
+    file: "src/redis/sentinel-views.ts",
+    find: "Math.max(distinct.size, ",
+    replace: "Math.max(1, ",
+  },
+  {
+    name: "the quarantine ignores how long an address takes to move",
+    rule: "P3",
+    file: "src/fleet/node-mandate.ts",
+    find: " + (moveMs ?? 0);",
+    replace: ";",
+  },
+  {
+    name: "the quarantine of a new primary ignores the old one's mandate",
+    rule: "P4",
+    file: "src/fleet/node-mandate.ts",
+    find: "namedAfterMs + MANDATE_MS",
+    replace: "namedAfterMs",
+  },
+  {
+    name: "the quarantine counts from an admission without a mandate",
+    rule: "P5",
+    file: "src/fleet/node-mandate.ts",
+    find: "return namedAfterMs + ",
+    replace: "return ",
+  },
+  {
+    name: "an init from before the failover ends the quarantine",
+    rule: "P5",
+    file: "src/fleet/node-mandate.ts",
+    find: "(record.isFirst || marker.sinceUs >= record.sinceUs)",
+    replace: "true",
+  },
+  {
+    name: "a primary that is named again keeps its record",
+    rule: "P5",
+    file: "src/node/mandate-record.ts",
+    find: "if (old.epoch !== epoch) return { incarnation, epoch, sinceUs: nowUs, isFirst: false };",
+    replace: "if (old.epoch !== epoch) return { ...old, epoch };",
+  },
+];
