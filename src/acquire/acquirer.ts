@@ -34,6 +34,8 @@ export interface AcquirerContext {
   readonly noticeSources: readonly NoticeSource[];
   readonly quorum: number;
   readonly fleet: Pick<Fleet, "isOut" | "ready">;
+  /** Waits while the nodes of the key replace connections that they have just lost. False if there was nothing to wait for. */
+  readonly reconnected?: (nodeKey: string, signal: AbortSignal | undefined) => Promise<boolean>;
   /** Undefined in a cluster, where each node has its own time. */
   readonly nodeTime?: Pick<NodeTime, "estimateUs">;
   readonly clock: Clock;

@@ -14,6 +14,14 @@ import type { NoticeSubscription } from "./release-notices.ts";
 /** The retry interval while the nodes need an operator. */
 const REPAIR_POLL_MS = 2_000;
 
+/** Whether a connection ended under the attempt. Its successor may be ready already. */
+function wasCutOff({ tally }: Denial): boolean {
+  return (
+    tally?.votes.some((vote) => vote?.kind === "faulted" && vote.reason === "unreachable" && vote.sent) ===
+    true
+  );
+}
+
 export class RetryLoop implements AttemptWay {
   goesFirst = false;
   probeFirst = false;
@@ -45,13 +53,40 @@ export class RetryLoop implements AttemptWay {
 
   /** Undefined if the deadline came first. */
   onOutcome(outcome: Grant | Denial | undefined): void {
-    const { notices, pace, queue } = this.#parts;
+    const { notices } = this.#parts;
     if (this.#reported === undefined) notices?.watch.noteFirstAttempt(outcome?.kind === "granted");
     this.#acquisition.attempts++;
     if (outcome?.kind !== "denied") return outcome === undefined ? this.#giveUp() : this.#end(outcome);
-    queue.noteStuck(this.#acquisition, outcome.heldNodeKeys);
-    pace.noteFailure(this.#acquisition.nodeKeys, outcome);
-    this.retryAfter(outcome);
+    if (this.#mayHaveMetDeadConnection(outcome)) void this.#askOnNewConnection(outcome);
+    else this.#onDenial(outcome);
+  }
+
+  #onDenial(denial: Denial): void {
+    const { pace, queue } = this.#parts;
+    queue.noteStuck(this.#acquisition, denial.heldNodeKeys);
+    pace.noteFailure(this.#acquisition.nodeKeys, denial);
+    this.retryAfter(denial);
+  }
+
+  /** A call that may wait retries anyway. */
+  #mayHaveMetDeadConnection({ why, isLasting }: Denial): boolean {
+    const { attempts, call } = this.#acquisition;
+    return (
+      why === "unreachable" &&
+      !isLasting &&
+      attempts === 1 &&
+      isSingleTry(call) &&
+      this.#parts.reconnected !== undefined
+    );
+  }
+
+  /** A dead connection says nothing about its server: the process may have been frozen. The attempt is a new one, not a resend (C1). */
+  async #askOnNewConnection(denial: Denial): Promise<void> {
+    const { nodeKeys, signal } = this.#acquisition.call;
+    const hasWaited = await this.#parts.reconnected?.(nodeKeys[0] ?? "", signal);
+    const isWorthIt = hasWaited === true || wasCutOff(denial);
+    if (isWorthIt && !this.#parts.closing.aborted) this.#ask();
+    else this.#onDenial(denial);
   }
 
   /** `denial` is this call's own, or that of the call before it in the local queue (C9). */

@@ -39,6 +39,8 @@ const CHANGE_MS = 5_000;
 const JUST_NOW_MS = 500;
 /** How long the first attempt waits for nodes beyond the quorum: a lock on more nodes survives more failures. */
 const LAGGARDS_MS = 50;
+/** How often a reconnection is looked at: a late reply ends the doubt about a session, and changes no state. */
+const RECONNECTION_MS = 50;
 
 export class RedisFleet implements Fleet {
   readonly nodes: readonly RedisNode[];
@@ -52,6 +54,7 @@ export class RedisFleet implements Fleet {
   readonly #waiting = new Set<Latch>();
   #lastStates: readonly string[] = [];
   #openedAt: Instant | undefined;
+  #reconnection: Promise<void> | undefined;
   #closed = false;
 
   constructor(
@@ -124,6 +127,24 @@ export class RedisFleet implements Fleet {
       const quarantines = this.nodes.map((node) => this.#admission.quarantineLeftMs(node) || Infinity);
       await this.#nextChange(Math.min(leftMs, ...quarantines), signal);
     }
+  }
+
+  /** Undefined unless a quorum depends on nodes that are reconnecting. Otherwise settles when it no longer does, for better or worse. */
+  reconnection(): Promise<void> | undefined {
+    if (!this.#awaitsReconnection()) return undefined;
+    return (this.#reconnection ??= this.#reconnected().finally(() => (this.#reconnection = undefined)));
+  }
+
+  async #reconnected(): Promise<void> {
+    while (!this.#closed && this.#awaitsReconnection()) await this.#nextChange(RECONNECTION_MS);
+  }
+
+  #awaitsReconnection(): boolean {
+    const isComing = (node: RedisNode) =>
+      node.isReconnecting || (node.status.kind !== "admitted" && this.#admission.isAdmitting(node));
+    const coming = this.nodes.filter(isComing).length;
+    const able = this.nodes.filter((node) => node.status.kind === "admitted" && !isComing(node)).length;
+    return able < this.#terms.quorum && able + coming >= this.#terms.quorum;
   }
 
   get isOut(): boolean {

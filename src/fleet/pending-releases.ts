@@ -25,7 +25,8 @@ export class PendingReleases {
   readonly #isReachable: () => boolean;
   #releases = new Set<PendingRelease>();
   #timer: Timer | undefined;
-  #isClosed = false;
+  /** Set by `close`. */
+  #leave: ((request: ReleaseRequest) => void) | undefined;
 
   constructor(clock: Clock, ask: Ask, isReachable: () => boolean) {
     this.#clock = clock;
@@ -60,15 +61,17 @@ export class PendingReleases {
     if (this.#releases.size > 0) this.#planRetry();
   }
 
-  close(): void {
-    this.#isClosed = true;
+  /** `leave` gets the releases that are unconfirmed now, and those that fail later. */
+  close(leave: (request: ReleaseRequest) => void = () => {}): void {
+    this.#leave ??= leave;
+    for (const { request } of this.#releases) leave(request);
     this.#releases.clear();
     this.#timer?.cancel();
     this.#timer = undefined;
   }
 
   #keep(release: PendingRelease): void {
-    if (this.#isClosed) return;
+    if (this.#leave !== undefined) return this.#leave(release.request);
     const [oldest] = this.#releases;
     if (this.#releases.size >= RELEASES_MAX && oldest !== undefined) this.#releases.delete(oldest);
     this.#releases.add(release);

@@ -11,6 +11,7 @@ import { decodeSpent, forgetCall, probeOf, spentCall } from "../node/upkeep-code
 import { type Wire, wireOf } from "../node/wire.ts";
 import { type Connection, type Script, ConnectionEndedError, isMendedByRedial } from "../redis/connection.ts";
 import type { Sender } from "../redis/request-queue.ts";
+import type { Server } from "../redis/server.ts";
 import { messageOf } from "../text.ts";
 import type { FleetTerms } from "./fleet.ts";
 import { type Decode, GuardedNode, type Requests, type VoteTerms } from "./guarded-node.ts";
@@ -142,6 +143,16 @@ export class RedisNode extends GuardedNode implements LockNode {
     return this.status.kind === "admitted" && this.#connection.server?.connection.health?.isSilent !== true;
   }
 
+  /** Whether it may well vote in a moment: its first new session, or the first reading after a pause, is under way. */
+  get isReconnecting(): boolean {
+    const { status } = this;
+    const { server, session, isReady } = this.#connection;
+    if (status.kind !== "admitted" && status.kind !== "unreachable") return false;
+    if (server?.connection.isReconnecting === true) return true;
+    const isBeingRead = isReady && this.#readingOn === session;
+    return isBeingRead && (status.kind === "unreachable" || this.#clock.now() > status.votesUntil);
+  }
+
   /** In a cluster, each lock has the node of its slot. */
   get extendsTogether(): boolean {
     return this.#connection.keyPrefix === "" && this.#terms.serverMode !== "cluster";
@@ -165,10 +176,22 @@ export class RedisNode extends GuardedNode implements LockNode {
 
   async close(): Promise<void> {
     this.#renewal?.close();
-    this.#pendingReleases.close();
+    const { server } = this.#connection;
+    this.#pendingReleases.close((request) => server && this.#leaveTo(server, request));
     await this.#spent.close();
     this.#connection.server?.queue.drain(this.#sender);
     await this.#connection.close();
+  }
+
+  /** K7. The call names no incarnation and no time, so it could grant nothing; a release needs neither. */
+  #leaveTo(server: Server, request: ReleaseRequest): void {
+    if (server.users.size === 0) return;
+    const { usualTtlMs, ownKeys = OWN_KEYS } = this.#terms;
+    const unknown = { marker: "", floor: 0, votesFromUs: 0 };
+    const head = codec.callHead(unknown, { ...this.#terms, silenceMs: 0 }, usualTtlMs);
+    const release = codec.encodeRequest(this.#withPrefix(request), usualTtlMs);
+    const call = codec.voteCall([release], head, 0, 0, codec.callKeysOf(ownKeys));
+    server.leftReleases.add({ script: VOTE, call });
   }
 
   ask(request: Request, reply: (vote: Vote) => void): void {

@@ -6,6 +6,7 @@ import { Latch, within } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import { heldBy } from "../clock/unref.ts";
 import { QuorumUnreachableError } from "../errors.ts";
+import { RedisFleet } from "../fleet/fleet.ts";
 import type { Fleet, FleetNodeState } from "../node/fleet.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
 import { reportsOfStates } from "../protocol/report.ts";
@@ -36,7 +37,11 @@ export class Shard {
     this.#contactMs = Math.max(nodeTimeoutMs, FIRST_CONTACT_STEPS * connectTimeoutMs);
     this.deciders = decidersOf(nodes, context);
     this.fleet = this.deciders.fleet;
-    this.acquirer = new Acquirer({ ...context, ...this.deciders });
+    this.acquirer = new Acquirer({
+      ...context,
+      ...this.deciders,
+      reconnected: (nodeKey, signal) => this.#reconnected(nodeKey, signal),
+    });
     this.failures = new Failures({ ...context, ...this.deciders, around: leasesAround });
   }
 
@@ -65,6 +70,16 @@ export class Shard {
     patience.cancel();
     if (this.fleet.misconfigured() === undefined) this.#checkStates();
     for (const caller of this.#callers.splice(0)) caller.settle();
+  }
+
+  /** A new connection gets as much time as the first one. */
+  async #reconnected(nodeKey: string, signal: AbortSignal | undefined): Promise<boolean> {
+    const { clock, closing } = this.#context;
+    // A slot that was never met has had its wait already.
+    const home = await within(clock, 0, this.deciders.homeOf(nodeKey));
+    const reconnection = home instanceof RedisFleet ? home.reconnection() : undefined;
+    if (reconnection !== undefined) await within(clock, this.#contactMs, reconnection, [signal, closing]);
+    return reconnection !== undefined;
   }
 
   #checkStates(): void {

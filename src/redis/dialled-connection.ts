@@ -30,7 +30,7 @@ const REDIAL_MS_MAX = 1_000;
 const QUIET_MS = 5_000;
 
 /** How the client libraries say that the other side ended a connection. */
-const HUNG_UP = /\b(closed|ECONNRESET|EPIPE)\b/;
+const HUNG_UP = /^(the connection was closed|Socket closed unexpectedly|(read|write) (ECONNRESET|EPIPE))$/;
 /** Such a proxy answers a command that it does not know by hanging up. So does any proxy whose server is down, so this is no lasting fault. */
 const TURNED_AWAY =
   "at the first command (a proxy that cannot run holdfast's scripts does that, such as twemproxy: connect to the server itself)";
@@ -40,6 +40,8 @@ interface Dial {
   readonly life: AbortController;
   readonly health: Health;
   session?: Session;
+  /** A request has found the socket closed. The client library reports that a moment later. */
+  isBroken?: true;
 }
 
 export interface DialEvents extends ConnectionEvents {
@@ -62,6 +64,7 @@ export class DialledConnection {
   #failures = 0;
   #failedAt: Instant = -Infinity;
   #isClosed = false;
+  #isFirstRedial = false;
   #mayNotName = false;
 
   constructor(
@@ -78,6 +81,15 @@ export class DialledConnection {
 
   get isReady(): boolean {
     return this.#current !== undefined && !this.#isClosed;
+  }
+
+  /**
+   * The session is over or in doubt, and nothing shows yet that the server is unwell: it was closed from the other side, or fell silent
+   * while this process was frozen, and no dial has failed since.
+   */
+  get isReconnecting(): boolean {
+    const dial = this.#current;
+    return dial === undefined ? this.#isFirstRedial : dial.isBroken === true || dial.health.wasFrozen;
   }
 
   get health(): Health | undefined {
@@ -158,7 +170,7 @@ export class DialledConnection {
   async #dial(): Promise<void> {
     const { connectTimeoutMs, silenceMs, isBusy, unref } = this.#times;
     const ended = (reason: string): void => {
-      const isTurnedAway = dial === this.#next && dial.session !== undefined && HUNG_UP.test(reason);
+      const isTurnedAway = dial === this.#next && HUNG_UP.test(reason);
       this.#failed(dial, isTurnedAway ? `${reason} ${TURNED_AWAY}` : reason);
     };
     const dial: Dial = { life: new AbortController(), health: new Health(this.#clock, silenceMs, ended) };
@@ -209,6 +221,7 @@ export class DialledConnection {
     if (dial.life.signal.aborted) return;
     end(dial, new ConnectionEndedError());
     if (this.#isClosed || dial === this.#former) return;
+    this.#isFirstRedial = dial === this.#current && (!dial.health.isDead || dial.health.wasFrozen);
     if (dial === this.#current) this.#current = undefined;
     else this.#next = undefined;
     this.#planDial(this.#failures + 1);
@@ -250,8 +263,9 @@ async function ask<T>(dial: Dial | undefined, send: (session: Session) => Promis
 }
 
 /** Client libraries differ in what they throw for the open requests of an ended session. */
-function errorOf({ life }: Dial, error: unknown): unknown {
-  return life.signal.aborted ? new ConnectionEndedError() : error;
+function errorOf(dial: Dial, error: unknown): unknown {
+  if (error instanceof ConnectionEndedError) dial.isBroken = true;
+  return dial.life.signal.aborted ? new ConnectionEndedError() : error;
 }
 
 function end(dial: Dial | undefined, cause: Error = SESSION_DONE): void {

@@ -11,6 +11,8 @@ const PERIOD_MS = 10_000;
 
 /** The requests and replies of one session, as counts and times. */
 export class Health {
+  /** Whether `dead` was called. */
+  isDead = false;
   readonly #clock: Clock;
   readonly #silenceMs: number;
   readonly #dead: (detail: string) => void;
@@ -19,6 +21,7 @@ export class Health {
   #replies = 0;
   /** The last reply, or the first request after an idle time. */
   #heardAt: Instant = 0;
+  #repliedAt: Instant = Infinity;
   /** A server that blocks in WAIT is not silent: its reply says more than a timeout. */
   #blocksUntil: Instant = -Infinity;
   #wasIdle = false;
@@ -42,6 +45,12 @@ export class Health {
   /** Suspected, but not yet dead. */
   get isSilent(): boolean {
     return this.#replies < this.#requests && this.quietForMs > this.#silenceMs / 4;
+  }
+
+  /** A process that runs gets a reply in every period, or gives the session up. A NAT may have dropped so idle a connection silently. */
+  get wasFrozen(): boolean {
+    const isAsking = this.isDead || this.#replies < this.#requests;
+    return isAsking && this.#clock.coarseNow() - this.#repliedAt > PERIOD_MS + this.#silenceMs;
   }
 
   /** The minimum of the last two periods. A mean would include the times when the server hung. */
@@ -69,7 +78,7 @@ export class Health {
     if (this.#wasIdle && now > this.#periodEnd) this.#startPeriod(now);
     if (this.#wasIdle) this.#fastestMs = Math.min(this.#fastestMs, now - this.#heardAt);
     this.#wasIdle = false;
-    this.#heardAt = now;
+    this.#heardAt = this.#repliedAt = now;
     while (this.#drains.length > 0 && this.#drains[0]?.requests === this.#replies)
       this.#drains.shift()?.done();
   }
@@ -95,7 +104,12 @@ export class Health {
     return deadline(this.#clock, this.#clock.coarseNow() + this.#silenceMs, () => {
       if (this.#replies === this.#requests) this.#timer = undefined;
       else if (this.#replies > before) this.#timer = this.#watch();
-      else this.#dead(`no reply to any request for ${this.#silenceMs} ms`);
+      else this.#die();
     });
+  }
+
+  #die(): void {
+    this.isDead = true;
+    this.#dead(`no reply to any request for ${this.#silenceMs} ms`);
   }
 }

@@ -12,6 +12,7 @@ import {
   type Reading,
 } from "./connection.ts";
 import { type DialEvents, DialledConnection } from "./dialled-connection.ts";
+import { LeftReleases } from "./left-releases.ts";
 import { createLimit, type Limit } from "./limit.ts";
 import { Notices } from "./notices.ts";
 import { ReplicaWaits } from "./replica-waits.ts";
@@ -36,6 +37,7 @@ export class Server {
   readonly queue: RequestQueue = new RequestQueue();
   readonly limit: Limit;
   readonly replicas: ReplicaWaits;
+  readonly leftReleases: LeftReleases;
   readonly users: Set<ServerUser> = new Set();
   /** Of the inputs with which the session was made; undefined if they have changed, so that no locker joins. */
   #identity: string | undefined;
@@ -66,6 +68,7 @@ export class Server {
       up: () => {
         this.#readings.clear();
         this.#probing.clear();
+        this.leftReleases.send();
         if (this.#regroup() === dialled) this.#identity = dialled;
         for (const user of Array.from(this.users)) user.up();
       },
@@ -74,6 +77,7 @@ export class Server {
         for (const user of Array.from(this.users)) if (!this.#probing.delete(user)) user.down(detail);
       },
     });
+    this.leftReleases = new LeftReleases(this.connection);
     this.replicas = new ReplicaWaits(this.connection, clock);
   }
 

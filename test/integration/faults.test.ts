@@ -259,7 +259,10 @@ describe("nodes that lose their memory", () => {
     expect(lease.isHeld()).toBe(true);
     expect(lease.signal.aborted).toBe(false);
     await lease.release();
-    expect(await locksOn(cluster)).toEqual([null, null, null]);
+    // A release returns with the quorum.
+    await waitFor(async () => (await locksOn(cluster)).every((holder) => holder === null), {
+      what: "the last node has the release",
+    });
   });
 
   test("trust: votes at once after a restart, with a larger fence all the same", async () => {
@@ -436,8 +439,11 @@ describe("networks that lose, delay and cut", () => {
     );
     // Loads the script, so that the dropped reply is that of a real execution.
     await (await locker.acquire("warm-up")).release();
+    // Otherwise a single try makes a new attempt on the next connection.
+    await Promise.all(net.map((proxy) => proxy.refuse(true)));
     for (const proxy of net.slice(0, 2)) proxy.cutBeforeReply(KEY);
     expect(await failure(locker.tryAcquire(KEY))).toBeInstanceOf(QuorumUnreachableError);
+    await Promise.all(net.map((proxy) => proxy.refuse(false)));
     await waitFor(async () => (await locksOn(cluster)).every((holder) => holder === null), {
       what: "the unheard grants are undone",
     });
@@ -452,12 +458,15 @@ describe("networks that lose, delay and cut", () => {
       { ttlMs: 20_000 },
     );
     await (await locker.acquire("warm-up")).release();
+    // Otherwise a single try makes a new attempt on the next connection.
+    await Promise.all(net.map((proxy) => proxy.refuse(true)));
     for (const proxy of net.slice(0, 2)) proxy.cutBeforeReply("batch:150");
     const attempts = await Promise.allSettled(
       Array.from({ length: 200 }, (_, index) => locker.tryAcquire(`batch:${index}`)),
     );
     const isHeld = attempts.map((attempt) => attempt.status === "fulfilled" && attempt.value !== undefined);
     expect(isHeld[150]).toBe(false);
+    await Promise.all(net.map((proxy) => proxy.refuse(false)));
     for (const attempt of attempts) {
       if (attempt.status === "fulfilled") expect(attempt.value?.isHeld()).toBe(true);
       else expect(attempt.reason).toBeInstanceOf(QuorumUnreachableError);

@@ -163,3 +163,37 @@ test("closed: no dial, no session, whatever was under way", async () => {
     expect([server.live, server.dials.length], `${ms} ms`).toEqual([0, length]);
   }
 });
+
+test("a session that the other side closed is being replaced until a dial fails", async () => {
+  const { clock, server, connection } = setUp();
+  connection.open();
+  await clock.advance(10);
+  expect(connection.isReconnecting).toBe(false);
+  server.refuses = "no";
+  server.sessions[0]?.terms.ended("the connection was closed");
+  expect(connection.isReconnecting).toBe(true);
+  await clock.advance(50);
+  expect(connection.isReconnecting).toBe(false);
+});
+
+test.each([
+  [5_000, false],
+  [60_000, true],
+])(
+  "silence after %d ms without a reply is blamed on the connection, not the server: %s",
+  async (idleMs, isBlamed) => {
+    const { clock, server, connection } = setUp();
+    connection.open();
+    await clock.advance(10);
+    void connection.call("PING");
+    server.sessions[0]?.answers[0]?.("PONG");
+    await clock.advance(idleMs);
+    server.isHung = true;
+    connection.call("PING").catch(() => {});
+    expect(connection.isReconnecting).toBe(isBlamed);
+    await clock.advance(1_020);
+    expect([connection.isReady, connection.isReconnecting]).toEqual([false, isBlamed]);
+    await clock.advance(1_000);
+    expect(connection.isReconnecting).toBe(false);
+  },
+);
