@@ -13,6 +13,8 @@ import { runSeed } from "./swarm.ts";
 import { timelineOf } from "./timeline.ts";
 import type { Share } from "./worker.ts";
 
+const FAILURES_FOLDER = "reports/sim-failures";
+
 const HELP = `usage: holdfast sim [options]
 
 Runs the library with simulated servers and a simulated clock, while servers,
@@ -22,7 +24,8 @@ every run. The seed of a run decides everything that happens in it.
   --seeds N      how many runs (default 1000)
   --from S       the first seed (default: a new one, which is printed)
   --first        stop at the first violation
-  --out FOLDER   write the history of each run there, as JSON lines
+  --out FOLDER   write the history of each run there, as JSON lines (default: only
+                 of a run with a violation, to ${FAILURES_FOLDER})
   --seed S       show one run, event by event; with --jsonl: as JSON lines
   --with A,B     add these variants to every run:
 ${folded(`                 ${VARIANTS.join(", ")}`, " ".repeat(17))}
@@ -89,7 +92,15 @@ async function runMany(args: Arguments, output: CommandOutput): Promise<number> 
   output.line(`${seeds} runs from seed ${from}`);
   const threads = Math.max(1, Math.min(availableParallelism(), seeds));
   if (out !== undefined) orUsage(() => makeFolder(out));
-  const common = { end: from + seeds, step: threads, variants, first, out, stop: new SharedArrayBuffer(4) };
+  const common = {
+    end: from + seeds,
+    step: threads,
+    variants,
+    first,
+    out,
+    failuresOut: FAILURES_FOLDER,
+    stop: new SharedArrayBuffer(4),
+  };
   const parts = await Promise.all(
     Array.from({ length: threads }, (_, thread) => inThread({ ...common, from: from + thread })),
   );
