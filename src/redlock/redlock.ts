@@ -169,7 +169,7 @@ type OuterOptions = OptionsOf4;
 /** The names of types in redlock 4. */
 export declare namespace Redlock {
   /** A lock. */
-  type Lock = AnyLock;
+  type Lock = OuterLock;
   /** The error of a failed operation. */
   type LockError = ExecutionError;
   /** The constructor's settings. */
