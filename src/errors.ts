@@ -54,7 +54,7 @@ export function helpOn(code: HoldfastErrorCode): string {
 }
 
 /** Appends the code, because logs often keep only the message. */
-export function withCode(code: HoldfastErrorCode, message: string): string {
+function withCode(code: HoldfastErrorCode, message: string): string {
   const isSentence = /[.?]$/.test(message);
   return `${message}${message.includes("\n") ? "\n" : isSentence ? " " : "; "}code: ${code}`;
 }

@@ -12,7 +12,7 @@ import { UNWRITTEN_MAX, WRITTEN_MAX } from "./limit.ts";
  * Smaller calls cost more: with six calls under way instead of two, ten locks at once took 1.25 times as long.
  */
 const EARLY_CALL_MIN = 4;
-/** Lua passes at most 8,000 values to a command, and a request has at most 128 keys. */
+/** Keeps a call within the 8,000 values that Lua passes to one command. A larger request gets a call of its own. */
 const KEYS_PER_CALL_MAX = 2_000;
 
 const FULL = notAsked("backlog", "too many requests wait for this node");

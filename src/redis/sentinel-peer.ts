@@ -114,14 +114,19 @@ export class SentinelPeer {
     if (address instanceof Error) return this.#refused(address.message);
     const view = viewIn(id, address, details);
     if (view === undefined) return this.#fail(`it monitors no primary named ${JSON.stringify(primaryName)}`);
-    if (view.runId && this.view?.runId && view.runId !== this.view.runId) this.formerRunId = this.view.runId;
-    if (!isSamePrimary(view.primary, this.view?.primary)) this.formerRunId = undefined;
+    this.#noteProcess(view);
     this.view = view;
     this.viewPoll = poll;
     this.others = othersIn(others);
     this.fault =
       view.id === undefined ? "it must answer SENTINEL MASTER, and SENTINEL MYID or INFO" : undefined;
     this.#context.changed();
+  }
+
+  #noteProcess({ primary, runId }: SentinelView): void {
+    const former = this.view;
+    if (!isSamePrimary(primary, former?.primary)) this.formerRunId = undefined;
+    else if (runId && former?.runId && runId !== former.runId) this.formerRunId = former.runId;
   }
 
   /** The next session may have new credentials. */

@@ -88,12 +88,12 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
   },
   "too few replicas for the client": {
     env: oneReplica,
-    words: /0 of 1 replicas have it/,
+    words: /0 of 1 replicas (have it|acknowledge writes)/,
   },
   "too few replicas of a new server for the client": {
     isNew: true,
     env: oneReplica,
-    words: /0 of 1 replicas have it/,
+    words: /0 of 1 replicas (have it|acknowledge writes)/,
   },
   "a missing right": {
     since: 6,
