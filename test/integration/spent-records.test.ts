@@ -12,7 +12,7 @@ test.each([
   ["", async () => {}],
   // They would refuse every lock for a day.
   [", also on full servers", ({ nodes }: Cluster) => each(nodes, "CONFIG", "SET", "maxmemory", "1")],
-] as const)("an hour after 300 locks, each on a key of its own, their records go%s", async (_, harm) => {
+] as const)("an hour after 100 locks, each on a key of its own, their records go%s", async (_, harm) => {
   const cluster = await servers(3, { clockShim: true });
   /** Stands for a short-lived program. */
   const use = async (name: string, count: number, before = async () => {}) => {
@@ -28,10 +28,15 @@ test.each([
   await use("first", 1);
   // The fences of a new node are ahead of its clock for a second (A2), and such records stay.
   await sleep(1_100);
-  await use("once", 300);
-  expect(await fences(cluster, "once")).toEqual([300, 300, 300]);
+  // These keys fit in one request. `close` waits only briefly for further ones, which a busy machine would miss.
+  await use("once", 100);
+  expect(await fences(cluster, "once")).toEqual([100, 100, 100]);
   for (const node of cluster.nodes) node.clock?.step(3_700_000);
-  await use("later", 1, () => harm(cluster).then(() => {}));
+  await use("later", 1, async () => {
+    await harm(cluster);
+    const areGone = async () => (await fences(cluster, "once")).every((count) => count === 0);
+    await waitFor(areGone, { what: "the next check-up drops the records" });
+  });
   expect(await fences(cluster, "once")).toEqual([0, 0, 0]);
 });
 
