@@ -8,6 +8,7 @@ import { defineConfig } from "vitest/config";
 
 import SummaryReporter from "./scripts/summary-reporter.mjs";
 import WaitingFirst from "./scripts/waiting-first.mjs";
+import { readDone } from "./test/harness/done-list.ts";
 import { isWhole } from "./test/harness/extent.ts";
 import { SEED } from "./test/harness/seed.ts";
 
@@ -106,7 +107,7 @@ export default defineConfig({
     pool: "forks",
     // The library promises no unhandled rejections, so one fails the run.
     dangerouslyIgnoreUnhandledErrors: false,
-    reporters: ["default", new SummaryReporter(SEED)],
+    reporters: ["default", new SummaryReporter(SEED, isRest ? readDone() : undefined)],
     // Only catches hangs: a slow machine must not fail a test.
     testTimeout: 300_000,
     hookTimeout: 180_000,

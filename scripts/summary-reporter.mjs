@@ -11,10 +11,15 @@ const SLOWEST = 10;
 export default class SummaryReporter {
   #startedAt = 0;
   #seed;
+  #done;
 
-  /** @param {number} seed */
-  constructor(seed) {
+  /**
+   * @param {number} seed
+   * @param {ReadonlySet<string>} done the tests that `test:rest` skips, some of which vitest leaves without a result
+   */
+  constructor(seed, done = new Set()) {
     this.#seed = seed;
+    this.#done = done;
   }
 
   onTestRunStart() {
@@ -34,7 +39,8 @@ export default class SummaryReporter {
     const failures = [];
     for (const module of modules) {
       for (const test of module.children.allTests()) {
-        counts[isDone(test) ? "done" : test.result().state] += 1;
+        const isDone = this.#done.has(`${module.relativeModuleId} > ${test.fullName}`);
+        counts[isDone ? "done" : test.result().state] += 1;
         const reason = test.result().state === "skipped" ? reasonOf(test.fullName) : undefined;
         if (reason !== undefined) reasons.add(reason);
         if (test.result().state === "failed") failures.push(failureOf(test));
@@ -100,16 +106,4 @@ function reasonOf(name) {
  */
 function plural(count, noun) {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
-}
-
-/**
- * Whether `test:rest` skipped the test. In a suite that it skips as a whole, tests get neither a result nor their mark.
- *
- * @param {TestCase} test
- */
-function isDone(test) {
-  if (test.result().state !== "pending") return "isDone" in test.meta();
-  let suite = test.parent;
-  while (suite.type === "suite" && suite.state() !== "skipped") suite = suite.parent;
-  return suite.state() === "skipped";
 }

@@ -16,8 +16,5 @@ function skipDone(task: RunnerTask): void {
   if (task.type === "suite") {
     for (const child of task.tasks) skipDone(child);
     if (task.tasks.length > 0 && task.tasks.every(({ mode }) => mode === "skip")) task.mode = "skip";
-  } else if (done.has(task.fullName)) {
-    task.mode = "skip";
-    Object.assign(task.meta, { isDone: true });
-  }
+  } else if (done.has(task.fullName)) task.mode = "skip";
 }
