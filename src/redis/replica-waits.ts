@@ -113,11 +113,9 @@ export class ReplicaWaits {
     );
   }
 
-  /** INFO comes first, since it doesn't block the releases. Ending a shortage is always safe: the next grant has its own WAIT. */
+  /** Ending a shortage is always safe, even after an error: the next grant has its own WAIT. */
   async #checkAgain(request: WaitRequest, pauseMs: number): Promise<void> {
-    const hasEnough = async () =>
-      (await this.#online()) >= request.replicas && (await this.#acknowledged(request)) >= request.replicas;
-    const isOver = await hasEnough().catch(() => true);
+    const isOver = (await this.#acknowledged(request).catch(() => Infinity)) >= request.replicas;
     if (!isOver && this.#connection.isReady && this.shortage !== undefined)
       return this.#planCheck(request, Math.min(2 * pauseMs, CHECK_MS_MAX));
     this.#shortage = undefined;

@@ -44,7 +44,7 @@ test("a WAIT is never sent on a later session than the write", async () => {
   expect([await old, await present, sent]).toEqual([undefined, { acknowledged: 1 }, ["WAIT 1 1"]]);
 });
 
-test("after a WAIT falls short, none is sent until the replica is online and has caught up", async () => {
+test("after a WAIT falls short, calls send none until a check finds that the replica has caught up", async () => {
   const { clock, sent, reply, waits } = setUp();
   void waits.wait(REQUEST);
   await reply(0);
@@ -52,24 +52,17 @@ test("after a WAIT falls short, none is sent until the replica is online and has
   const listener = () => ends++;
   expect([waits.afterShortage(listener), waits.afterShortage(listener)]).toEqual([true, false]);
   expect(await waits.wait(REQUEST)).toEqual({ acknowledged: 0 });
-  for (const [pauseMs, ...answers] of [
-    [50, ""],
-    [100, ONLINE, 0],
-    [200, ONLINE, 1],
+  for (const [pauseMs, answer] of [
+    [50, 0],
+    [100, 0],
+    [200, 1],
   ] as const) {
     expect([waits.shortage, ends]).toEqual([{ acknowledged: 0 }, 0]);
     await clock.advance(pauseMs);
-    for (const answer of answers) await reply(answer);
+    await reply(answer);
   }
   expect([waits.shortage, ends, clock.pending]).toEqual([undefined, 1, 0]);
-  expect(sent.map((command) => command.slice(0, 4))).toEqual([
-    "WAIT",
-    "INFO",
-    "INFO",
-    "WAIT",
-    "INFO",
-    "WAIT",
-  ]);
+  expect(sent).toHaveLength(4);
 });
 
 test("a shortage doesn't outlast its session, and leaves no timer after close", async () => {
