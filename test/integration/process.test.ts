@@ -112,7 +112,8 @@ test("a request whose connection ends is unreachable, whatever a minifier calls 
   const cluster = await servers(1);
   const locker = await client({ mode: "single", nodes: cluster.urls, nodeTimeoutMs: 5_000 });
   cluster.nodes[0]?.pause();
-  const refused = failure(locker.tryAcquire("k")) as Promise<QuorumUnreachableError>;
+  // `tryAcquire` would report a second attempt, on a new connection.
+  const refused = failure(locker.acquire("k", { retry: [] })) as Promise<QuorumUnreachableError>;
   await cluster.nodes[0]?.kill();
   expect((await refused).nodes).toMatchObject([
     { reason: "unreachable", detail: "the connection ended before its answer" },
