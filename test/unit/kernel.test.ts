@@ -20,6 +20,9 @@ const lint = (folder: string) => run(folder, "scripts/import-directions.mjs", ".
 const mutate = (folder: string, args: string) =>
   run(folder, "build/test/mutants/random.js", ...args.split(" "));
 
+/** Minutes of processor time, which a busy machine multiplies. The timeout only catches a hang. */
+const COMPUTING = { timeout: 1_800_000 };
+
 function copy(): string {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-kernel-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
@@ -43,15 +46,19 @@ test("lint rejects an import or include from outside, and a missing file", () =>
     expect(output).toContain(text);
 });
 
-test("the runs that find a sample of seeded bugs in the kernel find no unsafe mutant outside it", () => {
-  const count = extent(4, 24);
-  const { status, output } = mutate(".", `--seeded ${count} --outside ${count}`);
-  expect(output).toMatch(new RegExp(`seeded: ${count} of \\d+ tried: .* 0 missed`));
-  expect(output).toMatch(new RegExp(`outside: ${count} of \\d+ tried: 0 unsafe`));
-  expect(status).toBe(0);
-});
+test(
+  "the runs that find a sample of seeded bugs in the kernel find no unsafe mutant outside it",
+  COMPUTING,
+  () => {
+    const count = extent(4, 24);
+    const { status, output } = mutate(".", `--seeded ${count} --outside ${count}`);
+    expect(output).toMatch(new RegExp(`seeded: ${count} of \\d+ tried: .* 0 missed`));
+    expect(output).toMatch(new RegExp(`outside: ${count} of \\d+ tried: 0 unsafe`));
+    expect(status).toBe(0);
+  },
+);
 
-test("the same runs expose a file that is missing from the kernel", () => {
+test("the same runs expose a file that is missing from the kernel", COMPUTING, () => {
   const folder = copy();
   const page = join(folder, "docs/audit.md");
   writeFileSync(page, readFileSync(page, "utf8").replace("`lock-keys.ts`", ""));
