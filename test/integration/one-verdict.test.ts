@@ -253,12 +253,17 @@ test.for(Object.entries(TROUBLES))("%s", async ([, trouble], { skip }) => {
   const [{ canLock, findings }] = (JSON.parse(out) as { shards: [{ canLock: boolean; findings: object[] }] })
     .shards;
   let verdict: Verdict | undefined;
+  let metrics = "";
+  const quorum = new RegExp(`^holdfast_fleet_quorum ${Number(works)}$`, "m");
+  // After a restart, the page may notice the short outage between the two reads, so both are awaited.
   const isSaid = async () => {
     ({ verdict } = (await (await read("events")).json()) as { verdict: Verdict });
-    return verdict.text.startsWith("Locks work") === works && words.test(verdict.text);
+    metrics = await (await read("metrics")).text();
+    return (
+      verdict.text.startsWith("Locks work") === works && words.test(verdict.text) && quorum.test(metrics)
+    );
   };
   await waitFor(isSaid, { what: "the page says it", timeoutMs: 20_000 }).catch(() => {});
-  const metrics = await (await read("metrics")).text();
   await using locker = createLocker(options);
   const tried = await locker.attempt("k").catch((error: unknown) => ({ outcome: "unknown", error }) as const);
   if (tried.outcome === "acquired") await tried.lease.release();
@@ -273,7 +278,7 @@ test.for(Object.entries(TROUBLES))("%s", async ([, trouble], { skip }) => {
     page: expect.stringMatching(words),
   });
   expect(verdict?.text.startsWith("Locks work")).toBe(works);
-  expect(metrics).toMatch(new RegExp(`^holdfast_fleet_quorum ${Number(works)}$`, "m"));
+  expect(metrics).toMatch(quorum);
   if (!works) expect(code).not.toBe(0);
   if (trouble.words !== undefined) expect(JSON.stringify(findings)).toMatch(words);
 });
