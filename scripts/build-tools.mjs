@@ -14,7 +14,7 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 /** Tests start them thousands of times. */
 const PROGRAMS = [
   "src/cli/main",
-  "src/cli/watchdog-process",
+  "src/cli/job/watchdog-process",
   "src/lab/chaos/check-process",
   "src/lab/chaos/client/main",
   "src/lab/chaos/program/probe",

@@ -38,7 +38,7 @@ const LAST = join(root, "dist", "cli", "main.js");
 
 /** Programs that other modules spawn by path. */
 const STARTED = [
-  "cli/watchdog-process",
+  "cli/job/watchdog-process",
   "lab/chaos/check-process",
   "lab/chaos/client/main",
   "lab/chaos/program/probe",

@@ -11,13 +11,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Redis } from "ioredis";
 
-import { argumentsOf } from "../../src/node/commands.ts";
+import { argumentsOf } from "../../src/node/wire/commands.ts";
 import { holderOf } from "../../src/node/holder.ts";
 import { MARKER_KEY, WAITING_KEY } from "../../src/node/key-names.ts";
 import type { Request } from "../../src/node/lock-node.ts";
 import { knownNode, parseMarker } from "../../src/node/marker-text.ts";
-import { NEUTRAL_ADMISSION } from "../../src/node/node-admission.ts";
-import { decodeVotes } from "../../src/node/replies.ts";
+import { NEUTRAL_ADMISSION } from "../../src/node/memory/node-admission.ts";
+import { decodeVotes } from "../../src/node/wire/replies.ts";
 import {
   admissionWire,
   admitCall,
@@ -26,9 +26,9 @@ import {
   LONE_RELEASE,
   loneReleaseCall,
   voteCall,
-} from "../../src/node/script-codec.ts";
+} from "../../src/node/wire/script-codec.ts";
 import { ADMIT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
-import { type Wire, wireOf } from "../../src/node/wire.ts";
+import { type Wire, wireOf } from "../../src/node/wire/wire.ts";
 
 const ttlMs = 600_000;
 const DAY_MS = 86_400_000;

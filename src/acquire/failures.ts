@@ -10,7 +10,7 @@ import {
 } from "../errors.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import { ownerIn } from "../node/holder-parts.ts";
-import { isShared } from "../node/readers.ts";
+import { isShared } from "../node/memory/readers.ts";
 import type { Denial } from "../protocol/contract.ts";
 import { quoted } from "../text.ts";
 import type { AcquirerContext, Acquisition } from "./acquirer.ts";

@@ -5,7 +5,7 @@
 import { assert } from "../assert.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
-import { isShared } from "../node/readers.ts";
+import { isShared } from "../node/memory/readers.ts";
 import { LOOKED_AT_MAX, mayGo, type Rows } from "./overtaking.ts";
 import { addTo, removeFrom } from "./rows.ts";
 import type { Ticket } from "./ticket.ts";

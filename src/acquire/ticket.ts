@@ -2,7 +2,7 @@
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import type { Latch } from "../clock/latch.ts";
 import type { SharedKeys } from "../node/lock-node.ts";
-import { isShared } from "../node/readers.ts";
+import { isShared } from "../node/memory/readers.ts";
 
 /** How long the first lost chance closes a ticket to overtakers. It doubles with each further one. */
 const CLOSED_MS_MIN = 100;

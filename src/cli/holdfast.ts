@@ -1,9 +1,9 @@
 /** Dispatches to the commands, one per file. They share command.ts, flags.ts and terminal.ts. */
-import { handleBrokenPipes } from "./broken-pipe.ts";
+import { handleBrokenPipes } from "./output/broken-pipe.ts";
 import type { Command } from "./command.ts";
 import { messageOf, printable } from "../text.ts";
 import { argument, EXIT, exitCodeOf, UsageError } from "./exit.ts";
-import { terminal } from "./terminal.ts";
+import { terminal } from "./output/terminal.ts";
 
 /** Commands load on demand to keep startup fast. */
 interface Entry {
@@ -17,77 +17,77 @@ const COMMANDS: readonly Entry[] = [
   {
     name: "run",
     summary: "run a command under a lock, and stop it if the lock is lost",
-    load: async () => (await import("./run.ts")).runCommand,
+    load: async () => (await import("./commands/run.ts")).runCommand,
   },
   {
     name: "lead",
     summary: "elect one of several machines to run a command",
-    load: async () => (await import("./lead.ts")).leadCommand,
+    load: async () => (await import("./commands/lead.ts")).leadCommand,
   },
   {
     name: "hold",
     summary: "hold a lock until Ctrl-C, or until stdin ends",
-    load: async () => (await import("./hold.ts")).holdCommand,
+    load: async () => (await import("./commands/hold.ts")).holdCommand,
   },
   {
     name: "list",
     summary: "show every lock: owner, age, fence, waiting clients",
-    load: async () => (await import("./list.ts")).listCommand,
+    load: async () => (await import("./commands/list.ts")).listCommand,
   },
   {
     name: "top",
     summary: "show nodes and locks live",
-    load: async () => (await import("./top.ts")).topCommand,
+    load: async () => (await import("./commands/top/top.ts")).topCommand,
   },
   {
     name: "serve",
     summary: "show nodes and locks on a web page, with metrics",
-    load: async () => (await import("./serve.ts")).serveCommand,
+    load: async () => (await import("./commands/serve/serve.ts")).serveCommand,
   },
   {
     name: "inspect",
     summary: "show the holder of a key, as each node reports it",
-    load: async () => (await import("./inspect.ts")).inspectCommand,
+    load: async () => (await import("./commands/inspect/inspect.ts")).inspectCommand,
   },
   {
     name: "watch",
     summary: "show the holder of a key live",
-    load: async () => (await import("./watch.ts")).watchCommand,
+    load: async () => (await import("./commands/watch.ts")).watchCommand,
   },
   {
     name: "release",
     summary: "release a lock whose holder is dead",
-    load: async () => (await import("./release.ts")).releaseCommand,
+    load: async () => (await import("./commands/release.ts")).releaseCommand,
   },
   {
     name: "init",
     summary: "declare your nodes new, so that they vote at once",
-    load: async () => (await import("./init.ts")).initCommand,
+    load: async () => (await import("./commands/init/init.ts")).initCommand,
   },
   {
     name: "doctor",
     summary: "check the nodes, and whether a lock can be taken now",
-    load: async () => (await import("./doctor.ts")).doctorCommand,
+    load: async () => (await import("./commands/doctor/doctor.ts")).doctorCommand,
   },
   {
     name: "bench",
     summary: "measure latency and throughput of locks on your nodes",
-    load: async () => (await import("./bench.ts")).benchCommand,
+    load: async () => (await import("./commands/bench/bench.ts")).benchCommand,
   },
   {
     name: "demo",
     summary: "show a lock survive killed servers, in 12 s",
-    load: async () => (await import("./demo.ts")).demoCommand,
+    load: async () => (await import("./commands/demo.ts")).demoCommand,
   },
   {
     name: "chaos",
     summary: "break real servers under locks, and write a report",
-    load: async () => (await import("./lab-commands.ts")).chaosEntry,
+    load: async () => (await import("./commands/lab-commands.ts")).chaosEntry,
   },
   {
     name: "sim",
     summary: "break simulated servers under locks, a thousand times",
-    load: async () => (await import("./lab-commands.ts")).simEntry,
+    load: async () => (await import("./commands/lab-commands.ts")).simEntry,
   },
 ];
 

@@ -1,9 +1,9 @@
 /** Reports what a command is waiting for, so that it does not seem to hang. */
 import type { FleetNodeState, Inspection, Locker } from "../index.ts";
 import { span } from "./flags.ts";
-import { lifetime } from "./inspect.ts";
-import { printable } from "./layout.ts";
-import type { Terminal } from "./terminal.ts";
+import { lifetime } from "./commands/inspect/inspect.ts";
+import { printable } from "./output/layout.ts";
+import type { Terminal } from "./output/terminal.ts";
 
 export interface Wait {
   readonly locker: Locker;

@@ -14,7 +14,7 @@ import {
   refusesEntry,
   type Script,
 } from "../redis/connection.ts";
-import type { Wire } from "../node/wire.ts";
+import type { Wire } from "../node/wire/wire.ts";
 import type { Server } from "../redis/server.ts";
 import type { Member, SlotUser, Topology } from "./topology.ts";
 

@@ -2,8 +2,8 @@
 import type { Instant } from "../clock/clock.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs, type ValidityRules } from "../clock/validity.ts";
 import type { Marker } from "../node/lock-node.ts";
-import type { AdmitRequest } from "../node/node-admission.ts";
-import type { ReportedFacts } from "../node/script-codec.ts";
+import type { AdmitRequest } from "../node/memory/node-admission.ts";
+import type { ReportedFacts } from "../node/wire/script-codec.ts";
 import type { ServerInfo } from "./node-status.ts";
 
 /** How a client treats a node that lost its data; see the locker's option. */

@@ -7,7 +7,7 @@ import type { Clock } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import { unslewed } from "../clock/validity.ts";
 import type { Faulted, Marker } from "../node/lock-node.ts";
-import { type Admission as AdmitReply, type AdmitRequest, isTurnDue } from "../node/node-admission.ts";
+import { type Admission as AdmitReply, type AdmitRequest, isTurnDue } from "../node/memory/node-admission.ts";
 import * as rules from "./admission-rules.ts";
 import type { GuardedNode } from "./guarded-node.ts";
 import { incarnationOf, mayEvict, type ServerInfo } from "./node-status.ts";

@@ -7,7 +7,7 @@ import { ConfigError } from "../errors.ts";
 import type { Events } from "../events.ts";
 import type { Fleet, FleetNodeState } from "../node/fleet.ts";
 import type { OwnKeys } from "../node/key-names.ts";
-import type { KeptTerms } from "../node/stored-keys.ts";
+import type { KeptTerms } from "../node/memory/stored-keys.ts";
 import type { Connection, ConnectionTimes } from "../redis/connection.ts";
 import type { Servers } from "../redis/servers.ts";
 import { type AdmissionReport, admissionReport } from "./admission-report.ts";

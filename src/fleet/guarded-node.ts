@@ -1,16 +1,16 @@
 /** Calls the VOTE script under the restart guard. No other code turns a reply of Redis into a granted lock. */
 import type { Clock } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
-import type { Answer } from "../node/batch.ts";
+import type { Answer } from "../node/wire/batch.ts";
 import { OWN_KEYS, type OwnKeys } from "../node/key-names.ts";
 import type { Faulted, Marker, Vote } from "../node/lock-node.ts";
 import { knownNode, parseMarker } from "../node/marker-text.ts";
 import type { MandateRecord } from "../node/mandate-record.ts";
-import type { Admission, AdmitRequest } from "../node/node-admission.ts";
-import type { NodeTerms } from "../node/node-state.ts";
-import { decodeVotes } from "../node/replies.ts";
-import * as codec from "../node/script-codec.ts";
-import type { Wire } from "../node/wire.ts";
+import type { Admission, AdmitRequest } from "../node/memory/node-admission.ts";
+import type { NodeTerms } from "../node/memory/node-state.ts";
+import { decodeVotes } from "../node/wire/replies.ts";
+import * as codec from "../node/wire/script-codec.ts";
+import type { Wire } from "../node/wire/wire.ts";
 import type { ReplicaWaits } from "../redis/replica-waits.ts";
 import type { GuardTerms } from "./admission-rules.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";

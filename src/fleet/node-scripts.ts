@@ -11,7 +11,7 @@ import {
   SPENT_SCRIPT,
   VOTE_SCRIPT,
 } from "../node/scripts.ts";
-import type { Wire } from "../node/wire.ts";
+import type { Wire } from "../node/wire/wire.ts";
 import type { Connection, Script } from "../redis/connection.ts";
 
 function scriptOf(lua: string): Script {

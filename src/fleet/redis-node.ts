@@ -1,14 +1,14 @@
 /** One locker's view of a server: its readings, errors and clean-up. guarded-node.ts decides what counts as a vote. */
 import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
-import type { Answer } from "../node/batch.ts";
+import type { Answer } from "../node/wire/batch.ts";
 import { OWN_KEYS } from "../node/key-names.ts";
 import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } from "../node/lock-node.ts";
 import { mandateKey, type MandateRecord, parseMandate } from "../node/mandate-record.ts";
-import type { Admission, AdmitRequest } from "../node/node-admission.ts";
-import { decodeAdmission, decodeSnapshot } from "../node/replies.ts";
-import * as codec from "../node/script-codec.ts";
-import { decodeSpent, forgetCall, probeOf, spentCall } from "../node/upkeep-codec.ts";
-import { type Wire, wireOf } from "../node/wire.ts";
+import type { Admission, AdmitRequest } from "../node/memory/node-admission.ts";
+import { decodeAdmission, decodeSnapshot } from "../node/wire/replies.ts";
+import * as codec from "../node/wire/script-codec.ts";
+import { decodeSpent, forgetCall, probeOf, spentCall } from "../node/wire/upkeep-codec.ts";
+import { type Wire, wireOf } from "../node/wire/wire.ts";
 import { type Connection, type Script, ConnectionEndedError, isMendedByRedial } from "../redis/connection.ts";
 import type { Sender } from "../redis/request-queue.ts";
 import type { Server } from "../redis/server.ts";

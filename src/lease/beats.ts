@@ -1,6 +1,6 @@
 /** For thousands of leases: extensions that are due together share one timer, and plain ones one request (K3). */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
-import { LOCKS_PER_CALL_MAX } from "../node/commands.ts";
+import { LOCKS_PER_CALL_MAX } from "../node/wire/commands.ts";
 import type { LockProtocol } from "../protocol/contract.ts";
 import type { Extender } from "./extender.ts";
 

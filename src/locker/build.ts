@@ -11,7 +11,7 @@ import { FORGET_AFTER_MS } from "../fleet/spent-records.ts";
 import { clientName } from "../node/client-name.ts";
 import type { Fleet, NoticeSource } from "../node/fleet.ts";
 import type { LockNode } from "../node/lock-node.ts";
-import { memoryFleet } from "../node/memory-fleet.ts";
+import { memoryFleet } from "../node/memory/memory-fleet.ts";
 import type { LockProtocol } from "../protocol/contract.ts";
 import { VotingProtocol } from "../protocol/lock-protocol.ts";
 import { Proposals } from "../protocol/proposals.ts";

@@ -9,7 +9,7 @@ import type { LeaseToken } from "../lease/terms.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import { inspectAll, type Inspection, readAll } from "../node/inspection.ts";
 import type { NodeSnapshot } from "../node/lock-node.ts";
-import { isHeldBy } from "../node/readers.ts";
+import { isHeldBy } from "../node/memory/readers.ts";
 import type { DetachedLock } from "../protocol/contract.ts";
 import { shown } from "../text.ts";
 import type { ShardContext } from "./build.ts";

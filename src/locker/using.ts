@@ -12,7 +12,7 @@ import { ConfigError, DeadlockError, LeaseLostError, OptionRangeError, UpgradeEr
 import { controlOf, Lease } from "../lease/lease.ts";
 import { assertCovers } from "../lease/lock-keys.ts";
 import type { ReleaseOptions } from "../lease/terms.ts";
-import { isShared } from "../node/readers.ts";
+import { isShared } from "../node/memory/readers.ts";
 import type { UsingOptions } from "../options/options.ts";
 import { shown } from "../text.ts";
 import { checkBody, warnIfDeferred } from "./deferred-work.ts";

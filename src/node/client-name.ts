@@ -1,5 +1,5 @@
 /** Names that identify a client in CLIENT LIST, queues and channels. */
-import { KEEPABLE } from "./wait-queue.ts";
+import { KEEPABLE } from "./memory/wait-queue.ts";
 
 /** Keeps CLIENT LIST readable; Redis itself has no limit. */
 const CLIENT_NAME_LENGTH_MAX = 100;

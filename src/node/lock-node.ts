@@ -1,7 +1,7 @@
 /** Requests to a node, and its votes: the same for Redis, memory mode and the simulation. */
 import type { Instant } from "../clock/clock.ts";
-import type { KeySnapshot } from "./lock-record.ts";
-import type { EncodedRequest } from "./script-codec.ts";
+import type { KeySnapshot } from "./memory/lock-record.ts";
+import type { EncodedRequest } from "./wire/script-codec.ts";
 
 /** Keys include the prefix. Times in `Us` are integer µs of node time. */
 export type Request =

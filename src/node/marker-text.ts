@@ -1,7 +1,7 @@
 /** The stored format of the marker, `holdfast:node`. */
 import { QUARANTINE_TTL_MS_MAX } from "../clock/validity.ts";
 import type { Declaration, Marker } from "./lock-node.ts";
-import { quarantineEndUs } from "./node-admission.ts";
+import { quarantineEndUs } from "./memory/node-admission.ts";
 
 /** The version of all stored data. A client does not use a node that has another one (A3). */
 export const MARKER_VERSION = 1;

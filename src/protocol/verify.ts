@@ -1,5 +1,5 @@
 /** Reads whether the nodes have a lock. Writes nothing. */
-import { isHeldBy } from "../node/readers.ts";
+import { isHeldBy } from "../node/memory/readers.ts";
 import type { VotedLock } from "./held-lock.ts";
 import { quorumOf } from "./tally.ts";
 

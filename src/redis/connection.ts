@@ -1,7 +1,7 @@
 /** The types between lockers, connections and client libraries. */
 import type { RedisOptions } from "ioredis";
 
-import type { Wire } from "../node/wire.ts";
+import type { Wire } from "../node/wire/wire.ts";
 import type { SharedAuthority } from "./mandate.ts";
 import type { AnnouncedAddress } from "./sentinel-views.ts";
 import type { Server } from "./server.ts";

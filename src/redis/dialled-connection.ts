@@ -3,8 +3,8 @@ import { outside } from "../callbacks.ts";
 import { type Clock, type Instant, nextMicrotask, type Timer } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
-import { argumentsOf } from "../node/commands.ts";
-import type { Wire } from "../node/wire.ts";
+import { argumentsOf } from "../node/wire/commands.ts";
+import type { Wire } from "../node/wire/wire.ts";
 import { messageOf } from "../text.ts";
 import {
   type Answered,

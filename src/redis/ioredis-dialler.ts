@@ -7,8 +7,8 @@ import { syncResult } from "../callbacks.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import { patiently } from "../clock/patiently.ts";
 import { ConfigError } from "../errors.ts";
-import { argumentsOf, commandOf } from "../node/commands.ts";
-import type { Wire } from "../node/wire.ts";
+import { argumentsOf, commandOf } from "../node/wire/commands.ts";
+import type { Wire } from "../node/wire/wire.ts";
 import { messageOf } from "../text.ts";
 import { addressOf, profile } from "./client-options.ts";
 import {

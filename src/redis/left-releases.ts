@@ -2,7 +2,7 @@
  * The unconfirmed releases of closed lockers, which the server's other lockers keep a connection for (K7). A release may be repeated:
  * it removes only what its sender wrote (C5).
  */
-import type { Wire } from "../node/wire.ts";
+import type { Wire } from "../node/wire/wire.ts";
 import { ConnectionEndedError, type Script } from "./connection.ts";
 import type { DialledConnection } from "./dialled-connection.ts";
 

@@ -1,7 +1,7 @@
 /** One locker's use of a shared `Server`. A closed link sends and reports nothing, whatever the other lockers do. */
 import { nextMicrotask } from "../clock/clock.ts";
 import { noticeChannel } from "../node/key-names.ts";
-import type { Wire } from "../node/wire.ts";
+import type { Wire } from "../node/wire/wire.ts";
 import {
   type Answered,
   type Connection,

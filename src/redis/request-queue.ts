@@ -1,10 +1,10 @@
 /** The queue of one server. A node's requests of one event-loop turn share a script call and keep their order; nodes take turns. */
 import { nextMicrotask } from "../clock/clock.ts";
-import { Batch, type Send } from "../node/batch.ts";
-import { LOCKS_PER_CALL_MAX } from "../node/commands.ts";
+import { Batch, type Send } from "../node/wire/batch.ts";
+import { LOCKS_PER_CALL_MAX } from "../node/wire/commands.ts";
 import { notAsked } from "../node/faults.ts";
 import type { Vote } from "../node/lock-node.ts";
-import type { EncodedRequest } from "../node/script-codec.ts";
+import type { EncodedRequest } from "../node/wire/script-codec.ts";
 import { UNWRITTEN_MAX, WRITTEN_MAX } from "./limit.ts";
 
 /**

@@ -15,7 +15,7 @@ import { Locker } from "../locker/locker.ts";
 import type { OncePer, OncePerOptions } from "../locker/once-per.ts";
 import type { Keys } from "../locker/workspace.ts";
 import { holderOf } from "../node/holder.ts";
-import { MemoryNode } from "../node/memory-node.ts";
+import { MemoryNode } from "../node/memory/memory-node.ts";
 import { slotIn } from "../node/slot-names.ts";
 import { oneOf } from "../options/checks.ts";
 import type {

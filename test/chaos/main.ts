@@ -1,7 +1,7 @@
 /** `npm run chaos`: see `npm run chaos -- --help`. */
 import { chaosCommand } from "../../src/lab/chaos/command.ts";
 import { exitSoon } from "../../src/lab/usage.ts";
-import { handleBrokenPipes } from "../../src/cli/broken-pipe.ts";
+import { handleBrokenPipes } from "../../src/cli/output/broken-pipe.ts";
 
 handleBrokenPipes();
 process.exitCode = await chaosCommand(process.argv.slice(2), {

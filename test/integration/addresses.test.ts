@@ -10,7 +10,7 @@ import { createClient } from "redis";
 import { createClient as createClient6 } from "redis6";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { clientOf } from "../../src/cli/node-client.ts";
+import { clientOf } from "../../src/cli/fleet/node-client.ts";
 import { iovalkey } from "../../src/clients/iovalkey.ts";
 import { nodeRedis, type NodeRedisClient, nodeRedisSentinel } from "../../src/clients/node-redis.ts";
 import { remedyFor } from "../../src/fleet/remedies.ts";

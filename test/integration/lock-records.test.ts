@@ -1,7 +1,7 @@
 /** N10: how a lock expires after its key or record was changed from outside. The tests step the servers' clocks. */
 import { describe, expect, test } from "vitest";
 
-import { forceRelease } from "../../src/cli/force-release.ts";
+import { forceRelease } from "../../src/cli/fleet/force-release.ts";
 import { createLocker, type Locker, type QuorumOptions } from "../../src/index.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";

@@ -7,15 +7,15 @@ import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test
 
 import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
-import { argumentsOf } from "../../src/node/commands.ts";
+import { argumentsOf } from "../../src/node/wire/commands.ts";
 import { MARKER_KEY } from "../../src/node/key-names.ts";
 import type { AcquireRequest, Marker, Request } from "../../src/node/lock-node.ts";
 import { knownNode, markerText } from "../../src/node/marker-text.ts";
-import type { AdmitRequest } from "../../src/node/node-admission.ts";
-import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../src/node/replies.ts";
-import * as codec from "../../src/node/script-codec.ts";
+import type { AdmitRequest } from "../../src/node/memory/node-admission.ts";
+import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../src/node/wire/replies.ts";
+import * as codec from "../../src/node/wire/script-codec.ts";
 import { ADMIT_SCRIPT, INSPECT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
-import type { Wire } from "../../src/node/wire.ts";
+import type { Wire } from "../../src/node/wire/wire.ts";
 import { admissionOf } from "../unit/support/admission.ts";
 
 const START_US = 1_800_000_000_000_000;

@@ -9,13 +9,13 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
-import { argumentsOf } from "../../src/node/commands.ts";
+import { argumentsOf } from "../../src/node/wire/commands.ts";
 import { MARKER_KEY, noticeChannel, WAITING_KEY } from "../../src/node/key-names.ts";
 import type { Marker, Request, Vote } from "../../src/node/lock-node.ts";
 import { knownNode, markerText, parseMarker } from "../../src/node/marker-text.ts";
-import { type AdmitRequest, type ServerFacts } from "../../src/node/node-admission.ts";
-import { NodeState, type NodeTerms, type WriteRefusal } from "../../src/node/node-state.ts";
-import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../src/node/replies.ts";
+import { type AdmitRequest, type ServerFacts } from "../../src/node/memory/node-admission.ts";
+import { NodeState, type NodeTerms, type WriteRefusal } from "../../src/node/memory/node-state.ts";
+import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../src/node/wire/replies.ts";
 import {
   admissionWire,
   admitCall,
@@ -25,10 +25,10 @@ import {
   LONE_RELEASE,
   loneReleaseCall,
   voteCall,
-} from "../../src/node/script-codec.ts";
+} from "../../src/node/wire/script-codec.ts";
 import { ADMIT_SCRIPT, FORGET_SCRIPT, INSPECT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
-import { forgetCall } from "../../src/node/upkeep-codec.ts";
-import { type Wire, wireOf } from "../../src/node/wire.ts";
+import { forgetCall } from "../../src/node/wire/upkeep-codec.ts";
+import { type Wire, wireOf } from "../../src/node/wire/wire.ts";
 import { extent, isWhole } from "../harness/extent.ts";
 import { SEED } from "../harness/seed.ts";
 import { admissionOf, serverOf } from "../unit/support/admission.ts";

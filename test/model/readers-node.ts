@@ -1,5 +1,5 @@
 /** The library's node with one shared key (J1–J6). */
-import type { NodeState } from "../../src/node/node-state.ts";
+import type { NodeState } from "../../src/node/memory/node-state.ts";
 import type { Request } from "../../src/node/lock-node.ts";
 import { type MakeNode, type Message, messagesByColumn } from "./node-table.ts";
 import type { Manner } from "./orders.ts";

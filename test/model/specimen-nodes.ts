@@ -1,5 +1,5 @@
 /** The nodes to explore: the library's own, and variants with a part of the fence rule removed. */
-import { NodeState, type NodeTerms } from "../../src/node/node-state.ts";
+import { NodeState, type NodeTerms } from "../../src/node/memory/node-state.ts";
 import { admissionOf, serverOf } from "../unit/support/admission.ts";
 import type { MakeNode } from "./node-table.ts";
 

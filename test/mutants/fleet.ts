@@ -159,7 +159,7 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
   {
     name: "a request is answered with the vote of another one",
     rule: "batcher",
-    file: "src/node/batch.ts",
+    file: "src/node/wire/batch.ts",
     find: "this.#replies[index]?.(vote)",
     replace: "this.#replies[length - 1 - index]?.(vote)",
   },

@@ -68,7 +68,7 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["TIME_MIN = «1e15»", "to 10000000000000000", "`String` gives the same digits, more slowly"],
   ],
   "src/node/key-names.ts": [['indexOf("}", open + «1»)', "to 0", "The character at `open` is `{`"]],
-  "src/node/node-state.ts": [
+  "src/node/memory/node-state.ts": [
     ["«assert(this.#marker !== undefined", "removed", "Unreachable: N1 has refused a node without a marker"],
     ["«assert(marker !== undefined", "removed", "Unreachable: N1 has refused a node without a marker"],
     ["«assert(proposal > fence", "removed", "Unreachable: N7 has refused such a proposal"],
@@ -76,11 +76,11 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["provenUntilUs = «0»", "changed", "A node's clock is later than the first ms of 1970"],
     ["} «return undefined;»", "removed", LAST],
   ],
-  "src/node/readers.ts": [
+  "src/node/memory/readers.ts": [
     ["? -«1» : 1", "to 10", SIGN],
     ["? -1 : «1»", "changed", SIGN],
   ],
-  "src/node/script-codec.ts": [
+  "src/node/wire/script-codec.ts": [
     ["«if (lock.wire !== undefined)", "removed", "A cache"],
     ["«return lock.wire;»", "removed", "A cache"],
     ["tauUs: «0», ttlMs", "changed", "A request's τ is not encoded: the call has its own"],
@@ -89,20 +89,20 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["requests.length === «1»", "to 0", JOINED],
     ["&& requests[«0»]", "changed", JOINED],
   ],
-  "src/node/stored-keys.ts": [
+  "src/node/memory/stored-keys.ts": [
     ["(this.#lock?.expiresMs ?? «0»)", "changed", "Without a lock, the remaining time is not read"],
     ["untilMs ?? «0») * 1_000", "changed", "Only for the compiler: a lock ends only by its record"],
     ["#nowMs, lock?.untilMs ?? «0»", "changed", "A node's clock is later than the first second of 1970"],
     ["expiresMs) ?? «0»", "changed", "A node's clock is later than the first second of 1970"],
     ["«assert(untilMs !== undefined", "removed", "Unreachable: each caller has just added or found a reader"],
   ],
-  "src/node/wait-queue.ts": [
+  "src/node/memory/wait-queue.ts": [
     ["[id, place]) < «0»", "to 1", "`order` gives whole numbers, and never 0"],
     ["(each, first) < «0»", "to 1", "`order` gives whole numbers, and never 0"],
     ["? -1 : «1»", "changed", SIGN],
     ["? -«1» : 1", "to 10", SIGN],
   ],
-  "src/node/wire.ts": [["length: «256»", "changed", "The size of a cache"]],
+  "src/node/wire/wire.ts": [["length: «256»", "changed", "The size of a cache"]],
   "src/protocol/held-lock.ts": [
     ["#longestTtlMs = «0»", "to 1", "Every ttl is at least 1 ms"],
     ["fleetSize ?? «1»", "to 0", "No number of nodes is below 1, once one has voted"],

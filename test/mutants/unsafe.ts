@@ -121,7 +121,7 @@ export const OUT_OF_REACH: Readonly<Record<string, Readonly<Record<string, strin
     "replicas are asked on a session that wrote nothing": "unit/fleet/redis-node",
   },
   "It takes more than 10,000 keys in memory mode, too many for a short run": {
-    "fences that are forgotten leave no floor": "unit/node/node-state",
+    "fences that are forgotten leave no floor": "unit/node/memory/node-state",
   },
 };
 

@@ -1,5 +1,5 @@
 /** `npm run sim`: see `npm run sim -- --help`. */
-import { handleBrokenPipes } from "../../src/cli/broken-pipe.ts";
+import { handleBrokenPipes } from "../../src/cli/output/broken-pipe.ts";
 import { simCommand } from "../../src/lab/sim/command.ts";
 
 handleBrokenPipes();

@@ -77,7 +77,7 @@ const days = (ms: number): string => (ms === 24 * HOUR_MS ? "a day" : `${ms} ms`
 const oncePer = (name: string): number => constant("locker/once-per.ts", name);
 
 const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
-  "cli.md": () => [`uses up to ${constant("cli/run.ts", "TTL_MS") / 1_000} s`],
+  "cli.md": () => [`uses up to ${constant("cli/commands/run.ts", "TTL_MS") / 1_000} s`],
   "concepts.md": () => [`the default of ${DEFAULTS.quorum.ttlMs / 1_000} s`],
   "coordination.md": () => [
     `more than ${constant("locker/semaphore/waiting-calls.ts", "FOREIGN_SLOTS_MAX")} permits`,

@@ -5,8 +5,8 @@ import { afterEach, expect, test, vi } from "vitest";
 
 import { processMicros } from "../../src/clock/machine-time.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
-import { sharedMemory } from "../../src/node/memory-fleet.ts";
-import { MemoryNode } from "../../src/node/memory-node.ts";
+import { sharedMemory } from "../../src/node/memory/memory-fleet.ts";
+import { MemoryNode } from "../../src/node/memory/memory-node.ts";
 
 const REGISTRY = Symbol.for("holdfast.memory");
 const registry = globalThis as { [REGISTRY]?: unknown };

@@ -1,6 +1,6 @@
 /** Injects and heals faults at random times. Records each data loss and the end of its quarantine for the checkers. */
 import type { Condition } from "../history/history.ts";
-import type { WriteRefusal } from "../../node/node-state.ts";
+import type { WriteRefusal } from "../../node/memory/node-state.ts";
 import { ExtraFaults } from "./extra-faults.ts";
 import type { Path } from "./network.ts";
 import { type Fault, isExtra, silenceMs } from "./plan.ts";

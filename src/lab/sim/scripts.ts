@@ -1,10 +1,18 @@
-/** The inverse of node/script-codec.ts, so that clients exchange the same bytes with a simulated server as with a real one. */
+/** The inverse of node/wire/script-codec.ts, so that clients exchange the same bytes with a simulated server as with a real one. */
 import { createHash } from "node:crypto";
 
 import type { Granted, Marker, ReleaseRequest, Request, NodeSnapshot, Vote } from "../../node/lock-node.ts";
-import type { Admission, AdmitRequest } from "../../node/node-admission.ts";
-import type { ForgetRequest, NodeTerms } from "../../node/node-state.ts";
-import { ADMIT, BID_FIELDS, CALL_HEAD, CALL_REST, type Fields, LETTER, STATUS } from "../../node/opcodes.ts";
+import type { Admission, AdmitRequest } from "../../node/memory/node-admission.ts";
+import type { ForgetRequest, NodeTerms } from "../../node/memory/node-state.ts";
+import {
+  ADMIT,
+  BID_FIELDS,
+  CALL_HEAD,
+  CALL_REST,
+  type Fields,
+  LETTER,
+  STATUS,
+} from "../../node/wire/opcodes.ts";
 import { markerText, parseMarker } from "../../node/marker-text.ts";
 import {
   ADMIT_SCRIPT,

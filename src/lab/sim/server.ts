@@ -8,10 +8,10 @@ import { noticeChannel } from "../../node/key-names.ts";
 import type { Marker, Request, Vote } from "../../node/lock-node.ts";
 import { type MandateRecord, mandateText, recordMandate } from "../../node/mandate-record.ts";
 import { markerText } from "../../node/marker-text.ts";
-import { type ServerFacts } from "../../node/node-admission.ts";
-import { NodeState, type NodeTerms, type WriteRefusal } from "../../node/node-state.ts";
-import { isHeldBy } from "../../node/readers.ts";
-import type { Notify } from "../../node/wait-queue.ts";
+import { type ServerFacts } from "../../node/memory/node-admission.ts";
+import { NodeState, type NodeTerms, type WriteRefusal } from "../../node/memory/node-state.ts";
+import { isHeldBy } from "../../node/memory/readers.ts";
+import type { Notify } from "../../node/memory/wait-queue.ts";
 import { Channels, NO_NOTICE_FAULTS, type NoticeFaults, type Subscriber } from "./channels.ts";
 import type { Prng } from "./prng.ts";
 import {

@@ -3,7 +3,7 @@ import { SystemClock } from "../../clock/system-clock.ts";
 import { VirtualClock } from "../../clock/virtual-clock.ts";
 import type { Environment } from "../../locker/environment.ts";
 import { Locker } from "../../locker/locker.ts";
-import { MemoryNode } from "../../node/memory-node.ts";
+import { MemoryNode } from "../../node/memory/memory-node.ts";
 import type { LockerOptions, QuorumOptions } from "../../options/options.ts";
 import type { Dialler } from "../../redis/connection.ts";
 import { Servers } from "../../redis/servers.ts";

@@ -1,13 +1,13 @@
 /** The constants of the Lua files. `npm run lua` inlines their values. */
 import { noticeChannel } from "../key-names.ts";
 import { MARKER_FIELDS, MARKER_VERSION as VERSION, REPLICATION_ID_PREFIX } from "../marker-text.ts";
-import * as opcodes from "../opcodes.ts";
+import * as opcodes from "../wire/opcodes.ts";
 
 export { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
 export { REPLICATION_ID_PREFIX } from "../marker-text.ts";
-export { BID_FIELDS, STATUS } from "../opcodes.ts";
-export { READERS, RELEASED_KEPT_US, RELEASED_MAX } from "../readers.ts";
-export * from "../wait-queue.ts";
+export { BID_FIELDS, STATUS } from "../wire/opcodes.ts";
+export { READERS, RELEASED_KEPT_US, RELEASED_MAX } from "../memory/readers.ts";
+export * from "../memory/wait-queue.ts";
 
 type Numbers = Readonly<Record<string, number>>;
 

@@ -1,6 +1,6 @@
 /** Clients of a release and of today's code on simulated servers, which run the Lua that each client sends. */
 import type { HoldfastEvent, LockerOptions } from "../../../src/index.ts";
-import { MemoryNode } from "../../../src/node/memory-node.ts";
+import { MemoryNode } from "../../../src/node/memory/memory-node.ts";
 import { Locker } from "../../../src/locker/locker.ts";
 import { SystemClock } from "../../../src/clock/system-clock.ts";
 import { Servers } from "../../../src/redis/servers.ts";

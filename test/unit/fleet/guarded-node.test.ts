@@ -6,9 +6,9 @@ import { type Decode, GuardedNode, type VoteTerms } from "../../../src/fleet/gua
 import type { ServerInfo } from "../../../src/fleet/node-status.ts";
 import { failed } from "../../../src/node/faults.ts";
 import type { Marker, Request, Vote } from "../../../src/node/lock-node.ts";
-import { argumentsOf } from "../../../src/node/commands.ts";
-import { encodeRequest } from "../../../src/node/script-codec.ts";
-import type { Wire } from "../../../src/node/wire.ts";
+import { argumentsOf } from "../../../src/node/wire/commands.ts";
+import { encodeRequest } from "../../../src/node/wire/script-codec.ts";
+import type { Wire } from "../../../src/node/wire/wire.ts";
 import { FIELDS, TIMES, transportOf } from "../support/guarded-nodes.ts";
 
 const BID = { keys: ["k"], holder: "o#1", proposal: 1, tauUs: 0, ttlMs: 1_000, wakes: true };

@@ -1,9 +1,9 @@
 /** N11: what is left of locks whose keys nobody uses again. */
 import { expect, test } from "vitest";
 
-import { argumentsOf } from "../../../src/node/commands.ts";
-import { decodeSnapshot } from "../../../src/node/replies.ts";
-import { inspectCall } from "../../../src/node/script-codec.ts";
+import { argumentsOf } from "../../../src/node/wire/commands.ts";
+import { decodeSnapshot } from "../../../src/node/wire/replies.ts";
+import { inspectCall } from "../../../src/node/wire/script-codec.ts";
 import { INSPECT_SCRIPT } from "../../../src/node/scripts.ts";
 import { client, reasonOf, TTL_MS, type World, world } from "../support/sim-world.ts";
 

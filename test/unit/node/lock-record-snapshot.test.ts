@@ -1,7 +1,7 @@
 /** N10, as a client reads it from GET and PTTL. */
 import { expect, test } from "vitest";
 
-import { keySnapshotOf } from "../../../src/node/lock-record.ts";
+import { keySnapshotOf } from "../../../src/node/memory/lock-record.ts";
 
 test.each([
   ["ends by its record", 9_000, "7 5300 v", { holder: "v", remainingMs: 300, fence: 7 }],

@@ -1,7 +1,7 @@
 /** How a node's votes use the queue (Q1 to Q7, J5, J6). */
 import { expect, test } from "vitest";
 
-import { NodeState } from "../../../src/node/node-state.ts";
+import { NodeState } from "../../../src/node/memory/node-state.ts";
 import { START_US, SteppedNode, waiter } from "../support/stepped-node.ts";
 
 function heldWith(...waiters: string[]): SteppedNode {

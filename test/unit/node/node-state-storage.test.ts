@@ -1,7 +1,7 @@
 /** What a node keeps, copies and drops, and what it does when it cannot write. */
 import { expect, test } from "vitest";
 
-import { NodeState } from "../../../src/node/node-state.ts";
+import { NodeState } from "../../../src/node/memory/node-state.ts";
 import { serverOf } from "../support/admission.ts";
 import { START_US, SteppedNode, waiter } from "../support/stepped-node.ts";
 

@@ -1,7 +1,7 @@
 /** The set of readers, and its memory of released ones (J3, J4). */
 import { expect, test } from "vitest";
 
-import { isHeldBy, Readers } from "../../../src/node/readers.ts";
+import { isHeldBy, Readers } from "../../../src/node/memory/readers.ts";
 
 const NOW_US = 1_800_000_000_000_000;
 

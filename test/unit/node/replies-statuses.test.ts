@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { markerText } from "../../../src/node/marker-text.ts";
-import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../../src/node/replies.ts";
+import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../../src/node/wire/replies.ts";
 import { markerOf } from "../support/markers.ts";
 
 const MARKER = markerOf("run:id", 3);

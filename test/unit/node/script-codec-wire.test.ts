@@ -1,11 +1,11 @@
 /** The exact arguments of each call. */
 import { expect, test } from "vitest";
 
-import { argumentsOf } from "../../../src/node/commands.ts";
+import { argumentsOf } from "../../../src/node/wire/commands.ts";
 import type { Request } from "../../../src/node/lock-node.ts";
-import { ADMIT } from "../../../src/node/opcodes.ts";
-import * as codec from "../../../src/node/script-codec.ts";
-import { type Wire, wireOf } from "../../../src/node/wire.ts";
+import { ADMIT } from "../../../src/node/wire/opcodes.ts";
+import * as codec from "../../../src/node/wire/script-codec.ts";
+import { type Wire, wireOf } from "../../../src/node/wire/wire.ts";
 import { admissionOf } from "../support/admission.ts";
 
 const TTL_MS = 1_000;

@@ -1,7 +1,7 @@
 /** One attempt (C1–C7). */
 import { describe, expect, test } from "vitest";
 
-import { NodeState } from "../../../src/node/node-state.ts";
+import { NodeState } from "../../../src/node/memory/node-state.ts";
 import { serverOf } from "../support/admission.ts";
 import { granted, holders, REQUEST, settle, setUp, TTL_MS } from "../support/attempts.ts";
 import { testProtocol } from "../support/test-nodes.ts";

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 
 import type { Vote } from "../../../src/node/lock-node.ts";
 import { RequestQueue, type Sender } from "../../../src/redis/request-queue.ts";
-import { encodeRequest, type EncodedRequest } from "../../../src/node/script-codec.ts";
+import { encodeRequest, type EncodedRequest } from "../../../src/node/wire/script-codec.ts";
 
 /** Lua's limit for the arguments of a function. */
 const LUA_VALUES_MAX = 8_000;

@@ -1,5 +1,9 @@
 /** A server that says who it is, and its admission, for tests that are about something else. */
-import { type AdmitRequest, NEUTRAL_ADMISSION, type ServerFacts } from "../../../src/node/node-admission.ts";
+import {
+  type AdmitRequest,
+  NEUTRAL_ADMISSION,
+  type ServerFacts,
+} from "../../../src/node/memory/node-admission.ts";
 
 /** `incarnation`: `run_id:master_replid`. */
 export function serverOf(incarnation: string, more: Partial<ServerFacts> = {}): ServerFacts {

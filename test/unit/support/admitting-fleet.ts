@@ -4,7 +4,7 @@ import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { Admission, type AdmissionListener, type AdmissionTerms } from "../../../src/fleet/admission.ts";
 import type { ServerInfo } from "../../../src/fleet/node-status.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";
-import { admit, type AdmitRequest, type ServerFacts } from "../../../src/node/node-admission.ts";
+import { admit, type AdmitRequest, type ServerFacts } from "../../../src/node/memory/node-admission.ts";
 import { quorumOf } from "../../../src/protocol/tally.ts";
 import { serverOf } from "./admission.ts";
 import { infoOf, ScriptedNode } from "./guarded-nodes.ts";

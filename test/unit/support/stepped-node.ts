@@ -7,7 +7,7 @@ import type {
   Vote,
   Waiter,
 } from "../../../src/node/lock-node.ts";
-import { NodeState, type NodeTerms } from "../../../src/node/node-state.ts";
+import { NodeState, type NodeTerms } from "../../../src/node/memory/node-state.ts";
 import { admissionOf, serverOf } from "./admission.ts";
 
 export const START_US = 1_800_000_000_000_000;

@@ -13,7 +13,7 @@ import type {
   NodeSnapshot,
   Vote,
 } from "../../../src/node/lock-node.ts";
-import { NodeState, type NodeTerms } from "../../../src/node/node-state.ts";
+import { NodeState, type NodeTerms } from "../../../src/node/memory/node-state.ts";
 import { Quorum } from "../../../src/quorum/quorum.ts";
 import { admissionOf, serverOf } from "./admission.ts";
 

@@ -2,7 +2,7 @@
 import { Redis } from "ioredis";
 
 import { fenceKey } from "../../../node/key-names.ts";
-import { keySnapshotOf } from "../../../node/lock-record.ts";
+import { keySnapshotOf } from "../../../node/memory/lock-record.ts";
 import type { GivenNode } from "../servers/given.ts";
 import { answersOf, type Inspector, type ServerKind } from "./server-kind.ts";
 

@@ -1,5 +1,5 @@
 /** Inflicts faults on real servers, clients and proxies, and writes each into the journal. */
-import { LETTER } from "../../../node/opcodes.ts";
+import { LETTER } from "../../../node/wire/opcodes.ts";
 import type { Condition } from "../../history/history.ts";
 import {
   factsOf,

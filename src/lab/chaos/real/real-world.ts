@@ -8,7 +8,7 @@ import { setTimeout } from "node:timers/promises";
 
 import { slotOf, tagOf } from "../../../cluster/slots.ts";
 import { fenceKey } from "../../../node/key-names.ts";
-import { keySnapshotOf } from "../../../node/lock-record.ts";
+import { keySnapshotOf } from "../../../node/memory/lock-record.ts";
 import { messageOf } from "../../../text.ts";
 import { castOf, numbered } from "../cast.ts";
 import { type ResourceServer, serveResource } from "../client/resource.ts";

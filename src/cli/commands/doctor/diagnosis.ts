@@ -1,0 +1,495 @@
+/** Turns server reports and test locks into the findings of `doctor`. Pure. Every warning and failure carries advice. */
+import { counted, QUARANTINE_ADVICE } from "../../../text.ts";
+import {
+  conflictingList,
+  describedList,
+  LISTS_ADVICE,
+  type OwnList,
+  wasUsed,
+  widerLists,
+} from "../../../fleet/other-lists.ts";
+import { remedyFor } from "../../../fleet/remedies.ts";
+import { roleIn, weaknessIn } from "../../../fleet/server-info.ts";
+import type { RestartGuard } from "../../../fleet/admission-rules.ts";
+import { modeIn, type ServerReport } from "../../fleet/server-report.ts";
+import { lowerMedianOf } from "../../fleet/fleet-view.ts";
+import type { Trial } from "../../fleet/trial.ts";
+import { type LockVerdict, verdictOn, bestReason } from "../../fleet/verdict.ts";
+
+export type Verdict = "good" | "warning" | "bad";
+
+export interface Finding {
+  /** Address of the node, or `fleet`. */
+  readonly node: string;
+  readonly check: string;
+  readonly verdict: Verdict;
+  readonly detail: string;
+  readonly advice?: string;
+}
+
+export interface Terms {
+  readonly mode: "quorum" | "single" | "cluster" | "memory";
+  readonly clockWindowMs: number;
+  readonly allowEviction: boolean;
+  readonly restartGuard: RestartGuard;
+  readonly waitReplicas: number;
+}
+
+export interface Diagnosis {
+  readonly findings: readonly Finding[];
+  /** Whether a quorum of nodes is reachable. */
+  readonly hasQuorum: boolean;
+  /** The number of nodes that would grant a lock now. */
+  readonly voters: number;
+  readonly quorum: number;
+  readonly canLock: boolean;
+}
+
+export interface CheckedNode {
+  readonly server: ServerReport;
+  readonly trial: Trial;
+}
+
+/** A cluster has no `list`. */
+export function diagnose(checked: readonly CheckedNode[], terms: Terms, list?: OwnList): Diagnosis {
+  const servers = checked.map(({ server }) => server);
+  const reached = servers.filter(({ trouble }) => trouble === undefined);
+  const median = lowerMedianOf(reached.map(({ offsetMs }) => offsetMs)) ?? 0;
+  const verdict = verdictOn(checked.map(({ trial }) => trial));
+  const findings = [
+    ...checked.flatMap((each) =>
+      findingsOf(each, median, terms).map((found) => ({ node: each.server.node, ...found })),
+    ),
+    ...[...fleetFindings(checked, reached, verdict, terms), ...(list ? otherLists(list) : [])].map(
+      (each) => ({ node: "fleet", ...each }),
+    ),
+  ];
+  const { canLock, voters, quorum } = verdict;
+  return { findings, hasQuorum: reached.length >= quorum, voters, quorum, canLock };
+}
+
+type Check = Omit<Finding, "node">;
+
+function findingsOf({ server, trial }: CheckedNode, medianOffsetMs: number, terms: Terms): Check[] {
+  const { trouble, info } = server;
+  if (trouble !== undefined) return [reachable(bestReason(trouble, trial))];
+  if (modeIn(info) === "sentinel") return [SENTINEL_AS_NODE];
+  const weakness = weaknessIn(info) ?? trial.weakness;
+  const checks: (Check | undefined)[] = [
+    { check: "reachable", verdict: "good", detail: product(info) + uptime(info) },
+    mode(info, terms),
+    role(server),
+    failover(server, terms, weakness === undefined),
+    identity(weakness),
+    eviction(info, terms),
+    memory(info),
+    persistence(info, terms, weakness === undefined),
+    clock(server, medianOffsetMs, terms),
+    admission(server, trial),
+    lock(trial),
+    notices(trial),
+  ];
+  return checks.filter((finding) => finding !== undefined);
+}
+
+function lock({ state, votes, detail }: Trial): Check {
+  if (votes)
+    return {
+      check: "lock",
+      verdict: "good",
+      detail: state === "admitted" ? detail : "scripts and writes work",
+    };
+  if (state === "unadmitted" || state === "quarantined")
+    return {
+      check: "lock",
+      verdict: "warning",
+      detail: `no vote yet (${state}); the scripts run`,
+      advice: "wait: the node votes once it is admitted and its quarantine has ended",
+    };
+  return { check: "lock", verdict: "bad", detail, advice: lockAdvice(detail) };
+}
+
+const ACL_ADVICE =
+  "grant its user the permissions that docs/operations.md lists under ACL rules; if they restrict keys, give --probe-prefix";
+
+const REFUSALS: readonly (readonly [sign: RegExp, advice: string])[] = [
+  [/\bOOM\b/, "raise maxmemory, or move other data away; held locks are still extended and released"],
+  [/\bBUSY\b/, "another client's script blocks the server: wait for it, or stop it with SCRIPT KILL"],
+  [
+    /\bMISCONF\b/,
+    "check its disk and its log: it takes no writes until a snapshot or its append-only file is saved",
+  ],
+  [
+    /\bNOREPLICAS\b|\breplicas? ha/,
+    "bring its replicas back, or ask for fewer: min-replicas-to-write, waitReplicas",
+  ],
+];
+
+function adviceFor(detail: string): string | undefined {
+  return REFUSALS.find(([sign]) => sign.test(detail))?.[1] ?? remedyFor(detail);
+}
+
+function lockAdvice(detail: string): string {
+  if (isAclError(detail)) return ACL_ADVICE;
+  const advice = adviceFor(detail);
+  if (advice !== undefined) return advice;
+  if (/\bERR\b/.test(detail))
+    return "the server does not run the library's scripts: they need Redis 5 or later, or Valkey, with INFO, TIME and PUBLISH allowed in scripts";
+  return "fix the cause named above; until then, this node does not vote";
+}
+
+function isAclError(detail: string): boolean {
+  return /NOPERM|NOAUTH|WRONGPASS|can't run this command|permissions|can't access/i.test(detail);
+}
+
+function notices({ notice: { outcome, detail } }: Trial): Check | undefined {
+  if (outcome === "untried") return undefined;
+  if (outcome === "heard") return { check: "notices", verdict: "good", detail };
+  return {
+    check: "notices",
+    verdict: "bad",
+    detail,
+    advice: isAclError(detail)
+      ? "waiting clients are not notified of releases, and poll: grant +subscribe +unsubscribe +publish &holdfast:wake:*, or set notify: false"
+      : "waiting clients are not notified of releases, and poll: check that its user may PUBLISH and SUBSCRIBE to &holdfast:wake:*",
+  };
+}
+
+const SENTINEL_AS_NODE: Check = {
+  check: "mode",
+  verdict: "bad",
+  detail: "sentinel",
+  advice:
+    "a Sentinel stores no locks: give redis+sentinel://host:26379,host:26379/name with the name of the primary, or ioredis options with sentinels; see docs/servers.md#sentinel",
+};
+
+/** A server can fail over if it has a replica, or if Sentinels watch it, whose replicas may be down just now. */
+function failover({ info, sentinel }: ServerReport, terms: Terms, allowsStrict: boolean): Check | undefined {
+  const replicas = Number(info.get("connected_slaves") ?? 0);
+  if (roleIn(info) !== "master" || (replicas === 0 && sentinel === undefined)) return undefined;
+  const [check, { restartGuard, waitReplicas }] = ["failover", terms];
+  const setUp = `${counted(replicas, "replica")}${sentinel === undefined ? "" : ", behind Sentinel"}`;
+  if (restartGuard !== "trust")
+    return { check, verdict: "good", detail: `${setUp}: a new primary votes after a quarantine` };
+  if (waitReplicas > 0 && waitReplicas >= replicas)
+    return { check, verdict: "good", detail: `${setUp}: a lock counts once all replicas have it` };
+  return {
+    check,
+    verdict: "warning",
+    detail: `${setUp}: after a failover, two processes can hold one lock (restartGuard: "trust")`,
+    advice: allowsStrict
+      ? 'give all clients restartGuard: "strict", which pauses locks for a ttl and a few seconds after a failover; see docs/servers.md#failover'
+      : "check fences; see docs/servers.md#failover",
+  };
+}
+
+function mode(info: ServerReport["info"], { mode: wanted }: Terms): Check | undefined {
+  const found = modeIn(info);
+  if (found === (wanted === "cluster" ? "cluster" : "standalone")) return undefined;
+  if (wanted === "cluster" && weaknessIn(info) !== undefined) return undefined;
+  return {
+    check: "mode",
+    verdict: "bad",
+    detail: found,
+    advice:
+      found === "standalone"
+        ? "it does not belong to a cluster: give --mode single"
+        : "a cluster spreads its keys over several servers: give --mode cluster, or standalone servers",
+  };
+}
+
+function reachable(trouble: string): Check {
+  const advice =
+    adviceFor(trouble) ??
+    "check that the server runs and that this host can reach it; held locks survive while a majority of the nodes is reachable";
+  return { check: "reachable", verdict: "bad", detail: trouble, advice };
+}
+
+function role({ info, sentinel }: ServerReport): Check {
+  const found = roleIn(info);
+  if (found === "master")
+    return {
+      check: "role",
+      verdict: "good",
+      detail: sentinel === undefined ? "master" : `master of ${sentinel}`,
+    };
+  return {
+    check: "role",
+    verdict: "bad",
+    detail: found,
+    advice:
+      "only masters vote, since a replica may lack writes that its master acknowledged: name the master, or promote this server",
+  };
+}
+
+function identity(detail: string | undefined): Check | undefined {
+  const advice =
+    'keep restartGuard "trust", do not use this server in a quorum, and check fences; see docs/servers.md';
+  return detail === undefined ? undefined : { check: "identity", verdict: "warning", detail, advice };
+}
+
+function eviction(info: ServerReport["info"], { allowEviction }: Terms): Check | undefined {
+  if (!info.has("maxmemory")) return undefined;
+  const policy = info.get("maxmemory_policy") ?? "noeviction";
+  const limit = Number(info.get("maxmemory") ?? 0);
+  if (limit === 0 || policy === "noeviction")
+    return { check: "eviction", verdict: "good", detail: limit === 0 ? "no memory limit" : policy };
+  return {
+    check: "eviction",
+    verdict: allowEviction ? "warning" : "bad",
+    detail: `${policy} with maxmemory ${mebibytes(limit)}`,
+    advice: `the server may evict held locks: CONFIG SET maxmemory-policy noeviction, and the same in redis.conf or the service's settings${allowEviction ? "" : "; allowEviction accepts the risk"}`,
+  };
+}
+
+function memory(info: ServerReport["info"]): Check | undefined {
+  if (!info.has("used_memory")) return undefined;
+  const [used, limit] = [Number(info.get("used_memory") ?? 0), Number(info.get("maxmemory") ?? 0)];
+  const most = limit > 0 ? limit : Number(info.get("total_system_memory") ?? 0);
+  const detail = `${mebibytes(used)}${most > 0 ? ` of ${mebibytes(most)}` : ""} used`;
+  if (most === 0 || used < 0.8 * most) return { check: "memory", verdict: "good", detail };
+  return {
+    check: "memory",
+    verdict: "warning",
+    detail,
+    advice:
+      "a full server refuses new locks, and still extends and releases held ones: raise maxmemory, or move other data away",
+  };
+}
+
+function persistence(info: ServerReport["info"], terms: Terms, allowsStrict: boolean): Check {
+  const [aof, saves] = [info.get("aof_enabled") === "1", info.get("rdb_last_bgsave_status") ?? "ok"];
+  const failing =
+    aof && info.get("aof_last_write_status") === "err" ? "AOF" : saves === "err" ? "RDB" : undefined;
+  if (failing !== undefined)
+    return {
+      check: "persistence",
+      verdict: "warning",
+      detail: `the last ${failing} write failed`,
+      advice: "check its disk and its log",
+    };
+  if (aof) return { check: "persistence", verdict: "good", detail: "append-only file" };
+  const lead = info.has("aof_enabled") ? "not every write is persisted" : "not reported";
+  return restartEffect(`${lead}: after a restart`, terms, allowsStrict);
+}
+
+function restartEffect(detail: string, { restartGuard, mode: wanted }: Terms, allowsStrict: boolean): Check {
+  // `first-use` admits a new fleet at once, and cannot tell it from a restarted single server.
+  if (restartGuard === "trust" || (restartGuard === "first-use" && wanted === "single"))
+    return {
+      check: "persistence",
+      verdict: "warning",
+      detail: `${detail} it votes at once, and may grant a held lock a second time (restartGuard: "${restartGuard}")`,
+      advice: allowsStrict
+        ? 'set appendonly yes, or give restartGuard: "strict", which stops locks for a ttl after each restart'
+        : "turn on the persistence of this server, and check fences",
+    };
+  return {
+    check: "persistence",
+    verdict: "good",
+    detail: `${detail} it is in quarantine for the longest ttl, then votes again`,
+  };
+}
+
+function clock(
+  { offsetMs, uncertaintyMs }: ServerReport,
+  medianOffsetMs: number,
+  { clockWindowMs }: Terms,
+): Check {
+  const skewMs = offsetMs - medianOffsetMs;
+  const detail = `${skewMs >= 0 ? "+" : ""}${skewMs.toFixed(1)} ms against the median of the nodes (± ${uncertaintyMs.toFixed(1)} ms)`;
+  const off = Math.max(0, Math.abs(skewMs) - uncertaintyMs);
+  const most = clockWindowMs > 0 ? clockWindowMs : 1_000;
+  if (off < most / 4) return { check: "clock", verdict: "good", detail };
+  return {
+    check: "clock",
+    verdict: off < most ? "warning" : "bad",
+    detail,
+    advice: `beyond ${most} ms its votes do not count: run chrony or ntpd on its host`,
+  };
+}
+
+function admission(
+  { marker }: ServerReport,
+  { state, votes: votesAtOnce, detail }: Trial,
+): Check | undefined {
+  if (state === "admitted" && marker !== undefined) {
+    const { sinceUs, declared, ttlMs, earlierTtlMs } = marker;
+    const declaration = declared === undefined ? "" : `, declared new (${declared})`;
+    const note = `since ${dated(sinceUs)}${declaration}; longest recent ttl ${Math.max(ttlMs, earlierTtlMs)} ms`;
+    return { check: "admission", verdict: "good", detail: note };
+  }
+  if (state === "quarantined")
+    return {
+      check: "admission",
+      verdict: "warning",
+      detail: `in quarantine: ${detail}`,
+      advice: `wait; ${END_OF_QUARANTINE}`,
+    };
+  if (state !== "unadmitted") return undefined;
+  return {
+    check: "admission",
+    verdict: "warning",
+    detail:
+      marker === undefined
+        ? "new: no client has locked on it yet, or all its data was deleted"
+        : "it may have lost data since its admission (restart, flush, failover, eviction)",
+    advice: votesAtOnce
+      ? "nothing to do: the first client admits the node, and with these options it votes at once"
+      : `start a client: it admits the node, which begins a quarantine of one maxTtlMs; ${END_OF_QUARANTINE}`,
+  };
+}
+
+const END_OF_QUARANTINE = "`holdfast init` ends the quarantine, if no lock can be outstanding";
+
+function fleetFindings(
+  checked: readonly CheckedNode[],
+  reached: readonly ServerReport[],
+  verdict: LockVerdict,
+  terms: Terms,
+): Check[] {
+  const { quorum } = verdict;
+  const detail = `${reached.length} of ${checked.length} nodes reached, ${quorum} needed`;
+  const hasQuorum = reached.length >= quorum;
+  const servers = checked.map(({ server }) => server);
+  return [
+    hasQuorum
+      ? { check: "reachable", verdict: "good", detail }
+      : {
+          check: "reachable",
+          verdict: "bad",
+          detail,
+          advice: "no lock can be acquired or extended until a majority is back",
+        },
+    votes(checked, verdict),
+    // A cluster master fails over to its replicas, so the node count says nothing about availability.
+    ...(terms.mode === "cluster" ? [] : [size(servers.length)]),
+    ...duplicates(reached),
+    ...sharedHosts(servers),
+    ...recentRestarts(reached),
+  ];
+}
+
+const NEW_SERVERS =
+  "These servers are new: run `holdfast init` once, and they vote. (If they were in use and have lost all their data, wait instead.) ";
+
+function votes(checked: readonly CheckedNode[], { canLock, voters, quorum, isPassing }: LockVerdict): Check {
+  const detail = `${voters} of ${checked.length} nodes vote now, ${quorum} needed`;
+  if (canLock) return { check: "votes", verdict: "good", detail };
+  const isNew = checked.every(({ server }) => server.trouble === undefined && server.marker === undefined);
+  return {
+    check: "votes",
+    verdict: "bad",
+    detail: `${detail}: no lock can be taken now`,
+    advice: isPassing
+      ? `${isNew ? NEW_SERVERS : ""}${QUARANTINE_ADVICE}`
+      : "fix the nodes above that do not vote",
+  };
+}
+
+function size(nodes: number): Check {
+  if (nodes % 2 === 1)
+    return { check: "size", verdict: "good", detail: `${nodes}: ${(nodes - 1) / 2} may fail` };
+  return {
+    check: "size",
+    verdict: "warning",
+    detail: `${nodes}: ${nodes / 2 - 1} may fail, as many as with ${nodes - 1} nodes`,
+    advice: "an even number tolerates no more failures than one node less: add a node, or remove one",
+  };
+}
+
+function otherLists(own: OwnList): Check[] {
+  const [conflict, named] = [conflictingList(own), own.nodes.length];
+  if (conflict === undefined) {
+    // Once a client uses this list, it is a safe step from the wider one.
+    const [wider] = wasUsed(own) ? [] : widerLists(own);
+    const advice = "if the other nodes are still in use, name them too, so that they are checked";
+    return wider ? [{ check: "fleet", verdict: "warning", detail: describedList(wider, named), advice }] : [];
+  }
+  const isInUse = conflict.names !== undefined;
+  const risk = "two processes can hold one lock";
+  return [
+    {
+      check: "fleet",
+      // A marker of a shorter list may be from before the fleet grew.
+      verdict: conflict.size > named ? "bad" : "warning",
+      detail: describedList(conflict, named),
+      advice: isInUse
+        ? `${risk}. ${LISTS_ADVICE}`
+        : `if clients with that list still run, ${risk}. ${LISTS_ADVICE}. If none does, this ends an hour after the first client with your list started`,
+    },
+  ];
+}
+
+/** One server under two names would vote twice. */
+function duplicates(reached: readonly ServerReport[]): Check[] {
+  const byRunId = groupedBy(reached, ({ info, node }) => info.get("run_id") ?? node);
+  return [...byRunId.values()]
+    .filter((same) => same.length > 1)
+    .map((same) => ({
+      check: "independence",
+      verdict: "bad",
+      detail: `${same.map(({ node }) => node).join(" and ")} are the same server`,
+      advice: "a quorum needs independent servers: name each once",
+    }));
+}
+
+function sharedHosts(servers: readonly ServerReport[]): Check[] {
+  return [...groupedBy(servers, ({ host }) => host).entries()]
+    .filter(([, same]) => same.length > 1)
+    .map(([host, same]) => ({
+      check: "independence",
+      verdict: "warning",
+      detail: `${same.length} of ${servers.length} nodes are on ${host}`,
+      advice: "they fail together: run each on a host of its own",
+    }));
+}
+
+/** Nodes that started together are likely to restart together. */
+function recentRestarts(reached: readonly ServerReport[]): Check[] {
+  const starts = reached.map(({ info }) => Number(info.get("uptime_in_seconds") ?? Infinity));
+  if (reached.length < 2 || Math.min(...starts) > YOUNG_S) return [];
+  const young = starts.filter((seconds) => seconds <= YOUNG_S).length;
+  return 2 * young > reached.length
+    ? [
+        {
+          check: "restarts",
+          verdict: "warning",
+          detail: `${young} of ${reached.length} nodes were started within the last ${YOUNG_S} s`,
+          advice:
+            "restart one node at a time, and wait until it votes again: a majority that restarts together stops all locking",
+        },
+      ]
+    : [];
+}
+
+const YOUNG_S = 60;
+
+function groupedBy<T>(all: readonly T[], keyOf: (each: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+  for (const each of all) groups.set(keyOf(each), [...(groups.get(keyOf(each)) ?? []), each]);
+  return groups;
+}
+
+function product(info: ServerReport["info"]): string {
+  const versionOf = (name: string) => info.get(`${name.toLowerCase()}_version`);
+  const name = ["Valkey", "Dragonfly", "Upstash", "Garnet"].find(versionOf) ?? "Redis";
+  return `${name} ${versionOf(name) ?? "?"}`;
+}
+
+function uptime(info: ServerReport["info"]): string {
+  const seconds = Number(info.get("uptime_in_seconds"));
+  if (Number.isNaN(seconds)) return "";
+  if (seconds < 3_600) return `, up ${Math.floor(seconds / 60)} min`;
+  return seconds < 172_800
+    ? `, up ${Math.floor(seconds / 3_600)} h`
+    : `, up ${Math.floor(seconds / 86_400)} days`;
+}
+
+function mebibytes(bytes: number): string {
+  return `${(bytes / 1_048_576).toFixed(0)} MiB`;
+}
+
+function dated(us: number): string {
+  return new Date(us / 1_000).toISOString();
+}

@@ -1,0 +1,128 @@
+/** `holdfast doctor`: checks each node with a test lock, and says what to fix. */
+import type { LockerOptions } from "../../../index.ts";
+import { resolveOptions, type Settings } from "../../../options/settings.ts";
+import type { ShardSettings } from "../../../options/shard-settings.ts";
+import { printableJson } from "../../../text.ts";
+import type { Command } from "../../command.ts";
+import { diagnose, type Diagnosis, type Finding, type Verdict } from "./diagnosis.ts";
+import { readServer } from "../../fleet/server-report.ts";
+import { argument, EXIT, UsageError } from "../../exit.ts";
+import { lockerOptions, NODE_FLAGS, parsed } from "../../flags.ts";
+import { printable, table, wrapped } from "../../output/layout.ts";
+import { mastersOf } from "../../fleet/masters.ts";
+import { ownListOf } from "../../fleet/part-of-fleet.ts";
+import type { Terminal } from "../../output/terminal.ts";
+import { tryNodes } from "../../fleet/trial.ts";
+
+const HELP = `usage: holdfast doctor [--probe-prefix P] [--json] [--nodes ...]
+
+Reports whether a lock can be taken now, and what to fix if not. Checks of each
+node: reachability, role, independence of the others, safety of a failover,
+eviction policy, memory, persistence, clock, right to vote. Then acquires a test
+lock on each node, as your clients do, and releases it at once.
+
+Nothing else on the nodes changes, and nothing is left after 2 s.
+
+  --probe-prefix P   prefix of the test lock's key, if ACL rules restrict keys
+                     (default holdfast-probe:)
+
+exit codes: 0 a lock can be taken now, with warnings at most; ${EXIT.failed} no lock can be
+taken now, or another check failed; ${EXIT.unreachable} too few nodes answer`;
+
+interface ShardDiagnosis extends Diagnosis {
+  readonly shard: string;
+}
+
+export const doctorCommand: Command = {
+  help: HELP,
+  run: async (args, out) => {
+    const { values, positionals } = parsed(args, {
+      ...NODE_FLAGS,
+      "probe-prefix": { type: "string", default: "holdfast-probe:" },
+    });
+    if (positionals.length > 0) throw new UsageError(`unexpected ${argument(positionals[0])}`);
+    const options: LockerOptions = lockerOptions(values);
+    if (options.mode === "memory")
+      throw new UsageError("memory mode has no nodes to read: give --nodes and --mode");
+    const settings = resolveOptions(options);
+    const keyPrefix = settings.keyPrefix + values["probe-prefix"];
+    const diagnoses =
+      settings.mode === "cluster"
+        ? await clusterDiagnoses(settings, keyPrefix)
+        : await Promise.all(settings.shards.map((shard) => diagnosisOf(shard, settings, keyPrefix)));
+    if (values.json) out.line(printableJson({ shards: diagnoses }, 2));
+    else for (const diagnosis of diagnoses) print(diagnosis, out);
+    if (diagnoses.some(({ hasQuorum }) => !hasQuorum)) return EXIT.unreachable;
+    const hasFailure = diagnoses.some(({ findings }) => findings.some(({ verdict }) => verdict === "bad"));
+    return hasFailure ? EXIT.failed : EXIT.ok;
+  },
+};
+
+/** Each master decides alone about its slots, so each gets its own diagnosis. */
+async function clusterDiagnoses(settings: Settings, keyPrefix: string): Promise<readonly ShardDiagnosis[]> {
+  const masters = Object.entries(await mastersOf(settings.shards.flatMap(({ nodes }) => nodes)));
+  const nodes = masters.flatMap(([, inputs]) => inputs);
+  const [servers, trials] = await Promise.all([
+    Promise.all(nodes.map(readServer)),
+    tryNodes({ name: "", nodes }, settings, keyPrefix),
+  ]);
+  return masters.flatMap(([shard], index) => {
+    const [server, trial] = [servers[index], trials[index]];
+    if (server === undefined || trial === undefined) return [];
+    return [{ shard, ...diagnose([{ server, trial }], settings) }];
+  });
+}
+
+async function diagnosisOf(
+  shard: ShardSettings,
+  settings: Settings,
+  keyPrefix: string,
+): Promise<ShardDiagnosis> {
+  const [servers, trials] = await Promise.all([
+    Promise.all(shard.nodes.map(readServer)),
+    tryNodes(shard, settings, keyPrefix),
+  ]);
+  const checked = trials.flatMap((trial, index) => {
+    const server = servers[index];
+    return server === undefined ? [] : [{ server, trial }];
+  });
+  const list = ownListOf(shard.nodes, servers, settings);
+  return { shard: shard.name, ...diagnose(checked, settings, list) };
+}
+
+const MARKS: Readonly<Record<Verdict, string>> = { good: "ok", warning: "warn", bad: "FAIL" };
+
+function print({ shard, findings, canLock }: ShardDiagnosis, { columns, paint, ...out }: Terminal): void {
+  const line = (text: string): void => out.line(wrapped(text, columns).join("\n"));
+  if (shard !== "") line(paint.strong(`shard ${shard}`));
+  const subjects = [...new Set(findings.map(({ node }) => node))];
+  for (const subject of subjects) {
+    line(paint.strong(subject));
+    const own = findings.filter(({ node }) => node === subject);
+    line(
+      table(
+        own.map(({ verdict, check, detail }) => [
+          `  ${paintedMark(verdict, paint)}`,
+          check,
+          printable(detail),
+        ]),
+      ),
+    );
+    for (const { check, advice } of own)
+      if (advice !== undefined) line(paint.dim(`       ${check}: ${advice}`));
+  }
+  line(`\n${summary(findings, canLock, paint)}`);
+}
+
+function summary(findings: readonly Finding[], canLock: boolean, paint: Terminal["paint"]): string {
+  const bad = findings.filter(({ verdict }) => verdict === "bad").length;
+  const warnings = findings.filter(({ verdict }) => verdict === "warning").length;
+  const all = `${bad} ${bad === 1 ? "fault" : "faults"}, ${warnings} ${warnings === 1 ? "warning" : "warnings"}`;
+  const lock = canLock ? "a lock can be taken now" : "no lock can be taken now";
+  return bad > 0 ? paint.bad(`${lock}; ${all}`) : paint.good(`${lock}; ${all}`);
+}
+
+function paintedMark(verdict: Verdict, paint: Terminal["paint"]): string {
+  const mark = MARKS[verdict];
+  return verdict === "good" ? paint.good(mark) : verdict === "bad" ? paint.bad(mark) : paint.strong(mark);
+}

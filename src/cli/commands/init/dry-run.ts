@@ -1,0 +1,72 @@
+/** `holdfast init --dry-run`: shows what init would do and which locks it would endanger. Read-only. */
+import { printableJson } from "../../../text.ts";
+import { EXIT } from "../../exit.ts";
+import { type NodeFlags, withLocker } from "../../flags.ts";
+import { FleetReader } from "../../fleet/fleet-reader.ts";
+import { type FleetView, type NodeView, plainFleet } from "../../fleet/fleet-view.ts";
+import { printable, tableLines } from "../../output/layout.ts";
+import { lockTable, seen } from "../list.ts";
+import { scanWarnings } from "../../output/lock-rows.ts";
+import { missingNodes } from "../../fleet/part-of-fleet.ts";
+import type { Terminal } from "../../output/terminal.ts";
+
+type Flags = NodeFlags & { readonly json: boolean; readonly "these-are-all": boolean };
+
+export function dryRun(flags: Flags, out: Terminal): Promise<number> {
+  return withLocker(
+    flags,
+    async (locker, options) => {
+      await using reader = await FleetReader.of(locker, options);
+      const [view, found] = await Promise.all([seen(reader, out), missingNodes(options)]);
+      // Such a list overlaps with ours, and where all nodes vote, init ends no quarantine.
+      const allVote = view.nodes.every(({ state }) => state === "admitted");
+      const risks = flags["these-are-all"] ? [] : found.filter(({ mayBeStep }) => !(mayBeStep && allVote));
+      const missing = risks.map(({ text }) => text);
+      if (flags.json) out.line(printableJson({ dryRun: true, missing, ...plainFleet(view) }));
+      else print(view, missing, out);
+      if (!view.isComplete) return EXIT.unreachable;
+      const seesAll = missing.length === 0 && view.nodes.every(({ isScanned }) => isScanned);
+      return seesAll && view.locks.length === 0 ? EXIT.ok : EXIT.failed;
+    },
+    { readOnly: true },
+  );
+}
+
+function print(view: FleetView, missing: readonly string[], out: Terminal): void {
+  const { paint } = out;
+  const columns = [{ title: "node" }, { title: "state now" }, { title: "init would" }];
+  const rows = view.nodes.map((node) => [printable(node.node), node.state, effectOn(node)]);
+  const [head = "", ...lines] = tableLines(columns, rows);
+  out.line([paint.dim(head), ...lines, ""].join("\n"));
+  for (const line of lockTable(view, "age", out)) out.line(line);
+  const { length } = view.locks;
+  out.line(
+    length === 0
+      ? "No lock is visible. Locks that a node lost, or of a client that cannot reach the nodes, are not visible either."
+      : paint.bad(
+          `${length === 1 ? "This lock is" : `These ${length} locks are`} on the nodes: after init, a second client could acquire ${length === 1 ? "it" : "each"} while it is held.`,
+        ),
+  );
+  for (const line of missing) out.line(paint.bad(`${line}: locks on the other nodes are not visible here.`));
+  if (missing.length > 0) out.line(NAME_ALL);
+  for (const line of scanWarnings(view)) out.error(line);
+}
+
+const NAME_ALL =
+  "Name all nodes of the fleet: after init of a part, a second client could acquire a held lock. If the others are no longer in use, give --these-are-all.";
+
+function effectOn({ answered, state, trouble, detail }: NodeView): string {
+  if (!answered) return `not reach it: ${printable(trouble ?? detail)}`;
+  switch (state) {
+    case "admitted":
+      return "declare it new; it votes already";
+    case "quarantined":
+      return "end its quarantine";
+    case "unadmitted":
+    case "connecting":
+      return "admit it: it votes at once";
+    case "excluded":
+    case "unreachable":
+      return `not admit it: ${printable(detail)}`;
+  }
+}

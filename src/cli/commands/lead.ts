@@ -1,0 +1,109 @@
+/** `holdfast lead`: runs a command on one of several machines. If that one dies or is cut off, another takes over. */
+import { setTimeout as sleep } from "node:timers/promises";
+
+import type { Locker, Term } from "../../index.ts";
+import { codeOfSignal } from "../../lab/usage.ts";
+import type { Command } from "../command.ts";
+import { EXIT, UsageError } from "../exit.ts";
+import {
+  atCommand,
+  duration,
+  isGiven,
+  lockerOptions,
+  NODE_FLAGS,
+  parsed,
+  wholeCommand,
+  withLocker,
+} from "../flags.ts";
+import { graceTerms } from "../job/grace.ts";
+import { Job, type JobEnd } from "../job/job.ts";
+import { printable } from "../output/layout.ts";
+import { isQuit, Signals } from "../job/signals.ts";
+import type { Terminal } from "../output/terminal.ts";
+
+const HELP = `usage: holdfast lead --key KEY [options] -- COMMAND [ARGS]
+
+Leader election: start this on several machines. The leader runs your command,
+the others wait. If the leader crashes, another machine takes over within one
+ttl. If the leader loses its lock, it stops your command and waits again.
+
+  --key KEY       the key of the election
+  --value TEXT    what the leader publishes, such as its address (default: host
+                  name and process id). holdfast inspect KEY shows it
+  --grace 5s      time between SIGTERM and SIGKILL (default 5s). It is shortened
+                  if it does not fit into the ttl
+  --ttl 10s       another machine takes over within this time (default: ttlMs, or
+                  10s). A larger maxTtlMs lets holdfast raise it, so that the
+                  leader survives a longer outage
+  --quiet         write nothing to stderr
+  and --nodes, --mode, --config (see holdfast --help)
+
+Your command has these variables in its environment:
+  HOLDFAST_TERM     the fencing token of the term, larger than that of every
+                    earlier leader. Send it with every write, and let the
+                    database reject a smaller one
+  HOLDFAST_KEY, HOLDFAST_FENCE, HOLDFAST_HOLDER   as with holdfast run
+
+When your command ends, another machine leads. Let it run until it gets SIGTERM.
+
+exit codes: that of your command; 128 + n if signal n ended it, or came while
+another machine led; ${EXIT.unreachable} too few nodes answer, and waiting will not help; 127
+command not found
+
+  holdfast lead --key scheduler --value "$(hostname)" -- node scheduler.mjs`;
+
+export const leadCommand: Command = {
+  help: HELP,
+  run,
+};
+
+async function run(args: readonly string[], out: Terminal): Promise<number> {
+  const [flags, command] = atCommand(args);
+  const { values, positionals } = parsed(flags, {
+    ...NODE_FLAGS,
+    key: { type: "string", multiple: true },
+    value: { type: "string" },
+    grace: { type: "string", default: "5s" },
+    quiet: { type: "boolean", default: false },
+  });
+  const { value } = values;
+  const [key, ...others] = values.key ?? [];
+  if (key === undefined) throw new UsageError("no key: give --key KEY");
+  if (others.length > 0) throw new UsageError("an election has one key: give --key once");
+  const [program, ...programArgs] = wholeCommand(positionals, command);
+  const grace = { graceMs: duration("--grace", values.grace), isAsked: isGiven("--grace", flags) };
+  const { graceMs, ttlMs, notice } = graceTerms(lockerOptions(values), grace);
+  const remark = (text: string) => (values.quiet ? undefined : out.error(`holdfast: ${text}`));
+  if (notice !== undefined) remark(notice);
+
+  const work = async (locker: Locker): Promise<number> => {
+    const interrupted = new AbortController();
+    const interrupt = (signal: NodeJS.Signals): void => interrupted.abort(signal);
+    const onSignal = (signal: NodeJS.Signals, isEnding: boolean): void => {
+      if (isEnding || isQuit(signal)) interrupt(signal);
+    };
+    const signals = new Signals(interrupt);
+    const { signal } = interrupted;
+    const terms = { ttlMs, graceMs, remark, signals, onSignal, interrupted: signal };
+    const serve = async ({ lease, term }: Term): Promise<JobEnd> => {
+      const end = await new Job(lease, terms).run(program, programArgs, { HOLDFAST_TERM: String(term) });
+      signals.handler = interrupt;
+      return end;
+    };
+    try {
+      remark(`is a candidate for ${printable(key)}`);
+      for (;;) {
+        const end = await locker.lead(key, serve, { value, ttlMs, signal });
+        if (end?.isLost === false) return end.code;
+        if (signal.aborted) return codeOfSignal(signal.reason as NodeJS.Signals);
+        // This leader could not extend its lock. Give a candidate with a better connection a head start.
+        await sleep(PAUSE_MS, undefined, { signal }).catch(() => {});
+      }
+    } finally {
+      signals.stop();
+    }
+  };
+  return withLocker(values, work);
+}
+
+const PAUSE_MS = 500;

@@ -1,0 +1,188 @@
+/** `holdfast release`: releases locks that other clients hold. */
+import type { Locker } from "../../index.ts";
+import { printableJson } from "../../text.ts";
+import type { Command } from "../command.ts";
+import { EXIT, UsageError } from "../exit.ts";
+import { NODE_FLAGS, oneKey, parsed, withLocker } from "../flags.ts";
+import { FleetReader } from "../fleet/fleet-reader.ts";
+import { type FleetView, type LockView, plainLock, readersOf, sorted } from "../fleet/fleet-view.ts";
+import { lifetime, whyUnknown } from "./inspect/inspect.ts";
+import { printable } from "../output/layout.ts";
+import { FILTER_FLAGS, lockTable, seen, wanted } from "./list.ts";
+import { scanWarnings, ownerOf } from "../output/lock-rows.ts";
+import { holdersOf, forceRelease, type ShownLock } from "../fleet/force-release.ts";
+import type { Terminal } from "../output/terminal.ts";
+
+const HELP = `usage: holdfast release KEY --force [--yes] [--dry-run] [--json] [--nodes ...]
+       holdfast release --prefix TEXT --force ...
+       holdfast release --owner NAME --force ...
+
+Releases a lock that another client holds, on all nodes, and notifies the next
+waiting client. Use it only if the holder is certainly dead and you cannot wait
+for the ttl: a live holder notices the loss at its next extension, and may write
+until then.
+
+  --prefix TEXT   all locks whose keys begin with TEXT
+  --owner NAME    all locks of this owner; * matches any text ('web-3:*'). With
+                  --prefix: only locks that match both
+  --dry-run       only show which locks would be released
+  --force         required
+  --yes           skip the confirmation
+
+A lock that another client has acquired meanwhile stays. Of a shared lock, only
+the readers that held it at the start are released.
+
+exit codes: 0 the lock is released, or was free; ${EXIT.failed} some locks are not released;
+${EXIT.unreachable} too few nodes answered, and nothing was released`;
+
+export const releaseCommand: Command = {
+  help: HELP,
+  run: async (args, out) => {
+    const { values, positionals } = parsed(args, {
+      ...NODE_FLAGS,
+      ...FILTER_FLAGS,
+      force: { type: "boolean", default: false },
+      yes: { type: "boolean", default: false },
+      "dry-run": { type: "boolean", default: false },
+    });
+    const { prefix, owner } = values;
+    if (prefix === "" || owner === "") throw new UsageError("--prefix and --owner must not be empty");
+    const isOne = prefix === undefined && owner === undefined;
+    const key = isOne ? oneKey(positionals) : undefined;
+    if (!isOne && positionals.length > 0)
+      throw new UsageError("give a KEY, or --prefix and --owner, but not both");
+    const isDry = values["dry-run"];
+    if (!values.force && !isDry)
+      throw new UsageError("release takes locks from their holders: give --force to confirm, or --dry-run");
+    const terms: Terms = { ...values, prefix, owner, isDry, out };
+    const work = async (locker: Locker, { ttlMs = 10_000, ...options }: Parameters<Work>[1]) => {
+      if (key !== undefined) return releaseOne(key, locker, ttlMs, terms);
+      await using reader = await FleetReader.of(locker, options);
+      return await releaseMany(wanted(await seen(reader, out), { prefix, owner }), locker, ttlMs, terms);
+    };
+    return withLocker(values, work, isDry ? { readOnly: true } : {});
+  },
+};
+
+type Work = Parameters<typeof withLocker>[1];
+
+interface Terms {
+  readonly prefix: string | undefined;
+  readonly owner: string | undefined;
+  readonly isDry: boolean;
+  readonly yes: boolean;
+  readonly json: boolean;
+  readonly out: Terminal;
+}
+
+async function releaseOne(
+  key: string,
+  locker: Locker,
+  ttlMs: number,
+  { isDry, yes, json, out }: Terms,
+): Promise<number> {
+  const inspection = await locker.inspect(key);
+  const { state, holder, remainingMs, largestFence } = inspection;
+  const readers = inspection.readers.map((reader) => reader.holder);
+  const print = (outcome: string, by: string | undefined) =>
+    out.line(
+      json
+        ? printableJson({ key, outcome, holder: by ?? null, ...(isDry ? { dryRun: true } : {}) })
+        : `${printable(key)}: ${outcome}`,
+    );
+  if (state === "unknown") {
+    print(`unknown: ${whyUnknown(inspection)}`, undefined);
+    return EXIT.unreachable;
+  }
+  if (holder === undefined) {
+    print("free already", undefined);
+    return EXIT.ok;
+  }
+  const endsAtMs = performance.now() + remainingMs;
+  const what = `held by ${holdersOf(holder, readers)} for ${lifetime(remainingMs)}`;
+  if (isDry) {
+    print(json ? "would be released" : `would be released, ${what}`, holder);
+    return EXIT.ok;
+  }
+  if (!(await isConfirmed(`Release ${printable(key)}, ${what}?`, yes, out))) {
+    print("left as it is", holder);
+    return EXIT.failed;
+  }
+  const lock = { key, holder, readers, largestFence, endsAtMs, ttlMs };
+  const { outcome, isDone } = await forceRelease(locker, lock);
+  print(outcome, holder);
+  return isDone ? EXIT.ok : EXIT.failed;
+}
+
+async function releaseMany(
+  view: FleetView,
+  locker: Locker,
+  ttlMs: number,
+  { owner, isDry, yes, json, out }: Terms,
+): Promise<number> {
+  if (!view.isComplete) {
+    for (const line of scanWarnings(view)) out.error(line);
+    out.error("Nothing was released. Try again when a majority of the nodes answers.");
+    return EXIT.unreachable;
+  }
+  const locks = sorted(view.locks, "key");
+  const shownAtMs = performance.now();
+  if (!json) for (const line of lockTable(view, "key", out)) out.line(line);
+  const count = `${locks.length} ${locks.length === 1 ? "lock" : "locks"}`;
+  if (isDry || locks.length === 0) {
+    const words = locks.length === 0 ? "no such lock: nothing to release" : `${count} would be released`;
+    out.line(json ? printableJson({ dryRun: isDry, locks: locks.map(plainLock) }) : words);
+    return EXIT.ok;
+  }
+  if (!(await isConfirmed(`Release ${locks.length === 1 ? "this lock" : `these ${count}`}?`, yes, out))) {
+    out.error("Cancelled: nothing was released.");
+    return EXIT.failed;
+  }
+  return releaseAll(locks, locker, { ttlMs, shownAtMs, owner, json, out });
+}
+
+/** With --owner, only that owner's readers of a shared lock are released. */
+function sharersOf({ readers }: LockView, owner: string | undefined): Pick<ShownLock, "readers" | "staying"> {
+  const own = owner === undefined ? readers : readersOf({ readers }, owner);
+  // The pattern matched the placeholder value, which stands for all readers.
+  if (own.length === 0) return { readers };
+  return { readers: own, staying: readers.filter((reader) => !own.includes(reader)) };
+}
+
+/** Releases one lock at a time, so that the output is accurate after an interruption. */
+async function releaseAll(
+  locks: readonly LockView[],
+  locker: Locker,
+  {
+    ttlMs,
+    shownAtMs,
+    owner,
+    json,
+    out,
+  }: Pick<Terms, "json" | "out" | "owner"> & { readonly ttlMs: number; readonly shownAtMs: number },
+): Promise<number> {
+  const results: { key: string; outcome: string; holder: string }[] = [];
+  let failed = 0;
+  for (const lock of locks) {
+    const { key, holder } = lock;
+    const { outcome, isDone } = await forceRelease(locker, {
+      ...lock,
+      ...sharersOf(lock, owner),
+      ttlMs,
+      endsAtMs: shownAtMs + lock.remainingMs,
+    });
+    if (!isDone) failed++;
+    results.push({ key, outcome, holder });
+    if (!json) out.line(`${printable(key)}: ${outcome} (${ownerOf(lock)})`);
+  }
+  if (json) out.line(printableJson({ locks: results }));
+  else out.line(`${locks.length - failed} of ${locks.length} released`);
+  return failed === 0 ? EXIT.ok : EXIT.failed;
+}
+
+async function isConfirmed(question: string, yes: boolean, out: Terminal): Promise<boolean> {
+  const answer = yes || (await out.ask(question));
+  if (answer === undefined)
+    throw new UsageError("cannot ask for confirmation without a terminal: give --yes");
+  return answer;
+}

@@ -1,0 +1,279 @@
+/** `holdfast serve`: a live, read-only web page of the fleet, with metrics. */
+import { randomBytes } from "node:crypto";
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
+
+import { messageOf, printable } from "../../../text.ts";
+import type { Command } from "../../command.ts";
+import { argument, EXIT, UsageError } from "../../exit.ts";
+import { duration, lockerOptions, NODE_FLAGS, parsed } from "../../flags.ts";
+import type { FleetReader } from "../../fleet/fleet-reader.ts";
+import {
+  type FleetView,
+  hasText,
+  isSearching,
+  type Order,
+  ORDERS,
+  plainFleet,
+  sorted,
+} from "../../fleet/fleet-view.ts";
+import { FleetWatch } from "../../fleet/fleet-watch.ts";
+import { type Gate, isLoopback, judge } from "./gate.ts";
+import { metricsOf } from "./metrics.ts";
+import { pageOf } from "./page.ts";
+import type { Terminal } from "../../output/terminal.ts";
+import { withTrials } from "../../fleet/trial.ts";
+import { fleetVerdict } from "../../fleet/verdict.ts";
+import { variable } from "../../../variables.ts";
+
+const HELP = `usage: holdfast serve [--port 7379] [--host 127.0.0.1] [--name NAME]
+                      [--token TOKEN] [--every 2s] [--nodes ...]
+
+Shows nodes and locks live on a read-only web page. /fleet.json has the same as
+JSON, /metrics is for Prometheus. Takes a test lock on each node every 3 s. With
+a read-only user it takes none, and reports what it can read. Ctrl-C ends it.
+
+  --port 7379    port; 0 for any free one (default 7379)
+  --host ADDR    address to listen on (default 127.0.0.1: only this machine)
+  --token TOKEN  the access token, required if other machines can connect. ps
+                 shows it, but not HOLDFAST_SERVE_TOKEN in the environment. Open
+                 /?token=TOKEN in a browser; other clients send the header
+                 Authorization: Bearer TOKEN
+  --name NAME    accept this host name, besides localhost and IP addresses; for
+                 several: --name A --name B
+  --every 2s     polling interval (default 2s, at least 100ms)
+
+The page uses HTTP, not HTTPS. For access from other machines, put an HTTPS
+proxy in front, or use ssh -L 7379:127.0.0.1:7379.
+
+exit codes: 0 ended by a signal; ${EXIT.failed} cannot listen on this address`;
+
+const EVERY_MS_MIN = 100;
+/** A shorter token could be guessed. */
+const TOKEN_LENGTH_MIN = 16;
+const PORT_MAX = 65_535;
+
+export const serveCommand: Command = {
+  help: HELP,
+  run: async (args, out) => {
+    const { values, positionals } = parsed(args, {
+      ...NODE_FLAGS,
+      port: { type: "string", default: "7379" },
+      host: { type: "string", default: "127.0.0.1" },
+      name: { type: "string", multiple: true, default: [] },
+      token: { type: "string" },
+      every: { type: "string", default: "2s" },
+    });
+    if (positionals.length > 0) throw new UsageError(`unexpected ${argument(positionals[0])}`);
+    const { host } = values;
+    const port = portOf(values.port);
+    const gate: Gate = {
+      names: new Set([host, ...values.name].map((each) => each.toLowerCase())),
+      token: tokenFor(host, values.token ?? variable("HOLDFAST_SERVE_TOKEN")),
+    };
+    const everyMs = Math.max(EVERY_MS_MIN, duration("--every", values.every));
+    return withTrials(lockerOptions(values), (reader) =>
+      new Page(gate, out).serve(reader, everyMs, host, port),
+    );
+  },
+};
+
+function portOf(text: string): number {
+  const port = Number(text);
+  if (text.trim() === "" || !Number.isInteger(port) || port < 0 || port > PORT_MAX)
+    throw new UsageError(`--port must be a number from 0 to ${PORT_MAX}, got ${argument(text)}`);
+  return port;
+}
+
+function tokenFor(host: string, token: string | undefined): string | undefined {
+  if (token === undefined || token === "") {
+    if (isLoopback(host)) return undefined;
+    throw new UsageError(
+      `other machines can connect to ${host}: give a token (HOLDFAST_SERVE_TOKEN or --token), or listen on 127.0.0.1`,
+    );
+  }
+  if (token.length < TOKEN_LENGTH_MIN || /\s/.test(token))
+    throw new UsageError(`the token must have ${TOKEN_LENGTH_MIN} characters or more, and no space`);
+  return token;
+}
+
+/** Upper bound of open event streams. */
+const READERS_MAX = 100;
+/** Locks shown on the page. The count and the filter still cover all. */
+const LOCKS_MAX = 500;
+/** Responses cached until the next poll, so that tabs with the same filter share one. */
+const ANSWERS_MAX = 100;
+
+class Page {
+  readonly #gate: Gate;
+  readonly #out: Terminal;
+  readonly #readers = new Set<ServerResponse>();
+  readonly #answers = new Map<string, string>();
+  #view: FleetView | undefined;
+  #everyMs = 0;
+
+  constructor(gate: Gate, out: Terminal) {
+    this.#gate = gate;
+    this.#out = out;
+  }
+
+  async serve(reader: FleetReader, everyMs: number, host: string, port: number): Promise<number> {
+    this.#everyMs = everyMs;
+    const server = createServer((request, response) => this.#answer(request, response));
+    try {
+      await listening(server, host, port);
+    } catch (error) {
+      this.#out.error(`holdfast serve: ${messageOf(error)}; choose another --port or --host`);
+      return EXIT.failed;
+    }
+    const { port: taken } = server.address() as AddressInfo;
+    this.#out.line(`http://${host.includes(":") ? `[${host}]` : host}:${taken}/`);
+    const watch = new FleetWatch(reader, everyMs, (view) => this.#show(view));
+    const stop = (): void => watch.stop();
+    for (const signal of SIGNALS) process.on(signal, stop);
+    try {
+      await watch.run();
+    } finally {
+      for (const signal of SIGNALS) process.off(signal, stop);
+      server.closeAllConnections();
+      await new Promise((resolve) => server.close(resolve));
+    }
+    return EXIT.ok;
+  }
+
+  #show(view: FleetView): void {
+    this.#view = view;
+    this.#answers.clear();
+    if (this.#readers.size === 0) return;
+    const event = eventOf(view);
+    // A slow client skips this event.
+    for (const each of this.#readers) if (!each.writableNeedDrain) each.write(event);
+  }
+
+  #answer(request: IncomingMessage, response: ServerResponse): void {
+    const url = addressOf(request);
+    const { host, authorization, cookie } = request.headers;
+    const path = url.pathname;
+    const token = url.searchParams.get("token") ?? undefined;
+    const verdict = judge({ method: request.method, path, host, authorization, cookie, token }, this.#gate);
+    for (const [name, value] of HEADERS) response.setHeader(name, value);
+    switch (verdict.kind) {
+      case "refused":
+        return text(response, verdict.status, `${verdict.reason}\n`);
+      case "cookie":
+        response.setHeader("set-cookie", verdict.cookie);
+        response.writeHead(303, { location: "/" }).end();
+        return;
+      case "welcome":
+        if (path === "/events" && request.headers.accept === JSON_TYPE)
+          return this.#once(url.searchParams, response);
+        return this.#route(path, response);
+    }
+  }
+
+  #route(path: string, response: ServerResponse): void {
+    const view = this.#view;
+    if (path === "/") return this.#page(response);
+    if (path === "/events") return this.#follow(response);
+    if (path !== "/fleet.json" && path !== "/metrics") return text(response, 404, "not found\n");
+    if (view === undefined)
+      return text(response, 503, "the first poll of the nodes has not finished: retry in a second\n");
+    if (path === "/metrics") return text(response, 200, metricsOf(view), "text/plain; version=0.0.4");
+    text(response, 200, `${JSON.stringify(plainFleet(view))}\n`, JSON_TYPE);
+  }
+
+  /** The page polls instead of streaming: a browser's six connections per host would allow only six tabs. */
+  #once(query: URLSearchParams, response: ServerResponse): void {
+    const view = this.#view;
+    if (view === undefined) return void response.writeHead(204).end();
+    const choice = choiceIn(query);
+    const name = JSON.stringify(choice);
+    const answer = this.#answers.get(name) ?? shown(view, choice, { everyMs: this.#everyMs });
+    if (this.#answers.size < ANSWERS_MAX) this.#answers.set(name, answer);
+    text(response, 200, answer, JSON_TYPE);
+  }
+
+  #page(response: ServerResponse): void {
+    const nonce = randomBytes(16).toString("base64");
+    response.setHeader(
+      "content-security-policy",
+      `default-src 'none'; script-src 'nonce-${nonce}'; style-src 'nonce-${nonce}'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'`,
+    );
+    text(response, 200, pageOf(nonce), "text/html");
+  }
+
+  #follow(response: ServerResponse): void {
+    if (this.#readers.size >= READERS_MAX)
+      return text(response, 503, "too many open event streams: close one, or poll /fleet.json\n");
+    response.writeHead(200, { "content-type": "text/event-stream; charset=utf-8" });
+    this.#readers.add(response);
+    response.on("close", () => this.#readers.delete(response)).on("error", () => response.destroy());
+    response.write(this.#view === undefined ? ": asking the nodes\n\n" : eventOf(this.#view));
+  }
+}
+
+const JSON_TYPE = "application/json";
+const SIGNALS: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP"];
+
+/** Forbids caching, framing, referrers and cross-origin reads. */
+const HEADERS: readonly (readonly [string, string])[] = [
+  ["cache-control", "no-store"],
+  ["x-content-type-options", "nosniff"],
+  ["x-frame-options", "DENY"],
+  ["referrer-policy", "no-referrer"],
+  ["cross-origin-resource-policy", "same-origin"],
+];
+
+function text(response: ServerResponse, status: number, body: string, type = "text/plain"): void {
+  response.writeHead(status, { "content-type": `${type}; charset=utf-8` }).end(body);
+}
+
+/** An invalid URL maps to a path that gives 404. */
+function addressOf({ url = "" }: IncomingMessage): URL {
+  try {
+    return new URL(url, "http://page");
+  } catch {
+    return new URL("http://page/unreadable");
+  }
+}
+
+interface Choice {
+  readonly filter: string;
+  readonly order: Order;
+}
+
+function choiceIn(query: URLSearchParams): Choice {
+  const order = ORDERS.find((each) => each === query.get("order")) ?? "age";
+  return { filter: query.get("filter") ?? "", order };
+}
+
+function eventOf(view: FleetView): string {
+  return `data: ${shown(view, { filter: "", order: "age" })}\n\n`;
+}
+
+/** `matchCount` counts all matching locks, including those beyond `LOCKS_MAX`. */
+function shown(view: FleetView, { filter, order }: Choice, more: object = {}): string {
+  const matching = view.locks.filter((lock) => hasText(lock, filter));
+  const locks = sorted(matching, order).slice(0, LOCKS_MAX);
+  const all = {
+    ...plainFleet({ ...view, locks }),
+    lockCount: view.locks.length,
+    matchCount: matching.length,
+    waiting: view.locks.reduce((sum, lock) => sum + lock.waiting, 0),
+    searching: isSearching(view),
+    verdict: fleetVerdict(view.nodes),
+    ...more,
+  };
+  // Escapes control characters for display. /fleet.json keeps the raw text.
+  return JSON.stringify(all, (_, value: unknown) => (typeof value === "string" ? printable(value) : value));
+}
+
+function listening(server: Server, host: string, port: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    server.once("error", reject);
+    server.listen(port, host, () => {
+      server.off("error", reject);
+      resolve();
+    });
+  });
+}

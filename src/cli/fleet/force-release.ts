@@ -1,0 +1,93 @@
+/**
+ * Force-releases a lock by adopting it first, so that no request in flight can restore it. Only the holder that the operator saw
+ * is affected: a later holder keeps the lock (S7).
+ */
+import { LeaseLostError, type Locker } from "../../index.ts";
+import { fenceIn } from "../../node/holder-parts.ts";
+import { READERS } from "../../node/memory/readers.ts";
+import { messageOf } from "../../text.ts";
+import type { LockView } from "./fleet-view.ts";
+import { printable } from "../output/layout.ts";
+
+/** The lock as it was shown to the operator. */
+export interface ShownLock extends Pick<LockView, "key" | "holder"> {
+  /** The readers to release. */
+  readonly readers?: readonly string[];
+  /** The readers that keep the lock. */
+  readonly staying?: readonly string[];
+  /** The key's largest fence on any node. */
+  readonly largestFence: number;
+  /** The expiry on this process's clock. Omit it if the release follows the reading at once. */
+  readonly endsAtMs?: number;
+  readonly ttlMs: number;
+}
+
+interface ReleaseResult {
+  readonly outcome: string;
+  /** Whether all the holders that were shown are gone. */
+  readonly isDone: boolean;
+}
+
+const GONE: ReleaseResult = {
+  outcome: "not held any more, and what was left of it is deleted",
+  isDone: true,
+};
+
+/** Names the readers of a shared lock, or else the holder. */
+export function holdersOf(holder: string, readers: readonly string[]): string {
+  return (readers.length > 0 ? readers : [holder]).map(printable).join(" and ");
+}
+
+export async function forceRelease(locker: Locker, lock: ShownLock): Promise<ReleaseResult> {
+  try {
+    if (lock.holder === READERS) return await releaseReaders(locker, lock);
+    if (!(await isTheSame(locker, lock)))
+      return { outcome: "left as it is: it may have been extended or taken anew meanwhile", isDone: false };
+    return await releaseHolder(locker, lock.holder, lock);
+  } catch (error) {
+    return { outcome: `not released: ${messageOf(error)}`, isDone: false };
+  }
+}
+
+/** The key has only a placeholder, so each reader is released by its own holder value. */
+async function releaseReaders(locker: Locker, lock: ShownLock): Promise<ReleaseResult> {
+  const ends: ReleaseResult[] = [];
+  for (const reader of lock.readers ?? []) ends.push(await releaseHolder(locker, reader, lock));
+  const { readers } = await locker.inspect(lock.key);
+  const later = readers.filter(({ holder }) => lock.staying?.includes(holder) !== true).length;
+  const failed = ends.find(({ isDone }) => !isDone);
+  if (failed !== undefined) return failed;
+  const outcome = ends.some((end) => end !== GONE) ? "released" : GONE.outcome;
+  const newcomers = later === 1 ? "1 reader came later, and stays" : `${later} readers came later, and stay`;
+  return { outcome: later === 0 ? outcome : `${outcome}; ${newcomers}`, isDone: true };
+}
+
+async function releaseHolder(
+  locker: Locker,
+  holder: string,
+  { key, holder: value, largestFence, ttlMs }: ShownLock,
+): Promise<ReleaseResult> {
+  const fence = fenceIn(holder) ?? largestFence;
+  // The nodes' fences can be below the holder's after a reset or a deleted record.
+  const token = { keys: [key], holder, fence, proposal: Math.max(fence, largestFence), ttlMs };
+  try {
+    const shared = value === READERS ? { shared: [key] } : {};
+    const lease = await locker.adopt({ ...token, ...shared }, { minValidityMs: 0 });
+    const { outcome } = await lease.release();
+    return { outcome, isDone: outcome === "released" };
+  } catch (error) {
+    if (error instanceof LeaseLostError) return GONE;
+    throw error;
+  }
+}
+
+/** Tolerance for comparing two ttl readings taken on different clocks. */
+const READING_MS = 250;
+
+/** Other libraries may reuse one value for every lock, so only a later expiry reveals a new holder. */
+async function isTheSame(locker: Locker, { key, holder, endsAtMs }: ShownLock): Promise<boolean> {
+  if (endsAtMs === undefined || fenceIn(holder) !== undefined) return true;
+  const seen = await locker.inspect(key);
+  if (seen.state === "unknown") return false;
+  return seen.holder !== holder || performance.now() + seen.remainingMs <= endsAtMs + READING_MS;
+}

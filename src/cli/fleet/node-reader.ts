@@ -1,0 +1,326 @@
+/** Reads the clock and the locks of one node, with read-only commands. */
+import { setTimeout as sleep } from "node:timers/promises";
+
+import type { Redis, RedisOptions } from "ioredis";
+
+import type { NodeInput } from "../../index.ts";
+import { fenceKey, readersKey } from "../../node/key-names.ts";
+import { FENCE_KEY_PATTERN, lockOfFence, PROBE_PREFIX, queueKey } from "../../node/key-scan.ts";
+import { keySnapshotOf } from "../../node/memory/lock-record.ts";
+import { READERS } from "../../node/memory/readers.ts";
+import { keyPrefixOf } from "../../redis/ioredis-dialler.ts";
+import { FenceFeed } from "./fence-feed.ts";
+import type { KeyReading, NodeView } from "./fleet-view.ts";
+import { clientOf, isTimeout, nameOf, TIMEOUT_MS, reasonOf } from "./node-client.ts";
+import { type NodeHealth, bestReason } from "./verdict.ts";
+
+/** COUNT of one SCAN: about 0.1 ms of server time. */
+const PAGE_KEYS = 500;
+/** Further waiters of a queue are only counted. */
+const QUEUE_READ_MAX = 100;
+const RECONNECT_MS = 500;
+/** Reconnects forever. Commands fail at once while the node is down. */
+const PERSISTENT: RedisOptions = {
+  enableOfflineQueue: false,
+  enableReadyCheck: false,
+  protocol: 2,
+  retryStrategy: () => RECONNECT_MS,
+  sentinelRetryStrategy: () => RECONNECT_MS,
+};
+
+export interface Progress {
+  readonly node: string;
+  readonly scanned: number;
+  /** DBSIZE; undefined if the server refuses it. */
+  readonly of: number | undefined;
+  /** Locks found so far on all nodes. */
+  readonly found: number;
+}
+
+export interface ScanOptions {
+  readonly signal?: AbortSignal;
+  readonly progress?: (progress: Progress) => void;
+  /** Also opens the fence feed, which reports later locks. */
+  readonly follows?: boolean;
+}
+
+/** Collects keys as they are found. */
+interface KeySink {
+  readonly size: number;
+  add(key: string): void;
+}
+
+interface Page {
+  readonly next: string;
+  readonly keys: readonly string[];
+  readonly locked: readonly string[];
+}
+
+export class NodeReader {
+  readonly name: string;
+  /** The `keyPrefix` of the user's client. */
+  readonly #prefix: string;
+  readonly #input: NodeInput;
+  readonly #client: Redis;
+  readonly #isCluster: boolean;
+  #trouble: string | undefined = "not connected yet";
+  #lastError = "";
+  /** Whether the last scan covered all keys. */
+  isScanned = false;
+  /** The number of pages in the last scan. */
+  pages = 0;
+  #feed: FenceFeed | undefined;
+  #refusesFeed = false;
+  /** The feed, if it was open throughout a scan: together they miss no lock. */
+  #wholeFeed: FenceFeed | undefined;
+  #timeRequest: Promise<void> | undefined;
+  #latencyMs: number | undefined;
+  /** The node's clock minus ours. */
+  offsetMs: number | undefined;
+  #nowUs = 0;
+
+  constructor(input: NodeInput, isCluster: boolean) {
+    this.#input = input;
+    this.#client = clientOf(input, PERSISTENT);
+    this.#isCluster = isCluster;
+    this.#prefix = keyPrefixOf(input);
+    this.name = nameOf(this.#client);
+    this.#client.on("error", (error: Error) => (this.#lastError = reasonOf(error)));
+  }
+
+  /** Resolves once the connection is ready, has failed or has timed out. */
+  async opened(): Promise<void> {
+    const timeout = new AbortController();
+    await Promise.race([
+      this.#client.connect().catch(() => {}),
+      sleep(TIMEOUT_MS, undefined, { signal: timeout.signal }).catch(() => {}),
+    ]);
+    timeout.abort();
+  }
+
+  close(): void {
+    this.#feed?.close();
+    this.#client.disconnect();
+  }
+
+  /** Measures latency and clock offset with TIME. */
+  async readTime(): Promise<void> {
+    const asked = performance.now();
+    const answer = await this.#request(() => this.#client.time());
+    if (answer === undefined) {
+      [this.#latencyMs, this.offsetMs] = [undefined, undefined];
+      return;
+    }
+    const answered = performance.now();
+    this.#latencyMs = answered - asked;
+    this.#nowUs = Number(answer[0]) * 1_000_000 + Number(answer[1]);
+    this.offsetMs = this.#nowUs / 1_000 - (performance.timeOrigin + (asked + answered) / 2);
+  }
+
+  /** After `ms` the node counts as silent. The request stays pending, and the next call reuses it. */
+  async readTimeWithin(ms: number): Promise<void> {
+    this.#timeRequest ??= this.readTime().finally(() => (this.#timeRequest = undefined));
+    const timeout = new AbortController();
+    const isLate = await Promise.race([
+      this.#timeRequest.then(() => false),
+      sleep(ms, true, { signal: timeout.signal }).catch(() => false),
+    ]);
+    timeout.abort();
+    if (isLate) [this.#trouble, this.#latencyMs] = [`no answer within ${ms} ms`, undefined];
+  }
+
+  view(shard: string, health: NodeHealth, skewMs: number | undefined): NodeView {
+    const [trouble, latencyMs] = [this.#trouble && bestReason(this.#trouble, health), this.#latencyMs];
+    const answered = trouble === undefined;
+    // Only a failed TIME overrules the trial: a node that refuses SCAN still grants locks.
+    const votes = health.votes && latencyMs !== undefined;
+    return { ...health, votes, shard, answered, trouble, latencyMs, skewMs, isScanned: this.isScanned };
+  }
+
+  /** Whether the feed reports every lock acquired since the last scan. */
+  get hasFullFeed(): boolean {
+    return this.#wholeFeed?.isOpen === true;
+  }
+
+  /** Scans the node, and adds the keys of its locks without the prefix. */
+  async find(prefix: string, found: KeySink, pass: ScanOptions): Promise<void> {
+    await this.readTime();
+    if (this.#trouble === undefined && pass.follows === true) await this.#follow();
+    this.isScanned = this.#trouble === undefined && (await this.#scanned(prefix, found, pass));
+  }
+
+  async #follow(): Promise<void> {
+    if (this.#feed?.isOpen === true || this.#refusesFeed) return;
+    try {
+      this.#feed = await FenceFeed.open(this.#input, this.#client);
+    } catch (error) {
+      // Retry after a network error, but not after the server has refused.
+      this.#refusesFeed = error instanceof Error && error.name === "ReplyError";
+    }
+  }
+
+  /** Adds the locks that the feed has reported since the last call. */
+  async readFeed(prefix: string, found: KeySink): Promise<void> {
+    const feed = this.#feed;
+    if (this.#trouble !== undefined || feed?.isOpen !== true) return;
+    const fences = feed.drain();
+    for (let start = 0; start < fences.length; start += PAGE_KEYS) {
+      const keys = this.#keysOf(fences.slice(start, start + PAGE_KEYS), this.#prefix + prefix);
+      const locked = await this.#locked(keys, this.#prefix + prefix);
+      // The feed will not repeat these keys. Closing it forces a scan.
+      if (locked === undefined) return feed.close();
+      for (const key of locked) found.add(key);
+    }
+  }
+
+  /** Pauses after each page for the time the page took, so the scan runs at most half of the time. */
+  async #scanned(prefix: string, found: KeySink, { signal, progress }: ScanOptions): Promise<boolean> {
+    const report = await this.#meter(found, progress);
+    const feed = this.#feed;
+    let [cursor, pages, isWhole] = ["0", 0, true];
+    do {
+      const began = performance.now();
+      const page = await this.#page(cursor, this.#prefix + prefix);
+      if (page === undefined || signal?.aborted === true) return false;
+      cursor = page.next;
+      for (const key of page.locked) found.add(key);
+      isWhole = feed?.coversAll(page.keys) === true && isWhole;
+      report(++pages);
+      await sleep(performance.now() - began);
+    } while (cursor !== "0");
+    this.pages = pages;
+    this.#wholeFeed = isWhole ? feed : undefined;
+    return true;
+  }
+
+  async #meter(found: KeySink, progress: ScanOptions["progress"]): Promise<(pages: number) => void> {
+    if (progress === undefined) return () => {};
+    const of = await this.#client.dbsize().catch(() => undefined);
+    return (pages) => {
+      const scanned = Math.min(pages * PAGE_KEYS, of ?? Infinity);
+      progress({ node: this.name, scanned, of, found: found.size });
+    };
+  }
+
+  /** `keys` has every key with a fence on the page; `locked` has the held ones, without the prefix. */
+  async #page(cursor: string, prefix: string): Promise<Page | undefined> {
+    const page = await this.#request(() =>
+      this.#client.scan(cursor, "MATCH", FENCE_KEY_PATTERN, "COUNT", PAGE_KEYS),
+    );
+    if (page === undefined) return undefined;
+    const keys = this.#keysOf(page[1], prefix);
+    const locked = await this.#locked(keys, prefix);
+    return locked === undefined ? undefined : { next: page[0], keys, locked };
+  }
+
+  #keysOf(fences: readonly string[], prefix: string): string[] {
+    return fences.flatMap((fence) => {
+      const key = lockOfFence(fence);
+      const isWanted = key?.startsWith(prefix) === true && !key.startsWith(this.#prefix + PROBE_PREFIX);
+      return isWanted ? [key] : [];
+    });
+  }
+
+  /** Keeps only held keys: a fence can outlive its lock by a day (N10). */
+  async #locked(keys: readonly string[], prefix: string): Promise<string[] | undefined> {
+    if (keys.length === 0) return [];
+    const values = await this.#request(() => this.#values([...keys, ...keys.map(fenceKey)]));
+    return values?.slice(0, keys.length).flatMap((value, index) => {
+      const { holder } = keySnapshotOf(value, 0, values[keys.length + index], this.#nowUs);
+      return holder === undefined ? [] : [(keys[index] ?? "").slice(prefix.length)];
+    });
+  }
+
+  /** Undefined if the node does not reply. */
+  async readings(keys: readonly string[]): Promise<KeyReading[] | undefined> {
+    // The last command failed: do not wait for a second timeout.
+    if (this.#trouble !== undefined || keys.length === 0) return undefined;
+    const names = keys.map((key) => this.#prefix + key);
+    const answers = await this.#request(() => this.#answersOf(names));
+    if (answers === undefined) return undefined;
+    const [holders, fences, ...rest] = answers;
+    const seen = names.map((_, index) =>
+      readingOf(
+        this.#nowUs,
+        (holders as unknown[])[index],
+        (fences as unknown[])[index],
+        rest.slice(3 * index, 3 * index + 3),
+      ),
+    );
+    return this.#withReaders(names, seen);
+  }
+
+  /** J3: a shared key has one placeholder value, and its readers are in a sorted set. */
+  async #withReaders(names: readonly string[], seen: readonly KeyReading[]): Promise<KeyReading[]> {
+    const nowMs = Math.floor(this.#nowUs / 1_000);
+    return Promise.all(
+      seen.map(async (each, index) => {
+        if (each.holder !== READERS) return each;
+        const key = readersKey(names[index] ?? "");
+        // Filtered here: BYSCORE needs Redis 6.2, and the documented ACL has no ZRANGEBYSCORE.
+        const members = scored(await this.#request(() => this.#client.zrange(key, 0, "-1", "WITHSCORES")));
+        return { ...each, readers: members.filter(([, endMs]) => endMs >= nowMs).map(([id]) => id) };
+      }),
+    );
+  }
+
+  /** MGET, unlike GET, treats a key of another type as absent. In a cluster it cannot span slots. */
+  async #values(names: readonly string[]): Promise<(string | null)[]> {
+    if (!this.#isCluster) return this.#client.mget([...names]);
+    return (await Promise.all(names.map((name) => this.#client.mget(name)))).flat();
+  }
+
+  /** Holders, fences, then PTTL, ZCARD and ZRANGE per key. A refused command yields undefined. */
+  async #answersOf(names: readonly string[]): Promise<unknown[]> {
+    const batch = this.#client.pipeline();
+    for (const name of names) {
+      const queue = queueKey(name);
+      batch
+        .pttl(name)
+        .zcard(queue)
+        .zrange(queue, 0, `${QUEUE_READ_MAX - 1}`, "WITHSCORES");
+    }
+    const [holders, fences, replies] = await Promise.all([
+      this.#values(names),
+      this.#values(names.map(fenceKey)),
+      batch.exec(),
+    ]);
+    return [holders, fences, ...(replies ?? []).map(([error, value]) => (error ? undefined : value))];
+  }
+
+  /** On failure, records the reason and resolves to undefined. */
+  async #request<T>(command: () => Promise<T>): Promise<T | undefined> {
+    try {
+      const answer = await command();
+      this.#trouble = undefined;
+      return answer;
+    } catch (error) {
+      const wasSent = this.#client.status === "ready" || isTimeout(error);
+      this.#trouble = wasSent ? reasonOf(error) : this.#lastError || "connect timed out";
+      return undefined;
+    }
+  }
+}
+
+/** The array has the replies to PTTL, ZCARD and ZRANGE. */
+function readingOf(
+  nowUs: number,
+  holder: unknown,
+  fence: unknown,
+  [pttl, length, queue]: readonly unknown[],
+): KeyReading {
+  return {
+    nowUs,
+    ...keySnapshotOf(holder, pttl, fence, nowUs),
+    waiting: typeof length === "number" ? length : 0,
+    queue: scored(queue),
+  };
+}
+
+/** Pairs the members and scores of a WITHSCORES reply. */
+function scored(reply: unknown): (readonly [member: string, score: number])[] {
+  const flat = Array.isArray(reply) ? (reply as string[]) : [];
+  return flat.flatMap((member, index) =>
+    index % 2 === 0 ? [[member, Number(flat[index + 1])] as const] : [],
+  );
+}

@@ -1,0 +1,62 @@
+/** Detects that `init` was given a part of a fleet. Locks on the other nodes are invisible, and could get a second holder. */
+import { writeEntry } from "../../fleet/list-record.ts";
+import { listTermsOf } from "../../fleet/list-watch.ts";
+import { describedList, nextEntry, type OwnList, widerLists } from "../../fleet/other-lists.ts";
+import type { LockerOptions, NodeInput } from "../../index.ts";
+import { resolveOptions, type Settings } from "../../options/settings.ts";
+import { clientOf } from "./node-client.ts";
+import { readServer, type ServerReport } from "./server-report.ts";
+
+export interface MissingNodes {
+  readonly text: string;
+  /** The other list is the even one that a change of one node passes through. */
+  readonly mayBeStep: boolean;
+}
+
+/** One finding for each node that was used with nodes that the options lack. */
+export async function missingNodes(options: LockerOptions): Promise<readonly MissingNodes[]> {
+  return (await listsOf(resolveOptions(options))).flatMap(({ own }) => {
+    const { length } = own.nodes;
+    return widerLists(own).map((other) => ({
+      text: describedList(other, length),
+      mayBeStep: other.size === length + 1 && other.size % 2 === 0,
+    }));
+  });
+}
+
+/** Records that no other list is in use, which ends the warnings about earlier ones. A node that refuses keeps warning. */
+export async function confirmNodes(options: LockerOptions): Promise<void> {
+  const settings = resolveOptions(options);
+  const writes = (await listsOf(settings)).flatMap(({ nodes, own }) =>
+    nodes.map(async (input, index) => {
+      const sighting = own.nodes[index]?.sighting;
+      if (sighting === undefined) return;
+      const entry = { ...nextEntry(own, sighting, settings.maxTtlMs), confirmedUs: sighting.nowUs };
+      const client = clientOf(input).on("error", () => {});
+      await writeEntry(client, entry).catch(() => {});
+      client.disconnect();
+    }),
+  );
+  await Promise.all(writes);
+}
+
+/** `servers` has a report for each of `nodes`, which is the list of one shard. */
+export function ownListOf(
+  nodes: readonly NodeInput[],
+  servers: readonly ServerReport[],
+  settings: Settings,
+): OwnList {
+  const { prefix, shard } = listTermsOf(nodes, settings);
+  return { prefix, shard, nodes: servers.map(({ listed }) => listed) };
+}
+
+/** Empty in a cluster, whose nodes are discovered. */
+function listsOf(settings: Settings): Promise<{ nodes: readonly NodeInput[]; own: OwnList }[]> {
+  const shards = settings.mode === "cluster" || settings.mode === "memory" ? [] : settings.shards;
+  return Promise.all(
+    shards.map(async ({ nodes }) => ({
+      nodes,
+      own: ownListOf(nodes, await Promise.all(nodes.map(readServer)), settings),
+    })),
+  );
+}

@@ -1,0 +1,84 @@
+/** Reads the INFO, clock and marker of one server over a temporary connection. */
+import type { Redis } from "ioredis";
+
+import { readEntries } from "../../fleet/list-record.ts";
+import type { SightedNode } from "../../fleet/other-lists.ts";
+import type { NodeInput } from "../../index.ts";
+import { MARKER_KEY } from "../../node/key-names.ts";
+import type { Marker } from "../../node/lock-node.ts";
+import { parseMarker } from "../../node/marker-text.ts";
+import { addressOf } from "../../redis/client-options.ts";
+import { clientOf, nameOf, reasonOf } from "./node-client.ts";
+
+export interface ServerReport {
+  /** Address without credentials. */
+  readonly node: string;
+  readonly host: string;
+  /** `sentinel:NAME`, if Sentinels name this server. */
+  readonly sentinel?: string;
+  /** Why the server could not be read, if it could not. */
+  readonly trouble: string | undefined;
+  readonly info: ReadonlyMap<string, string>;
+  /** The server's clock minus ours, accurate to `uncertaintyMs`. */
+  readonly offsetMs: number;
+  readonly uncertaintyMs: number;
+  /** Undefined until a compatible client has admitted the node. */
+  readonly marker: Marker | undefined;
+  /** The node as a locker lists it, with the lists of its other clients. */
+  readonly listed: SightedNode;
+}
+
+export async function readServer(input: NodeInput): Promise<ServerReport> {
+  const client = clientOf(input);
+  const name = addressOf(client.options);
+  const unread = { offsetMs: 0, uncertaintyMs: 0, marker: undefined, listed: { name } };
+  let lastError = "";
+  client.on("error", (error: Error) => (lastError = reasonOf(error)));
+  try {
+    await client.connect();
+    const [place, info] = [placeOf(client), parsedInfo(await client.info())];
+    // A Sentinel has neither TIME nor keys.
+    if (modeIn(info) === "sentinel") return { ...place, trouble: undefined, info, ...unread };
+    const asked = performance.now();
+    const [seconds, micros] = await client.time();
+    const answered = performance.now();
+    const halfway = performance.timeOrigin + (asked + answered) / 2;
+    const [text] = await client.mget(MARKER_KEY).catch((): (string | null)[] => []);
+    const entries = await readEntries(client).catch(() => []);
+    const [marker, nowUs] = [parseMarker(text), Number(seconds) * 1_000_000 + Number(micros)];
+    const offsetMs = nowUs / 1_000 - halfway;
+    return {
+      ...place,
+      trouble: undefined,
+      info,
+      offsetMs,
+      uncertaintyMs: (answered - asked) / 2,
+      marker,
+      listed: { name, runId: info.get("run_id"), sighting: { nowUs, marker, entries } },
+    };
+  } catch (error) {
+    const trouble = lastError || reasonOf(error);
+    return { ...placeOf(client), trouble, info: new Map(), ...unread };
+  } finally {
+    client.disconnect();
+  }
+}
+
+export function modeIn(info: ServerReport["info"]): string {
+  return info.get("redis_mode") ?? info.get("server_mode") ?? "standalone";
+}
+
+/** Behind Sentinels, only a connection shows the address of the primary. */
+function placeOf(client: Redis): Pick<ServerReport, "node" | "host" | "sentinel"> {
+  const { host = "localhost", path, sentinels } = client.options;
+  const name = nameOf(client);
+  if (!sentinels) return { node: name, host: path ?? host };
+  const { remoteAddress, remotePort } = client.status === "ready" ? client.stream : {};
+  if (remoteAddress === undefined) return { node: name, host: name, sentinel: name };
+  return { node: `${remoteAddress}:${remotePort}`, host: remoteAddress, sentinel: name };
+}
+
+function parsedInfo(text: string): Map<string, string> {
+  const lines = text.split(/\r?\n/).filter((line) => line.includes(":"));
+  return new Map(lines.map((line) => [line.slice(0, line.indexOf(":")), line.slice(line.indexOf(":") + 1)]));
+}

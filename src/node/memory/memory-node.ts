@@ -1,0 +1,81 @@
+/** The node of memory mode: node-state.ts on the clock of this process. */
+import { nextMicrotask } from "../../clock/clock.ts";
+import { leadMs } from "../../clock/validity.ts";
+import type { Faulted, NodeSnapshot, Request, Vote } from "../lock-node.ts";
+import { type AdmitRequest, NEUTRAL_ADMISSION, type ServerFacts } from "./node-admission.ts";
+import { NodeState, type NodeTerms } from "./node-state.ts";
+
+/** The shortest interval between sweeps. It grows with the number of entries, so the cost per request is constant. */
+const SWEEP_EVERY_REQUESTS = 10_000;
+/** The fences of free keys that are kept, about 4 MB. The floor covers older ones. */
+const FENCES_MAX = 10_000;
+
+/** There is only one incarnation: data and holders end with the process. */
+const SERVER: ServerFacts = {
+  runId: "memory",
+  replicationId: "1",
+  wasReplica: false,
+  history: "",
+  evictedKeys: 0,
+};
+
+const ADMISSION: AdmitRequest = {
+  ...NEUTRAL_ADMISSION,
+  incarnation: `${SERVER.runId}:${SERVER.replicationId}`,
+  allowEviction: true,
+  options: "memory",
+};
+
+export class MemoryNode {
+  readonly #listeners = new Map<string, (key: string) => void>();
+  readonly #state = new NodeState(SERVER, undefined, (waiter, key) => this.#notify(waiter, key));
+  readonly #nowUs: () => number;
+  readonly #terms: NodeTerms;
+  #requests = 0;
+  #sweepAt = SWEEP_EVERY_REQUESTS;
+
+  /** `nowUs` must never go back. */
+  constructor(nowUs: () => number, fenceTtlMs: number) {
+    this.#nowUs = nowUs;
+    // This clock never steps, so locks need not linger (N10).
+    const terms = { clockWindowMs: 0, leadMs: leadMs(0), fenceTtlMs, lingerMs: 0, silenceMs: 0 };
+    this.#state.admit(ADMISSION, terms, 0);
+    this.#terms = { ...terms, incarnation: this.#state.marker?.incarnation ?? "" };
+  }
+
+  ask(request: Request, reply: (vote: Vote) => void): void {
+    if (++this.#requests >= this.#sweepAt) this.#sweep();
+    nextMicrotask(() => reply(this.#state.apply(request, this.#terms, this.#nowUs())));
+  }
+
+  get size(): number {
+    return this.#state.size;
+  }
+
+  inspect(keys: readonly string[], reply: (answer: NodeSnapshot | Faulted) => void): void {
+    nextMicrotask(() => reply(this.#state.inspect(keys, this.#nowUs())));
+  }
+
+  listen(waiter: string, heard: (key: string) => void, ready: () => void): void {
+    this.#listeners.set(waiter, heard);
+    nextMicrotask(ready);
+  }
+
+  deafen(waiter: string): void {
+    this.#listeners.delete(waiter);
+  }
+
+  #sweep(): void {
+    this.#state.sweep(this.#nowUs(), FENCES_MAX);
+    this.#sweepAt = this.#requests + Math.max(SWEEP_EVERY_REQUESTS, this.#state.size);
+  }
+
+  #notify(waiter: string, key: string | undefined): boolean {
+    const heard = this.#listeners.get(waiter);
+    if (heard !== undefined && key !== undefined) nextMicrotask(() => heard(key));
+    return heard !== undefined;
+  }
+}
+
+/** Locker and node may come from different copies of this package. */
+export type Memory = Pick<MemoryNode, "ask" | "inspect" | "listen" | "deafen">;

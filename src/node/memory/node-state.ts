@@ -1,0 +1,354 @@
+/**
+ * The rules of a node as a pure state machine, for memory mode and the simulation.
+ * lua/vote.lua has the same rules; test/integration/scripts.test.ts compares the two.
+ */
+import { assert } from "../../assert.ts";
+import { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
+import { failed } from "../faults.ts";
+import type {
+  AcquireRequest,
+  ExtendRequest,
+  Faulted,
+  Granted,
+  Marker,
+  NodeSnapshot,
+  Refusal,
+  ReleaseRequest,
+  Request,
+  StayRequest,
+  Vote,
+} from "../lock-node.ts";
+import {
+  admit,
+  type Admission,
+  type AdmitRequest,
+  isOutside,
+  isSameIncarnation,
+  quarantineEndUs,
+  type ServerFacts,
+} from "./node-admission.ts";
+import { isShared, READERS } from "./readers.ts";
+import { type KeptTerms, StoredKey } from "./stored-keys.ts";
+import { KEEPABLE, KEPT_FOR_WRITER_MS, type Notify } from "./wait-queue.ts";
+
+/** The client's settings, sent with every call. */
+export interface NodeTerms extends KeptTerms {
+  /** The incarnation that this client admitted. */
+  readonly incarnation: string;
+  readonly clockWindowMs: number;
+  /** B of rule N8. */
+  readonly leadMs: number;
+  /** N2: the length of the quarantine; 0 if the client trusts restarts. */
+  readonly silenceMs: number;
+  /** G11: the incarnation is not checked again before this time. */
+  readonly provenUntilUs?: number;
+}
+
+/** `growth`: at maxmemory. `everything`: on a replica, with too few replicas, or after a disk error. */
+export type WriteRefusal = "growth" | "everything";
+
+type Done = Pick<Granted, "woke" | "owesTombstone" | "waiting">;
+
+/** Undefined for a plain grant. */
+type Outcome = Refusal | Faulted | Done | undefined;
+
+const UNWRITTEN = failed("the server refuses to write");
+
+/** N11 */
+export interface ForgetRequest {
+  readonly keys: readonly string[];
+  /** The floor may rise to this time, capped at the node's clock. */
+  readonly floor: number;
+}
+
+/** An acquire or an exchange (X1). */
+type Bid = Omit<AcquireRequest, "op"> & { readonly from?: string };
+
+/** A key, as a request for it sees it. */
+interface View {
+  readonly key: StoredKey;
+  /** The requester itself or the holder that blocks it; undefined if the key is available. */
+  readonly holder: string | undefined;
+  /** The proposal of the request must be larger. */
+  readonly bound: number;
+  /** Whether the request was granted before (N5). */
+  readonly isGranted: boolean;
+}
+
+export class NodeState {
+  readonly #server: ServerFacts;
+  readonly #notify: Notify;
+  readonly #keys = new Map<string, StoredKey>();
+  #marker: Marker | undefined;
+  /** Admissions ignore it, since clients retry them anyway. */
+  refuses: WriteRefusal | undefined;
+
+  /** `server` may change between requests. `marker` comes from a restored snapshot. */
+  constructor(server: ServerFacts, marker?: Marker, notify: Notify = () => false) {
+    this.#server = server;
+    this.#marker = marker;
+    this.#notify = notify;
+  }
+
+  get marker(): Marker | undefined {
+    return this.#marker;
+  }
+
+  /** N1 */
+  get isAdmitted(): boolean {
+    return this.#marker !== undefined && isSameIncarnation(this.#marker, this.#server);
+  }
+
+  /** The data as restored from a snapshot, by default on the same server. */
+  copy(server: ServerFacts = this.#server, notify: Notify = this.#notify): NodeState {
+    const copy = new NodeState(server, this.#marker, notify);
+    for (const [name, key] of this.#keys) copy.#keys.set(name, key.copy());
+    return copy;
+  }
+
+  /** The number of Redis keys, including expired ones until the next sweep. */
+  get size(): number {
+    let size = 0;
+    for (const key of this.#keys.values()) size += key.size;
+    return size;
+  }
+
+  /** Drops expired entries, and the oldest records of free keys beyond `recordsMax`. */
+  sweep(nowUs: number, recordsMax: number = Infinity): void {
+    const keys = this.#open([...this.#keys.keys()], nowUs);
+    for (const { name, size } of keys) if (size === 0) this.#keys.delete(name);
+    const marker = this.#marker;
+    if (marker === undefined) return;
+    const recorded = keys.filter(({ fence }) => fence > 0);
+    const free = recorded.filter(({ value, queue }) => value === undefined && queue === undefined);
+    let { floor } = marker;
+    for (const { name, fence } of free.slice(0, Math.max(0, recorded.length - recordsMax))) {
+      // The floor covers every dropped fence (N4).
+      floor = Math.max(floor, fence);
+      this.#keys.delete(name);
+    }
+    this.#marker = { ...marker, floor };
+  }
+
+  /** `SET <key> <value> NX PX <ttl>`, as other libraries send it. */
+  setIfAbsent(name: string, value: string, ttlMs: number, nowUs: number): void {
+    for (const key of this.#open([name], nowUs)) if (key.value === undefined) key.setValue(value, ttlMs);
+  }
+
+  /** Whether lua/lone-release.lua would accept the release. */
+  isPlainRelease({ keys: [name = ""], holder, proposal }: ReleaseRequest, nowUs: number): boolean {
+    const key = this.#at(name, nowUs);
+    return key.value === holder && key.fence >= proposal;
+  }
+
+  #at(name: string, nowUs: number): StoredKey {
+    return new StoredKey(name, nowUs, this.#keys.get(name));
+  }
+
+  /** As in Redis, reading an expired key deletes it, even if the clock goes back later. */
+  #open(names: readonly string[], nowUs: number): StoredKey[] {
+    return names.map((name) => {
+      const key = this.#at(name, nowUs);
+      this.#keys.set(name, key);
+      return key;
+    });
+  }
+
+  apply(request: Request, terms: NodeTerms, nowUs: number): Vote {
+    const outcome = this.#decide(request, terms, nowUs);
+    if (outcome === undefined) return { kind: "granted", nowUs };
+    if ("kind" in outcome) return outcome;
+    return "reason" in outcome
+      ? { kind: "refused", nowUs, ...outcome }
+      : { kind: "granted", nowUs, ...outcome };
+  }
+
+  admit(request: AdmitRequest, terms: Pick<NodeTerms, "clockWindowMs" | "leadMs">, nowUs: number): Admission {
+    const admission = admit(this.#marker, this.#server, request, terms, nowUs);
+    if (admission.kind === "admitted") this.#marker = admission.marker;
+    return admission;
+  }
+
+  /** N11. Returns the number of records deleted. */
+  forget({ keys, floor }: ForgetRequest, nowUs: number): number {
+    const marker = this.#marker;
+    if (marker === undefined || this.refuses === "everything") return 0;
+    const risen = Math.max(marker.floor, Math.min(floor, nowUs));
+    const fences = this.#open(keys, nowUs)
+      .map((key) => key.forgetSpent(risen))
+      .filter((fence) => fence > 0);
+    if (fences.some((fence) => fence > marker.floor)) this.#marker = { ...marker, floor: risen };
+    return fences.length;
+  }
+
+  holders(keys: readonly string[], nowUs: number): (string | undefined)[] {
+    return keys.map((key) => this.#at(key, nowUs).state.holder);
+  }
+
+  inspect(keys: readonly string[], nowUs: number): NodeSnapshot {
+    return { nowUs, keys: keys.map((key) => this.#at(key, nowUs).snapshot), marker: this.#marker };
+  }
+
+  #decide(request: Request, terms: NodeTerms, nowUs: number): Outcome {
+    const keys = this.#open(request.keys, nowUs);
+    if (request.op === "leave")
+      return doneOf(keys.filter((key) => this.#leaveQueue(key, request.waiter)).length > 0);
+    if (request.op === "stay") return keys[0] && this.#stay(keys[0], request);
+    if (request.op === "release") return this.#release(request, keys, terms, nowUs);
+    const refusal = this.#admission(terms, nowUs);
+    if (refusal !== undefined) return refusal;
+    const isInTime = !isOutside(request.tauUs, nowUs, terms.clockWindowMs);
+    return request.op === "extend"
+      ? this.#extend(request, keys, terms, isInTime)
+      : this.#acquire(request, keys, terms, isInTime && request.proposal <= nowUs + terms.leadMs * 1_000);
+  }
+
+  /** `isInTime` is the result of N8. */
+  #acquire(request: Bid, keys: readonly StoredKey[], terms: NodeTerms, isInTime: boolean): Outcome {
+    const { holder, proposal, ttlMs, waiter, shared, from } = request;
+    assert(this.#marker !== undefined, "an admitted node has no marker");
+    const views = keys.map((key) => this.#viewOf(key, request));
+    const fence = Math.max(this.#marker.floor, ...views.map(({ bound }) => bound)); // N4
+    if (views.some((view) => view.holder === holder))
+      return views.every(({ isGranted }) => isGranted) ? undefined : { reason: "stale", fence }; // N5
+    const isFree = (present: string | undefined) =>
+      present === undefined || present === from || present === waiter?.id; // X1, J7
+    const held = views.find((view) => !isFree(view.holder));
+    if (held !== undefined) return this.#held(request, keys, held.key, fence); // N6
+    if (proposal <= fence) return { reason: "stale", fence }; // N7
+    if (!isInTime) return { reason: "clock" };
+    if (this.refuses !== undefined) return UNWRITTEN;
+    assert(proposal > fence, "a grant would not raise the fence");
+    this.#noteTtl(ttlMs);
+    for (const key of keys) {
+      if (waiter !== undefined) key.queue?.delete(waiter.id); // Q2
+      if (isShared(shared, key.name)) key.addReader(request, terms);
+      else key.grant(request, terms); // N9
+    }
+    return undefined;
+  }
+
+  #viewOf(key: StoredKey, request: Bid): View {
+    const { holder, proposal, shared } = request;
+    const present = key.state.holder; // N10
+    if (!isShared(shared, key.name)) {
+      const isGranted = present === holder && key.fence === proposal;
+      return { key, holder: present, bound: key.bound, isGranted };
+    }
+    // J1–J5
+    const { readers, boundOfReaders: bound } = key;
+    const isGranted = key.hasReader(holder);
+    if (isGranted) return { key, holder, bound, isGranted };
+    if (readers?.isReleased(holder) === true)
+      return { key, holder, bound: Math.max(bound, proposal), isGranted }; // J4
+    const isOpen = present === READERS && readers !== undefined && !this.#isBehindWriter(key, request);
+    return { key, holder: isOpen ? undefined : present, bound, isGranted };
+  }
+
+  /** J5. A top-up counts as older than every waiting writer. */
+  #isBehindWriter({ queue }: StoredKey, { tauUs, isTopUp, waiter }: Bid): boolean {
+    const sinceUs = waiter?.sinceUs ?? (isTopUp === true ? 0 : tauUs);
+    return queue?.hasWriterBefore(sinceUs, waiter?.id, this.#notify) === true;
+  }
+
+  /** N6. The waiter joins only the queue of the held key (Q1). */
+  #held({ waiter, shared }: Bid, keys: readonly StoredKey[], key: StoredKey, fence: number): Refusal {
+    const { holder = "", remainingMs } = key.state;
+    const refusal = { reason: "held", key: keys.indexOf(key), holder, remainingMs, fence } as const;
+    if (waiter === undefined) return refusal;
+    const ahead = this.refuses === undefined ? key.join(waiter, isShared(shared, key.name)) : undefined;
+    if (waiter.leavesOthers) for (const other of keys) if (other !== key) this.#leaveQueue(other, waiter.id);
+    return { ...refusal, ahead };
+  }
+
+  #extend(request: ExtendRequest, keys: readonly StoredKey[], terms: NodeTerms, isInTime: boolean): Outcome {
+    const { holder, shared, ttlMs } = request;
+    const isReader = (key: StoredKey) => isShared(shared, key.name) && key.hasReader(holder);
+    const missing = keys.find((key) => key.state.holder !== holder && !isReader(key));
+    if (missing !== undefined)
+      return { reason: "missing", key: keys.indexOf(missing), holder: missing.state.holder }; // E1, E2
+    if (!isInTime) return { reason: "clock" };
+    if (this.refuses === "everything") return UNWRITTEN;
+    this.#noteTtl(ttlMs);
+    for (const key of keys) {
+      if (!isShared(shared, key.name)) key.extend(ttlMs, terms);
+      else if (key.extendReader(request, terms)) this.#wakeFirst(key, true); // J6
+    }
+    const waiting = Math.max(...keys.map(({ queue }) => queue?.size ?? 0)); // Q7
+    return waiting === 0 ? undefined : { waiting };
+  }
+
+  #release(request: ReleaseRequest, keys: readonly StoredKey[], terms: NodeTerms, nowUs: number): Outcome {
+    const { holder, proposal, wakes, shared } = request;
+    const ownKeys = keys.filter((key) => key.isOf(holder, isShared(shared, key.name)));
+    if (ownKeys.length > 0 && this.refuses === "everything") return UNWRITTEN;
+    let woke = false;
+    for (const key of ownKeys) {
+      const wasShared = key.value === READERS;
+      const notified = key.release(holder, terms) && wakes ? this.#wakeFirst(key) : undefined; // Q3
+      if (notified !== undefined) woke = true;
+      if (notified?.endsWith(KEEPABLE) && wasShared) key.setValue(notified, KEPT_FOR_WRITER_MS); // J7
+    }
+    // At maxmemory a deletion makes room for the tombstone.
+    const isWritten = this.refuses === undefined || ownKeys.length > 0;
+    const tombstone = Math.min(proposal, nowUs + terms.leadMs * 1_000);
+    const isWhole = keys.every((key) =>
+      key.writeTombstone(tombstone, isShared(shared, key.name) ? holder : undefined, isWritten, terms),
+    );
+    return doneOf(woke, tombstone < proposal || !isWhole);
+  }
+
+  /** Q4: a waiter that is no longer queued may have been notified, and passes that on. J5: a writer that leaves unblocks readers. */
+  #leaveQueue(key: StoredKey, waiter: string): boolean {
+    if (this.refuses === "everything") return false;
+    const wasThere = key.queue?.delete(waiter) === true;
+    if (key.value === waiter) key.free(); // J7
+    const { holder } = key.state;
+    if (wasThere) return holder === READERS && this.#wakeFirst(key, true) !== undefined;
+    return holder === undefined && this.#wakeFirst(key) !== undefined;
+  }
+
+  /** Q5 */
+  #stay(key: StoredKey, { waiter, sinceUs }: StayRequest): Refusal | undefined {
+    const { holder } = key.state;
+    const missing = { reason: "missing", key: 0, holder } as const;
+    if (holder === undefined || holder === waiter) return missing;
+    if (key.queue?.has(waiter) === true) {
+      if (this.refuses !== "everything") key.renewQueue();
+      return undefined;
+    }
+    if (sinceUs === undefined || !key.isRecorded || this.refuses !== undefined) return missing;
+    return key.join({ id: waiter, sinceUs, leavesOthers: false }, false) === undefined ? missing : undefined;
+  }
+
+  #wakeFirst({ name, queue }: StoredKey, onlyReaders = false): string | undefined {
+    return queue?.wakeFirst((waiter) => this.#notify(waiter, name), onlyReaders);
+  }
+
+  /** N1, N2 */
+  #admission(terms: NodeTerms, nowUs: number): Refusal | undefined {
+    const marker = this.#marker;
+    const { provenUntilUs = 0 } = terms; // G11
+    if (marker?.incarnation !== terms.incarnation) return { reason: "unadmitted" };
+    if (nowUs > provenUntilUs) {
+      if (!isSameIncarnation(marker, this.#server)) return { reason: "unadmitted" };
+      const { replicationId } = this.#server;
+      if (marker.replicationId !== replicationId && this.refuses === undefined)
+        this.#marker = { ...marker, replicationId };
+    }
+    const untilUs = quarantineEndUs(marker, terms.silenceMs);
+    return nowUs < untilUs ? { reason: "quarantined", untilUs } : undefined;
+  }
+
+  /** N3: lets other clients size the quarantine of a node that loses this lock. */
+  #noteTtl(grantedMs: number): void {
+    const ttlMs = Math.min(grantedMs, QUARANTINE_TTL_MS_MAX);
+    const marker = this.#marker;
+    assert(marker !== undefined, "a node without a marker would grant a ttl");
+    if (ttlMs > marker.ttlMs) this.#marker = { ...marker, ttlMs };
+  }
+}
+
+function doneOf(woke: boolean, owesTombstone = false): Done {
+  return { ...(woke && { woke }), ...(owesTombstone && { owesTombstone }) };
+}

@@ -1,0 +1,64 @@
+/** The waiters of a key (Q1 to Q5). They affect only fairness. lua/queue.lua has the same rules. */
+import type { Waiter } from "../lock-node.ts";
+
+/** A queue expires unless a waiter joins or renews it within this time (Q5). */
+export const QUEUE_TTL_MS = 60_000;
+/** Waiters beyond this number poll instead. */
+export const QUEUE_LENGTH_MAX = 10_000;
+/** How many unsubscribed waiters one release skips. */
+export const DEAD_WAITERS_MAX = 8;
+/** J7: how long a key is reserved for the notified writer after its last reader left. */
+export const KEPT_FOR_WRITER_MS = 100;
+/** J7: suffix of waiters for which a key may be reserved. Release 0.1.0 lacks it, and would see that key as held. */
+export const KEEPABLE = "+";
+
+/** Returns whether the waiter is subscribed. Without a key, it only checks. */
+export type Notify = (waiter: string, key?: string) => boolean;
+
+/** J5: how many waiters are searched for a writer. */
+export const WRITERS_SOUGHT = 100;
+
+type Entry = readonly [id: string, sinceUs: number];
+
+/** Arrival times in µs by waiter: odd for readers, even for writers (J5). */
+export class WaitQueue extends Map<string, number> {
+  /** Q1: returns the waiter's rank; undefined if the queue is full. */
+  join({ id, sinceUs }: Waiter, isReader: boolean): number | undefined {
+    if (this.size >= QUEUE_LENGTH_MAX) return undefined;
+    const place = sinceUs - (sinceUs % 2) + (isReader ? 1 : 0);
+    this.set(id, place);
+    return [...this].filter((each) => order(each, [id, place]) < 0).length;
+  }
+
+  /** Q3, J5: notifies the first subscribed writer, or all readers at the front. Returns that writer, "" for readers, or undefined. */
+  wakeFirst(notify: (waiter: string) => boolean, onlyReaders: boolean): string | undefined {
+    let [isNotified, dead] = [false, 0];
+    while (dead < DEAD_WAITERS_MAX && this.size > 0) {
+      const [waiter, sinceUs] = [...this].reduce((first, each) => (order(each, first) < 0 ? each : first));
+      if ((isNotified || onlyReaders) && !isReader(sinceUs)) break;
+      this.delete(waiter);
+      if (!notify(waiter)) dead++;
+      else if (isReader(sinceUs)) isNotified = true;
+      else return waiter;
+    }
+    return isNotified ? "" : undefined;
+  }
+
+  /** J5: only subscribed writers count. */
+  hasWriterBefore(sinceUs: number, except: string | undefined, notify: Notify): boolean {
+    const first = [...this]
+      .filter(([, since]) => since < sinceUs)
+      .sort(order)
+      .slice(0, WRITERS_SOUGHT);
+    return first.some(([waiter, since]) => !isReader(since) && waiter !== except && notify(waiter));
+  }
+}
+
+function isReader(sinceUs: number): boolean {
+  return sinceUs % 2 === 1;
+}
+
+/** As in a sorted set of Redis: by score, then by name. */
+function order([id, since]: Entry, [otherId, otherSince]: Entry): number {
+  return since - otherSince || (id < otherId ? -1 : 1);
+}

@@ -1,0 +1,124 @@
+/** What a fleet is said to look like, from what its nodes said. */
+import { expect, test } from "vitest";
+
+import {
+  isComplete,
+  isWanted,
+  type KeyReading,
+  type LockView,
+  lockView,
+  skewsOf,
+  sorted,
+} from "../../../../src/cli/fleet/fleet-view.ts";
+
+const NOW_US = 1_000_000_000_000;
+/** Five seconds before that. */
+const FENCE = NOW_US - 5_000_000;
+const LARGEST = NOW_US - 1_000_000;
+const HOLDERS: Readonly<Record<string, string>> = { f: "foreign", o: "old#a7864fb6" };
+
+/** `-`: free · `!`: free, and it lost its memory · `?`: no answer · a letter: held by that owner. */
+function nodes(picture: string, clocksMs: readonly number[] = []): (KeyReading | undefined)[] {
+  return picture.split("").map((sign, index) => {
+    if (sign === "?") return undefined;
+    const holder = "-!".includes(sign) ? undefined : (HOLDERS[sign] ?? `${sign}#${FENCE}.1`);
+    const nowUs = NOW_US + (clocksMs[index] ?? 0) * 1_000;
+    return { nowUs, holder, remainingMs: 1_000 * (index + 1), fence: LARGEST, waiting: 0, queue: [] };
+  });
+}
+
+const healths = (picture: string) =>
+  picture.split("").map((sign, index) => ({
+    node: `n${index + 1}`,
+    state: sign === "!" ? ("quarantined" as const) : ("admitted" as const),
+  }));
+const view = (picture: string, clocksMs?: readonly number[]) =>
+  lockView("k", "", healths(picture), nodes(picture, clocksMs));
+
+test.each([
+  ["aaa", "held"],
+  ["aa-", "held"],
+  ["aa?", "held"],
+  ["aab", "held"],
+  ["a--", "minority"],
+  ["ab-", "minority"],
+  ["a-?", "unknown"],
+  ["a??", "unknown"],
+  ["ab?", "unknown"],
+  ["a!-", "unknown"],
+  ["ab!", "unknown"],
+  ["aa!", "held"],
+])("%s is %s", (picture, state) => {
+  expect(view(picture)).toMatchObject({ state, owner: "a" });
+});
+
+test.each(["---", "???", "-??", "!!-"])("%s is no lock at all", (picture) => {
+  expect(view(picture)).toBeUndefined();
+});
+
+test("a quorum has it until the q-th longest of its nodes ends", () => {
+  expect(view("aaa")?.remainingMs).toBe(2_000);
+  expect(view("a-a")?.remainingMs).toBe(1_000);
+  expect(view("--a")?.remainingMs).toBe(3_000);
+});
+
+test("its fence is the one that its value names, whatever the nodes remember, and its age is told by that", () => {
+  expect(view("aa-")).toMatchObject({ ageMs: 5_000, fence: FENCE, largestFence: LARGEST });
+  expect(view("aaa", [90_000, 20, 10])).toMatchObject({ ageMs: 5_020, fence: FENCE });
+  expect(view("aaa", [-60_000, -60_000, -60_000])).toMatchObject({ ageMs: undefined, fence: FENCE });
+  expect(view("fff")).toMatchObject({ ageMs: undefined, fence: undefined, owner: undefined });
+  expect(view("ooo")).toMatchObject({ ageMs: undefined, fence: undefined, owner: "old" });
+});
+
+test("who waits on several nodes waits once, for as long as on the one that knows it longest", () => {
+  const queue = (sinceMs: number) => [["w#1", NOW_US - sinceMs * 1_000] as const];
+  const [a, b, c] = nodes("aaa") as KeyReading[];
+  const seen = [
+    { ...(a as KeyReading), waiting: 1, queue: queue(300) },
+    { ...(b as KeyReading), waiting: 1, queue: queue(700) },
+    c,
+  ];
+  expect(lockView("k", "", healths("aaa"), seen)).toMatchObject({
+    waiting: 1,
+    waiters: [{ waiter: "w#1", owner: "w", waitedMs: 700 }],
+  });
+});
+
+test("complete: in every shard fewer nodes than a quorum were not looked through", () => {
+  const of = (scanned: string) =>
+    isComplete(
+      scanned.split("").map((sign, index) => ({ isScanned: sign === "+", shard: index < 3 ? "a" : "b" })),
+    );
+  expect([of("+++"), of("++-"), of("+--"), of("+++---"), of("++-+-+")]).toEqual([
+    true,
+    true,
+    false,
+    false,
+    true,
+  ]);
+});
+
+test("clocks are compared with the median of those that are known", () => {
+  expect(skewsOf([5, undefined, 7, 20])).toEqual([-2, undefined, 0, 13]);
+});
+
+test("an order is total, and what is not known comes last", () => {
+  const lock = (key: string, ageMs: number | undefined, waiting = 0): LockView =>
+    ({ ...(view("aaa") as LockView), key, ageMs, waiting }) satisfies LockView;
+  const all = [lock("b", undefined), lock("c", 10), lock("a", 99, 3), lock("d", 10)];
+  expect(sorted(all, "age").map(({ key }) => key)).toEqual(["a", "c", "d", "b"]);
+  expect(sorted(all, "key").map(({ key }) => key)).toEqual(["a", "b", "c", "d"]);
+  expect(sorted(all, "waiting").map(({ key }) => key)).toEqual(["a", "b", "c", "d"]);
+});
+
+test("a filter's owner is whole, and only * is special in it", () => {
+  const lock = view("aaa") as LockView;
+  const is = (owner: string, name: string) => isWanted({ ...lock, owner: name }, { owner });
+  expect([is("a.b", "a.b"), is("a.b", "axb"), is("a*", "abc"), is("a", "abc"), is("*c", "abc")]).toEqual([
+    true,
+    false,
+    true,
+    false,
+    true,
+  ]);
+});

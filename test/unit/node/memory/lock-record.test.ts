@@ -1,0 +1,35 @@
+/** How a record decides whether its lock has ended (N10). */
+import { expect, test } from "vitest";
+
+import { type KeyState, keyStateOf, parseRecord } from "../../../../src/node/memory/lock-record.ts";
+
+const LOCK = { holder: "web#17.a b", untilMs: 1_000 };
+
+test.each([
+  ["17", { fence: 17, lock: undefined }],
+  ["17 1000 web#17.a b", { fence: 17, lock: LOCK }],
+  ["17 1000 line\nbreak", { fence: 17, lock: { holder: "line\nbreak", untilMs: 1_000 } }],
+])("%j is a record", (text, record) => {
+  expect(parseRecord(text)).toEqual(record);
+});
+
+test.each(["", " ", "x", "nan", "1e300", "-1", "1.5", "17 ", "17 soon v", "12345678901234567"])(
+  "%j is none",
+  (text) => {
+    expect(parseRecord(text)).toBeUndefined();
+  },
+);
+
+const FREE: KeyState = { holder: undefined, remainingMs: 0 };
+const record = { fence: 17, lock: LOCK };
+
+test.each<[string, string | undefined, number, Parameters<typeof keyStateOf>[2], number, KeyState]>([
+  ["no lock", undefined, -2, record, 0, FREE],
+  ["a lock until its end", LOCK.holder, 9_999, record, 1_000, { holder: LOCK.holder, remainingMs: 0 }],
+  ["a lock past its end", LOCK.holder, 9_999, record, 1_001, FREE],
+  ["a lock of another library", "theirs", 70, record, 5_000, { holder: "theirs", remainingMs: 70 }],
+  ["a lock without a record", "ours", 70, undefined, 5_000, { holder: "ours", remainingMs: 70 }],
+  ["a lock without an end", "theirs", -1, undefined, 0, { holder: "theirs", remainingMs: -1 }],
+])("%s", (_, value, pttlMs, text, nowMs, expected) => {
+  expect(keyStateOf(value, pttlMs, text, nowMs)).toEqual(expected);
+});

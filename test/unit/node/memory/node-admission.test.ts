@@ -1,0 +1,95 @@
+/** The limits of the admission rules (A1, A2, G1, G7, N2, N3). */
+import { expect, test } from "vitest";
+
+import { markerText, parseMarker } from "../../../../src/node/marker-text.ts";
+import {
+  admit,
+  type AdmitRequest,
+  isOutside,
+  isSameIncarnation,
+  isTurnDue,
+  NEUTRAL_ADMISSION,
+  quarantineEndUs,
+} from "../../../../src/node/memory/node-admission.ts";
+import { admissionOf, serverOf } from "../../support/admission.ts";
+import { markerOf } from "../../support/markers.ts";
+
+const SERVER = serverOf("run:id");
+const TERMS = { clockWindowMs: 0, leadMs: 0 };
+const OLD = markerOf("run:id", 0);
+
+const again = (more: Partial<AdmitRequest>, nowUs: number) =>
+  admit(OLD, SERVER, admissionOf("run:id", more), TERMS, nowUs);
+
+test("A2: a first marker has no locks and no floor but the clock", () => {
+  expect(OLD).toMatchObject({ incarnation: "run:id:0", floor: 0, ttlMs: 0, earlierTtlMs: 0, turnUs: 0 });
+});
+
+test("A1: an admission that claims nothing changes nothing", () => {
+  expect(again({}, 5_000)).toEqual({ kind: "admitted", nowUs: 5_000, marker: OLD });
+  expect(NEUTRAL_ADMISSION.tauUs).toBe(0);
+});
+
+test.each(["other:id", "run:other"])("a client that read %s does not admit this server", (incarnation) => {
+  expect(again({ incarnation }, 5)).toEqual({ kind: "other-incarnation", nowUs: 5 });
+});
+
+test("G3: nor does one whose time is outside the window", () => {
+  const request = admissionOf("run:id", { tauUs: 1_001 });
+  expect(admit(undefined, SERVER, request, { ...TERMS, clockWindowMs: 1 }, 0)).toEqual({
+    kind: "clock",
+    nowUs: 0,
+  });
+  expect([-1_001, -1_000, 1_000, 1_001].map((tauUs) => isOutside(tauUs, 0, 1))).toEqual([
+    true,
+    false,
+    false,
+    true,
+  ]);
+});
+
+test("G1: the same replication id proves the incarnation, even without a history", () => {
+  expect(isSameIncarnation(OLD, { ...SERVER, history: "", wasReplica: true })).toBe(true);
+});
+
+test("G7: an incarnation continues for staleAfterMs after its last contact", () => {
+  expect(again({ staleAfterMs: 1 }, 1_000)).toMatchObject({ marker: { sinceUs: 0, contactUs: 1_000 } });
+  expect(again({ staleAfterMs: 1 }, 1_001)).toMatchObject({ marker: { sinceUs: 1_001 } });
+});
+
+test("G3: a marker records that nothing was forgotten", () => {
+  expect(again({ forgot: { of: OLD.incarnation, ttlMs: 0 } }, 0)).toMatchObject({
+    marker: { forgotTtlMs: 0 },
+  });
+});
+
+test("N2, N3: the shortest quarantine and the shortest ttl count", () => {
+  expect(quarantineEndUs(OLD, 1)).toBe(1_000);
+  expect([0, 1].map((ttlMs) => isTurnDue({ ...OLD, ttlMs }, 0))).toEqual([false, true]);
+});
+
+test.each(["incarnation", "replicationId"])("a marker with an empty %s admits no server", (field) => {
+  expect(parseMarker(markerText({ ...OLD, [field]: "" }))).toBeUndefined();
+});
+
+test("A2: the next incarnation keeps the ttls and a higher floor, unless that is reset", () => {
+  const kept = { ttlMs: 1, earlierTtlMs: 2, turnUs: 3, floor: 900 };
+  const next = (resetsFloor: boolean) =>
+    admit({ ...OLD, ...kept }, serverOf("new:id"), admissionOf("new:id", { resetsFloor }), TERMS, 50);
+  expect(next(false)).toMatchObject({ marker: { ...kept, sinceUs: 50 } });
+  expect(next(true)).toMatchObject({ marker: { floor: 50 } });
+});
+
+test.each<[string, Partial<AdmitRequest>, object]>([
+  ["G8: a correction lowers no floor", { youngSinceUs: 10 }, { floor: 900, sinceUs: 10 }],
+  ["G4: init restarts the age", { declared: "init" }, { floor: 900, sinceUs: 50 }],
+  ["G1: a count of evictions that was reset is recorded", {}, { evictedKeys: 0 }],
+])("%s", (_, request, marker) => {
+  expect(
+    admit({ ...OLD, floor: 900, evictedKeys: 5 }, SERVER, admissionOf("run:id", request), TERMS, 50),
+  ).toMatchObject({ marker });
+});
+
+test("a marker without its floor admits no server", () => {
+  expect(parseMarker(markerText({ ...OLD, floor: 77 }).replace("|77|", "||"))).toBeUndefined();
+});

@@ -1,0 +1,565 @@
+/** Each rule of a node. integration/scripts.test.ts checks that the Lua agrees. */
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+
+import type { Marker, Request, Vote } from "../../../../src/node/lock-node.ts";
+import { outstandingTtlMs } from "../../../../src/fleet/admission-rules.ts";
+import { type AdmitRequest, type ServerFacts } from "../../../../src/node/memory/node-admission.ts";
+import { NodeState, type NodeTerms } from "../../../../src/node/memory/node-state.ts";
+import { admissionOf, serverOf } from "../../support/admission.ts";
+
+const NOW_US = 1_800_000_000_000_000;
+const WINDOW_MS = 100;
+const LEAD_US = 100_000;
+const TTL_MS = 1_000;
+
+const TERMS: NodeTerms = {
+  incarnation: "run:replication",
+  clockWindowMs: WINDOW_MS,
+  leadMs: WINDOW_MS,
+  fenceTtlMs: 86_400_000,
+  lingerMs: 0,
+  silenceMs: 0,
+};
+
+/** Requests name the current incarnation by default. */
+class Node extends NodeState {
+  override apply(request: Request, terms: NodeTerms, nowUs: number): Vote {
+    const met = terms.incarnation === TERMS.incarnation ? this.marker?.incarnation : undefined;
+    return super.apply(request, { ...terms, incarnation: met ?? terms.incarnation }, nowUs);
+  }
+}
+
+/** A node with a new incarnation, admitted at `nowUs`. */
+function admitted(nowUs: number, more: Partial<AdmitRequest> = {}): Node {
+  const node = new Node(serverOf(TERMS.incarnation));
+  node.admit(admissionOf(TERMS.incarnation, { tauUs: nowUs, ...more }), TERMS, nowUs);
+  return node;
+}
+
+function acquire(proposal: number, nowUs: number, more: Partial<Request & { op: "acquire" }> = {}): Request {
+  return { op: "acquire", keys: ["k"], holder: "v", proposal, tauUs: nowUs, ttlMs: TTL_MS, ...more };
+}
+
+/** By this time the floor of the admission is in the past. */
+const LATER_US = NOW_US + 2 * LEAD_US;
+
+describe("A2: the floor of a node that lost its data", () => {
+  test("is at least as high as any token it may have granted and forgotten", () => {
+    const furthest = LATER_US + LEAD_US;
+    expect(admitted(NOW_US).apply(acquire(furthest, LATER_US), TERMS, LATER_US).kind).toBe("granted");
+    // A new incarnation at the same instant must not grant the token again.
+    const forgetful = admitted(LATER_US);
+    expect(forgetful.apply(acquire(furthest, LATER_US), TERMS, LATER_US)).toMatchObject({ reason: "stale" });
+    expect(forgetful.marker?.floor).toBe(furthest);
+  });
+
+  test("never goes down when a node is admitted again with an older marker", () => {
+    const restored = new Node(serverOf("other:replication"), {
+      ...markerOf(admitted(NOW_US)),
+      floor: NOW_US + 50 * LEAD_US,
+    });
+    restored.admit(admissionOf("other:replication", { tauUs: NOW_US }), TERMS, NOW_US);
+    expect(restored.marker?.floor).toBe(NOW_US + 50 * LEAD_US);
+  });
+
+  test("is brought back from the future only where that is asked for", () => {
+    const node = admitted(NOW_US);
+    const floor = NOW_US + LEAD_US;
+    const setBack = NOW_US - 3_600_000_000;
+    admitAgain(node, setBack, { declared: "init" });
+    expect(node.marker?.floor).toBe(floor);
+    admitAgain(node, setBack, { declared: "init", resetsFloor: true });
+    expect(node.marker?.floor).toBe(setBack + LEAD_US);
+  });
+});
+
+describe("N11: the record of a free key is forgotten", () => {
+  const LOCK = { keys: ["k"], holder: "v" };
+  const fenceOf = (node: Node, nowUs: number) => node.inspect(["k"], nowUs).keys[0]?.fence;
+  /** A key that was locked and released with this fence. */
+  function used(fence: number): Node {
+    const node = admitted(NOW_US);
+    expect(node.apply(acquire(fence, LATER_US), TERMS, LATER_US).kind).toBe("granted");
+    node.apply({ op: "release", ...LOCK, proposal: fence, wakes: true }, TERMS, LATER_US);
+    return node;
+  }
+
+  test("and its floor refuses whatever the record refused, also after the clock was set back", () => {
+    const node = used(LATER_US);
+    expect(node.forget({ keys: ["k"], floor: LATER_US + 5 }, LATER_US + 10)).toBe(1);
+    expect([fenceOf(node, LATER_US), node.marker?.floor]).toEqual([0, LATER_US + 5]);
+    for (const nowUs of [LATER_US, LATER_US - 1_000])
+      expect(node.apply(acquire(LATER_US, nowUs), TERMS, nowUs)).toMatchObject({ reason: "stale" });
+  });
+
+  test("but not one with a fence above the floor, nor that of a lock that is held", () => {
+    const node = used(LATER_US);
+    expect(node.forget({ keys: ["k"], floor: LATER_US - 1 }, LATER_US)).toBe(0);
+    expect(fenceOf(node, LATER_US)).toBe(LATER_US);
+    const nowUs = LATER_US + 10;
+    node.apply(acquire(nowUs, nowUs), TERMS, nowUs);
+    expect(node.forget({ keys: ["k"], floor: nowUs }, nowUs)).toBe(0);
+    expect(fenceOf(node, nowUs)).toBe(nowUs);
+  });
+
+  test("the floor never rises above the time of the node, which would close all its keys", () => {
+    const node = used(LATER_US);
+    const { floor } = markerOf(node);
+    expect(node.forget({ keys: ["k"], floor: LATER_US }, LATER_US - 1)).toBe(0);
+    expect([fenceOf(node, LATER_US), node.marker?.floor]).toEqual([LATER_US, floor]);
+  });
+});
+
+function markerOf(node: Node): Marker {
+  const { marker } = node;
+  if (marker === undefined) throw new Error("never admitted");
+  return marker;
+}
+
+function admitAgain(node: Node, nowUs: number, more: Partial<AdmitRequest> = {}): void {
+  node.admit(admissionOf(TERMS.incarnation, { tauUs: nowUs, ...more }), TERMS, nowUs);
+}
+
+describe("N3: the largest ttl that may be outstanding is noted", () => {
+  const granted = (node: Node, atUs: number, ttlMs: number) =>
+    node.apply({ ...acquire(atUs, atUs, { ttlMs }), keys: [`k${atUs}`] }, TERMS, atUs).kind;
+  const outstanding = (node: Node, nowUs: number) => outstandingTtlMs(markerOf(node), nowUs);
+
+  test("at once, and until it can no longer be outstanding", () => {
+    const node = admitted(NOW_US);
+    expect(outstanding(node, LATER_US)).toBe(0);
+    expect(granted(node, LATER_US, TTL_MS)).toBe("granted");
+    expect(granted(node, LATER_US + 1, 60 * TTL_MS)).toBe("granted");
+    const ends = LATER_US + 1 + 60 * TTL_MS * 1_000;
+    for (let at = LATER_US + 2; at < ends; at += TTL_MS * 1_000) {
+      granted(node, at, TTL_MS);
+      expect(outstanding(node, at)).toBe(60 * TTL_MS);
+    }
+  });
+
+  test("and not for ever: some time after it ended, the usual ones count again", () => {
+    const node = admitted(NOW_US);
+    granted(node, LATER_US, 60 * TTL_MS);
+    const long = 60 * TTL_MS * 1_000;
+    for (let at = LATER_US; at <= LATER_US + 2 * long; at += TTL_MS * 1_000) {
+      admitAgain(node, at);
+      granted(node, at, TTL_MS);
+    }
+    const later = LATER_US + 2 * long + 1;
+    expect(outstanding(node, later)).toBe(TTL_MS);
+    for (let looks = 0; looks < 3; looks++) admitAgain(node, later + looks * 2 * TTL_MS * 1_000);
+    expect(outstanding(node, later + 4 * TTL_MS * 1_000)).toBe(0);
+  });
+
+  test("whatever is granted in whatever order", () => {
+    const ttlMsOf = fc.integer({ min: 1, max: 9_000 });
+    const steps = fc.array(fc.record({ waitMs: fc.nat(5_000), ttlMs: ttlMsOf, isLookedAfter: fc.boolean() }));
+    fc.assert(
+      fc.property(steps, (list) => {
+        const node = admitted(NOW_US);
+        const locks: { endsUs: number; ttlMs: number }[] = [];
+        let at = LATER_US;
+        for (const { waitMs, ttlMs, isLookedAfter } of list) {
+          at += waitMs * 1_000 + 1;
+          if (isLookedAfter) admitAgain(node, at);
+          const living = locks.filter(({ endsUs }) => endsUs > at).map((lock) => lock.ttlMs);
+          expect(outstanding(node, at)).toBeGreaterThanOrEqual(Math.max(0, ...living));
+          if (granted(node, at, ttlMs) === "granted") locks.push({ endsUs: at + ttlMs * 1_000, ttlMs });
+        }
+      }),
+    );
+  });
+});
+
+describe("N2: an incarnation that is too young for this client's guard grants and extends nothing", () => {
+  const SILENT = { ...TERMS, silenceMs: 500 };
+  const before = NOW_US + 499_999;
+  const after = NOW_US + 500_000;
+
+  test("until it is old enough", () => {
+    const node = admitted(NOW_US);
+    expect(node.apply(acquire(before, before), SILENT, before)).toMatchObject({
+      reason: "quarantined",
+      untilUs: after,
+    });
+    const extend: Request = { op: "extend", keys: ["k"], holder: "v", tauUs: before, ttlMs: TTL_MS };
+    expect(node.apply(extend, SILENT, before)).toMatchObject({ reason: "quarantined" });
+    expect(node.apply(acquire(after, after), SILENT, after).kind).toBe("granted");
+  });
+
+  test("regardless of which client used or admitted it", () => {
+    const node = admitted(NOW_US, { declared: "first-use" });
+    expect(node.apply(acquire(before, before), TERMS, before).kind).toBe("granted");
+    const other = acquire(before, before, { keys: ["other"] });
+    expect(node.apply(other, SILENT, before)).toMatchObject({ reason: "quarantined" });
+  });
+
+  test("unless an operator declares that nothing is outstanding, which is for all", () => {
+    const node = admitted(NOW_US);
+    admitAgain(node, before, { declared: "init" });
+    expect(node.apply(acquire(before, before), { ...TERMS, silenceMs: 10_000 }, before).kind).toBe("granted");
+  });
+
+  test("and no longer than that, where the beginning lies in the future since the clock was set back", () => {
+    const node = admitted(NOW_US + 3_600_000_000);
+    admitAgain(node, NOW_US);
+    expect(node.marker?.sinceUs).toBe(NOW_US);
+  });
+});
+
+describe("G1: recognizing an incarnation", () => {
+  const server = (more: Partial<ServerFacts>) => ({ ...serverOf(TERMS.incarnation), ...more });
+  const votes = (marker: Marker, facts: ServerFacts) =>
+    new Node(facts, marker).apply(acquire(LATER_US, LATER_US), TERMS, LATER_US);
+  const marker = markerOf(admitted(NOW_US));
+
+  test("another replication id alone is no loss: a backup was made", () => {
+    const state = new Node(server({ replicationId: "backup" }), marker);
+    expect(state.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US).kind).toBe("granted");
+    expect(state.marker).toMatchObject({ incarnation: marker.incarnation, replicationId: "backup" });
+  });
+
+  test.each([
+    ["another process", { runId: "other" }],
+    ["a replica once", { replicationId: "new", wasReplica: true }],
+    ["a replica once, and its backlog was freed since", { replicationId: "new", history: "2" }],
+    ["its command history is unknown", { replicationId: "new", history: "" }],
+  ])("another incarnation: %s", (_name, facts) => {
+    expect(votes(marker, server(facts))).toMatchObject({ reason: "unadmitted" });
+  });
+
+  test("what is not known was not known at the admission either", () => {
+    const unknown = { ...marker, history: "" };
+    expect(votes(unknown, server({ replicationId: "new", history: "" }))).toMatchObject({
+      reason: "unadmitted",
+    });
+  });
+});
+
+describe("A1 and A2: an incarnation continues unless it may have lost data", () => {
+  const again = (more: Partial<AdmitRequest>, facts: Partial<ServerFacts> = {}) => {
+    const node = new Node({ ...serverOf(TERMS.incarnation), ...facts }, markerOf(admitted(NOW_US)));
+    admitAgain(node, LATER_US, more);
+    return markerOf(node);
+  };
+
+  test("an admission of what was admitted changes nothing but the contact, where that is asked for", () => {
+    expect(again({})).toEqual(markerOf(admitted(NOW_US)));
+    expect(again({ staleAfterMs: 1_000 })).toMatchObject({ contactUs: LATER_US });
+  });
+
+  test.each([
+    ["G6: another server was met since", { notBeforeUs: NOW_US + 1 }, {}],
+    ["G7: it had no contact for too long", { staleAfterMs: 199 }, {}],
+    ["it has evicted keys", {}, { evictedKeys: 1 }],
+  ])("%s", (_name, more, facts) => {
+    expect(again(more, facts)).toMatchObject({ sinceUs: LATER_US, floor: LATER_US + LEAD_US });
+  });
+
+  test.each([
+    ["G6: it began later than the other server was met", { notBeforeUs: NOW_US }, {}],
+    ["G7: it had contact in time", { staleAfterMs: 200 }, {}],
+    ["evictions were allowed", { allowEviction: true }, { evictedKeys: 1 }],
+  ])("not where %s", (_name, more, facts) => {
+    expect(again(more, facts)).toMatchObject({ sinceUs: NOW_US });
+  });
+
+  test("evictions that one client allows are a loss to the next", () => {
+    const node = new Node({ ...serverOf(TERMS.incarnation), evictedKeys: 1 }, markerOf(admitted(NOW_US)));
+    admitAgain(node, LATER_US, { allowEviction: true });
+    expect(node.marker?.sinceUs).toBe(NOW_US);
+    admitAgain(node, LATER_US, { allowEviction: false });
+    expect(node.marker?.sinceUs).toBe(LATER_US);
+  });
+
+  test("G3: the longest lost ttl that any client reports is noted, on that incarnation only", () => {
+    const node = new Node(serverOf(TERMS.incarnation), markerOf(admitted(NOW_US)));
+    const of = node.marker?.incarnation ?? "";
+    const said = [{ of: "another", ttlMs: 9 }, { of, ttlMs: 5 }, { of, ttlMs: 3 }, undefined];
+    const noted = said.map((forgot) => {
+      admitAgain(node, LATER_US, { forgot });
+      return node.marker?.forgotTtlMs;
+    });
+    expect(noted).toEqual([undefined, 5, 5, 5]);
+    admitAgain(node, LATER_US, { notBeforeUs: NOW_US + 1, forgot: { of, ttlMs: 7 } });
+    expect(node.marker?.forgotTtlMs).toBeUndefined();
+  });
+
+  test("G8: a clock that leapt ahead does not make it older; its fences are above what was granted by the old time", () => {
+    expect(again({ youngSinceUs: LATER_US - 10 })).toMatchObject({
+      sinceUs: LATER_US - 10,
+      floor: LATER_US + LEAD_US,
+    });
+  });
+});
+
+test("N5: who holds the key is granted it again with the same token only, and its ttl is not refreshed", () => {
+  const node = admitted(NOW_US);
+  node.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US);
+  const soon = LATER_US + 10_000;
+  expect(node.apply(acquire(LATER_US, soon), TERMS, soon).kind).toBe("granted");
+  expect(node.inspect(["k"], soon).keys[0]?.remainingMs).toBe(TTL_MS - 10);
+  expect(node.apply(acquire(LATER_US + 1, soon), TERMS, soon)).toMatchObject({ reason: "stale" });
+});
+
+function release(proposal: number, keys: readonly string[] = ["k"]): Request {
+  return { op: "release", keys, holder: "v", proposal, wakes: true };
+}
+
+test("R2: the tombstone of a release is bounded, so that a client with a wild clock cannot poison the key; it says so", () => {
+  const node = admitted(NOW_US);
+  const wild = LATER_US + 3_600_000_000;
+  expect(node.apply(release(wild), TERMS, LATER_US)).toMatchObject({ kind: "granted", owesTombstone: true });
+  const later = LATER_US + 2 * LEAD_US;
+  expect(node.apply(acquire(later, later), TERMS, later).kind).toBe("granted");
+});
+
+describe("R2: a server that refuses to write", () => {
+  test("owes the tombstone of a lock that it does not have, until it can write again", () => {
+    const node = admitted(NOW_US);
+    for (const refuses of ["growth", "everything"] as const) {
+      node.refuses = refuses;
+      expect(node.apply(release(LATER_US), TERMS, LATER_US)).toMatchObject({ owesTombstone: true });
+      expect(node.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US)).toMatchObject({ kind: "faulted" });
+    }
+    node.refuses = undefined;
+    expect(node.apply(release(LATER_US), TERMS, LATER_US)).toEqual({ kind: "granted", nowUs: LATER_US });
+    expect(node.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US)).toMatchObject({ reason: "stale" });
+  });
+
+  test("writes it where it deleted the lock, at maxmemory; where it can delete nothing, it has released nothing", () => {
+    const [full, readOnly] = [admitted(NOW_US), admitted(NOW_US)];
+    for (const node of [full, readOnly]) node.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US);
+    [full.refuses, readOnly.refuses] = ["growth", "everything"];
+    expect(full.apply(release(LATER_US + 1), TERMS, LATER_US)).toEqual({ kind: "granted", nowUs: LATER_US });
+    expect(full.inspect(["k"], LATER_US).keys[0]).toMatchObject({ holder: undefined, fence: LATER_US + 1 });
+    expect(readOnly.apply(release(LATER_US + 1), TERMS, LATER_US).kind).toBe("faulted");
+    expect(readOnly.inspect(["k"], LATER_US).keys[0]).toMatchObject({ holder: "v", fence: LATER_US });
+  });
+
+  test("owes nothing where its fence is as high already", () => {
+    const node = admitted(NOW_US);
+    node.apply(release(LATER_US), TERMS, LATER_US);
+    node.refuses = "growth";
+    expect(node.apply(release(LATER_US), TERMS, LATER_US)).toEqual({ kind: "granted", nowUs: LATER_US });
+  });
+});
+
+describe("a key that is held", () => {
+  function ask(more: Partial<Request>): Vote {
+    const node = admitted(NOW_US);
+    node.apply(acquire(LATER_US, LATER_US, { holder: "v" }), TERMS, LATER_US);
+    const request = { ...acquire(LATER_US + 1, LATER_US, { holder: "w" }), ...more } as Request;
+    return node.apply(request, TERMS, LATER_US);
+  }
+
+  test("is refused to others, whatever their token (N6)", () => {
+    expect(ask({})).toMatchObject({ reason: "held", holder: "v" });
+  });
+
+  test("is handed over only by its holder (X1)", () => {
+    expect(ask({ op: "exchange", from: "v" })).toMatchObject({ kind: "granted" });
+    expect(ask({ op: "exchange", from: "x" })).toMatchObject({ reason: "held", holder: "v" });
+  });
+});
+
+describe("N8: a request of another time is refused", () => {
+  const refused = { reason: "clock" };
+
+  test("when the client's estimate is outside the window, either way", () => {
+    const node = admitted(NOW_US);
+    for (const offUs of [1_000 * WINDOW_MS + 1, -1_000 * WINDOW_MS - 1]) {
+      const request = acquire(LATER_US, LATER_US, { tauUs: LATER_US + offUs });
+      expect(node.apply(request, TERMS, LATER_US)).toMatchObject(refused);
+    }
+    expect(node.apply(acquire(LATER_US, LATER_US, { tauUs: LATER_US + 100_000 }), TERMS, LATER_US).kind).toBe(
+      "granted",
+    );
+  });
+
+  test("when the token would run further ahead than the lead, with a window or without", () => {
+    const request = acquire(LATER_US + LEAD_US + 1, LATER_US);
+    expect(admitted(NOW_US).apply(request, TERMS, LATER_US)).toMatchObject(refused);
+    expect(admitted(NOW_US).apply(request, { ...TERMS, clockWindowMs: 0 }, LATER_US)).toMatchObject(refused);
+  });
+
+  test("an extension, too (E1)", () => {
+    const node = admitted(NOW_US);
+    node.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US);
+    const extend: Request = {
+      op: "extend",
+      keys: ["k"],
+      holder: "v",
+      tauUs: LATER_US + 100_001,
+      ttlMs: TTL_MS,
+    };
+    expect(node.apply(extend, TERMS, LATER_US)).toMatchObject(refused);
+  });
+});
+
+describe("a bounded past (memory mode)", () => {
+  const AHEAD_US = LATER_US + LEAD_US;
+
+  /** A node on which each key was held once, with the largest fence allowed. */
+  function used(keys: number): Node {
+    const node = admitted(NOW_US);
+    for (let key = 0; key < keys; key++) {
+      const names = { keys: [`k${key}`], holder: "v" };
+      node.apply(acquire(AHEAD_US - key, LATER_US, names), TERMS, LATER_US);
+      node.apply({ op: "release", proposal: AHEAD_US - key, wakes: false, ...names }, TERMS, LATER_US);
+    }
+    return node;
+  }
+
+  test("fences beyond the bound are forgotten, and no smaller one is granted for any key", () => {
+    const node = used(100);
+    node.sweep(LATER_US, 10);
+    expect(node.size).toBe(10);
+    expect(node.marker?.floor).toBe(AHEAD_US);
+    for (let key = 0; key < 100; key++) {
+      const again = acquire(AHEAD_US - key, LATER_US, { keys: [`k${key}`], holder: "w" });
+      expect(node.apply(again, TERMS, LATER_US)).toMatchObject({ reason: "stale", fence: AHEAD_US });
+    }
+    const laterUs = LATER_US + 1_000;
+    expect(node.apply(acquire(AHEAD_US + 1, laterUs, { keys: ["k0"] }), TERMS, laterUs).kind).toBe("granted");
+  });
+
+  test("the fence of a lock that is held stays, and so does the lock", () => {
+    const node = used(20);
+    const held = acquire(AHEAD_US, LATER_US, { keys: ["held"] });
+    node.apply(held, TERMS, LATER_US);
+    node.sweep(LATER_US, 0);
+    expect(node.size).toBe(2);
+    expect(node.apply(held, TERMS, LATER_US).kind).toBe("granted"); // N5: a duplicate delivery.
+    expect(node.inspect(["held"], LATER_US).keys).toMatchObject([{ holder: "v", fence: AHEAD_US }]);
+  });
+
+  test("without a bound, and below it, nothing but what has expired is forgotten", () => {
+    const node = used(20);
+    for (const bound of [undefined, 20]) node.sweep(LATER_US, bound);
+    expect([node.size, node.marker?.floor]).toEqual([20, admitted(NOW_US).marker?.floor]);
+  });
+});
+
+describe("N10: a lock ends by its record", () => {
+  const LINGERS = { ...TERMS, lingerMs: 86_400_000 };
+  const bid = (holder: string, atUs: number) => acquire(atUs, atUs, { holder });
+  const ends = LATER_US + TTL_MS * 1_000;
+  const HOUR_US = 3_600_000_000;
+
+  function held(terms: NodeTerms): Node {
+    const node = admitted(NOW_US);
+    expect(node.apply(bid("v", LATER_US), terms, LATER_US).kind).toBe("granted");
+    return node;
+  }
+
+  test("so a clock that leaps ahead and is set right ends no lock", () => {
+    const node = held(LINGERS);
+    node.sweep(LATER_US + HOUR_US);
+    expect(node.apply(bid("w", LATER_US + 1), LINGERS, LATER_US + 1)).toMatchObject({
+      reason: "held",
+      holder: "v",
+      remainingMs: TTL_MS,
+    });
+  });
+
+  test("except where clients of other libraries wait for Redis to delete it", () => {
+    const node = held(TERMS);
+    node.sweep(LATER_US + HOUR_US);
+    expect(node.apply(bid("w", LATER_US + 1), TERMS, LATER_US + 1).kind).toBe("granted");
+  });
+
+  test("and the key is free from then on, although Redis keeps it", () => {
+    const node = held(LINGERS);
+    expect(node.holders(["k"], ends)).toEqual(["v"]);
+    expect(node.holders(["k"], ends + 1_000)).toEqual([undefined]);
+    expect(node.apply(bid("w", ends + 1_000), LINGERS, ends + 1_000).kind).toBe("granted");
+    expect(node.holders(["k"], ends + 1_000)).toEqual(["w"]);
+  });
+
+  test("no extension brings back a lock that has ended (E1)", () => {
+    const extend = { op: "extend", keys: ["k"], holder: "v", tauUs: ends, ttlMs: TTL_MS } as const;
+    expect(held(LINGERS).apply(extend, LINGERS, ends).kind).toBe("granted");
+    expect(held(LINGERS).apply(extend, LINGERS, ends + 1_000)).toMatchObject({ reason: "missing" });
+  });
+
+  test("an extension moves the end away, and a shorter one that comes late does not bring it back (E3)", () => {
+    const node = held(LINGERS);
+    for (const ttlMs of [3 * TTL_MS, 2 * TTL_MS]) {
+      const extend = { op: "extend", keys: ["k"], holder: "v", tauUs: LATER_US, ttlMs } as const;
+      expect(node.apply(extend, LINGERS, LATER_US).kind).toBe("granted");
+      expect(node.inspect(["k"], LATER_US).keys[0]?.remainingMs).toBe(3 * TTL_MS);
+    }
+  });
+
+  test("except the lock of another library, whose value may come again: an extension leaves it to Redis's expiry", () => {
+    const node = held(LINGERS);
+    const release = { op: "release", keys: ["k"], proposal: LATER_US, wakes: false } as const;
+    node.apply({ ...release, holder: "v" }, LINGERS, LATER_US);
+    node.setIfAbsent("k", "client-7", TTL_MS, LATER_US);
+    const extend = {
+      op: "extend",
+      keys: ["k"],
+      holder: "client-7",
+      tauUs: LATER_US,
+      ttlMs: 2 * TTL_MS,
+    } as const;
+    expect(node.apply(extend, LINGERS, LATER_US).kind).toBe("granted");
+    expect(node.inspect(["k"], LATER_US).keys[0]).toMatchObject({
+      holder: "client-7",
+      remainingMs: 2 * TTL_MS,
+    });
+    node.apply({ ...release, holder: "client-7" }, LINGERS, LATER_US);
+    node.setIfAbsent("k", "client-7", 60_000, LATER_US);
+    const muchLaterUs = LATER_US + 30_000_000;
+    expect(node.apply(bid("w", muchLaterUs), LINGERS, muchLaterUs)).toMatchObject({ reason: "held" });
+  });
+
+  test.each(["extend", "release"] as const)(
+    "and the record lives as long as the lock, whatever the client of an %s keeps",
+    (op) => {
+      const node = held(LINGERS);
+      const [holder, proposal] = op === "extend" ? ["v", 0] : ["w", LATER_US + 5];
+      const request = { op, keys: ["k"], holder, tauUs: LATER_US, ttlMs: TTL_MS, proposal, wakes: false };
+      node.apply(request, { ...TERMS, fenceTtlMs: 2 * TTL_MS }, LATER_US);
+      node.sweep(LATER_US + HOUR_US);
+      expect(node.holders(["k"], LATER_US + HOUR_US)).toEqual([undefined]);
+    },
+  );
+
+  test("another attempt's tombstone leaves the end of a lock as it is", () => {
+    const node = held(LINGERS);
+    const late = { op: "release", keys: ["k"], holder: "w", proposal: LATER_US + 5, wakes: false } as const;
+    node.apply(late, LINGERS, LATER_US + 5);
+    expect(node.inspect(["k"], LATER_US + 5).keys[0]).toEqual({
+      holder: "v",
+      remainingMs: TTL_MS,
+      fence: LATER_US + 5,
+    });
+  });
+});
+
+describe("Q5: whether a client still has to wait", () => {
+  const waiter = { id: "w", sinceUs: NOW_US, leavesOthers: false };
+  const stay = { op: "stay", keys: ["k"], waiter: "w" } as const;
+  const LINE_US = 60_000_000;
+
+  test("it has to while it is queued behind another holder, and the queue is renewed", () => {
+    const node = admitted(NOW_US);
+    const long = { ttlMs: 1_000_000 };
+    node.apply(acquire(LATER_US, LATER_US, long), TERMS, LATER_US);
+    expect(node.apply(stay, TERMS, LATER_US)).toMatchObject({ reason: "missing", holder: "v" });
+    node.apply(acquire(LATER_US + 1, LATER_US, { holder: "u", waiter }), TERMS, LATER_US);
+    for (const at of [0.9, 1.8, 2.7])
+      expect(node.apply(stay, TERMS, LATER_US + at * LINE_US).kind).toBe("granted");
+    expect(node.apply(stay, TERMS, LATER_US + 4 * LINE_US).kind).toBe("refused");
+  });
+
+  test("it need not when the key is free", () => {
+    const node = admitted(NOW_US);
+    node.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US);
+    node.apply(acquire(LATER_US + 1, LATER_US, { holder: "u", waiter }), TERMS, LATER_US);
+    expect(node.apply(stay, TERMS, LATER_US + 2_000 * TTL_MS)).toMatchObject({ reason: "missing" });
+  });
+});

@@ -1,0 +1,319 @@
+/** Each rule of shared keys (J1–J7). integration/scripts.test.ts checks that the Lua agrees. */
+import { beforeEach, describe, expect, test } from "vitest";
+
+import { waiterName } from "../../../../src/node/client-name.ts";
+import type { Request, Vote } from "../../../../src/node/lock-node.ts";
+import { NodeState, type NodeTerms } from "../../../../src/node/memory/node-state.ts";
+import { Readers, RELEASED_MAX } from "../../../../src/node/memory/readers.ts";
+import { admissionOf, serverOf } from "../../support/admission.ts";
+
+const SERVER = "run:replication";
+const TTL_MS = 1_000;
+const DAY_MS = 86_400_000;
+const TERMS: NodeTerms = {
+  incarnation: `${SERVER}:0`,
+  clockWindowMs: 0,
+  leadMs: 10_000,
+  fenceTtlMs: DAY_MS,
+  lingerMs: DAY_MS,
+  silenceMs: 0,
+};
+
+let node: NodeState;
+/** In µs. */
+let now: number;
+/** Waiters that are not subscribed. */
+const deaf = new Set<string>();
+let notified: string[] = [];
+
+beforeEach(() => {
+  deaf.clear();
+  notified = [];
+  now = 1_800_000_000_000_000;
+  node = new NodeState(serverOf(SERVER), undefined, (waiter, key) => {
+    if (deaf.has(waiter)) return false;
+    if (key !== undefined) notified.push(waiter);
+    return true;
+  });
+  node.admit(admissionOf(SERVER), TERMS, 0);
+});
+
+const SHARED = ["k"];
+/** Proposes `after` µs past now. */
+const bid = (holder: string, after = 0) => ({
+  keys: ["k"],
+  holder,
+  proposal: now + after,
+  tauUs: now,
+  ttlMs: TTL_MS,
+});
+const waiterOf = (id: string) => ({ waiter: { id, sinceUs: now, leavesOthers: false } });
+
+function ask(request: Request): string {
+  const vote: Vote = node.apply(request, TERMS, now);
+  return vote.kind === "refused" ? vote.reason : vote.kind;
+}
+
+const read = (holder: string, after = 0, more = {}) =>
+  ask({ op: "acquire", ...bid(holder, after), shared: SHARED, ...more });
+const write = (holder: string, after = 0, more = {}) =>
+  ask({ op: "acquire", ...bid(holder, after), ...more });
+const extend = (holder: string, shared?: readonly string[]) => ask({ op: "extend", ...bid(holder), shared });
+const end = (holder: string, after = 0, shared: readonly string[] | undefined = SHARED) =>
+  ask({ op: "release", ...bid(holder, after), wakes: true, shared });
+const readers = () => node.inspect(["k"], now).keys[0]?.readers?.map(({ holder }) => holder);
+const pass = (ms: number) => (now += ms * 1_000);
+
+describe("J1, J3: many readers, or one writer", () => {
+  test("a writer comes when the last reader has left", () => {
+    expect([read("r1", 1), read("r2", 2), write("w", 3)]).toEqual(["granted", "granted", "held"]);
+    expect([end("r1", 1), write("w", 3)]).toEqual(["granted", "held"]);
+    expect([end("r2", 2), write("w", 3), read("r3", 4)]).toEqual(["granted", "granted", "held"]);
+  });
+
+  test("each reader has an end of its own: a dead one does not live on the extensions of another", () => {
+    read("dead", 1);
+    pass(TTL_MS / 2);
+    read("living", 1);
+    pass(TTL_MS / 2 + 1);
+    expect(readers()).toEqual(["living"]);
+    expect([extend("dead", SHARED), extend("living", SHARED)]).toEqual(["missing", "granted"]);
+    end("living", 1);
+    expect(write("w", 3)).toBe("granted");
+  });
+
+  test("the end of the last reader counts, whichever left before", () => {
+    read("long", 1, { ttlMs: 3 * TTL_MS });
+    read("short", 2);
+    end("short", 2);
+    pass(2 * TTL_MS);
+    expect(write("w", 3)).toBe("held");
+    pass(TTL_MS + 1);
+    expect(write("w", 3)).toBe("granted");
+  });
+
+  test("readers that had the key before a writer are none of those that come after it", () => {
+    read("old", 1);
+    // A writer arrives while the clock is ahead.
+    pass(TTL_MS + 1);
+    expect(write("w", 2)).toBe("granted");
+    end("w", 2, undefined);
+    pass(-TTL_MS);
+    expect(read("new", 2_000_000)).toBe("granted");
+    expect([readers(), extend("old", SHARED)]).toEqual([["new"], "missing"]);
+  });
+
+  test("a clock that leaps ahead and back ends no reader", () => {
+    read("r1", 1);
+    pass(TTL_MS + 1);
+    read("r2", 1);
+    end("r2", 1);
+    pass(-TTL_MS - 1);
+    expect([readers(), write("w", 9)]).toEqual([["r1"], "held"]);
+  });
+});
+
+describe("J2: fences", () => {
+  test("readers need no larger fence than other readers, also when the key was free in between", () => {
+    expect([read("r1", 50), read("r2", 20), end("r1", 50), end("r2", 20), read("r3", 30)]).toEqual(
+      Array(5).fill("granted"),
+    );
+  });
+
+  test("a reader needs a larger fence than every writer before it", () => {
+    expect([write("w", 50), end("w", 50, undefined), read("r", 50), read("r", 51)]).toEqual([
+      "granted",
+      "granted",
+      "stale",
+      "granted",
+    ]);
+  });
+
+  test("a writer needs a larger fence than every reader before it", () => {
+    expect([read("r", 50), end("r", 50), write("w", 50), write("w", 51)]).toEqual([
+      "granted",
+      "granted",
+      "stale",
+      "granted",
+    ]);
+  });
+
+  test("also than a reader that died, where Redis has deleted the lock", () => {
+    const terms = { ...TERMS, lingerMs: 0 };
+    node.apply({ op: "acquire", ...bid("dead", 5_000_000), shared: SHARED }, terms, now);
+    pass(TTL_MS + 1);
+    expect([write("w", 3_900_000), write("w", 4_100_000)]).toEqual(["stale", "granted"]);
+  });
+
+  test("even if a reader died long ago: the node keeps the latest reader's fence", () => {
+    read("dead", 1);
+    pass(DAY_MS);
+    expect(read("last", 5_000_000)).toBe("granted");
+    pass(TTL_MS);
+    end("last", 4_000_000);
+    pass(TTL_MS);
+    expect([write("w", 2_900_000), read("last", 3_000_000), write("w", 3_100_000)]).toEqual([
+      "stale",
+      "stale",
+      "granted",
+    ]);
+  });
+
+  test("a reader needs a larger fence than a writer that was never there, if the node knows of it", () => {
+    read("r1", 1);
+    end("r1", 1);
+    end("w", 50, undefined);
+    expect([read("r2", 50), read("r3", 51)]).toEqual(["stale", "granted"]);
+  });
+});
+
+describe("J4: a release leaves nothing of a reader", () => {
+  test("an acquire that comes after the release, or again, is refused", () => {
+    read("r1", 1);
+    expect([end("r2", 2), read("r2", 2), end("r1", 1), read("r1", 1)]).toEqual([
+      "granted",
+      "stale",
+      "granted",
+      "stale",
+    ]);
+    expect(read("r3", 1)).toBe("granted");
+  });
+
+  test("however many came since", () => {
+    read("first", 1);
+    read("stays", 2);
+    end("first", 1);
+    for (let index = 0; index < 2 * RELEASED_MAX; index++) {
+      read(`r${index}`, 10 + index);
+      end(`r${index}`, 10 + index);
+    }
+    expect([read("first", 1), read("next", 10 + 2 * RELEASED_MAX)]).toEqual(["stale", "granted"]);
+  });
+});
+
+describe("J4: the node forgets the values of old releases", () => {
+  const MINUTE_MS = 60_000;
+
+  test("and refuses their acquires all the same", () => {
+    expect([read("old", 1), end("old", 1)]).toEqual(["granted", "granted"]);
+    pass(MINUTE_MS);
+    expect([read("new", 1), end("new", 1)]).toEqual(["granted", "granted"]);
+    expect([read("old", 1 - MINUTE_MS * 1_000), read("slow", -1_000_000)]).toEqual(["stale", "granted"]);
+  });
+
+  test("but keeps the young ones, and no bound above the fence", () => {
+    const readers = new Readers(now);
+    readers.noteReleased("old", now + 1, now + 1, now);
+    expect(readers.isReleased("old")).toBe(true);
+    const later = now + MINUTE_MS * 1_000;
+    readers.noteReleased("new", later, later, later);
+    expect([readers.isReleased("old"), readers.isReleased("new")]).toEqual([false, true]);
+    expect(readers.bound).toBeLessThan(later);
+    // The clock jumps ahead.
+    readers.noteReleased("newer", later + 1, later + 1, later + MINUTE_MS * 1_000);
+    expect(readers.bound).toBe(later + 1);
+  });
+});
+
+describe("J5: who waits", () => {
+  test("a writer that waits keeps out readers that came later, and no others", () => {
+    read("r1", 1);
+    const early = waiterOf("early reader");
+    pass(1);
+    expect(write("w", 1, waiterOf("writer"))).toBe("held");
+    pass(1);
+    expect([read("r2", 1), read("r3", 1, early), read("r4", 1, waiterOf("late reader"))]).toEqual([
+      "held",
+      "granted",
+      "held",
+    ]);
+    expect(read("back again", 1, { isTopUp: true })).toBe("granted");
+    deaf.add("writer");
+    expect(read("r2", 1)).toBe("granted");
+  });
+
+  test("readers behind a writer that gives up are notified", () => {
+    read("r1", 1);
+    for (const [holder, act] of Object.entries({ w: write, a: read, b: read, w2: write, c: read })) {
+      pass(1);
+      expect(act(holder, 1, waiterOf(holder))).toBe("held");
+    }
+    const leave = (waiter: string) => ask({ op: "leave", keys: ["k"], waiter });
+    leave("w2");
+    expect(notified).toEqual([]);
+    leave("w");
+    expect(notified).toEqual(["a", "b", "c"]);
+  });
+
+  test("readers at the front of the queue are notified together, up to the next writer", () => {
+    write("w", 1);
+    for (const [holder, act] of Object.entries({ a: read, b: read, c: write, d: read })) {
+      pass(1);
+      act(holder, 1, waiterOf(holder));
+    }
+    end("w", 1, undefined);
+    expect(notified).toEqual(["a", "b"]);
+  });
+});
+
+describe("J7: a writer that was notified", () => {
+  const writer = waiterName("web-1", "w");
+  const waits = () => {
+    notified = [];
+    read("r1", 1);
+    expect(write("w", 2, waiterOf(writer))).toBe("held");
+    pass(1);
+    end("r1", 1);
+    expect(notified).toEqual([writer]);
+  };
+
+  test("finds the key free, and no reader comes before it", () => {
+    waits();
+    expect([read("r2", 3), write("other", 4)]).toEqual(["held", "held"]);
+    expect(write("w2", 5, waiterOf(writer))).toBe("granted");
+  });
+
+  test("loses its reservation after 100 ms, or when it gives up", () => {
+    waits();
+    pass(100);
+    expect(read("r2", 3)).toBe("held");
+    pass(1);
+    expect(read("r2", 4)).toBe("granted");
+    end("r2", 4);
+    waits();
+    ask({ op: "leave", keys: ["k"], waiter: writer });
+    expect(read("r3", 5)).toBe("granted");
+  });
+
+  test("a client of release 0.1.0 would take a key that is kept for held", () => {
+    read("r1", 1);
+    write("w", 2, waiterOf("web-1#w"));
+    end("r1", 1);
+    expect(read("r2", 3)).toBe("granted");
+  });
+});
+
+describe("J6: a writer becomes a reader", () => {
+  test("with its fence, and no writer in between", () => {
+    write("w", 5);
+    pass(1);
+    read("r1", 1, waiterOf("reader"));
+    expect(extend("w", SHARED)).toBe("granted");
+    expect([readers(), notified]).toEqual([["w"], ["reader"]]);
+    expect([read("r1", 1), write("w2", 9)]).toEqual(["granted", "held"]);
+    expect([extend("w"), extend("w", SHARED), end("w", 1), end("r1", 1), write("w2", 9)]).toEqual([
+      "missing",
+      "granted",
+      "granted",
+      "granted",
+      "granted",
+    ]);
+  });
+
+  test("and never ends earlier", () => {
+    write("w", 5, { ttlMs: 5 * TTL_MS });
+    extend("w", SHARED);
+    pass(4 * TTL_MS);
+    expect(write("w2", 9)).toBe("held");
+  });
+});

@@ -1,0 +1,143 @@
+/** The ends and bounds of one key (N4, N10, E3, J2 to J4). */
+import { expect, test } from "vitest";
+
+import { StoredKey } from "../../../../src/node/memory/stored-keys.ts";
+import { START_US, SteppedNode } from "../../support/stepped-node.ts";
+
+const SHARED = { shared: ["k"] };
+
+test("N4: after a lock that ended without a release, a fence must exceed that end", () => {
+  const node = new SteppedNode({ lingerMs: 10_000 });
+  node.acquire("crashed");
+  const endUs = START_US + 1_000_000;
+  node.pass(1_001);
+  expect(node.acquire("next", { proposal: endUs })).toMatchObject({ reason: "stale", fence: endUs });
+  expect(node.acquire("next", { proposal: endUs + 1 })).toEqual(node.granted());
+});
+
+test("an unused key has no bound, and nothing to extend", () => {
+  const key = new StoredKey("k", START_US);
+  key.extend(1_000, { fenceTtlMs: 1, lingerMs: 1 });
+  expect([key.bound, key.size, key.isRecorded]).toEqual([0, 0, false]);
+});
+
+test("N10: the lock of another library is extended without a record", () => {
+  const node = new SteppedNode({ lingerMs: 10_000 });
+  node.state.setIfAbsent("k", "theirs", 100, node.nowUs);
+  node.extend("theirs");
+  expect([node.key()?.remainingMs, node.state.size]).toEqual([1_000, 1]);
+});
+
+test("J3: an extension moves the end of one reader", () => {
+  const node = new SteppedNode();
+  for (const holder of ["ann", "bob"]) node.read(holder);
+  node.extend("ann", { ...SHARED, ttlMs: 3_000 });
+  expect(node.key()?.readers).toEqual([
+    { holder: "bob", remainingMs: 1_000 },
+    { holder: "ann", remainingMs: 3_000 },
+  ]);
+});
+
+test.each([
+  [1_500, ["crashed", "stays", "new"]],
+  [1_501, ["stays", "new"]],
+])("N10: a reader that joins %d ms later drops those that ended more than lingerMs ago", (ms, readers) => {
+  const node = new SteppedNode({ lingerMs: 500 });
+  node.read("crashed");
+  node.read("stays", { ttlMs: 2_000 });
+  node.pass(ms);
+  node.read("new");
+  node.pass(-ms);
+  expect(node.key()?.readers?.map(({ holder }) => holder)).toEqual(readers);
+});
+
+test("J3: the value of readers that have all ended lasts 1 ms more, the least expiry of Redis", () => {
+  const terms = { fenceTtlMs: 100_000, lingerMs: 0 };
+  const first = new StoredKey("k", 0);
+  first.addReader({ holder: "crashed", proposal: 1, ttlMs: 10 }, terms);
+  first.addReader({ holder: "last", proposal: 2, ttlMs: 1_000 }, terms);
+  const later = new StoredKey("k", 500_000, first);
+  later.release("last", terms);
+  expect([501_000, 502_000].map((nowUs) => new StoredKey("k", nowUs, later).value)).toEqual([
+    "readers#shared",
+    undefined,
+  ]);
+});
+
+test("J2: each writer raises the bound of the readers that follow it", () => {
+  const node = new SteppedNode();
+  node.read("early");
+  node.release("early", SHARED);
+  node.pass(10);
+  node.acquire("writer");
+  node.release("writer");
+  const fence = node.nowUs;
+  node.pass(10);
+  node.read("first");
+  expect(node.read("second", { proposal: fence })).toMatchObject({ reason: "stale", fence });
+  expect(node.read("second", { proposal: fence + 1 })).toEqual(node.granted());
+});
+
+test("J4: a full server owes a reader's tombstone, unless the bound or an earlier release covers it", () => {
+  const node = new SteppedNode();
+  node.release("writer", { proposal: START_US - 10 });
+  node.read("stays");
+  expect(node.release("left", SHARED)).toEqual(node.granted());
+  node.state.refuses = "growth";
+  expect(node.release("left", SHARED)).toEqual(node.granted());
+  expect(node.release("old", { ...SHARED, proposal: START_US - 10 })).toEqual(node.granted());
+  expect(node.release("new", { ...SHARED, proposal: START_US - 9 })).toEqual(
+    node.granted({ owesTombstone: true }),
+  );
+});
+
+test("E3, N10: after an extension, the lock lingers and the fence is kept beyond the new end", () => {
+  const node = new SteppedNode({ lingerMs: 10_000 });
+  node.acquire("crashed");
+  node.extend("crashed", { ttlMs: 5_000 });
+  const sizeAt = (ms: number) => {
+    node.state.sweep(START_US + ms * 1_000);
+    return node.state.size;
+  };
+  expect([15_000, 15_001, 105_000, 105_001].map(sizeAt)).toEqual([2, 1, 1, 0]);
+});
+
+test("E3: a short extension does not shorten a lock that Redis expires", () => {
+  const node = new SteppedNode();
+  node.acquire("holder");
+  node.extend("holder", { ttlMs: 1 });
+  node.pass(1_000);
+  expect(node.key()?.holder).toBe("holder");
+});
+
+test("J2: a late reader with a smaller proposal lowers no fence", () => {
+  const node = new SteppedNode();
+  node.read("first");
+  node.read("late", { proposal: START_US - 5 });
+  expect(node.key()?.fence).toBe(START_US);
+});
+
+test("J3, N11: the record of readers outlasts their end by fenceTtlMs, whatever the floor", () => {
+  const node = new SteppedNode();
+  node.read("crashed");
+  node.pass(101_000);
+  expect(node.state.forget({ keys: ["k"], floor: node.nowUs }, node.nowUs)).toBe(0);
+  expect(node.key()?.fence).toBe(START_US);
+});
+
+test("J1: a reader whose value was deleted by hand does not extend over the next writer", () => {
+  const terms = { fenceTtlMs: 100_000, lingerMs: 0 };
+  const key = new StoredKey("k", 0);
+  key.addReader({ holder: "reader", proposal: 1, ttlMs: 1_000 }, terms);
+  key.free();
+  key.grant({ holder: "writer", proposal: 2, ttlMs: 1_000 }, terms);
+  expect(key.hasReader("reader")).toBe(false);
+});
+
+test("R2, N10: after another attempt's tombstone, the fence is kept for fenceTtlMs beyond the lock's end", () => {
+  const node = new SteppedNode();
+  node.acquire("crashed");
+  node.release("other", { proposal: START_US + 1 });
+  node.pass(101_000);
+  expect(node.key()?.fence).toBe(START_US + 1);
+});
