@@ -28,7 +28,8 @@ import { ENTRIES } from "./entries.mjs";
 import { orSay, withPackages } from "./packages.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
-const TSC = join(root, "node_modules", "typescript", "bin", "tsc");
+/** TypeScript 7. The package named `typescript` is version 6, for the tools that need its API. */
+const TSC = join(root, "node_modules", "@typescript", "native", "bin", "tsc");
 const SOURCES = join(root, "src");
 /** The declarations of src/, in a git-ignored folder. */
 const TYPES = join(root, "build", "types");

@@ -4,12 +4,15 @@
 //   node scripts/packages.mjs [--build]     --build: the first part only
 
 import { spawnSync } from "node:child_process";
-import { readFileSync, realpathSync } from "node:fs";
+import { existsSync, readFileSync, realpathSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
+
+/** npm's record of what is installed. */
+const RECORD = "node_modules/.package-lock.json";
 
 /** Workspace folders, as named in package-lock.json. */
 const PARTS = { build: [""], all: ["", "test"] };
@@ -63,7 +66,7 @@ export function checkNode() {
 }
 
 /**
- * npm writes .package-lock.json last, so an interrupted install counts as missing.
+ * npm writes its record last, so an interrupted install counts as missing. So does a package that was removed since.
  *
  * @param {readonly string[]} parts
  */
@@ -71,13 +74,13 @@ function areInstalled(parts) {
   const { packages: wanted } = read("package-lock.json");
   if (wanted[""] === undefined)
     throw new Stop("package-lock.json is missing or damaged: restore it from git.");
-  const { packages: there } = read("node_modules/.package-lock.json");
+  const { packages: there } = read(RECORD);
   const names = parts.flatMap((part) =>
     Object.keys({ ...wanted[part].dependencies, ...wanted[part].devDependencies }),
   );
   return names
     .map((name) => `node_modules/${name}`)
-    .every((path) => there[path]?.version === wanted[path]?.version);
+    .every((path) => there[path]?.version === wanted[path]?.version && existsSync(join(root, path)));
 }
 
 /** @param {"all" | "build"} extent */
@@ -94,6 +97,8 @@ function install(extent) {
     ...PATIENCE,
   ];
   const parts = extent === "all" ? ["--workspaces", "--include-workspace-root"] : [];
+  // npm would trust an outdated record.
+  rmSync(join(root, RECORD), { force: true });
   const { status, signal, error, stderr } = spawnSync("npm", ["install", ...flags, ...parts], {
     cwd: root,
     env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !NOT_PASSED_ON.test(name))),

@@ -52,7 +52,7 @@ export async function runModules(modules: Readonly<Record<string, string>>): Pro
   });
 }
 
-const TSC = join(root, "node_modules", "typescript", "bin", "tsc");
+const TSC = join(root, "node_modules", ".bin", "tsc");
 
 /** Strips the types without checking them. */
 async function compile(folder: string, modules: Readonly<Record<string, string>>): Promise<void> {

@@ -227,7 +227,7 @@ describe("at run time", () => {
     copyFileSync(join(bare, "bare.js"), join(bare, "bare.ts"));
     const types = ["--strict", "--noEmit", "--module", "nodenext", "--types", "node"];
     const typeRoots = ["--typeRoots", join(root, "node_modules", "@types")];
-    const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
+    const tsc = join(root, "node_modules", ".bin", "tsc");
     const checked = await run(process.execPath, [tsc, ...types, ...typeRoots, "bare.ts"], {
       cwd: bare,
     }).catch((error: { stdout: string }) => error);
@@ -331,7 +331,7 @@ describe("types", () => {
   }
 
   test.each(settings)("%s, by TypeScript 7", async (...setting) => {
-    const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
+    const tsc = join(root, "node_modules", ".bin", "tsc");
     const outcome = await run(process.execPath, [tsc, "-p", configOf(...setting)]).catch(
       (error: { stdout: string }) => error,
     );

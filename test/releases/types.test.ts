@@ -27,7 +27,7 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
-test.each(isWhole ? ["typescript", "typescript59"] : ["typescript"])(
+test.each(isWhole ? ["@typescript/native", "typescript59"] : ["@typescript/native"])(
   "with the package %s",
   async (compiler) => {
     expect(programs.size).toBeGreaterThan(RELEASES.length);
