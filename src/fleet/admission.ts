@@ -83,7 +83,9 @@ export class Admission {
       this.#listener.clockRead(node);
     }
     // G2: a server votes only at the address where it was seen first.
-    const first = nodes.find((other) => other !== node && isCandidate(other, server.runId));
+    const first = nodes.find(
+      (other) => other !== node && other.database === node.database && isCandidate(other, server.runId),
+    );
     if (first === undefined) node.watch.meet(server);
     const found = this.#listener.objection(node, server);
     if (found !== undefined) node.become({ kind: "excluded", server, ...found });

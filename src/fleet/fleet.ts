@@ -29,6 +29,8 @@ export interface FleetTerms extends AdmissionTerms, KeptTerms, ReplicaTerms {
   readonly ownKeys?: OwnKeys | undefined;
   /** N11: how long after its release the record of a key is forgotten; Infinity for `fenceTtlMs`. */
   readonly forgetAfterMs: number;
+  /** G2: the database of each node, if the databases of one server may each have a vote. */
+  readonly databases?: readonly number[] | undefined;
   /** Absent in a cluster, whose clients have no list of nodes. */
   readonly lists?: ListTerms;
 }

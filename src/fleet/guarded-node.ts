@@ -23,6 +23,7 @@ type ScriptTerms = Omit<NodeTerms, "incarnation" | "silenceMs">;
 export interface VoteTerms extends ScriptTerms, ReplicaTerms, Partial<Omit<GuardTerms, keyof ScriptTerms>> {
   readonly index: number;
   readonly fleetSize: number;
+  readonly databases?: readonly number[] | undefined;
   readonly usualTtlMs: number;
   readonly ownKeys?: OwnKeys | undefined;
   readonly nodeTime: Pick<NodeTime, "estimateUs" | "observe">;
@@ -50,6 +51,8 @@ const PROOF_MS = 100;
 export abstract class GuardedNode {
   readonly index: number;
   readonly fleetSize: number;
+  /** G2: nodes on one server each have a vote only if they differ in this. Undefined except in holdfast/redlock. */
+  readonly database: number | undefined;
   readonly watch: IncarnationWatch = new IncarnationWatch();
   readonly mandate: NodeMandate;
   status: NodeStatus = { kind: "connecting" };
@@ -75,6 +78,7 @@ export abstract class GuardedNode {
   constructor(transport: Transport, terms: VoteTerms, clock: Clock) {
     this.index = terms.index;
     this.fleetSize = terms.fleetSize;
+    this.database = terms.databases?.[terms.index];
     this.#replicas = new ReplicaWatch(clock);
     this.mandate = new NodeMandate(transport, terms, clock, (askedAt) => this.watch.confirmed(askedAt));
     this.#transport = transport;

@@ -103,7 +103,8 @@ export class RedisNode extends GuardedNode implements LockNode {
 
   get identity(): string | undefined {
     const { status } = this;
-    return status.kind === "admitted" ? status.server.runId : undefined;
+    if (status.kind !== "admitted") return undefined;
+    return this.database ? `${status.server.runId}/${this.database}` : status.server.runId;
   }
 
   /** The error that keeps an admitted server from voting. */

@@ -142,7 +142,7 @@ function createFleet(
 }
 
 function fleetTermsOf(
-  { settings, servers, forgetAfterMs }: ShardContext,
+  { settings, servers, forgetAfterMs, databases }: ShardContext,
   quorum: number,
 ): Omit<FleetTerms, "learnFloor"> {
   const { nodeTimeoutMs, connectTimeoutMs, owner, readOnly, unref } = settings;
@@ -150,7 +150,8 @@ function fleetTermsOf(
   const isExclusive = settings.waitReplicas > 0;
   const times = { connectTimeoutMs, silenceMs, clientName: clientName(owner), isExclusive, unref };
   const keptMs = settings.hasFenceTtl ? Infinity : (forgetAfterMs ?? FORGET_AFTER_MS);
-  return { ...settings, quorum, admits: !readOnly, servers: servers(), times, forgetAfterMs: keptMs };
+  const admits = !readOnly;
+  return { ...settings, quorum, admits, servers: servers(), times, forgetAfterMs: keptMs, databases };
 }
 
 /** Longer than several node timeouts, so that releases can still queue behind their unanswered acquires. */

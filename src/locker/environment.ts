@@ -31,6 +31,8 @@ export interface Environment {
   readonly forgetAfterMs?: number;
   /** Checks the arguments of calls; default `callKindsOf`. holdfast/redlock accepts more keys. */
   readonly callKinds?: (settings: Settings, clock: Clock) => CallKinds;
+  /** G2: the database of each node, if the databases of one server may each have a vote, as in holdfast/redlock. */
+  readonly databases?: readonly number[];
   /** Hears every event beside the locker's own observer. */
   readonly debugging?: () => Observer | undefined;
 }
