@@ -1,7 +1,8 @@
 /** Which nodes can vouch for the clock of a node that lost its data (G3). */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import { NodeTime } from "../../../src/clock/node-time.ts";
+import { RateWatch } from "../../../src/clock/rate-watch.ts";
 
 const WINDOW_MS = 100;
 const EPOCH_US = 1_800_000_000_000_000;
@@ -27,4 +28,52 @@ test("a clock that was wrong some seconds ago is no witness for one that is as w
   hear(time, 1, 5_000, MINUTE_MS);
   expect(time.agreeing(1, WINDOW_MS, 5_000)).toBe(1);
   expect(time.known(5_000)).toBe(1);
+});
+
+describe("samples of a node's clock, and their agreement (C2, G3)", () => {
+  /** A reply at `at` that bounds the node's offset to `lowUs`…`highUs`. */
+  function see(time: NodeTime, index: number, at: number, lowUs: number, highUs = lowUs): void {
+    time.observe(index, at * 1_000 + lowUs, at - (highUs - lowUs) / 1_000, at);
+  }
+
+  test("nothing is known of a node that has not replied, or does not exist", () => {
+    const time = new NodeTime(2);
+    see(time, 2, 0, 5);
+    expect(time.estimateUs(7)).toBe(0);
+    see(time, 0, 0, 5);
+    expect([time.nodeUs(1, 0), time.skewMs(1), time.agreeing(1, 100, 0)]).toEqual([undefined, undefined, 0]);
+  });
+
+  test("G3: nodes agree within the window, for 1 s after their reply", () => {
+    const time = new NodeTime(3);
+    for (const [index, offsetUs] of [0, 2_000, 4_001].entries()) see(time, index, 0, offsetUs);
+    expect([time.nodeUs(1, 7), time.skewMs(0)]).toEqual([9_000, -2]);
+    expect([0, 1, 2].map((index) => time.agreeing(index, 2, 1_000))).toEqual([2, 2, 1]);
+    expect(time.known(1_001)).toBe(0);
+  });
+
+  test.each([
+    ["narrower", 0, [0, 500], 250],
+    ["wider", 0, [0, 2_000], 500],
+    ["wider, and above it", 0, [2_000, 4_000], 3_000],
+    ["wider, and below it", 0, [-4_000, -2_000], -3_000],
+    ["wider, before the first has aged as much", 2_000, [0, 2_000], 500],
+    ["wider, after the first has aged as much", 3_000, [0, 2_000], 1_000],
+  ] as const)("a second sample that is %s", (_, at, [lowUs, highUs], offsetUs) => {
+    const time = new NodeTime(1);
+    see(time, 0, 0, 0, 1_000);
+    see(time, 0, at, lowUs, highUs);
+    expect(time.estimateUs(0)).toBe(offsetUs);
+  });
+
+  test("K6: when the client's clock is put forward, each sample loses the part that it had seen", () => {
+    const rate = new RateWatch(0, 1, { pace: 1, follow: () => {} }, () => {});
+    rate.observe = (index) => (index === 3 ? { lostMs: 100, baselineMs: 1_000 } : undefined);
+    const time = new NodeTime(4, rate);
+    see(time, 1, 0, 0);
+    see(time, 2, 1_500, 50_000);
+    see(time, 3, 2_000, 100_000);
+    expect([1, 2, 3].map((index) => time.nodeUs(index, 0))).toEqual([0, 0, 0]);
+    expect(time.estimateUs(0)).toBe(0);
+  });
 });

@@ -1,20 +1,25 @@
 /** The decisions of the restart guard, by tables (N2, N3, G1–G8). Node times are µs after `NODE_US`, instants ms of the client. */
 import { describe, expect, test } from "vitest";
 
-import { quarantineMs, QUARANTINE_TTL_MS_MAX } from "../../../src/clock/validity.ts";
-import type { Marker } from "../../../src/node/lock-node.ts";
+import { QUARANTINE_TTL_MS_MAX, quarantineMs } from "../../../src/clock/validity.ts";
+import { guardWords } from "../../../src/fleet/admission-report.ts";
 import {
   type FirstHand,
   type GuardTerms,
+  namesIncarnationOf,
   outstandingTtlMs,
-  quarantineOf,
   provisionalQuarantineMs,
+  quarantineOf,
+  reportedFacts,
   type Standing,
   standingOf,
   votesUntil,
 } from "../../../src/fleet/admission-rules.ts";
-import { guardWords } from "../../../src/fleet/admission-report.ts";
 import type { ServerInfo } from "../../../src/fleet/node-status.ts";
+import type { Marker } from "../../../src/node/lock-node.ts";
+import { AdmittingFleet } from "../support/admitting-fleet.ts";
+import { infoOf } from "../support/guarded-nodes.ts";
+import { markerOf } from "../support/markers.ts";
 
 const NODE_US = 1_800_000_000_000_000;
 const RUN_ID = "a".repeat(40);
@@ -228,4 +233,35 @@ test("the options to be compared are those that decide on the guard", () => {
     [{}, 5],
   ];
   for (const [more, nodes] of others) expect(guardWords({ ...TERMS, ...more }, nodes)).not.toBe(words);
+});
+
+describe("when ADMIT may skip INFO (D3)", () => {
+  const { terms } = new AdmittingFleet(1);
+  const OWN = markerOf("run:id", 0, { history: "h" });
+  const SERVER = infoOf({ marker: OWN, evictedKeys: 3 });
+
+  test("a marker names an incarnation by both ids", () => {
+    const markers = [OWN, markerOf("other:id", 0), markerOf("run:other", 0), undefined];
+    expect(markers.map((marker) => namesIncarnationOf(SERVER, marker))).toEqual([true, false, false, false]);
+  });
+
+  test.each([undefined, markerOf("other:id", 0)])(
+    "a slot that is new anyway takes the facts of its server (%#)",
+    (old) => {
+      expect(reportedFacts(SERVER, old, terms)).toEqual({ history: "h", isAll: true, evictedKeys: 3 });
+    },
+  );
+
+  test("but not those of another incarnation, and a slot that may continue is checked", () => {
+    expect(reportedFacts({ ...SERVER, replicationId: "new" }, undefined, terms)).toEqual({
+      history: "",
+      isAll: false,
+    });
+    expect(reportedFacts(SERVER, OWN, terms)).toEqual({ history: "h", isAll: false });
+  });
+
+  test("unless scripts cannot read the ids", () => {
+    expect(reportedFacts(SERVER, OWN, { ...terms, infoInScripts: false }).isAll).toBe(true);
+    expect(reportedFacts({ ...SERVER, lacks: ["run_id"] }, OWN, terms).isAll).toBe(true);
+  });
 });

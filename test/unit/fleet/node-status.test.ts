@@ -1,7 +1,9 @@
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import { SystemClock } from "../../../src/clock/system-clock.ts";
-import { readMarker } from "../../../src/fleet/node-status.ts";
+import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { mayEvict, readMarker } from "../../../src/fleet/node-status.ts";
+import { infoOf } from "../support/guarded-nodes.ts";
 
 test("a reading counts a suspend that no timer has noticed, or the node's clock would look fast (K6)", async () => {
   let wallMs = 0;
@@ -15,4 +17,22 @@ test("a reading counts a suspend that no timer has noticed, or the node's clock 
   wallMs = 6_000;
   const reading = await readMarker(async () => [], clock, "marker");
   expect(reading).toMatchObject({ askedAt: 6_000, answeredAt: 6_000 });
+});
+
+describe("readings", () => {
+  test.each([
+    [["12", "34"], 12_000_034],
+    [null, Number.NaN],
+  ])("the reply %j to TIME is %d µs", async (time, nodeUs) => {
+    const read = (command: string) => Promise.resolve(command === "TIME" ? time : null);
+    expect(await readMarker(read, new VirtualClock(), "marker")).toMatchObject({ nodeUs, marker: undefined });
+  });
+
+  test.each([
+    [1, "allkeys-lru", true],
+    [0, "allkeys-lru", false],
+    [1, "noeviction", false],
+  ])("maxmemory %d with %s may evict: %s", (maxMemory, maxMemoryPolicy, may) => {
+    expect(mayEvict(infoOf({ maxMemory, maxMemoryPolicy }))).toBe(may);
+  });
 });

@@ -1,9 +1,11 @@
 /** A replica that leaves its master may be the new one (rule G10). */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { ReplicaWatch } from "../../../src/fleet/replica-wait.ts";
+import { REPLICA_LEFT, ReplicaWatch, withoutGrant } from "../../../src/fleet/replica-wait.ts";
+import type { Vote } from "../../../src/node/lock-node.ts";
 import { replicasIn } from "../../../src/redis/replica-waits.ts";
+import { votesOf } from "../support/votes.ts";
 
 test("a server that a replica has left gives no lock for a while, and then goes on with the others", async () => {
   const clock = new VirtualClock();
@@ -28,4 +30,47 @@ test("a backup connects as a replica, and is none", () => {
   const info = `role:master\r\nconnected_slaves:3\r\n${replica(0, "online")}${replica(1, "online")}`;
   expect(replicasIn(info + replica(2, "wait_bgsave"))).toBe(2);
   expect(replicasIn("role:master\r\nconnected_slaves:0\r\n")).toBe(0);
+});
+
+describe("commands sent, and departed replicas (G10)", () => {
+  test("a server may have no replicas, and each departure blocks locks for 3 s", () => {
+    const clock = new VirtualClock();
+    const watch = new ReplicaWatch(clock);
+    const seeAfter = (ms: number, replicas: number) => {
+      clock.skip(ms);
+      return watch.see(replicas);
+    };
+    expect([watch.see(0), watch.see(2)]).toEqual([true, true]);
+    for (const replicas of [1, 0])
+      expect([0, 2_999, 1].map((ms) => seeAfter(ms, replicas))).toEqual([false, false, true]);
+  });
+
+  test("a grant that too few replicas have needs a release", () => {
+    const watch = new ReplicaWatch(new VirtualClock());
+    const request = watch.requestFor({ waitReplicas: 2, nodeTimeoutMs: 50 }, true);
+    expect(watch.faultOf(request, { acknowledged: 1 })).toMatchObject({ reason: "replicas", sent: true });
+    expect(watch.faultOf(request, { acknowledged: 2 })).toBeUndefined();
+  });
+
+  test.each([
+    [3, true, true],
+    [2, true, false],
+    [3, false, false],
+  ])(
+    "with %d replicas, and a new lock: %s, the replicas are counted: %s",
+    (replicas, isNewLock, countsOnline) => {
+      const watch = new ReplicaWatch(new VirtualClock());
+      watch.see(replicas);
+      const request = watch.requestFor({ waitReplicas: 2, nodeTimeoutMs: 50 }, isNewLock);
+      expect(request).toEqual({ replicas: 2, timeoutMs: 50, countsOnline });
+    },
+  );
+
+  test("K3: every grant of a common extension is withdrawn, and every refusal stays", () => {
+    const each = votesOf("m g") as [Vote, Vote];
+    expect(withoutGrant({ ...each[0], each }, REPLICA_LEFT)).toEqual({
+      ...each[0],
+      each: [each[0], REPLICA_LEFT],
+    });
+  });
 });

@@ -1,5 +1,5 @@
 /** Where keys live: the same answer for all clients and for ever, spread evenly, and moved no further than must be. */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import { rendezvous } from "../../../src/locker/rendezvous.ts";
 
@@ -50,4 +50,26 @@ test("a new shard takes keys only for itself, and its share; the one that goes g
   const moved = few.flatMap((home, index) => (home === more[index] ? [] : [more[index]]));
   expect(new Set(moved)).toEqual(new Set(["d"]));
   expect(Math.abs(moved.length - KEYS.length / 4)).toBeLessThan(5 * Math.sqrt(KEYS.length / 4));
+});
+
+describe("ties", () => {
+  const homeOf = (names: readonly string[], ...keys: string[]) =>
+    rendezvous(names.map((name) => ({ name })))(keys)?.name;
+
+  test("a tie goes to the first name, in whatever order the shards are given", () => {
+    // These two words have the same FNV-1a hash.
+    const names = ["costarring", "liquid"];
+    expect([homeOf(names, "k"), homeOf(names.toReversed(), "k")]).toEqual(["costarring", "costarring"]);
+  });
+
+  test("several keys have a home only if they all have the same", () => {
+    const names = ["a", "b", "c", "d"];
+    expect(homeOf(names, "invoice:1", "{invoice:1}:lines")).toBe("b");
+    expect(homeOf(names, "invoice:1", "invoice:2")).toBeUndefined();
+  });
+
+  test("keys are spread over ten shards, too", () => {
+    const names = Array.from("0123456789");
+    expect(new Set(names.map((key) => homeOf(names, key))).size).toBeGreaterThan(1);
+  });
 });

@@ -1,8 +1,8 @@
 /** Writing and parsing holder values, including those of other libraries. */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import { fenceIn, mayBeOwner, ownerIn } from "../../../src/node/holder-parts.ts";
-import { holderOf } from "../../../src/node/holder.ts";
+import { digitsOf, holderOf } from "../../../src/node/holder.ts";
 
 test.each<[string, number, string, string]>([
   ["worker-1", 17, "0198", "worker-1#17.0198"],
@@ -56,4 +56,13 @@ test.each<[string, boolean, string]>([
   ["\udc00a", false, "the other half"],
 ])("%j may be an owner: %s, %s", (text, expected) => {
   expect(mayBeOwner(text)).toBe(expected);
+});
+
+describe("fence digits", () => {
+  test.each([5, 1e15 - 1, 1e15, 1e15 + 0.125, 2 ** 53, 1e21])(
+    "%d has the digits that String gives it",
+    (us) => {
+      expect(digitsOf(us)).toBe(String(us));
+    },
+  );
 });

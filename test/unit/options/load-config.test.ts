@@ -1,11 +1,28 @@
 /** Mode and nodes from a file or the environment, without a change of code. */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import {
+  closeSync,
+  constants,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { inspect } from "node:util";
+import { gzipSync } from "node:zlib";
 
-import { afterAll, expect, test } from "vitest";
+import { afterAll, describe, expect, onTestFinished, test } from "vitest";
 
+import { ConfigError } from "../../../src/index.ts";
 import { loadConfig } from "../../../src/options/load-config.ts";
+import { resolveOptions } from "../../../src/options/settings.ts";
+import type { Variables } from "../../../src/variables.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-config-"));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -64,4 +81,391 @@ test.each([
 
 test("a file that is not an object is refused", () => {
   expect(() => loadConfig({ file: file("[]"), env: {} })).toThrow(/must hold one JSON object, got an array/);
+});
+
+describe("paths that are not config files", () => {
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-absurd-"));
+  afterAll(() => rmSync(folder, { recursive: true }));
+
+  function saved(bytes: string | Uint8Array): string {
+    const path = join(folder, "holdfast.json");
+    writeFileSync(path, bytes);
+    return path;
+  }
+
+  function refusalOf(file: string): string {
+    try {
+      loadConfig({ file, env: {} });
+    } catch (error) {
+      expect(error).toBeInstanceOf(ConfigError);
+      return (error as ConfigError).message;
+    }
+    throw new Error("the file was accepted");
+  }
+
+  const MANY = 200_000;
+
+  test.each<[string, string | Uint8Array, RegExp]>([
+    ["deep lists", `{ "retry": ${"[".repeat(MANY)}${"]".repeat(MANY)} }`, /nested more than 32 levels/],
+    ["deep objects", `{ "nodes": [${'{"a":'.repeat(5_000)}1${"}".repeat(5_000)}] }`, /nested more than 32/],
+    ["lists that never close", "[".repeat(MANY), /column 200001: .* the file ends/],
+    ["a slip after many lines", `[${"1,\n".repeat(MANY)}?]`, /line 200001, column 1/],
+    ["a huge name", `{ "mode": "memory", "${"a".repeat(MANY)}": 1 }`, /unknown option a text of 200000/],
+    ["a value of nothing but quotes", `{ "mode": "${"'".repeat(30_000)}" }`, /mode must be one of/],
+    ["a huge address", `{ "nodes": ["a${" ".repeat(MANY)}b"] }`, /an address .* at most 32768 characters/],
+    ["an archive", gzipSync("{}"), /it is binary/],
+    ["zeros", new Uint8Array(1_000), /it is binary/],
+  ])("a file with %s", (_, content, expected) => {
+    const message = refusalOf(saved(content));
+    expect(message).toMatch(expected);
+    expect(message.length).toBeLessThan(1_000);
+  });
+
+  test("a file may have 1 MiB, and no more", () => {
+    const file = saved('{ "mode": "memory" }'.padEnd(2 ** 20));
+    expect(loadConfig({ file, env: {} })).toEqual({ mode: "memory" });
+    truncateSync(file, 2 ** 33);
+    expect(refusalOf(file)).toMatch(/it is larger than 1 MiB/);
+  });
+
+  test("a folder", () => {
+    expect(refusalOf(folder)).toMatch(/it is a folder/);
+  });
+
+  describe.skipIf(process.platform === "win32")("on Unix", () => {
+    function namedPipe(name: string): string {
+      const path = join(folder, name);
+      execFileSync("mkfifo", [path]);
+      return path;
+    }
+
+    test("a device", () => {
+      expect(refusalOf("/dev/zero")).toMatch(/it is a device/);
+    });
+
+    test("a pipe without a writer", () => {
+      expect(refusalOf(namedPipe("unused"))).toMatch(/it is a pipe that no program writes to/);
+    });
+
+    test("a pipe that stays open", () => {
+      const pipe = namedPipe("open");
+      const writer = openSync(pipe, "r+");
+      onTestFinished(() => closeSync(writer));
+      writeSync(writer, "{");
+      expect(refusalOf(pipe)).toMatch(/it is a pipe that did not end within 4 s/);
+    });
+
+    test("a pipe without an end", async () => {
+      const pipe = namedPipe("endless");
+      const script = 'exec 3<>"$0"; echo; exec yes >&3';
+      const writer = spawn("sh", ["-c", script, pipe], { stdio: ["ignore", "pipe", "inherit"] });
+      onTestFinished(() => void writer.kill());
+      await once(writer.stdout, "data");
+      expect(refusalOf(pipe)).toMatch(/larger than 1 MiB|did not end/);
+    });
+
+    test("a pipe that ends is read, as with <(…)", () => {
+      const pipe = namedPipe("ending");
+      // A pipe keeps its data only while it is open.
+      const keeper = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK);
+      onTestFinished(() => closeSync(keeper));
+      writeFileSync(pipe, '{ "mode": "memory" }');
+      expect(loadConfig({ file: pipe, env: {} })).toEqual({ mode: "memory" });
+    });
+  });
+});
+
+describe("files and variables as editors and shells save them", () => {
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-saved-"));
+  afterAll(() => rmSync(folder, { recursive: true }));
+
+  function saved(bytes: string | Uint8Array): string {
+    const path = join(folder, "holdfast.json");
+    writeFileSync(path, bytes);
+    return path;
+  }
+
+  const OPTIONS = { mode: "single", nodes: ["redis://:pässwörd€@a:1"], ttlMs: 5_000 };
+  const JSON_TEXT = JSON.stringify(OPTIONS, undefined, 2);
+  const MARK = "\uFEFF";
+
+  function bigEndian(text: string): Buffer {
+    return Buffer.from(text, "utf16le").swap16();
+  }
+
+  describe("a config file", () => {
+    test.each<[string, string | Uint8Array]>([
+      ["UTF-8 with a mark", MARK + JSON_TEXT],
+      ["lines of Windows", JSON_TEXT.replaceAll("\n", "\r\n") + "\r\n"],
+      ["UTF-16", Buffer.from(MARK + JSON_TEXT, "utf16le")],
+      ["UTF-16 without a mark", Buffer.from(JSON_TEXT, "utf16le")],
+      ["UTF-16, the other way round", bigEndian(MARK + JSON_TEXT)],
+      ["the same without a mark", bigEndian(JSON_TEXT)],
+    ])("in %s", (_, bytes) => {
+      expect(loadConfig({ file: saved(bytes), env: {} })).toEqual(OPTIONS);
+    });
+
+    const NODES = [
+      "redis://a:1",
+      "redis://:p'@b:2",
+      { host: "c", port: 3, db: 0, keyPrefix: "x:", password: " p " },
+    ];
+    const CLEAN = {
+      mode: "quorum",
+      nodes: NODES,
+      ttlMs: 5_000,
+      driftFactor: 0.1,
+      notify: false,
+      keyPrefix: "shop:",
+      retry: [100, 200],
+    };
+    test.each<[string, (text: string) => string]>([
+      ["comments", (text) => `// Three zones.\n${text.replace(",", ", /* majority */")}// The end.`],
+      ["commas at the ends", (text) => text.replaceAll(/(?<=[\d"\]}])(?=\s*[\]}])/g, ",")],
+      ["another letter case", (text) => text.replace("quorum", "Quorum").replace("redis://a", "Redis://a")],
+      ["names in another letter case", (text) => text.replace("ttlMs", "TTLms").replace("mode", "Mode")],
+      ["spaces", (text) => text.replaceAll(/"(quorum|redis:.*|shop:|c|x:)"/g, '" $1 "')],
+      ["numbers and flags as text", (text) => text.replaceAll(/(?<=[ [])(\d[\d.]*|false)(?=[,\n])/g, '"$1"')],
+      ["quotes in the quotes", (text) => text.replace("shop:", "'shop:'").replace("quorum", '\\"quorum\\"')],
+      ["empty texts", (text) => text.replace("{", '{ "owner": "", "maxTtlMs": " ",')],
+    ])("with %s means the same", (_, change) => {
+      const clean = JSON.stringify(CLEAN, undefined, 2);
+      expect(loadConfig({ file: saved(clean), env: {} })).toEqual(CLEAN);
+      const text = change(clean);
+      expect(text).not.toBe(clean);
+      expect(loadConfig({ file: saved(text), env: {} })).toEqual(CLEAN);
+    });
+
+    test.each<[nodes: unknown]>([
+      ["redis://a:1, redis://b:2"],
+      [["redis://a:1 redis://b:2"]],
+      ["[redis://a:1, redis://b:2]"],
+    ])("with the nodes %j", (nodes) => {
+      const file = saved(JSON.stringify({ mode: "quorum", nodes }));
+      expect(loadConfig({ file, env: {} })).toMatchObject({ nodes: ["redis://a:1", "redis://b:2"] });
+      const shards = saved(JSON.stringify({ mode: "quorum", shards: { " eu ": nodes } }));
+      expect(loadConfig({ file: shards, env: {} })).toMatchObject({
+        shards: { eu: ["redis://a:1", "redis://b:2"] },
+      });
+    });
+
+    test("with an empty address is refused: fewer nodes would have a smaller majority", () => {
+      const file = saved('{ "mode": "quorum", "nodes": ["redis://a:1", "", "redis://c:3"] }');
+      expect(() => loadConfig({ file, env: {} })).toThrow(/nodes\[1\]: "": it is empty/);
+    });
+
+    test("with a point that may separate thousands is refused", () => {
+      const file = saved('{ "mode": "memory", "waitMs": "5.000" }');
+      expect(() => loadConfig({ file, env: {} })).toThrow(
+        'waitMs must be a number of at least 0, got "5.000"',
+      );
+    });
+
+    test("in an old code page is refused: its letters would be guessed", () => {
+      const file = saved(Buffer.from(JSON_TEXT.replace("€", ""), "latin1"));
+      expect(() => loadConfig({ file, env: {} })).toThrow(/line 4 is not in UTF-8: save the file as UTF-8/);
+    });
+
+    const SECRET = "hunter2";
+    test.each([
+      ["a missing comma", `{\n "password": "${SECRET}"\n "b": 1 }`, /line 3, column 2: a comma/],
+      ["two commas", `{ "password": "${SECRET}",, }`, /line 1, column 25: a name in double quotes/],
+      ["a comment before it", `{ // Ours.\n "password": "${SECRET}" 1 }`, /line 2, column 24: a comma/],
+      ["a quote inside", `{ "password": "${SECRET}"${SECRET}" }`, /escape " as \\"/],
+      [
+        "a backslash inside",
+        `{ "password": "${SECRET}\\x" }`,
+        /column 15: a value is expected; .*\\ as \\\\/,
+      ],
+      ["single quotes", `{ 'password': '${SECRET}' }`, /column 3: a name in double quotes or }/],
+      ["no quotes", `{ "password": ${SECRET} }`, /column 15: a value/],
+      ["a missing bracket", `{ "nodes": ["${SECRET}" }`, /column 23: a comma, or the end/],
+      ["a missing end", `{ "password": "${SECRET}"`, /and the file ends/],
+      ["a colon missing", `{ "password" "${SECRET}" }`, /column 14: a colon/],
+      ["two objects", `{} { "password": "${SECRET}" }`, /column 4: nothing more/],
+      ["True", `{ "notify": True, "password": "${SECRET}" }`, /column 13: a value/],
+      ["a number with a zero before it", `{ "ttlMs": 010, "p": "${SECRET}" }`, /column 12: a value/],
+      ["nothing", "", /column 1: a value is expected, and the file ends/],
+      ["YAML", `password: ${SECRET}`, /line 1, column 1: a value/],
+      ["a text", `"${SECRET}"`, /must hold one JSON object, got a string/],
+      [
+        "one name twice",
+        `{ "keyPrefix": "${SECRET}", "KeyPrefix": "b" }`,
+        /has keyPrefix twice, in different/,
+      ],
+    ])("with a slip (%s): where, and never what", (_, text, expected) => {
+      const file = saved(text);
+      const refused = (): unknown => loadConfig({ file, env: {} });
+      expect(refused).toThrow(ConfigError);
+      expect(refused).toThrow(expected);
+      try {
+        refused();
+      } catch (error) {
+        // With its cause and its properties, as a log has it.
+        expect(inspect(error, { depth: 10, showHidden: true })).not.toContain(SECRET);
+      }
+    });
+  });
+
+  describe("a variable", () => {
+    const NODES = ["redis://a:1", "redis://b:2", "redis://c:3"];
+    test.each([
+      [NODES.join(",")],
+      [NODES.join("\n")],
+      [`${NODES.join("\r\n")}\r\n`],
+      [NODES.join(" ")],
+      [NODES.join(";")],
+      [NODES.join(" ;\n ")],
+      [`${NODES.join(",\n")},`],
+      [`"${NODES.join(",")}"`],
+      [`'${NODES.join(" ")}'`],
+      [NODES.map((node) => `"${node}"`).join(", ")],
+      [JSON.stringify(NODES)],
+      [`[${NODES.join(", ")}]`],
+      [NODES.map((node) => `- ${node}\n`).join("")],
+      [`# Zones\n${NODES.join(" # a comment\n")}`],
+      [NODES.join().replace("redis", "REDIS")],
+      [MARK + NODES.join(",")],
+    ])("the nodes %j", (text) => {
+      expect(loadConfig({ env: { HOLDFAST_MODE: "quorum", HOLDFAST_NODES: text } })).toMatchObject({
+        nodes: NODES,
+      });
+    });
+
+    test.each([
+      ["eu=redis://a:1,redis://b:2;us=redis://c:3"],
+      ["eu=redis://a:1 redis://b:2\nus=redis://c:3\n"],
+      ["eu = redis://a:1;redis://b:2; us = redis://c:3;"],
+      ['"eu=redis://a:1,redis://b:2 us=redis://c:3"'],
+      ['eu="redis://a:1,redis://b:2"\r\nus="redis://c:3"\r\n'],
+    ])("the shards %j", (text) => {
+      const shards = { eu: NODES.slice(0, 2), us: NODES.slice(2) };
+      expect(loadConfig({ env: { HOLDFAST_MODE: "quorum", HOLDFAST_SHARDS: text } })).toMatchObject({
+        shards,
+      });
+    });
+
+    test("with quotes, a carriage return, a space, or a mark before the first name", () => {
+      const env = {
+        [`${MARK}HOLDFAST_MODE`]: '"memory"\r',
+        HOLDFAST_TTL_MS: "'5000' ",
+        HOLDFAST_NOTIFY: '"False"',
+        HOLDFAST_OWNER: "worker 7\r\n",
+      };
+      const expected = { mode: "memory", ttlMs: 5_000, notify: false, owner: "worker 7" };
+      expect(loadConfig({ env })).toEqual(expected);
+    });
+
+    test.each(["", " ", '""', "\r", '"" # the default'])("%j is none, whatever its name", (empty) => {
+      const names = "CONFIG NODES SHARDS TTL_MS NOTIFY OWNER WAIT_REPLICAS RESTART_GUARD".split(" ");
+      const env = Object.fromEntries(names.map((name) => [`HOLDFAST_${name}`, empty]));
+      expect(loadConfig({ env: { ...env, HOLDFAST_MODE: "memory" } })).toEqual({ mode: "memory" });
+    });
+
+    test.each([
+      ['"shop:', /HOLDFAST_KEY_PREFIX must have no quote at one end only.*got "\\"shop:"/],
+      ["shop: # the shop", /no comment/],
+      ["# no prefix", /no comment/],
+      ["${APP}:", /\$\{…\}/],
+      ["shop-$STAGE:", /\$NAME/],
+    ])("the prefix %j, which shells and docker read differently, is refused", (text, expected) => {
+      const refused = () => loadConfig({ env: { HOLDFAST_MODE: "memory", HOLDFAST_KEY_PREFIX: text } });
+      expect(refused).toThrow(ConfigError);
+      expect(refused).toThrow(expected);
+      const file = saved(JSON.stringify({ mode: "memory", keyPrefix: text }));
+      expect(loadConfig({ file, env: {} })).toMatchObject({ keyPrefix: text });
+    });
+
+    test("the prefix in code stays as it is: it is in the keys of programs that run", () => {
+      expect(resolveOptions({ mode: "memory", keyPrefix: ' "app:" ' }).nodePrefixes).toEqual([' "app:" ']);
+    });
+
+    test("nodes or shards take the place of those in the file", () => {
+      const file = saved('{ "mode": "quorum", "shards": { "eu": ["redis://x:1"] } }');
+      const options = loadConfig({ file, env: { HOLDFAST_NODES: NODES.join() } });
+      expect(options).toEqual({ mode: "quorum", nodes: NODES });
+    });
+  });
+
+  describe("one env file", () => {
+    const OPTIONS = {
+      mode: "quorum",
+      nodes: ["redis://a:1", "redis://b:2"],
+      keyPrefix: "shop:",
+      ttlMs: 5_000,
+      notify: false,
+    };
+    const read = (command: string, ...args: string[]): Variables => {
+      const { stdout, stderr } = spawnSync(command, args, {
+        encoding: "utf8",
+        env: { PATH: process.env["PATH"] },
+      });
+      expect(stderr).toBe("");
+      return JSON.parse(stdout) as Variables;
+    };
+    const PRINT = "console.log(JSON.stringify(process.env))";
+    const readers: Record<string, (file: string) => Variables> = {
+      "a shell": (file) => read("sh", "-c", `set -a; . "$0"; "$1" -e "$2"`, file, process.execPath, PRINT),
+      Node: (file) => read(process.execPath, `--env-file=${file}`, "-e", PRINT),
+      // Each line as it is, as `docker run --env-file` and `kubectl create configmap --from-env-file` take it.
+      docker: (file) =>
+        Object.fromEntries(
+          readFileSync(file, "utf8")
+            .split("\n")
+            .filter(Boolean)
+            .map((line) => line.split(/=(.*)/s)),
+        ) as Variables,
+    };
+    const plain = [
+      "HOLDFAST_MODE=quorum",
+      "HOLDFAST_NODES=redis://a:1,redis://b:2",
+      "HOLDFAST_KEY_PREFIX=shop:",
+      "HOLDFAST_TTL_MS=5000",
+      "HOLDFAST_NOTIFY=false",
+    ];
+    const quotedIn = (quote: string, space = "") =>
+      plain.map((line) => line.replace(/=(.*)/, `=${quote}${space}$1${space}${quote}`));
+    test.each<[string, string[]]>([
+      ["no quotes", plain],
+      ["quotes", quotedIn('"')],
+      ["single quotes", quotedIn("'")],
+      ["spaces in the quotes", quotedIn('"', " ")],
+      ["quotes in quotes", quotedIn("'").map((line) => line.replace("='", `="'`) + '"')],
+      ["lines of Windows", quotedIn('"').map((line) => `${line}\r`)],
+      ["comments", quotedIn('"').map((line) => `${line} # a comment`)],
+    ])("with %s gives the same options to all who read it", (_, lines) => {
+      const file = saved(`${lines.join("\n")}\n`);
+      for (const [name, variablesOf] of Object.entries(readers))
+        expect(loadConfig({ env: variablesOf(file) }), name).toEqual(OPTIONS);
+    });
+  });
+
+  test("a misspelt variable is a warning with the right name, once; others of that name are none", async () => {
+    await new Promise(setImmediate); // Warnings of earlier tests.
+    const warnings: string[] = [];
+    const record = ({ message }: Error) => warnings.push(message);
+    process.on("warning", record);
+    const misspelt = ["TTL", "PREFIX", "Mode", "NODE", "SHRADS"].map((name) => [`HOLDFAST_${name}`, "1"]);
+    const others = "DEBUG KEY SERVICE_HOST PORT PORT_6379_TCP_ADDR REDIS_SERVICE_PORT".split(" ");
+    const env = {
+      HOLDFAST_MODE: "memory",
+      HOLDFAST_WAIT: "",
+      HOLDFAST_URL: "redis://:secret@a:1",
+      ...Object.fromEntries([...misspelt, ...others.map((name) => [`HOLDFAST_${name}`, "1"])]),
+    };
+    loadConfig({ env });
+    loadConfig({ env });
+    await new Promise(setImmediate);
+    process.off("warning", record);
+    expect(
+      warnings.map((text) => text.replace(/^the environment variable (\w+) .*(names|mean) /, "$1: ")),
+    ).toEqual([
+      expect.stringMatching(/^HOLDFAST_URL: are HOLDFAST_CONFIG, HOLDFAST_MODE, HOLDFAST_NODES, /),
+      "HOLDFAST_TTL: HOLDFAST_TTL_MS?",
+      "HOLDFAST_PREFIX: HOLDFAST_KEY_PREFIX?",
+      "HOLDFAST_Mode: HOLDFAST_MODE?",
+      "HOLDFAST_NODE: HOLDFAST_NODES?",
+      "HOLDFAST_SHRADS: HOLDFAST_SHARDS?",
+    ]);
+  });
 });

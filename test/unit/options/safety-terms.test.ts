@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import { DAY_MS, type SafetyOptions, safetyTermsOf } from "../../../src/options/safety-terms.ts";
 
@@ -15,4 +15,42 @@ test.each<[SafetyOptions, number, object]>([
   [{ mode: "single", redlockClients: true }, 5_000, { lingerMs: 0 }],
 ])("%j with maxTtlMs %d gives %j", (given, maxTtlMs, terms) => {
   expect(safetyTermsOf(given, maxTtlMs)).toMatchObject(terms);
+});
+
+describe("defaults", () => {
+  test.each([
+    ["quorum", { restartGuard: "strict", clockWindowMs: 100, driftFactor: 0.085 }],
+    ["single", { restartGuard: "trust", clockWindowMs: 0, driftFactor: 0.085 }],
+    ["cluster", { restartGuard: "trust", clockWindowMs: 0, driftFactor: 0.085 }],
+    ["memory", { restartGuard: "trust", clockWindowMs: 0, driftFactor: 0.01 }],
+  ])("the defaults of %s mode", (mode, own) => {
+    expect(safetyTermsOf({ mode }, 60_000)).toEqual({
+      ...own,
+      addressMoveMs: 5_000,
+      reentrant: false,
+      maxTtlMs: 60_000,
+      quarantineTtlMs: 60_000,
+      staleAfterMs: 0,
+      mandateMs: 0,
+      waitReplicas: 0,
+      infoInScripts: true,
+      allowEviction: false,
+      fenceTtlMs: 86_400_000,
+      lingerMs: 86_400_000,
+    });
+  });
+
+  test("every given option is kept", () => {
+    const given = {
+      quarantineTtlMs: 1,
+      staleAfterMs: 2,
+      waitReplicas: 3,
+      clockWindowMs: 4,
+      fenceTtlMs: 5,
+      driftFactor: 0.2,
+      infoInScripts: false,
+      allowEviction: true,
+    };
+    expect(safetyTermsOf(given, 60_000)).toMatchObject(given);
+  });
 });

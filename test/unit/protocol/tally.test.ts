@@ -1,9 +1,10 @@
 /** Counting, over every table of votes there is for up to seven nodes. */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import type { LockNode, Vote } from "../../../src/node/lock-node.ts";
 import { quorumOf, Tally } from "../../../src/protocol/tally.ts";
 import { canDecideWithoutTheSilent, isAboutTheAttempt } from "../../../src/quorum/quorum.ts";
+import { ScriptedNodes, TIMEOUT } from "../support/scripted-nodes.ts";
 import { voteOf } from "../support/votes.ts";
 
 /** A node's vote as far as counting needs it; `-` has not voted. */
@@ -102,4 +103,51 @@ test("refusals that lie with the key or the proposal may be grants the next time
   expect(["unadmitted", "quarantined", "missing"].map(refused)).toEqual([false, false, false]);
   expect(isAboutTheAttempt({ kind: "granted", nowUs: 0 })).toBe(false);
   expect(isAboutTheAttempt({ kind: "faulted", reason: "timeout", detail: "", sent: true })).toBe(false);
+});
+
+describe("votes after the verdict", () => {
+  function asked() {
+    const nodes = new ScriptedNodes();
+    const tally = new Tally(nodes.context, 0, 0, { op: "leave", keys: ["k"], waiter: "w" });
+    tally.askAll(() => {});
+    const isComplete = async (complete = tally.complete()) => {
+      let isResolved = false;
+      void complete.then(() => (isResolved = true));
+      await nodes.clock.advance(0);
+      return isResolved;
+    };
+    return { nodes, tally, isComplete };
+  }
+
+  test("is complete at the last vote, and tells listeners of each late one", async () => {
+    const { nodes, tally, isComplete } = asked();
+    const late: number[] = [];
+    tally.close();
+    tally.onLateVote((_, index) => late.push(index));
+    const complete = tally.complete();
+    await nodes.reply("g g -");
+    expect([await isComplete(complete), await isComplete()]).toEqual([false, false]);
+    await nodes.reply("- - g");
+    expect([await isComplete(complete), await isComplete()]).toEqual([true, true]);
+    expect([late, tally.won]).toEqual([[0, 1, 2], false]);
+  });
+
+  test("is complete at its timeout, which closing again does not undo", async () => {
+    const { tally, isComplete } = asked();
+    tally.close(TIMEOUT);
+    tally.close();
+    expect([tally.timeout, await isComplete()]).toEqual([TIMEOUT, true]);
+  });
+
+  test("asks no node after it has closed", () => {
+    const nodes = new ScriptedNodes();
+    const tally = new Tally(nodes.context, 0, 0, { op: "leave", keys: ["k"], waiter: "w" });
+    tally.probe(0, () => {});
+    tally.close(TIMEOUT);
+    tally.askAll(() => {});
+    expect([tally.asked, tally.votes]).toEqual([
+      [true, false, false],
+      [TIMEOUT, undefined, undefined],
+    ]);
+  });
 });

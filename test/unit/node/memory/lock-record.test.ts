@@ -1,7 +1,12 @@
 /** How a record decides whether its lock has ended (N10). */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
-import { type KeyState, keyStateOf, parseRecord } from "../../../../src/node/memory/lock-record.ts";
+import {
+  keySnapshotOf,
+  type KeyState,
+  keyStateOf,
+  parseRecord,
+} from "../../../../src/node/memory/lock-record.ts";
 
 const LOCK = { holder: "web#17.a b", untilMs: 1_000 };
 
@@ -32,4 +37,17 @@ test.each<[string, string | undefined, number, Parameters<typeof keyStateOf>[2],
   ["a lock without an end", "theirs", -1, undefined, 0, { holder: "theirs", remainingMs: -1 }],
 ])("%s", (_, value, pttlMs, text, nowMs, expected) => {
   expect(keyStateOf(value, pttlMs, text, nowMs)).toEqual(expected);
+});
+
+describe("a record read with GET and PTTL (N10)", () => {
+  test.each([
+    ["ends by its record", 9_000, "7 5300 v", { holder: "v", remainingMs: 300, fence: 7 }],
+    ["has ended by its record", 9_000, "7 4999 v", { holder: undefined, remainingMs: 0, fence: 7 }],
+    ["expired between the two commands", -2, "7 5300 v", { holder: undefined, remainingMs: 0, fence: 7 }],
+    ["has no expiry", -1, null, { holder: "v", remainingMs: Infinity, fence: 0 }],
+    ["is in its last ms", 0, null, { holder: "v", remainingMs: 0, fence: 0 }],
+    ["has no PTTL", null, null, { holder: "v", remainingMs: 0, fence: 0 }],
+  ])("a lock that %s", (_, pttl, record, snapshot) => {
+    expect(keySnapshotOf("v", pttl, record, 5_000_999)).toEqual(snapshot);
+  });
 });

@@ -2,11 +2,12 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import type { Marker, Request, Vote } from "../../../../src/node/lock-node.ts";
 import { outstandingTtlMs } from "../../../../src/fleet/admission-rules.ts";
-import { type AdmitRequest, type ServerFacts } from "../../../../src/node/memory/node-admission.ts";
+import type { Marker, Request, Vote } from "../../../../src/node/lock-node.ts";
+import type { AdmitRequest, ServerFacts } from "../../../../src/node/memory/node-admission.ts";
 import { NodeState, type NodeTerms } from "../../../../src/node/memory/node-state.ts";
 import { admissionOf, serverOf } from "../../support/admission.ts";
+import { START_US, SteppedNode, waiter } from "../../support/stepped-node.ts";
 
 const NOW_US = 1_800_000_000_000_000;
 const WINDOW_MS = 100;
@@ -561,5 +562,265 @@ describe("Q5: whether a client still has to wait", () => {
     node.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US);
     node.apply(acquire(LATER_US + 1, LATER_US, { holder: "u", waiter }), TERMS, LATER_US);
     expect(node.apply(stay, TERMS, LATER_US + 2_000 * TTL_MS)).toMatchObject({ reason: "missing" });
+  });
+});
+
+describe("votes and the queue (Q1 to Q7, J5, J6)", () => {
+  function heldWith(...waiters: string[]): SteppedNode {
+    const node = new SteppedNode();
+    node.acquire("holder");
+    for (const [place, id] of waiters.entries())
+      expect(node.acquire(id, { waiter: waiter(id, 2 * place) })).toMatchObject({
+        reason: "held",
+        ahead: place,
+      });
+    return node;
+  }
+
+  test("Q2: a grant leaves the queue", () => {
+    const node = heldWith("ann");
+    node.pass(2_000);
+    node.acquire("ann#1", { waiter: waiter("ann") });
+    expect(node.stay("ann")).toMatchObject({ reason: "missing", key: 0, holder: "ann#1" });
+  });
+
+  test("Q3: a release says whether it notified a waiter", () => {
+    const [awaited, alone] = [heldWith("ann", "bob"), heldWith()];
+    expect(awaited.release("holder")).toEqual(awaited.granted({ woke: true }));
+    expect(awaited.notices).toEqual(["ann k"]);
+    expect(alone.release("holder")).toEqual(alone.granted());
+  });
+
+  test("Q3: a node without subscribers sends no notice", () => {
+    const node = new SteppedNode();
+    node.state = new NodeState(node.server, node.state.marker);
+    node.acquire("holder");
+    node.acquire("ann#1", { waiter: waiter("ann") });
+    expect(node.release("holder")).toEqual(node.granted());
+  });
+
+  test("Q4: a notified waiter that leaves passes the notice on, unless the key is held again", () => {
+    const node = heldWith("ann", "bob", "cy");
+    node.release("holder");
+    expect(node.leave("ann")).toEqual(node.granted({ woke: true }));
+    node.acquire("next", { proposal: START_US + 1 });
+    expect(node.leave("bob")).toEqual(node.granted());
+    expect(node.notices).toEqual(["ann k", "bob k"]);
+    const unused = new SteppedNode();
+    expect(unused.leave("ann")).toEqual(unused.granted());
+  });
+
+  test.each([true, false])(
+    "Q4: with leavesOthers %s, a waiter moves to the queue of the key that blocks it",
+    (leaves) => {
+      const node = new SteppedNode();
+      node.acquire("holder", { keys: ["l", "k"] });
+      node.acquire("ann#1", { waiter: waiter("ann") });
+      node.acquire("ann#2", { keys: ["l", "k"], waiter: waiter("ann", 2, leaves) });
+      node.release("holder", { keys: ["l", "k"] });
+      expect(node.notices).toEqual(leaves ? ["ann l"] : ["ann l", "ann k"]);
+    },
+  );
+
+  test("a replica keeps a waiter that leaves", () => {
+    const node = heldWith("ann");
+    node.state.refuses = "everything";
+    expect(node.leave("ann")).toEqual(node.granted());
+    expect(node.stay("ann")).toEqual(node.granted());
+  });
+
+  test("Q5: a waiter joins as a writer, behind a holder that sends notices", () => {
+    const node = new SteppedNode();
+    node.read("reader");
+    expect(node.stay("ann", 2)).toEqual(node.granted());
+    expect(node.read("late")).toMatchObject({ reason: "held" });
+  });
+
+  test("Q5: but not behind another library, or on a full server", () => {
+    const [foreign, full] = [new SteppedNode(), heldWith()];
+    foreign.state.setIfAbsent("k", "theirs", 1_000, foreign.nowUs);
+    full.state.refuses = "growth";
+    for (const node of [foreign, full]) expect(node.stay("ann", 2)).toMatchObject({ reason: "missing" });
+  });
+
+  test("Q7: an extension counts the waiters", () => {
+    const [none, one] = [heldWith(), heldWith("ann")];
+    expect(none.extend("holder")).toEqual(none.granted());
+    expect(one.extend("holder")).toEqual(one.granted({ waiting: 1 }));
+  });
+
+  test("J5: a writer that leaves notifies the readers behind it", () => {
+    const node = new SteppedNode();
+    node.read("reader");
+    node.acquire("ann#1", { waiter: waiter("ann", 2) });
+    node.read("bob#1", { waiter: waiter("bob", 4) });
+    expect(node.leave("ann")).toEqual(node.granted({ woke: true }));
+    expect(node.notices).toEqual(["bob k"]);
+  });
+
+  test("J2, J5: a waiting writer blocks neither a duplicate nor a top-up", () => {
+    const node = new SteppedNode();
+    node.read("reader");
+    node.acquire("ann#1", { waiter: waiter("ann", 0) });
+    expect(node.read("reader")).toEqual(node.granted());
+    expect(node.read("restored", { isTopUp: true })).toEqual(node.granted());
+  });
+
+  test("J6: a downgrade notifies no writer", () => {
+    const node = heldWith("ann");
+    expect(node.extend("holder", { shared: ["k"] })).toEqual(node.granted({ waiting: 1 }));
+    expect(node.notices).toEqual([]);
+  });
+
+  test("X1: an exchange takes the key from its own holder only", () => {
+    const node = heldWith();
+    const bid = {
+      op: "exchange",
+      keys: ["k"],
+      holder: "next",
+      proposal: START_US + 1,
+      tauUs: 0,
+      ttlMs: 1,
+    } as const;
+    expect(node.apply({ ...bid, from: "other" })).toMatchObject({ reason: "held" });
+    expect(node.apply({ ...bid, from: "holder" })).toEqual(node.granted());
+  });
+
+  test("J7: a key is not reserved after a writer", () => {
+    const node = heldWith("ann+");
+    node.release("holder");
+    expect([node.notices, node.key()?.holder]).toEqual([["ann+ k"], undefined]);
+  });
+});
+
+describe("storage", () => {
+  test("N1: a node is admitted while its marker describes its server", () => {
+    const { state, server } = new SteppedNode();
+    const nodes = [state, new NodeState(server), state.copy(serverOf("restarted:id"))];
+    expect(nodes.map(({ isAdmitted }) => isAdmitted)).toEqual([true, false, false]);
+  });
+
+  test("a snapshot has the readers, released readers and waiters of its time", () => {
+    const node = new SteppedNode();
+    node.read("stays");
+    node.read("left");
+    node.release("left", { shared: ["k"] });
+    node.acquire("ann#1", { waiter: waiter("ann", START_US + 2) });
+    const snapshot = node.state.copy();
+    node.release("stays", { shared: ["k"] });
+    node.state = snapshot;
+    expect(node.key()?.readers).toEqual([{ holder: "stays", remainingMs: 1_000 }]);
+    expect(node.read("left")).toMatchObject({ reason: "stale" });
+    expect(node.stay("ann")).toEqual(node.granted());
+  });
+
+  test("N4: a sweep raises the floor to each fence that it drops", () => {
+    const node = new SteppedNode();
+    node.release("late", { proposal: 1 });
+    node.state.sweep(node.nowUs, 0);
+    expect(node.state.size).toBe(0);
+    node.release("late");
+    node.state.sweep(node.nowUs, 0);
+    expect(node.acquire("late")).toMatchObject({ reason: "stale", fence: START_US });
+  });
+
+  test("a node without a marker has no floor, and drops no fence", () => {
+    const node = new SteppedNode();
+    node.state = new NodeState(node.server);
+    node.release("late");
+    node.state.sweep(node.nowUs, 0);
+    expect(node.state.forget({ keys: ["k"], floor: START_US }, node.nowUs)).toBe(0);
+    expect([node.key()?.fence, node.state.marker]).toEqual([START_US, undefined]);
+  });
+
+  test("N11: records are counted as they are dropped, which a replica refuses", () => {
+    const node = new SteppedNode();
+    node.release("late", { proposal: 1 });
+    const forget = () => node.state.forget({ keys: ["k", "unused"], floor: START_US }, node.nowUs);
+    node.state.refuses = "everything";
+    expect(forget()).toBe(0);
+    node.state.refuses = undefined;
+    expect(forget()).toBe(1);
+  });
+
+  test.each([
+    ["holder", START_US, true],
+    ["holder", START_US + 1, false],
+    ["other", START_US, false],
+  ])("the release of %s with %d needs only a deletion: %s", (holder, proposal, isPlain) => {
+    const node = new SteppedNode();
+    node.acquire("holder");
+    expect(
+      node.state.isPlainRelease({ op: "release", keys: ["k"], holder, proposal, wakes: true }, node.nowUs),
+    ).toBe(isPlain);
+  });
+
+  test("a replica extends nothing, and replies with a plain fault", () => {
+    const node = new SteppedNode();
+    node.acquire("holder");
+    node.state.refuses = "everything";
+    expect(node.extend("holder", { ttlMs: 5_000 })).toEqual({
+      kind: "faulted",
+      reason: "error",
+      detail: expect.any(String),
+      sent: true,
+    });
+    expect(node.key()?.remainingMs).toBe(1_000);
+  });
+
+  test("N3: the marker records the ttl of an extension", () => {
+    const node = new SteppedNode();
+    node.acquire("holder");
+    node.extend("holder", { ttlMs: 5_000 });
+    expect(node.state.marker?.ttlMs).toBe(5_000);
+  });
+
+  test("R2: a whole tombstone is not owed", () => {
+    const node = new SteppedNode();
+    expect(node.release("late", { proposal: START_US + 1_000_000 })).toEqual(node.granted());
+    expect(node.release("late", { proposal: START_US + 1_000_001 })).toEqual(
+      node.granted({ owesTombstone: true }),
+    );
+  });
+
+  test("a sweep keeps nothing of a key that was only looked at, not even its age", () => {
+    const node = new SteppedNode();
+    node.leave("ann");
+    node.state.sweep(node.nowUs);
+    for (const key of ["older", "k"]) node.release("late", { keys: [key] });
+    node.state.sweep(node.nowUs, 1);
+    expect([node.key("older")?.fence, node.key("k")?.fence]).toEqual([0, START_US]);
+  });
+
+  test("a sweep drops nothing below its limit, and no record of a key with waiters", () => {
+    const node = new SteppedNode();
+    for (const key of ["l", "m"]) node.release("late", { keys: [key] });
+    node.acquire("holder");
+    node.acquire("ann#1", { waiter: waiter("ann") });
+    node.release("holder", { wakes: false });
+    node.state.sweep(node.nowUs, 4);
+    expect(node.state.size).toBe(4);
+    node.state.sweep(node.nowUs, 0);
+    expect([node.state.size, node.notices]).toEqual([2, []]);
+  });
+
+  test("N3: the marker records at most a day", () => {
+    const node = new SteppedNode();
+    node.acquire("holder", { ttlMs: 1e9 });
+    expect(node.state.marker?.ttlMs).toBe(86_400_000);
+  });
+
+  test("N5: a duplicate is granted only if it has every key", () => {
+    const node = new SteppedNode();
+    node.acquire("holder");
+    node.acquire("other", { keys: ["l"] });
+    expect(node.acquire("holder", { keys: ["k", "l"] })).toMatchObject({ reason: "stale" });
+  });
+
+  test("R2: a tombstone is owed if any key lacks it", () => {
+    const node = new SteppedNode();
+    node.release("late");
+    node.state.refuses = "growth";
+    expect(node.release("late", { keys: ["k", "l"] })).toEqual(node.granted({ owesTombstone: true }));
   });
 });
