@@ -41,7 +41,7 @@ function backAfter(afterStep: number, ...others: Outcome[]): Pick<Scenario, "aft
 const PLANNED: readonly Step[] = [{ ...HELD, afterMs: 500, fault: promote(2) }, newcomer(2)];
 const ISOLATED: readonly Step[] = [{ ...HELD, fault: { do: "isolate", nodes: [1] } }, newcomer(2)];
 /** Node 1 has been a primary all along, so nothing on it shows that another server has granted locks. */
-const BACK_AT_ONCE: readonly Step[] = [...PLANNED, { ...HELD, fault: promote(1) }, newcomer(1)];
+const BACK_AT_ONCE: readonly Step[] = [...PLANNED, { ...HELD, fault: promote(1) }];
 const BACK_AS_REPLICA: readonly Step[] = [
   ...PLANNED,
   { ...HELD, fault: { do: "become a replica", nodes: [1] } },
@@ -111,7 +111,7 @@ export const FAILOVER_SCENARIOS: readonly Scenario[] = [
     title:
       "A second failover returns to the old primary before it was demoted: it waits for the locks of its stand-in.",
     ...behind("sentinel", 1),
-    steps: BACK_AT_ONCE,
+    steps: [...BACK_AT_ONCE, newcomer(1)],
     ...backAfter(4),
   },
   {
@@ -161,10 +161,11 @@ export const FAILOVER_SCENARIOS: readonly Scenario[] = [
   {
     name: "address-there-and-back",
     title:
-      "The address returns to the old primary, which was never demoted: it waits for the locks of its stand-in.",
+      "The address returns to the old primary, which was never demoted: clients that used its stand-in quarantine it.",
     ...behind("address", 1),
+    // No newcomer: an address has no epoch, so a process that has seen neither move can't know of the stand-in (P3).
     steps: BACK_AT_ONCE,
-    ...backAfter(4),
+    ...backAfter(3),
   },
   {
     name: "address-back-from-a-replica",
