@@ -46,7 +46,8 @@ describe(`scenarios (seed ${SEED})`, () => {
     const obstacle = obstacleTo(scenario);
     const name = obstacle === undefined ? scenario.name : `${scenario.name} (not run: ${obstacle})`;
     test.skipIf(obstacle !== undefined).concurrent(name, async ({ skip }) => {
-      const result = await judged(scenario, `${SEED}/${scenario.name}`);
+      const seed = `${SEED}/${scenario.name}`;
+      const result = await runIn(new RealWorld(scenario, seed), scenario, seed);
       if (result.verdict === "not judged") skip(result.reason);
       const second = await askJudge(result.history);
       if (result.verdict === "failed" || second !== "") keep(result);
@@ -80,14 +81,6 @@ test("a scenario that is given up while it begins leaves no process behind", asy
   expect(await begun).toBeInstanceOf(Error);
   expect(execFileSync("ps", ["-eo", "args"], { encoding: "utf8" })).not.toContain(name);
 });
-
-/** Repeats a run that a stall may have spoiled, as `npm run chaos` does. */
-async function judged(scenario: Scenario, seed: string): Promise<PlayedScenario> {
-  const play = () => runIn(new RealWorld(scenario, seed), scenario, seed);
-  let result = await play();
-  for (let left = 2; left > 0 && result.verdict === "not judged"; left--) result = await play();
-  return result;
-}
 
 function keep({ scenario, history }: PlayedScenario): void {
   mkdirSync(FOLDER, { recursive: true });
