@@ -1,18 +1,17 @@
 /**
- * `npm run mutants`: puts each seeded bug into a copy of the sources, and records in test/chaos/README.md which unit test
+ * `npm run mutants`: puts each seeded bug into a copy of the sources, and records in found-by.json which unit test
  * finds it. The command fails if a bug survives all tests.
  */
-import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
 import { orUsage } from "../../benchmarks/usage.ts";
 import { type Mutant, MUTANTS } from "./mutants.ts";
-import { copyOfSources, type Finder, finderOf } from "./unit-tests.ts";
+import { copyOfSources, finderOf } from "./unit-tests.ts";
 
 const AT_ONCE = 2;
-const RECORD = "test/chaos/README.md";
+const RECORD = "test/mutants/found-by.json";
 const HELP = `npm run mutants -- [--only TEXT] [--new]
 
   --only TEXT   the bugs whose name or rule contains the text; may be repeated
@@ -33,7 +32,7 @@ if (values.help) {
 }
 
 /** The test that last found each bug, by its name. */
-const finders = readRecord();
+const finders = new Map(Object.entries(JSON.parse(readFileSync(RECORD, "utf8")) as Record<string, string>));
 
 await main();
 
@@ -62,40 +61,16 @@ async function tryOut(mutant: Mutant, folder: string): Promise<void> {
     throw new Error(`"${name}": its pattern must occur exactly once in ${file}`);
   const began = performance.now();
   const edit = { file, source: source.replace(find, () => replace) };
-  const finder = await finderOf(edit, folder, finders.get(name)?.test);
+  const finder = await finderOf(edit, folder, finders.get(name));
   if (finder === undefined) finders.delete(name);
-  else finders.set(name, finder);
+  else finders.set(name, finder.test);
   writeRecord();
   const took = `${((performance.now() - began) / 1_000).toFixed(0)} s`;
   const found = finder === undefined ? "SURVIVED" : `${finder.command}: ${finder.test}`;
   console.log([rule.padEnd(8), name.padEnd(80), took.padStart(5), found].join(" "));
 }
 
-function readRecord(): Map<string, Finder> {
-  const rows = recordParts().table.matchAll(/^\| [\w-]+ +\| (.*?) +\| (\w+\/[\w/-]+) +\| `(.+?)` +\|$/gm);
-  return new Map(
-    [...rows].map(([, name = "", test = "", command]) => [
-      name,
-      { test, command: command as Finder["command"] },
-    ]),
-  );
-}
-
 function writeRecord(): void {
-  const rows = MUTANTS.flatMap(({ name, rule }) => {
-    const finder = finders.get(name);
-    return finder === undefined ? [] : `| ${rule} | ${name} | ${finder.test} | \`${finder.command}\` |`;
-  });
-  const table = ["| rule | seeded bug | found by | command |", "|---|---|---|---|", ...rows].join("\n");
-  const { before, after } = recordParts();
-  writeFileSync(RECORD, `${before}\n\n${table}\n\n${after}`);
-  execFileSync("npx", ["prettier", "--write", "--log-level", "warn", RECORD], { stdio: "inherit" });
-}
-
-function recordParts(): { readonly before: string; readonly table: string; readonly after: string } {
-  const page = readFileSync(RECORD, "utf8");
-  const [, before, table, after] = /^(.*<!-- mutants -->)(.*)(<!-- \/mutants -->.*)$/s.exec(page) ?? [];
-  if (before === undefined || table === undefined || after === undefined)
-    throw new Error(`${RECORD} has no place for the table`);
-  return { before, table, after };
+  const record = Object.fromEntries(MUTANTS.map(({ name }) => [name, finders.get(name)]));
+  writeFileSync(RECORD, `${JSON.stringify(record, undefined, 2)}\n`);
 }

@@ -11,13 +11,9 @@ test.each(MUTANTS)("$rule $name", ({ file, find, replace }) => {
   expect(replace).not.toBe(find);
 });
 
-test("each was found by a test that is still there; npm run mutants -- --new tries those that have no record", () => {
-  const page = readFileSync(new URL("../chaos/README.md", import.meta.url), "utf8");
-  const [, table = ""] = page.split(/<!-- \/?mutants -->/);
-  const rows = [...table.matchAll(/^\| ([\w-]+) +\| (.*?) +\| (\w+\/[\w/-]+) +\| `npm .+` +\|$/gm)];
-  expect(rows.map(([, rule, name]) => `${rule} ${name}`)).toEqual(
-    MUTANTS.map(({ rule, name }) => `${rule} ${name}`),
-  );
-  for (const [, , , test] of rows)
-    expect(existsSync(new URL(`../${test}.test.ts`, import.meta.url)), test).toBe(true);
+test("found-by.json names an existing test for every seeded bug (add new ones with npm run mutants -- --new)", () => {
+  const record = JSON.parse(readFileSync(new URL("../mutants/found-by.json", import.meta.url), "utf8"));
+  expect(Object.keys(record).toSorted()).toEqual(MUTANTS.map(({ name }) => name).toSorted());
+  for (const file of Object.values<string>(record))
+    expect(existsSync(new URL(`../${file}.test.ts`, import.meta.url)), file).toBe(true);
 });
