@@ -79,6 +79,7 @@ export class Acquisition extends Ticket implements LeaseTerms {
   handOvers = 0;
   /** K11: when the caller got the lease; set only with `holdAtLeastMs`. */
   handedOutAt: Instant = 0;
+  onReleaseWritten: (() => void) | undefined;
 
   constructor(call: AcquireCall, home: AcquireParts) {
     super(call.nodeKeys, call.sharedKeys);

@@ -2,6 +2,7 @@
 import type { Instant } from "../clock/clock.ts";
 import type { HeldLock, ReleaseReport } from "../protocol/contract.ts";
 import type { AcquireParts, Acquisition } from "./acquirer.ts";
+import { UnconfirmedReleases } from "./unconfirmed-releases.ts";
 
 /** X3: larger limits save round trips, and keep other processes waiting longer. */
 const HAND_OVERS_MAX = 32;
@@ -11,13 +12,15 @@ const UNANSWERED_MAX = 1_024;
 
 export class HandOver {
   readonly #parts: AcquireParts;
+  readonly #unconfirmed: UnconfirmedReleases;
   #unansweredInARow = 0;
 
   constructor(parts: AcquireParts) {
     this.#parts = parts;
+    this.#unconfirmed = new UnconfirmedReleases(parts);
   }
 
-  /** Never rejects. The call leaves the local queue when the nodes have replied. */
+  /** Never rejects. The call leaves the local queue when the nodes have replied, unless its caller does not wait for that. */
   giveBack(acquisition: Acquisition, lock: HeldLock): Promise<ReleaseReport> {
     const { clock, open, releaseLimit } = this.#parts;
     const beganAt = clock.coarseNow();
@@ -38,6 +41,7 @@ export class HandOver {
     const mustRelease = from.handOvers >= HAND_OVERS_MAX || askedAt - from.heldSince > HELD_MS_MAX;
     const next = mustRelease || closing.aborted ? undefined : queue.after(from);
     const given = next === undefined ? lock.release(beganAt, endsAt) : this.#handOver(from, lock, next);
+    if (from.onReleaseWritten) this.#unconfirmed.follow(from, lock, given, from.onReleaseWritten);
     return given.then((report) => {
       releaseLimit.leave(askedAt);
       if (report.outcome === "released" || report.uncertain.length === 0) this.#unansweredInARow = 0;

@@ -63,9 +63,13 @@ export class AttemptPace {
   }
 
   /** A release that took `tookMs` has notified a waiter. */
-  noteNotified(nodeKeys: readonly string[], tookMs: number): void {
+  noteNotified(
+    nodeKeys: readonly string[],
+    tookMs: number,
+    confirmedAt: Instant = this.#clock.coarseNow(),
+  ): void {
     if (this.#holdBackUntil.size >= KEYS_MAX) this.#holdBackUntil.clear();
-    const until = this.#clock.coarseNow() + HOLD_BACK_MS_MIN + Math.min(RELEASES * tookMs, HOLD_BACK_MS_MAX);
+    const until = confirmedAt + HOLD_BACK_MS_MIN + Math.min(RELEASES * tookMs, HOLD_BACK_MS_MAX);
     for (const key of nodeKeys) this.#holdBackUntil.set(key, until);
   }
 

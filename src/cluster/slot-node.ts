@@ -85,6 +85,10 @@ export class Slot implements LockNode {
     return this.#node.isHealthy;
   }
 
+  get isFlushed(): boolean {
+    return this.#node.isFlushed;
+  }
+
   get heardAt(): Instant {
     return this.#node.heardAt;
   }

@@ -154,6 +154,10 @@ export class RedisNode extends GuardedNode implements LockNode {
     return isBeingRead && (status.kind === "unreachable" || this.#clock.now() > status.votesUntil);
   }
 
+  get isFlushed(): boolean {
+    return this.#connection.isReady && this.#sender.unwritten === 0;
+  }
+
   /** In a cluster, each lock has the node of its slot. */
   get extendsTogether(): boolean {
     return this.#connection.keyPrefix === "" && this.#terms.serverMode !== "cluster";

@@ -22,6 +22,8 @@ export type Work = "done" | "undone" | "unused";
 export interface LeaseTerms {
   readonly call: LeaseRequest;
   readonly home: LeaseHome<this>;
+  /** K5: set before the release by a caller that does not wait for its confirmation. */
+  onReleaseWritten?: (() => void) | undefined;
 }
 
 export interface LeaseHome<Call> {

@@ -186,6 +186,8 @@ export interface LockNode {
   readonly isHealthy: boolean;
   /** The last reply to any request, or the first request after being idle: tells a busy server from a dead one. */
   readonly heardAt?: Instant | undefined;
+  /** K5: whether it is connected, and has passed all its requests to the connection. Never affects a vote. */
+  readonly isFlushed?: boolean;
   /** Whether it supports `ExtendRequest.others`. */
   readonly extendsTogether?: boolean;
 

@@ -5,7 +5,7 @@
 import { assert } from "../assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import { surelyExpiredMs } from "../clock/validity.ts";
-import type { AcquireRequest, Extended, Request, SharedKeys, Vote } from "../node/lock-node.ts";
+import type { AcquireRequest, Extended, LockNode, Request, SharedKeys, Vote } from "../node/lock-node.ts";
 import type { AttemptRequest } from "./attempt.ts";
 import type { KernelContext } from "./context.ts";
 import { extend, type Renewal } from "./extend.ts";
@@ -80,7 +80,7 @@ export class VotedLock implements Extended {
     this.fence = this.largestProposal = fence;
   }
 
-  get nodes(): readonly { readonly name: string }[] {
+  get nodes(): readonly Pick<LockNode, "name" | "isFlushed">[] {
     return this.context.voters.nodes;
   }
 
