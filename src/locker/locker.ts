@@ -129,7 +129,7 @@ export class Locker implements AsyncDisposable {
 
   /**
    * Acquires a lease, extends it while `body` runs, then releases it. If the lease was lost, rejects with `LeaseLostError`, whose `cause`
-   * is the body's error, if any. A failed release never changes the result.
+   * is the body's error, if any. A failed release never changes the result, and `awaitRelease: false` saves its round trip.
    *
    * Awaiting a nested `using` of the same key deadlocks, unless `within: lease` or `reentrant: true` lets it share the outer lease. That
    * lease must hold all its keys, or the call rejects with `DeadlockError`. Nested bodies do not exclude each other, and the lock is
@@ -163,7 +163,8 @@ export class Locker implements AsyncDisposable {
     if (outer !== undefined) return workWithin(outer, call.nodeKeys, () => body(outer));
     const lease = await this.#shards.acquire(call);
     if (!(lease instanceof Lease)) return this.#reject(lease, call);
-    return workUnder(lease, call.nodeKeys, () => body(lease));
+    const awaitRelease = options.awaitRelease ?? this.#parts.settings.awaitRelease;
+    return workUnder(lease, call.nodeKeys, () => body(lease), awaitRelease);
   }
 
   /** How many `using` calls for this key enclose the caller. For logs and tests only: unrelated tasks can share an async context. */

@@ -49,6 +49,7 @@ export async function workUnder<T>(
   lease: Lease,
   nodeKeys: readonly string[],
   body: () => T | Promise<T>,
+  awaitRelease = true,
 ): Promise<T> {
   const lossBefore = controlOf(lease).lossSinceGrant();
   const outcome = lossBefore === undefined ? await outcomeOf(lease, nodeKeys, body) : { error: lossBefore };
@@ -58,8 +59,18 @@ export async function workUnder<T>(
   while (nestedBodies?.count) await nestedBodies.allEnded();
   const loss = controlOf(lease).lossOfWork();
   // K10: a body that fails while its locker closes was interrupted.
-  await lease.release("error" in outcome && !controlOf(lease).isOpen ? STOPPED : undefined);
+  const wasInterrupted = "error" in outcome && !controlOf(lease).isOpen;
+  const options = wasInterrupted ? STOPPED : undefined;
+  await (awaitRelease ? lease.release(options) : releaseUnconfirmed(lease, options));
   return resultOf(outcome, loss);
+}
+
+/** K5: resolves once the release is written to a quorum's sockets. If it cannot be written, resolves with its report. */
+function releaseUnconfirmed(lease: Lease, options: ReleaseOptions | undefined): Promise<void> {
+  return new Promise((resolve) => {
+    controlOf(lease).terms.onReleaseWritten = resolve;
+    void lease.release(options).then(() => resolve());
+  });
 }
 
 /** Runs the body under an outer lease. An early release aborts the signal, and counts as a loss. */

@@ -18,6 +18,7 @@ export const CALL_OPTION_NAMES: Readonly<Record<keyof UsingOptions, true>> = {
   minValidityMs: true,
   retry: true,
   reentrant: true,
+  awaitRelease: true,
   within: true,
   shared: true,
 };
@@ -27,6 +28,7 @@ export function checkCallOptions(given: unknown): UsingOptions {
   const options = namedOptions(given as UsingOptions, CALL_OPTION_NAMES);
   flag("autoExtend", options.autoExtend, false);
   flag("reentrant", options.reentrant, false);
+  flag("awaitRelease", options.awaitRelease, true);
   return options;
 }
 

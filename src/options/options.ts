@@ -41,6 +41,11 @@ interface CommonOptions {
    * queue, event emitter or batch loader may then fail to exclude each other. Default false.
    */
   readonly reentrant?: boolean | undefined;
+  /**
+   * Whether `using` waits for the nodes to confirm its release. With false it settles one round trip sooner, once the release is written to
+   * the sockets. Other processes may then still find the key held, and a failed release shows only in the `released` event. Default true.
+   */
+  readonly awaitRelease?: boolean | undefined;
   /** Prepended to every key, after the Redis client's own `keyPrefix`. Default none. */
   readonly keyPrefix?: string | undefined;
   /** The readable part of the holder value. 1 … 128 printable characters without `#`; default `<host>:<process id>`. */
@@ -208,6 +213,8 @@ export interface AcquireOptions {
   readonly retry?: RetryStrategy | undefined;
   /** Ignored except by `using`, so calls can share options. Default the locker's option. */
   readonly reentrant?: boolean | undefined;
+  /** Whether `using` waits for the nodes to confirm its release; other calls ignore it. Default the locker's option. */
+  readonly awaitRelease?: boolean | undefined;
 }
 
 /** Options of one `using`. */

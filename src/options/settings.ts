@@ -66,6 +66,7 @@ export const OPTIONS: Readonly<Record<OptionName, OptionKind>> = {
   retry: "code",
   queueLengthMax: "number",
   reentrant: "flag",
+  awaitRelease: "flag",
   clockWindowMs: "number",
   restartGuard: "word",
   quarantineTtlMs: "number",
@@ -115,6 +116,7 @@ export function resolveOptions(options: LockerOptions): Settings {
     connectTimeoutMs: number("connectTimeoutMs", given.connectTimeoutMs, 1_000, { least: 1, most: DAY_MS }),
     observer: given.observer as Observer | undefined,
     notify: flag("notify", given.notify, true),
+    awaitRelease: flag("awaitRelease", given.awaitRelease, true),
     retry: given.retry === undefined ? undefined : retrying(given.retry),
     queueLengthMax: integer("queueLengthMax", given.queueLengthMax, 10_000, COUNT),
   };

@@ -136,7 +136,8 @@ export class Semaphore {
   async using<T>(first: PermitOptions | Body<T, Permit>, second?: Body<T, Permit>): Promise<T> {
     const [options, body] = usingArguments<PermitOptions, Body<T, Permit>>(first, second);
     const lease = await this.#acquired(options, this.#parts.kinds.using);
-    return workUnder(lease, this.#nodeKeys(lease.keys), () => body(lease));
+    const awaitRelease = options.awaitRelease ?? this.#parts.settings.awaitRelease;
+    return workUnder(lease, this.#nodeKeys(lease.keys), () => body(lease), awaitRelease);
   }
 
   /** The holders of the permits on each node. For diagnosis, never for decisions. */

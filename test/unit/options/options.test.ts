@@ -195,6 +195,7 @@ test.each<[string, unknown, string | RegExp]>([
   ["signal", { signal: {} }, "CONFIG_INVALID: signal must be an AbortSignal, got an object"],
   ["autoExtend", { autoExtend: "no" }, 'CONFIG_INVALID: autoExtend must be true or false, got "no"'],
   ["reentrant", { reentrant: 0 }, "CONFIG_INVALID: reentrant must be true or false, got 0"],
+  ["awaitRelease", { awaitRelease: "no" }, 'CONFIG_INVALID: awaitRelease must be true or false, got "no"'],
   ["waitMs", { waitMs: "5" }, 'OPTION_RANGE: waitMs must be a number of at least 0, got "5"'],
   ["maxHoldMs", { maxHoldMs: Number.NaN }, "OPTION_RANGE: maxHoldMs must be a number of at least 1, got NaN"],
   ["ttlMs", { ttlMs: 20_000 }, "OPTION_RANGE: ttlMs must be at most maxTtlMs (10000), got 20000"],
