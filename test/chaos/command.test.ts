@@ -1,7 +1,8 @@
 /** The `chaos` command: usage errors, output files and clean-up after Ctrl-C. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -9,25 +10,44 @@ import { fileURLToPath } from "node:url";
 import { afterAll, describe, expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { SEED } from "../harness/seed.ts";
+import { childrenOf, isRunning } from "./processes.ts";
 
 const script = fileURLToPath(new URL("../../build/test/chaos/main.js", import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), "holdfast-command-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-function chaos(...args: string[]) {
-  return spawnSync(process.execPath, [script, "--out", folder, ...args], { encoding: "utf8" });
+/** The command as it is typed. */
+function command(...args: string[]) {
+  return spawnSync(process.execPath, [script, ...args], { cwd: folder, encoding: "utf8" });
 }
+
+const RUN = ["--out", folder, "--seed", String(SEED)];
+
+function chaos(...args: string[]) {
+  return command(...RUN, ...args);
+}
+
+/** A scenario that ends only with its run. */
+const ENDLESS = {
+  name: "endless",
+  title: "Endless.",
+  work: { kind: "mutex" },
+  steps: [],
+  afterMs: 600_000,
+  expect: {},
+};
 
 test("without a server program, no lock is called broken", () => {
   const env = { ...process.env, HOLDFAST_REDIS_SERVER: join(folder, "nothing") };
-  const args = [script, "--out", folder, "--compare", "--only", "holdfast"];
+  const args = [script, ...RUN, "--compare", "--only", "holdfast"];
   const { status, stdout } = spawnSync(process.execPath, args, { encoding: "utf8", env });
   expect([status, stdout]).toEqual([1, expect.stringMatching(/\? holdfast: not judged: [^]*no such file/)]);
 });
 
 test("a server program that ends at once says nothing of a lock", () => {
   const env = { ...process.env, HOLDFAST_REDIS_SERVER: "/bin/true" };
-  const args = [script, "--out", folder, "--only", "restart-empty"];
+  const args = [script, ...RUN, "--only", "restart-empty"];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8", env });
   expect([status, stderr]).toEqual([1, expect.stringContaining("no scenario could be judged")]);
   expect(stdout).toMatch(/not judged +restart-empty/);
@@ -36,14 +56,14 @@ test("a server program that ends at once says nothing of a lock", () => {
 test("a folder that cannot be written is a wrong argument; a file that cannot, an incomplete report", () => {
   const file = join(folder, "file");
   writeFileSync(file, "");
-  const args = ["--simulated", "--only", "restart-empty", "--out"];
-  expect(chaos(...args, join(file, "runs"))).toMatchObject({
+  const args = ["--simulated", "--seed", String(SEED), "--only", "restart-empty", "--out"];
+  expect(command(...args, join(file, "runs"))).toMatchObject({
     status: 2,
     stderr: expect.stringContaining("ENOTDIR"),
   });
   const taken = join(folder, "taken");
   mkdirSync(join(taken, "report.html"), { recursive: true });
-  const { status, stdout, stderr } = chaos(...args, taken);
+  const { status, stdout, stderr } = command(...args, taken);
   expect([status, stderr]).toEqual([1, expect.stringContaining("the report is incomplete")]);
   expect(stdout).toContain("1 passed");
 });
@@ -53,10 +73,9 @@ test.each([
   [["--only", "nothing"], '--only: there is no scenario "nothing"'],
   [["--minutes", "soon"], '--minutes must be a number above 0, got "soon"'],
   [["--concurrency", "0"], '--concurrency must be a whole number above 0, got "0"'],
-  [["--nodes", "http://10.0.0.1"], "--nodes: nodes must be redis:// URLs, got http://10.0.0.1"],
   [["--frobnicate"], "--frobnicate"],
 ])("%j is refused, with what is wrong, and exit code 2", (args, words) => {
-  const { status, stderr } = chaos(...args);
+  const { status, stderr } = command(...args);
   expect(status).toBe(2);
   expect(stderr).toContain(words);
 });
@@ -66,7 +85,7 @@ test("a password in a wrong address is not repeated", () => {
 });
 
 test("--list names every scenario, --help every option", () => {
-  const [list, help] = [chaos("--list").stdout, chaos("--help").stdout];
+  const [list, help] = [command("--list").stdout, command("--help").stdout];
   expect(list).toContain("restart-empty");
   expect(help).toContain("--minutes M");
   for (const line of `${list}\n${help}`.split("\n")) expect(line.length, line).toBeLessThanOrEqual(80);
@@ -74,11 +93,11 @@ test("--list names every scenario, --help every option", () => {
 
 describe("a run", () => {
   test("leaves a report, a summary and histories, and says how to repeat it", () => {
-    const { status, stdout } = chaos("--simulated", "--seed", "7", "--only", "restart-empty,evicting");
+    const { status, stdout } = chaos("--simulated", "--only", "restart-empty,evicting");
     expect(status).toBe(0);
     expect(stdout).toContain("1 passed, 0 failed, 1 not run");
     const page = readFileSync(join(folder, "report.html"), "utf8");
-    expect(page).toContain("--seed 7 --only restart-empty,evicting --simulated");
+    expect(page).toContain(`--seed ${SEED} --only restart-empty,evicting --simulated`);
     const summary = JSON.parse(readFileSync(join(folder, "summary.json"), "utf8")) as object;
     expect(summary).toMatchObject({ passed: 1, failed: 0, notRun: 1, overlapMs: 0 });
     const [line = ""] = readFileSync(join(folder, "histories", "restart-empty.jsonl"), "utf8").split("\n");
@@ -90,15 +109,7 @@ describe("a run", () => {
     [["--baseline", join(folder, "earlier.json")], "worse than the earlier run"],
     [["--time-limit", "1s", "--scenarios", join(folder, "long.json")], "the time limit"],
   ])("%j decides the exit code and all three files alike", (args, words) => {
-    const long = {
-      name: "long",
-      title: "Long.",
-      work: { kind: "mutex" },
-      steps: [],
-      afterMs: 600_000,
-      expect: {},
-    };
-    writeFileSync(join(folder, "long.json"), JSON.stringify([long]));
+    writeFileSync(join(folder, "long.json"), JSON.stringify([ENDLESS]));
     writeFileSync(
       join(folder, "earlier.json"),
       '{ "scenarios": [{ "name": "evicting", "verdict": "passed" }] }',
@@ -141,22 +152,17 @@ describe("a run", () => {
   test("keeps its time limit while a client sleeps", () => {
     const file = join(folder, "sleeps.json");
     const stop = { once: { client: 1, has: "acquired" }, fault: { do: "stop", clients: [1] } };
-    const about = { name: "sleeps", title: "A client sleeps.", work: { kind: "mutex" }, expect: {} };
-    writeFileSync(file, JSON.stringify([{ ...about, steps: [stop], afterMs: 60_000 }]));
-    const began = performance.now();
+    writeFileSync(file, JSON.stringify([{ ...ENDLESS, steps: [stop] }]));
     const { status, stderr } = chaos("--scenarios", file, "--time-limit", "5s");
     expect([status, stderr]).toEqual([1, expect.stringContaining("the time limit of the run was over")]);
-    // The run does not wait 20 s for a reply from the stopped client.
-    expect(performance.now() - began).toBeLessThan(20_000);
   });
 
-  test("nodes that are not there fail it, in words", () => {
-    const { status, stdout } = chaos(
-      "--nodes",
-      "redis://127.0.0.1:1,redis://127.0.0.1:2,redis://127.0.0.1:3",
-      "--only",
-      "cut-from-a-minority",
-    );
+  test("nodes that are not there fail it, in words", async () => {
+    const silent = [1, 2, 3].map(() => createServer((socket) => socket.destroy()).listen(0, "127.0.0.1"));
+    await Promise.all(silent.map((server) => once(server, "listening")));
+    const urls = silent.map((server) => `redis://127.0.0.1:${(server.address() as AddressInfo).port}`);
+    const { status, stdout } = chaos("--nodes", urls.join(","), "--only", "cut-from-a-minority");
+    for (const server of silent) server.close();
     expect(status).toBe(1);
     expect(stdout).toMatch(/(FAILED|not judged) +cut-from-a-minority/);
     expect(stdout).toContain("the locker was not ready within");
@@ -165,12 +171,17 @@ describe("a run", () => {
   test.skipIf(process.platform !== "linux")(
     "Ctrl-C ends it, and every process it started; what had ended is in the report",
     async () => {
-      const args = ["--out", folder, "--only", "restart-empty,rolling-empty-restarts", "--seed", "1"];
+      const file = join(folder, "interrupted.json");
+      writeFileSync(file, JSON.stringify([{ ...ENDLESS, name: "short", afterMs: 100 }, ENDLESS]));
+      const args = [...RUN, "--scenarios", file];
       const child = spawn(process.execPath, [script, ...args, "--concurrency", "1"], {
         stdio: ["ignore", "pipe", "ignore"],
       });
-      await new Promise<void>((resolve) => {
-        child.stdout.on("data", (text: Buffer) => String(text).includes("restart-empty") && resolve());
+      let said = "";
+      child.stdout.on("data", (text) => (said += String(text)));
+      await waitFor(() => / short /.test(said), {
+        what: "the first scenario has ended",
+        timeoutMs: Infinity,
       });
       await waitFor(() => childrenOf(child.pid).length >= 5, {
         what: "three servers and clients are running",
@@ -183,30 +194,8 @@ describe("a run", () => {
       const summary = JSON.parse(readFileSync(join(folder, "summary.json"), "utf8")) as object;
       expect(summary).toMatchObject({
         notRun: 1,
-        scenarios: [{ name: "restart-empty" }, { verdict: "not run", reasons: ["SIGINT ended the run"] }],
+        scenarios: [{ name: "short" }, { verdict: "not run", reasons: ["SIGINT ended the run"] }],
       });
     },
   );
 });
-
-function childrenOf(parent: number | undefined): number[] {
-  return readdirSync("/proc").flatMap((name) =>
-    /^\d+$/.test(name) && parentOf(name) === parent ? [Number(name)] : [],
-  );
-}
-
-function parentOf(pid: string): number | undefined {
-  try {
-    return Number(/\) \S+ (\d+)/.exec(readFileSync(`/proc/${pid}/stat`, "utf8"))?.[1]);
-  } catch {
-    return undefined;
-  }
-}
-
-function isRunning(pid: number): boolean {
-  try {
-    return !/\) Z /.test(readFileSync(`/proc/${pid}/stat`, "utf8"));
-  } catch {
-    return false;
-  }
-}

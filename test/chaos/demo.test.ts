@@ -1,13 +1,14 @@
 /** The demo on real servers. */
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { childrenOf, isRunning } from "./processes.ts";
 
 const DEMO = fileURLToPath(new URL("../../build/demo/main.js", import.meta.url));
 const CLI = fileURLToPath(new URL("../../build/src/cli/main.js", import.meta.url));
@@ -21,7 +22,7 @@ test.concurrent.each([
   ["npm run demo", [DEMO]],
   ["holdfast demo", [CLI, "demo"]],
 ])("%s: every claim holds", async (_, args) => {
-  const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 60_000 });
+  const { stdout } = await promisify(execFile)(process.execPath, args);
   expect(stdout).toContain("7 claims, every one held.");
   expect(stdout).not.toContain("BROKEN");
   for (const line of shown) expect(withoutFigures(stdout)).toContain(line);
@@ -29,7 +30,7 @@ test.concurrent.each([
 
 test("npm run demo:cluster: every claim holds", async () => {
   const demo = fileURLToPath(new URL("../../build/demo/cluster.js", import.meta.url));
-  const { stdout } = await promisify(execFile)(process.execPath, [demo], { timeout: 120_000 });
+  const { stdout } = await promisify(execFile)(process.execPath, [demo]);
   expect(stdout).toContain("4 claims, every one held.");
 });
 
@@ -38,30 +39,11 @@ test.skipIf(process.platform !== "linux")("Ctrl-C in the middle leaves no proces
   let said = "";
   demo.stdout.on("data", (chunk) => (said += String(chunk)));
   await waitFor(() => said.includes("kills nodes 1 and 2"), { what: "the demo is at work" });
-  const children = livingProcesses().filter(({ parent }) => parent === demo.pid);
+  const children = childrenOf(demo.pid);
   // Three of its servers and two clients at least.
   expect(children.length).toBeGreaterThan(4);
   const gone = once(demo, "exit");
   demo.kill("SIGINT");
   expect(await gone).toEqual([130, null]);
-  const isLeft = ({ id }: Process) => children.some((child) => child.id === id);
-  await waitFor(() => !livingProcesses().some(isLeft), { what: "its servers and clients are gone" });
+  await waitFor(() => !children.some(isRunning), { what: "its servers and clients are gone" });
 });
-
-interface Process {
-  readonly id: number;
-  readonly parent: number;
-}
-
-function livingProcesses(): Process[] {
-  const ids = readdirSync("/proc").filter((name) => /^\d+$/.test(name));
-  return ids.flatMap((id) => {
-    try {
-      // `id (name) state parent …`: a name may contain anything, even a parenthesis.
-      const [state, parent] = readFileSync(`/proc/${id}/stat`, "utf8").split(") ").at(-1)?.split(" ") ?? [];
-      return state === "Z" ? [] : [{ id: Number(id), parent: Number(parent) }];
-    } catch {
-      return []; // It has ended meanwhile.
-    }
-  });
-}

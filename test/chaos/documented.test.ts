@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 
 import { runProgram } from "../harness/program.ts";
+import { SEED } from "../harness/seed.ts";
 
 const page = readFileSync(new URL("../../docs/testing.md", import.meta.url), "utf8");
 const scenario = readFileSync(new URL("./documented.ts", import.meta.url), "utf8");
@@ -27,7 +28,7 @@ test("the worker runs in the scenario", async () => {
         fileURLToPath(new URL("../../build/src/lab/chaos/index.js", import.meta.url)),
       )
       .replace("./pay.mjs", join(folder, "pay.mjs"))
-      .replace("\n]);", "\n], { simulated: true });");
+      .replace("\n]);", `\n], { simulated: true, seed: "${SEED}" });`);
     expect(await runProgram(simulated)).toMatch(/✓ rack-failure/);
   } finally {
     rmSync(folder, { recursive: true });

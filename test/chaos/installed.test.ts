@@ -1,6 +1,6 @@
 /** Sound and broken locks of a project, through `holdfast chaos --compare` and `npm run chaos:compare`. */
 import { execFile } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -8,6 +8,7 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { isWhole } from "../harness/extent.ts";
+import { SEED } from "../harness/seed.ts";
 import { LOCKS } from "./locks.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -50,6 +51,14 @@ test("an installed library that deletes another client's lock is found", async (
   expect(code).toBe(1);
 });
 
+test("the manual's own lock fails, since its release deletes another client's lock", async ({ skip }) => {
+  const page = readFileSync(join(root, "docs", "testing.md"), "utf8");
+  writeFileSync(join(project, "lock.mjs"), /```mjs \[lock\.mjs\]\n(.*?)```/s.exec(page)?.[1] ?? "");
+  const { code, text } = await run("test", "--compare", "--only", "./lock.mjs,late-release");
+  skip(text.includes(BUSY), BUSY);
+  expect([code, text]).toEqual([1, expect.stringContaining("./lock.mjs: deleted another client's lock")]);
+});
+
 for (const [name, scenario, sentence, source] of LOCKS.filter(([each]) => isWhole || each === "get-del"))
   test.concurrent(`${name}: ${sentence}, by both commands`, async ({ skip }) => {
     const file = `./${name}.mjs`;
@@ -78,8 +87,12 @@ for (const [name, scenario, sentence, source] of LOCKS.filter(([each]) => isWhol
 function run(folder: string, ...args: string[]): Promise<{ code: unknown; text: string }> {
   const script = join(root, "build", folder, "chaos", "main.js");
   return new Promise((resolve) => {
-    execFile(process.execPath, [script, ...args], { cwd: project }, (error, stdout, stderr) =>
-      resolve({ code: error?.code ?? 0, text: (stdout + stderr).replaceAll(/\s+/g, " ") }),
+    execFile(
+      process.execPath,
+      [script, "--seed", String(SEED), ...args],
+      { cwd: project },
+      (error, stdout, stderr) =>
+        resolve({ code: error?.code ?? 0, text: (stdout + stderr).replaceAll(/\s+/g, " ") }),
     );
   });
 }

@@ -1,11 +1,13 @@
 /** A sound lock as a user's module, and variants with one change each. */
 const SOUND = `
+import { randomUUID } from "node:crypto";
 import { Redis } from "ioredis";
 const IF_OURS = "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('pexpire', KEYS[1], ARGV[2]) or 0";
 let clients;
-export default async ({ servers, key, sleep, holds }) => {
+let refusals = 0;
+export default async ({ name: client, servers, key, sleep, holds }) => {
   clients ??= servers.slice(0, 1).map((url) => new Redis(url, { maxRetriesPerRequest: 1 }).on("error", () => {}));
-  const [name, value, until] = ["lock:" + key, String(Math.random()), performance.now() + 2_900];
+  const [name, value, until] = ["lock:" + key, randomUUID(), performance.now() + 2_900];
   const onMost = async (call) => {
     const votes = (await Promise.allSettled(clients.map(call))).filter((vote) => vote.value).length;
     return votes > clients.length / 2;
@@ -14,7 +16,7 @@ export default async ({ servers, key, sleep, holds }) => {
     const over = holds({ forMs: until - performance.now() });
     await sleep(100);
     over();
-  } else await sleep(50 * Math.random());
+  } else await sleep((++refusals * (7 + 6 * client.slice(1))) % 50); // Differs by client, which resolves split votes.
   await onMost(async (redis) => redis.eval(IF_OURS, 1, name, value, 0));
 };`;
 const SET = 'redis.set(name, value, "PX", 3_000, "NX")';

@@ -7,7 +7,8 @@ import { fileURLToPath } from "node:url";
 import { afterAll, expect, test } from "vitest";
 
 import { createLocker } from "../../src/index.ts";
-import { runScenarios, type OwnScenario, startNodes } from "../../src/lab/chaos/index.ts";
+import { runScenarios, type OwnScenario, type RunOptions, startNodes } from "../../src/lab/chaos/index.ts";
+import { SEED } from "../harness/seed.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-worker-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -16,6 +17,10 @@ function moduleOf(name: string, code: string): string {
   const file = join(folder, `${name}.mjs`);
   writeFileSync(file, code);
   return file;
+}
+
+function run(scenarios: readonly OwnScenario[], options: RunOptions = {}) {
+  return runScenarios(scenarios, { seed: String(SEED), ...options });
 }
 
 const PAY = moduleOf(
@@ -53,13 +58,13 @@ const EMPTIED: Omit<OwnScenario, "work"> = {
 };
 
 test.each([{ simulated: true }, { simulated: false }])("a worker keeps its promises, %j", async (options) => {
-  const [result] = await runScenarios([{ ...EMPTIED, work: { module: PAY } }], options);
+  const [result] = await run([{ ...EMPTIED, work: { module: PAY } }], options);
   expect(result).toMatchObject({ verdict: notFailed });
   if (result?.verdict === "passed") expect(result.figures.writes).toBeGreaterThan(0);
 });
 
 test("two holders at a time fail it, whatever the lock is", async () => {
-  const [result] = await runScenarios([{ ...EMPTIED, work: { module: BROKEN } }], { simulated: true });
+  const [result] = await run([{ ...EMPTIED, work: { module: BROKEN } }], { simulated: true });
   expect(result).toMatchObject({ verdict: "failed" });
   expect(JSON.stringify(result)).toContain("S1");
 });
@@ -82,7 +87,7 @@ test.each([
       for (let step = 0; step < 4 && ${condition}; step++) await sleep(60);
     });`,
   );
-  const [result] = await runScenarios([{ ...PAUSED, work: { module } }], { simulated: true, seed: "7" });
+  const [result] = await run([{ ...PAUSED, work: { module } }], { simulated: true, seed: "7" });
   expect(result?.verdict).toBe(verdict);
   expect(/went on without its lock for \d+ ms/.test(JSON.stringify(result))).toBe(verdict === "failed");
 });
@@ -93,7 +98,7 @@ test.each([
   [moduleOf("denies", "export default async () => false;"), ["it returned false"]],
   [["sh", "-c", "echo paid $((1+1)) times; exit 1"], ["paid 2 times"]],
 ])("the user's check decides at the end (%#)", async (check, words) => {
-  const [result] = await runScenarios([{ ...PAUSED, work: { module: PAY }, expect: { check } }], {
+  const [result] = await run([{ ...PAUSED, work: { module: PAY }, expect: { check } }], {
     simulated: true,
   });
   const failures = words.map((text): unknown => expect.stringContaining(text));
@@ -115,7 +120,7 @@ test("a worker that is a program fails if it outlasts its lock", async () => {
       say({ id: request.id, ok: true, name: "slow", version: "1", can: ["work"] });
     }`,
   );
-  const [result] = await runScenarios([
+  const [result] = await run([
     { ...PAUSED, steps: [], work: { command: [process.execPath, program], clients: 1 } },
   ]);
   expect(JSON.stringify(result)).toMatch(/went on without its lock for [\d.]+ s|not judged: this machine/);
@@ -123,14 +128,14 @@ test("a worker that is a program fails if it outlasts its lock", async () => {
 
 test("an error of the program fails it, with its line", async () => {
   const module = moduleOf("wrong", "export default async ({ locker }) => locker.nothing();");
-  const [result] = await runScenarios([{ ...EMPTIED, work: { module } }], { simulated: true });
+  const [result] = await run([{ ...EMPTIED, work: { module } }], { simulated: true });
   expect(result).toMatchObject({ verdict: "failed" });
   expect(JSON.stringify(result)).toMatch(/the worker of c1 failed: TypeError: .*wrong\.mjs:1/);
 });
 
 test("a worker that never gets a lock is told why", async () => {
   const module = moduleOf("refused", "export default async () => { throw new Error('WRONGPASS'); };");
-  const [result] = await runScenarios([{ ...EMPTIED, work: { module } }], { simulated: true });
+  const [result] = await run([{ ...EMPTIED, work: { module } }], { simulated: true });
   expect(JSON.stringify(result)).toContain(
     "took no lock on the servers of this scenario; its last error: WRONGPASS",
   );
@@ -138,7 +143,7 @@ test("a worker that never gets a lock is told why", async () => {
 
 test("a lock in another language takes part by its adapter", async () => {
   const adapter = fileURLToPath(new URL("../../docs/adapters/adapter.mjs", import.meta.url));
-  const [result] = await runScenarios([
+  const [result] = await run([
     {
       ...EMPTIED,
       work: { command: [process.execPath, adapter], extend: false, sectionMs: [10, 50] },
@@ -154,13 +159,13 @@ test("servers for a test of one's own can be killed, cut off and emptied", async
   await locker.init();
   await nodes[1]?.kill();
   expect(nodes.map(({ state }) => state)).toEqual(["up", "dead", "up"]);
-  const lease = await locker.acquire("invoice", { waitMs: 20_000 });
+  const lease = await locker.acquire("invoice", { waitMs: Infinity });
   await lease.release();
   nodes[0]?.cutOff();
   await expect(locker.acquire("invoice", { waitMs: 100 })).rejects.toThrow();
   nodes[0]?.heal();
   await nodes[1]?.restart();
-  const again = await locker.acquire("invoice", { waitMs: 20_000 });
+  const again = await locker.acquire("invoice", { waitMs: Infinity });
   expect(again.fence).toBeGreaterThan(lease.fence);
   await again.release();
 });

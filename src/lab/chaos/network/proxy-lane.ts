@@ -1,5 +1,7 @@
 /** One direction of a proxied connection. Bytes stay in order, and are delayed or split by the current rules. */
+import { Prng } from "../../sim/prng.ts";
 
+const JITTER = new Prng("jitter");
 /** Each piece takes an event-loop turn; thousands would exceed the connect timeout on a busy machine. */
 const MOST_PIECES = 50;
 /** Timers round up to whole milliseconds, so shorter delays than this are polled. */
@@ -46,7 +48,7 @@ export class Lane {
       return;
     }
     // TCP preserves order whatever the delay.
-    const due = Math.max(this.#lastDue, performance.now() + delayMs + Math.random() * jitterMs);
+    const due = Math.max(this.#lastDue, performance.now() + delayMs + JITTER.next() * jitterMs);
     this.#lastDue = due;
     for (const piece of pieces(parcel, this.#rules.chunkBytes)) this.#queue.push({ due, parcel: piece });
     this.run();
