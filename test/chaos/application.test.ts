@@ -1,7 +1,7 @@
 /** `holdfast chaos -- COMMAND` on sound and broken programs, among them the payment of docs/once.md as docs/testing.md tests it. */
-import { execFile } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
@@ -13,8 +13,10 @@ import { PGlite } from "@electric-sql/pglite";
 import { transform } from "rolldown/utils";
 import { afterAll, expect, test } from "vitest";
 
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { runScript } from "../harness/program.ts";
 import { SEED } from "../harness/seed.ts";
+import { descendantsOf, isRunning, isStopped } from "./processes.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const read = (path: string) => readFileSync(join(root, path), "utf8");
@@ -31,14 +33,11 @@ function project(files: Texts): string {
   return folder;
 }
 
+const CHAOS = [join(root, "build", "test", "chaos", "main.js"), "--seed", String(SEED)];
+const ENV = { ...process.env, HOLDFAST_MODE: "single", HOLDFAST_TTL_MS: "1000" };
+
 function chaos(cwd: string, args: string, more: Texts = {}): Promise<{ code: unknown; said: string }> {
-  const command = [
-    join(root, "build", "test", "chaos", "main.js"),
-    "--seed",
-    String(SEED),
-    ...args.split(" "),
-  ];
-  const env = { ...process.env, HOLDFAST_MODE: "single", HOLDFAST_TTL_MS: "1000", ...more };
+  const [command, env] = [[...CHAOS, ...args.split(" ")], { ...ENV, ...more }];
   return new Promise((resolve) => {
     execFile(process.execPath, command, { cwd, env }, (error, stdout, stderr) =>
       resolve({ code: error?.code ?? 0, said: (stdout + stderr).replaceAll(/\s+/g, " ") }),
@@ -46,7 +45,7 @@ function chaos(cwd: string, args: string, more: Texts = {}): Promise<{ code: unk
   });
 }
 
-/** Runs the manual's files against a database and a provider that takes 100 ms to reply. */
+/** Runs the manual's files against a database and a provider that takes 400 ms to reply, which is most of a hold even on a busy machine. */
 async function payUnderChaos(change: (payment: string) => string) {
   const page = read("docs/testing.md");
   const block = (name: string) => page.split(`\`\`\`mjs [${name}]\n`)[1]?.split("```")[0] ?? "";
@@ -59,7 +58,7 @@ async function payUnderChaos(change: (payment: string) => string) {
     const sent = JSON.parse(body) as { sql: string; values?: unknown[] };
     if (path === "/db") return db.query(sent.sql, sent.values);
     charges.set(key, sent);
-    return new Promise((resolve) => setTimeout(resolve, 100, {}));
+    return new Promise((resolve) => setTimeout(resolve, 400, {}));
   };
   const server = createServer((request, response) => {
     text(request)
@@ -150,6 +149,110 @@ test.concurrent(
       HOLDFAST_RESTART_GUARD: "strict",
     });
     expect([code, said]).toEqual([0, expect.stringContaining("1 passed")]);
+  },
+);
+
+/** Longer than any test, so the lease of a stopped holder is still valid after a failover. */
+const LONG_TTL = { HOLDFAST_TTL_MS: "600000" };
+
+test.concurrent(
+  "under trust, a cluster's failover gives two holders, whichever primary has the lock",
+  async () => {
+    // The slot of "a" is on the third primary. The last step waits for the second holder.
+    const scenarios = JSON.stringify([
+      {
+        name: "election",
+        title: "A replica without data is elected.",
+        steps: [
+          { once: { holds: "any client" }, fault: { do: "stop", clients: [] } },
+          { fault: { do: "kill", nodes: [4] } },
+          { fault: { do: "kill", nodes: [1] } },
+          { fault: { do: "restart", nodes: [4] } },
+          { once: { primary: 4 }, fault: { do: "restart", nodes: [1] } },
+          { once: { holds: "any client" }, fault: { do: "continue", clients: [1, 2, 3] } },
+        ],
+        expect: {},
+      },
+    ]);
+    const folder = project({ "app.js": LOOP, "chaos.json": scenarios });
+    const { code, said } = await chaos(
+      folder,
+      "--topology cluster --scenarios chaos.json -- node app.js",
+      LONG_TTL,
+    );
+    expect([code, said]).toEqual([1, expect.stringContaining("S1 violated")]);
+  },
+);
+
+test.concurrent.for(["sentinel", "cluster"])("network faults reach a program under %s", async (topology) => {
+  const args = `--topology ${topology} --only holder-cut-off --check ./check.mjs -- node app.js`;
+  const folder = project({
+    // It holds the lock until its signal aborts, which only the cut can cause.
+    "app.js": `${LOCKER}
+      import { once } from "node:events";
+      for (;;) await locker.using("a", ({ signal }) => once(signal, "abort")).catch(() => {});`,
+    "check.mjs": `export default ({ history }) => history.some(({ type }) => type === "lost");`,
+  });
+  const { code, said } = await chaos(folder, args, { HOLDFAST_TTL_MS: "3000" });
+  expect([code, said]).toEqual([0, expect.stringContaining("1 passed")]);
+});
+
+test.concurrent("a lock that outlasts the time limit is not judged, without waiting for it", async () => {
+  const { code, said } = await chaos(
+    project({ "app.js": LOOP }),
+    "--only holder-killed -- node app.js",
+    LONG_TTL,
+  );
+  expect([code, said]).toEqual([
+    1,
+    expect.stringMatching(/NOT JUDGED: .* past the time limit: raise --time-limit/),
+  ]);
+});
+
+test.concurrent("a job that exits after one lock is killed in the middle of its work", async () => {
+  const folder = project({
+    "job.js": `${LOCKER}
+      import { appendFileSync } from "node:fs";
+      await locker.using("a", async () => {
+        appendFileSync("log", "(");
+        await sleep(400);
+        appendFileSync("log", ")");
+      });
+      await locker.close();`,
+    // A command, which imports the application's locker as a real check would.
+    "check.js": `${LOCKER}
+      import { readFileSync } from "node:fs";
+      if (readFileSync("log", "utf8").includes("((")) console.log("half done"), process.exit(1);`,
+    "check.sh": "node check.js",
+  });
+  chmodSync(join(folder, "check.sh"), 0o755);
+  const args = "--topology single --only holder-killed --check ./check.sh -- node job.js";
+  const { code, said } = await chaos(folder, args, { HOLDFAST_MODE: "" });
+  expect([code, said]).toEqual([1, expect.stringContaining("failed: half done")]);
+});
+
+test.skipIf(process.platform !== "linux")(
+  "Ctrl-C ends a paused program that a shell script has started",
+  async () => {
+    const cwd = project({
+      "app.js": `for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"]) process.on(signal, () => {});\n${LOOP}`,
+      "start.sh": "node app.js; echo ended",
+    });
+    const args = "--only holder-paused --time-limit 1h -- sh start.sh".split(" ");
+    const child = spawn(process.execPath, [...CHAOS, ...args], {
+      cwd,
+      env: { ...ENV, ...LONG_TTL },
+      stdio: "ignore",
+    });
+    const exited = once(child, "exit");
+    let started: number[] = [];
+    const isPaused = () => descendantsOf(child.pid).some(isStopped);
+    await waitFor(isPaused, { what: "a copy is paused", timeoutMs: 200_000, pollMs: 200 }).finally(() => {
+      started = descendantsOf(child.pid);
+      child.kill("SIGINT");
+    });
+    expect(await exited).toEqual([130, null]);
+    await waitFor(() => !started.some(isRunning), { what: "servers and copies have ended" });
   },
 );
 

@@ -1,4 +1,5 @@
 /** How many nodes and clients take part in a scenario. */
+import { SLOT_COUNT } from "../../cluster/slots.ts";
 import type { OwnScenario, Scenario } from "./scenario.ts";
 
 export interface Cast {
@@ -25,6 +26,21 @@ export function castOf({ cluster, locker, work }: Plan): Cast {
 /** Whether the user's data decides about late work, and the clients lock only when they have something to do. */
 export function isApplication({ work, expect }: OwnScenario): boolean {
   return work.program !== undefined || expect.asApplication === true;
+}
+
+/** Whether the clients are a user's module or Node.js program. */
+export function runsUserCode({ work }: OwnScenario): boolean {
+  return work.module !== undefined || work.program !== undefined;
+}
+
+/**
+ * The number of a server of a Redis Cluster, for a scenario that calls the first master of this slot 1 and its replica 4. The masters begin
+ * with equal ranges of slots, in their order.
+ */
+export function clusterNodeFor(slot: number, number: number): number {
+  const masters = REDIS_CLUSTER_SIZE / 2;
+  const offset = Math.floor(slot / Math.ceil(SLOT_COUNT / masters));
+  return (number > masters ? masters : 0) + ((number - 1 + offset) % masters) + 1;
 }
 
 export function numbered(prefix: string, count: number): string[] {

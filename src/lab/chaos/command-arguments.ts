@@ -1,6 +1,4 @@
 /** Parses the arguments of `chaos`. Conflicting options are rejected, so that a CI job cannot pass for the wrong reason. */
-import { join } from "node:path";
-
 import { didYouMean } from "../../options/suggestion.ts";
 import { addressesIn } from "../../redis/redis-url.ts";
 import { folded, orUsage, parsedFlags, repeatedFlag, UsageError } from "../usage.ts";
@@ -55,7 +53,8 @@ scenarios
 for CI
   --time-limit 10m    end the run after this time (90s, 10m, 1h): the rest is
                       "not run", and the exit code 1 (default: none; 5m for the
-                      built-in scenarios of an application)
+                      built-in scenarios of an application, whose faults last
+                      longer with a higher limit)
   --fail-if LIMIT     fail if a figure is beyond this, such as "overlap > 0 ms";
                       can be given several times. The figures:
 ${folded(`                      ${LIMIT_NAMES.join(", ")}`, " ".repeat(22))}
@@ -72,8 +71,6 @@ If the machine does so again, it is "not judged".
 
 exit codes: 0 nothing failed; 1 something failed, nothing could be judged, or
 your code took no lock under the faults; 2 wrong arguments; 130 Ctrl-C`;
-
-export const DEFAULT_OUT: string = join("reports", "chaos");
 
 const OPTIONS = {
   adapter: { type: "string", multiple: true, default: [] as string[] },
@@ -94,7 +91,7 @@ const OPTIONS = {
   "time-limit": { type: "string" },
   "fail-if": { type: "string", multiple: true, default: [] as string[] },
   json: { type: "boolean", default: false },
-  out: { type: "string", default: DEFAULT_OUT },
+  out: { type: "string" },
   compare: { type: "boolean", default: false },
   help: { type: "boolean", default: false },
 } as const;
@@ -117,6 +114,7 @@ const ONLY_FOR_RUNS = [
   "adapter",
   "check",
   "copies",
+  "out",
 ] as const;
 
 /** Mutually exclusive options. */
@@ -144,7 +142,7 @@ export interface Arguments extends ApplicationFlags {
   readonly help: boolean;
   readonly json: boolean;
   readonly simulated: boolean;
-  readonly out: string;
+  readonly out: string | undefined;
   readonly seed: string;
   readonly minutes: number | undefined;
   readonly round: number | undefined;
@@ -166,20 +164,21 @@ export function argumentsIn(args: readonly string[]): Arguments {
   const split = args.indexOf("--");
   const [flags, program] = split < 0 ? [args, undefined] : [args.slice(0, split), args.slice(split + 1)];
   const { values, positionals } = parsedFlags(flags, OPTIONS);
-  // A wrapper script may name a folder that its caller overrides.
-  const repeated = repeatedFlag(flags, ["adapter", "fail-if", "out"]);
+  const repeated = repeatedFlag(flags, ["adapter", "fail-if"]);
   if (repeated !== undefined) throw new UsageError(repeated);
+  refuseEmpty(values);
   refuseIdle({ ...values, program });
   const isApplication = (program ?? values.worker) !== undefined;
   const { only, minutes, round, concurrency, nodes, scenarios: file } = values;
   const judgesLocks = values.compare && positionals.length === 0;
-  if (values.adapter.length > 0 && !judgesLocks) throw new UsageError("--adapter needs --compare");
   const names = only?.split(",");
+  refuseIdleValues(values, names, judgesLocks);
   return {
     ...values,
     ...(judgesLocks ? comparedIn(names, values.adapter) : { locks: [], scripts: [] }),
     baseline: ifGiven(values.baseline, (path) => orUsage(() => summaryIn(path).scenarios, "baseline")),
     only,
+    out: values.out,
     ...applicationIn({ ...values, program }),
     scenarios: file === undefined && !judgesLocks && !isApplication ? namedIn(SCENARIOS, names) : [],
     file,
@@ -190,7 +189,7 @@ export function argumentsIn(args: readonly string[]): Arguments {
     nodes: ifGiven(nodes, (text) =>
       addressesIn(text).map((url) => orUsage(() => givenNode(url).url, "nodes")),
     ),
-    seed: seedIn(values.seed),
+    seed: values.seed ?? drawnSeed(),
     timeLimitMs: ifGiven(values["time-limit"], (text) => orUsage(() => spanIn(text), "time-limit")),
     limits: values["fail-if"].map((text) => orUsage(() => limitIn(text), "fail-if")),
     compare: runsIn(values.compare, positionals, values),
@@ -198,6 +197,12 @@ export function argumentsIn(args: readonly string[]): Arguments {
 }
 
 type Given = Readonly<Partial<Record<Option, unknown>>>;
+
+/** An unset variable in a CI script gives an empty value. */
+function refuseEmpty(given: Given): void {
+  const [name] = Object.entries(given).find(([, value]) => [value].flat().includes("")) ?? [];
+  if (name !== undefined) throw new UsageError(`--${name} is empty`);
+}
 
 /** An option is obeyed or refused. */
 function refuseIdle(given: Given): void {
@@ -211,6 +216,19 @@ function refuseIdle(given: Given): void {
   const idle = (["topology", "copies", ...(has("scenarios") ? [] : ["check" as const])] as const).find(has);
   if (idle !== undefined)
     throw new UsageError(`--${idle} needs your application: a command after --, or --worker`);
+}
+
+/** Options whose effect depends on the value or absence of another one. */
+function refuseIdleValues(given: Given, only: readonly string[] | undefined, judgesLocks: boolean): void {
+  if (isGiven(given.adapter) && !judgesLocks) throw new UsageError("--adapter needs --compare");
+  const names = only ?? [];
+  const twice = names.find((name, index) => names.indexOf(name) < index);
+  if (twice !== undefined) throw new UsageError(`--only names ${JSON.stringify(twice)} twice`);
+  const lock = names.find((name) => !SCRIPTS.some((script) => script.name === name));
+  if (judgesLocks && given.list === true && lock !== undefined)
+    throw new UsageError(`--only ${lock} has no effect with --list, which shows scenarios`);
+  if (given.round !== undefined && given.minutes === undefined && given.concurrency !== undefined)
+    throw new UsageError("--concurrency has no effect with --round, which runs one scenario: add --minutes");
 }
 
 function applicationIn(
@@ -270,11 +288,6 @@ function runsIn(isWanted: boolean, positionals: readonly string[], others: Given
   for (const flag of ["only", "baseline", "list", "seed", "concurrency", "nodes", "time-limit"] as const)
     if (isGiven(others[flag])) throw new UsageError(`--${flag} has no effect with the folders of two runs`);
   return [before, after];
-}
-
-function seedIn(text = drawnSeed()): string {
-  if (text !== "") return text;
-  throw new UsageError("--seed is empty");
 }
 
 function positive(option: string, text: string): number {

@@ -1,10 +1,13 @@
 /** The `chaos` command: runs the standard suite, a selection or random scenarios, and writes a report. */
+import { join } from "node:path";
+
 import { printable, printableJson } from "../../text.ts";
 import { type CommandOutput, exitCodeOrUsage, folded, orUsage } from "../usage.ts";
 import { checkAdapterCommand } from "./adapters/command.ts";
 import { Application, withCheck } from "./application/application.ts";
+import { SUITE_MS } from "./application/suite.ts";
 import { isApplication } from "./cast.ts";
-import { type Arguments, argumentsIn, DEFAULT_OUT, HELP, namedIn } from "./command-arguments.ts";
+import { type Arguments, argumentsIn, HELP, namedIn } from "./command-arguments.ts";
 import { entriesOf } from "./compare/comparison.ts";
 import { userContestant } from "./compare/contestants.ts";
 import { drawScenario } from "./random.ts";
@@ -15,8 +18,7 @@ import type { OwnScenario, Scenario } from "./scenario.ts";
 import { scenariosInFile } from "./scenario-file.ts";
 import { simulationObstacleTo } from "./simulated/simulated-world.ts";
 
-/** With the clean-up and the report, five minutes. */
-const APPLICATION_LIMIT_MS = 290_000;
+const DEFAULT_OUT = join("reports", "chaos");
 
 /** Resolves to the exit code. */
 export function chaosCommand(args: readonly string[], output: CommandOutput): Promise<number> {
@@ -48,13 +50,13 @@ async function run(given: Arguments, output: CommandOutput): Promise<number> {
 }
 
 async function scenariosOf(
-  { file, only, check, scenarios }: Arguments,
+  { file, only, check, scenarios, timeLimitMs }: Arguments,
   application: Application | undefined,
 ): Promise<Arguments["scenarios"]> {
   const complete = (scenario: Scenario) => withCheck(application?.complete(scenario) ?? scenario, check);
   const all =
     file === undefined
-      ? application?.suite().map((scenario) => withCheck(scenario, check))
+      ? application?.suite(timeLimitMs).map((scenario) => withCheck(scenario, check))
       : await scenariosInFile(file, complete);
   return all === undefined ? scenarios : namedIn(all, only?.split(","));
 }
@@ -71,8 +73,8 @@ function applicationTerms(args: Arguments, application: Application | undefined)
     notes: isBuiltIn ? application.notes : undefined,
     ...(isBuiltIn &&
       args.timeLimitMs === undefined && {
-        timeLimitMs: APPLICATION_LIMIT_MS,
-        timeAdvice: "5 minutes; raise --time-limit, or lower HOLDFAST_TTL_MS",
+        timeLimitMs: SUITE_MS,
+        timeAdvice: "5 minutes; raise --time-limit, or lower the TTL",
       }),
   };
 }
@@ -88,6 +90,7 @@ async function play(
   const terms = {
     ...args,
     ...applicationTerms(args, application),
+    out: args.out ?? DEFAULT_OUT,
     title: titleOf(args),
     command,
     commandFor,
@@ -119,11 +122,13 @@ function compareRuns(folders: readonly [string, string], args: Arguments, output
       : `${sideBySide(before, after)}\n\n${folded(verdict.headline)}`,
   );
   // The default folder has the files of the last run, which must stay.
-  if (args.out === DEFAULT_OUT) return verdict.verdict === "passed" ? 0 : 1;
+  const { out } = args;
+  if (out === undefined) return verdict.verdict === "passed" ? 0 : 1;
   const command = [output.name, "--compare", ...folders.map(forShell)].join(" ");
   const terms = {
     ...args,
     ...criteria,
+    out,
     json: false,
     seed: after.seed ?? args.seed,
     title: "Two runs compared",
@@ -168,6 +173,7 @@ function repeatCommand(args: Arguments, name: string): string {
   if (file !== undefined) parts.push("--scenarios", file);
   for (const flag of ["only", "minutes", "round", "worker", "check", "topology", "copies"] as const)
     if (args[flag] !== undefined) parts.push(`--${flag}`, String(args[flag]));
+  parts.push(...timeLimitFlag(args));
   for (const line of adapter) parts.push("--adapter", line);
   for (const { text } of limits) parts.push("--fail-if", text);
   if (simulated) parts.push("--simulated");
@@ -176,6 +182,12 @@ function repeatCommand(args: Arguments, name: string): string {
   if (program !== undefined) parts.push("--", ...program);
   const [command, ...words] = parts;
   return [command, ...words.map(forShell)].join(" ");
+}
+
+/** The faults of an application depend on the time limit. Those of other runs do not. */
+function timeLimitFlag({ program, worker, timeLimitMs }: Arguments): string[] {
+  if ((program ?? worker) === undefined || timeLimitMs === undefined) return [];
+  return ["--time-limit", `${timeLimitMs / 1_000}s`];
 }
 
 function forShell(word: string): string {

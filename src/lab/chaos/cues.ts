@@ -2,14 +2,11 @@
 import type { HistoryEvent } from "../history/history.ts";
 import { clientOf } from "./journal.ts";
 import type { Cue } from "./scenario.ts";
-import type { EventCue, Interception, WireCue, World } from "./world.ts";
+import { type EventCue, type Interception, Untested, type WireCue, type World } from "./world.ts";
 
 const LOOK_MS = 100;
 /** Steps of the golden ratio spread any number of catches evenly over a hold. */
 const GOLDEN = 0.618;
-
-/** No client held a lock when a fault was due, so the run proves nothing about that fault. */
-export class NoHolder extends Error {}
 
 export class Cues {
   /** The client that was caught last. */
@@ -48,7 +45,7 @@ export class Cues {
     const holder = await Promise.race([trap.caught, this.#world.sleep(ms)]);
     if (holder === undefined) {
       trap.release();
-      throw new NoHolder(
+      throw new Untested(
         `it held no lock in the ${Math.round(ms / 1_000)} s in which a fault waited for one`,
       );
     }

@@ -133,10 +133,11 @@ export function remedyOf(fault: Fault): Fault | undefined {
   return undoneBy === undefined ? undefined : ({ ...fault, do: undoneBy } as Fault);
 }
 
-export function needsOf({ steps }: Scenario): ReadonlySet<Ability> {
+export function needsOf({ steps, locker }: Scenario): ReadonlySet<Ability> {
   const needs = new Set<Ability>(steps.map(({ fault }) => factsOf(fault).needs));
   for (const { once } of steps) if (once !== undefined && "node" in once) needs.add("break connections");
-  if (steps.some(({ once }) => once !== undefined && "primary" in once)) needs.add("fail over servers");
+  if (steps.some(({ once }) => once !== undefined && "primary" in once))
+    needs.add(locker?.mode === "cluster" ? "command a Redis Cluster" : "fail over servers");
   return needs;
 }
 

@@ -85,10 +85,14 @@ function worstOf(
   return found.length === 0 ? undefined : found.slice(0, 3).join(", ") + more;
 }
 
+/** A timer of more than 596 hours would fire at once. */
+const SPAN_MAX_MS = 500 * 3_600_000;
+
 /** `90s`, `10m` or `1h`, in ms. */
 export function spanIn(text: string): number {
   const [, amount, unit = ""] = /^(\d+(?:\.\d+)?) ?(s|m|min|h)$/.exec(text) ?? [];
   const ms = Number(amount) * (UNITS[unit] ?? NaN);
+  if (ms > SPAN_MAX_MS) throw new RangeError(`a time must be at most 500h; got ${shown(text)}`);
   if (ms > 0) return ms;
   throw new RangeError(`a time is written as 90s, 10m or 1h; got ${shown(text)}`);
 }

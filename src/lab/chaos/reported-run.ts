@@ -9,6 +9,7 @@ import { codeOfSignal, type CommandOutput, folded, orUsage, whenStopped } from "
 import { type Entry, type Played, verdictInWords, verdictsOn } from "./compare/comparison.ts";
 import { tableAsMarkup, tablesOf } from "./compare/table.ts";
 import { environmentOf } from "./environment-of.ts";
+import { monotonicMs } from "./machine/monotonic.ts";
 import { recordOf, type ScenarioRecord } from "./record.ts";
 import { junitOf } from "./report/junit.ts";
 import { reportOf, type ReportAbout } from "./report/report.ts";
@@ -55,7 +56,7 @@ export class ReportedRun implements Disposable {
   readonly #say: CommandOutput["line"];
   readonly about: ReportAbout;
   readonly #folder: RunFolder;
-  readonly #began = performance.now();
+  readonly #began = monotonicMs();
   readonly #ending = new AbortController();
   readonly #timer: NodeJS.Timeout | undefined;
   readonly #stopListening: () => void;
@@ -107,7 +108,7 @@ export class ReportedRun implements Disposable {
       const repeat = result.verdict === "failed" ? this.#terms.commandFor?.(result.scenario.name) : undefined;
       const record = { ...recordOf(result), ...(repeat !== undefined && { repeat }) };
       this.records.push(record);
-      this.#say(progressLine(record, performance.now() - this.#began));
+      this.#say(progressLine(record, monotonicMs() - this.#began));
       if (result.verdict !== "not run") {
         this.#folder.history(record.name, linesOf(result.history));
         if (this.#pictures >= (result.verdict === "passed" ? 1 : 2) * picturesMax) return;
@@ -118,11 +119,12 @@ export class ReportedRun implements Disposable {
     const started = ({ name, title }: OwnScenario, index: number): void => {
       const place = Array.isArray(scenarios) ? `${index + 1} of ${scenarios.length}` : String(index + 1);
       this.#say(
-        folded(printable(`${elapsed(performance.now() - this.#began)}  ${place}, ${name}: ${title}`), INDENT),
+        folded(printable(`${elapsed(monotonicMs() - this.#began)}  ${place}, ${name}: ${title}`), INDENT),
       );
     };
     const inTurn = this.#terms.testsApplication === true && { started, isLast };
-    return runEach(scenarios, { ...this.#terms, ...inTurn, concurrency, over: this.signal, finished });
+    const end = { over: this.signal, deadline: this.#began + (this.#terms.timeLimitMs ?? Infinity) };
+    return runEach(scenarios, { ...this.#terms, ...inTurn, ...end, concurrency, finished });
   }
 
   /** Scripts mostly wait, so more of them run at once. Every figure links to a timeline, so all are kept. */

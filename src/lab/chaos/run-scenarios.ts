@@ -70,6 +70,8 @@ interface EachOptions extends Omit<RunOptions, "finished">, CheckOptions {
   readonly finished?: ((result: ReportedScenario, index: number) => void) | undefined;
   /** Aborts when the time of the run is over. */
   readonly over?: AbortSignal | undefined;
+  /** When that will be, on the monotonic clock. */
+  readonly deadline?: number | undefined;
 }
 
 /** As `runScenarios`, but keeps no results: a long run has more histories than fit into memory. */
@@ -171,7 +173,7 @@ async function stageFor(scenario: Scenario, seed: string, options: EachOptions):
     : new RealWorld(scenario, seed, { urls: nodes });
   return {
     world,
-    play: () => world.run(runIn(world, scenario, seed)).then((result) => checked(result, options)),
+    play: async () => checked(await world.run(runIn(world, scenario, seed, options.deadline)), options),
   };
 }
 

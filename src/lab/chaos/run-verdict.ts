@@ -56,11 +56,18 @@ export function runVerdictOf(
   const failures = checks.flatMap(({ failure }) => failure ?? []);
   const failed = records.filter(({ verdict }) => verdict === "failed");
   const hasFailed = failures.length + failed.length > 0;
-  const isOpen = gap !== undefined && failures.length + failed.length === 1;
-  const word = isOpen ? "NOT JUDGED" : hasFailed ? "FAILED" : "Passed";
+  const hasOnlyGap = failed.length === 0 && failures.length === 1 && isUnfinished(records, needsEveryVerdict);
+  const word = hasOnlyGap ? "NOT JUDGED" : hasFailed ? "FAILED" : "Passed";
   const counts = locks === undefined ? tally(records) : tallyOfLocks(locks);
   const headline = `${word}: ${[caveat, ...failures, counts].filter(Boolean).join("; ")}`;
   return { verdict: hasFailed ? "failed" : "passed", headline, checks };
+}
+
+/** An application that was not tested to the end has not failed. */
+function isUnfinished(records: readonly ScenarioRecord[], needsAll = false): boolean {
+  return (
+    missingVerdicts(records, needsAll) !== undefined || (needsAll && incompleteness(records) !== undefined)
+  );
 }
 
 function missingVerdicts(records: readonly ScenarioRecord[], needsAll = false): string | undefined {

@@ -1,19 +1,21 @@
 /** Runs a scenario: starts the work, injects the faults, heals them, checks recovery and judges the history. */
 import { leadMs, quarantineMs } from "../../clock/validity.ts";
+import { slotOf } from "../../cluster/slots.ts";
 import { CHECKERS, type Property, UNCONDITIONAL } from "../history/checkers.ts";
 import type { History } from "../history/history.ts";
 import { Prng } from "../sim/prng.ts";
-import { isApplication } from "./cast.ts";
+import { clusterNodeFor, isApplication } from "./cast.ts";
 import { gapsOf, whyUntested } from "./coverage.ts";
-import { Cues, NoHolder } from "./cues.ts";
+import { Cues } from "./cues.ts";
 import { remedyOf } from "./faults.ts";
 import { lockerOptionsOf } from "./locker-options.ts";
 import { type Course, isAboutSafety, isLuck, isPatient, unmet } from "./outcomes.ts";
 import { LockWatch } from "./lock-watch.ts";
 import { longestFree, STARVED_MS } from "../history/overlaps.ts";
+import { duration } from "./report/words.ts";
 import type { PlayedScenario } from "./result.ts";
-import type { Fault, Scenario, Step } from "./scenario.ts";
-import { NoServers, type World } from "./world.ts";
+import type { Cue, Fault, Scenario, Step } from "./scenario.ts";
+import { NoServers, Untested, type World } from "./world.ts";
 import { judge } from "./verdict.ts";
 import { Defect } from "./worker.ts";
 import { messageOf } from "../../text.ts";
@@ -36,15 +38,26 @@ const TAKE_OVER_MS = 1_000;
 const [START_MS, FAILED_STARTS] = [30_000, 3];
 /** How long an application may take to end. */
 const REST_MS = 8_000;
+/** The expiry of a longer lock is waited for only in an application, whose run has a time limit. */
+const VALIDITY_MAX_MS = 60_000;
 
-export async function runIn(world: World, scenario: Scenario, seed: string): Promise<PlayedScenario> {
-  const run = new Run(world, scenario, seed);
+/** `deadline`: when the time limit ends the run, on the world's clock. */
+export async function runIn(
+  world: World,
+  scenario: Scenario,
+  seed: string,
+  deadline: number = Infinity,
+): Promise<PlayedScenario> {
+  const run = new Run(world, scenario, seed, deadline);
   try {
     await run.play();
   } catch (error) {
     if (error instanceof NoServers) run.obstacle = error.message;
-    if (error instanceof NoHolder) run.unplaced = error.message;
-    else (error instanceof Defect ? world.defects : run.failures).push(messageOf(error));
+    if (error instanceof Untested) run.unplaced = error.message;
+    else if (error instanceof Defect) world.defects.push(error.message);
+    // A fault that could not be carried out, such as a failover without an election, is not the application's mistake.
+    else if (isApplication(scenario)) run.obstacle = messageOf(error);
+    else run.failures.push(messageOf(error));
   } finally {
     await world.close();
   }
@@ -53,11 +66,11 @@ export async function runIn(world: World, scenario: Scenario, seed: string): Pro
 
 class Run {
   readonly failures: string[] = [];
-  /** Why the scenario could not begin. */
+  /** Why the scenario could not be carried out. */
   obstacle: string | undefined;
   /** Why a fault could not be placed. */
   unplaced: string | undefined;
-  readonly #warnings: string[] = [];
+  readonly #warnings = new Set<string>();
   readonly #cues: Cues;
   readonly #locks: LockWatch;
   readonly #isApplication: boolean;
@@ -69,11 +82,15 @@ class Run {
   #undoing: Promise<void>[] = [];
   #startedAt: number;
   #healedAt = Infinity;
+  readonly #deadline: number;
+  /** In a Redis Cluster: the slot of the first lock that was caught. */
+  #slot: number | undefined;
 
-  constructor(world: World, scenario: Scenario, seed: string) {
+  constructor(world: World, scenario: Scenario, seed: string, deadline: number) {
+    this.#deadline = deadline;
     this.#cues = new Cues(world, new Prng(`${seed}/holds`).next());
-    this.#locks = new LockWatch(world.journal);
     this.#isApplication = isApplication(scenario);
+    this.#locks = new LockWatch(world.journal, this.#isApplication ? Infinity : VALIDITY_MAX_MS);
     this.#world = world;
     this.#scenario = scenario;
     this.#startedAt = world.now();
@@ -157,7 +174,13 @@ class Run {
     for (let taken = 1; taken < times; taken++) {
       const spentMs = world.now() - began;
       const spareMs = withinMs - spentMs - spentMs / taken;
-      if (spareMs <= 0) return;
+      if (spareMs <= 0) {
+        if (taken < times / 2)
+          this.#warnings.add(
+            `there was time for only ${taken} of its ${times} faults: lower the TTL, or raise --time-limit`,
+          );
+        return;
+      }
       try {
         await this.#take(
           step,
@@ -166,7 +189,7 @@ class Run {
         );
       } catch (error) {
         // The program may have run out of work.
-        if (error instanceof NoHolder) return;
+        if (error instanceof Untested) return;
         throw error;
       }
     }
@@ -179,17 +202,16 @@ class Run {
     cueMs: number,
   ): Promise<number> {
     const world = this.#world;
-    const kept = once && (await this.#cues.await(once, place, cueMs));
-    const { holder = 0 } = this.#cues;
-    const fault = "clients" in given && given.clients?.length === 0 ? { ...given, clients: [holder] } : given;
+    const kept = once && (await this.#cues.await(this.#aimedCue(once), place, cueMs));
+    if (once !== undefined && "holds" in once) await this.#findSlot();
+    const fault = this.#aimedFault(given);
     await world.sleep(afterMs);
     await this.#inflict(fault);
     const at = world.now();
     kept?.release();
     const remedy = remedyOf(fault);
     if (untilExpiry === true) {
-      await world.sleep(LOOK_MS);
-      await world.sleep(Math.max(0, this.#locks.expiryOf(`c${holder}`) - world.now()) + TAKE_OVER_MS);
+      await this.#untilExpiry(forMs);
       if (remedy !== undefined) await this.#inflict(remedy);
       // What a resumed holder does next must not be cut off by the next fault.
       await world.sleep(AFTER_MS);
@@ -200,6 +222,53 @@ class Run {
       this.#undoing.push(undoing);
     }
     return at;
+  }
+
+  get #holder(): string {
+    return `c${this.#cues.holder}`;
+  }
+
+  async #findSlot(): Promise<void> {
+    if (this.#scenario.locker?.mode !== "cluster" || this.#slot !== undefined) return;
+    const end = this.#world.now() + CUE_MS;
+    // The holder has reported its lock before it froze, but the report may not have been read yet.
+    do await this.#world.sleep(LOOK_MS);
+    while (this.#locks.keyOf(this.#holder) === undefined && this.#world.now() < end);
+    this.#slot = slotOf(this.#locks.keyOf(this.#holder) ?? "");
+  }
+
+  /** The server that a scenario means by this number. */
+  #node(number: number): number {
+    return this.#slot === undefined ? number : clusterNodeFor(this.#slot, number);
+  }
+
+  #aimedCue(cue: Cue): Cue {
+    if ("primary" in cue) return { primary: this.#node(cue.primary) };
+    return "node" in cue ? { ...cue, node: this.#node(cue.node) } : cue;
+  }
+
+  /** An empty list of clients stands for the caught holder. */
+  #aimedFault(fault: Fault): Fault {
+    return {
+      ...fault,
+      ...("clients" in fault && fault.clients?.length === 0 && { clients: [this.#cues.holder] }),
+      ...("nodes" in fault && { nodes: fault.nodes.map((number) => this.#node(number)) }),
+    } as Fault;
+  }
+
+  /** Waits until the caught holder's locks have expired and other clients have had their turn, but no longer than `limitMs`. */
+  async #untilExpiry(limitMs = Infinity): Promise<void> {
+    const world = this.#world;
+    await world.sleep(LOOK_MS);
+    const leftMs = Math.max(0, this.#locks.expiryOf(this.#holder) - world.now());
+    if (leftMs > limitMs)
+      this.#warnings.add(`the fault ended after ${duration(limitMs)}, before the lock had expired`);
+    const waitMs = Math.min(leftMs + TAKE_OVER_MS, limitMs);
+    if (world.now() + waitMs > this.#deadline)
+      throw new Untested(
+        `the fault must last ${duration(waitMs)}, which is past the time limit: raise --time-limit, or lower the TTL`,
+      );
+    await world.sleep(waitMs);
   }
 
   #cueMs(): number {
@@ -221,7 +290,7 @@ class Run {
     const keepsFailing = (client: string) => (exits.get(client)?.length ?? 0) >= FAILED_STARTS;
     const isHopeless = () =>
       defects.length > 0 || clients.every(keepsFailing) || (elsewhere.size > 0 && this.#world.now() > end);
-    if (!(await this.#locksAgain(-Infinity, START_MS, isHopeless))) throw new NoHolder("it took no lock");
+    if (!(await this.#locksAgain(-Infinity, START_MS, isHopeless))) throw new Untested("it took no lock");
     await this.#world.sleep(OWN_MS);
   }
 
@@ -232,7 +301,7 @@ class Run {
     if (await this.#locksAgain(this.#healedAt, ms)) await world.sleep(OWN_MS);
     else if (this.#locks.refusedAt > this.#healedAt + ms / 2)
       this.failures.push(`no client got a lock within ${ms} ms after everything was repaired`);
-    else this.#warnings.push("it took no lock after the repair, so its recovery was not tested");
+    else this.#warnings.add("it took no lock after the repair, so its recovery was not tested");
     // A turn that waits for a lock without a limit never ends.
     await Promise.race([world.rest(), world.sleep(REST_MS)]);
   }
@@ -281,7 +350,7 @@ class Run {
 
   /** A worker's own lock may last for longer than the scenario knows, and its holder may be dead. */
   #lockLeftMs(): number {
-    return Math.max(0, this.#locks.expiryOf() - this.#world.now());
+    return Math.max(0, this.#locks.lastExpiry - this.#world.now());
   }
 
   /** The properties whose assumptions the scenario respects. */

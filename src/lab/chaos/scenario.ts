@@ -41,7 +41,7 @@ export interface ClusterPlan {
 export interface LockerPlan {
   /**
    * `single` has one node. `cluster` has a Redis Cluster of six: the masters 1 to 3, and their replicas 4 to 6. Master 1 has the slot of the
-   * lock. Default `quorum`.
+   * lock: after `holds`, that of the first lock that was caught. Default `quorum`.
    */
   readonly mode?: "quorum" | "single" | "cluster";
   /** Default 1 000. */
@@ -98,7 +98,7 @@ export interface Step {
   readonly fault: Fault;
   /** The step is repaired after this time, while the next steps run. */
   readonly forMs?: number;
-  /** In place of `forMs`: the next step waits until the caught holder's locks have expired, and the fault is then repaired. */
+  /** The next step waits until the caught holder's locks have expired, but no longer than `forMs`. The fault is then repaired. */
   readonly untilExpiry?: boolean;
   /** Takes the step `times` times, or fewer if another one would end after `withinMs`. Default once. */
   readonly repeat?: { readonly times: number; readonly withinMs: number };
@@ -118,7 +118,7 @@ export type Cue =
     }
   /** This client's lock is on every node. */
   | { readonly client: number; readonly has: "every node" }
-  /** With `cluster.failover`: a majority of the Sentinels names this node, or the address leads to it. */
+  /** With `cluster.failover`: a majority of the Sentinels names this node, or the address leads to it. In a Redis Cluster: it is a master. */
   | { readonly primary: number }
   /** A request on its way to a node: the request, or its reply, waits until the fault has happened. */
   | {

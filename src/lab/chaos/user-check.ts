@@ -49,7 +49,8 @@ async function run(
   { isolatesChecks }: CheckOptions,
   signal: AbortSignal,
 ): Promise<string[]> {
-  if (typeof check !== "string") return runCommand(check, {}, "", signal);
+  if (typeof check !== "string")
+    return runCommand(check, isolatesChecks === true ? NO_SERVERS : {}, "", signal);
   if (isolatesChecks === true) {
     const command = [process.execPath, builtScript("./check-process.ts", import.meta.url), check];
     return runCommand(command, NO_SERVERS, JSON.stringify({ scenario, history }), signal);

@@ -6,6 +6,9 @@ import type { Cue, Fault } from "./scenario.ts";
 /** The servers failed to start, so the lock cannot be judged. */
 export class NoServers extends Error {}
 
+/** A fault could not reach the user's code, for example since no client held a lock. The run proves nothing about that fault. */
+export class Untested extends Error {}
+
 export interface World {
   readonly nodes: readonly string[];
   readonly clients: readonly string[];
@@ -27,7 +30,7 @@ export interface World {
   intercept(cue: WireCue): Interception;
   /** Freezes the next client that is `share` (0 to 1) of the way through a hold. */
   catchHolder(share: number): Catch;
-  /** Resolves when this node of a primary with replicas, counted from 1, is the primary. */
+  /** Resolves when this node, counted from 1, is a primary. */
   untilPrimary(node: number): Promise<void>;
   /** Ends the work of every client. */
   rest(): Promise<void>;

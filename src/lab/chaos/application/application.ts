@@ -45,20 +45,24 @@ export class Application {
       locker: withLibraryDefaults(locker),
       work: { kind: "mutex" },
     });
-    const source = isAssumed ? " (assumed: see --topology)" : "";
     const subject = `${copies} ${copies === 1 ? "copy" : "copies"} of ${program?.join(" ") ?? worker}`;
     const mayFailOver = topology !== "single" && topology !== "quorum";
     return [
-      `${subject}; topology ${topology}${source}; configured: TTL ${duration(ttlMs)}, restartGuard ${restartGuard}`,
+      `${subject}; topology ${topology}; unless the code sets them: TTL ${duration(ttlMs)}, restartGuard ${restartGuard}`,
+      ...(isAssumed
+        ? [
+            "No HOLDFAST_ setting names your servers, so no failover is tested. Set HOLDFAST_CONFIG, or add --topology.",
+          ]
+        : []),
       ...(mayFailOver && restartGuard === "trust"
         ? ['Under "trust" a failover can give two holders, which fails the run; "strict" prevents it.']
         : []),
     ];
   }
 
-  suite(): Scenario[] {
+  suite(timeLimitMs: number | undefined): Scenario[] {
     const isTrusting = withLibraryDefaults(this.#setting.locker).restartGuard === "trust";
-    return suiteFor(this.#setting).map(({ losesLocks, ...plan }) => {
+    return suiteFor(this.#setting, timeLimitMs).map(({ losesLocks, ...plan }) => {
       const expect =
         losesLocks && isTrusting ? { breaks: 'its servers keep their data (restartGuard "trust")' } : {};
       return this.complete({ ...plan, expect } as Scenario);
@@ -68,13 +72,10 @@ export class Application {
   /** A scenario that names its servers or its mode keeps both; others get the user's topology. */
   complete(scenario: Scenario): Scenario {
     const { program, worker, copies, topology } = this.#flags;
-    const { name, work } = scenario;
+    const { work } = scenario;
     refuseOwnWork(scenario, copies);
     const hasServers = scenario.locker?.mode !== undefined || scenario.cluster?.nodes !== undefined;
-    if (hasServers && topology !== undefined)
-      throw new UsageError(
-        `--topology has no effect on the scenario ${shown(name)}, which names its servers`,
-      );
+    if (topology !== undefined) refuseOwnServers(scenario, hasServers, topology);
     const { cluster, locker } = hasServers ? { cluster: {}, locker: {} } : this.#setting;
     const named = { ...locker, ...scenario.locker };
     return {
@@ -106,6 +107,11 @@ function checkIn(text: string): string | string[] {
   const isCommand = isPath ? existsSync(word) : word !== "" && (word !== text || onPath(word) !== undefined);
   if (!isCommand) throw new UsageError(`--check: there is no file or program ${shown(word)}`);
   return ["sh", "-c", text];
+}
+
+function refuseOwnServers({ name, cluster }: Scenario, hasServers: boolean, topology: Topology): void {
+  if (hasServers || (cluster?.failover ?? topology) !== topology)
+    throw new UsageError(`--topology has no effect on the scenario ${shown(name)}, which names its servers`);
 }
 
 /** A scenario of a file may lack `work`, and has not been validated yet. */

@@ -1,7 +1,8 @@
 /**
- * The built-in scenarios for an application. They keep its TTL, since a shorter one would change the program, and fit into five minutes
- * with the default of 10 s. Faults of the holder come first: they find the most mistakes.
+ * The built-in scenarios for an application. They keep its TTL, since a shorter one would change the program. With a longer TTL they have
+ * fewer and shorter faults, to fit into the time limit. Faults of the holder come first: they find the most mistakes.
  */
+import { REDIS_CLUSTER_SIZE } from "../cast.ts";
 import type { Fault, Scenario, Step } from "../scenario.ts";
 import type { Setting, Topology } from "./topology.ts";
 
@@ -12,8 +13,12 @@ export type Plan = Pick<Scenario, "name" | "title" | "steps" | "afterMs"> & {
 
 const CAUGHT = { once: { holds: "any client" } } as const;
 const HOLDER = { clients: [] } as const;
+/** With the clean-up and the report, five minutes. */
+export const SUITE_MS = 290_000;
 /** Each time at another point of the hold. */
 const REPEATED = { untilExpiry: true, repeat: { times: 6, withinMs: 52_000 } } as const;
+/** Long enough for the default TTL of 10 s. */
+const OUTAGE = { untilExpiry: true, forMs: 15_000 } as const;
 /** Longer than a mandate, so that a lock after this time is one of the new primary. */
 const SWITCHED = { afterMs: 3_000 } as const;
 
@@ -35,7 +40,7 @@ function networkFaults(nodes: readonly number[]): Plan[] {
     {
       name: "holder-cut-off",
       title: "A copy loses its servers while it holds a lock, until the lock has expired.",
-      steps: [{ ...CAUGHT, fault: { do: "cut", nodes, ...HOLDER }, untilExpiry: true }],
+      steps: [{ ...CAUGHT, ...OUTAGE, fault: { do: "cut", nodes, ...HOLDER } }],
     },
     {
       name: "bad-network",
@@ -54,7 +59,7 @@ function underSleepingHolder(...faults: readonly Fault[]): Step[] {
   return [
     { ...CAUGHT, fault: { do: "stop", ...HOLDER } },
     ...faults.map((fault) => ({ fault })),
-    { afterMs: 700, fault: { do: "continue", ...HOLDER } },
+    { afterMs: 1_500, fault: { do: "continue", ...HOLDER } },
   ];
 }
 
@@ -72,7 +77,7 @@ function serverFaults(nodes: readonly number[]): Plan[] {
     {
       name: "servers-paused",
       title: `${who} hang${s} while a lock is held, until the lock has expired.`,
-      steps: [{ ...CAUGHT, fault: { do: "pause", nodes: majority }, untilExpiry: true }],
+      steps: [{ ...CAUGHT, ...OUTAGE, fault: { do: "pause", nodes: majority } }],
     },
     {
       name: "servers-restart-empty",
@@ -130,8 +135,20 @@ function failovers({ topology, waitReplicas }: Setting): Plan[] {
   ];
 }
 
-/** Any primary may have the slot of the held lock. */
+/** Node 1 is the primary of the held lock, and node 4 its replica. */
 const CLUSTER_FAULTS: readonly Plan[] = [
+  {
+    name: "failover-loses-a-lock",
+    title: "A replica that lacks a held lock is elected as its primary.",
+    steps: [
+      { ...CAUGHT, fault: { do: "stop", ...HOLDER } },
+      { fault: { do: "kill", nodes: [4] } },
+      { fault: { do: "kill", nodes: [1] } },
+      { fault: { do: "restart", nodes: [4] } },
+      { once: { primary: 4 }, afterMs: 2_000, fault: { do: "continue", ...HOLDER } },
+    ],
+    ...SWITCHED,
+  },
   {
     name: "planned-failover",
     title: "Every replica of the cluster takes the place of its primary.",
@@ -142,20 +159,36 @@ const CLUSTER_FAULTS: readonly Plan[] = [
   },
   {
     name: "primary-killed",
-    title: "A primary of the cluster dies while a lock is held, and its replica is elected.",
+    title: "The primary of a held lock dies, and its replica is elected.",
     steps: [{ ...CAUGHT, fault: { do: "kill", nodes: [1] }, forMs: 4_000 }],
     ...SWITCHED,
   },
 ];
 
-export function suiteFor(setting: Setting): Plan[] {
-  const nodes = Array.from({ length: setting.cluster.nodes ?? 1 }, (_, index) => index + 1);
+export function suiteFor(setting: Setting, timeLimitMs: number = SUITE_MS): Plan[] {
+  const size = setting.topology === "cluster" ? REDIS_CLUSTER_SIZE : (setting.cluster.nodes ?? 1);
+  const nodes = Array.from({ length: size }, (_, index) => index + 1);
   const others: Readonly<Record<Topology, () => readonly Plan[]>> = {
     single: () => [...networkFaults(nodes), ...serverFaults(nodes)],
     quorum: () => [...networkFaults(nodes), ...serverFaults(nodes)],
-    sentinel: () => failovers(setting),
+    sentinel: () => [...failovers(setting), ...networkFaults(nodes)],
     address: () => [...failovers(setting), ...networkFaults([1])],
-    cluster: () => CLUSTER_FAULTS,
+    cluster: () => [...CLUSTER_FAULTS, ...networkFaults(nodes)],
   };
-  return [...HOLDER_FAULTS, ...others[setting.topology]()];
+  const factor = Math.max(1, timeLimitMs / SUITE_MS);
+  return [...HOLDER_FAULTS, ...others[setting.topology]()].map((plan) => ({
+    ...plan,
+    steps: plan.steps.map((step) => withMoreTime(step, factor)),
+  }));
+}
+
+/** A higher time limit lets more faults wait for the expiry of a long lock. */
+function withMoreTime(step: Step, factor: number): Step {
+  const { untilExpiry, forMs, repeat } = step;
+  if (untilExpiry !== true) return step;
+  return {
+    ...step,
+    ...(forMs !== undefined && { forMs: Math.round(forMs * factor) }),
+    ...(repeat !== undefined && { repeat: { ...repeat, withinMs: Math.round(repeat.withinMs * factor) } }),
+  };
 }

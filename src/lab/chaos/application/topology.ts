@@ -1,6 +1,7 @@
 /** The kind of servers that an application runs on, from its configuration or from `--topology`. */
 import { loadConfig } from "../../../options/load-config.ts";
 import type { LockerOptions, QuorumOptions } from "../../../options/options.ts";
+import { addressesIn } from "../../../redis/redis-url.ts";
 import { variable } from "../../../variables.ts";
 import { orUsage, UsageError } from "../../usage.ts";
 import { ANY_NODE } from "../locker-options.ts";
@@ -49,8 +50,15 @@ function clusterOf(topology: Topology, quorumNodes: number, waitReplicas: number
 
 /** Undefined without a complete configuration. `settingOf` reports errors that other servers would not mend. */
 function ownOptions(): LockerOptions | undefined {
+  // As in the other commands, one address implies `single` mode, and several imply `quorum`.
+  const { length } = orUsage(() => addressesIn(variable("HOLDFAST_NODES") ?? ""));
+  const implied = { ...process.env, HOLDFAST_MODE: length > 1 ? "quorum" : "single" };
+  return validOptions(process.env) ?? (variable("HOLDFAST_MODE") ? undefined : validOptions(implied));
+}
+
+function validOptions(env: NodeJS.ProcessEnv): LockerOptions | undefined {
   try {
-    return loadConfig();
+    return loadConfig({ env });
   } catch {
     return undefined;
   }

@@ -11,6 +11,7 @@ import { monotonicMs } from "../machine/monotonic.ts";
 import { serveClient } from "../machine/processes.ts";
 import { watchOwnStalls } from "../machine/stalls.ts";
 import { sleep } from "../machine/wait-for.ts";
+import { rerouteSockets } from "./reroute.ts";
 import { remoteResource } from "./resource.ts";
 import type { ClientTerms } from "./terms.ts";
 import { watchOver } from "./user-code.ts";
@@ -22,6 +23,7 @@ const rules = resolveOptions(terms.locker);
 const prng = new Prng(`${terms.seed}/${terms.name}/${terms.life}`);
 const nameOf = (address: string): string => terms.nodeNames[address] ?? address;
 const { name, life, quorum, work } = terms;
+if (work.module !== undefined && terms.routes !== undefined) rerouteSockets(terms.routes);
 const worker = work.module === undefined ? undefined : workerIn(work.module);
 
 const tell = serveClient({

@@ -2,6 +2,7 @@
 import type { ClusterOptions, QuorumOptions, SingleOptions } from "../../../options/options.ts";
 import type { Work } from "../scenario.ts";
 import type { SentinelOptions } from "../servers/sentinels.ts";
+import type { Routes } from "./reroute.ts";
 
 export interface ClientTerms {
   readonly name: string;
@@ -14,6 +15,8 @@ export interface ClientTerms {
   /** The addresses that this client dials. */
   readonly servers: readonly string[];
   readonly sentinel: SentinelOptions | undefined;
+  /** Defined if the sockets of a user's code must be rerouted to its proxies. */
+  readonly routes?: Routes | undefined;
   /** By the addresses that this client uses. */
   readonly nodeNames: Readonly<Record<string, string>>;
   readonly quorum: number;

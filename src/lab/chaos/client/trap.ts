@@ -21,6 +21,13 @@ const TICK_MS = 0.5;
 /** An older hold is caught at once: a leader may never take another lock. */
 const LONG_HOLD_MS = 1_000;
 
+export interface TrapSetting {
+  /** How far into a hold the trap springs, from 0 to 1. */
+  readonly share: number;
+  /** The length of a hold, for a process that has not finished one yet: a job may take only one lock before it exits. */
+  readonly typicalMs: number;
+}
+
 /** The side of a process that holds locks. */
 export class Trap {
   readonly #file: string;
@@ -37,12 +44,14 @@ export class Trap {
   }
 
   granted(lease: Lease): void {
-    const share = this.#share();
-    const delayMs = (share ?? 0) * Math.max(0, ...this.#lengths) * SHRINK ** this.#misses;
-    const isLater = share !== undefined && delayMs >= TICK_MS;
+    const setting = this.#setting();
+    const { share = 0, typicalMs = 0 } = setting ?? {};
+    const holdMs = this.#lengths.length > 0 ? Math.max(...this.#lengths) : typicalMs;
+    const delayMs = share * holdMs * SHRINK ** this.#misses;
+    const isLater = delayMs >= TICK_MS;
     const timer = isLater ? setTimeout(() => this.#spring(lease), delayMs).unref() : undefined;
     this.#held.set(lease, { since: monotonicMs(), timer });
-    if (share === undefined) this.#misses = 0;
+    if (setting === undefined) this.#misses = 0;
     else if (!isLater) this.#spring(lease);
   }
 
@@ -55,10 +64,12 @@ export class Trap {
     this.#lengths = [...this.#lengths.slice(1 - REMEMBERED), monotonicMs() - since];
   }
 
-  /** How far into a hold the trap springs, from 0 to 1; undefined if it is not set. */
-  #share(): number | undefined {
+  /** Undefined if the trap is not set. */
+  #setting(): TrapSetting | undefined {
     try {
-      return existsSync(this.#file) ? Number(readFileSync(this.#file, "utf8")) : undefined;
+      return existsSync(this.#file)
+        ? (JSON.parse(readFileSync(this.#file, "utf8")) as TrapSetting)
+        : undefined;
     } catch {
       // Another process was caught meanwhile.
       return undefined;
@@ -74,7 +85,7 @@ export class Trap {
   #spring(lease: Lease): void {
     const held = this.#held.get(lease);
     if (held !== undefined) this.#held.set(lease, { ...held, timer: undefined });
-    if (!lease.isHeld() || this.#share() === undefined) return;
+    if (!lease.isHeld() || this.#setting() === undefined) return;
     try {
       renameSync(this.#file, this.#caughtFile);
     } catch {
@@ -86,10 +97,9 @@ export class Trap {
   }
 }
 
-/** `share`: how far into a typical hold the trap springs, from 0 to 1. */
-export function setTrap(folder: string, share: number): void {
+export function setTrap(folder: string, setting: TrapSetting): void {
   const draft = join(folder, `${SET}.draft`);
-  writeFileSync(draft, String(share));
+  writeFileSync(draft, JSON.stringify(setting));
   renameSync(draft, join(folder, SET));
 }
 

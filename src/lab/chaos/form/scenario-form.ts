@@ -233,12 +233,10 @@ function* holderObjections({ work, steps, expect }: Scenario) {
 
 /** `first`: the first step that catches a holder, or -1. */
 function* holderStepObjections(steps: readonly Step[], first: number) {
-  for (const [index, { fault, forMs, untilExpiry }] of steps.entries()) {
+  for (const [index, { fault, untilExpiry }] of steps.entries()) {
     const needsHolder = untilExpiry === true || ("clients" in fault && fault.clients?.length === 0);
     if (needsHolder && (first < 0 || index < first))
       yield `steps[${index}] refers to a holder, and no step has caught one with once.holds`;
-    if (untilExpiry === true && forMs !== undefined)
-      yield `steps[${index}].forMs has no effect with untilExpiry`;
   }
 }
 

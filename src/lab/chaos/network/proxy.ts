@@ -25,6 +25,8 @@ export function proxied(cluster: Cluster): Promise<Proxy[]> {
 class FaultProxy implements AsyncDisposable {
   readonly port: number;
   readonly url: string;
+  /** Whether a client has ever connected. */
+  wasUsed = false;
   readonly #rules = { up: harmlessRules(), down: harmlessRules() };
   #target: { readonly port: number; readonly host: string };
   readonly #links = new Set<Link>();
@@ -162,6 +164,7 @@ class FaultProxy implements AsyncDisposable {
   }
 
   #accept(client: Socket): void {
+    this.wasUsed = true;
     if (this.#isUnref) client.unref();
     if (this.#blackhole) {
       this.#lost.add(client);

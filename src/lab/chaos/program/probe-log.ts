@@ -10,7 +10,7 @@ import type { Span } from "../../history/spans.ts";
 /** Holds the `ProbeTerms`. The library would warn of an unknown name that begins with HOLDFAST_. */
 export const PROBE_VARIABLE = "CHAOS_PROBE";
 
-export interface ProbeTerms extends WatchTerms, Pick<ClientTerms, "nodeNames"> {
+export interface ProbeTerms extends WatchTerms, Pick<ClientTerms, "nodeNames" | "routes"> {
   readonly log: string;
 }
 

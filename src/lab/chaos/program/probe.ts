@@ -7,6 +7,7 @@ import { existsSync, openSync, writeSync } from "node:fs";
 import { threadId } from "node:worker_threads";
 
 import { CHANNEL_NAME, type HoldfastEvent } from "../../../events.ts";
+import { rerouteSockets } from "../client/reroute.ts";
 import { isScenarioNode, watchOver } from "../client/user-code.ts";
 import { Witness } from "../client/witness.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
@@ -23,6 +24,7 @@ function observe(terms: ProbeTerms): void {
   const dieIfOver = (): void => void (existsSync(terms.log) || process.kill(process.pid, "SIGKILL"));
   dieIfOver();
   setInterval(dieIfOver, LOOK_MS).unref();
+  if (terms.routes !== undefined) rerouteSockets(terms.routes);
   const log = openSync(terms.log, "a");
   const tell = (...entry: LogEntry): void => void writeSync(log, `${JSON.stringify(entry)}\n`);
   const witness = new Witness({

@@ -1,9 +1,13 @@
 /** One life of a user's command, with every process that it starts: `npm start` and shells put the program in a child. */
 import { type ChildProcess, spawn } from "node:child_process";
+import { setImmediate } from "node:timers/promises";
 
 import { diesWithUs, undoWhenWeExit } from "../machine/mortality.ts";
+import { within } from "../machine/wait-for.ts";
 
 const OUTPUT_CHARACTERS = 4_000;
+/** How long the last output is waited for: a process that has left the group may keep the pipes open. */
+const DRAIN_MS = 200;
 
 export class ProcessGroup {
   /** Resolves when the command has ended and the rest of its group was killed: to how it failed, or undefined after exit code 0. */
@@ -11,6 +15,9 @@ export class ProcessGroup {
   readonly #child: ChildProcess;
   #output = "";
   #hasEnded = false;
+  /** The rest of the group is killed when the command has ended and this has resolved. */
+  #grace: Promise<void> = Promise.resolve();
+  #endGrace = (): void => {};
 
   constructor([program = "", ...args]: readonly string[], env: Readonly<Record<string, string>>) {
     const child = spawn(...diesWithUs(program, args), { env: { ...process.env, ...env }, detached: true });
@@ -19,21 +26,26 @@ export class ProcessGroup {
     for (const stream of [child.stdout, child.stderr])
       stream.on("data", (text) => (this.#output = (this.#output + String(text)).slice(-OUTPUT_CHARACTERS)));
     child.stdin.on("error", () => {});
-    this.ended = new Promise((resolve) => {
-      const end = (failure: string | undefined): void => {
-        killRest();
-        this.#hasEnded = true;
-        // One more turn delivers the last output. A process outside the group could keep the pipes open for ever.
-        setImmediate(() => {
-          for (const stream of child.stdio) stream?.destroy();
-          resolve(failure);
-        });
-      };
-      child.on("error", (error) => end(`could not be started: ${error.message}`));
+    this.ended = this.#untilEnded(killRest);
+  }
+
+  async #untilEnded(killRest: () => void): Promise<string | undefined> {
+    const child = this.#child;
+    const drained = new Promise((resolve) => child.on("close", resolve));
+    const failure = await new Promise<string | undefined>((resolve) => {
+      child.on("error", (error) => resolve(`could not be started: ${error.message}`));
       child.on("exit", (code, signal) =>
-        end(code === 0 ? undefined : `ended with ${signal ?? `exit code ${code}`}`),
+        resolve(code === 0 ? undefined : `ended with ${signal ?? `exit code ${code}`}`),
       );
     });
+    await this.#grace;
+    killRest();
+    this.#hasEnded = true;
+    await within(drained, DRAIN_MS);
+    // If this process has stalled past the timeout, one more turn reads the last output.
+    await setImmediate();
+    for (const stream of child.stdio) stream?.destroy();
+    return failure;
   }
 
   get input(): NodeJS.WritableStream | null {
@@ -45,18 +57,25 @@ export class ProcessGroup {
     return this.#output.trim();
   }
 
-  signal(signal: NodeJS.Signals): void {
+  /** Returns whether a process of the group is left. Signal 0 only asks that. */
+  signal(signal: NodeJS.Signals | 0): boolean {
     const { pid } = this.#child;
-    if (pid === undefined || this.#hasEnded) return;
+    if (pid === undefined || this.#hasEnded) return false;
     try {
-      process.kill(-pid, signal);
+      return process.kill(-pid, signal);
     } catch {
-      // No process of the group is left.
+      return false;
     }
+  }
+
+  /** Lets the other processes outlive the command until `kill`: a shell script dies at SIGTERM while its program is still shutting down. */
+  spareChildren(): void {
+    this.#grace = new Promise((resolve) => (this.#endGrace = resolve));
   }
 
   async kill(): Promise<void> {
     this.signal("SIGKILL");
+    this.#endGrace();
     await this.ended;
   }
 }

@@ -7,7 +7,7 @@ import { declareNew } from "../client/declare-new.ts";
 import type { ClientTerms } from "../client/terms.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { builtScript, type ClientProcess } from "../machine/processes.ts";
-import { sleep, within } from "../machine/wait-for.ts";
+import { sleep } from "../machine/wait-for.ts";
 import type { ClientReports } from "../real/client-handle.ts";
 import { ProbeLog, PROBE_VARIABLE, type ProbeTerms } from "./probe-log.ts";
 import { lastWords, ProcessGroup } from "./process-group.ts";
@@ -32,12 +32,13 @@ export class ProgramClient implements Omit<ClientProcess, "on"> {
   #killed: Promise<void> | undefined;
 
   constructor(terms: ClientTerms, env: Readonly<Record<string, string>>, reports: ClientReports) {
-    const { name, number, life, folder = "", servers, sentinel, nodeNames } = terms;
+    const { name, number, life, folder = "", servers, sentinel, routes, nodeNames } = terms;
     const probe: ProbeTerms = {
       name,
       folder,
       servers,
       sentinel,
+      routes,
       nodeNames,
       log: join(folder, `${name}-${life}.log`),
     };
@@ -106,15 +107,16 @@ export class ProgramClient implements Omit<ClientProcess, "on"> {
   async #end(): Promise<void> {
     const group = this.#group;
     this.#isOn = false;
-    if (group === undefined) return;
+    if (group === undefined || this.#killed !== undefined) return;
+    group.spareChildren();
     await this.#signalWhenIdle(group, "SIGTERM");
-    await within(group.ended, GRACE_MS);
+    for (const end = monotonicMs() + GRACE_MS; group.signal(0) && monotonicMs() < end;) await sleep(READ_MS);
     await this.#signalWhenIdle(group, "SIGKILL");
-    await group.ended;
+    await group.kill();
   }
 
   async #signalWhenIdle(group: ProcessGroup, signal: NodeJS.Signals): Promise<void> {
-    for (const end = monotonicMs() + IDLE_MS; this.#killed === undefined; await sleep(1)) {
+    for (const end = monotonicMs() + IDLE_MS; this.#killed === undefined && group.signal(0); await sleep(1)) {
       const isLate = monotonicMs() > end;
       this.#read();
       if (this.#holding.size > 0 && !isLate) continue;

@@ -1,5 +1,5 @@
 /** Which faults this machine can inflict on real servers. */
-import { castOf } from "../cast.ts";
+import { castOf, runsUserCode } from "../cast.ts";
 import { type Ability, needsOf } from "../faults.ts";
 import type { Scenario } from "../scenario.ts";
 import { namespacesUnavailable } from "../servers/namespaces.ts";
@@ -22,13 +22,13 @@ function obstacleHere(ability: Ability): string | undefined {
   return ability === "lose packets" ? namespacesUnavailable() : undefined;
 }
 
-/** The servers of a Redis Cluster tell clients their own addresses, not those of proxies. */
+/** The servers of a Redis Cluster tell clients their own addresses, not those of proxies. Only a user's code is rerouted. */
 function obstaclesOfMode(scenario: Scenario): string[] {
   const needs = needsOf(scenario);
   if (scenario.locker?.mode !== "cluster")
     return needs.has("command a Redis Cluster") ? ['it needs the mode "cluster"'] : [];
-  const isOnTheWay = needs.has("break connections") || needs.has("lose packets");
-  return isOnTheWay ? ["it breaks the network, and Redis Cluster clients bypass the proxies"] : [];
+  const isBypassed = (needs.has("break connections") && !runsUserCode(scenario)) || needs.has("lose packets");
+  return isBypassed ? ["it breaks the network, and Redis Cluster clients bypass the proxies"] : [];
 }
 
 /** User-supplied nodes must not be harmed. */
@@ -55,7 +55,5 @@ function obstaclesOfReplicas(scenario: Scenario): string[] {
     return ["it needs replicas: set cluster.failover"];
   if (scenario.cluster?.failover !== undefined && needs.has("lose packets"))
     return ["it loses packets, and replicas have no network of their own"];
-  if (scenario.cluster?.failover === "sentinel" && scenario.work.program && needs.has("break connections"))
-    return ["it breaks the network, and the Sentinels lead a program past the proxies"];
   return [];
 }

@@ -1,4 +1,5 @@
 /** How one client reaches the servers: directly, through proxies of its own, through Sentinels, or through an address that moves. */
+import type { Routes } from "../client/reroute.ts";
 import { type Proxy, startProxy } from "../network/proxy.ts";
 import { type GivenNode, throughPort } from "../servers/given.ts";
 import type { ReplicaSet } from "../servers/replica-set.ts";
@@ -13,11 +14,14 @@ export interface Access {
   readonly proxies: readonly Proxy[];
   /** Defined if the client must ask Sentinels which of the servers is the primary. */
   readonly sentinel?: SentinelOptions | undefined;
+  /** Defined if the client learns the servers' own addresses, and must still use the proxies. */
+  readonly routes?: Routes | undefined;
 }
 
 interface AccessTerms {
   readonly nodes: readonly GivenNode[];
   readonly replicaSet: ReplicaSet | undefined;
+  readonly isRedisCluster: boolean;
   readonly hasProxies: boolean;
   /** The address of a port, for servers other than Redis. */
   readonly address: ((port: number) => string) | undefined;
@@ -26,6 +30,7 @@ interface AccessTerms {
 export async function openAccess({
   nodes: all,
   replicaSet,
+  isRedisCluster,
   hasProxies,
   address,
 }: AccessTerms): Promise<Access> {
@@ -37,13 +42,16 @@ export async function openAccess({
   const urls = nodes.map(({ url, port }, index) => {
     const proxy = proxies[index];
     if (address !== undefined) return address(proxy?.port ?? port);
-    return proxy === undefined ? url : throughPort(url, proxy.port);
+    return proxy === undefined || isRedisCluster ? url : throughPort(url, proxy.port);
   });
   const direct = replicaSet?.sentinels?.options;
-  const routes = proxies.map(
-    ({ port }, index) =>
-      [`${nodes[index]?.host}:${nodes[index]?.port}`, { host: "127.0.0.1", port }] as const,
+  const access = { urls, servers: nodes.map(({ url }) => url), proxies, sentinel: direct };
+  const announcesAddresses = isRedisCluster || direct !== undefined;
+  if (!hasProxies || !announcesAddresses) return access;
+  const pairs = proxies.map(({ port }, index) => ({ node: nodes[index], port }));
+  const natMap = Object.fromEntries(
+    pairs.map(({ node, port }) => [`${node?.host}:${node?.port}`, { host: "127.0.0.1", port }]),
   );
-  const sentinel = direct && hasProxies ? { ...direct, natMap: Object.fromEntries(routes) } : direct;
-  return { urls, servers: nodes.map(({ url }) => url), proxies, sentinel };
+  const routes = Object.fromEntries(pairs.map(({ node, port }) => [String(node?.port), port]));
+  return { ...access, sentinel: direct && { ...direct, natMap }, routes };
 }

@@ -1,4 +1,6 @@
 /** The referee's side of the trap that freezes a client in a hold. */
+import { eventsOf, leasesOf, pausesOf } from "../../history/history.ts";
+import { common } from "../../history/spans.ts";
 import { caughtClient, clearTrap, setTrap } from "../client/trap.ts";
 import type { Catch, World } from "../world.ts";
 
@@ -12,7 +14,7 @@ export function catchHolder(world: World, folder: string, share: number): Catch 
     note(!isOver);
     return world.clients.indexOf(client ?? "") + 1;
   };
-  setTrap(folder, share);
+  setTrap(folder, { share, typicalMs: typicalHoldMs(world) });
   return {
     caught: look(),
     release() {
@@ -21,4 +23,14 @@ export function catchHolder(world: World, folder: string, share: number): Catch 
       note(false);
     },
   };
+}
+
+/** The lower median of the holds that have ended, except those that a fault interrupted. Half of all holds last at least this long. */
+function typicalHoldMs(world: World): number {
+  const history = world.journal.history();
+  const conditions = eventsOf(history, "condition");
+  const lengths = leasesOf(history).flatMap(({ client, acquiredAt: from, endedAt: to }) =>
+    to <= world.now() && common([{ from, to }], pausesOf(conditions, client)).length === 0 ? [to - from] : [],
+  );
+  return lengths.sort((a, b) => a - b)[(lengths.length - 1) >> 1] ?? 0;
 }

@@ -20,7 +20,7 @@ import { Defect } from "../worker.ts";
 import type { Access } from "./access.ts";
 
 export interface ClientPlan extends Access, ClientReports {
-  readonly terms: Omit<ClientTerms, "life" | "quorum" | "nodeNames" | "locker" | "servers" | "sentinel"> & {
+  readonly terms: Omit<ClientTerms, "life" | "quorum" | "nodeNames" | "locker" | keyof Access> & {
     readonly locker: Omit<ClientTerms["locker"], "nodes">;
   };
   /** The client's one node is whichever server is the primary, so its votes are not those of `n1`. */
@@ -119,7 +119,8 @@ export class ClientHandle {
   }
 
   #spawn(): Omit<ClientProcess, "on"> {
-    const { terms, urls, sentinel, hasReplicas, heard, saw, stalled, defective, refused } = this.#plan;
+    const { terms, urls, sentinel, routes, hasReplicas, heard, saw, stalled, defective, refused } =
+      this.#plan;
     const names = urls.map((url, index) => [hostOf(url), hasReplicas ? "primary" : `n${index + 1}`] as const);
     const { mode } = terms.locker;
     const all: ClientTerms = {
@@ -128,6 +129,7 @@ export class ClientHandle {
       locker: { ...terms.locker, mode, nodes: sentinel ? [sentinel] : [...urls] },
       servers: urls,
       sentinel,
+      routes,
       nodeNames: Object.fromEntries(names),
       quorum: mode === "quorum" ? quorumOf(urls.length) : 1,
     };

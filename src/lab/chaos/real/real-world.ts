@@ -10,11 +10,11 @@ import { slotOf, tagOf } from "../../../cluster/slots.ts";
 import { fenceKey } from "../../../node/key-names.ts";
 import { keySnapshotOf } from "../../../node/memory/lock-record.ts";
 import { messageOf } from "../../../text.ts";
-import { castOf, numbered } from "../cast.ts";
+import { castOf, numbered, runsUserCode } from "../cast.ts";
 import { type ResourceServer, serveResource } from "../client/resource.ts";
 import { clearTrap } from "../client/trap.ts";
 import type { NodeSighting } from "../client/terms.ts";
-import { type Ability, needsOf } from "../faults.ts";
+import { type Ability, isAboutNetwork, needsOf } from "../faults.ts";
 import { clientOf, Journal } from "../journal.ts";
 import { lockerOptionsOf, type PlannedOptions, silentMs } from "../locker-options.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
@@ -31,6 +31,7 @@ import {
   type Interception,
   type LeftLock,
   NoServers,
+  Untested,
   type WireCue,
   type World,
 } from "../world.ts";
@@ -146,8 +147,7 @@ export class RealWorld implements World {
   }
 
   get #runsUserCode(): boolean {
-    const { module, program } = this.#scenario.work;
-    return module !== undefined || program !== undefined;
+    return runsUserCode(this.#scenario);
   }
 
   /** Rejects if the world closes meanwhile; closing stops whatever has started. */
@@ -191,13 +191,25 @@ export class RealWorld implements World {
   }
 
   untilPrimary(number: number): Promise<void> {
-    const node = this.#replicaSet?.nodes[number - 1];
-    if (node === undefined) throw new RangeError(`there is no node ${number} in a primary with replicas`);
-    return this.#replicaSet?.untilPrimary(node) ?? Promise.resolve();
+    const servers = this.#cluster;
+    const node = servers?.nodes[number - 1];
+    if (node !== undefined && servers instanceof ReplicaSet) return servers.untilPrimary(node);
+    if (node !== undefined && servers instanceof RedisCluster)
+      return servers.untilMaster(node, this.#closing.signal);
+    throw new RangeError(`there is no node ${number} in a primary with replicas`);
   }
 
   inflict(fault: Fault): Promise<void> {
+    if (isAboutNetwork(fault) && this.#bypassesProxies)
+      throw new Untested("its Redis client does not use Node.js sockets, so no network fault can reach it");
     return this.#injector.inflict(fault);
+  }
+
+  /** A native client, such as GLIDE, cannot be rerouted. */
+  get #bypassesProxies(): boolean {
+    const proxies = this.handles.flatMap((handle) => handle.proxies);
+    if (proxies.length === 0 || proxies.some(({ wasUsed }) => wasUsed)) return false;
+    return this.#runsUserCode && this.journal.countSince(0, ({ type }) => type === "acquired") > 0;
   }
 
   passed(): Promise<void> {
@@ -253,8 +265,13 @@ export class RealWorld implements World {
     const { rules: _, addressMoveMs, ...options } = this.#options;
     const locker = { ...options, ...(addressMoveMs !== undefined && { addressMoveMs }), owner: name };
     const replicaSet = this.#replicaSet;
-    const hasProxies = this.#needs.has("break connections");
-    const access = await openAccess({ nodes: this.servers, replicaSet, hasProxies, address: this.#address });
+    const access = await openAccess({
+      nodes: this.servers,
+      replicaSet,
+      isRedisCluster: options.mode === "cluster",
+      hasProxies: this.#needs.has("break connections"),
+      address: this.#address,
+    });
     const { work } = this.#scenario;
     const resource = this.#resource?.url ?? "";
     // A program is tested as it is, so it gets only the options that the scenario names.

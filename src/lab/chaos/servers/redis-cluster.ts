@@ -60,6 +60,12 @@ export class RedisCluster implements AsyncDisposable {
     return waitForValue(find, { what: `port ${master.port} has a replica` });
   }
 
+  /** Waits until this replica has been elected. */
+  untilMaster(node: ChaosNode, signal: AbortSignal): Promise<void> {
+    const isMaster = async () => (await this.masterOf(node)) === node;
+    return waitFor(isMaster, { what: `port ${node.port} is elected`, pollMs: 50, signal });
+  }
+
   /** Waits until every live server reports all slots as served. */
   async healthy(): Promise<void> {
     const isHealthy = async () =>
