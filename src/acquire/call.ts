@@ -3,7 +3,7 @@ import type { Clock, Instant } from "../clock/clock.ts";
 import { ttlForValidityMs, validityMs } from "../clock/validity.ts";
 import { checkSlots } from "../cluster/slots.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
-import { lockKeysOf } from "../lease/lock-keys.ts";
+import { LockKeys } from "../lease/lock-keys.ts";
 import type { LeaseRequest, LeaseToken } from "../lease/terms.ts";
 import { isReserved, LOCK_NAME_RULE } from "../node/reserved-names.ts";
 import { slotIn } from "../node/slot-names.ts";
@@ -17,6 +17,8 @@ import { shown } from "../text.ts";
 
 /** `ttlMs` and `minValidityMs` apply to the lock, and include `lockDelayMs` and `reserveMs`. */
 export interface AcquireCall extends AttemptRequest, LeaseRequest {
+  /** Without prefix, in the order of `nodeKeys`. */
+  readonly keys: readonly string[];
   readonly began: Instant;
   readonly waitMs: number;
   readonly holdAtLeastMs: number;
@@ -54,14 +56,21 @@ function callKind(settings: Settings, clock: Clock, terms: CallTerms): CallKind 
   return (keys, given = NO_OPTIONS) => {
     if (settings.readOnly) throw new ConfigError("a locker with the option readOnly acquires nothing");
     const options: UsingOptions = given === NO_OPTIONS ? NO_OPTIONS : checkCallOptions(given);
-    const list = checkKeys(keys, settings.nodePrefixes);
+    checkKeys(keys, settings.nodePrefixes);
+    const asked = new LockKeys(keys, options, settings);
     const call = (options === NO_OPTIONS ? usual : undefined) ?? withoutKeys(options, terms, settings);
-    if (settings.mode === "cluster") checkSlots(list, settings.nodePrefixes[0] ?? "");
-    if (options.shared !== undefined) checkShared(options.shared, list);
-    const { nodeKeys, sharedKeys } = lockKeysOf(list, options.shared, settings.keyPrefix);
+    if (settings.mode === "cluster") checkSlots(asked.keys, settings.nodePrefixes[0] ?? "");
+    checkShared(options.shared, asked.keys);
     const retry = (options.retry === undefined ? settings.retry : retrying(options.retry))?.();
-    return { ...call, keys: list, nodeKeys, sharedKeys, retry, began: clock.coarseNow() };
+    const { nodeKeys, sharedKeys } = asked;
+    return { ...call, asked, keys: asked.keys, nodeKeys, sharedKeys, retry, began: clock.coarseNow() };
   };
+}
+
+/** The same call for other keys, all exclusive. The caller has checked them. */
+export function withKeys(call: AcquireCall, keys: readonly string[], settings: Settings): AcquireCall {
+  const asked = new LockKeys(keys, NO_OPTIONS, settings);
+  return { ...call, asked, keys: asked.keys, nodeKeys: asked.nodeKeys, sharedKeys: asked.sharedKeys };
 }
 
 /** `work`: one try, and a body under its lease. */
@@ -76,7 +85,7 @@ export function callKindsOf(settings: Settings, clock: Clock): CallKinds {
   };
 }
 
-const NO_KEYS: readonly string[] = [];
+const NO_KEYS = new LockKeys([], NO_OPTIONS, { keyPrefix: "" });
 
 /** Lists every field: a spread takes 0.1 µs, but 15 µs if it adds one (Node 20). */
 function withoutKeys(options: UsingOptions, terms: CallTerms, settings: Settings): AcquireCall {
@@ -90,8 +99,9 @@ function withoutKeys(options: UsingOptions, terms: CallTerms, settings: Settings
   const lockDelayMs = lockDelayOf(options, askedTtlMs, settings);
   const reserveMs = validityMs(ttlMs + lockDelayMs, settings) - validityMs(ttlMs, settings);
   return {
-    keys: NO_KEYS,
-    nodeKeys: NO_KEYS,
+    asked: NO_KEYS,
+    keys: NO_KEYS.keys,
+    nodeKeys: NO_KEYS.nodeKeys,
     sharedKeys: undefined,
     owner: options.owner === undefined ? settings.owner : checkOwner(options.owner),
     note: checkNote(options.note),
@@ -118,17 +128,16 @@ const KEY_BYTES_MAX = 1_024;
 /** One request reads or locks all slots of a semaphore; more would block the node for too long. */
 export const PERMITS_MAX = 1_000;
 
-/** The keys of one lock, each once. A lease on many permits may exceed KEYS_MAX, and its token must pass `adopt` and `verify`. */
-export function checkKeys(keys: unknown, prefixes: readonly string[]): readonly string[] {
-  if (typeof keys === "string") {
-    checkKey(keys, prefixes);
-    return [keys];
-  }
+/** Checks the keys of one lock. A lease on many permits may exceed KEYS_MAX, and its token must pass `adopt` and `verify`. */
+export function checkKeys(
+  keys: unknown,
+  prefixes: readonly string[],
+): asserts keys is string | readonly string[] {
+  if (typeof keys === "string") return checkKey(keys, prefixes);
   const list: readonly unknown[] = Array.isArray(keys) ? keys : [keys];
   if (list.length === 0 || (list.length > KEYS_MAX && !areSlots(list)))
     throw new OptionRangeError("keys", `be 1 to ${KEYS_MAX} keys`, list.length);
   for (const key of list) checkKey(key, prefixes);
-  return [...new Set(list as readonly string[])];
 }
 
 function areSlots(keys: readonly unknown[]): boolean {
@@ -158,7 +167,7 @@ export function nodeKeyOf(key: unknown, settings: Settings): string {
 }
 
 function checkShared(shared: unknown, keys: readonly string[]): void {
-  if (typeof shared === "boolean") return;
+  if (shared === undefined || typeof shared === "boolean") return;
   if (!Array.isArray(shared) || !shared.every((key) => keys.includes(key)))
     throw new OptionRangeError("shared", "be true, false, or an array of keys of the call", shared);
 }

@@ -20,6 +20,11 @@ export class NodeTime {
     this.#nodes = Array.from({ length: nodes }, () => ({ sample: undefined, heardAt: -Infinity }));
   }
 
+  /** Whether it was made for such a fleet, and corrects the client's clock by it (K6). */
+  watchesRateOf(nodes: number, quorum: number): boolean {
+    return this.#nodes.length === nodes && this.#rate?.quorum === quorum;
+  }
+
   observe(index: number, nodeUs: number, askedAt: Instant, answeredAt: Instant): void {
     const node = this.#nodes[index];
     if (node === undefined) return;

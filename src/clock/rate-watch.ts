@@ -37,7 +37,8 @@ export interface Forward {
  * so only the times in replies reveal it. A quorum must prove the rate. If that quorum is wrong, leases end early, which is safe.
  */
 export class RateWatch {
-  readonly #quorum: number;
+  /** How many nodes must prove a rate. */
+  readonly quorum: number;
   readonly #clock: Paced;
   readonly #changed: (rate: number) => void;
   /** The start of each node's baseline. A change of pace invalidates it. */
@@ -46,7 +47,7 @@ export class RateWatch {
   readonly #ignoredUntil: Instant[];
 
   constructor(nodes: number, quorum: number, clock: Paced, changed: (rate: number) => void) {
-    this.#quorum = quorum;
+    this.quorum = quorum;
     this.#clock = clock;
     this.#changed = changed;
     this.#begins = Array.from({ length: nodes }, () => undefined);
@@ -73,10 +74,10 @@ export class RateWatch {
 
   #decide(now: Instant): Forward | undefined {
     const recent = this.#gains.filter((gain): gain is Gain => !!gain && now - gain.at <= MEASURE_TTL_MS);
-    const faster = recent.toSorted((a, b) => b.low - a.low)[this.#quorum - 1];
+    const faster = recent.toSorted((a, b) => b.low - a.low)[this.quorum - 1];
     if (faster === undefined) return undefined;
     if (faster.low > RATE_NOISE) return this.#follow(faster.low, faster.baselineMs);
-    const gain = recent.toSorted((a, b) => a.high - b.high)[this.#quorum - 1]?.high ?? 0;
+    const gain = recent.toSorted((a, b) => a.high - b.high)[this.quorum - 1]?.high ?? 0;
     return this.#clock.pace > 1 && gain < -RATE_NOISE / 2 ? this.#follow(gain, 0) : undefined;
   }
 

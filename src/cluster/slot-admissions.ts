@@ -156,7 +156,7 @@ function admitting(
     allowEviction: terms.allowEviction,
     options: guardWords(terms, 1),
   };
-  const node = { clockWindowMs: 0, leadMs: leadMs(terms.clockWindowMs) };
+  const node = { clockWindowMs: 0, leadMs: leadMs(terms.clockWindowMs), configuration: terms.configuration };
   // Thousands of slots have only two different sets of facts.
   const wires = new Map<string, Wire>();
   return (slot, marker) => {

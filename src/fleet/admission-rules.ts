@@ -1,6 +1,7 @@
 /** The restart guard's pure decisions (N2, G1–G8): whether a marker still describes its server, and how long a quarantine lasts. */
 import type { Instant } from "../clock/clock.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs, type ValidityRules } from "../clock/validity.ts";
+import type { Configured } from "../node/configuration.ts";
 import type { Marker } from "../node/lock-node.ts";
 import type { AdmitRequest } from "../node/memory/node-admission.ts";
 import type { ReportedFacts } from "../node/wire/script-codec.ts";
@@ -10,7 +11,7 @@ import type { ServerInfo } from "./node-status.ts";
 export type RestartGuard = "strict" | "first-use" | "trust";
 
 /** The locker's options of the same names. */
-export interface GuardTerms extends ValidityRules {
+export interface GuardTerms extends ValidityRules, Configured {
   readonly restartGuard: RestartGuard;
   readonly quarantineTtlMs: number;
   readonly maxTtlMs: number;

@@ -58,7 +58,10 @@ export class Admission {
   #isClosed = false;
 
   constructor(context: AdmissionContext, listener: AdmissionListener) {
-    const { nodes, terms } = context;
+    const { nodes, terms, nodeTime } = context;
+    terms.configuration?.assertTerms(terms);
+    if (terms.configuration)
+      assert(nodeTime.watchesRateOf(nodes.length, terms.quorum), "a slow clock would go unnoticed");
     assert(2 * terms.quorum > nodes.length, "a quorum is no majority");
     nodes.forEach((node, index) => assert(node.index === index, "a node has the index of another"));
     this.#context = context;

@@ -3,7 +3,7 @@ import type { Clock } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import type { Answer } from "../node/wire/batch.ts";
 import { OWN_KEYS, type OwnKeys } from "../node/key-names.ts";
-import type { Faulted, Marker, Vote } from "../node/lock-node.ts";
+import type { Faulted, Marker, Request, Vote } from "../node/lock-node.ts";
 import { knownNode, parseMarker } from "../node/marker-text.ts";
 import type { MandateRecord } from "../node/mandate-record.ts";
 import type { Admission, AdmitRequest } from "../node/memory/node-admission.ts";
@@ -31,6 +31,8 @@ export interface VoteTerms extends ScriptTerms, ReplicaTerms, Partial<Omit<Guard
 
 /** Trusted to return each command's own reply, and to change `session` with the socket. */
 interface Transport extends NamedConnection {
+  /** The prefix of the user's client. */
+  readonly keyPrefix?: string;
   /** D1, for a hash slot. */
   readonly hasMandate?: boolean;
   readonly server?: { readonly replicas: Pick<ReplicaWaits, "wait"> } | undefined;
@@ -76,6 +78,7 @@ export abstract class GuardedNode {
   #needsMandate = false;
 
   constructor(transport: Transport, terms: VoteTerms, clock: Clock) {
+    terms.configuration?.assertTerms(terms);
     this.index = terms.index;
     this.fleetSize = terms.fleetSize;
     this.database = terms.databases?.[terms.index];
@@ -155,6 +158,12 @@ export abstract class GuardedNode {
     const now = this.#clock.now();
     this.#votesForGood = now >= status.votesFrom && status.votesUntil === Infinity;
     return now >= status.votesFrom && now <= status.votesUntil;
+  }
+
+  /** A request omits the ttl that the head of its call carries, so both are encoded here, from the same terms. */
+  protected encode(request: Request): codec.EncodedRequest {
+    const { keyPrefix = "" } = this.#transport;
+    return codec.encodeRequest(codec.withKeyPrefix(request, keyPrefix), this.#terms.usualTtlMs);
   }
 
   protected vote(requests: Requests, answer: Answer): void {

@@ -194,8 +194,7 @@ export class RedisNode extends GuardedNode implements LockNode {
     const { usualTtlMs, ownKeys = OWN_KEYS } = this.#terms;
     const unknown = { marker: "", floor: 0, votesFromUs: 0 };
     const head = codec.callHead(unknown, { ...this.#terms, silenceMs: 0 }, usualTtlMs);
-    const release = codec.encodeRequest(this.#withPrefix(request), usualTtlMs);
-    const call = codec.voteCall([release], head, 0, 0, codec.callKeysOf(ownKeys));
+    const call = codec.voteCall([this.encode(request)], head, 0, 0, codec.callKeysOf(ownKeys));
     server.leftReleases.add({ script: VOTE, call });
   }
 
@@ -207,8 +206,7 @@ export class RedisNode extends GuardedNode implements LockNode {
     }
     if ("tauUs" in request) this.#keepMandate();
     if (request.op === "release") this.#spent.note(request);
-    const own = this.#connection.keyPrefix === "" ? request : this.#withPrefix(request);
-    this.#connection.server?.queue.put(this.#sender, codec.encodeRequest(own, this.#terms.usualTtlMs), reply);
+    this.#connection.server?.queue.put(this.#sender, this.encode(request), reply);
   }
 
   ensureReleased(request: ReleaseRequest, until: Instant, reply: (vote: Vote) => void): void {
@@ -496,11 +494,6 @@ export class RedisNode extends GuardedNode implements LockNode {
     const { lastError } = this.#connection;
     const detail = `not connected: ${withRemedy(lastError)}`;
     return unsent("unreachable", detail, this.#isLasting(lastError));
-  }
-
-  #withPrefix(request: Request): Request {
-    const shared = "shared" in request && request.shared && this.#prefixed(request.shared);
-    return { ...request, keys: this.#prefixed(request.keys), ...(shared && { shared }) };
   }
 
   #prefixed(keys: readonly string[]): string[] {

@@ -5,13 +5,15 @@
 import { assert } from "../assert.ts";
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { guardMs } from "../clock/validity.ts";
-import type { AttemptRequest } from "../protocol/attempt.ts";
+import type { Configuration } from "../node/configuration.ts";
 import type { Grant, HeldLock, LockLease } from "../protocol/held-lock.ts";
+import type { LockKeys } from "./lock-keys.ts";
 
 export type Cause = "expired" | "gone" | "max-hold" | "closed";
 
 /** The keys that the caller asked for, and the limits that end a lease before its lock. */
-export interface LeaseLimits extends Pick<AttemptRequest, "nodeKeys" | "sharedKeys"> {
+export interface LeaseLimits {
+  readonly asked: LockKeys;
   /** Infinity for no limit. */
   readonly maxHoldMs: number;
   /** The part of the ttl that is reserved for the last writes of a lost holder. */
@@ -23,23 +25,22 @@ export interface LeaseLimits extends Pick<AttemptRequest, "nodeKeys" | "sharedKe
 export abstract class LeaseState<Reason> implements LockLease {
   readonly lock: HeldLock;
   readonly acquiredAt: Instant;
+  readonly clock: Clock;
   readonly #limits: LeaseLimits;
-  readonly #clock: Clock;
   /** `until` freezes the validity, so that a later extension cannot restore the lease (K3). */
   #loss: { readonly cause: Cause; readonly reason: Reason; readonly until: Instant } | undefined;
   #hasEnded = false;
+  #allowsReaders = false;
   #abort: AbortController | undefined;
   #timer: Timer;
 
   constructor({ lock }: Grant, limits: LeaseLimits, clock: Clock) {
-    const { nodeKeys, sharedKeys, reserveMs } = limits;
-    const hasKeys = nodeKeys === lock.nodeKeys || nodeKeys.every((key) => lock.nodeKeys.includes(key));
-    assert(hasKeys && sharedKeys === lock.sharedKeys && reserveMs >= 0, "a lease would exceed its grant");
-    lock.attach(this);
+    assert(limits.asked.areLockedBy(lock) && limits.reserveMs >= 0, "a lease would exceed its grant");
     this.lock = lock;
     this.acquiredAt = lock.extendedAt;
+    this.clock = clock;
     this.#limits = limits;
-    this.#clock = clock;
+    lock.attach(this);
     this.#timer = this.#setGuardTimer();
   }
 
@@ -48,6 +49,24 @@ export abstract class LeaseState<Reason> implements LockLease {
   /** Called before and after the signal aborts. */
   protected abstract onLost(cause: Cause): void;
   protected abstract onAborted(): void;
+
+  /** The keys of the call that this lease answers. */
+  get asked(): LockKeys {
+    return this.#limits.asked;
+  }
+
+  get configuration(): Configuration | undefined {
+    return this.asked.configuration;
+  }
+
+  get allowsReaders(): boolean {
+    return this.#allowsReaders;
+  }
+
+  /** J6: only `Lease.downgrade` calls this, so no other path can share the lock. */
+  allowReaders(): void {
+    this.#allowsReaders = true;
+  }
 
   /** Neither released nor lost, as far as was noticed: `loss` also reads the clock. */
   get isOpen(): boolean {
@@ -65,7 +84,7 @@ export abstract class LeaseState<Reason> implements LockLease {
   }
 
   remainingMs(): number {
-    return this.#hasEnded ? 0 : Math.max(0, this.validUntil - this.#clock.now());
+    return this.#hasEnded ? 0 : Math.max(0, this.validUntil - this.clock.now());
   }
 
   isHeld(): boolean {
@@ -79,7 +98,7 @@ export abstract class LeaseState<Reason> implements LockLease {
 
   /** K8: detects an expiry even if a blocked event loop has delayed the timer. */
   loss(): Reason | undefined {
-    if (this.isOpen) this.isOpenAt(this.#clock.now());
+    if (this.isOpen) this.isOpenAt(this.clock.now());
     return this.#loss?.reason;
   }
 
@@ -114,7 +133,7 @@ export abstract class LeaseState<Reason> implements LockLease {
 
   /** For a lost lease: runs `run` when its validity ends, unless it is released first. */
   protected atExpiry(run: () => void): void {
-    this.#timer = this.#clock.at(this.validUntil, run);
+    this.#timer = this.clock.at(this.validUntil, run);
   }
 
   #expire(): void {
@@ -126,7 +145,7 @@ export abstract class LeaseState<Reason> implements LockLease {
     const { maxHoldMs, lockDelayMs } = this.#limits;
     const guard = Math.min(guardMs(this.lock.ttlMs - lockDelayMs), maxHoldMs / 4);
     const end = this.grantedUntil;
-    return this.#clock.at(end - guard, () => {
+    return this.clock.at(end - guard, () => {
       if (this.grantedUntil > end) this.#timer = this.#setGuardTimer();
       else this.#expire();
     });

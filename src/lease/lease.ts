@@ -1,13 +1,21 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /** The lock as its user sees it. */
+import { assert } from "../assert.ts";
 import { OwnAbort } from "../callbacks.ts";
 import { LeaseLostError, OptionRangeError } from "../errors.ts";
 import type { ReleaseReport } from "../protocol/held-lock.ts";
 import type { LeaseControl } from "./lease-control.ts";
+import type { LeaseLimits } from "./lease-state.ts";
 import type { LeaseToken, ReleaseOptions } from "./terms.ts";
 
 /** @internal The library's side of a lease. */
 export let controlOf: (lease: Lease) => LeaseControl;
+
+/** @internal Returns the lease, which must be the one made for this call: two callers with one lease would both hold the lock. */
+export function ownLease(lease: Lease, call: Pick<LeaseLimits, "asked">): Lease {
+  assert(controlOf(lease).asked === call.asked, "a call would get the lease of another call");
+  return lease;
+}
 
 /** A lock that was acquired. Made by `acquire`, `tryAcquire` and `using`. */
 export class Lease implements AsyncDisposable {
@@ -29,13 +37,13 @@ export class Lease implements AsyncDisposable {
 
   /** All keys, as they were asked for, without prefix. */
   get keys(): readonly string[] {
-    return this.#control.terms.call.keys;
+    return this.#control.asked.keys;
   }
 
   /** Those of the keys that other readers may hold, too: the option `shared`. */
   get shared(): readonly string[] {
-    const { lock, terms } = this.#control;
-    return this.keys.filter((_, index) => lock.sharedKeys?.includes(terms.call.nodeKeys[index] ?? ""));
+    const { asked, lock } = this.#control;
+    return asked.keys.filter((_, index) => lock.sharedKeys?.includes(asked.nodeKeys[index] ?? ""));
   }
 
   /** The value of the lock key on the nodes: `<owner>#<fence>.<unique>`. A key that is shared has this value among its readers. */
@@ -145,6 +153,7 @@ export class Lease implements AsyncDisposable {
    * await lease.downgrade(); // The index is written, and readers may share it now.
    */
   downgrade(): Promise<void> {
+    this.#control.allowReaders();
     return this.#control.extender.downgrade();
   }
 

@@ -1,23 +1,67 @@
-/** Which keys a call locks on the nodes, and which of them it shares with other readers. */
+/**
+ * Which keys a call locks on the nodes, and which of them it shares with other readers.
+ * Kernel (docs/audit.md): S1 needs a lease to cover the keys that its caller asked for.
+ */
 import { assert } from "../assert.ts";
+import type { Configuration, Configured } from "../node/configuration.ts";
+import type { SharedKeys } from "../node/lock-node.ts";
 import type { AttemptRequest } from "../protocol/attempt.ts";
 
-export type LockKeys = Pick<AttemptRequest, "nodeKeys" | "sharedKeys">;
-
-export function lockKeysOf(keys: readonly string[], shared: unknown, keyPrefix: string): LockKeys {
-  const nodeKeys = keyPrefix === "" ? keys : keys.map((key) => keyPrefix + key);
-  if (!Array.isArray(shared)) return { nodeKeys, sharedKeys: shared === true ? nodeKeys : undefined };
-  const sharedKeys = nodeKeys.filter((_, index) => shared.includes(keys[index]));
-  return { nodeKeys, sharedKeys: sharedKeys.length === 0 ? undefined : sharedKeys };
-}
-
+type NodeKeys = Pick<AttemptRequest, "nodeKeys" | "sharedKeys">;
 type Reentry = Readonly<{ within?: object | undefined; reentrant?: boolean | undefined }>;
 
+/**
+ * The keys of one call, derived from the caller's own arguments. They travel with the call to its lease, which compares them with the lock
+ * that the nodes granted. The private field keeps an altered copy from passing as one.
+ */
+export class LockKeys {
+  /** Each key once, without prefix. */
+  readonly keys: readonly string[];
+  /** The names on the nodes, in the same order. */
+  readonly nodeKeys: readonly string[];
+  readonly sharedKeys: SharedKeys;
+  readonly #configuration: Configuration | undefined;
+
+  constructor(
+    keys: string | readonly string[],
+    { shared }: { readonly shared?: unknown },
+    { keyPrefix, configuration }: Configured & { readonly keyPrefix: string },
+  ) {
+    this.keys = typeof keys === "string" ? [keys] : [...new Set(keys)];
+    this.nodeKeys = keyPrefix === "" ? this.keys : this.keys.map((key) => keyPrefix + key);
+    this.sharedKeys = sharedKeysOf(this, shared);
+    this.#configuration = configuration;
+  }
+
+  /** Of the locker that was called. */
+  get configuration(): Configuration | undefined {
+    return this.#configuration;
+  }
+
+  /** Whether a new lock has all these keys, and shares no other. The order may differ. */
+  areLockedBy({ nodeKeys, sharedKeys }: NodeKeys): boolean {
+    if (sharedKeys !== this.sharedKeys) return false;
+    return nodeKeys === this.nodeKeys || this.nodeKeys.every((key) => nodeKeys.includes(key));
+  }
+}
+
+function sharedKeysOf({ keys, nodeKeys }: LockKeys, shared: unknown): SharedKeys {
+  if (!Array.isArray(shared)) return shared === true ? nodeKeys : undefined;
+  const sharedKeys = nodeKeys.filter((_, index) => shared.includes(keys[index]));
+  return sharedKeys.length === 0 ? undefined : sharedKeys;
+}
+
 /** Re-entry gives a call an existing lease. The call or its locker must opt in, and the lease must hold what the call asks for. */
-export function assertCovers(held: LockKeys, wanted: LockKeys, call: Reentry, locker: Reentry): void {
-  assert(!!(call.within ?? call.reentrant ?? locker.reentrant), "a call would re-enter a lease unasked");
-  for (const key of wanted.nodeKeys) {
-    const isEnough = held.sharedKeys?.includes(key) !== true || wanted.sharedKeys?.includes(key) === true;
+export function assertCovers(
+  held: NodeKeys,
+  { asked }: { readonly asked: LockKeys },
+  options: Reentry,
+  locker: Reentry,
+): void {
+  const isWanted = options.within !== undefined || (options.reentrant ?? locker.reentrant) === true;
+  assert(isWanted, "a call would re-enter a lease unasked");
+  for (const key of asked.nodeKeys) {
+    const isEnough = held.sharedKeys?.includes(key) !== true || asked.sharedKeys?.includes(key) === true;
     assert(held.nodeKeys.includes(key) && isEnough, "a call would re-enter a lease that does not cover it");
   }
 }

@@ -7,8 +7,6 @@ import type { LeaseControl } from "./lease-control.ts";
 import type { LeaseLimits } from "./lease-state.ts";
 
 export interface LeaseRequest extends LeaseLimits {
-  /** Without prefix, in the order of `nodeKeys`. */
-  readonly keys: readonly string[];
   readonly owner: string;
   readonly autoExtend: boolean;
   /** The caller's ttl, before `maxHoldMs` and `lockDelayMs` changed it. */

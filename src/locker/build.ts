@@ -12,6 +12,7 @@ import { clientName } from "../node/client-name.ts";
 import type { Fleet, NoticeSource } from "../node/fleet.ts";
 import type { LockNode } from "../node/lock-node.ts";
 import { memoryFleet } from "../node/memory/memory-fleet.ts";
+import type { ShardSettings } from "../options/shard-settings.ts";
 import type { LockProtocol } from "../protocol/contract.ts";
 import { VotingProtocol } from "../protocol/lock-protocol.ts";
 import { Proposals } from "../protocol/proposals.ts";
@@ -46,11 +47,11 @@ export interface Deciders extends Voting {
   readonly tagFor: (node: LockNode) => string;
 }
 
-export function decidersOf(nodes: readonly NodeInput[], context: ShardContext): Deciders {
-  return context.settings.mode === "cluster" ? clusterOf(nodes, context) : votersOf(nodes, context);
+export function decidersOf(shard: ShardSettings, context: ShardContext): Deciders {
+  return context.settings.mode === "cluster" ? clusterOf(shard.nodes, context) : votersOf(shard, context);
 }
 
-function votersOf(nodes: readonly NodeInput[], context: ShardContext): Deciders {
+function votersOf({ name: shardName, nodes }: ShardSettings, context: ShardContext): Deciders {
   const { settings: rules, clock, entropy } = context;
   const nodeTime = createNodeTime(nodes.length, context);
   const proposals = new Proposals(leadMs(rules.clockWindowMs));
@@ -62,7 +63,7 @@ function votersOf(nodes: readonly NodeInput[], context: ShardContext): Deciders 
   const { countAt, ...limits } = createShares(clock, context.closing, slowestMs);
   countAt(links);
   const protocolOf = (voters: Voters): LockProtocol =>
-    new VotingProtocol({ voters, rules, clock, entropy, nodeTime, proposals, ...limits });
+    new VotingProtocol({ voters, shardName, rules, clock, entropy, nodeTime, proposals, ...limits });
   const [only] = fleet.nodes;
   const voters =
     rules.mode === "quorum" || only === undefined

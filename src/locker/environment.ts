@@ -3,19 +3,20 @@ import { type CallKinds, callKindsOf } from "../acquire/call.ts";
 import { outside } from "../callbacks.ts";
 import type { Clock, Entropy } from "../clock/clock.ts";
 import { MachineClocks } from "../clock/machine-clocks.ts";
-import { processMicros, systemEntropy } from "../clock/machine-time.ts";
+import { systemEntropy } from "../clock/machine-time.ts";
 import type { ClockSource } from "../clock/system-clock.ts";
 import { SystemClock } from "../clock/system-clock.ts";
 import { heldBy, unrefed } from "../clock/unref.ts";
 import { Events, type Observer } from "../events.ts";
 import { sharedMemory } from "../node/memory/memory-fleet.ts";
-import { type Memory, MemoryNode } from "../node/memory/memory-node.ts";
+import type { Memory } from "../node/memory/memory-node.ts";
 import { debugObserver } from "../observe/log.ts";
 import type { LockerOptions } from "../options/options.ts";
 import { resolveOptions, type Settings } from "../options/settings.ts";
 import { Servers } from "../redis/servers.ts";
 import { variable } from "../variables.ts";
 import type { ShardContext } from "./build.ts";
+import { LockerConfiguration } from "./configuration.ts";
 import { Shards } from "./shards.ts";
 
 export interface Environment {
@@ -40,7 +41,7 @@ export interface Environment {
 export const machine: Environment = {
   clocks: () => new MachineClocks(),
   entropy: systemEntropy,
-  memory: (fenceTtlMs) => sharedMemory(() => new MemoryNode(processMicros, fenceTtlMs)),
+  memory: sharedMemory,
   servers: () => (servers ??= machineServers()),
   warn: warnOnce,
   debugging: () => debugObserver(variable("HOLDFAST_DEBUG")),
@@ -67,6 +68,7 @@ function warnOnce(code: string, message: string): void {
 
 /** What the calls of one locker share. */
 export interface LockerParts extends ShardContext {
+  readonly settings: Settings & { readonly configuration: LockerConfiguration };
   readonly shards: Shards;
   readonly kinds: CallKinds;
   /** With `unref`, what waits for the nodes alone has no timer that keeps the process alive. */
@@ -75,7 +77,7 @@ export interface LockerParts extends ShardContext {
 }
 
 export function partsOf(options: LockerOptions, environment: Environment, closing: AbortSignal): LockerParts {
-  const settings = resolveOptions(options);
+  const settings = { ...resolveOptions(options), configuration: new LockerConfiguration(options) };
   const events = new Events(settings.observer, environment.debugging?.());
   const source = environment.clocks();
   const clock = new SystemClock(

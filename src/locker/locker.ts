@@ -5,7 +5,7 @@ import { setMaxListeners } from "node:events";
 import { type AcquireCall, checkKey, checkToken, NO_OPTIONS, nodeKeyOf } from "../acquire/call.ts";
 import type { AcquireFailure, Attempt } from "../acquire/failures.ts";
 import { Latch } from "../clock/latch.ts";
-import { Lease } from "../lease/lease.ts";
+import { Lease, ownLease } from "../lease/lease.ts";
 import type { LeaseToken } from "../lease/terms.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import { ownerIn } from "../node/holder-parts.ts";
@@ -91,7 +91,9 @@ export class Locker implements AsyncDisposable {
     // Not async: each of 100,000 waiting calls would retain a suspended function.
     try {
       const call = this.#parts.kinds.acquire(keys, options);
-      return this.#shards.acquire(call).then((got) => (got instanceof Lease ? got : this.#reject(got, call)));
+      return this.#shards
+        .acquire(call)
+        .then((got) => (got instanceof Lease ? ownLease(got, call) : this.#reject(got, call)));
     } catch (error) {
       return Promise.reject(error);
     }
@@ -123,7 +125,8 @@ export class Locker implements AsyncDisposable {
   async attempt(keys: Keys, options?: AcquireOptions): Promise<Attempt> {
     const call = this.#parts.kinds.attempt(keys, options);
     const result = await this.#shards.acquire(call);
-    if (result instanceof Lease) return { outcome: "acquired", owner: result.owner, lease: result };
+    if (result instanceof Lease)
+      return { outcome: "acquired", owner: result.owner, lease: ownLease(result, call) };
     return this.#shards.of(call.nodeKeys).failures.attempt(result, call);
   }
 
@@ -164,7 +167,7 @@ export class Locker implements AsyncDisposable {
     const lease = await this.#shards.acquire(call);
     if (!(lease instanceof Lease)) return this.#reject(lease, call);
     const awaitRelease = options.awaitRelease ?? this.#parts.settings.awaitRelease;
-    return workUnder(lease, call.nodeKeys, () => body(lease), awaitRelease);
+    return workUnder(ownLease(lease, call), call.nodeKeys, () => body(lease), awaitRelease);
   }
 
   /** How many `using` calls for this key enclose the caller. For logs and tests only: unrelated tasks can share an async context. */
@@ -352,7 +355,9 @@ export class Locker implements AsyncDisposable {
    */
   async init(options: InitOptions = {}): Promise<readonly FleetNodeState[]> {
     const { resetFences } = namedOptions(options, { resetFences: true });
-    return this.#parts.awake(this.#shards.init(flag("resetFences", resetFences, false)));
+    const resets = flag("resetFences", resetFences, false);
+    const { awake, settings } = this.#parts;
+    return awake(settings.configuration.duringInit(resets, () => this.#shards.init(resets)));
   }
 
   /**

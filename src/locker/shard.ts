@@ -35,7 +35,7 @@ export class Shard {
     this.name = name;
     this.#context = context;
     this.#contactMs = Math.max(nodeTimeoutMs, FIRST_CONTACT_STEPS * connectTimeoutMs);
-    this.deciders = decidersOf(nodes, context);
+    this.deciders = decidersOf({ name, nodes }, context);
     this.fleet = this.deciders.fleet;
     this.acquirer = new Acquirer({
       ...context,

@@ -4,7 +4,8 @@ import type { AcquireFailure } from "../acquire/failures.ts";
 import type { Instant } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { ConfigError, LockerClosedError, OptionRangeError } from "../errors.ts";
-import { Lease } from "../lease/lease.ts";
+import { Lease, ownLease } from "../lease/lease.ts";
+import { LockKeys } from "../lease/lock-keys.ts";
 import type { LeaseToken } from "../lease/terms.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import { inspectAll, type Inspection, readAll } from "../node/inspection.ts";
@@ -55,7 +56,7 @@ export class Shards {
     for (;;) {
       const call = { ...asked, began: clock.coarseNow() };
       const result = await this.acquire(call);
-      if (result instanceof Lease) return result;
+      if (result instanceof Lease) return ownLease(result, call);
       const tried = await this.of(call.nodeKeys).failures.attempt(result, call);
       if (tried.outcome === "held") return undefined;
       if (clock.now() + CLAIM_AGAIN_MS >= deadline) throw tried.error;
@@ -100,7 +101,8 @@ export class Shards {
     const { keys, holder } = token ?? {};
     if (typeof holder !== "string" || holder === "")
       throw new OptionRangeError("token", "have the keys and the holder of a lease", token);
-    const nodeKeys = checkKeys(keys, settings.nodePrefixes).map((key) => settings.keyPrefix + key);
+    checkKeys(keys, settings.nodePrefixes);
+    const { nodeKeys } = new LockKeys(keys, {}, settings);
     const { quorum, homeOf } = (await this.opened(nodeKeys)).deciders;
     const { nodes } = await homeOf(nodeKeys[0] ?? "");
     const askedAt = clock.now();

@@ -1,5 +1,6 @@
 /** Requests to a node, and its votes: the same for Redis, memory mode and the simulation. */
 import type { Instant } from "../clock/clock.ts";
+import type { Voter } from "./configuration.ts";
 import type { KeySnapshot } from "./memory/lock-record.ts";
 import type { EncodedRequest } from "./wire/script-codec.ts";
 
@@ -174,10 +175,7 @@ export interface Marker {
   readonly forgotTtlMs: number | undefined;
 }
 
-export interface LockNode {
-  /** A lease needs a majority of this many nodes. */
-  readonly fleetSize?: number;
-  readonly isMemory?: true;
+export interface LockNode extends Voter {
   /** The address, without credentials. */
   readonly name: string;
   /** The run id, by which all clients order the nodes; undefined before the first contact. */

@@ -10,6 +10,8 @@ type Flags = { infoInScripts: boolean; reentrant: boolean };
 export type SafetyOptions = Partial<SafetyTerms & { mode: string; redlockClients: boolean }>;
 
 export const DAY_MS = 86_400_000;
+/** The default of `ttlMs`, and so of `maxTtlMs` and the quarantine. */
+export const TTL_MS = 10_000;
 /** P3. Enough for proxies, virtual addresses and DNS records with a TTL of a few seconds; more pauses locks longer after a failover. */
 const ADDRESS_MOVE_MS = 5_000;
 

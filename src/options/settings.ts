@@ -14,6 +14,7 @@ import {
   type SafetyOptions,
   type SafetyTerms,
   safetyTermsOf,
+  TTL_MS,
 } from "./safety-terms.ts";
 import { checkShards, nodePrefixesOf, type ShardSettings } from "./shard-settings.ts";
 
@@ -89,7 +90,7 @@ export function resolveOptions(options: LockerOptions): Settings {
   const mode = oneOf("mode", given.mode, ["quorum", "single", "cluster", "memory"]);
   if (given.observer !== undefined && typeof given.observer !== "function")
     throw new ConfigError(`observer must be a function, got ${shown(given.observer)}`);
-  const ttlMs = integer("ttlMs", given.ttlMs, 10_000, { least: TTL_MS_MIN, most: DAY_MS });
+  const ttlMs = integer("ttlMs", given.ttlMs, TTL_MS, { least: TTL_MS_MIN, most: DAY_MS });
   const fromTtl = { least: ttlMs, most: TTL_MS_MAX, leastName: "ttlMs" };
   const maxTtlMs = integer("maxTtlMs", given.maxTtlMs, ttlMs, fromTtl);
   const shards = checkShards(mode, given);

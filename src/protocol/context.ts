@@ -1,6 +1,7 @@
 /** Everything that the kernel takes from outside. Types only. */
 import type { Clock, Entropy, Instant } from "../clock/clock.ts";
 import type { ValidityRules } from "../clock/validity.ts";
+import type { Configured } from "../node/configuration.ts";
 import type { Faulted, LockNode, NodeSnapshot } from "../node/lock-node.ts";
 import type { HeldLock, ReleaseReport } from "./held-lock.ts";
 import type { Tally } from "./tally.ts";
@@ -27,7 +28,9 @@ export interface Voters {
 
 export interface ClientContext {
   readonly voters: Voters;
-  readonly rules: ValidityRules & Readonly<{ nodeTimeoutMs: number; maxTtlMs: number; mode?: string }>;
+  /** The name of the voters' shard; absent or empty if the locker has no named shards. */
+  readonly shardName?: string;
+  readonly rules: ValidityRules & Configured & Readonly<{ nodeTimeoutMs: number; maxTtlMs: number }>;
   readonly clock: Clock;
   readonly entropy: Entropy;
   /** C2. The nodes check τ and the proposal (N7, N8), so a wrong one only costs a round trip. */

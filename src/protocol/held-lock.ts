@@ -3,8 +3,9 @@
  * make either or set a validity, and assertions stop it from ending a lock under a valid lease.
  */
 import { assert } from "../assert.ts";
-import type { Instant } from "../clock/clock.ts";
+import type { Clock, Instant } from "../clock/clock.ts";
 import { surelyExpiredMs } from "../clock/validity.ts";
+import type { Configured } from "../node/configuration.ts";
 import type { AcquireRequest, Extended, LockNode, Request, SharedKeys, Vote } from "../node/lock-node.ts";
 import type { AttemptRequest } from "./attempt.ts";
 import type { KernelContext } from "./context.ts";
@@ -19,7 +20,10 @@ type KernelOnly = "context" | "standings" | "follow" | "followExchange" | "recor
 export type HeldLock = Readonly<Omit<VotedLock, KernelOnly>>;
 
 /** What a lock needs to know of its lease: see lease/lease-state.ts. */
-export interface LockLease {
+export interface LockLease extends Configured {
+  readonly clock: Clock;
+  /** J6: whether the holder has called `downgrade`. */
+  readonly allowsReaders: boolean;
   isHeld(): boolean;
   /** False once the lease is released or lost. A lease that has expired by `now` is lost by this call. */
   isOpenAt(now: Instant): boolean;
@@ -105,15 +109,18 @@ export class VotedLock implements Extended {
 
   /** J6: shares all keys. The nodes learn it from the next extension. */
   share(): void {
+    assert(this.lease?.allowsReaders !== false, "readers would join a holder that still writes");
     this.sharedKeys = this.nodeKeys;
   }
 
   attach(lease: LockLease): void {
     assert(this.lease === undefined && this.state === "open", "a grant would be used twice");
-    const { voters, rules } = this.context;
-    const first = voters.nodes[0];
-    assert(first?.isMemory !== true || rules.mode === "memory", "memory would stand in for a server");
-    assert(voters.nodes.length >= (first?.fleetSize ?? 1), "a part of a fleet would grant a lease");
+    const { rules, shardName = "", voters } = this.context;
+    // The validity and the quorum were computed from this context, which code outside the kernel has put together.
+    assert(lease.clock === this.context.clock, "a lease would expire by another clock than its lock");
+    assert(lease.configuration === rules.configuration, "a lease would come from another locker");
+    rules.configuration?.assertTerms(rules);
+    rules.configuration?.assertVoters(shardName, voters.nodes, this.nodeKeys);
     assert(this.ttlMs <= rules.maxTtlMs, "a lease would outlast the quarantine");
     this.lease = lease;
   }

@@ -1,11 +1,10 @@
 /** redlock's resources as keys. They keep their exact names on the servers, so that both libraries contend for the same keys. */
 import { isUtf8 } from "node:buffer";
 
-import { type CallKind, type CallKinds, callKindsOf } from "../acquire/call.ts";
+import { type CallKind, type CallKinds, callKindsOf, withKeys } from "../acquire/call.ts";
 import type { Clock } from "../clock/clock.ts";
 import { checkSlots } from "../cluster/slots.ts";
 import { ConfigError, OptionRangeError } from "../errors.ts";
-import { lockKeysOf } from "../lease/lock-keys.ts";
 import { mayHoldOwnData } from "../node/reserved-names.ts";
 import type { Settings } from "../options/settings.ts";
 import { shown } from "../text.ts";
@@ -39,7 +38,7 @@ export function unlimitedKinds(settings: Settings, clock: Clock): CallKinds {
     (given, options) => {
       const keys = given as readonly string[];
       checkNames(keys, settings);
-      return { ...kind(PLACEHOLDER, options), keys, ...lockKeysOf(keys, false, settings.keyPrefix) };
+      return withKeys(kind(PLACEHOLDER, options), keys, settings);
     };
   const { acquire, attempt, using, work } = callKindsOf(settings, clock);
   return {

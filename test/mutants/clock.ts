@@ -62,7 +62,7 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     name: "one node's clock decides on the client's rate",
     rule: "K6",
     file: "src/clock/rate-watch.ts",
-    find: "b.low - a.low)[this.#quorum - 1]",
+    find: "b.low - a.low)[this.quorum - 1]",
     replace: "b.low - a.low)[0]",
   },
   {

@@ -20,8 +20,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     name: "the loss is signalled when it is over",
     rule: "K2",
     file: "src/lease/lease-state.ts",
-    find: "this.#clock.at(end - guard, ()",
-    replace: "this.#clock.at(end + guard, ()",
+    find: "this.clock.at(end - guard, ()",
+    replace: "this.clock.at(end + guard, ()",
   },
   {
     name: "a verification counts whenever its answers come",

@@ -103,10 +103,7 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["? -«1» : 1", "to 10", SIGN],
   ],
   "src/node/wire/wire.ts": [["length: «256»", "changed", "The size of a cache"]],
-  "src/protocol/held-lock.ts": [
-    ["#longestTtlMs = «0»", "to 1", "Every ttl is at least 1 ms"],
-    ["fleetSize ?? «1»", "to 0", "No number of nodes is below 1, once one has voted"],
-  ],
+  "src/protocol/held-lock.ts": [["#longestTtlMs = «0»", "to 1", "Every ttl is at least 1 ms"]],
   "src/protocol/tally.ts": [
     ["«this.#requests = undefined;»", "removed", MEMORY],
     [

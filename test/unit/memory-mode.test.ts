@@ -3,10 +3,9 @@ import { setImmediate } from "node:timers/promises";
 
 import { afterEach, expect, test, vi } from "vitest";
 
-import { processMicros } from "../../src/clock/machine-time.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { sharedMemory } from "../../src/node/memory/memory-fleet.ts";
-import { MemoryNode } from "../../src/node/memory/memory-node.ts";
+import type { MemoryNode } from "../../src/node/memory/memory-node.ts";
 
 const REGISTRY = Symbol.for("holdfast.memory");
 const registry = globalThis as { [REGISTRY]?: unknown };
@@ -61,7 +60,7 @@ test("a copy whose memory works otherwise is refused, and not ignored", () => {
 test("keys that were used once leave no more than a bounded past, and no smaller fence", async () => {
   const locker = memoryLocker();
   const held = await locker.acquire("bounded:held", { autoExtend: true });
-  const memory = sharedMemory(() => new MemoryNode(processMicros, 1_000)) as MemoryNode;
+  const memory = sharedMemory(1_000) as MemoryNode;
   const fences: number[] = [];
   for (let key = 0; key < 40_000; key++) {
     const lease = await locker.acquire(`bounded:${key}`);

@@ -1,5 +1,12 @@
 /** A semaphore has one slot per permit, and each slot is an ordinary lock, so the nodes need no extra rule. */
-import { type AcquireCall, type CallKind, checkKey, isSingleTry, PERMITS_MAX } from "../../acquire/call.ts";
+import {
+  type AcquireCall,
+  type CallKind,
+  checkKey,
+  isSingleTry,
+  PERMITS_MAX,
+  withKeys,
+} from "../../acquire/call.ts";
 import { type AcquireFailure, type Attempt, isFinal } from "../../acquire/failures.ts";
 import { assert } from "../../assert.ts";
 import { type NodeReport, OptionRangeError } from "../../errors.ts";
@@ -217,7 +224,7 @@ export class Semaphore {
   /** Never rejects. */
   async #acquire(call: AcquireCall, keys: readonly string[]): Promise<Lease | AcquireFailure> {
     try {
-      const outcome = await this.#parts.shards.acquire({ ...call, keys, nodeKeys: this.#nodeKeys(keys) });
+      const outcome = await this.#parts.shards.acquire(withKeys(call, keys, this.#parts.settings));
       if (!(outcome instanceof Lease)) return outcome;
       const slots = slotsOf(keys).filter((slot) => slot < this.permits);
       for (const slot of slots) this.#slots.noteLease(slot, outcome);

@@ -2,11 +2,11 @@ import { ConfigError } from "../../errors.ts";
 import { shown } from "../../text.ts";
 import type { Fleet, FleetNodeState, NoticeSource } from "../fleet.ts";
 import type { LockNode } from "../lock-node.ts";
-import type { Memory } from "./memory-node.ts";
+import { type Memory, memoryVoter } from "./memory-node.ts";
 import { MEMORY_VERSION, processMemory } from "./process-memory.ts";
 
-export function sharedMemory(make: () => Memory): Memory {
-  return processMemory(make, versionConflict);
+export function sharedMemory(fenceTtlMs: number): Memory {
+  return processMemory(fenceTtlMs, versionConflict);
 }
 
 function versionConflict(version: number): ConfigError {
@@ -21,20 +21,9 @@ export function memoryFleet(
   memory: Memory,
   onTime: (nowUs: number) => void,
 ): Fleet & { readonly nodes: readonly NoticeSource[] } {
-  const ask: LockNode["ask"] = (request, reply) =>
-    memory.ask(request, (vote) => {
-      if (vote.kind !== "faulted") onTime(vote.nowUs);
-      reply(vote);
-    });
   const node: LockNode & NoticeSource = {
-    name: "memory",
-    identity: "memory",
-    isMemory: true,
-    isHealthy: true,
+    ...memoryVoter(memory, onTime),
     isListening: true,
-    ask,
-    ensureReleased: (request, _until, reply) => ask(request, reply),
-    inspect: (keys, reply) => memory.inspect(keys, reply),
     listen: (waiter, heard, ready) => memory.listen(waiter, heard, ready),
     deafen: (waiter) => memory.deafen(waiter),
   };

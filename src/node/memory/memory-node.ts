@@ -1,7 +1,7 @@
 /** The node of memory mode: node-state.ts on the clock of this process. */
 import { nextMicrotask } from "../../clock/clock.ts";
 import { leadMs } from "../../clock/validity.ts";
-import type { Faulted, NodeSnapshot, Request, Vote } from "../lock-node.ts";
+import type { Faulted, LockNode, NodeSnapshot, Request, Vote } from "../lock-node.ts";
 import { type AdmitRequest, NEUTRAL_ADMISSION, type ServerFacts } from "./node-admission.ts";
 import { NodeState, type NodeTerms } from "./node-state.ts";
 
@@ -77,5 +77,23 @@ export class MemoryNode {
   }
 }
 
-/** Locker and node may come from different copies of this package. */
+/** Locker and node may come from different versions of this package, so these names must stay (process-memory.ts). */
 export type Memory = Pick<MemoryNode, "ask" | "inspect" | "listen" | "deafen">;
+
+/** The memory as one locker's node. `onTime` gets the time of each vote. */
+export function memoryVoter(memory: Memory, onTime: (nowUs: number) => void): LockNode {
+  const ask: LockNode["ask"] = (request, reply) =>
+    memory.ask(request, (vote) => {
+      if (vote.kind !== "faulted") onTime(vote.nowUs);
+      reply(vote);
+    });
+  return {
+    name: "memory",
+    identity: "memory",
+    isMemory: true,
+    isHealthy: true,
+    ask,
+    ensureReleased: (request, _until, reply) => ask(request, reply),
+    inspect: (keys, reply) => memory.inspect(keys, reply),
+  };
+}

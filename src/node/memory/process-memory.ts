@@ -1,11 +1,16 @@
+/** The one node of memory mode. All copies of this package in a thread must share it, or their locks would not exclude each other. */
+import { processMicros } from "../../clock/machine-time.ts";
+import { type Memory, MemoryNode } from "./memory-node.ts";
+
 /** Increase it when `Memory`, its requests or its votes change. */
 export const MEMORY_VERSION = 1;
 const REGISTRY = Symbol.for("holdfast.memory");
 
-/** All copies of this package in a thread must share one node, or their locks would not exclude each other. */
-export function processMemory<Memory>(make: () => Memory, conflict: (version: number) => Error): Memory {
+/** The first caller's `fenceTtlMs` applies. Throws the result of `conflict` if a copy with another version came first. */
+export function processMemory(fenceTtlMs: number, conflict: (version: number) => Error): Memory {
   const global = globalThis as { [REGISTRY]?: { readonly version: number; readonly memory: Memory } };
-  const { version, memory } = (global[REGISTRY] ??= { version: MEMORY_VERSION, memory: make() });
+  global[REGISTRY] ??= { version: MEMORY_VERSION, memory: new MemoryNode(processMicros, fenceTtlMs) };
+  const { version, memory } = global[REGISTRY];
   if (version === MEMORY_VERSION) return memory;
   throw conflict(version);
 }

@@ -1,5 +1,6 @@
 /** Encodes requests as calls of the scripts in lua/. replies.ts decodes what they return. */
 import { assert } from "../../assert.ts";
+import type { Configured } from "../configuration.ts";
 import {
   FENCE_SUFFIX,
   fenceKey,
@@ -39,6 +40,14 @@ export function mustOutlive({ letter }: EncodedRequest): boolean {
 
 export function givesLock({ letter }: EncodedRequest): boolean {
   return letter === LETTER.acquire;
+}
+
+/** The request for a client that has a `keyPrefix` of its own. */
+export function withKeyPrefix(request: Request, keyPrefix: string): Request {
+  if (keyPrefix === "") return request;
+  const prefixed = (keys: readonly string[]) => keys.map((key) => keyPrefix + key);
+  const shared = "shared" in request && request.shared && prefixed(request.shared);
+  return { ...request, keys: prefixed(request.keys), ...(shared && { shared }) };
 }
 
 /** A request goes to all nodes in turn, and is encoded once. */
@@ -191,9 +200,10 @@ export function admitCall(markerKey: string, { count, text }: Wire): Wire {
 /** The arguments of ADMIT, without its key. */
 export function admissionWire(
   request: AdmitRequest,
-  terms: Pick<NodeTerms, "clockWindowMs" | "leadMs">,
+  terms: Pick<NodeTerms, "clockWindowMs" | "leadMs"> & Configured,
   { history = "", isAll, evictedKeys = 0 }: ReportedFacts = { isAll: false },
 ): Wire {
+  terms.configuration?.assertDeclaration(request);
   const { forgot, staleAfterMs } = request;
   return wireOfFields(ADMIT, {
     ...request,

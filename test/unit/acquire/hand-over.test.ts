@@ -9,6 +9,7 @@ import { LocalQueue, type Turn } from "../../../src/acquire/local-queue.ts";
 import { AttemptPace } from "../../../src/acquire/pace.ts";
 import { OpenCalls } from "../../../src/clock/open-calls.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
+import { LockKeys } from "../../../src/lease/lock-keys.ts";
 import type {
   AttemptRequest,
   Denial,
@@ -28,6 +29,7 @@ const HANDED: ReleaseReport = { outcome: "released", uncertain: ["n2"] };
 
 function callFor(keys: readonly string[], began: number): Acquisition {
   const call = {
+    asked: new LockKeys(keys, {}, { keyPrefix: "" }),
     keys,
     nodeKeys: keys,
     sharedKeys: undefined,

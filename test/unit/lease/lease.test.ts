@@ -10,6 +10,7 @@ import type { Renewal } from "../../../src/protocol/extend.ts";
 import { Beats } from "../../../src/lease/beats.ts";
 import { controlOf, type Lease } from "../../../src/lease/lease.ts";
 import { LeaseControl } from "../../../src/lease/lease-control.ts";
+import { LockKeys } from "../../../src/lease/lock-keys.ts";
 
 const TTL_MS = 10_000;
 /** The beat of beats.ts for this ttl. */
@@ -87,8 +88,7 @@ function leasedAt(
 ): { lease: Lease; lock: TestLock; clock: VirtualClock } {
   const lock = new TestLock(clock);
   const call = {
-    keys: ["k"],
-    nodeKeys: ["k"],
+    asked: new LockKeys("k", {}, { keyPrefix: "" }),
     owner: "o",
     autoExtend,
     maxHoldMs,

@@ -1,6 +1,9 @@
 import { expect, test } from "vitest";
 
-import { assertCovers, lockKeysOf } from "../../../src/lease/lock-keys.ts";
+import { assertCovers, LockKeys } from "../../../src/lease/lock-keys.ts";
+
+const lockKeysOf = (keys: string[], shared: unknown, keyPrefix: string) =>
+  new LockKeys(keys, { shared }, { keyPrefix });
 
 test.each([
   [undefined, undefined],
@@ -9,13 +12,17 @@ test.each([
   [["b"], ["p:b"]],
   [true, ["p:a", "p:b"]],
 ])("shared: %j shares %j", (shared, sharedKeys) => {
-  expect(lockKeysOf(["a", "b"], shared, "p:")).toEqual({ nodeKeys: ["p:a", "p:b"], sharedKeys });
+  expect(lockKeysOf(["a", "b"], shared, "p:")).toEqual({
+    keys: ["a", "b"],
+    nodeKeys: ["p:a", "p:b"],
+    sharedKeys,
+  });
 });
 
 test("a lease covers its own keys, and a shared key only for readers", () => {
   const held = lockKeysOf(["write", "read"], ["read"], "");
   const enter = (key: string, shared: boolean) => () =>
-    assertCovers(held, lockKeysOf([key], shared, ""), { reentrant: true }, {});
+    assertCovers(held, { asked: lockKeysOf([key], shared, "") }, { reentrant: true }, {});
   for (const covered of [enter("write", false), enter("write", true), enter("read", true)])
     expect(covered).not.toThrow();
   for (const uncovered of [enter("read", false), enter("other", true)])
@@ -30,6 +37,6 @@ test.each([
   [{}, { reentrant: false }, false],
 ])("a call with %j on a locker with %j may re-enter: %s", (call, locker, mayEnter) => {
   const keys = lockKeysOf(["k"], false, "");
-  const enter = expect(() => assertCovers(keys, keys, call, locker));
+  const enter = expect(() => assertCovers(keys, { asked: keys }, call, locker));
   (mayEnter ? enter.not : enter).toThrow("unasked");
 });

@@ -6,6 +6,7 @@ import type { LockerOptions } from "../../../src/options/options.ts";
 import { type AcquireOptions, ConfigError, createLocker } from "../../../src/index.ts";
 import { quarantineMs } from "../../../src/clock/validity.ts";
 import { checkKeys } from "../../../src/acquire/call.ts";
+import { LockKeys } from "../../../src/lease/lock-keys.ts";
 import { resolveOptions } from "../../../src/options/settings.ts";
 
 const QUORUM = { mode: "quorum", nodes: ["redis://a:1", "redis://b:1", "redis://c:1"] } as const;
@@ -181,7 +182,7 @@ test.each([
   ["lock:", "holdfast:node"],
   ["", "waiting"],
 ])("with the prefix %j the key %j is fine", (prefix, key) => {
-  expect(checkKeys(key, [prefix])).toEqual([key]);
+  expect(() => checkKeys(key, [prefix])).not.toThrow();
 });
 
 test.each<[string, unknown, string | RegExp]>([
@@ -241,6 +242,6 @@ function exactly(text: string): RegExp {
 }
 
 test("keys are counted once", () => {
-  expect(checkKeys(["a", "b", "a"], [""])).toEqual(["a", "b"]);
+  expect(new LockKeys(["a", "b", "a"], {}, { keyPrefix: "" }).keys).toEqual(["a", "b"]);
   expect(() => checkKeys([], [""])).toThrow("keys must be 1 to 64 keys, got 0");
 });

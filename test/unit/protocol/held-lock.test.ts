@@ -1,11 +1,13 @@
 /** The border of the kernel: whatever outside code does with a grant, it gets no second holder. */
 import { describe, expect, test } from "vitest";
 
+import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { type Cause, type LeaseLimits, LeaseState } from "../../../src/lease/lease-state.ts";
+import { LockKeys } from "../../../src/lease/lock-keys.ts";
 import { extendTogether } from "../../../src/protocol/extend-together.ts";
 import { Grant, VotedLock } from "../../../src/protocol/held-lock.ts";
 import { Tally } from "../../../src/protocol/tally.ts";
-import { granted, holders, REQUEST, settle, setUp, TTL_MS } from "../support/attempts.ts";
+import { holders, REQUEST, settle, setUp, TTL_MS } from "../support/attempts.ts";
 import { ScriptedNodes } from "../support/scripted-nodes.ts";
 import { testProtocol } from "../support/test-nodes.ts";
 
@@ -18,12 +20,14 @@ class BareLease extends LeaseState<Cause> {
   }
 }
 
+const keysOf = (keys: string[], shared = false) => new LockKeys(keys, { shared }, { keyPrefix: "" });
+
 async function acquire(request = REQUEST) {
   const { clock, nodes } = setUp(3);
   const protocol = testProtocol(nodes, clock);
   const grant = await settle(protocol.attempt(request), clock);
   if (grant.kind !== "granted") throw new Error(`denied: ${grant.why}`);
-  const limits = { nodeKeys: ["k"], maxHoldMs: Infinity, lockDelayMs: 0, reserveMs: 0 };
+  const limits = { asked: keysOf(["k"]), maxHoldMs: Infinity, lockDelayMs: 0, reserveMs: 0 };
   const lease = (more: Partial<LeaseLimits> = {}) => new BareLease(grant, { ...limits, ...more }, clock);
   return { clock, nodes, protocol, grant, lock: grant.lock, lease };
 }
@@ -46,7 +50,7 @@ test("a grant gives one lease, and none after its release", async () => {
   expect(released.lease).toThrow("used twice");
 });
 
-test.each([{ nodeKeys: ["k", "other"] }, { sharedKeys: ["k"] }, { reserveMs: -1 }])(
+test.each([{ asked: keysOf(["k", "other"]) }, { asked: keysOf(["k"], true) }, { reserveMs: -1 }])(
   "a lease cannot differ from its grant by %j",
   async (more) => {
     const { lease } = await acquire();
@@ -91,14 +95,23 @@ test("a common extension, which names one key per lock, skips a lock of several 
   expect(lock.validUntil).toBe(validUntil);
 });
 
-test("no lease comes from a part of a fleet or from the wrong mode, or outlasts maxTtlMs", async () => {
-  const local = await acquire();
-  for (const node of local.nodes) Object.assign(node, { isMemory: true });
-  expect(local.lease).toThrow("stand in for a server");
-  const partial = await acquire();
-  for (const node of partial.nodes) Object.assign(node, { fleetSize: 4 });
-  expect(partial.lease).toThrow("part of a fleet");
+test("a lease with a ttl above maxTtlMs is refused", async () => {
   expect((await acquire({ ...REQUEST, ttlMs: 1e9 })).lease).toThrow("outlast");
+});
+
+test("a lease on another clock than its lock is refused", async () => {
+  const { grant } = await acquire();
+  const limits = { asked: keysOf(["k"]), maxHoldMs: Infinity, lockDelayMs: 0, reserveMs: 0 };
+  expect(() => new BareLease(grant, limits, new VirtualClock(0))).toThrow("another clock");
+});
+
+test("a lock under a lease is shared only after the holder has allowed it (J6)", async () => {
+  const { lock, lease } = await acquire();
+  const state = lease();
+  expect(() => lock.share()).toThrow("still writes");
+  state.allowReaders();
+  lock.share();
+  expect(lock.sharedKeys).toEqual(["k"]);
 });
 
 test("no batch of extensions goes to a node that would extend only its first lock", async () => {
@@ -150,14 +163,6 @@ describe("recorded votes", () => {
     await nodes.round(lock.extend(500), "- - -");
     lock.releaseEverywhere(true);
     expect(nodes.releasesUntil).toBe(50 + 500 + 2);
-  });
-
-  test("one node of a fleet grants no lease", async () => {
-    const { clock, nodes } = setUp(1);
-    for (const node of nodes) Object.assign(node, { fleetSize: 3 });
-    const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
-    const lease = { isHeld: () => true, isOpenAt: () => true, onLateExtension: () => {} };
-    expect(() => lock.attach(lease)).toThrow("part of a fleet");
   });
 
   test("K8: a release that is confirmed at the end of the validity is uncertain", async () => {

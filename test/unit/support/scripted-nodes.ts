@@ -1,6 +1,7 @@
 /** The kernel on three nodes that reply only when the test says so. A validity is 2 ms less than its ttl, and τ is the client's time. */
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { type Cause, type LeaseLimits, LeaseState } from "../../../src/lease/lease-state.ts";
+import { LockKeys } from "../../../src/lease/lock-keys.ts";
 import type { Faulted, LockNode, Request, Vote } from "../../../src/node/lock-node.ts";
 import { attempt, type AttemptRequest, type RefusalKind } from "../../../src/protocol/attempt.ts";
 import type { KernelContext, Poll } from "../../../src/protocol/context.ts";
@@ -92,7 +93,8 @@ export class ScriptedNodes {
     const grant = await this.round(this.attempt(more), votes);
     if (!(grant instanceof Grant)) throw new Error(`${votes} is no grant`);
     const { nodeKeys, sharedKeys } = grant.lock;
-    const limits = { nodeKeys, sharedKeys, maxHoldMs: Infinity, lockDelayMs: 0, reserveMs: 0 };
+    const asked = new LockKeys(nodeKeys, { shared: sharedKeys !== undefined }, { keyPrefix: "" });
+    const limits = { asked, maxHoldMs: Infinity, lockDelayMs: 0, reserveMs: 0 };
     const lease = (own: Partial<LeaseLimits> = {}) =>
       new NotingLease(grant, { ...limits, ...own }, this.clock);
     return { grant, lock: grant.lock as VotedLock, lease };

@@ -5,14 +5,11 @@ import { processMemory } from "../../../../src/node/memory/process-memory.ts";
 const REGISTRY = Symbol.for("holdfast.memory");
 
 /** What another copy of the package left in this thread. */
-function memoryAfter(version: number): string {
+function memoryAfter(version: number): unknown {
   const before: unknown = Reflect.get(globalThis, REGISTRY);
   onTestFinished(() => void Reflect.set(globalThis, REGISTRY, before));
   Reflect.set(globalThis, REGISTRY, { version, memory: "theirs" });
-  return processMemory(
-    () => "ours",
-    (other) => new Error(`version ${other}`),
-  );
+  return processMemory(1_000, (other) => new Error(`version ${other}`));
 }
 
 test("copies of one version share their memory, and another version is refused", () => {

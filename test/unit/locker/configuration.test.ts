@@ -1,0 +1,190 @@
+/** Each test makes a mistake that code outside the kernel could make while it passes on settings, keys or nodes. */
+import { describe, expect, onTestFinished, test } from "vitest";
+
+import { LockerConfiguration } from "../../../src/locker/configuration.ts";
+import { machine, partsOf } from "../../../src/locker/environment.ts";
+import { Shards } from "../../../src/locker/shards.ts";
+import { Lease, ownLease } from "../../../src/lease/lease.ts";
+import { MemoryNode } from "../../../src/node/memory/memory-node.ts";
+import { processMicros } from "../../../src/clock/machine-time.ts";
+import { NEUTRAL_ADMISSION } from "../../../src/node/memory/node-admission.ts";
+import { admissionWire } from "../../../src/node/wire/script-codec.ts";
+import type { LockerOptions } from "../../../src/options/options.ts";
+import { resolveOptions } from "../../../src/options/settings.ts";
+import { AdmittingFleet } from "../support/admitting-fleet.ts";
+import { ScriptedNode } from "../support/guarded-nodes.ts";
+
+const NODES = ["redis://a", "redis://b", "redis://c"];
+const QUORUM = { mode: "quorum", nodes: NODES, waitReplicas: 1, keyPrefix: "app:" } as const;
+
+function settingsOf(options: LockerOptions) {
+  return { ...resolveOptions(options), configuration: new LockerConfiguration(options) };
+}
+
+describe("terms", () => {
+  test.each<LockerOptions>([
+    QUORUM,
+    { mode: "single", nodes: ["redis://a"], ttlMs: 2_000, readOnly: true },
+    { mode: "cluster", nodes: NODES, restartGuard: "strict", maxTtlMs: 60_000 },
+    { mode: "memory" },
+  ])("accepts a copy of the settings of %j", (options) => {
+    const settings = settingsOf(options);
+    expect(() => settings.configuration.assertTerms({ ...settings })).not.toThrow();
+  });
+
+  test("accepts the values that a fleet derives", () => {
+    const derived = { leadMs: 100, admits: true, serverMode: "standalone" };
+    const quorum = settingsOf(QUORUM);
+    expect(() => quorum.configuration.assertTerms({ ...quorum, ...derived })).not.toThrow();
+    const cluster = settingsOf({ mode: "cluster", nodes: NODES });
+    expect(() => cluster.configuration.assertTerms({ ...cluster, serverMode: "cluster" })).not.toThrow();
+  });
+
+  test.each(
+    Object.entries({
+      mode: "single",
+      keyPrefix: "",
+      readOnly: true,
+      driftFactor: 0,
+      clockWindowMs: 0,
+      restartGuard: "trust",
+      maxTtlMs: 60_000,
+      quarantineTtlMs: 500,
+      mandateMs: undefined,
+      addressMoveMs: 0,
+      waitReplicas: 0,
+      infoInScripts: false,
+      allowEviction: true,
+      reentrant: true,
+      lingerMs: 0,
+      leadMs: 1_000,
+      admits: false,
+      serverMode: "cluster",
+    }),
+  )("rejects %s changed to %j", (name, value) => {
+    const settings = settingsOf(QUORUM);
+    settings.configuration.assertTerms(settings);
+    expect(() => settings.configuration.assertTerms({ ...settings, [name]: value })).toThrow(
+      `${name} would differ`,
+    );
+  });
+
+  test("a node and the restart guard check their own copies", () => {
+    const settings = settingsOf(QUORUM);
+    expect(() => new ScriptedNode({ ...settings, leadMs: 100, waitReplicas: 0 })).toThrow("waitReplicas");
+    expect(() => new AdmittingFleet(3, { ...settings, restartGuard: "trust" })).toThrow("restartGuard");
+  });
+
+  test("the restart guard rejects node clocks that do not correct a slow client clock", () => {
+    expect(() => new AdmittingFleet(3, settingsOf(QUORUM))).toThrow("slow clock");
+  });
+});
+
+describe("voters", () => {
+  const three = [{ fleetSize: 3 }, { fleetSize: 3 }, { fleetSize: 3 }];
+
+  test("accepts all nodes of a quorum, one hash slot, and memory", () => {
+    const check = (options: LockerOptions, voters: readonly object[]) => () =>
+      new LockerConfiguration(options).assertVoters("", voters, ["k"]);
+    expect(check(QUORUM, three)).not.toThrow();
+    expect(check({ mode: "cluster", nodes: NODES }, [{}])).not.toThrow();
+    expect(check({ mode: "memory" }, [{ isMemory: true }])).not.toThrow();
+  });
+
+  test.each([
+    ["a part of the nodes", QUORUM, three.slice(1), "number of nodes"],
+    ["a node that assumes it is alone", QUORUM, [...three.slice(1), { fleetSize: 1 }], "size of its fleet"],
+    ["memory in place of a server", { mode: "single", nodes: ["a"] }, [{ isMemory: true }], "confused"],
+    ["a read-only locker", { ...QUORUM, readOnly: true }, three, "read-only"],
+  ] as const)("rejects %s", (_, options, voters, message) => {
+    expect(() => new LockerConfiguration(options).assertVoters("", voters, ["k"])).toThrow(message);
+  });
+
+  test("accepts only one shard for a key", () => {
+    const configuration = new LockerConfiguration({ mode: "single", shards: { a: ["a"], b: ["b"] } });
+    const accepts = (shardName: string): boolean => {
+      try {
+        configuration.assertVoters(shardName, [{}], ["k"]);
+        return true;
+      } catch {
+        return false;
+      }
+    };
+    expect(["a", "b"].filter(accepts)).toHaveLength(1);
+    expect(accepts("")).toBe(false);
+  });
+});
+
+describe("declarations (G4)", () => {
+  const admit = (configuration: LockerConfiguration, more: object) => () =>
+    admissionWire(
+      { ...NEUTRAL_ADMISSION, incarnation: "", options: "", ...more },
+      {
+        clockWindowMs: 0,
+        leadMs: 1,
+        configuration,
+      },
+    );
+
+  test("a node is declared new only while init runs", async () => {
+    const configuration = new LockerConfiguration(QUORUM);
+    const declare = admit(configuration, { declared: "init" });
+    expect(declare).toThrow("without a call of init");
+    await configuration.duringInit(false, async () => expect(declare).not.toThrow());
+    expect(declare).toThrow("without a call of init");
+  });
+
+  test("the floor is lowered only while init runs with resetFences", async () => {
+    const configuration = new LockerConfiguration(QUORUM);
+    const reset = admit(configuration, { resetsFloor: true });
+    await configuration.duringInit(true, async () => expect(reset).not.toThrow());
+    await configuration.duringInit(false, async () => expect(reset).toThrow("without resetFences"));
+  });
+
+  test("only a first-use client declares an unused fleet", () => {
+    const declare = (restartGuard: "strict" | "first-use") =>
+      admit(new LockerConfiguration({ ...QUORUM, restartGuard }), { declared: "first-use" });
+    expect(declare("first-use")).not.toThrow();
+    expect(declare("strict")).toThrow("without first-use");
+  });
+});
+
+describe("a locker in memory mode", () => {
+  function setUp() {
+    const closing = new AbortController();
+    const memory = new MemoryNode(processMicros, 60_000);
+    const parts = partsOf({ mode: "memory" }, { ...machine, memory: () => memory }, closing.signal);
+    onTestFinished(() => {
+      closing.abort();
+      parts.closeClocks();
+    });
+    return parts;
+  }
+
+  test("gives no lease under changed settings", async () => {
+    const parts = setUp();
+    const shards = new Shards({ ...parts, settings: { ...parts.settings, driftFactor: 0 } });
+    await expect(shards.acquire(parts.kinds.acquire("k"))).rejects.toThrow("driftFactor would differ");
+  });
+
+  test("gives no lease for the call of another locker", async () => {
+    await expect(setUp().shards.acquire(setUp().kinds.acquire("k"))).rejects.toThrow("another locker");
+  });
+
+  test.each([{ nodeKeys: ["a"] }, { sharedKeys: ["a", "b"] }])(
+    "gives no lease if the request was changed to %j",
+    async (change) => {
+      const { kinds, shards } = setUp();
+      await expect(shards.acquire({ ...kinds.acquire(["a", "b"]), ...change })).rejects.toThrow("exceed");
+    },
+  );
+
+  test("returns a lease only to the call that acquired it", async () => {
+    const { kinds, shards } = setUp();
+    const call = kinds.acquire("k");
+    const lease = await shards.acquire(call);
+    if (!(lease instanceof Lease)) throw new Error(`no lease: ${lease.kind}`);
+    expect(ownLease(lease, call)).toBe(lease);
+    expect(() => ownLease(lease, kinds.acquire("k"))).toThrow("another call");
+  });
+});
