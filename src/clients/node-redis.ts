@@ -2,9 +2,10 @@
 import { syncResult } from "../callbacks.ts";
 import { ConfigError } from "../errors.ts";
 import { messageOf } from "../text.ts";
-import type { ClientAdapter, Dialler, SentinelAccess, Session } from "../redis/connection.ts";
+import type { ClientAdapter, Dialler, DialTerms, SentinelAccess, Session } from "../redis/connection.ts";
 import { addressOf } from "../redis/client-options.ts";
 import { madeFrom } from "../redis/identity.ts";
+import { type Login, sendLogin } from "../redis/login.ts";
 import { resolvable } from "../redis/name-lookups.ts";
 import { firstNameIn, naming } from "../redis/server-name.ts";
 import { type Address, mapped } from "../redis/address-map.ts";
@@ -215,41 +216,56 @@ function adapterTo(
     get connectionName() {
       return client.options?.name || undefined;
     },
-    open: async ({ ended, signal, connectTimeoutMs, unref }): Promise<Session> => {
+    open: async (terms: DialTerms): Promise<Session> => {
+      const { signal, connectTimeoutMs } = terms;
       const socket: SocketOptions = socketAt(client.options?.socket, address);
       const host = hostIn(client.options?.url, socket);
       if (socket.path === undefined && socket.lookup === undefined)
         await resolvable({ host, family: socket.family }, signal);
+      const changed = changedSince(given, client.options ?? {});
+      const login = terms.beginsWithQueries ? await loginOf({ ...client.options, ...changed }) : undefined;
+      signal.throwIfAborted();
       const session = client.duplicate({
         ...OVERRIDES,
         RESP,
-        ...changedSince(given, client.options ?? {}),
+        ...changed,
+        ...(login !== undefined && WITHOUT_LOGIN),
         // `socketTimeout` would close idle connections. The signal destroys a socket that is still connecting.
         socket: {
           ...socket,
-          ...(socket.tls === true &&
-            socket.path === undefined &&
-            naming({ foundThrough, ...socket }, host ?? "localhost")),
+          ...tlsNameFor(socket, host, foundThrough),
           connectTimeout: connectTimeoutMs,
           signal,
           socketTimeout: undefined,
           reconnectStrategy: false,
         },
       });
-      syncResult(session);
-      session.on("error", (error) => ended(messageOf(error)));
-      session.on("end", () => ended("the connection ended"));
-      // A client destroyed while connecting would keep its socket.
-      session.on("connect", () => signal.aborted && end(session));
-      signal.addEventListener("abort", () => end(session), { once: true });
-      await session.connect();
-      if (unref === true) session.unref?.();
-      return {
-        send: (args) => session.sendCommand(args),
-        subscribe: (channel, listener) => session.subscribe(channel, listener),
-        unsubscribe: async (channel) => session.unsubscribe?.(channel),
-      };
+      return connected(session, login ?? {}, terms);
     },
+  };
+}
+
+function tlsNameFor(socket: SocketOptions, host = "localhost", foundThrough?: string): object {
+  return socket.tls === true && socket.path === undefined ? naming({ foundThrough, ...socket }, host) : {};
+}
+
+async function connected(
+  session: NodeRedisSession,
+  login: Login,
+  { ended, signal, unref }: DialTerms,
+): Promise<Session> {
+  syncResult(session);
+  session.on("error", (error) => ended(messageOf(error)));
+  session.on("end", () => ended("the connection ended"));
+  // A client destroyed while connecting would keep its socket.
+  session.on("connect", () => signal.aborted && end(session));
+  signal.addEventListener("abort", () => end(session), { once: true });
+  await session.connect();
+  if (unref === true) session.unref?.();
+  return {
+    send: sendLogin((args) => session.sendCommand(args), login, ended),
+    subscribe: (channel, listener) => session.subscribe(channel, listener),
+    unsubscribe: async (channel) => session.unsubscribe?.(channel),
   };
 }
 
@@ -262,7 +278,31 @@ const OVERRIDES: object = {
   clientSideCache: undefined,
   emitInvalidate: undefined,
   commandOptions: undefined,
+  // Its replies would cost each connection a round trip.
+  disableClientInfo: true,
 };
+
+/** Makes a client ready as soon as its socket is. */
+const WITHOUT_LOGIN: NodeRedisOptions = {
+  username: undefined,
+  password: undefined,
+  credentialsProvider: undefined,
+  database: undefined,
+  name: undefined,
+};
+
+interface CredentialsProvider {
+  readonly type: string;
+  credentials(): Promise<Pick<Login, "username" | "password">>;
+}
+
+/** Undefined for a streaming provider: only node-redis itself can log in again whenever that has new credentials. */
+async function loginOf(options: NodeRedisOptions): Promise<Login | undefined> {
+  const provider = options.credentialsProvider as CredentialsProvider | undefined;
+  if (provider && provider.type !== "async-credentials-provider") return undefined;
+  const { username, password } = provider ? await provider.credentials() : options;
+  return { username, password, db: options.database, name: options.name };
+}
 
 /** True for node-redis 6. `emitInvalidate` needs RESP 3; early versions of 5 don't know the option, and accept it with any protocol. */
 function defaultsToResp3(client: NodeRedisClient): boolean {

@@ -191,8 +191,10 @@ export class RedisFleet implements Fleet {
     if (resetsFences && node.status.kind === "admitted") await node.resetFences();
   }
 
+  /** A node whose marker is only being renewed votes meanwhile (G12). */
   #isUndecided(node: RedisNode): boolean {
-    return node.status.kind === "connecting" || this.#admission.isAdmitting(node);
+    const { kind } = node.status;
+    return kind === "connecting" || (kind !== "admitted" && this.#admission.isAdmitting(node));
   }
 
   #isOpen(): boolean {

@@ -12,7 +12,7 @@ import {
   VOTE_SCRIPT,
 } from "../node/scripts.ts";
 import type { Wire } from "../node/wire/wire.ts";
-import type { Connection, Script } from "../redis/connection.ts";
+import type { Connection, Query, Script } from "../redis/connection.ts";
 
 function scriptOf(lua: string): Script {
   return { lua, sha: createHash("sha1").update(lua).digest("hex") };
@@ -29,15 +29,26 @@ export function runScript(server: Pick<Connection, "run">, script: Script, call:
   return new Promise((resolve, reject) => server.run(script, call, resolve, reject));
 }
 
+/** False also if the user may not ask. */
+export const HAS_VOTE: Query<boolean> = {
+  name: "has VOTE",
+  // Some clients turn the number into a boolean.
+  ask: (server) =>
+    server.call("SCRIPT", "EXISTS", VOTE.sha).then(
+      (found) => /^(1|true)$/.test(String(found)),
+      () => false,
+    ),
+};
+
 /**
- * Loads VOTE once for each session, which saves the first request a round trip. Its 20 KB would block a slow link, hence SCRIPT EXISTS.
- * If the user may not load scripts, the first call sends the text.
+ * Loads VOTE once for each session, which saves the first request a round trip. Its text would block a slow link, so only a server that
+ * lacks it gets it. If the user may not load scripts, the first call sends the text.
+ *
+ * `hasVote`: the reply to `HAS_VOTE`, if the session's greeting has asked.
  */
-export function loadVote(connection: Connection): void {
+export function loadVote(connection: Connection, hasVote?: Promise<boolean>): void {
   const ask = async (server: Pick<Connection, "call">): Promise<void> => {
-    const found = await server.call("SCRIPT", "EXISTS", VOTE.sha).catch(() => 0);
-    // Some clients turn the number into a boolean.
-    if (!/^(1|true)$/.test(String(found))) await server.call("SCRIPT", "LOAD", VOTE.lua);
+    if (!(await (hasVote ?? HAS_VOTE.ask(server)))) await server.call("SCRIPT", "LOAD", VOTE.lua);
   };
   connection.read({ name: VOTE.sha, ask }, Infinity).catch(() => {});
 }

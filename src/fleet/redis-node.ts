@@ -9,7 +9,13 @@ import { decodeAdmission, decodeSnapshot } from "../node/wire/replies.ts";
 import * as codec from "../node/wire/script-codec.ts";
 import { decodeSpent, forgetCall, probeOf, spentCall } from "../node/wire/upkeep-codec.ts";
 import { type Wire, wireOf } from "../node/wire/wire.ts";
-import { type Connection, type Script, ConnectionEndedError, isMendedByRedial } from "../redis/connection.ts";
+import {
+  type Connection,
+  type Reader,
+  type Script,
+  ConnectionEndedError,
+  isMendedByRedial,
+} from "../redis/connection.ts";
 import type { Sender } from "../redis/request-queue.ts";
 import type { Server } from "../redis/server.ts";
 import { messageOf } from "../text.ts";
@@ -19,6 +25,7 @@ import { MandateRenewal } from "./mandate-renewal.ts";
 import {
   ADMIT,
   FORGET,
+  HAS_VOTE,
   INSPECT,
   loadVote,
   MANDATE,
@@ -46,6 +53,13 @@ interface Refusal {
   readonly detail: string;
   /** If a whole call failed: a harmless request that shows when calls work again. */
   readonly probe: codec.EncodedRequest | undefined;
+}
+
+/** What the node asked in the greeting of a new session (G12). */
+interface FirstQueries {
+  readonly greeting: Reader;
+  readonly hasVote: Promise<boolean>;
+  readonly server: Promise<ServerInfo>;
 }
 
 export class RedisNode extends GuardedNode implements LockNode {
@@ -170,10 +184,15 @@ export class RedisNode extends GuardedNode implements LockNode {
   }
 
   open(): void {
+    let first: FirstQueries | undefined;
     this.#connection.open({
-      up: () => {
+      greet: (greeting) => {
+        first = { greeting, hasVote: greeting.read(HAS_VOTE), server: this.#readServer(greeting) };
+        first.server.catch(() => {}); // The session may never come up.
+      },
+      up: (greeting) => {
         this.mandate.fault = undefined;
-        this.meet();
+        this.#meet(first?.greeting === greeting ? first : undefined);
       },
       down: (detail) => this.become({ kind: "unreachable", detail }),
     });
@@ -224,13 +243,17 @@ export class RedisNode extends GuardedNode implements LockNode {
   }
 
   meet(): void {
+    this.#meet(undefined);
+  }
+
+  #meet(first: FirstQueries | undefined): void {
     const { session } = this.#connection;
     if (this.#readingOn === session || !this.#connection.isReady) return;
     this.#readingOn = session;
-    if (this.status.kind !== "admitted") loadVote(this.#connection);
+    if (this.status.kind !== "admitted") loadVote(this.#connection, first?.hasVote);
     // A reading from a replaced session may describe another server.
     const isPresent = (): boolean => this.#readingOn === session && this.#connection.session === session;
-    readServerInfo(this.#connection, this.#clock, this.#markerKey, this.#terms.serverMode).then(
+    (first?.server ?? this.#readServer(this.#connection)).then(
       (server) => isPresent() && this.#met(server),
       (error: unknown) => {
         if (!isPresent()) return;
@@ -240,6 +263,10 @@ export class RedisNode extends GuardedNode implements LockNode {
         if (this.#connection.isReady) this.become({ kind: "excluded", detail, server: undefined });
       },
     );
+  }
+
+  #readServer(reader: Reader): Promise<ServerInfo> {
+    return readServerInfo(reader, this.#clock, this.#markerKey, this.#terms.serverMode);
   }
 
   /** Reads only time and marker, and INFO if the marker has changed. */

@@ -1,6 +1,6 @@
 /** Reads a server's identity and marker (G1), and decides whether it may vote (G2). */
 import type { Clock } from "../clock/clock.ts";
-import type { Connection, Reading } from "../redis/connection.ts";
+import type { Query, Reader } from "../redis/connection.ts";
 import { replicasIn } from "../redis/replica-waits.ts";
 import { type MarkerReading, mayEvict, readMarker, type ServerInfo } from "./node-status.ts";
 import { otherVersionDetail } from "../node/marker-text.ts";
@@ -17,13 +17,13 @@ const MAJOR_VERSION_MIN = 5;
 const PRODUCTS = ["Dragonfly", "Upstash", "Garnet"] as const;
 
 /** All default sections: INFO takes several section names only since Redis 7.0. */
-const INFO: Reading<Fields> = { name: "INFO", ask: (server) => server.call("INFO").then(parseInfo) };
+const INFO: Query<Fields> = { name: "INFO", ask: (server) => server.call("INFO").then(parseInfo) };
 /** Each new key of a cluster may open a slot, so slots reuse a recent INFO. If it misses a promotion, the scripts still notice (N1). */
 const SLOT_INFO_MS = 250;
 
 /** Rejects if the connection ends, or if a server in the expected mode refuses a command. */
 export async function readServerInfo(
-  connection: Connection,
+  connection: Reader,
   clock: Clock,
   markerKey: string,
   serverMode: ServerMode = "standalone",
@@ -69,7 +69,7 @@ function serverInfoOf(info: Fields, moment: MarkerReading): ServerInfo {
   };
 }
 
-function readMoment(connection: Connection, clock: Clock, markerKey: string): Promise<MarkerReading> {
+function readMoment(connection: Reader, clock: Clock, markerKey: string): Promise<MarkerReading> {
   const read = (command: string, ...args: string[]) =>
     connection.read({ name: args[0] ?? command, ask: (server) => server.call(command, ...args) });
   return readMarker(read, clock, markerKey);
@@ -77,7 +77,7 @@ function readMoment(connection: Connection, clock: Clock, markerKey: string): Pr
 
 /** Rereads only time and marker, at 5 % of the cost; undefined if the marker changed. Scripts check the rest when they vote. */
 export async function readServerAgain(
-  connection: Connection,
+  connection: Reader,
   clock: Clock,
   markerKey: string,
   known: ServerInfo,

@@ -56,7 +56,8 @@ export class AddressProbe implements Authority {
     };
     const ended = (fault: string) => finish({ fault });
     const ask = async (): Promise<void> => {
-      const session = await this.#dialler.open({ ended, signal: life.signal, connectTimeoutMs, unref });
+      const terms = { ended, signal: life.signal, connectTimeoutMs, unref, beginsWithQueries: true };
+      const session = await this.#dialler.open(terms);
       const info = await session.send(["INFO", "server"]);
       finish({ runId: /^run_id:(\w+)/m.exec(String(info))?.[1] });
     };

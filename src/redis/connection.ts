@@ -97,9 +97,14 @@ export type ClusterInput = NodeInput | RedisClusterClient;
 export type Answered = (answer: unknown) => void;
 export type Failed = (error: unknown) => void;
 
+export interface DialTerms extends SessionTerms {
+  /** The caller sends only queries until it has a reply, so `open` need not wait for the login (login.ts). */
+  readonly beginsWithQueries?: boolean;
+}
+
 /** Opens the sessions of a connection: an adapter, or ioredis, which can do more. */
 export interface Dialler extends Omit<ClientAdapter, "at"> {
-  open(terms: SessionTerms): Promise<Session>;
+  open(terms: DialTerms): Promise<Session>;
   /** Whether one session can subscribe to several channels, and `unsubscribe` from each. */
   readonly sharesChannels?: boolean;
   /** Set if Sentinels name the server. Sessions are then opened through this, and not by `open`. */
@@ -114,7 +119,7 @@ export interface SentinelAccess {
   /** Applies the user's map from announced addresses to reachable ones. */
   translated(address: AnnouncedAddress): AnnouncedAddress;
   /** Sentinels and servers have their own credentials and TLS settings. */
-  open(role: "sentinel" | "primary", address: AnnouncedAddress, terms: SessionTerms): Promise<Session>;
+  open(role: "sentinel" | "primary", address: AnnouncedAddress, terms: DialTerms): Promise<Session>;
 }
 
 export interface Session extends ClientSession {
@@ -128,8 +133,10 @@ export function isAdapter(input: NodeInput): input is ClientAdapter {
 }
 
 export interface ConnectionEvents {
-  /** The connection is authenticated, and the server has loaded its data. */
-  up(): void;
+  /** A new session is open. Queries that are asked during this call share a round trip with its login. */
+  greet?(greeting: Reader): void;
+  /** The connection is authenticated, and the server has loaded its data. `greeting`: the one whose replies describe this session. */
+  up(greeting?: Reader): void;
   /** The session has ended, or a dial has failed. */
   down(detail: string): void;
 }
@@ -172,6 +179,17 @@ export const NOT_CONNECTED_YET = "not connected yet";
 export interface Reading<T> {
   readonly name: string;
   readonly ask: (connection: Pick<Connection, "call" | "run">) => Promise<T>;
+}
+
+/** A reading that runs no script. */
+export interface Query<T> {
+  readonly name: string;
+  readonly ask: (connection: Pick<Connection, "call">) => Promise<T>;
+}
+
+/** A connection, or the greeting of a session that is not up yet. */
+export interface Reader {
+  read<T>(query: Query<T>, maxAgeMs?: number): Promise<T>;
 }
 
 /** A node's way to its server: a `Link`, or a hash slot, whose server can change. */

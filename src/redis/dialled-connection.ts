@@ -19,6 +19,7 @@ import {
   type Session,
   SESSION_DONE,
 } from "./connection.ts";
+import { Greeting } from "./greeting.ts";
 import { Health } from "./health.ts";
 
 /** How often a server that answers LOADING is polled. */
@@ -40,6 +41,8 @@ interface Dial {
   readonly life: AbortController;
   readonly health: Health;
   session?: Session;
+  /** Set if its replies came from a server that had loaded its data. */
+  greeting?: Greeting;
   /** A request has found the socket closed. The client library reports that a moment later. */
   isBroken?: true;
 }
@@ -182,11 +185,15 @@ export class DialledConnection {
     try {
       this.#events.dials?.();
       signal.throwIfAborted(); // The last user has moved to another server.
-      dial.session = await this.#dialler.open({ ended, signal, connectTimeoutMs, isBusy, unref });
+      const terms = { ended, signal, connectTimeoutMs, isBusy, unref, beginsWithQueries: true };
+      const session = await this.#dialler.open(terms);
+      dial.session = session;
       stage = "connected, but it does not answer";
-      while (!signal.aborted && (await isLoading(dial.session))) {
+      let hasLoaded = signal.aborted || (await this.#greet(dial, session));
+      while (!hasLoaded) {
         stage = "it still loads its data";
         await sleep(this.#clock, LOADING_MS, [signal]);
+        hasLoaded = signal.aborted || !(await isLoading(session));
       }
     } catch (error) {
       // An adapter may throw synchronously, before the locker is built.
@@ -196,6 +203,20 @@ export class DialledConnection {
     if (!signal.aborted) this.#use(dial);
   }
 
+  /** Sends the first queries together (G12). False if the server still loads its data. */
+  async #greet(dial: Dial, session: Session): Promise<boolean> {
+    const askedAt = this.#clock.coarseNow();
+    const loading = isLoading(session);
+    const greeting = new Greeting(session);
+    // While an earlier session is in use, its later votes would make these replies outdated.
+    if (this.#current === undefined) this.#events.greet?.(greeting);
+    const [wasLoading] = await Promise.all([loading, greeting.answered()]);
+    if (wasLoading) return false;
+    dial.greeting = greeting;
+    dial.health.greeted(askedAt);
+    return true;
+  }
+
   #use(dial: Dial): void {
     const former = this.#current;
     void this.#setName(dial);
@@ -203,7 +224,7 @@ export class DialledConnection {
     [this.#former, this.#current, this.#next] = [former, dial, undefined];
     void former?.health.drained().then(() => end(former));
     this.session++;
-    this.#events.up();
+    this.#events.up(dial.greeting);
   }
 
   /** Locks need no name, so a user without the right to CLIENT SETNAME tries only once. */

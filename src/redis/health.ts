@@ -67,6 +67,14 @@ export class Health {
     this.#timer ??= this.#watch();
   }
 
+  /** Counts the first round trip, which has just ended. The dial's own timeout watched over it. */
+  greeted(askedAt: Instant): void {
+    this.#requests++;
+    this.#heardAt = askedAt;
+    this.#wasIdle = true;
+    this.replied();
+  }
+
   /** Call after `sent`. */
   mayBlock(ms: number): void {
     this.#blocksUntil = this.#clock.coarseNow() + ms;

@@ -16,6 +16,7 @@ import {
   type ClientAdapter,
   ConnectionEndedError,
   type Dialler,
+  type DialTerms,
   type Failed,
   isAdapter,
   type NodeCredentials,
@@ -29,6 +30,7 @@ import {
 } from "./connection.ts";
 import { DirectSocket } from "./direct-socket.ts";
 import { ioredis } from "./ioredis.ts";
+import { type Login, sendLogin } from "./login.ts";
 import { resolvableHost } from "./name-lookups.ts";
 import { escapedUrl } from "./redis-url.ts";
 import { type Route, sentinelAccess } from "./sentinel-options.ts";
@@ -69,7 +71,7 @@ export class IoredisDialler implements Dialler {
     return textIn(this.#input, "connectionName");
   }
 
-  async open(terms: SessionTerms, route: Route = () => ({})): Promise<Session> {
+  async open(terms: DialTerms, route: Route = () => ({})): Promise<Session> {
     const { signal, connectTimeoutMs, unref } = terms;
     const credentials = await this.#credentials(signal);
     signal.throwIfAborted();
@@ -85,6 +87,7 @@ export class IoredisDialler implements Dialler {
       ...routed,
       ...withServerName({ ...given, ...routed }),
     } as OurOptions);
+    const login = terms.beginsWithQueries === true ? takeLogin(redis) : {};
     const over = (): void => cut(redis, signal.reason);
     signal.addEventListener("abort", over, { once: true });
     const session = new IoredisSession(redis, terms);
@@ -95,7 +98,12 @@ export class IoredisDialler implements Dialler {
       if (signal.aborted) over();
     });
     await redis.connect().finally(() => patience.cancel());
-    if (unref === true) socketOf(redis)?.unref();
+    const socket = socketOf(redis);
+    if (unref === true) socket?.unref();
+    // One write for the first commands. A server that refuses the connection hangs up, and a second write would fail before its reason is read.
+    socket?.cork();
+    this.#clock.whenRead(() => socket?.uncork());
+    session.logIn(login);
     return session;
   }
 
@@ -122,13 +130,17 @@ class IoredisSession implements Session {
   /** The first error of the client itself. */
   #refusal: string | undefined;
   #openCommands = 0;
-  #isLoggedIn = false;
+  /** Then the client has the replies to any commands that it sent by itself. */
+  #hasHadReply = false;
+  #send: Session["send"] = (args) => this.#write(args);
+  readonly #ended: SessionTerms["ended"];
   #direct: DirectSocket | undefined;
   readonly #notified = (channel: string, message: string): void => this.#channels.get(channel)?.(message);
 
   /** Any error ends the session: after a failed SELECT, ioredis would go on in another database. */
   constructor(redis: Redis, { ended }: SessionTerms) {
     this.#redis = redis;
+    this.#ended = ended;
     redis.on("message", this.#notified);
     redis.on("error", (error: unknown) => {
       this.#refusal ??= messageOf(error);
@@ -137,14 +149,22 @@ class IoredisSession implements Session {
     redis.on("end", () => ended("the connection was closed"));
   }
 
+  logIn(login: Login): void {
+    this.#send = sendLogin(this.#send, login, this.#ended);
+  }
+
+  send(args: readonly string[]): Promise<unknown> {
+    return this.#send(args);
+  }
+
   /** Takes the socket over once the client has no open command. */
   #takeSocket(): DirectSocket | undefined {
     const socket = socketOf(this.#redis);
-    const isFree = this.#isLoggedIn && this.#openCommands + this.#channels.size === 0;
+    const isFree = this.#hasHadReply && this.#openCommands + this.#channels.size === 0;
     return isFree && socket instanceof Socket ? new DirectSocket(socket) : undefined;
   }
 
-  async send([command = "", ...args]: readonly string[]): Promise<unknown> {
+  async #write([command = "", ...args]: readonly string[]): Promise<unknown> {
     const direct = (this.#direct ??= this.#takeSocket());
     if (direct !== undefined)
       return new Promise((resolve, reject) =>
@@ -157,7 +177,7 @@ class IoredisSession implements Session {
       throw await this.#meaningOf(error);
     } finally {
       this.#openCommands--;
-      this.#isLoggedIn = true;
+      this.#hasHadReply = true;
     }
   }
 
@@ -195,6 +215,13 @@ class IoredisSession implements Session {
     this.#channels.delete(channel);
     return this.send(["unsubscribe", channel]);
   }
+}
+
+/** Removes the login from a client that has not connected yet, so that it is ready as soon as its socket is. */
+function takeLogin({ options }: Redis): Login {
+  const { username, password, db, connectionName } = options;
+  Object.assign(options, { username: null, password: null, db: 0, connectionName: null });
+  return { username, password, db, name: connectionName };
 }
 
 /** Resets a failed socket before `disconnect`: after a plain close, the kernel would deliver unsent requests when a partition heals. */

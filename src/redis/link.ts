@@ -13,6 +13,7 @@ import {
   isAdapter,
   type NodeInput,
   NOT_CONNECTED_YET,
+  type Reader,
   type Reading,
   type Script,
 } from "./connection.ts";
@@ -69,11 +70,15 @@ export class Link implements Connection, ServerUser {
     this.server = this.#servers.join(this);
   }
 
-  up(): void {
+  greet(greeting: Reader): void {
+    this.#events?.greet?.(greeting);
+  }
+
+  up(greeting?: Reader): void {
     if (this.server === undefined) return;
     this.isReady = true;
     this.session++;
-    this.#events?.up();
+    this.#events?.up(greeting);
   }
 
   down(detail: string): void {

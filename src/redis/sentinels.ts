@@ -5,7 +5,14 @@
 import type { Clock } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
-import type { ConnectionTimes, Dialler, SentinelAccess, Session, SessionTerms } from "./connection.ts";
+import type {
+  ConnectionTimes,
+  Dialler,
+  DialTerms,
+  SentinelAccess,
+  Session,
+  SessionTerms,
+} from "./connection.ts";
 import { DialledConnection } from "./dialled-connection.ts";
 import { type Authority, type Confirmation, majorityOf } from "./mandate.ts";
 import { SentinelPeer } from "./sentinel-peer.ts";
@@ -52,7 +59,7 @@ export class Sentinels implements Authority {
   }
 
   /** Opens a session to the primary, after at least one Sentinel has named it anew. */
-  async open(terms: SessionTerms): Promise<Session> {
+  async open(terms: DialTerms): Promise<Session> {
     const { signal } = terms;
     const { listed, discovers } = this.#access.settings();
     this.#discovers = discovers;

@@ -65,12 +65,15 @@ export class Server {
     let dialled = "";
     this.connection = connect({
       dials: () => (dialled = this.#regroup()),
-      up: () => {
+      greet: (greeting) => {
+        for (const user of this.users) user.greet?.(greeting);
+      },
+      up: (greeting) => {
         this.#readings.clear();
         this.#probing.clear();
         this.leftReleases.send();
         if (this.#regroup() === dialled) this.#identity = dialled;
-        for (const user of Array.from(this.users)) user.up();
+        for (const user of Array.from(this.users)) user.up(greeting);
       },
       down: (detail) => {
         this.identify(undefined);

@@ -42,7 +42,7 @@ test.each(CLIENTS)("%s: a session that is ended in any state leaves no connectio
   const [node] = (await servers(1)).nodes;
   const proxy = await startProxy(node?.port ?? 0);
   cleanUp(() => proxy.close());
-  const adapter = nodeRedis(create({ url: proxy.url }));
+  const adapter = nodeRedis(create({ url: `${proxy.url}/1` }));
   const isReached = () => proxy.connections > 0;
   const states: (() => Promise<unknown>)[] = [
     () => Promise.resolve(),
@@ -50,7 +50,7 @@ test.each(CLIENTS)("%s: a session that is ended in any state leaves no connectio
     () => waitFor(isReached, { what: "it is connected" }),
   ];
   for (const reached of states) {
-    // Without a reply to its handshake, the client stays connected but not ready.
+    // Without a reply to its SELECT, the client stays connected but not ready.
     proxy.hold("down");
     const life = new AbortController();
     const terms = { ended: () => {}, signal: life.signal, connectTimeoutMs: 30_000 };

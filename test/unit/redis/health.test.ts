@@ -74,7 +74,12 @@ test("a new session begins anew", async () => {
 
 test("the round trip is the fastest of the last 10 to 20 s", async () => {
   const { clock, connection, ask, answer } = await setUp();
-  expect(connection.health?.roundTripMs).toBeUndefined();
+  expect(connection.health?.roundTripMs, "of the login").toBe(0);
+  await clock.advance(11_000);
+  ask();
+  await clock.advance(35);
+  answer();
+  await clock.advance(11_000);
   const found = [];
   for (const ms of [30, 5, 900, 40, 50, 60]) {
     ask();

@@ -502,7 +502,10 @@ describe("S9: several keys, one of which is gone", () => {
 
 describe("S10: SWAPDB with a database that has a marker of its own", () => {
   /** `swapped`: exchanges the databases of n1 while a client has a lock. */
-  async function expectNewIncarnation(swapped: (simulation: Simulation) => Promise<void>): Promise<void> {
+  async function expectNewIncarnation(
+    swapped: (simulation: Simulation) => Promise<void>,
+    settleMs = 0,
+  ): Promise<void> {
     const simulation = new Simulation({ seed: "swapped", nodes: 3 });
     const options = { ttlMs: 20_000 };
     // Another application has locks in another database of the same servers.
@@ -515,6 +518,7 @@ describe("S10: SWAPDB with a database that has a marker of its own", () => {
     const [a, b] = ["a", "b"].map((name) => simulation.start(name, options)) as [Client, Client];
     await simulation.run(a.locker.init());
     await simulation.run(Promise.all([a.locker.ready(), b.locker.ready()]));
+    if (settleMs > 0) await simulation.pass(settleMs);
     simulation.server("n3").pause();
     const held = await simulation.run(a.locker.acquire("k", { autoExtend: false }));
     await swapped(simulation);
@@ -545,10 +549,11 @@ describe("S10: SWAPDB with a database that has a marker of its own", () => {
         }
         return execute(command, args);
       });
-      await simulation.pass(400);
+      // The next check-up renews the marker, since the lock has noted its ttl there (N3).
+      for (let ms = 0; ms < 6_000 && !isSwapped; ms += 100) await simulation.pass(100);
       expect(isSwapped).toBe(true);
       simulation.server("n3").resume();
-    }));
+    }, 6_000));
 });
 
 describe("S9: a release that is owed, and a client whose wall clock is set right", () => {
