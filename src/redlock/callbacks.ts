@@ -12,7 +12,7 @@ export type Callback<T> = (error: any, result?: T) => void;
 export function nodeified<T>(promise: Promise<T>, callback: unknown): Promise<T> {
   if (typeof callback !== "function") return promise;
   const report = (...outcome: Parameters<Callback<T>>): void =>
-    void callGuarded<unknown>(() => (callback as Callback<T>)(...outcome), hasFailed);
+    void callGuarded<unknown>(() => (callback as Callback<T>)(...outcome), warnOfFailure);
   promise.then((result) => report(null, result), report);
   return promise;
 }
@@ -20,9 +20,9 @@ export function nodeified<T>(promise: Promise<T>, callback: unknown): Promise<T>
 /** Like `emit`, but a listener that throws affects neither the others nor the caller. */
 export function emitTo(emitter: EventEmitter, event: string, ...values: readonly unknown[]): void {
   for (const listener of emitter.rawListeners(event))
-    callGuarded<unknown>(() => Reflect.apply(listener, emitter, values), hasFailed);
+    callGuarded<unknown>(() => Reflect.apply(listener, emitter, values), warnOfFailure);
 }
 
-function hasFailed(error: unknown): void {
+function warnOfFailure(error: unknown): void {
   warn(`a callback given to holdfast/redlock failed: ${textOf(error)}`, "HOLDFAST_CALLBACK");
 }

@@ -37,7 +37,7 @@ function isMock(client: RedlockClient): boolean {
   return foreignKind(client)?.kind === "an ioredis-mock client";
 }
 
-/** No client of any known library, such as the stub in a unit test. redlock's constructor accepts it. */
+/** An object that belongs to no known client library, such as a stub in a unit test. redlock's constructor accepts it. */
 export function isStub(client: RedlockClient): boolean {
   return typeof client.status !== "string" && foreignKind(client) === undefined;
 }

@@ -5,7 +5,7 @@ import { controlOf, type Lease } from "../lease/lease.ts";
 
 const timers = new WeakMap<Lease, Timer>();
 
-/** Call it after the lock's `expiration` is set, which must come first. */
+/** Compute the lock's `expiration` first, so that the release never comes before it. */
 export function endAfter(lease: Lease, durationMs: number): void {
   cancelEnd(lease);
   const control = controlOf(lease);

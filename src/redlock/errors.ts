@@ -56,11 +56,17 @@ markErrors(ResourceLockedError, "RESOURCE_LOCKED");
 markErrors(ExecutionError, "EXECUTION_FAILED");
 
 /** Whether the error becomes an `ExecutionError`. Invalid arguments do not. */
-export function isOutcome(error: unknown): error is Error & { readonly code: string } {
-  return error instanceof HoldfastError && OUTCOMES.includes(error.code);
+export function isLockFailure(error: unknown): error is Error & { readonly code: string } {
+  return error instanceof HoldfastError && LOCK_FAILURE_CODES.includes(error.code);
 }
 
-const OUTCOMES = ["ACQUIRE_TIMEOUT", "QUORUM_UNREACHABLE", "QUEUE_FULL", "LEASE_LOST", "LOCKER_CLOSED"];
+const LOCK_FAILURE_CODES = [
+  "ACQUIRE_TIMEOUT",
+  "QUORUM_UNREACHABLE",
+  "QUEUE_FULL",
+  "LEASE_LOST",
+  "LOCKER_CLOSED",
+];
 
 /** For a bad argument that redlock refuses too: keeps our class and code, with redlock's message. */
 export function reworded<E extends Error>(error: E, message: string): E {

@@ -7,7 +7,7 @@ import type { Redlock } from "./redlock.ts";
 import { listOf } from "./resources.ts";
 import type { Settings } from "./settings.ts";
 
-/** What is behind a lock that a call returned. A lock that was rebuilt from its value has none. */
+/** The lease and API version of each lock that a call returned. A lock that was rebuilt from its value has no entry. */
 export const origins: WeakMap<Lock, { readonly lease: Lease; readonly version: Version }> = new WeakMap();
 
 /** Typed `any` where redlock 4's declarations and this facade's results differ, so that programs written for either compile. */

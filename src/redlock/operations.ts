@@ -15,7 +15,7 @@ import {
   type ExecutionResult,
   type ExecutionStats,
   type Failure,
-  isOutcome,
+  isLockFailure,
   ResourceLockedError,
   type Version,
 } from "./errors.ts";
@@ -25,11 +25,11 @@ import { keysOf, listOf } from "./resources.ts";
 import { contextOf, type Routine, signalOf } from "./routine.ts";
 import { attemptCountOf, type Settings, settingsOf, ttlOf, waitingOf } from "./settings.ts";
 import type { SharedLocker } from "./shared-locker.ts";
-import { statsOf, type VoteOf, votesBehind, votesIn, votesOnRelease } from "./votes.ts";
-import { warnOfBarredServers, warnOfEviction, warnOfSelect } from "./warnings.ts";
+import { statsOf, type VoteOf, votesInError, votesIn, votesOnRelease } from "./votes.ts";
+import { warnOfRejectedServers, warnOfEviction, warnOfSelect } from "./warnings.ts";
 
 /** redlock's margin for the servers' timer resolution. */
-const GRID_MS = 2;
+const TIMER_RESOLUTION_MS = 2;
 /** A rebuilt lock is adopted for this long, and then released. */
 const RELEASE_TTL_MS = 2_000;
 
@@ -38,25 +38,25 @@ interface Call extends Settings {
   readonly resources: string[];
 }
 
-/** The settings that the user gave, and needs no warning about. */
-type Chosen = Readonly<Record<"db" | "allowEviction", boolean>>;
+/** Whether the user gave each of these settings, which turns its warning off. */
+type ExplicitSettings = Readonly<Record<"db" | "allowEviction", boolean>>;
 
 export class Operations {
   readonly #redlock: Redlock;
   readonly #shared: SharedLocker;
-  readonly #chosen: Chosen;
+  readonly #explicit: ExplicitSettings;
   #hasQuit = false;
 
-  constructor(redlock: Redlock, shared: SharedLocker, chosen: Chosen) {
+  constructor(redlock: Redlock, shared: SharedLocker, explicit: ExplicitSettings) {
     this.#redlock = redlock;
     this.#shared = shared;
-    this.#chosen = chosen;
+    this.#explicit = explicit;
   }
 
   async acquire(version: Version, resources: unknown, duration: number, settings?: object): Promise<Lock> {
     const ttlMs = ttlOf(duration);
     const call = this.#callOf(version, resources, settings);
-    const lease = await this.#attempted(call, (locker, keys) =>
+    const lease = await this.#withLocker(call, (locker, keys) =>
       locker.acquire(keys, { ttlMs, ...waitingOf(call) }),
     );
     return this.#handOut(lease, duration, call);
@@ -73,13 +73,13 @@ export class Operations {
     let outcome: PromiseSettledResult<T> | undefined;
     const body = async (lease: Lease): Promise<void> => {
       const signal = signalOf(lease, (reason) =>
-        this.#errorOf(call, "lock", reason, [this.#statsOn(reason, call)]),
+        this.#errorOf(call, "lock", reason, [this.#statsOfError(reason, call)]),
       );
       const context = contextOf(lease, () => this.#lockOf(lease, duration, call));
       const run = async (): Promise<T> => routine(signal, context);
       [outcome] = await Promise.allSettled([run()]);
     };
-    await this.#attempted(call, (locker, keys) =>
+    await this.#withLocker(call, (locker, keys) =>
       this.#shared.routines.during(locker.using(keys, options, body)),
     ).catch((error: unknown) => {
       // The routine's own error takes precedence.
@@ -91,15 +91,14 @@ export class Operations {
   }
 
   async release(version: Version, lock: Lock): Promise<ExecutionResult> {
-    const call = this.#callOn(version, lock);
+    const call = this.#callOnLock(version, lock);
     const start = wallMs();
     lock.expiration = 0;
-    const lease =
-      origins.get(lock)?.lease ?? (await this.#leaseBehind(lock, RELEASE_TTL_MS, call, "release"));
+    const lease = origins.get(lock)?.lease ?? (await this.#adopt(lock, RELEASE_TTL_MS, call, "release"));
     const control = controlOf(lease);
     cancelEnd(lease);
     const wasReleased = control.isReleased;
-    const report = await this.#shared.during(() => lease.release());
+    const report = await this.#shared.keepOpenDuring(() => lease.release());
     const outcome = wasReleased ? "expired" : report.outcome;
     const votes = votesOnRelease({ ...report, outcome }, control.lock.nodes, call.resources.length);
     const stats = statsOf(this.#redlock.clients, votes);
@@ -113,14 +112,14 @@ export class Operations {
 
   async extend(version: Version, lock: Lock, duration: number, settings?: object): Promise<Lock> {
     const ttlMs = ttlOf(duration);
-    const call = this.#callOn(version, lock, settings);
+    const call = this.#callOnLock(version, lock, settings);
     if (lock.expiration < wallMs()) {
       const why = lock.expiration === 0 ? "was released, or replaced by the result of extend" : "has expired";
       throw this.#errorOf(call, "expired", new Error(`this lock ${why}`), []);
     }
-    const lease = origins.get(lock)?.lease ?? (await this.#leaseBehind(lock, ttlMs, call, "lock"));
+    const lease = origins.get(lock)?.lease ?? (await this.#adopt(lock, ttlMs, call, "lock"));
     cancelEnd(lease);
-    const failed = await this.#shared.during(() => this.#extendInTries(lease, ttlMs, call));
+    const failed = await this.#shared.keepOpenDuring(() => this.#extendWithRetries(lease, ttlMs, call));
     const extended = this.#handOut(lease, duration, call, failed);
     // redlock 4 updates the lock, and redlock 5 replaces it.
     lock.expiration = call.version === 4 ? extended.expiration : 0;
@@ -139,34 +138,34 @@ export class Operations {
     return { ...settingsOf(settings, this.#redlock.settings), version, resources: listOf(resources) };
   }
 
-  /** As in redlock, any object with the resources and the value of a lock will do. */
-  #callOn(version: Version, lock: Lock, settings?: object): Call {
+  /** Like redlock, accepts any object that has a lock's resources and value. */
+  #callOnLock(version: Version, lock: Lock, settings?: object): Call {
     const resources: unknown = isObject(lock) ? (lock.resources ?? lock.resource) : undefined;
     if (resources === undefined || typeof lock.value !== "string" || lock.value === "")
       throw new OptionRangeError("lock", "have the resources and the value of a lock", lock);
     return this.#callOf(origins.get(lock)?.version === 4 ? 4 : version, resources, settings);
   }
 
-  /** H1: takes over a rebuilt lock, unless this process still holds it. */
-  #leaseBehind({ value: holder }: Lock, ttlMs: number, call: Call, step: Failure["step"]): Promise<Lease> {
+  /** H1: adopts a rebuilt lock, or returns its lease if this process still holds it. */
+  #adopt({ value: holder }: Lock, ttlMs: number, call: Call, step: Failure["step"]): Promise<Lease> {
     const fence = fenceIn(holder) ?? 0;
     const find = async (locker: Locker, keys: readonly string[]): Promise<Lease> => {
       const isSame = (lease: Lease) => lease.holder === holder && lease.keys.join("\n") === keys.join("\n");
       return locker.leases().find(isSame) ?? locker.adopt({ keys, holder, fence, proposal: fence, ttlMs });
     };
-    return this.#attempted(call, find, step);
+    return this.#withLocker(call, find, step);
   }
 
   /** Returns the statistics of the failed attempts. */
-  async #extendInTries(lease: Lease, ttlMs: number, call: Call): Promise<ExecutionStats[]> {
+  async #extendWithRetries(lease: Lease, ttlMs: number, call: Call): Promise<ExecutionStats[]> {
     const failed: ExecutionStats[] = [];
     for (let left = call.retryCount; ; left--) {
       try {
         await lease.extend(ttlMs);
         return failed;
       } catch (error) {
-        if (!isOutcome(error)) throw error;
-        failed.push(this.#emitFaults(this.#statsOn(error, call)));
+        if (!isLockFailure(error)) throw error;
+        failed.push(this.#emitFaults(this.#statsOfError(error, call)));
         const mayTryAgain = error instanceof QuorumUnreachableError && left !== 0;
         if (!mayTryAgain) throw this.#errorOf(call, "lock", error, failed);
       }
@@ -175,32 +174,32 @@ export class Operations {
   }
 
   /** Converts a failure of `ask` into an `ExecutionError`. */
-  async #attempted<T>(
+  async #withLocker<T>(
     call: Call,
     ask: (locker: Locker, keys: readonly string[]) => Promise<T>,
     step: Failure["step"] = "lock",
   ): Promise<T> {
     const keys = keysOf(call.resources, () => systemEntropy.unique());
-    if (!this.#chosen.db) warnOfSelect(this.#redlock.clients);
-    return this.#shared.during(async () => {
+    if (!this.#explicit.db) warnOfSelect(this.#redlock.clients);
+    return this.#shared.keepOpenDuring(async () => {
       let locker: Locker | undefined;
       try {
         if (this.#hasQuit) throw new LockerClosedError();
         locker = this.#shared.locker;
         return await ask(locker, keys);
       } catch (error) {
-        if (!isOutcome(error)) throw error;
+        if (!isLockFailure(error)) throw error;
         // The reply comes after the nodes have undone a failed acquire, which redlock also waits for.
         await locker?.inspect(keys[0] ?? "").catch(() => {});
-        warnOfBarredServers(error);
-        const stats = this.#emitFaults(this.#statsOn(error, call));
+        warnOfRejectedServers(error);
+        const stats = this.#emitFaults(this.#statsOfError(error, call));
         throw this.#errorOf(call, step, error, Array<ExecutionStats>(attemptCountOf(call)).fill(stats));
       }
     });
   }
 
-  #statsOn(error: Error, { resources }: Call): ExecutionStats {
-    return statsOf(this.#redlock.clients, votesBehind(error, resources.length));
+  #statsOfError(error: Error, { resources }: Call): ExecutionStats {
+    return statsOf(this.#redlock.clients, votesInError(error, resources.length));
   }
 
   #errorOf(
@@ -223,12 +222,12 @@ export class Operations {
 
   #lockOf(lease: Lease, duration: number, call: Call, failed: readonly ExecutionStats[] = []): Lock {
     const { resources, version, driftFactor } = call;
-    if (!this.#chosen.allowEviction) warnOfEviction(lease);
+    if (!this.#explicit.allowEviction) warnOfEviction(lease);
     const statsBy = (votes: VoteOf) => this.#emitFaults(statsOf(this.#redlock.clients, votes));
     const last = controlOf(lease)
       .allReports()
       .then((reports) => statsBy(votesIn(reports, resources.length)));
-    const drift = Math.round(driftFactor * duration) + GRID_MS;
+    const drift = Math.round(driftFactor * duration) + TIMER_RESOLUTION_MS;
     const expiration = Math.floor(wallMs() + Math.min(lease.remainingMs(), duration - drift));
     const attempts = [...failed.map(async (stats) => stats), last];
     const lock = new Lock(this.#redlock, resources, lease.holder, attempts, expiration);

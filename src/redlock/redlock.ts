@@ -70,13 +70,13 @@ export class Redlock extends EventEmitter {
     const terms = settingsOf(settings);
     const holdfast = settings?.holdfast;
     const { driftFactor, db } = terms;
-    const likeness = holdfast === undefined ? JSON.stringify([driftFactor, db]) : undefined;
-    const shared = SharedLocker.over(given, likeness, optionsOf(given, terms, holdfast));
+    const settingsKey = holdfast === undefined ? JSON.stringify([driftFactor, db]) : undefined;
+    const shared = SharedLocker.over(given, settingsKey, optionsOf(given, terms, holdfast));
     // Only @sesamecare-oss/redlock has a default `db`, so comparisons with redlock's settings must not see it.
     this.settings =
       db === undefined ? Object.defineProperty({ ...terms }, "db", { value: databaseOf(given[0]) }) : terms;
-    const chosen = { db: db !== undefined, allowEviction: holdfast?.allowEviction !== undefined };
-    this.#operations = new Operations(this, shared, chosen);
+    const explicit = { db: db !== undefined, allowEviction: holdfast?.allowEviction !== undefined };
+    this.#operations = new Operations(this, shared, explicit);
   }
 
   // Each method's last overload is that of redlock 5: `Parameters` and typed mocks see only the last.
@@ -85,21 +85,24 @@ export class Redlock extends EventEmitter {
   acquire(resources: Keys, duration: number, settings?: Partial<Settings> | Callback<Lock>): Promise<Lock>;
   acquire(resources: string[], duration: number, settings?: Partial<Settings>): Promise<Lock>;
   acquire(resources: Keys, duration: number, settings?: object): Promise<Lock> {
-    return nodeified(this.#operations.acquire(versionBy(settings), resources, duration, settings), settings);
+    return nodeified(
+      this.#operations.acquire(versionOfCall(settings), resources, duration, settings),
+      settings,
+    );
   }
 
   /** Releases the lock. Rejects with `ExecutionError` if it had already expired or been released, or if no quorum confirms. */
   release(lock: Lock, callback?: Callback<ExecutionResult> | Partial<Settings>): Promise<ExecutionResult>;
   release(lock: Lock, settings?: Partial<Settings>): Promise<ExecutionResult>;
   release(lock: Lock, callback?: object): Promise<ExecutionResult> {
-    return nodeified(this.#operations.release(versionBy(callback), lock), callback);
+    return nodeified(this.#operations.release(versionOfCall(callback), lock), callback);
   }
 
   /** Extends the lock to `duration` ms from now, and resolves to the lock that replaces it. Retries while there is no quorum. */
   extend(lock: Lock, duration: number, settings?: Callback<Lock> | Partial<Settings>): Promise<Lock>;
   extend(lock: Lock, duration: number, settings?: Partial<Settings>): Promise<Lock>;
   extend(lock: Lock, duration: number, settings?: object): Promise<Lock> {
-    return nodeified(this.#operations.extend(versionBy(settings), lock, duration, settings), settings);
+    return nodeified(this.#operations.extend(versionOfCall(settings), lock, duration, settings), settings);
   }
 
   /** Runs `routine` under an automatically extended lock. Rejects with its error, or with `ExecutionError` if the lock was lost. */
@@ -187,7 +190,7 @@ const NO_CLIENT = "Redlock must be instantiated with at least one redis client."
 const NO_ROUTINE = "INVARIANT: routine is not a function.";
 
 /** Only redlock 4 has callbacks. */
-function versionBy(lastArgument: unknown): Version {
+function versionOfCall(lastArgument: unknown): Version {
   return typeof lastArgument === "function" ? 4 : 5;
 }
 

@@ -31,7 +31,7 @@ function keyOf(resource: unknown): string {
   return String(resource).toWellFormed();
 }
 
-/** A locker's calls, for the result of `keysOf`: without limits on the number and length of keys. */
+/** Argument checks for a locker that gets its keys from `keysOf`. They set no limit on the number or length of keys. */
 export function unlimitedKinds(settings: Settings, clock: Clock): CallKinds {
   const unlimited =
     (kind: CallKind): CallKind =>
@@ -49,7 +49,7 @@ export function unlimitedKinds(settings: Settings, clock: Clock): CallKinds {
   };
 }
 
-/** Passes a locker's checks of keys. Nothing else in a call depends on them. */
+/** Stands in for the real keys while the locker checks the options, which don't depend on them. */
 const PLACEHOLDER = "key";
 
 function checkNames(keys: readonly string[], { mode, nodePrefixes }: Settings): void {

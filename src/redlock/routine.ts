@@ -17,7 +17,7 @@ export interface RedlockUsingContext {
 
 export interface Routine<T> {
   (signal: RedlockAbortSignal, context: RedlockUsingContext): Promise<T>;
-  /** Every function has it. With a property, TypeScript lets a subclass declare redlock 5's routine, which has no context. */
+  /** Every function has this. Declaring it makes TypeScript accept a subclass whose `using` takes redlock 5's routine, without a context. */
   readonly length: number;
 }
 

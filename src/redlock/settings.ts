@@ -63,16 +63,16 @@ const NAMES = [...Object.keys(DEFAULTS), "db"] as const;
 export function settingsOf(given: object | null | undefined, base: Settings = DEFAULTS): Settings {
   if (given === undefined || given === null || typeof given === "function") return base;
   if (typeof given !== "object") throw new ConfigError(`settings must be an object, got ${shown(given)}`);
-  const chosen: Record<string, unknown> = { ...base };
+  const settings: Record<string, unknown> = { ...base };
   for (const name of NAMES) {
     const value: unknown = (given as Record<string, unknown>)[name];
-    if (value !== undefined && value !== null) chosen[name] = usable(name, value, chosen[name]);
+    if (value !== undefined && value !== null) settings[name] = usableValue(name, value, settings[name]);
   }
-  return chosen as unknown as Settings;
+  return settings as unknown as Settings;
 }
 
 /** redlock runs with any value, such as text from an environment variable. So does this facade, with a warning. */
-function usable(name: string, value: unknown, fallback: unknown): unknown {
+function usableValue(name: string, value: unknown, fallback: unknown): unknown {
   const used = typeof value === "number" ? inRange(name, value) : fallback;
   if (used !== value)
     warnOnce(name, `the setting ${name} cannot be ${shown(value)}, and counts as ${shown(used)}`);

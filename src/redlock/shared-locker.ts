@@ -20,57 +20,57 @@ import { isStub, type RedlockClient } from "./clients.ts";
 import { unlimitedKinds } from "./resources.ts";
 
 /** Polling interval for reconnecting clients. */
-const LOOK_MS = 250;
+const POLL_MS = 250;
 
 /** Keyed by the first client. */
-const known = new WeakMap<RedlockClient, SharedLocker[]>();
+const instances = new WeakMap<RedlockClient, SharedLocker[]>();
 
 export class SharedLocker {
   /** The routines of `using`, which `close` waits for. */
   readonly routines: OpenCalls = new OpenCalls();
   readonly #clients: readonly RedlockClient[];
-  readonly #likeness: string;
+  readonly #settingsKey: string;
   readonly #options: LockerOptions;
   #locker: Locker | undefined;
   #calls = 0;
-  #isLooking = false;
+  #isPolling = false;
 
-  /** Throws on an invalid configuration. Callers with equal `likeness` share a locker; undefined disables sharing. */
+  /** Throws on an invalid configuration. Callers with equal `settingsKey` share a locker; undefined disables sharing. */
   static over(
     clients: readonly RedlockClient[],
-    likeness: string | undefined,
+    settingsKey: string | undefined,
     options: LockerOptions,
   ): SharedLocker {
     const [first] = clients;
-    if (likeness === undefined || first === undefined) return new SharedLocker(clients, "", options);
-    const others = known.get(first) ?? [];
-    const same = others.find((each) => each.#isOver(clients, likeness));
-    if (same !== undefined) return same.#opened();
-    const made = new SharedLocker(clients, likeness, options);
-    known.set(first, [...others, made]);
+    if (settingsKey === undefined || first === undefined) return new SharedLocker(clients, "", options);
+    const others = instances.get(first) ?? [];
+    const same = others.find((each) => each.#matches(clients, settingsKey));
+    if (same !== undefined) return same.#openUnlessLazy();
+    const made = new SharedLocker(clients, settingsKey, options);
+    instances.set(first, [...others, made]);
     return made;
   }
 
-  private constructor(clients: readonly RedlockClient[], likeness: string, options: LockerOptions) {
+  private constructor(clients: readonly RedlockClient[], settingsKey: string, options: LockerOptions) {
     this.#clients = clients;
-    this.#likeness = likeness;
+    this.#settingsKey = settingsKey;
     this.#options = options;
-    this.#opened();
+    this.#openUnlessLazy();
     for (const client of clients) {
-      client.on?.("end", () => this.#afterAnEnd());
-      client.on?.("reconnecting", () => this.#lookAgain());
-      if (client.status === "reconnecting") this.#lookAgain();
+      client.on?.("end", () => this.#onClientEnd());
+      client.on?.("reconnecting", () => this.#pollClients());
+      if (client.status === "reconnecting") this.#pollClients();
     }
   }
 
   /** Throws a `LockerClosedError` if the user has ended all clients. */
   get locker(): Locker {
-    if (this.#areEnded() && this.#wereEndedByHand()) throw new LockerClosedError();
-    return (this.#locker ??= this.#make());
+    if (this.#haveClientsEnded() && this.#wereEndedByUser()) throw new LockerClosedError();
+    return (this.#locker ??= this.#createLocker());
   }
 
   /** Keeps the locker open until the call settles. */
-  async during<T>(call: () => Promise<T>): Promise<T> {
+  async keepOpenDuring<T>(call: () => Promise<T>): Promise<T> {
     this.#calls++;
     try {
       return await call();
@@ -89,68 +89,69 @@ export class SharedLocker {
     await locker.close({ withinMs: 0 });
   }
 
-  #opened(): this {
-    if (this.#areEnded() || this.#clients.some(isStub)) return this;
+  #openUnlessLazy(): this {
+    if (this.#haveClientsEnded() || this.#clients.some(isStub)) return this;
     // With `lazyConnect`, a program that never locks opens no connection.
     if (this.#clients.every(({ status }) => status === "wait")) resolveOptions(this.#options);
-    else this.#locker ??= this.#make();
+    else this.#locker ??= this.#createLocker();
     return this;
   }
 
-  #make(): Locker {
+  #createLocker(): Locker {
     return new Locker(this.#options, { ...machine, callKinds: unlimitedKinds });
   }
 
-  #isOver(clients: readonly RedlockClient[], likeness: string): boolean {
+  #matches(clients: readonly RedlockClient[], settingsKey: string): boolean {
     return (
-      likeness === this.#likeness &&
+      settingsKey === this.#settingsKey &&
       clients.length === this.#clients.length &&
       clients.every((client, index) => client === this.#clients[index])
     );
   }
 
-  #areEnded(): boolean {
-    return this.#clients.every((client) => client.status === "end" || wasLeftAlone(client));
+  #haveClientsEnded(): boolean {
+    return this.#clients.every((client) => client.status === "end" || wasEndedWhileReconnecting(client));
   }
 
-  /** `quit` and `disconnect` leave no retry count, unlike a client that gave up. */
-  #wereEndedByHand(): boolean {
+  /** After `quit` or `disconnect`, a client's `retryAttempts` is 0. After it gave up reconnecting, it is not. */
+  #wereEndedByUser(): boolean {
     return !this.#clients.some(
-      (client) => !wasLeftAlone(client) && "retryAttempts" in client && client.retryAttempts !== 0,
+      (client) =>
+        !wasEndedWhileReconnecting(client) && "retryAttempts" in client && client.retryAttempts !== 0,
     );
   }
 
   /** Polls while any client is reconnecting. */
-  #lookAgain(): void {
-    if (this.#isLooking) return;
-    this.#isLooking = true;
-    const look = (): void => {
-      this.#isLooking = false;
-      if (this.#areEnded()) this.#afterAnEnd();
-      else if (this.#clients.some(({ status }) => status === "reconnecting")) this.#lookAgain();
+  #pollClients(): void {
+    if (this.#isPolling) return;
+    this.#isPolling = true;
+    const poll = (): void => {
+      this.#isPolling = false;
+      if (this.#haveClientsEnded()) this.#onClientEnd();
+      else if (this.#clients.some(({ status }) => status === "reconnecting")) this.#pollClients();
     };
-    outside(() => unlessIdle(LOOK_MS, look));
+    outside(() => unlessIdle(POLL_MS, poll));
   }
 
-  #afterAnEnd(): void {
-    if (!this.#areEnded()) return;
-    if (this.#wereEndedByHand()) void this.close();
+  #onClientEnd(): void {
+    if (!this.#haveClientsEnded()) return;
+    if (this.#wereEndedByUser()) void this.close();
     else this.#closeIfIdle();
   }
 
   #closeIfIdle(): void {
-    if (this.#locker === undefined || this.#calls > 0 || !this.#areEnded()) return;
+    if (this.#locker === undefined || this.#calls > 0 || !this.#haveClientsEnded()) return;
     const leases = this.#locker.leases();
     if (leases.length === 0) return void this.close();
     // Signals are created lazily and must not retain the caller's async context.
-    outside(() => leases.forEach(({ signal }) => signal.addEventListener("abort", this.#leaseLost)));
+    outside(() => leases.forEach(({ signal }) => signal.addEventListener("abort", this.#onLeaseLost)));
   }
 
   /** A single function object, so that signals deduplicate the listener. */
-  readonly #leaseLost = (): void => this.#closeIfIdle();
+  readonly #onLeaseLost = (): void => this.#closeIfIdle();
 }
 
 /** Detects a client that was ended while reconnecting, which emits no event. */
-function wasLeftAlone(client: RedlockClient): boolean {
+function wasEndedWhileReconnecting(client: RedlockClient): boolean {
   return client.status === "reconnecting" && "manuallyClosing" in client && client.manuallyClosing === true;
 }

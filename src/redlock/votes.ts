@@ -41,8 +41,8 @@ export function votesIn(reports: readonly NodeReport[], resourceCount: number): 
   };
 }
 
-/** A call that waited behind another one of this process has asked no server, and has no reports. */
-export function votesBehind(error: Error, resourceCount: number): VoteOf {
+/** The error of a call that timed out in the local queue has no reports, because it asked no server. */
+export function votesInError(error: Error, resourceCount: number): VoteOf {
   const reports = "nodes" in error ? (error.nodes as readonly NodeReport[]) : [];
   if (reports.length > 0) return votesIn(reports, resourceCount);
   if (error instanceof LockerClosedError) return () => new Error(CONNECTION_CLOSED);

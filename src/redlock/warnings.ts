@@ -29,17 +29,17 @@ export function warnOfEviction(lease: Lease): void {
   }
 }
 
-/** These servers reply, so redlock would have locked on them. Programs would take its message for contention. */
-export function warnOfBarredServers(error: Error): void {
-  if (error instanceof QuorumUnreachableError && error.nodes.some(isBarred))
-    warnOnce("barred", error.message);
+/** These servers reply, so redlock would have locked on them. Without a warning, the error would look like contention. */
+export function warnOfRejectedServers(error: Error): void {
+  if (error instanceof QuorumUnreachableError && error.nodes.some(isRejected))
+    warnOnce("rejected", error.message);
 }
 
-function isBarred({ reason }: NodeReport): boolean {
+function isRejected({ reason }: NodeReport): boolean {
   return ["excluded", "quarantined", "not-admitted", "unadmitted", "clock"].includes(reason);
 }
 
-/** redlock follows a client's `select()`. The duplicates do not: locks would move, and running processes would not exclude each other. */
+/** redlock follows a client's `select()`. Our duplicates don't, because earlier releases of holdfast would lock in another database. */
 export function warnOfSelect(clients: Iterable<RedlockClient>): void {
   for (const client of clients) {
     const configured = databaseOf(client);
