@@ -100,12 +100,16 @@ export function executionErrorOf(failure: Failure): ExecutionError {
   return new ExecutionError(message, attempts, { cause });
 }
 
-/** In redlock 4, `attempts` is a number. The list compares and prints as that number. */
+/** In redlock 4, `attempts` is a number. Earlier releases gave the list, so it stays one, but compares and prints as that number. */
 export function asCount<List extends readonly unknown[]>(
   attempts: List,
   count: number = attempts.length,
 ): List {
-  return Object.defineProperty(attempts, Symbol.toPrimitive, { value: () => count });
+  return Object.defineProperties(attempts, {
+    [Symbol.toPrimitive]: { value: () => count },
+    // Assertion libraries check the tag before they compare numbers.
+    [Symbol.toStringTag]: { value: "Number" },
+  });
 }
 
 function messageOf4({ step, resources, retryCount }: Failure): string {

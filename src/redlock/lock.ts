@@ -10,6 +10,9 @@ import type { Settings } from "./settings.ts";
 /** The lease and API version of each lock that a call returned. A lock that was rebuilt from its value has no entry. */
 export const origins: WeakMap<Lock, { readonly lease: Lease; readonly version: Version }> = new WeakMap();
 
+/** What `release` and `extend` need of a lock, such as one that was stored as JSON. */
+export type LockData = Pick<Lock, "resources" | "value" | "expiration">;
+
 /** Typed `any` where redlock 4's declarations and this facade's results differ, so that programs written for either compile. */
 // oxlint-disable-next-line typescript/no-explicit-any
 export type Loose = any;
@@ -78,6 +81,12 @@ export class Lock {
   /** The name of `resources` in redlock 4: a string for one resource, otherwise an array. */
   get resource(): Loose {
     return this.resources.length === 1 ? this.resources[0] : this.resources;
+  }
+
+  /** As in redlock 4, the lock then stands for these resources. */
+  set resource(resource: Loose) {
+    Object.assign(this, { resources: listOf(resource) });
+    origins.delete(this);
   }
 
   /** As `redlock.release`. */

@@ -1,12 +1,14 @@
 /** Acquires, extends and releases through a locker, with redlock's results and errors. */
-import { pause } from "../clock/machine-clocks.ts";
+import { pause, unlessIdle } from "../clock/machine-clocks.ts";
 import { systemEntropy, wallMs } from "../clock/machine-time.ts";
 import { LeaseLostError, LockerClosedError, OptionRangeError, QuorumUnreachableError } from "../errors.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import type { Locker } from "../locker/locker.ts";
 import { fenceIn } from "../node/holder-parts.ts";
 import { isObject } from "../options/checks.ts";
+import type { ReleaseReport } from "../protocol/contract.ts";
 import { emitTo } from "./callbacks.ts";
+import type { Client } from "./clients.ts";
 import { cancelEnd, endAfter } from "./early-ends.ts";
 import {
   asCount,
@@ -20,6 +22,7 @@ import {
   type Version,
 } from "./errors.ts";
 import { Lock, origins } from "./lock.ts";
+import { Patience } from "./patience.ts";
 import type { Redlock } from "./redlock.ts";
 import { keysOf, listOf } from "./resources.ts";
 import { contextOf, type Routine, signalOf } from "./routine.ts";
@@ -32,31 +35,38 @@ import { warnOfRejectedServers, warnOfEviction, warnOfSelect } from "./warnings.
 const TIMER_RESOLUTION_MS = 2;
 /** A rebuilt lock is adopted for this long, and then released. */
 const RELEASE_TTL_MS = 2_000;
+/** How long a hung server may delay the error of a failed acquire. */
+const UNDO_WAIT_MS = 250;
 
 interface Call extends Settings {
   readonly version: Version;
   readonly resources: string[];
 }
 
-/** Whether the user gave each of these settings, which turns its warning off. */
-type ExplicitSettings = Readonly<Record<"db" | "allowEviction", boolean>>;
+/** Whether the user gave each of these settings, which turns off its warning or the wait for slow servers. */
+type ExplicitSettings = Readonly<Record<"db" | "allowEviction" | "nodeTimeoutMs", boolean>>;
 
 export class Operations {
   readonly #redlock: Redlock;
   readonly #shared: SharedLocker;
   readonly #explicit: ExplicitSettings;
+  /** The client of each node. */
+  readonly #voters: readonly Client[];
+  readonly #patience: Patience;
   #hasQuit = false;
 
-  constructor(redlock: Redlock, shared: SharedLocker, explicit: ExplicitSettings) {
+  constructor(redlock: Redlock, voters: readonly Client[], shared: SharedLocker, explicit: ExplicitSettings) {
     this.#redlock = redlock;
     this.#shared = shared;
     this.#explicit = explicit;
+    this.#voters = voters;
+    this.#patience = new Patience(voters, shared, !explicit.nodeTimeoutMs);
   }
 
   async acquire(version: Version, resources: unknown, duration: number, settings?: object): Promise<Lock> {
     const ttlMs = ttlOf(duration);
     const call = this.#callOf(version, resources, settings);
-    const lease = await this.#withLocker(call, (locker, keys) =>
+    const lease = await this.#withLocker(call, "lock", duration, (locker, keys) =>
       locker.acquire(keys, { ttlMs, ...waitingOf(call) }),
     );
     return this.#handOut(lease, duration, call);
@@ -79,7 +89,7 @@ export class Operations {
       const run = async (): Promise<T> => routine(signal, context);
       [outcome] = await Promise.allSettled([run()]);
     };
-    await this.#withLocker(call, (locker, keys) =>
+    await this.#withLocker(call, "lock", duration, (locker, keys) =>
       this.#shared.routines.during(locker.using(keys, options, body)),
     ).catch((error: unknown) => {
       // The routine's own error takes precedence.
@@ -98,10 +108,10 @@ export class Operations {
     const control = controlOf(lease);
     cancelEnd(lease);
     const wasReleased = control.isReleased;
-    const report = await this.#shared.keepOpenDuring(() => lease.release());
+    const report = await this.#shared.keepOpenDuring(() => this.#release(lease));
     const outcome = wasReleased ? "expired" : report.outcome;
     const votes = votesOnRelease({ ...report, outcome }, control.lock.nodes, call.resources.length);
-    const stats = statsOf(this.#redlock.clients, votes);
+    const stats = statsOf(this.#voters, votes);
     if (outcome === "released") return { attempts: [Promise.resolve(stats)], start };
     const cause =
       outcome === "expired"
@@ -130,6 +140,7 @@ export class Operations {
 
   async quit(): Promise<void> {
     this.#hasQuit = true;
+    this.#patience.end();
     await this.#shared.close();
     await Promise.all([...this.#redlock.clients].map(async (client) => client.quit?.()));
   }
@@ -143,7 +154,7 @@ export class Operations {
     const resources: unknown = isObject(lock) ? (lock.resources ?? lock.resource) : undefined;
     if (resources === undefined || typeof lock.value !== "string" || lock.value === "")
       throw new OptionRangeError("lock", "have the resources and the value of a lock", lock);
-    return this.#callOf(origins.get(lock)?.version === 4 ? 4 : version, resources, settings);
+    return this.#callOf(version, resources, settings);
   }
 
   /** H1: adopts a rebuilt lock, or returns its lease if this process still holds it. */
@@ -153,7 +164,14 @@ export class Operations {
       const isSame = (lease: Lease) => lease.holder === holder && lease.keys.join("\n") === keys.join("\n");
       return locker.leases().find(isSame) ?? locker.adopt({ keys, holder, fence, proposal: fence, ttlMs });
     };
-    return this.#withLocker(call, find, step);
+    return this.#withLocker(call, step, ttlMs, find);
+  }
+
+  async #release(lease: Lease): Promise<ReleaseReport> {
+    const remainingMs = lease.remainingMs();
+    const report = await lease.release();
+    if (report.outcome !== "uncertain" || remainingMs === 0) return report;
+    return this.#patience.confirmed(controlOf(lease).lock, report, remainingMs);
   }
 
   /** Returns the statistics of the failed attempts. */
@@ -161,7 +179,7 @@ export class Operations {
     const failed: ExecutionStats[] = [];
     for (let left = call.retryCount; ; left--) {
       try {
-        await lease.extend(ttlMs);
+        await this.#patience.repeating(lease.remainingMs(), () => lease.extend(ttlMs));
         return failed;
       } catch (error) {
         if (!isLockFailure(error)) throw error;
@@ -176,21 +194,19 @@ export class Operations {
   /** Converts a failure of `ask` into an `ExecutionError`. */
   async #withLocker<T>(
     call: Call,
+    step: Failure["step"],
+    duration: number,
     ask: (locker: Locker, keys: readonly string[]) => Promise<T>,
-    step: Failure["step"] = "lock",
   ): Promise<T> {
     const keys = keysOf(call.resources, () => systemEntropy.unique());
     if (!this.#explicit.db) warnOfSelect(this.#redlock.clients);
     return this.#shared.keepOpenDuring(async () => {
-      let locker: Locker | undefined;
       try {
         if (this.#hasQuit) throw new LockerClosedError();
-        locker = this.#shared.locker;
-        return await ask(locker, keys);
+        return await this.#patience.repeating(duration, () => ask(this.#shared.locker, keys));
       } catch (error) {
         if (!isLockFailure(error)) throw error;
-        // The reply comes after the nodes have undone a failed acquire, which redlock also waits for.
-        await locker?.inspect(keys[0] ?? "").catch(() => {});
+        await untilUndone(this.#shared.openLocker, keys);
         warnOfRejectedServers(error);
         const stats = this.#emitFaults(this.#statsOfError(error, call));
         throw this.#errorOf(call, step, error, Array<ExecutionStats>(attemptCountOf(call)).fill(stats));
@@ -199,7 +215,7 @@ export class Operations {
   }
 
   #statsOfError(error: Error, { resources }: Call): ExecutionStats {
-    return statsOf(this.#redlock.clients, votesInError(error, resources.length));
+    return statsOf(this.#voters, votesInError(error, resources.length));
   }
 
   #errorOf(
@@ -223,7 +239,7 @@ export class Operations {
   #lockOf(lease: Lease, duration: number, call: Call, failed: readonly ExecutionStats[] = []): Lock {
     const { resources, version, driftFactor } = call;
     if (!this.#explicit.allowEviction) warnOfEviction(lease);
-    const statsBy = (votes: VoteOf) => this.#emitFaults(statsOf(this.#redlock.clients, votes));
+    const statsBy = (votes: VoteOf) => this.#emitFaults(statsOf(this.#voters, votes));
     const last = controlOf(lease)
       .allReports()
       .then((reports) => statsBy(votesIn(reports, resources.length)));
@@ -248,4 +264,11 @@ export class Operations {
     }
     return stats;
   }
+}
+
+/** Like redlock, waits until the servers have undone a failed acquire: they reply to a read only after that. */
+async function untilUndone(locker: Locker | undefined, [key = ""]: readonly string[]): Promise<void> {
+  if (locker === undefined) return;
+  const timeout = new Promise<void>((resolve) => unlessIdle(UNDO_WAIT_MS, resolve));
+  await Promise.race([locker.inspect(key).catch(() => {}), timeout]);
 }

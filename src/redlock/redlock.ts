@@ -4,10 +4,11 @@ import { EventEmitter } from "node:events";
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { VOTE } from "../fleet/node-scripts.ts";
 import type { Keys } from "../locker/workspace.ts";
-import { type Callback as AnyCallback, nodeified } from "./callbacks.ts";
-import { type Client, databaseOf, type RedlockClient } from "./clients.ts";
+import { disposerOf, resultOf4 } from "./bluebird.ts";
+import type { Callback as AnyCallback } from "./callbacks.ts";
+import { type Client, type ClientOf4, databaseOf, type RedlockClient, votersAmong } from "./clients.ts";
 import { ExecutionError, type ExecutionResult, reworded, type Version } from "./errors.ts";
-import { Lock as AnyLock, type Loose } from "./lock.ts";
+import { Lock as AnyLock, type LockData, type Loose, origins } from "./lock.ts";
 import { Operations } from "./operations.ts";
 import type { RedlockAbortSignal, Routine } from "./routine.ts";
 import {
@@ -20,6 +21,7 @@ import {
   ttlOf,
 } from "./settings.ts";
 import { SharedLocker } from "./shared-locker.ts";
+import { warnOfSharedServers } from "./warnings.ts";
 
 type Lock = AnyLock;
 type Callback<T> = AnyCallback<T>;
@@ -52,18 +54,18 @@ export class Redlock extends EventEmitter {
   readonly #operations: Operations;
 
   /**
-   * `clients`: ioredis clients of independent servers, or one Cluster client. Each is duplicated; the duplicates end with `quit()`, or when
+   * `clients`: ioredis or node-redis 3 clients of independent servers, or one Cluster client. Each is duplicated; the duplicates end with `quit()`, or when
    * the last of the clients ends. Instances over the same clients share the duplicates, unless they have `holdfast` settings. Functions in
    * `scripts` are refused, since they would change the rules of the nodes. Throws `ConfigError` or `OptionRangeError`.
    */
   constructor(
-    clients: Iterable<RedlockClient>,
+    clients: Iterable<RedlockClient | ClientOf4>,
     settings?: Partial<Settings> & OptionsOf4 & { readonly holdfast?: HoldfastSettings },
     scripts?: { readonly [Name in ScriptName]?: string | ((script: string) => string) } | object,
   ) {
     super();
     this.on("error", () => {}); // As in redlock, a minority's errors must not crash a program without a listener.
-    const given = [...new Set(clients)];
+    const given = [...new Set(clients)] as RedlockClient[];
     if (given.length === 0) throw reworded(new ConfigError(NO_CLIENT), NO_CLIENT);
     refuseScripts({ ...settings, ...scripts });
     this.clients = new Set(given as Client[]);
@@ -71,12 +73,21 @@ export class Redlock extends EventEmitter {
     const holdfast = settings?.holdfast;
     const { driftFactor, db } = terms;
     const settingsKey = holdfast === undefined ? JSON.stringify([driftFactor, db]) : undefined;
-    const shared = SharedLocker.over(given, settingsKey, optionsOf(given, terms, holdfast));
+    const voters = votersAmong(given, db);
+    const options = optionsOf(voters, terms, holdfast);
+    const databases = voters.map((client) => db ?? databaseOf(client));
+    const shared = SharedLocker.over(given, settingsKey, { options, databases });
+    warnOfSharedServers(given);
     // Only @sesamecare-oss/redlock has a default `db`, so comparisons with redlock's settings must not see it.
     this.settings =
       db === undefined ? Object.defineProperty({ ...terms }, "db", { value: databaseOf(given[0]) }) : terms;
-    const explicit = { db: db !== undefined, allowEviction: holdfast?.allowEviction !== undefined };
-    this.#operations = new Operations(this, shared, explicit);
+    const explicit = {
+      db: db !== undefined,
+      allowEviction: holdfast?.allowEviction !== undefined,
+      nodeTimeoutMs: holdfast?.nodeTimeoutMs !== undefined,
+    };
+    this.#operations = new Operations(this, voters as Client[], shared, explicit);
+    definePropertiesOf4(this, given);
   }
 
   // Each method's last overload is that of redlock 5: `Parameters` and typed mocks see only the last.
@@ -85,24 +96,24 @@ export class Redlock extends EventEmitter {
   acquire(resources: Keys, duration: number, settings?: Partial<Settings> | Callback<Lock>): Promise<Lock>;
   acquire(resources: string[], duration: number, settings?: Partial<Settings>): Promise<Lock>;
   acquire(resources: Keys, duration: number, settings?: object): Promise<Lock> {
-    return nodeified(
-      this.#operations.acquire(versionOfCall(settings), resources, duration, settings),
-      settings,
-    );
+    const version = versionOfCall(settings);
+    return resultOf(version, this.#operations.acquire(version, resources, duration, settings), settings);
   }
 
   /** Releases the lock. Rejects with `ExecutionError` if it had already expired or been released, or if no quorum confirms. */
-  release(lock: Lock, callback?: Callback<ExecutionResult> | Partial<Settings>): Promise<ExecutionResult>;
+  release(lock: LockData, callback?: Callback<ExecutionResult> | Partial<Settings>): Promise<ExecutionResult>;
   release(lock: Lock, settings?: Partial<Settings>): Promise<ExecutionResult>;
-  release(lock: Lock, callback?: object): Promise<ExecutionResult> {
-    return nodeified(this.#operations.release(versionOfCall(callback), lock), callback);
+  release(lock: LockData, callback?: object): Promise<ExecutionResult> {
+    const version = versionOfCall(callback, lock);
+    return resultOf(version, this.#operations.release(version, lock as Lock), callback);
   }
 
   /** Extends the lock to `duration` ms from now, and resolves to the lock that replaces it. Retries while there is no quorum. */
-  extend(lock: Lock, duration: number, settings?: Callback<Lock> | Partial<Settings>): Promise<Lock>;
+  extend(lock: LockData, duration: number, settings?: Callback<Lock> | Partial<Settings>): Promise<Lock>;
   extend(lock: Lock, duration: number, settings?: Partial<Settings>): Promise<Lock>;
-  extend(lock: Lock, duration: number, settings?: object): Promise<Lock> {
-    return nodeified(this.#operations.extend(versionOfCall(settings), lock, duration, settings), settings);
+  extend(lock: LockData, duration: number, settings?: object): Promise<Lock> {
+    const version = versionOfCall(settings, lock);
+    return resultOf(version, this.#operations.extend(version, lock as Lock, duration, settings), settings);
   }
 
   /** Runs `routine` under an automatically extended lock. Rejects with its error, or with `ExecutionError` if the lock was lost. */
@@ -131,12 +142,12 @@ export class Redlock extends EventEmitter {
    * unreleased locks from `acquire` are left to expire.
    */
   quit(callback?: Callback<void>): Promise<void> {
-    return nodeified(this.#operations.quit(), callback);
+    return resultOf4(this.#operations.quit(), callback);
   }
 
   /** redlock 4's `acquire`. Its errors have redlock 4's name and messages, and `extend` updates its lock. */
   lock(resource: Keys, ttl: number, callback?: Callback<Lock>): Promise<Lock> {
-    return nodeified(this.#operations.acquire(4, resource, numeric(ttl)), callback);
+    return resultOf4(this.#operations.acquire(4, resource, numeric(ttl)), callback);
   }
 
   /** redlock 4's `acquire` with settings. */
@@ -146,7 +157,7 @@ export class Redlock extends EventEmitter {
     options: Partial<Settings>,
     callback?: Callback<Lock>,
   ): Promise<Lock> {
-    return nodeified(this.#operations.acquire(4, resource, numeric(ttl), options), callback ?? options);
+    return resultOf4(this.#operations.acquire(4, resource, numeric(ttl), options), callback ?? options);
   }
 
   /** redlock 4's alias of `acquireWithOptions`. */
@@ -160,8 +171,13 @@ export class Redlock extends EventEmitter {
   }
 
   /** redlock 4's `release`. */
-  unlock(lock: Lock, callback?: Callback<Loose>): Promise<Loose> {
-    return nodeified(this.#operations.release(4, lock), callback);
+  unlock(lock: LockData, callback?: Callback<Loose>): Promise<Loose> {
+    return resultOf4(this.#operations.release(4, lock as Lock), callback);
+  }
+
+  /** redlock 4's lock for bluebird's `Promise.using`, which releases it. `onUnlockError` gets the error of that release. */
+  disposer(resource: Keys, ttl: number, onUnlockError: (error: ExecutionError) => void = () => {}): Loose {
+    return disposerOf(this.lock(resource, ttl), (lock) => lock.unlock().catch(onUnlockError));
   }
 }
 
@@ -189,9 +205,21 @@ const SCRIPTS = Object.freeze({ acquireScript: SCRIPT, extendScript: SCRIPT, rel
 const NO_CLIENT = "Redlock must be instantiated with at least one redis client.";
 const NO_ROUTINE = "INVARIANT: routine is not a function.";
 
-/** Only redlock 4 has callbacks. */
-function versionOfCall(lastArgument: unknown): Version {
-  return typeof lastArgument === "function" ? 4 : 5;
+/** Only redlock 4 has callbacks. A lock keeps the version of the call that returned it. */
+function versionOfCall(lastArgument: unknown, lock?: LockData): Version {
+  return typeof lastArgument === "function" || origins.get(lock as Lock)?.version === 4 ? 4 : 5;
+}
+
+function resultOf<T>(version: Version, promise: Promise<T>, callback: unknown): Promise<T> {
+  return version === 4 ? resultOf4(promise, callback) : promise;
+}
+
+/** The clients and settings as redlock 4 shows them. They are not declared, because subclasses of redlock 5 may use these names. */
+function definePropertiesOf4(redlock: Redlock, servers: readonly RedlockClient[]): void {
+  const { driftFactor, retryCount, retryDelay, retryJitter } = redlock.settings;
+  for (const [name, value] of Object.entries({ servers, driftFactor, retryCount, retryDelay, retryJitter }))
+    if (!(name in redlock))
+      Object.defineProperty(redlock, name, { value, writable: true, configurable: true });
 }
 
 /** redlock 4 passes a ttl from an environment variable on to the server. */

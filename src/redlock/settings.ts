@@ -127,14 +127,24 @@ function isEndless(retryCount: number): boolean {
   return retryCount < 0 || retryCount === Infinity;
 }
 
+/**
+ * The slowest round trip that works without further settings. A longer one delays the recovery from a dead connection, which takes
+ * four times as long. patience.ts waits for a server that stalls for longer.
+ */
+const NODE_TIMEOUT_MS = 2_000;
+const CONNECT_TIMEOUT_MS_MIN = 1_000;
+
 /** redlock accepts any duration, so the user's `maxTtlMs` only sets the shortest quarantine. */
 export function optionsOf(
   clients: readonly RedlockClient[],
   { driftFactor, db }: Settings,
   { maxTtlMs: quarantineTtlMs = 60_000, allowEviction = true, ...extra }: HoldfastSettings = {},
 ): LockerOptions {
+  const ttlMs = Math.min(10_000, quarantineTtlMs);
+  const nodeTimeoutMs = extra.nodeTimeoutMs ?? Math.min(NODE_TIMEOUT_MS, ttlMs / 2);
   const terms = {
-    ttlMs: Math.min(10_000, quarantineTtlMs),
+    ttlMs,
+    connectTimeoutMs: nodeTimeoutMs > CONNECT_TIMEOUT_MS_MIN ? nodeTimeoutMs : CONNECT_TIMEOUT_MS_MIN,
     maxTtlMs: TTL_MS_MAX,
     quarantineTtlMs,
     driftFactor,
@@ -143,5 +153,5 @@ export function optionsOf(
     redlockClients: true,
     allowEviction,
   };
-  return { ...nodesOf(clients, db), ...terms, ...extra };
+  return { ...nodesOf(clients, db), ...terms, ...extra, nodeTimeoutMs };
 }

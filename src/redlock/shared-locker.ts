@@ -16,11 +16,18 @@ import { machine } from "../locker/environment.ts";
 import { Locker } from "../locker/locker.ts";
 import type { LockerOptions } from "../options/options.ts";
 import { resolveOptions } from "../options/settings.ts";
-import { isStub, type RedlockClient } from "./clients.ts";
+import { isStub, type RedlockClient, statusOf } from "./clients.ts";
+import { isOldNodeRedis } from "./old-node-redis.ts";
 import { unlimitedKinds } from "./resources.ts";
 
 /** Polling interval for reconnecting clients. */
 const POLL_MS = 250;
+
+interface LockerSetup {
+  readonly options: LockerOptions;
+  /** The database of each node. */
+  readonly databases: readonly number[];
+}
 
 /** Keyed by the first client. */
 const instances = new WeakMap<RedlockClient, SharedLocker[]>();
@@ -30,7 +37,7 @@ export class SharedLocker {
   readonly routines: OpenCalls = new OpenCalls();
   readonly #clients: readonly RedlockClient[];
   readonly #settingsKey: string;
-  readonly #options: LockerOptions;
+  readonly #setup: LockerSetup;
   #locker: Locker | undefined;
   #calls = 0;
   #isPolling = false;
@@ -39,22 +46,22 @@ export class SharedLocker {
   static over(
     clients: readonly RedlockClient[],
     settingsKey: string | undefined,
-    options: LockerOptions,
+    setup: LockerSetup,
   ): SharedLocker {
     const [first] = clients;
-    if (settingsKey === undefined || first === undefined) return new SharedLocker(clients, "", options);
+    if (settingsKey === undefined || first === undefined) return new SharedLocker(clients, "", setup);
     const others = instances.get(first) ?? [];
     const same = others.find((each) => each.#matches(clients, settingsKey));
     if (same !== undefined) return same.#openUnlessLazy();
-    const made = new SharedLocker(clients, settingsKey, options);
+    const made = new SharedLocker(clients, settingsKey, setup);
     instances.set(first, [...others, made]);
     return made;
   }
 
-  private constructor(clients: readonly RedlockClient[], settingsKey: string, options: LockerOptions) {
+  private constructor(clients: readonly RedlockClient[], settingsKey: string, setup: LockerSetup) {
     this.#clients = clients;
     this.#settingsKey = settingsKey;
-    this.#options = options;
+    this.#setup = setup;
     this.#openUnlessLazy();
     for (const client of clients) {
       client.on?.("end", () => this.#onClientEnd());
@@ -67,6 +74,11 @@ export class SharedLocker {
   get locker(): Locker {
     if (this.#haveClientsEnded() && this.#wereEndedByUser()) throw new LockerClosedError();
     return (this.#locker ??= this.#createLocker());
+  }
+
+  /** Undefined while no locker is open. */
+  get openLocker(): Locker | undefined {
+    return this.#locker;
   }
 
   /** Keeps the locker open until the call settles. */
@@ -92,13 +104,16 @@ export class SharedLocker {
   #openUnlessLazy(): this {
     if (this.#haveClientsEnded() || this.#clients.some(isStub)) return this;
     // With `lazyConnect`, a program that never locks opens no connection.
-    if (this.#clients.every(({ status }) => status === "wait")) resolveOptions(this.#options);
+    const isLazy = this.#clients.every(({ status }) => status === "wait");
+    // node-redis 3 may get its password only after this, from `auth`.
+    if (isLazy || this.#clients.some(isOldNodeRedis)) resolveOptions(this.#setup.options);
     else this.#locker ??= this.#createLocker();
     return this;
   }
 
   #createLocker(): Locker {
-    return new Locker(this.#options, { ...machine, callKinds: unlimitedKinds });
+    const { options, databases } = this.#setup;
+    return new Locker(options, { ...machine, callKinds: unlimitedKinds, databases });
   }
 
   #matches(clients: readonly RedlockClient[], settingsKey: string): boolean {
@@ -110,7 +125,7 @@ export class SharedLocker {
   }
 
   #haveClientsEnded(): boolean {
-    return this.#clients.every((client) => client.status === "end" || wasEndedWhileReconnecting(client));
+    return this.#clients.every((client) => statusOf(client) === "end" || wasEndedWhileReconnecting(client));
   }
 
   /** After `quit` or `disconnect`, a client's `retryAttempts` is 0. After it gave up reconnecting, it is not. */

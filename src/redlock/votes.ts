@@ -11,14 +11,14 @@ import { type ExecutionStats, ResourceLockedError } from "./errors.ts";
 export type VoteOf = (index: number) => "for" | Error | undefined;
 
 /** Clients have passwords, and logs print errors with their statistics. The votes are getters, which `inspect` does not call. */
-export function statsOf(clients: ReadonlySet<Client>, voteOf: VoteOf): ExecutionStats {
+export function statsOf(clients: readonly Client[], voteOf: VoteOf): ExecutionStats {
   const [votesFor, votesAgainst] = [new Set<Client>(), new Map<Client, Error>()];
-  [...clients].forEach((client, index) => {
+  clients.forEach((client, index) => {
     const vote = voteOf(index);
     if (vote === "for") votesFor.add(client);
     else if (vote !== undefined) votesAgainst.set(client, vote);
   });
-  const sizes = { membershipSize: clients.size, quorumSize: quorumOf(clients.size) };
+  const sizes = { membershipSize: clients.length, quorumSize: quorumOf(clients.length) };
   const stats = {
     ...sizes,
     get votesFor() {

@@ -5,8 +5,8 @@ import { type NodeReport, QuorumUnreachableError } from "../errors.ts";
 import { mayEvict } from "../fleet/node-status.ts";
 import { RedisNode } from "../fleet/redis-node.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
-import { printable } from "../text.ts";
-import { databaseOf, type RedlockClient } from "./clients.ts";
+import { counted, printable } from "../text.ts";
+import { databaseOf, type RedlockClient, selectedDatabaseOf, serverCountOf } from "./clients.ts";
 
 const warned = new Set<string>();
 
@@ -29,6 +29,16 @@ export function warnOfEviction(lease: Lease): void {
   }
 }
 
+export function warnOfSharedServers(clients: readonly RedlockClient[]): void {
+  const servers = serverCountOf(clients);
+  if (servers === clients.length) return;
+  warnOnce(
+    "shared",
+    `${clients.length} clients lead to ${counted(servers, "server")}, so the failure of one server costs several votes. ` +
+      "In production, give each client a server of its own, or give only one client",
+  );
+}
+
 /** These servers reply, so redlock would have locked on them. Without a warning, the error would look like contention. */
 export function warnOfRejectedServers(error: Error): void {
   if (error instanceof QuorumUnreachableError && error.nodes.some(isRejected))
@@ -43,8 +53,7 @@ function isRejected({ reason }: NodeReport): boolean {
 export function warnOfSelect(clients: Iterable<RedlockClient>): void {
   for (const client of clients) {
     const configured = databaseOf(client);
-    const { condition } = client as { readonly condition?: { readonly select?: unknown } };
-    const selected = Number(condition?.select ?? configured);
+    const selected = selectedDatabaseOf(client);
     if (selected === configured) continue;
     warnOnce(
       "select",

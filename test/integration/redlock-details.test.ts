@@ -99,7 +99,11 @@ describe("what each try came to", () => {
 
   test("an extension that too few nodes answer is tried again, and tells of every try", async () => {
     const cluster = await servers(3);
-    const redlock = over(clientsOf(cluster), { retryCount: 10, retryDelay: 100, retryJitter: 0 });
+    const redlock = over(clientsOf(cluster), {
+      retryCount: -1,
+      retryDelay: 100,
+      holdfast: { nodeTimeoutMs: 250 },
+    });
     const lock = await redlock.acquire(["a"], 20_000);
     const told = faultsTold(redlock);
     for (const node of cluster.nodes.slice(1)) node.pause();

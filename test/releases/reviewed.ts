@@ -13,8 +13,8 @@ const AS_IN_REDLOCK: readonly Reviewed[] = [
   ...[
     "default is not what it was: Target signature provides too few",
     "ExecutionError is not what it was: Type 'RedlockClient'",
-    "default.release is not what it was: Type 'LockOrigin'",
     "default of a program's own is not what it was: Type '\"scripts\"'",
+    "default of a program's own is not what it was: Type '\"disposer\"'",
     "ExecutionResult is not what it was: Property 'start'",
   ].map((what) => ({ promise: `holdfast/redlock: ${what}`, reason: TYPES_OF_REDLOCK })),
 ];

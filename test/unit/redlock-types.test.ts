@@ -70,6 +70,13 @@ test("typed mocks", async () => {
   expect((await redlock.acquire(["a"], 1_000, settings)).resources).toEqual(["a"]);
 });
 
+test("release takes an object literal without a cast", async () => {
+  const redlock = service();
+  const lock = { resources: ["a"], value: "value", expiration: Date.now() };
+  await (redlock as Redlock).release(lock);
+  expect(redlock.released).toEqual(["a"]);
+});
+
 test("clients, scripts and statistics", () => {
   const { clients, scripts } = service();
   const [client] = [...clients] as [Redis | Cluster];
