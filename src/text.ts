@@ -105,10 +105,13 @@ function latency({ latencyMs }: Answer): string {
   return latencyMs === undefined ? "" : ` (${latencyMs.toFixed(1)} ms)`;
 }
 
+const SENTINEL_REFUSED = /\bSentinel \S+: [^;]*ECONNREFUSED/;
+
 export function doesRedisRun(details: readonly string[]): string {
-  const refused = details.filter((detail) => detail.includes("ECONNREFUSED")).length;
-  if (refused === 0) return "";
-  return refused === 1 ? "Is Redis running at that address?" : "Is Redis running at those addresses?";
+  const refused = details.filter((detail) => detail.includes("ECONNREFUSED"));
+  if (refused.length === 0) return "";
+  if (refused.every((detail) => SENTINEL_REFUSED.test(detail))) return "Are enough of the Sentinels running?";
+  return refused.length === 1 ? "Is Redis running at that address?" : "Is Redis running at those addresses?";
 }
 
 export const QUARANTINE_ADVICE: string =

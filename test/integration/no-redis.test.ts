@@ -1,6 +1,7 @@
 /** Without a running Redis, a new user gets a hint at once, and an error about the server rather than about votes. */
 import { expect, test } from "vitest";
 
+import { createLocker } from "../../src/index.ts";
 import { freePort } from "../../src/lab/chaos/machine/ports.ts";
 import { runScript } from "../harness/program.ts";
 
@@ -34,4 +35,10 @@ test("a warning asks whether Redis runs there while the call still waits", async
   );
   expect(refusal).toMatch(/\nIs Redis running at that address\?\ncode: QUORUM_UNREACHABLE$/);
   expect(refusal).not.toMatch(/vote/);
+});
+
+test("if Sentinels refuse the connection, the error asks about them", async () => {
+  const sentinels = [{ host: "127.0.0.1", port: await freePort() }];
+  await using locker = createLocker({ mode: "single", nodes: [{ sentinels, name: "locks" }] });
+  await expect(locker.tryAcquire("invoice:42")).rejects.toThrow(/\nAre enough of the Sentinels running\?\n/);
 });
