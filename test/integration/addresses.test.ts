@@ -157,6 +157,27 @@ describe("TLS behind a Sentinel that announces an address", () => {
     expect(await locks(node(first.port, map))).toBe("locked");
     expect([...first.names, ...second.names]).toEqual(["localhost", "localhost"]);
   });
+
+  test("a reader of the command line retries until a Sentinel replies", async () => {
+    const [first, second] = [await tlsProxy(sentinel.port), await tlsProxy(server.port)];
+    const given = options(1, { [`127.0.0.1:${server.port}`]: { host: "127.0.0.1", port: second.port } });
+    const client = clientOf(given, { sentinelRetryStrategy: () => 10, commandTimeout: 60_000 });
+    cleanUp(() => client.disconnect());
+    const reply = client.ping();
+    expect(String(await once(client, "error"))).toContain("All sentinels are unreachable");
+    client.on("error", () => {}).options.sentinels?.push({ host: "localhost", port: first.port });
+    expect(await reply).toBe("PONG");
+  });
+
+  test("the command line sends the name, and skips a Sentinel that is down", async () => {
+    const host = "127.0.0.2";
+    const [first, second] = [await tlsProxy(sentinel.port), await tlsProxy(server.port, host)];
+    const given = options(first.port, { [`127.0.0.1:${server.port}`]: { host, port: second.port } });
+    const client = clientOf({ ...given, sentinels: [{ host: "127.0.0.1", port: 1 }, ...given.sentinels] });
+    cleanUp(() => client.disconnect());
+    expect(await client.info("server")).toContain(`tcp_port:${server.port}`);
+    expect([...first.names, ...second.names]).toEqual(["localhost", "localhost"]);
+  });
 });
 
 test("the command line sends the host name", async () => {

@@ -3,9 +3,10 @@ import { Redis, type RedisOptions } from "ioredis";
 
 import { messageOf } from "../../text.ts";
 import type { NodeInput } from "../../index.ts";
-import { addressOf } from "../../redis/client-options.ts";
+import { addressOf, type ServerOptions } from "../../redis/client-options.ts";
 import { isClient, optionsIn } from "../../redis/ioredis-dialler.ts";
 import { withServerName } from "../../redis/server-name.ts";
+import { TlsSentinelConnector, usesTlsWithSentinels } from "./tls-sentinel-connector.ts";
 
 /** A node that takes longer for one command counts as unreachable. */
 export const TIMEOUT_MS = 2_000;
@@ -28,9 +29,14 @@ export function clientOf(input: NodeInput, more: RedisOptions = {}): Redis {
   } satisfies RedisOptions;
   if (typeof input === "string") return clientOf(optionsIn(input), more);
   const given: RedisOptions = isClient(input) ? input.options : input;
-  // Behind Sentinels, ioredis chooses the host.
-  const ours = { ...profile, ...(!given.sentinels && withServerName(given)) };
+  const ours = { ...profile, ...serverNaming(given) };
   return isClient(input) ? (input.duplicate(ours) as Redis) : new Redis({ ...input, ...ours } as object);
+}
+
+/** The options that send the TLS server name. */
+function serverNaming(given: RedisOptions): ServerOptions {
+  if (usesTlsWithSentinels(given)) return { Connector: TlsSentinelConnector };
+  return given.sentinels ? {} : withServerName(given);
 }
 
 /** The node's address without credentials, or `sentinel:NAME`. */
