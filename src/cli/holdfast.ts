@@ -144,7 +144,8 @@ commands
 ${COMMANDS.map(({ name, summary }) => `  ${name.padEnd(width)}  ${summary}`).join("\n")}
 
 your Redis servers, in the order of precedence
-  --nodes URL,URL,URL   redis:// or rediss://; one URL: single, more: quorum
+  --nodes URL,URL,URL   redis:// or valkey://, with TLS rediss:// or valkeys://
+                        one URL: single, more: quorum
   --mode MODE           quorum, single or cluster, whatever the number of nodes
   --ttl 10s             the lock expires after this time unless it is extended
   environment           HOLDFAST_NODES, HOLDFAST_MODE, HOLDFAST_TTL_MS and the
