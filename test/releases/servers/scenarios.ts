@@ -46,6 +46,34 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     await (await theirs.acquire(PATIENT)).release();
   },
 
+  async "never exceed a semaphore's limit with several permits at once"({ key, one, other, buildOf }) {
+    const [today, released] = buildOf("one") === "today" ? [one, other] : [other, one];
+    const [ours, theirs] = [today.semaphore(key, { permits: 4 }), released.semaphore(key, { permits: 4 })];
+    const three = await ours.acquire({ ...PATIENT, permits: 3 });
+    const last = await theirs.acquire(PATIENT);
+    expect(await theirs.tryAcquire()).toBeUndefined();
+    await three.release();
+    expect(await ours.tryAcquire({ permits: 4 })).toBeUndefined();
+    await last.release();
+
+    let inUse = 0;
+    const work = async (semaphore: typeof ours, permits: number, options: object): Promise<void> => {
+      for (let round = 0; round < 5; round++) {
+        const lease = await semaphore.acquire({ ...PATIENT, ...options });
+        expect((inUse += permits)).toBeLessThanOrEqual(4);
+        // A round trip, so that the holders overlap.
+        await lease.extend();
+        inUse -= permits;
+        await lease.release();
+      }
+    };
+    await Promise.all([
+      ...[2, 3, 4].map((permits) => work(ours, permits, { permits })),
+      ...[1, 1, 1].map((permits) => work(theirs, permits, {})),
+      work(theirs, 4, { all: true }),
+    ]);
+  },
+
   async "follow each other as leaders"({ key, one, other }) {
     const resign = new AbortController();
     let begin: (term: number) => void = () => {};
