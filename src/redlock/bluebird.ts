@@ -4,7 +4,7 @@ import { type Callback, nodeified } from "./callbacks.ts";
 type ErrorClass = abstract new (...args: never[]) => unknown;
 type Handler = ((value: never) => unknown) | null | undefined;
 
-export class PromiseOf4<T> extends Promise<T> {
+class PromiseOf4<T> extends Promise<T> {
   /** Also takes error classes before the handler, and then handles only their errors. */
   override catch<Caught = never>(...args: unknown[]): Promise<T | Caught> {
     const handler = args.pop() as (error: unknown) => Caught;
