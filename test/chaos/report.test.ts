@@ -17,7 +17,7 @@ import type { ReportedScenario } from "../../src/lab/chaos/result.ts";
 import { runIn } from "../../src/lab/chaos/runner.ts";
 import { SCENARIOS } from "../../src/lab/chaos/scenarios/index.ts";
 import { SimulatedWorld, simulationObstacleTo } from "../../src/lab/chaos/simulated/simulated-world.ts";
-import { entriesOf, SCRIPTS, verdictInWords, verdictsOn } from "../../src/lab/chaos/compare/comparison.ts";
+import { entriesOf, SCRIPTS, describeVerdict, verdictsOn } from "../../src/lab/chaos/compare/comparison.ts";
 import { tableAsMarkup, tablesOf } from "../../src/lab/chaos/compare/table.ts";
 import { recordOf } from "../../src/lab/chaos/record.ts";
 import { runVerdictOf } from "../../src/lab/chaos/run-verdict.ts";
@@ -178,7 +178,7 @@ function comparisonPage(about: ReportAbout): string {
   );
   return reportOf(
     played.map(({ result }) => result),
-    { ...about, verdicts: locks.map(verdictInWords) },
+    { ...about, verdicts: locks.map(describeVerdict) },
     verdict,
     tables,
   );

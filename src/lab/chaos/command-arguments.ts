@@ -118,7 +118,7 @@ const ONLY_FOR_RUNS = [
 ] as const;
 
 /** Mutually exclusive options. */
-const RIVALS: readonly (readonly [Option, Option])[] = [
+const CONFLICTS: readonly (readonly [Option, Option])[] = [
   ["worker", "program"],
   ...NOT_FOR_APPLICATIONS.flatMap((option) => [[option, "worker"] as const, [option, "program"] as const]),
   ...ONLY_FOR_RUNS.map((option) => [option, "list"] as const),
@@ -167,19 +167,19 @@ export function argumentsIn(args: readonly string[]): Arguments {
   const repeated = repeatedFlag(flags, ["adapter", "fail-if"]);
   if (repeated !== undefined) throw new UsageError(repeated);
   refuseEmpty(values);
-  refuseIdle({ ...values, program });
+  refuseIneffectiveOptions({ ...values, program });
   const isApplication = (program ?? values.worker) !== undefined;
   const { only, minutes, round, concurrency, nodes, scenarios: file } = values;
   const judgesLocks = values.compare && positionals.length === 0;
   const names = only?.split(",");
-  refuseIdleValues(values, names, judgesLocks);
+  refuseIneffectiveValues(values, names, judgesLocks);
   return {
     ...values,
-    ...(judgesLocks ? comparedIn(names, values.adapter) : { locks: [], scripts: [] }),
+    ...(judgesLocks ? parseComparison(names, values.adapter) : { locks: [], scripts: [] }),
     baseline: ifGiven(values.baseline, (path) => orUsage(() => summaryIn(path).scenarios, "baseline")),
     only,
     out: values.out,
-    ...applicationIn({ ...values, program }),
+    ...parseApplication({ ...values, program }),
     scenarios: file === undefined && !judgesLocks && !isApplication ? namedIn(SCENARIOS, names) : [],
     file,
     judgesLocks,
@@ -192,7 +192,7 @@ export function argumentsIn(args: readonly string[]): Arguments {
     seed: values.seed ?? drawnSeed(),
     timeLimitMs: ifGiven(values["time-limit"], (text) => orUsage(() => spanIn(text), "time-limit")),
     limits: values["fail-if"].map((text) => orUsage(() => limitIn(text), "fail-if")),
-    compare: runsIn(values.compare, positionals, values),
+    compare: parseRunFolders(values.compare, positionals, values),
   };
 }
 
@@ -205,11 +205,11 @@ function refuseEmpty(given: Given): void {
 }
 
 /** An option is obeyed or refused. */
-function refuseIdle(given: Given): void {
+function refuseIneffectiveOptions(given: Given): void {
   const has = (option: Option) => isGiven(given[option]);
   const named = (option: Option) => (option === "program" ? "a command after --" : `--${option}`);
   if (given.program !== undefined && !has("program")) throw new UsageError("a command must follow --");
-  for (const [one, other] of RIVALS)
+  for (const [one, other] of CONFLICTS)
     if (has(one) && has(other))
       throw new UsageError(`${named(one)} has no effect with ${named(other)}: give one of them`);
   if (has("program") || has("worker")) return;
@@ -219,7 +219,11 @@ function refuseIdle(given: Given): void {
 }
 
 /** Options whose effect depends on the value or absence of another one. */
-function refuseIdleValues(given: Given, only: readonly string[] | undefined, judgesLocks: boolean): void {
+function refuseIneffectiveValues(
+  given: Given,
+  only: readonly string[] | undefined,
+  judgesLocks: boolean,
+): void {
   if (isGiven(given.adapter) && !judgesLocks) throw new UsageError("--adapter needs --compare");
   const names = only ?? [];
   const twice = names.find((name, index) => names.indexOf(name) < index);
@@ -231,7 +235,7 @@ function refuseIdleValues(given: Given, only: readonly string[] | undefined, jud
     throw new UsageError("--concurrency has no effect with --round, which runs one scenario: add --minutes");
 }
 
-function applicationIn(
+function parseApplication(
   given: Pick<ApplicationFlags, "program"> &
     Partial<Record<"worker" | "check" | "topology" | "copies", string>>,
 ): ApplicationFlags {
@@ -245,7 +249,7 @@ function applicationIn(
 }
 
 /** In a comparison, --only names locks, scenarios or both. */
-function comparedIn(
+function parseComparison(
   only: readonly string[] = [],
   adapters: readonly string[],
 ): Pick<Arguments, "locks" | "scripts"> {
@@ -276,7 +280,11 @@ function isGiven(value: unknown): boolean {
   return Array.isArray(value) ? value.length > 0 : value !== undefined && value !== false;
 }
 
-function runsIn(isWanted: boolean, positionals: readonly string[], others: Given): Arguments["compare"] {
+function parseRunFolders(
+  isWanted: boolean,
+  positionals: readonly string[],
+  others: Given,
+): Arguments["compare"] {
   const [before, after, ...more] = positionals;
   if (!isWanted && before !== undefined)
     throw new UsageError(

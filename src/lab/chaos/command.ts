@@ -37,7 +37,7 @@ async function run(given: Arguments, output: CommandOutput): Promise<number> {
   if (given.compare !== undefined) return compareRuns(given.compare, given, output);
   const application = (given.program ?? given.worker) === undefined ? undefined : new Application(given);
   const args = { ...given, scenarios: await scenariosOf(given, application) };
-  if (!args.list) return play(args, application, output);
+  if (!args.list) return runAndReport(args, application, output);
   const listed = (args.judgesLocks ? args.scripts : args.scenarios).map(({ name, title }) => ({
     name,
     title,
@@ -62,7 +62,7 @@ async function scenariosOf(
 }
 
 /** What differs in a run that tests a user's application. */
-function applicationTerms(args: Arguments, application: Application | undefined) {
+function applicationOptions(args: Arguments, application: Application | undefined) {
   const own = args.scenarios.filter(isApplication);
   const lacksCheck = own.some(({ expect }) => expect.check === undefined);
   const isBuiltIn = application !== undefined && args.file === undefined;
@@ -79,7 +79,7 @@ function applicationTerms(args: Arguments, application: Application | undefined)
   };
 }
 
-async function play(
+async function runAndReport(
   args: Arguments,
   application: Application | undefined,
   output: CommandOutput,
@@ -89,7 +89,7 @@ async function play(
   const commandFor = hasNames ? (only: string) => repeatCommand({ ...args, only }, output.name) : undefined;
   const terms = {
     ...args,
-    ...applicationTerms(args, application),
+    ...applicationOptions(args, application),
     out: args.out ?? DEFAULT_OUT,
     title: titleOf(args),
     command,
@@ -98,7 +98,7 @@ async function play(
   using reported = new ReportedRun(terms, output);
   const { signal } = reported;
   if (!args.judgesLocks) {
-    await reported.play(chosen(args, signal), args.concurrency);
+    await reported.play(selectScenarios(args, signal), args.concurrency);
     return reported.finish().code;
   }
   const contestants = await Promise.all(
@@ -146,13 +146,13 @@ function titleOf({ minutes, judgesLocks, file, program, worker }: Arguments): st
   return minutes === undefined ? "Chaos suite" : `Random chaos, ${minutes} min`;
 }
 
-function chosen(
+function selectScenarios(
   { scenarios, minutes, round, seed, simulated }: Arguments,
   over: AbortSignal,
 ): Iterable<Scenario | OwnScenario> {
   if (minutes !== undefined) {
     const drawn = rounds(seed, round ?? 1, performance.now() + minutes * 60_000, over);
-    return simulated ? simulable(drawn) : drawn;
+    return simulated ? onlySimulatable(drawn) : drawn;
   }
   return round === undefined ? scenarios : [drawScenario(seed, round)];
 }
@@ -163,7 +163,7 @@ function* rounds(seed: string, first: number, end: number, over: AbortSignal): G
 }
 
 /** Most random scenarios need real servers. */
-function* simulable(scenarios: Iterable<Scenario>): Generator<Scenario> {
+function* onlySimulatable(scenarios: Iterable<Scenario>): Generator<Scenario> {
   for (const scenario of scenarios) if (simulationObstacleTo(scenario) === undefined) yield scenario;
 }
 

@@ -3,15 +3,15 @@ import { eventsOf, type History, leasesOf } from "../history/history.ts";
 import type { Span } from "../history/spans.ts";
 import type { World } from "./world.ts";
 
-type Scene = Pick<World, "clients" | "elsewhere" | "exits" | "lastErrors">;
+type Observations = Pick<World, "clients" | "elsewhere" | "exits" | "lastErrors">;
 
 /** A fault without a duration, such as a restart, is taken to last this long. */
-const MOMENT_MS = 1_000;
+const INSTANT_FAULT_MS = 1_000;
 
 /** Undefined if it was tested. `unplaced`: why a fault could not be placed. */
 export function whyUntested(
   history: History,
-  scene: Scene,
+  scene: Observations,
   unplaced: string | undefined,
 ): string | undefined {
   if (eventsOf(history, "acquired").length === 0)
@@ -28,7 +28,7 @@ export function whyUntested(
   return absent && `${absent} never asked for a lock: it ${scene.exits.get(absent)?.at(-1)}`;
 }
 
-function causeOfNoLock(history: History, { elsewhere, exits, lastErrors }: Scene): string {
+function causeOfNoLock(history: History, { elsewhere, exits, lastErrors }: Observations): string {
   if (elsewhere.size > 0)
     return `, but on ${[...elsewhere].join(", ")}; create the locker from loadConfig(), or from HOLDFAST_NODES`;
   const [exit] = [...exits.values()].map((all) => all.at(-1));
@@ -38,7 +38,7 @@ function causeOfNoLock(history: History, { elsewhere, exits, lastErrors }: Scene
 }
 
 /** What a run that passes did not cover. */
-export function gapsOf({ elsewhere, exits }: Scene): string[] {
+export function coverageWarnings({ elsewhere, exits }: Observations): string[] {
   const all = [...exits.values()].flat();
   return [
     ...(elsewhere.size > 0 ? [`its locks on ${[...elsewhere].join(", ")} were not tested`] : []),
@@ -53,7 +53,7 @@ function faultTime(history: History): Span | undefined {
   const [from, last] = [faults[0]?.at, faults.at(-1)?.at];
   if (from === undefined || last === undefined) return undefined;
   const repairs = eventsOf(history, "condition").filter(({ at, isOn }) => at > from && !isOn);
-  return { from, to: Math.max(last, from + MOMENT_MS, repairs.at(-1)?.at ?? from) };
+  return { from, to: Math.max(last, from + INSTANT_FAULT_MS, repairs.at(-1)?.at ?? from) };
 }
 
 /** When a client held a lock or waited for one. */

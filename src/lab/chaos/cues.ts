@@ -4,7 +4,7 @@ import { clientOf } from "./journal.ts";
 import type { Cue } from "./scenario.ts";
 import { type EventCue, type Interception, Untested, type WireCue, type World } from "./world.ts";
 
-const LOOK_MS = 100;
+const POLL_MS = 100;
 /** Steps of the golden ratio spread any number of catches evenly over a hold. */
 const GOLDEN = 0.618;
 
@@ -28,7 +28,7 @@ export class Cues {
     if ("node" in cue) return this.#intercept(cue, ms);
     if ("primary" in cue) return this.#world.untilPrimary(cue.primary).then(() => undefined);
     const happening =
-      cue.has === "every node" ? this.#hasEveryNode(cue.client, ms) : this.#happens(cue, place);
+      cue.has === "every node" ? this.#awaitLockOnEveryNode(cue.client, ms) : this.#awaitEvent(cue, place);
     try {
       await this.#within(happening, ms, cue.client, `client ${cue.client} has ${cue.has}`);
     } catch (error) {
@@ -53,11 +53,11 @@ export class Cues {
     return trap;
   }
 
-  async #hasEveryNode(client: number, ms: number): Promise<void> {
+  async #awaitLockOnEveryNode(client: number, ms: number): Promise<void> {
     const end = this.#world.now() + ms;
     const isOwn = (holder: string | undefined) => holder !== undefined && clientOf(holder) === `c${client}`;
     while (this.#world.now() < end && !(await this.#world.holders()).every(isOwn))
-      await this.#world.sleep(LOOK_MS);
+      await this.#world.sleep(POLL_MS);
   }
 
   async #intercept(cue: WireCue, ms: number): Promise<Interception> {
@@ -75,7 +75,7 @@ export class Cues {
     return interception;
   }
 
-  #happens({ client, has, times = 1 }: EventCue, place: number): Promise<void> {
+  #awaitEvent({ client, has, times = 1 }: EventCue, place: number): Promise<void> {
     const { journal } = this.#world;
     const type = has === "asked" ? "acquiring" : has;
     const isIt = (event: HistoryEvent) =>

@@ -128,7 +128,7 @@ export function factsOf(fault: Fault): FaultFacts {
 }
 
 /** The fault that undoes this one; undefined if none is needed. */
-export function remedyOf(fault: Fault): Fault | undefined {
+export function repairOf(fault: Fault): Fault | undefined {
   const { undoneBy } = factsOf(fault);
   return undoneBy === undefined ? undefined : ({ ...fault, do: undoneBy } as Fault);
 }

@@ -9,7 +9,7 @@ import { lengthOf, longestFirst, type Span, without } from "../history/spans.ts"
 import { type Stall, STALL_MS } from "./machine/stalls.ts";
 
 /** The properties that are about time. */
-const TIMELY: ReadonlySet<string> = new Set(["S9", "L1", "L2", "L4"]);
+const TIMING_PROPERTIES: ReadonlySet<string> = new Set(["S9", "L1", "L2", "L4"]);
 /** One process must stall for this long to explain a 10 s timeout. */
 const LONG_MS = 1_000;
 /** Stalls must cover this share of the time a lock stayed free to explain it. */
@@ -32,13 +32,14 @@ export interface Findings {
 }
 
 /** The longest stall, if stalls may have caused every finding. */
-export function stallBehind(findings: Findings): Stall | undefined {
+export function explainingStall(findings: Findings): Stall | undefined {
   const { violations, waits, defects, history, endedAt } = findings;
   const stalls = unplannedStalls(findings);
   const overlaps = overlapsOf(history);
   const areLateClaims = overlaps.length > 0 && overlaps.every((overlap) => isLateClaim(overlap, stalls));
-  const isTimely = ({ property }: Violation) => TIMELY.has(property) || (property === "S1" && areLateClaims);
-  if (defects.length > 0 || !violations.every(isTimely)) return undefined;
+  const dependsOnTiming = ({ property }: Violation) =>
+    TIMING_PROPERTIES.has(property) || (property === "S1" && areLateClaims);
+  if (defects.length > 0 || !violations.every(dependsOnTiming)) return undefined;
   const hasWaited = waits.length > 0 || violations.some(({ property }) => property !== "S1");
   // The built-in scenarios keep the lock unavailable on purpose.
   const free = leasesOf(history).some(({ isClaim }) => isClaim) ? longestFree(history, endedAt) : undefined;
@@ -84,7 +85,7 @@ export function unplannedStalls({
     .filter((stall) => stall.to > startedAt && lengthOf(stall) >= STALL_MS);
 }
 
-export function stallInWords(stall: Stall): string {
+export function describeStall(stall: Stall): string {
   const who = stall.who === "referee" ? "" : ` (${stall.who} got no processor)`;
   return `this machine stood still for ${Math.round(lengthOf(stall))} ms${who}`;
 }

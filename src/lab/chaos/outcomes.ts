@@ -14,12 +14,12 @@ export interface Course {
 /** Describes the unmet expectations among those selected by `matters`. */
 export function unmet(course: Course, matters: (outcome: Outcome) => boolean = () => true): string[] {
   const outcomes = (course.scenario.expect.outcomes ?? []).filter(matters);
-  return outcomes.flatMap((outcome) => objectionTo(outcome, course) ?? []);
+  return outcomes.flatMap((outcome) => whyUnmet(outcome, course) ?? []);
 }
 
 /** Whether waiting longer could still satisfy it. */
-export function isPatient(outcome: Outcome): boolean {
-  return PATIENT.has(outcome.is) && !("atMost" in outcome);
+export function mayBeMetLater(outcome: Outcome): boolean {
+  return MAY_BE_MET_LATER.has(outcome.is) && !("atMost" in outcome);
 }
 
 /** Whether it is about two holders, which no stall of the machine explains. */
@@ -28,23 +28,23 @@ export function isAboutSafety(outcome: Outcome): boolean {
 }
 
 /** Whether it depends on one client getting a turn, which unfair locks leave to chance. */
-export function isLuck(outcome: Outcome): boolean {
+export function dependsOnFairness(outcome: Outcome): boolean {
   return outcome.is === "leases" && outcome.client !== undefined && outcome.atMost === undefined;
 }
 
-const PATIENT: ReadonlySet<Outcome["is"]> = new Set<Outcome["is"]>([
+const MAY_BE_MET_LATER: ReadonlySet<Outcome["is"]> = new Set<Outcome["is"]>([
   "leases",
   "refused with",
   "everybody had a turn",
   "late writes refused",
 ]);
 
-function objectionTo(outcome: Outcome, course: Course): string | undefined {
+function whyUnmet(outcome: Outcome, course: Course): string | undefined {
   switch (outcome.is) {
     case "kept":
       return notKept(`c${outcome.client}`, course);
     case "told in time":
-      return notToldInTime(`c${outcome.client}`, course);
+      return lateLossSignal(`c${outcome.client}`, course);
     case "leases":
       return wrongNumberOfLeases(outcome, course);
     case "overlap":
@@ -56,7 +56,7 @@ function objectionTo(outcome: Outcome, course: Course): string | undefined {
         return undefined;
       return `no client was refused with ${outcome.code}`;
     case "everybody had a turn":
-      return withoutTurn(course);
+      return starvedContenders(course);
     case "no lost update": {
       const { lostUpdates } = figuresOf(course.history);
       return lostUpdates === 0 ? undefined : `${lostUpdates} updates were lost`;
@@ -66,22 +66,24 @@ function objectionTo(outcome: Outcome, course: Course): string | undefined {
   }
 }
 
-function of<T extends "acquired" | "lost">({ history }: Course, type: T, client?: string) {
+function clientEvents<T extends "acquired" | "lost">({ history }: Course, type: T, client?: string) {
   return eventsOf(history, type).filter((event) => client === undefined || event.client === client);
 }
 
-function momentOf(step: number, { stepsAt }: Course): number {
+function timeOfStep(step: number, { stepsAt }: Course): number {
   return stepsAt[step - 1] ?? Infinity;
 }
 
 function notKept(client: string, course: Course): string | undefined {
-  const [lost] = of(course, "lost", client);
+  const [lost] = clientEvents(course, "lost", client);
   if (lost !== undefined) return `${client} should have kept its lease, and lost ${lost.op} (${lost.cause})`;
-  return of(course, "acquired", client).length === 0 ? `${client} never had a lease to keep` : undefined;
+  return clientEvents(course, "acquired", client).length === 0
+    ? `${client} never had a lease to keep`
+    : undefined;
 }
 
-function notToldInTime(client: string, course: Course): string | undefined {
-  const losses = of(course, "lost", client);
+function lateLossSignal(client: string, course: Course): string | undefined {
+  const losses = clientEvents(course, "lost", client);
   if (losses.length === 0) return `${client} never got a loss signal`;
   const late = losses.find(({ at, until }) => at >= until);
   return late === undefined
@@ -94,8 +96,8 @@ function wrongNumberOfLeases(
   course: Course,
 ): string | undefined {
   const who = client === undefined ? "all clients" : `c${client}`;
-  const from = afterStep === undefined ? -Infinity : momentOf(afterStep, course);
-  const leases = of(course, "acquired", client === undefined ? undefined : who);
+  const from = afterStep === undefined ? -Infinity : timeOfStep(afterStep, course);
+  const leases = clientEvents(course, "acquired", client === undefined ? undefined : who);
   const count = leases.filter(
     ({ at }) => at > from && (withinMs === undefined || at <= from + withinMs),
   ).length;
@@ -115,16 +117,16 @@ function earlyGrant(
   { afterStep, forMs }: Outcome & { is: "nothing granted" },
   course: Course,
 ): string | undefined {
-  const from = momentOf(afterStep, course);
-  const granted = of(course, "acquired").find(({ at }) => at > from && at < from + forMs);
+  const from = timeOfStep(afterStep, course);
+  const granted = clientEvents(course, "acquired").find(({ at }) => at > from && at < from + forMs);
   return granted === undefined
     ? undefined
     : `${granted.op} was granted ${(granted.at - from).toFixed(1)} ms after step ${afterStep}, expected none for ${forMs} ms`;
 }
 
-function withoutTurn(course: Course): string | undefined {
+function starvedContenders(course: Course): string | undefined {
   const { clients = 3, contenders = 10 } = course.scenario.work;
-  const turns = of(course, "acquired").length;
+  const turns = clientEvents(course, "acquired").length;
   return turns >= clients * contenders
     ? undefined
     : `${turns} of ${clients * contenders} contenders had a turn`;

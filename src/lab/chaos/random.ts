@@ -4,7 +4,7 @@
  */
 import { quorumOf } from "../../protocol/tally.ts";
 import { Prng } from "../sim/prng.ts";
-import { factsOf, isAboutNetwork, isAboutRedisCluster, remedyOf } from "./faults.ts";
+import { factsOf, isAboutNetwork, isAboutRedisCluster, repairOf } from "./faults.ts";
 import type {
   ClientFault,
   ClockFault,
@@ -114,14 +114,14 @@ function drawSteps(site: Site, prng: Prng): Step[] {
     const forMs = prng.int(500, 8_000);
     if (fault === undefined || targetsOf(fault).some((each) => at < (busyUntil.get(each) ?? 0))) continue;
     for (const target of targetsOf(fault)) busyUntil.set(target, at + durationOf(fault, forMs) + MARGIN_MS);
-    steps.push({ afterMs: at - before, fault, ...(remedyOf(fault) !== undefined && { forMs }) });
+    steps.push({ afterMs: at - before, fault, ...(repairOf(fault) !== undefined && { forMs }) });
     before = at;
   }
   return steps;
 }
 
 function durationOf(fault: Fault, forMs: number): number {
-  if (remedyOf(fault) !== undefined) return forMs;
+  if (repairOf(fault) !== undefined) return forMs;
   return "ms" in fault && factsOf(fault).passes ? (fault.ms ?? 0) : 0;
 }
 

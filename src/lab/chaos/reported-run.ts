@@ -6,7 +6,7 @@ import { resolve } from "node:path";
 import { counted, printable, printableJson } from "../../text.ts";
 import { linesOf } from "../history/history.ts";
 import { codeOfSignal, type CommandOutput, folded, orUsage, whenStopped } from "../usage.ts";
-import { type Entry, type Played, verdictInWords, verdictsOn } from "./compare/comparison.ts";
+import { type Entry, type Played, describeVerdict, verdictsOn } from "./compare/comparison.ts";
 import { tableAsMarkup, tablesOf } from "./compare/table.ts";
 import { environmentOf } from "./environment-of.ts";
 import { monotonicMs } from "./machine/monotonic.ts";
@@ -46,14 +46,14 @@ interface Comparison {
 }
 
 /** Timelines of passed scenarios in a report, and as many again of others. A long run has more histories than fit in memory. */
-const PICTURES_MAX = 80;
+const TIMELINES_MAX = 80;
 
 export class ReportedRun implements Disposable {
   readonly records: ScenarioRecord[] = [];
   readonly #terms: RunTerms;
   readonly #output: CommandOutput;
   /** With --json, standard output has nothing but the summary. */
-  readonly #say: CommandOutput["line"];
+  readonly #print: CommandOutput["line"];
   readonly about: ReportAbout;
   readonly #folder: RunFolder;
   readonly #began = monotonicMs();
@@ -61,15 +61,15 @@ export class ReportedRun implements Disposable {
   readonly #timer: NodeJS.Timeout | undefined;
   readonly #stopListening: () => void;
   /** In the planned order, with gaps. */
-  readonly #pictured: ReportedScenario[] = [];
-  #pictures = 0;
+  readonly #drawnResults: ReportedScenario[] = [];
+  #timelineCount = 0;
   #signalCode: number | undefined;
 
   constructor(terms: RunTerms, output: CommandOutput) {
     const { title, seed, command, out, json, timeLimitMs } = terms;
     this.#terms = terms;
     this.#output = output;
-    this.#say = json === true ? output.error : output.line;
+    this.#print = json === true ? output.error : output.line;
     this.about = { title, startedAt: new Date().toISOString(), seed, command, environment: environmentOf() };
     this.#folder = orUsage(() => new RunFolder(resolve(out), this.about.startedAt, seed));
     setMaxListeners(0, this.signal);
@@ -86,7 +86,7 @@ export class ReportedRun implements Disposable {
       this.#ending.abort(`${signal} ended the run`);
     });
     for (const line of [...(terms.caveat ? [terms.caveat] : []), ...(terms.notes ?? []), `seed ${seed}`])
-      this.#say(folded(printable(line)));
+      this.#print(folded(printable(line)));
   }
 
   get signal(): AbortSignal {
@@ -101,24 +101,24 @@ export class ReportedRun implements Disposable {
   play(
     scenarios: Iterable<OwnScenario>,
     concurrency?: number,
-    picturesMax: number = PICTURES_MAX,
+    timelinesMax: number = TIMELINES_MAX,
   ): Promise<void> {
     const offset = this.records.length;
     const finished = (result: ReportedScenario, index: number): void => {
       const repeat = result.verdict === "failed" ? this.#terms.commandFor?.(result.scenario.name) : undefined;
       const record = { ...recordOf(result), ...(repeat !== undefined && { repeat }) };
       this.records.push(record);
-      this.#say(progressLine(record, monotonicMs() - this.#began));
+      this.#print(progressLine(record, monotonicMs() - this.#began));
       if (result.verdict !== "not run") {
         this.#folder.history(record.name, linesOf(result.history));
-        if (this.#pictures >= (result.verdict === "passed" ? 1 : 2) * picturesMax) return;
-        this.#pictures++;
+        if (this.#timelineCount >= (result.verdict === "passed" ? 1 : 2) * timelinesMax) return;
+        this.#timelineCount++;
       }
-      this.#pictured[offset + index] = result;
+      this.#drawnResults[offset + index] = result;
     };
     const started = ({ name, title }: OwnScenario, index: number): void => {
       const place = Array.isArray(scenarios) ? `${index + 1} of ${scenarios.length}` : String(index + 1);
-      this.#say(
+      this.#print(
         folded(printable(`${elapsed(monotonicMs() - this.#began)}  ${place}, ${name}: ${title}`), INDENT),
       );
     };
@@ -145,21 +145,21 @@ export class ReportedRun implements Disposable {
     );
   }
 
-  #sayRepeats(): void {
+  #printRepeatCommands(): void {
     for (const { name, repeat } of this.records.filter((record) => record.repeat).slice(0, SHOWN_MAX))
-      this.#say(printable(`repeat ${name}: ${repeat}`));
+      this.#print(printable(`repeat ${name}: ${repeat}`));
   }
 
   /** Returns the exit code and the path of the report. */
   finish(comparison?: Comparison): { readonly code: number; readonly report: string } {
-    const [folder, about, pictured] = [this.#folder, this.about, this.#pictured.filter(Boolean)];
+    const [folder, about, pictured] = [this.#folder, this.about, this.#drawnResults.filter(Boolean)];
     const played = this.played(comparison?.entries);
     const locks = comparison && verdictsOn(played);
     const versions = played.flatMap(({ contestant, record }) =>
       record.version ? [[contestant.name, record.version]] : [],
     );
     Object.assign(about.environment, Object.fromEntries(versions));
-    const verdicts = locks?.map(verdictInWords);
+    const verdicts = locks?.map(describeVerdict);
     const tables = comparison && tablesOf(played).map((table) => tableAsMarkup(table, comparison.commandOf));
     const sums = summaryOf(this.records);
     // Asked again for each file, since a file that could not be written fails the run.
@@ -172,11 +172,11 @@ export class ReportedRun implements Disposable {
     folder.write("junit.xml", junitOf(this.records, about, verdict().checks));
     folder.write("summary.json", `${JSON.stringify(summary(), undefined, 2)}\n`);
     if (this.#terms.json === true) this.#output.line(printableJson(summary()));
-    if (verdicts === undefined) this.#say(`\n${renderTable(pictured)}`);
+    if (verdicts === undefined) this.#print(`\n${renderTable(pictured)}`);
     const lines = ["", ...(verdicts ?? summaryLines(sums)), "", verdict().headline];
-    this.#say(lines.map((line) => folded(printable(line))).join("\n"));
-    this.#sayRepeats();
-    this.#say(
+    this.#print(lines.map((line) => folded(printable(line))).join("\n"));
+    this.#printRepeatCommands();
+    this.#print(
       `report: ${report}\nthis run: ${folder.path}\nagain, with the same seed: ${printable(about.command)}`,
     );
     for (const { failure } of verdict().checks)

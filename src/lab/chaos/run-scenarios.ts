@@ -49,7 +49,7 @@ export async function runScenarios(
   await runEach(scenarios, {
     ...options,
     finished: (played, index) => {
-      const result = withoutDoubt(played);
+      const result = toPublicResult(played);
       results[index] = result;
       options.finished?.(result, index);
     },
@@ -58,7 +58,7 @@ export async function runScenarios(
 }
 
 /** The public API has only three verdicts. */
-function withoutDoubt(result: ReportedScenario): ScenarioResult {
+function toPublicResult(result: ReportedScenario): ScenarioResult {
   if (result.verdict !== "not judged") return result;
   return { verdict: "not run", scenario: result.scenario, reason: `not judged: ${result.reason}` };
 }
@@ -94,7 +94,7 @@ export async function runEach(
       if (reason === undefined && options.over?.aborted !== true) options.started?.(scenario, index);
       const result: ReportedScenario =
         reason === undefined
-          ? await judged(scenario, seed, options)
+          ? await runWithRepeats(scenario, seed, options)
           : { verdict: "not run", scenario, reason };
       reason ??= options.isLast?.(result);
       finished(result, index);
@@ -110,16 +110,20 @@ export async function runEach(
 /** How often a scenario is repeated while a busy machine prevents a verdict. */
 const REPEATS = 2;
 
-async function judged(scenario: Scenario, seed: string, options: EachOptions): Promise<ReportedScenario> {
-  const play = () => playedOnce(scenario, `${seed}/${scenario.name}`, options);
+async function runWithRepeats(
+  scenario: Scenario,
+  seed: string,
+  options: EachOptions,
+): Promise<ReportedScenario> {
+  const play = () => runOnce(scenario, `${seed}/${scenario.name}`, options);
   let result = await play();
-  const mayHelp = (last: ReportedScenario) =>
+  const shouldRepeat = (last: ReportedScenario) =>
     last.verdict === "not judged" && !(last.isUntested && isApplication(scenario));
-  for (let left = REPEATS; left > 0 && mayHelp(result); left--) result = await play();
+  for (let left = REPEATS; left > 0 && shouldRepeat(result); left--) result = await play();
   return result;
 }
 
-async function playedOnce(scenario: Scenario, seed: string, options: EachOptions): Promise<ReportedScenario> {
+async function runOnce(scenario: Scenario, seed: string, options: EachOptions): Promise<ReportedScenario> {
   const { over = new AbortController().signal } = options;
   const stage = await stageFor(scenario, seed, options);
   if (typeof stage === "string") return { verdict: "not run", scenario, reason: stage };

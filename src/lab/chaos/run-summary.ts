@@ -66,14 +66,14 @@ export function summaryLines(sums: RunSummary): string[] {
   return [
     `${tally(sums.scenarios)}; ${sums.minutes.toFixed(1)} min of scenarios`,
     `leases ${sums.leases} of ${sums.acquires} acquires, ${sums.extensions} extensions, ${sums.losses} losses`,
-    `overlap ${sums.overlapMs.toFixed(1)} ms${among(sums.overlaps)}`,
+    `overlap ${sums.overlapMs.toFixed(1)} ms${namesInParentheses(sums.overlaps)}`,
     `writes ${sums.writes}, ${sums.staleWrites} of them after a larger fence was granted: ${sums.staleWritesRefused} refused, ${sums.staleWrites - sums.staleWritesRefused} before it was used; ${sums.lostUpdates} unfenced updates lost`,
     `least margin of a loss signal ${sums.leastSignalMarginMs?.toFixed(1) ?? "–"} ms, worst unavailability ${seconds(sums.worstUnavailableMs)}, longest recovery after healing ${seconds(sums.longestRecoveryMs)}`,
     `${count} faults${count > 0 ? ": " : ""}${faults.map(([fault, times]) => `${fault} ${times}`).join(", ")}`,
   ];
 }
 
-function among(overlaps: Readonly<Record<string, number>>): string {
+function namesInParentheses(overlaps: Readonly<Record<string, number>>): string {
   const names = Object.keys(overlaps);
   return names.length === 0 ? "" : ` (${names.join(", ")})`;
 }

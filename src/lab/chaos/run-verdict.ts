@@ -47,7 +47,7 @@ export function runVerdictOf(
     ),
     ...(baseline ? [check("earlier run", "worse than the earlier run", regressions(baseline, records))] : []),
     ...[
-      { name: "complete run", failure: gap === undefined ? incompleteness(records) : undefined },
+      { name: "complete run", failure: gap === undefined ? whyIncomplete(records) : undefined },
       check("every scenario judged", "no verdict on", gap),
       check("every lock judged", "no verdict on", open?.join(", ")),
       check("complete report", "the report is incomplete", trouble),
@@ -66,7 +66,7 @@ export function runVerdictOf(
 /** An application that was not tested to the end has not failed. */
 function isUnfinished(records: readonly ScenarioRecord[], needsAll = false): boolean {
   return (
-    missingVerdicts(records, needsAll) !== undefined || (needsAll && incompleteness(records) !== undefined)
+    missingVerdicts(records, needsAll) !== undefined || (needsAll && whyIncomplete(records) !== undefined)
   );
 }
 
@@ -81,7 +81,7 @@ function tallyOfLocks(locks: readonly LockVerdict[]): string {
   return `of ${counted(locks.length, "lock")}, ${count("holds")} held, ${count("broken")} broke${open}`;
 }
 
-function incompleteness(records: readonly ScenarioRecord[]): string | undefined {
+function whyIncomplete(records: readonly ScenarioRecord[]): string | undefined {
   if (records.every(({ verdict }) => verdict.startsWith("not "))) {
     const reasons = new Set(records.flatMap(({ reasons: [first = ""] }) => first.split("; ")));
     return `no scenario could be judged: ${[...reasons].slice(0, 3).join("; ") || "there was none"}`;

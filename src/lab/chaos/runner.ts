@@ -5,11 +5,11 @@ import { CHECKERS, type Property, UNCONDITIONAL } from "../history/checkers.ts";
 import type { History } from "../history/history.ts";
 import { Prng } from "../sim/prng.ts";
 import { clusterNodeFor, isApplication } from "./cast.ts";
-import { gapsOf, whyUntested } from "./coverage.ts";
+import { coverageWarnings, whyUntested } from "./coverage.ts";
 import { Cues } from "./cues.ts";
-import { remedyOf } from "./faults.ts";
+import { repairOf } from "./faults.ts";
 import { lockerOptionsOf } from "./locker-options.ts";
-import { type Course, isAboutSafety, isLuck, isPatient, unmet } from "./outcomes.ts";
+import { type Course, isAboutSafety, dependsOnFairness, mayBeMetLater, unmet } from "./outcomes.ts";
 import { LockWatch } from "./lock-watch.ts";
 import { longestFree, STARVED_MS } from "../history/overlaps.ts";
 import { duration } from "./report/words.ts";
@@ -24,10 +24,10 @@ import { messageOf } from "../../text.ts";
 const CUE_MS = 10_000;
 const AFTER_MS = 300;
 /** A user's lock may fail only after the repair, when a resumed holder releases another client's lock. */
-const OWN_MS = 1_000;
+const USER_WORK_MS = 1_000;
 /** The extra time, after the end of the scenario, in which its expectations may still come true. */
-const LATE_MS = 10_000;
-const LOOK_MS = 100;
+const EXPECTATION_GRACE_MS = 10_000;
+const POLL_MS = 100;
 /** Pending releases are sent again as soon as a node is back. */
 const SETTLE_MS = 2_000;
 /** Added to the recovery of a primary with replicas: two mandates, and the default `addressMoveMs`. */
@@ -37,7 +37,7 @@ const TAKE_OVER_MS = 1_000;
 /** How long an application may take to its first lock, and how often each copy may fail before it. */
 const [START_MS, FAILED_STARTS] = [30_000, 3];
 /** How long an application may take to end. */
-const REST_MS = 8_000;
+const SHUTDOWN_MS = 8_000;
 /** The expiry of a longer lock is waited for only in an application, whose run has a time limit. */
 const VALIDITY_MAX_MS = 60_000;
 
@@ -78,8 +78,8 @@ class Run {
   readonly #scenario: Scenario;
   readonly #stepsAt: number[] = [];
   /** Faults not yet repaired. */
-  readonly #standing = new Set<Fault>();
-  #undoing: Promise<void>[] = [];
+  readonly #activeFaults = new Set<Fault>();
+  #pendingRepairs: Promise<void>[] = [];
   #startedAt: number;
   #healedAt = Infinity;
   readonly #deadline: number;
@@ -108,15 +108,15 @@ class Run {
       place = world.journal.length;
     }
     await world.sleep(this.#scenario.afterMs ?? AFTER_MS);
-    await Promise.all(this.#undoing);
-    if (this.#hasOwnWork) await world.sleep(OWN_MS);
-    await this.#untilMet();
+    await Promise.all(this.#pendingRepairs);
+    if (this.#hasOwnWork) await world.sleep(USER_WORK_MS);
+    await this.#awaitExpectations();
     await world.passed();
     await this.#heal();
     if (this.#isApplication) return this.#finishApplication();
     await world.rest();
     await world.confirm(this.#recoveryMs());
-    await this.#settle();
+    await this.#recordLeftoverLocks();
   }
 
   get #hasOwnWork(): boolean {
@@ -125,20 +125,20 @@ class Run {
   }
 
   /** Gives a slow machine time to meet the expectations that can still be met. */
-  async #untilMet(): Promise<void> {
+  async #awaitExpectations(): Promise<void> {
     const { journal } = this.#world;
-    const end = this.#world.now() + LATE_MS;
-    const isMet = () => unmet(this.#course(journal.history())).length === 0;
-    while (!isMet() && this.#world.now() < end) await this.#world.sleep(LOOK_MS);
+    const end = this.#world.now() + EXPECTATION_GRACE_MS;
+    const isMet = () => unmet(this.#progress(journal.history())).length === 0;
+    while (!isMet() && this.#world.now() < end) await this.#world.sleep(POLL_MS);
   }
 
-  #course(history: History): Course {
+  #progress(history: History): Course {
     return { scenario: this.#scenario, history, stepsAt: this.#stepsAt };
   }
 
   result(seed: string): PlayedScenario {
-    const course = this.#course(this.#world.journal.history().filter(({ at }) => at < this.#healedAt));
-    const isUnlucky = this.#hasOwnWork && this.#hadNoLuck(course);
+    const course = this.#progress(this.#world.journal.history().filter(({ at }) => at < this.#healedAt));
+    const isUnlucky = this.#hasOwnWork && this.#wasStarvedByChance(course);
     const untested =
       this.#hasOwnWork && this.obstacle === undefined && !isUnlucky
         ? whyUntested(this.#world.journal.history(), this.#world, this.unplaced)
@@ -149,20 +149,20 @@ class Run {
       seed,
       startedAt: this.#startedAt,
       promises: this.#promises(),
-      waits: [...this.failures, ...unmet(course, isPatient)],
-      unmet: unmet(course, (outcome) => !isPatient(outcome) && !isAboutSafety(outcome)),
+      waits: [...this.failures, ...unmet(course, mayBeMetLater)],
+      unmet: unmet(course, (outcome) => !mayBeMetLater(outcome) && !isAboutSafety(outcome)),
       untested,
-      warnings: [...this.#warnings, ...gapsOf(this.#world)],
+      warnings: [...this.#warnings, ...coverageWarnings(this.#world)],
       doubt: this.obstacle ?? (isUnlucky ? "a client got no turn: others were always first" : undefined),
     });
   }
 
   /** Few locks are fair, so one client may get no turn by chance. */
-  #hadNoLuck(course: Course): boolean {
+  #wasStarvedByChance(course: Course): boolean {
     if (this.failures.length > 0) return this.#cues.isUnlucky;
     const free = longestFree(course.history, this.#healedAt);
     const isStarved = free === undefined || free.to - free.from >= STARVED_MS;
-    const unlucky = unmet(course, isLuck).length;
+    const unlucky = unmet(course, dependsOnFairness).length;
     return !isStarved && unlucky > 0 && unlucky === unmet(course).length;
   }
 
@@ -170,7 +170,7 @@ class Run {
     const world = this.#world;
     const { times = 1, withinMs = 0 } = step.repeat ?? {};
     const began = world.now();
-    this.#stepsAt.push(await this.#take(step, place, this.#cueMs()));
+    this.#stepsAt.push(await this.#runStep(step, place, this.#cueMs()));
     for (let taken = 1; taken < times; taken++) {
       const spentMs = world.now() - began;
       const spareMs = withinMs - spentMs - spentMs / taken;
@@ -182,7 +182,7 @@ class Run {
         return;
       }
       try {
-        await this.#take(
+        await this.#runStep(
           step,
           world.journal.length,
           Math.max(CUE_MS, Math.min(this.#cueMs(), Math.round(spareMs))),
@@ -196,7 +196,7 @@ class Run {
   }
 
   /** Resolves to the time of the fault. */
-  async #take(
+  async #runStep(
     { once, afterMs = 0, fault: given, forMs, untilExpiry }: Step,
     place: number,
     cueMs: number,
@@ -209,17 +209,17 @@ class Run {
     await this.#inflict(fault);
     const at = world.now();
     kept?.release();
-    const remedy = remedyOf(fault);
+    const repair = repairOf(fault);
     if (untilExpiry === true) {
       await this.#untilExpiry(forMs);
-      if (remedy !== undefined) await this.#inflict(remedy);
+      if (repair !== undefined) await this.#inflict(repair);
       // What a resumed holder does next must not be cut off by the next fault.
       await world.sleep(AFTER_MS);
-    } else if (forMs !== undefined && remedy !== undefined) {
-      const undoing = this.#undoLater(fault, remedy, forMs);
+    } else if (forMs !== undefined && repair !== undefined) {
+      const undoing = this.#repairLater(fault, repair, forMs);
       // `play` awaits this later; avoid an unhandled rejection until then.
       undoing.catch(() => {});
-      this.#undoing.push(undoing);
+      this.#pendingRepairs.push(undoing);
     }
     return at;
   }
@@ -232,7 +232,7 @@ class Run {
     if (this.#scenario.locker?.mode !== "cluster" || this.#slot !== undefined) return;
     const end = this.#world.now() + CUE_MS;
     // The holder has reported its lock before it froze, but the report may not have been read yet.
-    do await this.#world.sleep(LOOK_MS);
+    do await this.#world.sleep(POLL_MS);
     while (this.#locks.keyOf(this.#holder) === undefined && this.#world.now() < end);
     this.#slot = slotOf(this.#locks.keyOf(this.#holder) ?? "");
   }
@@ -259,7 +259,7 @@ class Run {
   /** Waits until the caught holder's locks have expired and other clients have had their turn, but no longer than `limitMs`. */
   async #untilExpiry(limitMs = Infinity): Promise<void> {
     const world = this.#world;
-    await world.sleep(LOOK_MS);
+    await world.sleep(POLL_MS);
     const leftMs = Math.max(0, this.#locks.expiryOf(this.#holder) - world.now());
     if (leftMs > limitMs)
       this.#warnings.add(`the fault ended after ${duration(limitMs)}, before the lock had expired`);
@@ -277,10 +277,10 @@ class Run {
   }
 
   /** Resolves to whether a lock was granted or extended after `since`. */
-  async #locksAgain(since: number, ms: number, isHopeless = () => false): Promise<boolean> {
+  async #awaitGrant(since: number, ms: number, isHopeless = () => false): Promise<boolean> {
     const end = this.#world.now() + ms;
     while (this.#locks.grantedAt <= since && this.#world.now() < end && !isHopeless())
-      await this.#world.sleep(LOOK_MS);
+      await this.#world.sleep(POLL_MS);
     return this.#locks.grantedAt > since;
   }
 
@@ -290,49 +290,49 @@ class Run {
     const keepsFailing = (client: string) => (exits.get(client)?.length ?? 0) >= FAILED_STARTS;
     const isHopeless = () =>
       defects.length > 0 || clients.every(keepsFailing) || (elsewhere.size > 0 && this.#world.now() > end);
-    if (!(await this.#locksAgain(-Infinity, START_MS, isHopeless))) throw new Untested("it took no lock");
-    await this.#world.sleep(OWN_MS);
+    if (!(await this.#awaitGrant(-Infinity, START_MS, isHopeless))) throw new Untested("it took no lock");
+    await this.#world.sleep(USER_WORK_MS);
   }
 
   /** An application may have no work left, so only a refusal shows that it has not recovered. */
   async #finishApplication(): Promise<void> {
     const world = this.#world;
     const ms = Math.round(this.#recoveryMs());
-    if (await this.#locksAgain(this.#healedAt, ms)) await world.sleep(OWN_MS);
+    if (await this.#awaitGrant(this.#healedAt, ms)) await world.sleep(USER_WORK_MS);
     else if (this.#locks.refusedAt > this.#healedAt + ms / 2)
       this.failures.push(`no client got a lock within ${ms} ms after everything was repaired`);
     else this.#warnings.add("it took no lock after the repair, so its recovery was not tested");
     // A turn that waits for a lock without a limit never ends.
-    await Promise.race([world.rest(), world.sleep(REST_MS)]);
+    await Promise.race([world.rest(), world.sleep(SHUTDOWN_MS)]);
   }
 
   async #inflict(fault: Fault): Promise<void> {
     await this.#world.inflict(fault);
-    if (remedyOf(fault) !== undefined) this.#standing.add(fault);
-    for (const other of this.#standing)
-      if (remedyOf(other)?.do === fault.do && covers(fault, other)) this.#standing.delete(other);
+    if (repairOf(fault) !== undefined) this.#activeFaults.add(fault);
+    for (const other of this.#activeFaults)
+      if (repairOf(other)?.do === fault.do && covers(fault, other)) this.#activeFaults.delete(other);
   }
 
-  async #undoLater(fault: Fault, remedy: Fault, ms: number): Promise<void> {
+  async #repairLater(fault: Fault, repair: Fault, ms: number): Promise<void> {
     await this.#world.sleep(ms);
-    if (this.#standing.has(fault)) await this.#inflict(remedy);
+    if (this.#activeFaults.has(fault)) await this.#inflict(repair);
   }
 
   async #heal(): Promise<void> {
-    for (const fault of Array.from(this.#standing)) {
-      const remedy = remedyOf(fault);
-      if (remedy !== undefined && this.#standing.has(fault)) await this.#inflict(remedy);
+    for (const fault of Array.from(this.#activeFaults)) {
+      const repair = repairOf(fault);
+      if (repair !== undefined && this.#activeFaults.has(fault)) await this.#inflict(repair);
     }
     this.#healedAt = this.#world.now();
     this.#world.journal.add({ at: this.#healedAt, type: "healed" });
   }
 
-  async #settle(): Promise<void> {
+  async #recordLeftoverLocks(): Promise<void> {
     const world = this.#world;
     const end = world.now() + SETTLE_MS;
     let left = await world.locksLeft();
     for (; left.length > 0 && world.now() < end; left = await world.locksLeft())
-      await world.sleep(LOOK_MS / 2);
+      await world.sleep(POLL_MS / 2);
     for (const lock of left) world.journal.add({ at: world.now(), type: "left-behind", ...lock });
   }
 
@@ -365,10 +365,10 @@ function isObserved(property: Property): boolean {
   return property !== "S5" && property !== "S8";
 }
 
-/** Whether a remedy covers all targets of a fault; a network fault without clients covers every client. */
-function covers(remedy: Targets, fault: Targets): boolean {
+/** Whether a repair covers all targets of a fault; a network fault without clients covers every client. */
+function covers(repair: Targets, fault: Targets): boolean {
   return (["nodes", "clients"] as const).every(
-    (kind) => remedy[kind] === undefined || fault[kind]?.every((target) => remedy[kind]?.includes(target)),
+    (kind) => repair[kind] === undefined || fault[kind]?.every((target) => repair[kind]?.includes(target)),
   );
 }
 

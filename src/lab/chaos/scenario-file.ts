@@ -9,7 +9,7 @@ import type { Scenario } from "./scenario.ts";
 import { defaultExportOf } from "./user-module.ts";
 
 /** Free-text fields. Other strings are normalised to a number, a boolean or a lower-case word. */
-const FREE: readonly string[] = [
+const FREE_TEXT_FIELDS: readonly string[] = [
   "name",
   "title",
   "breaks",
@@ -21,8 +21,8 @@ const FREE: readonly string[] = [
   "args",
 ];
 
-function meantBy(text: string, field: string): unknown {
-  if (FREE.includes(field)) return text;
+function parseField(text: string, field: string): unknown {
+  if (FREE_TEXT_FIELDS.includes(field)) return text;
   const value = text.trim();
   return numberIn(value) ?? flagIn(value) ?? value.toLowerCase();
 }
@@ -34,7 +34,7 @@ export async function scenariosInFile(
 ): Promise<readonly Scenario[]> {
   let list: unknown;
   try {
-    list = /\.jsonc?$/i.test(file) ? withTexts(dataInFile(file), meantBy) : await defaultExportOf(file);
+    list = /\.jsonc?$/i.test(file) ? withTexts(dataInFile(file), parseField) : await defaultExportOf(file);
   } catch (error) {
     // Drops the importing file from Node's message.
     const why = messageOf(error).replace(/ imported from .*/, "");

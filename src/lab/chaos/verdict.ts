@@ -4,7 +4,7 @@ import type { History } from "../history/history.ts";
 import { lengthOf } from "../history/spans.ts";
 import { isApplication } from "./cast.ts";
 import { figuresOf } from "./figures.ts";
-import { delayOf, stallBehind, stallInWords, unplannedStalls } from "./interference.ts";
+import { delayOf, explainingStall, describeStall, unplannedStalls } from "./interference.ts";
 import { type Overrun, overrunsOf } from "./overruns.ts";
 import { duration } from "./report/words.ts";
 import type { Figures, Moment, PlayedScenario } from "./result.ts";
@@ -30,27 +30,27 @@ export interface Observed {
   readonly warnings?: readonly string[];
 }
 
-type Scene = Pick<
+type Observations = Pick<
   World,
   "nodes" | "clients" | "journal" | "troubles" | "defects" | "stalls" | "judgesWork" | "now"
 >;
 
-export function judge(world: Scene, observed: Observed): PlayedScenario {
+export function judge(world: Observations, observed: Observed): PlayedScenario {
   const { scenario, seed, startedAt, promises, unmet = [], mistake, untested, doubt = untested } = observed;
   const [history, endedAt] = [world.journal.history(), world.now()];
   const run = { history, startedAt, endedAt, violations: check(history, promises) };
   const stalls = unplannedStalls({ ...run, stalls: world.stalls });
-  const { late, overruns } = lateWorkIn(history, world, scenario);
+  const { late, overruns } = findLateWork(history, world, scenario);
   const certain = overruns.find((each) => each.excessMs > delayOf(each.client, each, stalls));
-  const overrun = momentOf(certain ?? overruns.find(({ excessMs }) => excessMs > 0));
+  const overrun = overrunMoment(certain ?? overruns.find(({ excessMs }) => excessMs > 0));
   const worked = overrun.map(({ words }) => words);
   const waits = [...observed.waits, ...world.troubles];
   const failures = [...worked, ...waits, ...world.defects, ...unmet];
   const defects = certain === undefined ? world.defects : worked;
   const isWrong = run.violations.length + failures.length > 0;
-  const stall = isWrong ? stallBehind({ ...run, stalls, waits, defects }) : undefined;
+  const stall = isWrong ? explainingStall({ ...run, stalls, waits, defects }) : undefined;
   const isSound = run.violations.length + defects.length + world.troubles.length === 0;
-  const reason = (isSound ? doubt : undefined) ?? (stall && stallInWords(stall));
+  const reason = (isSound ? doubt : undefined) ?? (stall && describeStall(stall));
   const figures = figuresOf(history);
   return {
     ...verdictOf(isWrong, reason, untested),
@@ -76,7 +76,7 @@ function verdictOf(isWrong: boolean, reason: string | undefined, untested: strin
   return { verdict: isWrong ? "failed" : "passed" } as const;
 }
 
-function momentOf(overrun: Overrun | undefined): Moment[] {
+function overrunMoment(overrun: Overrun | undefined): Moment[] {
   if (overrun === undefined) return [];
   const { client, from, to, runningMs } = overrun;
   const words = `the worker of ${client} went on without its lock for ${duration(runningMs)} after it had expired; check the lock before each step`;
@@ -107,7 +107,7 @@ function overlapWarning({ overlapMs }: Figures, scenario: Scenario): string[] {
 }
 
 /** `overruns`: the late work that can fail the scenario. */
-function lateWorkIn(history: History, { judgesWork }: Scene, scenario: Scenario) {
+function findLateWork(history: History, { judgesWork }: Observations, scenario: Scenario) {
   const late = judgesWork ? overrunsOf(history) : [];
   return { late, overruns: isApplication(scenario) ? [] : late };
 }

@@ -67,7 +67,7 @@ export function isExpected(error: unknown): boolean {
 }
 
 /** Includes the source line that threw. */
-export function defectInWords(name: string, error: unknown): string {
+export function describeDefect(name: string, error: unknown): string {
   const [, where = ""] = /\n\s+at (.*)/.exec((error as Error | undefined)?.stack ?? "") ?? [];
   const message = error instanceof Error ? `${error.name}: ${error.message}` : String(error);
   return `the worker of ${name} failed: ${message}${where === "" || error instanceof Defect ? "" : ` (at ${where})`}`;
@@ -101,7 +101,7 @@ export function inTurns(turn: Turn, witness: { readonly locks: number }, terms: 
   return {
     begin() {
       working ??= repeat(turn, ending.signal, terms).catch((error: unknown) =>
-        defective(defectInWords(name, error)),
+        defective(describeDefect(name, error)),
       );
     },
     async end() {

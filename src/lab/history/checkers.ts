@@ -29,17 +29,17 @@ const NOISE_MS = 0.001;
 
 export const CHECKERS: Readonly<Record<Property, Checker>> = {
   S1: noOverlap,
-  S2: laterIsLarger,
-  S3: neverTheSameFence,
+  S2: fencesIncrease,
+  S3: fencesAreUnique,
   S4: noOlderWriteAfterNewer,
-  S5: quorumUntilTheEnd,
-  S6: quorumAndTime,
-  S7: othersAreUntouched,
+  S5: noSecondQuorumWhileValid,
+  S6: grantedByQuorumInTime,
+  S7: othersLocksUntouched,
   S8: extendedOnlyWhileHeld,
-  S9: nothingBehindARelease,
-  S10: silentAfterMemoryLoss,
-  S11: noClaimAfterTheEnd,
-  S12: neverTooMany,
+  S9: noLockAfterRelease,
+  S10: quarantineAfterDataLoss,
+  S11: notHeldAfterExpiry,
+  S12: permitsNotExceeded,
   L1: acquiredAfterHealing,
   L2: (history) => slowGrants(history, "L2"),
   L4: (history) => slowGrants(history, "L4"),
@@ -62,7 +62,7 @@ function noOverlap(history: History): Violation[] {
 }
 
 /** Tracks the highest-ranked conflicting lease per key: writers conflict with all leases, readers only with writers. */
-class Rivals {
+class ConflictingLeases {
   readonly #key: string;
   readonly #isFirst: (one: LeaseRecord, other: LeaseRecord) => boolean;
   #any: LeaseRecord | undefined;
@@ -85,10 +85,10 @@ class Rivals {
 }
 
 /** S2: a lease whose call began after another lease was acquired has a larger fence, unless both share the key. */
-function laterIsLarger(history: History): Violation[] {
+function fencesIncrease(history: History): Violation[] {
   return keysOf(history).flatMap(([key, leases]) => {
     const asked = [...leases].sort((a, b) => a.invokedAt - b.invokedAt);
-    const earlier = new Rivals(key, (one, other) => one.fence > other.fence);
+    const earlier = new ConflictingLeases(key, (one, other) => one.fence > other.fence);
     let next = 0;
     return asked.flatMap((lease) => {
       for (
@@ -107,11 +107,11 @@ function laterIsLarger(history: History): Violation[] {
 }
 
 /** S3: no two leases of a key share a fence, unless both share the key. */
-function neverTheSameFence(history: History): Violation[] {
+function fencesAreUnique(history: History): Violation[] {
   return keysOf(history).flatMap(([key, leases]) => {
-    const known = new Map<number, Rivals>();
+    const known = new Map<number, ConflictingLeases>();
     return leases.flatMap((lease) => {
-      const sameFence = known.get(lease.fence) ?? new Rivals(key, () => true);
+      const sameFence = known.get(lease.fence) ?? new ConflictingLeases(key, () => true);
       const other = sameFence.of(lease);
       sameFence.add(lease);
       known.set(lease.fence, sameFence);
@@ -141,7 +141,7 @@ function noOlderWriteAfterNewer(history: History): Violation[] {
 }
 
 /** S5: until a validity ends, too few nodes are free to give another client a quorum. */
-function quorumUntilTheEnd(history: History): Violation[] {
+function noSecondQuorumWhileValid(history: History): Violation[] {
   return eventsOf(history, "open-nodes").flatMap(({ at, op, open, quorum }) => {
     const detail = `${op}: ${open} nodes could have granted its keys to others before its end`;
     return open >= quorum ? [violation("S5", at, detail)] : [];
@@ -149,7 +149,7 @@ function quorumUntilTheEnd(history: History): Violation[] {
 }
 
 /** S6: no lease without a quorum of grants of its own attempt, and time left to use it. */
-function quorumAndTime(history: History): Violation[] {
+function grantedByQuorumInTime(history: History): Violation[] {
   const grants = new Map<string, Set<string>>();
   return history.flatMap((event) => {
     if (event.type === "vote" && isBid(event) && event.vote === "granted") {
@@ -188,7 +188,7 @@ function isBid({ request }: VoteFact): boolean {
 }
 
 /** S7: a holder loses a key only by its own release, hand-over or expiry: never by a request of another holder. */
-function othersAreUntouched(history: History): Violation[] {
+function othersLocksUntouched(history: History): Violation[] {
   return eventsOf(history, "vote").flatMap((vote) => {
     const gone = vote.readers?.before.flatMap((readers, index) =>
       readers.filter((reader) => vote.readers?.after[index]?.includes(reader) !== true),
@@ -244,7 +244,7 @@ function isTopUp({ request, vote, before, holder }: VoteFact): boolean {
 }
 
 /** S9: on a node that has executed a release of a holder, that holder never has a key again. */
-function nothingBehindARelease(history: History): Violation[] {
+function noLockAfterRelease(history: History): Violation[] {
   const released = new Set<string>();
   return history.flatMap((event) => {
     if (event.type === "left-behind") {
@@ -265,7 +265,7 @@ function nothingBehindARelease(history: History): Violation[] {
 }
 
 /** S10: a node that lost its data grants nothing until its quarantine ends. */
-function silentAfterMemoryLoss(history: History): Violation[] {
+function quarantineAfterDataLoss(history: History): Violation[] {
   const silentUntil = new Map<string, number>();
   return history.flatMap((event) => {
     if (event.type === "memory-lost") silentUntil.set(event.node, event.silentUntil);
@@ -279,7 +279,7 @@ function silentAfterMemoryLoss(history: History): Violation[] {
 }
 
 /** S11: a lease never says that it is held after its validity. */
-function noClaimAfterTheEnd(history: History): Violation[] {
+function notHeldAfterExpiry(history: History): Violation[] {
   const until = new Map<string, number>();
   return history.flatMap((event) => {
     if ("until" in event) until.set(event.op, event.until);
@@ -292,7 +292,7 @@ function noClaimAfterTheEnd(history: History): Violation[] {
 }
 
 /** S12: a semaphore never has more holders than permits. */
-function neverTooMany(history: History): Violation[] {
+function permitsNotExceeded(history: History): Violation[] {
   const permits = leasesOf(history).filter(({ semaphore }) => semaphore !== undefined);
   return [...groupedBy(permits, ({ semaphore }) => semaphore?.key ?? "")].flatMap(([key, leases]) =>
     leases.flatMap((lease) => {

@@ -19,7 +19,7 @@ export function longWaits(history: History): Wait[] {
   const pace = history.find((event): event is Pace => event.type === "pace");
   if (pace === undefined) return [];
   const events = [...history].sort((a, b) => a.at - b.at);
-  const quorate = quorateSpans(events, pace);
+  const quorate = quorumSpans(events, pace);
   return [...wantedSpans(events)].flatMap(([key, wanted]) =>
     common(common(wanted, freeSpans(events, key, pace)), quorate)
       .filter(({ from, to }) => to - from > pace.promptMs)
@@ -33,8 +33,8 @@ function hasJustReturned(quorate: readonly Span[], at: number, { at: began }: Pa
 }
 
 /** When a quorum of nodes had been healthy long enough for every client to reconnect. */
-function quorateSpans(events: History, { at, nodes, quorum, returnMs }: Pace): Span[] {
-  const unable = nodes.map((node) => unableSpans(events, node, returnMs));
+function quorumSpans(events: History, { at, nodes, quorum, returnMs }: Pace): Span[] {
+  const unable = nodes.map((node) => nonVotingSpans(events, node, returnMs));
   const bounds = [...new Set([at, ...unable.flat().flatMap(({ from, to }) => [from, to])])]
     .filter((each) => each >= at)
     .sort((a, b) => a - b);
@@ -45,7 +45,7 @@ function quorateSpans(events: History, { at, nodes, quorum, returnMs }: Pace): S
 }
 
 /** When a node could not vote: conditions may overlap, and the node can vote `returnMs` after the end of the last one. */
-function unableSpans(events: History, node: string, returnMs: number): Span[] {
+function nonVotingSpans(events: History, node: string, returnMs: number): Span[] {
   const losses = eventsOf(events, "memory-lost").filter((event) => event.node === node);
   const silent = losses.map(({ at, silentUntil }) => ({ from: at, to: silentUntil }));
   return [...silent, ...conditionsOf(events, node, Infinity)].map(({ from, to }) => ({

@@ -8,7 +8,7 @@ import {
   entriesOf,
   type Played,
   SCRIPTS,
-  verdictInWords,
+  describeVerdict,
   verdictsOn,
 } from "../../../src/lab/chaos/compare/comparison.ts";
 import type { Contestant } from "../../../src/lab/chaos/compare/contestants.ts";
@@ -37,7 +37,7 @@ function pageOf(...played: Played[]): string {
 test("a lock holds only if every scenario has a verdict, and is broken if one fails", () => {
   const words = (...more: Played[]) =>
     verdictsOn([run("holdfast", "no-fault"), ...more])
-      .map(verdictInWords)
+      .map(describeVerdict)
       .join();
   const busy = run("holdfast", "herd", { verdict: "not judged", reasons: ["busy"] });
   expect(words(busy)).toBe("? holdfast: not judged: busy (1 passed; run again: herd)");

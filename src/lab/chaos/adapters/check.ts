@@ -31,7 +31,7 @@ const QUORUM_SERVERS = 3;
 /** Prints each finding as it is made. Resolves to whether all checks passed. */
 export async function checkAdapter(command: readonly string[], tell: Tell): Promise<boolean> {
   const cluster = await startCluster(QUORUM_SERVERS);
-  const examination = new Examination(command, cluster, tell);
+  const examination = new AdapterCheck(command, cluster, tell);
   try {
     await examination.run();
   } finally {
@@ -41,7 +41,7 @@ export async function checkAdapter(command: readonly string[], tell: Tell): Prom
   return examination.isFine;
 }
 
-class Examination {
+class AdapterCheck {
   isFine = true;
   readonly #cluster: Cluster;
   readonly #tell: Tell;
@@ -61,24 +61,24 @@ class Examination {
   }
 
   async run(): Promise<void> {
-    if (!(await this.#saysHello())) return;
+    if (!(await this.#checkHello())) return;
     // With a wrong clock, an adapter may wait for hours.
-    if (!(await this.#find("tells the time of a monotonic clock, in milliseconds", () => this.#clock())))
+    if (!(await this.#find("tells the time of a monotonic clock, in milliseconds", () => this.#checkClock())))
       return;
     if (this.#can.includes("work")) {
-      await this.#find("reports when its work under the lock begins and ends", () => this.#works());
+      await this.#find("reports when its work under the lock begins and ends", () => this.#checkWork());
       return;
     }
     const steps: [string, () => Promise<string[]>, Ability?][] = [
-      ["acquires a free lock", () => this.#acquires()],
-      ["names the key that the lock has on a server", () => this.#namesKey()],
-      ["is refused while another process holds the lock", () => this.#isRefused()],
-      ["extends a lock", () => this.#extends(), "extend"],
-      ["releases a lock, and another process gets it", () => this.#handsOver()],
-      ["gives a larger fence to each next holder", () => this.#fences(), "fence"],
-      ["keeps a lock for longer than its ttl", () => this.#keeps(), "keep"],
-      ["reports a lost lock unprompted", () => this.#tellsLoss(), "loss"],
-      ["ends when its standard input is closed", () => this.#ends()],
+      ["acquires a free lock", () => this.#checkAcquire()],
+      ["names the key that the lock has on a server", () => this.#checkRedisKey()],
+      ["is refused while another process holds the lock", () => this.#checkExclusion()],
+      ["extends a lock", () => this.#checkExtension(), "extend"],
+      ["releases a lock, and another process gets it", () => this.#checkHandover()],
+      ["gives a larger fence to each next holder", () => this.#checkFences(), "fence"],
+      ["keeps a lock for longer than its ttl", () => this.#checkSelfExtension(), "keep"],
+      ["reports a lost lock unprompted", () => this.#checkLossEvent(), "loss"],
+      ["ends when its standard input is closed", () => this.#checkExit()],
     ];
     for (const [what, look, ability] of steps)
       if (ability === undefined || this.#can.includes(ability)) await this.#find(what, look);
@@ -89,7 +89,7 @@ class Examination {
   }
 
   /** Without a hello, nothing else can be asked. */
-  #saysHello(): Promise<boolean> {
+  #checkHello(): Promise<boolean> {
     return this.#find("says hello", async () => {
       const both = Promise.all(
         [this.#first, this.#second].map((each) => each.hello({ servers: this.#cluster.urls, fresh: true })),
@@ -104,7 +104,7 @@ class Examination {
     });
   }
 
-  async #clock(): Promise<string[]> {
+  async #checkClock(): Promise<string[]> {
     const [began, one] = [monotonicMs(), await this.#ask(this.#first, { do: "clock" })];
     await sleep(CLOCK_GAP_MS);
     const [two, ended] = [await this.#ask(this.#first, { do: "clock" }), monotonicMs()];
@@ -117,7 +117,7 @@ class Examination {
     return [];
   }
 
-  async #works(): Promise<string[]> {
+  async #checkWork(): Promise<string[]> {
     const events: string[] = [];
     this.#first.onNotice(({ event }) => events.push(event));
     await this.#ask(this.#first, { do: "work", key: KEY, ttlMs: TTL_MS, waitMs: WAIT_MS });
@@ -126,7 +126,7 @@ class Examination {
     );
   }
 
-  async #acquires(): Promise<string[]> {
+  async #checkAcquire(): Promise<string[]> {
     const sent = monotonicMs();
     const reply = await this.#acquire(this.#first);
     const problems = [...refusal(reply, "the lock was free"), ...untilProblems(reply, TTL_MS)];
@@ -138,7 +138,7 @@ class Examination {
     return problems;
   }
 
-  async #namesKey(): Promise<string[]> {
+  async #checkRedisKey(): Promise<string[]> {
     const key = this.#redisKey;
     const found = await Promise.all(this.#cluster.nodes.map((node) => node.cli("EXISTS", key)));
     const holders = found.filter((answer) => answer === 1).length;
@@ -151,7 +151,7 @@ class Examination {
     return [];
   }
 
-  async #isRefused(): Promise<string[]> {
+  async #checkExclusion(): Promise<string[]> {
     const asked = monotonicMs();
     const reply = await this.#acquire(this.#second);
     if (reply.ok !== true) return [];
@@ -163,12 +163,12 @@ class Examination {
     ];
   }
 
-  async #extends(): Promise<string[]> {
+  async #checkExtension(): Promise<string[]> {
     const reply = await this.#ask(this.#first, { do: "extend", ttlMs: TTL_MS });
     return [...refusal(reply, "the lock was held"), ...untilProblems(reply, TTL_MS)];
   }
 
-  async #handsOver(): Promise<string[]> {
+  async #checkHandover(): Promise<string[]> {
     const problems = refusal(await this.#ask(this.#first, { do: "release" }), "the lock was held");
     const next = await this.#acquire(this.#second);
     problems.push(...refusal(next, "the lock had been released"));
@@ -176,7 +176,7 @@ class Examination {
     return problems;
   }
 
-  async #fences(): Promise<string[]> {
+  async #checkFences(): Promise<string[]> {
     const fences: (number | undefined)[] = [];
     for (const adapter of [this.#first, this.#second]) {
       fences.push((await this.#acquire(adapter)).fence);
@@ -188,7 +188,7 @@ class Examination {
     return two > one ? [] : [`the first holder had the fence ${one}, and the next one ${two}`];
   }
 
-  async #keeps(): Promise<string[]> {
+  async #checkSelfExtension(): Promise<string[]> {
     const problems = refusal(await this.#acquire(this.#first, SHORT_TTL_MS, true), "the lock was free");
     await sleep(2.5 * SHORT_TTL_MS);
     const other = await this.#acquire(this.#second);
@@ -202,7 +202,7 @@ class Examination {
     return problems;
   }
 
-  async #tellsLoss(): Promise<string[]> {
+  async #checkLossEvent(): Promise<string[]> {
     const told = new Promise<true>((resolve) =>
       this.#first.onNotice(({ event }) => event === "lost" && resolve(true)),
     );
@@ -216,7 +216,7 @@ class Examination {
     return problems;
   }
 
-  async #ends(): Promise<string[]> {
+  async #checkExit(): Promise<string[]> {
     const [first, second] = await Promise.all([this.#first.close(END_MS), this.#second.close(END_MS)]);
     return first && second ? [] : [`it still ran after ${END_MS / 1_000} s`];
   }

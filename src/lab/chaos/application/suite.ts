@@ -55,7 +55,7 @@ function networkFaults(nodes: readonly number[]): Plan[] {
 }
 
 /** The holder sleeps through the fault, and wakes up soon enough that its lease may still be valid. */
-function underSleepingHolder(...faults: readonly Fault[]): Step[] {
+function whileHolderIsPaused(...faults: readonly Fault[]): Step[] {
   return [
     { ...CAUGHT, fault: { do: "stop", ...HOLDER } },
     ...faults.map((fault) => ({ fault })),
@@ -82,7 +82,7 @@ function serverFaults(nodes: readonly number[]): Plan[] {
     {
       name: "servers-restart-empty",
       title: `${who} restart${s} without data while a lock is held.`,
-      steps: underSleepingHolder({ do: "restart empty", nodes: majority }),
+      steps: whileHolderIsPaused({ do: "restart empty", nodes: majority }),
       losesLocks: true,
     },
   ];
@@ -111,7 +111,7 @@ function failovers({ topology, waitReplicas }: Setting): Plan[] {
       name: "failover-loses-a-lock",
       title: "A replica that lacks a held lock becomes the primary.",
       steps: [
-        ...underSleepingHolder(...(waitReplicas === 0 ? unreplicated : []), promote, ...reconnect),
+        ...whileHolderIsPaused(...(waitReplicas === 0 ? unreplicated : []), promote, ...reconnect),
         ...rejoin(undefined),
       ],
       ...SWITCHED,
@@ -152,7 +152,7 @@ const CLUSTER_FAULTS: readonly Plan[] = [
   {
     name: "planned-failover",
     title: "Every replica of the cluster takes the place of its primary.",
-    steps: underSleepingHolder(
+    steps: whileHolderIsPaused(
       ...[4, 5, 6].map((node): Fault => ({ do: "take the master's place", nodes: [node] })),
     ),
     ...SWITCHED,

@@ -7,7 +7,7 @@ import type { Lease } from "../../../lease/lease.ts";
 import type { WitnessTerms } from "./witness.ts";
 
 /** Clock readings this close together count as simultaneous. */
-const CLOSE_MS = 1;
+const SIMULTANEOUS_MS = 1;
 
 export interface LedgerTerms extends WitnessTerms {
   /** How many grants a lease needs. */
@@ -41,7 +41,7 @@ export class Ledger {
     const { quorum } = this.#terms;
     const fact = this.#fact(op);
     const until = this.#endOf(lease);
-    const remainingMs = Math.max(until - fact.at, this.#leftWhenReadMs(holder));
+    const remainingMs = Math.max(until - fact.at, this.#validityAtQuorumMs(holder));
     this.#recordGrants(lease, fact.at, until);
     this.#held.set(op, lease);
     const grant = { keys, holder, fence, quorum, until, remainingMs, minValidityMs };
@@ -75,7 +75,7 @@ export class Ledger {
 
   heard(event: HoldfastEvent): void {
     if (event.type === "acquired") this.#grants.set(event.holder, event.nodes);
-    else if (event.type === "clock-jump" || event.type === "clock-rate") this.#jumped();
+    else if (event.type === "clock-jump" || event.type === "clock-rate") this.#recordClockJump();
     else if (event.type === "extended") this.#extended(event);
     else if (event.type === "lost") this.#lost(event);
   }
@@ -102,7 +102,7 @@ export class Ledger {
     if (cause === "gone") this.#held.delete(op);
   }
 
-  #jumped(): void {
+  #recordClockJump(): void {
     for (const [op, lease] of this.#held) {
       const fact = this.#fact(op);
       this.#terms.record({ ...fact, type: "shortened", until: this.#endOf(lease) });
@@ -114,12 +114,12 @@ export class Ledger {
     for (;;) {
       const now = this.#terms.now();
       const leftMs = lease.remainingMs();
-      if (this.#terms.now() < now + CLOSE_MS) return now + leftMs;
+      if (this.#terms.now() < now + SIMULTANEOUS_MS) return now + leftMs;
     }
   }
 
   /** The validity left when the q-th grant was read, so that a pause after the decision is not held against the lock. */
-  #leftWhenReadMs(holder: string): number {
+  #validityAtQuorumMs(holder: string): number {
     const { quorum, ttlMs, rules } = this.#terms;
     const latencies = (this.#grants.get(holder) ?? []).flatMap(({ verdict, latencyMs }) =>
       verdict === "granted" && latencyMs !== undefined ? [latencyMs] : [],

@@ -14,7 +14,7 @@ import { sleep } from "../machine/wait-for.ts";
 import { rerouteSockets } from "./reroute.ts";
 import { remoteResource } from "./resource.ts";
 import type { ClientTerms } from "./terms.ts";
-import { watchOver } from "./user-code.ts";
+import { watchUserCode } from "./user-code.ts";
 import { participant } from "./participant.ts";
 import { workerIn } from "../worker.ts";
 
@@ -66,7 +66,7 @@ const client = participant(
       ttlMs: rules.ttlMs,
       rules,
       nameOf,
-      ...(worker && watchOver(terms, (place) => tell("elsewhere", place))),
+      ...(worker && watchUserCode(terms, (place) => tell("elsewhere", place))),
     },
     now: monotonicMs,
     sleep,

@@ -19,10 +19,10 @@ export interface Participant extends Workload {
 }
 
 export function participant(terms: ParticipantTerms, worker: Worker | undefined): Participant {
-  return worker === undefined ? builtIn(terms) : ofUser(terms, worker);
+  return worker === undefined ? builtInParticipant(terms) : userParticipant(terms, worker);
 }
 
-function builtIn(terms: ParticipantTerms): Participant {
+function builtInParticipant(terms: ParticipantTerms): Participant {
   const { work, number } = terms;
   let isOn = true;
   let working: Promise<void> | undefined;
@@ -50,7 +50,7 @@ function builtIn(terms: ParticipantTerms): Participant {
   };
 }
 
-function ofUser(terms: ParticipantTerms, worker: Worker): Participant {
+function userParticipant(terms: ParticipantTerms, worker: Worker): Participant {
   const { name, key, servers, locker, sleep, resource, now } = terms;
   const witness = new Witness({ ...terms.ledger, now });
   const holds: WorkerWorld["holds"] = (hold = {}) => witness.holds(hold, hold.key ?? key);

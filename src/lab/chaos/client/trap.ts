@@ -10,10 +10,10 @@ import { monotonicMs } from "../machine/monotonic.ts";
 
 const SET = "trap";
 const CAUGHT = "caught-";
-const LOOK_MS = 50;
+const POLL_MS = 50;
 const BLOCK_MS = 2;
 /** The longest of this many holds is taken for one that does work: many only find that nothing is left to do. */
-const REMEMBERED = 20;
+const RECENT_HOLDS = 20;
 /** Each hold that ends too early shortens the next delay by this factor. */
 const SHRINK = 0.85;
 /** Holds with no timer tick in them are caught at their grant. */
@@ -40,7 +40,7 @@ export class Trap {
   constructor(folder: string, client: string) {
     this.#file = join(folder, SET);
     this.#caughtFile = join(folder, CAUGHT + client);
-    setInterval(() => this.#catchLongHolds(), LOOK_MS).unref();
+    setInterval(() => this.#catchLongHolds(), POLL_MS).unref();
   }
 
   granted(lease: Lease): void {
@@ -49,10 +49,10 @@ export class Trap {
     const holdMs = this.#lengths.length > 0 ? Math.max(...this.#lengths) : typicalMs;
     const delayMs = share * holdMs * SHRINK ** this.#misses;
     const isLater = delayMs >= TICK_MS;
-    const timer = isLater ? setTimeout(() => this.#spring(lease), delayMs).unref() : undefined;
+    const timer = isLater ? setTimeout(() => this.#freeze(lease), delayMs).unref() : undefined;
     this.#held.set(lease, { since: monotonicMs(), timer });
     if (setting === undefined) this.#misses = 0;
-    else if (!isLater) this.#spring(lease);
+    else if (!isLater) this.#freeze(lease);
   }
 
   ended(lease: Lease): void {
@@ -61,7 +61,7 @@ export class Trap {
     clearTimeout(timer);
     if (since <= this.#caughtAt) return;
     if (timer !== undefined) this.#misses++;
-    this.#lengths = [...this.#lengths.slice(1 - REMEMBERED), monotonicMs() - since];
+    this.#lengths = [...this.#lengths.slice(1 - RECENT_HOLDS), monotonicMs() - since];
   }
 
   /** Undefined if the trap is not set. */
@@ -79,10 +79,10 @@ export class Trap {
   #catchLongHolds(): void {
     for (const [lease, { since, timer }] of this.#held)
       if (!lease.isHeld()) this.#held.delete(lease);
-      else if (timer === undefined && monotonicMs() > since + LONG_HOLD_MS) return this.#spring(lease);
+      else if (timer === undefined && monotonicMs() > since + LONG_HOLD_MS) return this.#freeze(lease);
   }
 
-  #spring(lease: Lease): void {
+  #freeze(lease: Lease): void {
     const held = this.#held.get(lease);
     if (held !== undefined) this.#held.set(lease, { ...held, timer: undefined });
     if (!lease.isHeld() || this.#setting() === undefined) return;

@@ -5,7 +5,7 @@ import type { WitnessTerms } from "./witness.ts";
 
 export type WatchTerms = Pick<ClientTerms, "name" | "folder" | "servers" | "sentinel">;
 
-export function watchOver(
+export function watchUserCode(
   terms: WatchTerms,
   elsewhere: (place: string) => void,
 ): Pick<WitnessTerms, "isScenarioNode" | "elsewhere" | "trap"> {

@@ -48,7 +48,7 @@ export interface Claim {
 type ClaimTerms = Pick<Claim, "at" | "until" | "fence"> & { readonly key: string; readonly askedAt: number };
 
 /** Distinguishes these operations from those of the same client's ledger. */
-const MARK = "w";
+const OPERATION_PREFIX = "w";
 
 export class Witness {
   readonly #terms: WitnessTerms;
@@ -84,15 +84,16 @@ export class Witness {
 
   heard(event: HoldfastEvent): void {
     if (event.type === "acquired") {
-      if (this.#isHere(event.nodes)) this.#acquired(event);
+      if (this.#isOnScenarioServers(event.nodes)) this.#acquired(event);
     } else if (event.type === "acquire-failed") {
-      if (this.#isHere(event.nodes)) this.refused(this.#terms.now() - event.waitedMs, event.keys, event.code);
+      if (this.#isOnScenarioServers(event.nodes))
+        this.refused(this.#terms.now() - event.waitedMs, event.keys, event.code);
     } else if (event.type === "extended" || event.type === "lost" || event.type === "released")
-      for (const held of this.#held.get(nameOf(event)) ?? []) this.#changed(held, event);
+      for (const held of this.#held.get(nameOf(event)) ?? []) this.#recordChange(held, event);
   }
 
   refused(askedAt: number, keys: readonly string[], code: string): void {
-    this.#terms.record({ ...this.#fact(this.#began(askedAt, keys)), type: "not-acquired", code });
+    this.#terms.record({ ...this.#fact(this.#recordCall(askedAt, keys)), type: "not-acquired", code });
   }
 
   /** `WorkerWorld.holds`. */
@@ -103,11 +104,11 @@ export class Witness {
   }
 
   claim({ key, fence, askedAt, at, until: reported }: ClaimTerms): Claim {
-    const op = this.#began(askedAt, [key]);
+    const op = this.#recordCall(askedAt, [key]);
     const remainingMs = Math.max(0, Math.min(reported, OPEN_END) - at);
     const until = at + Math.max(0, remainingMs - Math.min(at - askedAt, REPLY_MS));
     // The time stands in for a missing fence: it always grows, so S2 and S3 hold trivially.
-    this.#got(op, { keys: [key], fence: fence ?? at, holder: op, at, until, remainingMs });
+    this.#recordGrant(op, { keys: [key], fence: fence ?? at, holder: op, at, until, remainingMs });
     let hasEnded = false;
     const end: Claim["end"] = (why, now = this.#terms.now()) => {
       if (hasEnded) return;
@@ -122,7 +123,7 @@ export class Witness {
     return { op, at, until, fence, end };
   }
 
-  #isHere(nodes: readonly NodeReport[]): boolean {
+  #isOnScenarioServers(nodes: readonly NodeReport[]): boolean {
     const { isScenarioNode = () => true, elsewhere } = this.#terms;
     if (nodes.some(({ node }) => isScenarioNode(node))) return true;
     for (const { node } of nodes) elsewhere?.(node);
@@ -141,8 +142,8 @@ export class Witness {
     const remainingMs = lease.remainingMs();
     // With their prefix: lockers with different prefixes do not exclude each other.
     const { nodeKeys: keys, sharedKeys: shared } = lock;
-    const op = this.#began(at - waitedMs - (terms.home.clock.now() - acquiredAt), keys);
-    this.#got(op, {
+    const op = this.#recordCall(at - waitedMs - (terms.home.clock.now() - acquiredAt), keys);
+    this.#recordGrant(op, {
       keys,
       fence,
       holder,
@@ -173,7 +174,7 @@ export class Witness {
     });
   }
 
-  #changed(held: Held, event: HoldfastEvent & { type: "extended" | "lost" | "released" }): void {
+  #recordChange(held: Held, event: HoldfastEvent & { type: "extended" | "lost" | "released" }): void {
     const { op, control, isReleasing } = held;
     const fact = this.#fact(op);
     const until = fact.at + control.remainingMs();
@@ -189,14 +190,14 @@ export class Witness {
       this.#terms.record({ ...fact, type: "lost", cause: event.cause, until });
   }
 
-  #began(at: number, keys: readonly string[]): Operation {
+  #recordCall(at: number, keys: readonly string[]): Operation {
     const { client, life } = this.#terms;
-    const op = `${client}#${MARK}${life > 1 ? `${life}:` : ""}${++this.#operations}`;
+    const op = `${client}#${OPERATION_PREFIX}${life > 1 ? `${life}:` : ""}${++this.#operations}`;
     this.#terms.record({ at, client, op, type: "acquiring", keys, mustSucceed: false });
     return op;
   }
 
-  #got(op: Operation, grant: Grant): void {
+  #recordGrant(op: Operation, grant: Grant): void {
     this.locks++;
     this.#steps = { count: 0, at: 0 };
     this.#operationsByFence.set(grant.fence, op);

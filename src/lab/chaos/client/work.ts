@@ -55,9 +55,9 @@ export async function doWork(work: Work, actor: Actor): Promise<void> {
   const terms: Terms = { ...DEFAULTS, ...work };
   switch (work.kind) {
     case "long-hold":
-      return actor.number === 1 ? keepAlways(actor) : repeat(terms, actor, holdFor);
+      return actor.number === 1 ? holdContinuously(actor) : repeat(terms, actor, holdFor);
     case "herd":
-      await Promise.all(Array.from({ length: terms.contenders }, () => onceEach(terms, actor)));
+      await Promise.all(Array.from({ length: terms.contenders }, () => runHerd(terms, actor)));
       return;
     default:
       return repeat(terms, actor, SECTIONS[work.kind]);
@@ -68,8 +68,8 @@ type Section = (op: Operation, lease: Lease, actor: Actor, ms: number) => Promis
 
 const SECTIONS: Readonly<Record<"mutex" | "counter" | "register", Section>> = {
   mutex: holdFor,
-  counter: countOneMore,
-  register: writeOnAndOn,
+  counter: incrementCounter,
+  register: writeIgnoringLoss,
 };
 
 async function repeat(terms: Terms, actor: Actor, section: Section): Promise<void> {
@@ -92,12 +92,12 @@ async function oneTurn(
 }
 
 /** A contender of a herd ends after one turn. */
-async function onceEach(terms: Terms, actor: Actor): Promise<void> {
+async function runHerd(terms: Terms, actor: Actor): Promise<void> {
   while (actor.isOn() && !(await oneTurn(terms, actor, holdFor))) await actor.sleep(PACE_MS);
 }
 
 /** Takes the lock again after each loss. */
-async function keepAlways(actor: Actor): Promise<void> {
+async function holdContinuously(actor: Actor): Promise<void> {
   while (actor.isOn()) {
     const got = await take(actor, { waitMs: 1_000, autoExtend: true });
     if (got === undefined) {
@@ -109,7 +109,7 @@ async function keepAlways(actor: Actor): Promise<void> {
   }
 }
 
-interface Got {
+interface Acquired {
   readonly op: Operation;
   readonly lease: Lease;
 }
@@ -118,7 +118,7 @@ export async function take(
   actor: Actor,
   options: { waitMs: number; autoExtend?: boolean },
   mustSucceed = false,
-): Promise<Got | undefined> {
+): Promise<Acquired | undefined> {
   const { locker, ledger, key, permits, isReader, minValidityMs } = actor;
   // A call for a permit names no slot.
   const op = ledger.acquiring(permits === undefined ? [key] : [], mustSucceed);
@@ -136,7 +136,7 @@ export async function take(
   }
 }
 
-export async function giveBack({ op, lease }: Got, { ledger }: Actor): Promise<void> {
+export async function giveBack({ op, lease }: Acquired, { ledger }: Actor): Promise<void> {
   ledger.releasing(op);
   const { outcome } = await lease.release();
   ledger.released(op, outcome);
@@ -149,7 +149,7 @@ async function holdFor(op: Operation, lease: Lease, actor: Actor, ms: number): P
   }
 }
 
-async function countOneMore(op: Operation, lease: Lease, actor: Actor, ms: number): Promise<void> {
+async function incrementCounter(op: Operation, lease: Lease, actor: Actor, ms: number): Promise<void> {
   const { resource, ledger, key } = actor;
   const read = await resource.read(key);
   await holdFor(op, lease, actor, ms);
@@ -159,7 +159,7 @@ async function countOneMore(op: Operation, lease: Lease, actor: Actor, ms: numbe
 }
 
 /** Simulates a client that missed its loss: the resource must refuse the last write. */
-async function writeOnAndOn(op: Operation, lease: Lease, actor: Actor, ms: number): Promise<void> {
+async function writeIgnoringLoss(op: Operation, lease: Lease, actor: Actor, ms: number): Promise<void> {
   const { resource, ledger, key } = actor;
   const { fence } = lease;
   for (let left = ms; left > 0 && actor.isOn(); left -= PACE_MS) {

@@ -1,6 +1,6 @@
 /** Plans a comparison of locks, and gives each lock one verdict. `holdfast chaos --compare` and `npm run chaos:compare` both use it. */
 import { counted, printable } from "../../../text.ts";
-import { remedyOf } from "../faults.ts";
+import { repairOf } from "../faults.ts";
 import type { ScenarioRecord } from "../record.ts";
 import type { Fault, OwnScenario } from "../scenario.ts";
 import type { Contestant } from "./contestants.ts";
@@ -77,7 +77,7 @@ function workerEntries(contestant: Contestant, seed: string): Entry[] {
   };
   return Object.entries(faults).map(([name, fault]) => {
     const title = `The fault "${fault.do}" comes while the worker holds its lock.`;
-    const repair = remedyOf(fault) && { forMs: 1.5 * WORKER_TTL_MS };
+    const repair = repairOf(fault) && { forMs: 1.5 * WORKER_TTL_MS };
     const scenario: OwnScenario = {
       name: `${row} under ${name}`,
       title,
@@ -149,7 +149,7 @@ function verdictOn(runs: readonly Played[]): Omit<LockVerdict, "lock"> {
 
 const SIGNS = { holds: "✓", broken: "✗", "not judged": "?" } as const;
 
-export function verdictInWords({ lock, verdict, sentence, scenario, alsoFailed = [] }: LockVerdict): string {
+export function describeVerdict({ lock, verdict, sentence, scenario, alsoFailed = [] }: LockVerdict): string {
   const also = alsoFailed.length === 0 ? "" : `; also fails ${alsoFailed.join(", ")}`;
   return printable(
     `${SIGNS[verdict]} ${lock}: ${sentence}${scenario === undefined ? "" : ` (${scenario}${also})`}`,

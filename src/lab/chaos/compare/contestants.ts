@@ -84,20 +84,20 @@ interface Setting {
 
 /** A lock that uses three servers and also works on one computes its quorum, so it may get any number. */
 export async function userContestant(lock: UserLock, setting: Setting = {}): Promise<Contestant> {
-  const three = await tried(lock, 3, setting);
+  const three = await probeLock(lock, 3, setting);
   if (three.isSettled) return three;
-  const one = await tried(lock, 1, setting);
+  const one = await probeLock(lock, 1, setting);
   const [first] = [three, one].filter(({ missing }) => missing === undefined);
   if (first === undefined)
-    return tried(lock, 5, setting).then((five) => (five.missing === undefined ? five : three));
+    return probeLock(lock, 5, setting).then((five) => (five.missing === undefined ? five : three));
   if (one.missing !== undefined) return first;
   return { ...first, servers: first.can?.includes("quorum") ? "any" : 1 };
 }
 
 /** `isSettled`: no other number of servers needs to be tried. */
-type Tried = Contestant & { readonly isSettled?: boolean };
+type Probe = Contestant & { readonly isSettled?: boolean };
 
-async function tried(lock: UserLock, servers: number, setting: Setting): Promise<Tried> {
+async function probeLock(lock: UserLock, servers: number, setting: Setting): Promise<Probe> {
   const contestant =
     "module" in lock
       ? { name: lock.module, command: builtIn("module", lock.module), servers }
@@ -111,7 +111,7 @@ async function tried(lock: UserLock, servers: number, setting: Setting): Promise
     await site.open();
     const declared = site.client(1).hello?.servers;
     if (declared !== undefined && declared !== servers)
-      return { ...(await tried(lock, declared, setting)), isSettled: true };
+      return { ...(await probeLock(lock, declared, setting)), isSettled: true };
     const traits = await ("module" in lock ? traitsOfModule(site, lock.module) : traitsOfAdapter(site));
     return { ...contestant, ...traits, isSettled: declared !== undefined || "work" in traits };
   } catch (error) {

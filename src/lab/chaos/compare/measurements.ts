@@ -27,12 +27,12 @@ export const MEASUREMENTS: readonly Script[] = [
     figures: { "signal ms": "from the end of the pause to the library's signal", "contender ms": TAKE_OVER },
     needs: ["keep"],
     async play(site) {
-      const { from } = await keepUntil(site, { do: "stop", clients: [1] });
+      const { from } = await holdThroughFault(site, { do: "stop", clients: [1] });
       const answer = await site.hold(2, true);
       await site.sleep(from + 4 * site.ttlMs - site.now());
       const resumedAt = await site.inflict({ do: "continue", clients: [1] });
       await site.sleep(4_000);
-      return { "signal ms": signalMs(site, from, resumedAt), "contender ms": took(answer, from) };
+      return { "signal ms": signalMs(site, from, resumedAt), "contender ms": elapsedMs(answer, from) };
     },
   },
   {
@@ -54,7 +54,7 @@ export const MEASUREMENTS: readonly Script[] = [
     figures: { "said ms": "how long the holder claimed it, of 10 s", "had ms": "how long a majority had it" },
     needs: ["quorum", "keep"],
     async play(site) {
-      const { from, holder } = await keepUntil(site, { do: "pause", nodes: [site.anyNode()] });
+      const { from, holder } = await holdThroughFault(site, { do: "pause", nodes: [site.anyNode()] });
       const to = from + 10_000;
       await site.contend(2, 10_000);
       await site.sleep(to - site.now());
@@ -133,12 +133,12 @@ export const MEASUREMENTS: readonly Script[] = [
       for (const proxy of site.proxies(1)) proxy.cutBeforeReply(site.world.key);
       site.mark("connections ended before a reply");
       const answer = await site.acquire(1, { waitMs: 15_000 });
-      if (answer?.ok === true) return { "acquire ms": took(answer), "orphan ms": 0 };
+      if (answer?.ok === true) return { "acquire ms": elapsedMs(answer), "orphan ms": 0 };
       const from = site.now();
       do await site.sleep(50);
       while (site.now() < from + site.ttlMs + 1_000 && site.samples.at(-1)?.holders.length !== 0);
       const goneAt = site.whenServers((holders) => holders.length > 0).at(-1)?.to ?? from;
-      return { "acquire ms": took(answer), "orphan ms": Math.max(0, goneAt - from) };
+      return { "acquire ms": elapsedMs(answer), "orphan ms": Math.max(0, goneAt - from) };
     },
   },
   {
@@ -155,7 +155,7 @@ export const MEASUREMENTS: readonly Script[] = [
       // The client notices that its connection has ended.
       await site.sleep(100);
       const answer = await site.acquire(1, { waitMs: 15_000 });
-      return { "acquire ms": took(answer), outcome: outcome(answer) };
+      return { "acquire ms": elapsedMs(answer), outcome: outcome(answer) };
     },
   },
   {
@@ -171,7 +171,7 @@ export const MEASUREMENTS: readonly Script[] = [
       const delayMs = site.prng.int(20, 40);
       site.proxies(1)[1]?.delay(delayMs, "up");
       site.proxies(2)[0]?.delay(delayMs, "up");
-      const { answers, first } = await allAsk(site, 20_000);
+      const { answers, first } = await acquireAllAtOnce(site, 20_000);
       return { "first ms": first, outcome: answers.map((answer) => outcome(answer)).join(" / ") };
     },
   },
@@ -184,7 +184,11 @@ export const MEASUREMENTS: readonly Script[] = [
     uses: ["set clocks of clients"],
     isTimed: true,
     async play(site) {
-      const { from } = await keepUntil(site, { do: "step a client's clock", clients: [1], ms: -HOUR_MS });
+      const { from } = await holdThroughFault(site, {
+        do: "step a client's clock",
+        clients: [1],
+        ms: -HOUR_MS,
+      });
       await site.seize(site.nodes, HOUR_MS);
       const commands = await commandsDuring(site, () => site.sleep(6_000));
       return { "signal ms": signalMs(site, from, from), "commands/s": commands / 6 };
@@ -200,7 +204,7 @@ export const MEASUREMENTS: readonly Script[] = [
     isTimed: true,
     async play(site) {
       const before = await site.inspector.requests();
-      const { answers, times, first } = await allAsk(site, 30_000);
+      const { answers, times, first } = await acquireAllAtOnce(site, 30_000);
       const commands = (await site.inspector.requests()) - before;
       return {
         "first ms": first,
@@ -240,7 +244,7 @@ export const MEASUREMENTS: readonly Script[] = [
   },
 ];
 
-function took(answer: Answer | undefined, from?: number): number | string {
+function elapsedMs(answer: Answer | undefined, from?: number): number | string {
   if (answer === undefined) return "hung";
   return answer.ok === true ? answer.at - (from ?? answer.askedAt) : "refused";
 }
@@ -260,24 +264,30 @@ function signalMs(site: Site, since: number, lostAt: number): number | string {
 }
 
 /** Client 1 holds a self-extending lock when the fault comes. */
-async function keepUntil(site: Site, fault: Fault): Promise<{ from: number; holder: string | undefined }> {
+async function holdThroughFault(
+  site: Site,
+  fault: Fault,
+): Promise<{ from: number; holder: string | undefined }> {
   await site.hold(1, true);
   await site.sleep(site.prng.int(50, 1_500));
   return { holder: site.holder(), from: await site.inflict(fault) };
 }
 
 async function isolateHolder(site: Site, fault: Fault): Promise<Measurements> {
-  const { from, holder } = await keepUntil(site, fault);
+  const { from, holder } = await holdThroughFault(site, fault);
   const answer = await site.contend(2);
   const hasSignal = () => site.client(1).claim === undefined;
   while (!hasSignal() && site.now() < from + site.ttlMs + 10_000) await site.sleep(100);
   const lostAt = site.whenServers((holders) => site.holder(holders) === holder).at(-1)?.to ?? from;
   const kept = hasSignal() ? "signaled, but it kept the lock" : "it kept the lock";
   const isKept = holder !== undefined && site.holder() === holder && answer?.ok !== true;
-  return { "signal ms": isKept ? kept : signalMs(site, from, lostAt), "contender ms": took(answer, from) };
+  return {
+    "signal ms": isKept ? kept : signalMs(site, from, lostAt),
+    "contender ms": elapsedMs(answer, from),
+  };
 }
 
-async function allAsk(site: Site, waitMs: number) {
+async function acquireAllAtOnce(site: Site, waitMs: number) {
   site.mark(`${site.clients.length} processes asked at once`, "all");
   const turns = site.clients.map(async (client) => {
     const answer = await site.acquire(client, { waitMs });
@@ -285,7 +295,7 @@ async function allAsk(site: Site, waitMs: number) {
     return answer;
   });
   const answers = await Promise.all(turns);
-  const times = answers.map((answer) => took(answer)).filter((ms) => typeof ms === "number");
+  const times = answers.map((answer) => elapsedMs(answer)).filter((ms) => typeof ms === "number");
   return { answers, times, first: times.length === 0 ? "hung" : Math.min(...times) };
 }
 

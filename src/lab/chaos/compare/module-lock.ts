@@ -11,7 +11,7 @@ import type { Greeting, Request } from "../adapters/messages.ts";
 import { remoteResource } from "../client/resource.ts";
 import { sleep } from "../machine/wait-for.ts";
 import { urlOf } from "../user-module.ts";
-import { defectInWords, type HoldTerms, isExpected, workerIn, type WorkerWorld } from "../worker.ts";
+import { describeDefect, type HoldTerms, isExpected, workerIn, type WorkerWorld } from "../worker.ts";
 
 type Say = (fields?: object) => void;
 
@@ -117,7 +117,7 @@ export class ModuleLock implements Handler {
 
 function reasonOrExit(error: unknown): string {
   if (isExpected(error)) return String(error);
-  process.stderr.write(defectInWords("this module", error));
+  process.stderr.write(describeDefect("this module", error));
   process.exit(1);
 }
 

@@ -2,7 +2,7 @@
 import { messageOf } from "../../../text.ts";
 import { lengthOf, longestFirst } from "../../history/spans.ts";
 import type { Ability } from "../faults.ts";
-import { delayOf, stallInWords, unplannedStalls } from "../interference.ts";
+import { delayOf, describeStall, unplannedStalls } from "../interference.ts";
 import { RealWorld } from "../real/real-world.ts";
 import type { Measurements, PlayedScenario, ReportedScenario } from "../result.ts";
 import type { Scenario } from "../scenario.ts";
@@ -157,7 +157,7 @@ export async function runTrial(site: Site): Promise<ReportedScenario> {
   }
   world.journal.add({ at: startedAt, type: "promised", promises });
   const observed = { scenario: trial, seed, startedAt, promises, waits, mistake: script.mistake };
-  const result = judge(world, { ...observed, doubt: doubt ?? missedChance(site, startedAt) });
+  const result = judge(world, { ...observed, doubt: doubt ?? whyNotExposed(site, startedAt) });
   if (site.chances.some(({ from, to }) => to <= from))
     notRun ??= "its lock expires before the fault can be placed";
   if (notRun !== undefined && result.verdict === "passed")
@@ -190,11 +190,11 @@ async function play(site: Site): Promise<Measurements> {
 }
 
 /** A run passes only if the lock had the chance to fail. */
-function missedChance({ world, chances }: Site, startedAt: number): string | undefined {
+function whyNotExposed({ world, chances }: Site, startedAt: number): string | undefined {
   const stalls = unplannedStalls({ history: world.journal.history(), startedAt, stalls: world.stalls });
   const [longest] = longestFirst(stalls);
   const isMissed = chances.some((chance) => delayOf(chance.client, chance, stalls) >= lengthOf(chance));
-  return isMissed && longest !== undefined ? stallInWords(longest) : undefined;
+  return isMissed && longest !== undefined ? describeStall(longest) : undefined;
 }
 
 function withMeasurements(result: PlayedScenario, site: Site, measured: Measurements): PlayedScenario {

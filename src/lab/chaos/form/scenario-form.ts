@@ -1,7 +1,7 @@
 /** Validates scenarios at run time: a typo in JavaScript or JSON could otherwise pass by checking nothing. */
 import type { ClusterPlan, Expectation, LockerPlan, Outcome, Scenario, Step, Work } from "../scenario.ts";
 import { type Cast, castOf } from "../cast.ts";
-import { FACTS, isAboutNetwork, remedyOf } from "../faults.ts";
+import { FACTS, isAboutNetwork, repairOf } from "../faults.ts";
 import {
   amount,
   byName,
@@ -138,7 +138,7 @@ function scenarioRule(cast: FormCast, steps: number): Rule {
 }
 
 /** Empty if the scenario is valid. */
-export function objectionsTo(scenario: unknown): string[] {
+export function scenarioErrors(scenario: unknown): string[] {
   const form = (isObject(scenario) ? scenario : {}) as Partial<Scenario>;
   const planned = castOf({ ...form, work: form.work ?? {} });
   // Invalid counts are reported separately.
@@ -146,7 +146,7 @@ export function objectionsTo(scenario: unknown): string[] {
   const steps = Array.isArray(form.steps) ? form.steps.length : 0;
   const catches = steps > 0 && form.steps?.some(catchesHolder) === true;
   const wrong = scenarioRule({ ...cast, catches }, steps)(scenario, "");
-  return wrong.length > 0 ? wrong : withoutEffect(form as Scenario, cast);
+  return wrong.length > 0 ? wrong : ineffectiveFields(form as Scenario, cast);
 }
 
 function catchesHolder(step: unknown): boolean {
@@ -165,7 +165,7 @@ const IGNORED: Readonly<Record<string, readonly (keyof Work)[]>> = {
 };
 
 /** Finds valid fields that have no effect in this combination. */
-function withoutEffect(scenario: Scenario, cast: Cast): string[] {
+function ineffectiveFields(scenario: Scenario, cast: Cast): string[] {
   const { kind, module, program, command } = scenario.work;
   const [way, ...others] = Object.entries({ kind, module, program, command }).filter(
     ([, value]) => value !== undefined,
@@ -178,7 +178,7 @@ function withoutEffect(scenario: Scenario, cast: Cast): string[] {
     ...planObjections(scenario, cast),
     ...failoverObjections(scenario, cast),
     ...holderObjections(scenario),
-    ...idleOutcomes(scenario),
+    ...ineffectiveOutcomes(scenario),
   ];
 }
 
@@ -201,7 +201,7 @@ function* planObjections({ locker = {}, cluster, steps }: Scenario, { nodes }: C
 
 function* repairObjections(steps: readonly Step[]) {
   for (const [index, { fault, forMs }] of steps.entries())
-    if (forMs !== undefined && remedyOf(fault) === undefined)
+    if (forMs !== undefined && repairOf(fault) === undefined)
       yield `steps[${index}].forMs has no effect with "${fault.do}", which nothing undoes`;
 }
 
@@ -240,7 +240,7 @@ function* holderStepObjections(steps: readonly Step[], first: number) {
   }
 }
 
-function* idleOutcomes({ work: { kind }, expect }: Scenario) {
+function* ineffectiveOutcomes({ work: { kind }, expect }: Scenario) {
   const outcomes = (expect.outcomes ?? []).map(({ is }) => is);
   if (expect.outcomes?.some((each) => each.is === "leases" && each.withinMs && !each.afterStep))
     yield 'expect "leases" needs afterStep, from which withinMs counts';
@@ -252,7 +252,7 @@ function* idleOutcomes({ work: { kind }, expect }: Scenario) {
 
 /** Throws a `RangeError` that names the scenario and everything that is wrong with it. */
 export function checkScenario(scenario: Scenario): void {
-  const wrong = objectionsTo(scenario);
+  const wrong = scenarioErrors(scenario);
   if (wrong.length === 0) return;
   const name =
     isObject(scenario) && typeof scenario.name === "string" ? ` ${JSON.stringify(scenario.name)}` : "";

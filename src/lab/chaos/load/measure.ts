@@ -63,13 +63,13 @@ export async function measureLoad(
   const runs: LoadRun[] = [];
   const total = modes.length * ROUNDS;
   try {
-    for (const mode of modes) await raced(stage.run(mode, WARM_MS), signal);
+    for (const mode of modes) await untilAborted(stage.run(mode, WARM_MS), signal);
     stage.stalls.clear();
     // Modes alternate, so that background load affects them equally.
     for (let round = 0; round < ROUNDS; round++)
       for (const mode of modes) {
         tell(mode, runs.length + 1, total);
-        runs.push(await raced(stage.run(mode, roundMs), signal));
+        runs.push(await untilAborted(stage.run(mode, roundMs), signal));
       }
   } catch (error) {
     if (!signal.aborted) throw error;
@@ -77,7 +77,7 @@ export async function measureLoad(
   return { runs, tookMs: performance.now() - began, stalledMs: Math.max(0, ...stage.stalls.values()) };
 }
 
-async function raced<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+async function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   // Closing the stage at the time limit rejects the work.
   work.catch(() => {});
   signal.throwIfAborted();

@@ -26,15 +26,15 @@ export async function kill(child: ChildProcess): Promise<void> {
   await gone;
 }
 
-const living = new Set<ChildProcess>();
+const children = new Set<ChildProcess>();
 /** Must be synchronous: they run on exit. */
 const cleanUps = new Set<() => void>();
 
 export function killWhenWeExit(child: ChildProcess): void {
   listenForExit();
-  living.add(child);
+  children.add(child);
   child.once("exit", () => {
-    living.delete(child);
+    children.delete(child);
     stopListeningIfIdle();
   });
 }
@@ -58,24 +58,24 @@ export function undoWhenWeExit(undo: () => void): () => void {
 const EXIT_CODES = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 } as const;
 
 /** Signals skip the exit event. A program that has its own signal listeners decides for itself when to exit. */
-const endings = Object.entries(EXIT_CODES).map(([signal, code]) => {
+const signalHandlers = Object.entries(EXIT_CODES).map(([signal, code]) => {
   const end = () => process.listenerCount(signal) === 1 && process.exit(code);
   return { signal, end };
 });
 
 function listenForExit(): void {
-  if (living.size + cleanUps.size > 0) return;
+  if (children.size + cleanUps.size > 0) return;
   process.on("exit", cleanUp);
-  for (const { signal, end } of endings) process.on(signal, end);
+  for (const { signal, end } of signalHandlers) process.on(signal, end);
 }
 
 function stopListeningIfIdle(): void {
-  if (living.size + cleanUps.size > 0) return;
+  if (children.size + cleanUps.size > 0) return;
   process.off("exit", cleanUp);
-  for (const { signal, end } of endings) process.off(signal, end);
+  for (const { signal, end } of signalHandlers) process.off(signal, end);
 }
 
 function cleanUp(): void {
-  for (const child of living) child.kill("SIGKILL");
+  for (const child of children) child.kill("SIGKILL");
   for (const undo of cleanUps) undo();
 }

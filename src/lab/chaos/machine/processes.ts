@@ -12,19 +12,19 @@ export function builtScript(path: string, from: string): string {
   return from.endsWith(".ts") ? js.replace(/\/src\/(?!.*\/src\/)/, "/build/src/") : js;
 }
 
-interface Question {
+interface Call {
   readonly id: number;
   readonly method: string;
   readonly args: readonly unknown[];
 }
 
-interface Answer {
+interface Reply {
   readonly id: number;
   readonly value?: unknown;
   readonly error?: string;
 }
 
-interface News {
+interface ClientEvent {
   readonly event: string;
   readonly value: unknown;
 }
@@ -57,7 +57,7 @@ export function spawnClient(
   killWhenWeExit(child);
   const open = new Map<number, Caller>();
   const events = new EventEmitter();
-  child.on("message", (message) => hear(message as Answer | News, open, events));
+  child.on("message", (message) => hear(message as Reply | ClientEvent, open, events));
   const end = (how: unknown): void => {
     for (const { reject } of open.values()) reject(new Error(`the client process ended (${String(how)})`));
     open.clear();
@@ -75,7 +75,7 @@ export function spawnClient(
   };
 }
 
-function ask(child: ChildProcess, open: Map<number, Caller>, question: Question): Promise<unknown> {
+function ask(child: ChildProcess, open: Map<number, Caller>, question: Call): Promise<unknown> {
   return new Promise((resolve, reject) => {
     // The exit rejects all open calls; the channel may close a little later.
     if (hasEnded(child) || !child.connected) {
@@ -88,7 +88,7 @@ function ask(child: ChildProcess, open: Map<number, Caller>, question: Question)
   });
 }
 
-function hear(message: Answer | News, open: Map<number, Caller>, events: EventEmitter): void {
+function hear(message: Reply | ClientEvent, open: Map<number, Caller>, events: EventEmitter): void {
   if ("event" in message) {
     // Prefixed, since an event named "error" without listeners would be thrown.
     events.emit(`client:${message.event}`, message.value);
@@ -103,15 +103,15 @@ function hear(message: Answer | News, open: Map<number, Caller>, events: EventEm
 /** Serves the parent's calls until it disconnects. Returns a function that sends it events. */
 export function serveClient(methods: Methods): (event: string, value?: unknown) => void {
   process.on("disconnect", () => process.exit());
-  process.on("message", (message) => void answer(methods, message as Question));
+  process.on("message", (message) => void answer(methods, message as Call));
   return (event, value) => {
-    const news: News = { event, value };
+    const news: ClientEvent = { event, value };
     process.send?.(news);
   };
 }
 
-async function answer(methods: Methods, { id, method, args }: Question): Promise<void> {
-  let reply: Answer;
+async function answer(methods: Methods, { id, method, args }: Call): Promise<void> {
+  let reply: Reply;
   try {
     const work = methods[method];
     if (work === undefined) throw new Error(`this client has no method ${method}`);

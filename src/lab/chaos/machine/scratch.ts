@@ -21,10 +21,10 @@ export function makeScratch(purpose: string): Scratch {
   run ??= beginRun();
   const folder = mkdtempSync(join(run.folder, `${purpose}-`));
   open.add(folder);
-  return { folder, remove: () => removed(folder) };
+  return { folder, remove: () => removeScratch(folder) };
 }
 
-function removed(folder: string): void {
+function removeScratch(folder: string): void {
   if (!open.delete(folder)) return;
   rmSync(folder, { recursive: true, force: true });
   if (open.size > 0 || run === undefined) return;
@@ -34,7 +34,7 @@ function removed(folder: string): void {
 }
 
 function beginRun() {
-  sweep();
+  removeStaleFolders();
   const folder = mkdtempSync(join(tmpdir(), `${prefix()}${process.pid}-`));
   return { folder, remove: removeWhenWeExit(folder), dismiss: removeWhenWeDie(folder) };
 }
@@ -57,7 +57,7 @@ export function removeWhenWeDie(folder: string): () => void {
 }
 
 /** Removes the folders of runs whose process has ended. */
-function sweep(): void {
+function removeStaleFolders(): void {
   const own = prefix();
   for (const name of readdirSync(tmpdir())) {
     if (!name.startsWith(own)) continue;

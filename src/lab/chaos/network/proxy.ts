@@ -31,7 +31,7 @@ class FaultProxy implements AsyncDisposable {
   #target: { readonly port: number; readonly host: string };
   readonly #links = new Set<Link>();
   /** Accepted during a black hole, and not connected to the server. */
-  readonly #lost = new Set<Socket>();
+  readonly #blackholed = new Set<Socket>();
   #server: Server | undefined;
   #blackhole = false;
   #isUnref = false;
@@ -46,7 +46,7 @@ class FaultProxy implements AsyncDisposable {
   }
 
   get connections(): number {
-    return this.#links.size + this.#lost.size;
+    return this.#links.size + this.#blackholed.size;
   }
 
   /** Lets this process exit while the proxy is open. Call it before the first connection. */
@@ -97,7 +97,7 @@ class FaultProxy implements AsyncDisposable {
   /** Resets all connections. The server still executes the commands that have reached it. */
   cut(): void {
     for (const link of this.#links) link.reset();
-    for (const socket of this.#lost) socket.resetAndDestroy();
+    for (const socket of this.#blackholed) socket.resetAndDestroy();
   }
 
   /**
@@ -155,7 +155,7 @@ class FaultProxy implements AsyncDisposable {
     const closed = server === undefined ? undefined : once(server, "close");
     await this.refuse(true);
     for (const link of this.#links) link.destroy();
-    for (const socket of this.#lost) socket.destroy();
+    for (const socket of this.#blackholed) socket.destroy();
     await closed;
   }
 
@@ -167,8 +167,8 @@ class FaultProxy implements AsyncDisposable {
     this.wasUsed = true;
     if (this.#isUnref) client.unref();
     if (this.#blackhole) {
-      this.#lost.add(client);
-      client.on("error", () => {}).on("close", () => this.#lost.delete(client));
+      this.#blackholed.add(client);
+      client.on("error", () => {}).on("close", () => this.#blackholed.delete(client));
       client.on("end", () => client.destroy()).resume();
       return;
     }
@@ -215,7 +215,7 @@ class FaultProxy implements AsyncDisposable {
   #heal(): void {
     this.#change("both", { dropping: false });
     for (const link of this.#links) if (link.up.broken || link.down.broken) link.reset();
-    for (const socket of this.#lost) socket.resetAndDestroy();
+    for (const socket of this.#blackholed) socket.resetAndDestroy();
   }
 
   #change(direction: Direction, rules: Partial<LaneRules>): void {

@@ -8,7 +8,7 @@ import { threadId } from "node:worker_threads";
 
 import { CHANNEL_NAME, type HoldfastEvent } from "../../../events.ts";
 import { rerouteSockets } from "../client/reroute.ts";
-import { isScenarioNode, watchOver } from "../client/user-code.ts";
+import { isScenarioNode, watchUserCode } from "../client/user-code.ts";
 import { Witness } from "../client/witness.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { watchOwnStalls } from "../machine/stalls.ts";
@@ -33,7 +33,7 @@ function observe(terms: ProbeTerms): void {
     life: process.pid * 1_000 + threadId,
     now: monotonicMs,
     record: (event) => tell("history", event),
-    ...watchOver(terms, (place) => tell("elsewhere", place)),
+    ...watchUserCode(terms, (place) => tell("elsewhere", place)),
   });
   subscribe(CHANNEL_NAME, (message) => {
     const event = message as HoldfastEvent;

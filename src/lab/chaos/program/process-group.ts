@@ -83,7 +83,7 @@ export class ProcessGroup {
 const LINE_CHARACTERS = 300;
 
 /** The line that says most about a failure: Node.js prints an error between its source line and its stack. */
-export function lastWords(output: string): string {
+export function mostRelevantLine(output: string): string {
   const lines = output.split("\n").map((line) => line.trim());
   const line = lines.findLast((each) => /^[\w.]*(?:Error|Exception)\b/.test(each)) ?? lines.at(-1) ?? "";
   return line.slice(0, LINE_CHARACTERS);

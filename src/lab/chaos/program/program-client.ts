@@ -10,7 +10,7 @@ import { builtScript, type ClientProcess } from "../machine/processes.ts";
 import { sleep } from "../machine/wait-for.ts";
 import type { ClientReports } from "../real/client-handle.ts";
 import { ProbeLog, PROBE_VARIABLE, type ProbeTerms } from "./probe-log.ts";
-import { lastWords, ProcessGroup } from "./process-group.ts";
+import { mostRelevantLine, ProcessGroup } from "./process-group.ts";
 
 const READ_MS = 10;
 const RESTART_MS = 300;
@@ -99,7 +99,7 @@ export class ProgramClient implements Omit<ClientProcess, "on"> {
       this.#holding.clear();
       this.#reports.heard({ at: monotonicMs(), type: "crashed", client: name });
       if (failure === undefined || !this.#isOn) continue;
-      this.#reports.exited([failure, lastWords(group.output)].filter(Boolean).join(": "));
+      this.#reports.exited([failure, mostRelevantLine(group.output)].filter(Boolean).join(": "));
     }
   }
 

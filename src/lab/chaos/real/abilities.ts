@@ -8,7 +8,10 @@ import { clockShimUnavailable } from "../servers/node-clock.ts";
 /** Why the scenario cannot run here, if it cannot. `given` is the number of user-supplied nodes. */
 export function obstacleTo(scenario: Scenario, given?: number): string | undefined {
   const reasons = [...needsOf(scenario)].flatMap(
-    (ability) => (given === undefined ? undefined : obstacleOfOthers(ability)) ?? obstacleHere(ability) ?? [],
+    (ability) =>
+      (given === undefined ? undefined : obstacleOnSuppliedNodes(ability)) ??
+      obstacleOnThisMachine(ability) ??
+      [],
   );
   reasons.push(...obstaclesOfMode(scenario), ...obstaclesOfReplicas(scenario));
   if (scenario.work.program !== undefined && process.platform === "win32")
@@ -17,7 +20,7 @@ export function obstacleTo(scenario: Scenario, given?: number): string | undefin
   return reasons.length === 0 ? undefined : reasons.join("; ");
 }
 
-function obstacleHere(ability: Ability): string | undefined {
+function obstacleOnThisMachine(ability: Ability): string | undefined {
   if (ability.startsWith("set clocks")) return clockShimUnavailable();
   return ability === "lose packets" ? namespacesUnavailable() : undefined;
 }
@@ -32,7 +35,7 @@ function obstaclesOfMode(scenario: Scenario): string[] {
 }
 
 /** User-supplied nodes must not be harmed. */
-function obstacleOfOthers(ability: Ability): string | undefined {
+function obstacleOnSuppliedNodes(ability: Ability): string | undefined {
   const isAboutServers =
     ability.endsWith("servers") || ability === "change data folders" || ability === "lose packets";
   return isAboutServers ? `it needs to ${ability}, which is not done to supplied nodes` : undefined;

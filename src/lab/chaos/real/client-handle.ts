@@ -54,7 +54,7 @@ export class ClientHandle {
   contender: Contender | undefined;
   readonly #plan: ClientPlan;
   readonly #removeClock: () => void;
-  #lives = 0;
+  #starts = 0;
   #process: Omit<ClientProcess, "on">;
   isAlive = true;
 
@@ -74,11 +74,11 @@ export class ClientHandle {
       return await this.#process.call(method, ...args);
     } catch (error) {
       if (error instanceof Defect) throw error;
-      throw new Error(this.#inWords(messageOf(error)), { cause: error });
+      throw new Error(this.#withServerAddresses(messageOf(error)), { cause: error });
     }
   }
 
-  #inWords(message: string): string {
+  #withServerAddresses(message: string): string {
     const { urls, servers } = this.#plan;
     let words = message.replaceAll(/\n\s+at .*/g, "").replace(/^Error: /, "");
     urls.forEach((url, index) => (words = words.replaceAll(hostOf(url), hostOf(servers[index] ?? url))));
@@ -125,7 +125,7 @@ export class ClientHandle {
     const { mode } = terms.locker;
     const all: ClientTerms = {
       ...terms,
-      life: ++this.#lives,
+      life: ++this.#starts,
       locker: { ...terms.locker, mode, nodes: sentinel ? [sentinel] : [...urls] },
       servers: urls,
       sentinel,
@@ -152,8 +152,8 @@ export class ClientHandle {
     process.on("node", (sighting) => saw(sighting as NodeSighting));
     process.on("stall", (stall) => stalled(stall as Omit<Stall, "who">));
     process.on("elsewhere", (place) => this.#plan.elsewhere(String(place)));
-    process.on("defect", (words) => defective(this.#inWords(String(words))));
-    process.on("refused", (words) => refused(this.#inWords(String(words))));
+    process.on("defect", (words) => defective(this.#withServerAddresses(String(words))));
+    process.on("refused", (words) => refused(this.#withServerAddresses(String(words))));
     return process;
   }
 }

@@ -59,7 +59,7 @@ export class FaultInjector {
   readonly #swings = new Map<ChaosNode, NodeJS.Timeout>();
   /** By condition: the affected links from client to node. */
   readonly #faultyLinks = { "cut off": new Set<string>(), slow: new Set<string>() };
-  readonly #passing: Promise<void>[] = [];
+  readonly #timedFaults: Promise<void>[] = [];
 
   constructor(stage: Stage) {
     this.#stage = stage;
@@ -68,18 +68,18 @@ export class FaultInjector {
   async inflict(fault: Fault): Promise<void> {
     this.#stage.journal.fault(monotonicMs(), fault);
     if (isAboutClients(fault))
-      for (const number of fault.clients) await this.#harmClient(this.#handle(number), fault);
-    else if (isAboutNetwork(fault)) await this.#harmNetwork(fault);
+      for (const number of fault.clients) await this.#injectClientFault(this.#handle(number), fault);
+    else if (isAboutNetwork(fault)) await this.#injectNetworkFault(fault);
     else if (isAboutClocks(fault)) for (const node of this.#servers(fault)) this.#setClock(node, fault);
     else if (isAboutRedisCluster(fault))
-      for (const node of this.#servers(fault)) await this.#harmCluster(node, fault);
+      for (const node of this.#servers(fault)) await this.#injectClusterFault(node, fault);
     else if (isAboutFailover(fault))
       for (const node of this.#servers(fault)) await this.#failOver(node, fault);
-    else await Promise.all(this.#servers(fault).map((node) => this.#harmServer(node, fault)));
+    else await Promise.all(this.#servers(fault).map((node) => this.#injectNodeFault(node, fault)));
   }
 
   async passed(): Promise<void> {
-    await Promise.all(this.#passing);
+    await Promise.all(this.#timedFaults);
   }
 
   intercept(cue: WireCue): Interception {
@@ -100,19 +100,20 @@ export class FaultInjector {
     for (const timer of this.#swings.values()) clearInterval(timer);
   }
 
-  async #harmServer(node: ChaosNode, fault: NodeFault): Promise<void> {
+  async #injectNodeFault(node: ChaosNode, fault: NodeFault): Promise<void> {
     const name = this.#nameOf(node);
     const { condition, passes, forgets } = factsOf(fault);
     const began = monotonicMs();
-    if (condition !== undefined) this.#note(name, condition, true);
+    if (condition !== undefined) this.#recordCondition(name, condition, true);
     const done = harmNode(node, fault);
     if (passes === undefined) await done;
-    else this.#own(done.then(() => this.#note(name, condition ?? "hung", false)));
-    if (forgets === "always" || (forgets === "disk" && !this.#stage.hasDisk)) this.#memoryLost(name, began);
-    this.#cure(name, fault);
+    else this.#trackInBackground(done.then(() => this.#recordCondition(name, condition ?? "hung", false)));
+    if (forgets === "always" || (forgets === "disk" && !this.#stage.hasDisk))
+      this.#recordDataLoss(name, began);
+    this.#clearConditions(name, fault);
   }
 
-  async #harmCluster(node: ChaosNode, fault: ClusterFault): Promise<void> {
+  async #injectClusterFault(node: ChaosNode, fault: ClusterFault): Promise<void> {
     const { redisCluster } = this.#stage;
     if (redisCluster === undefined)
       throw new Error("this fault needs a Redis Cluster: set locker.mode to cluster");
@@ -128,7 +129,7 @@ export class FaultInjector {
     }
     const master = await cluster.ownerOf(slot);
     // The new master cannot know whether it has every lock of the old one.
-    if (master !== undefined && master !== before) this.#memoryLost(this.#nameOf(master), began);
+    if (master !== undefined && master !== before) this.#recordDataLoss(this.#nameOf(master), began);
   }
 
   async #failOver(node: ChaosNode, { do: action }: FailoverFault): Promise<void> {
@@ -137,7 +138,7 @@ export class FaultInjector {
     if (action === "become the primary") return replicaSet.failOverTo(node);
     if (action === "become a replica") return replicaSet.rejoin(node);
     await replicaSet.isolate(node, action === "isolate");
-    this.#note(this.#nameOf(node), "cut off", action === "isolate");
+    this.#recordCondition(this.#nameOf(node), "cut off", action === "isolate");
   }
 
   #setClock(node: ChaosNode, { do: action, ms = 0, rate = 1 }: ClockFault): void {
@@ -145,7 +146,7 @@ export class FaultInjector {
     if (clock === undefined) throw new Error("this server has no clock of its own");
     const name = this.#nameOf(node);
     clearInterval(this.#swings.get(node));
-    this.#note(name, "clock off", action !== "set the clock right");
+    this.#recordCondition(name, "clock off", action !== "set the clock right");
     if (action === "set the clock right") clock.reset();
     else if (action === "step the clock") clock.step(ms);
     else if (action === "run the clock at") clock.rate(rate);
@@ -156,7 +157,7 @@ export class FaultInjector {
     }
   }
 
-  async #harmNetwork(fault: NetworkFault): Promise<void> {
+  async #injectNetworkFault(fault: NetworkFault): Promise<void> {
     const { condition } = factsOf(fault);
     if (!isForProxies(fault)) return this.#losePackets(fault);
     const clients = fault.clients ?? this.#stage.handles.map((_, index) => index + 1);
@@ -164,17 +165,17 @@ export class FaultInjector {
       fault.nodes.flatMap((node) => this.#handle(client).proxies[node - 1] ?? []),
     );
     await Promise.all(proxies.map((proxy) => harmNetwork(proxy, fault)));
-    for (const node of fault.nodes) this.#noteLinks(`n${node}`, clients, condition);
+    for (const node of fault.nodes) this.#recordLinks(`n${node}`, clients, condition);
   }
 
   async #losePackets(fault: NetworkFault): Promise<void> {
     const percent = fault.do === "lose packets" ? (fault.percent ?? LOST_PERCENT) : 0;
     await Promise.all(this.#servers(fault).map((node) => node.losePackets(percent)));
-    for (const node of fault.nodes) this.#note(`n${node}`, "slow", percent > 0);
+    for (const node of fault.nodes) this.#recordCondition(`n${node}`, "slow", percent > 0);
   }
 
   /** A node is cut off as long as one client is cut off from it. */
-  #noteLinks(node: string, clients: readonly number[], condition: Condition | undefined): void {
+  #recordLinks(node: string, clients: readonly number[], condition: Condition | undefined): void {
     for (const each of ["cut off", "slow"] as const) {
       const ways = this.#faultyLinks[each];
       for (const client of clients) {
@@ -182,14 +183,14 @@ export class FaultInjector {
         else if (condition === undefined) ways.delete(`${node} c${client}`);
       }
       const isOn = this.#stage.handles.some(({ name: client }) => ways.has(`${node} ${client}`));
-      this.#note(node, each, isOn);
+      this.#recordCondition(node, each, isOn);
     }
   }
 
-  async #harmClient(handle: ClientHandle, fault: ClientFault): Promise<void> {
+  async #injectClientFault(handle: ClientHandle, fault: ClientFault): Promise<void> {
     const { name } = handle;
     const { condition } = factsOf(fault);
-    if (condition !== undefined) this.#note(name, condition, true);
+    if (condition !== undefined) this.#recordCondition(name, condition, true);
     switch (fault.do) {
       case "stop":
         handle.stop();
@@ -200,8 +201,8 @@ export class FaultInjector {
         break;
       case "block": {
         this.#stage.sightings.gone(name);
-        const over = () => this.#note(name, "blocked", false);
-        this.#own(handle.call("block", fault.ms ?? 1_000).then(over));
+        const over = () => this.#recordCondition(name, "blocked", false);
+        this.#trackInBackground(handle.call("block", fault.ms ?? 1_000).then(over));
         break;
       }
       case "kill a client":
@@ -216,28 +217,28 @@ export class FaultInjector {
       case "step a client's clock":
         handle.clock?.step(fault.ms ?? 0);
     }
-    this.#cure(name, fault);
+    this.#clearConditions(name, fault);
   }
 
-  #cure(target: string, fault: Fault): void {
-    for (const condition of factsOf(fault).cures ?? []) this.#note(target, condition, false);
+  #clearConditions(target: string, fault: Fault): void {
+    for (const condition of factsOf(fault).cures ?? []) this.#recordCondition(target, condition, false);
   }
 
   /** The data was lost between `began` and now, so only the quarantine common to both bounds is required. */
-  #memoryLost(node: string, began: number): void {
+  #recordDataLoss(node: string, began: number): void {
     const { journal, silentMs } = this.#stage;
     if (silentMs === undefined) return;
     const silentUntil = began + silentMs;
     journal.add({ at: monotonicMs(), type: "memory-lost", node, silentUntil });
   }
 
-  #note(target: string, condition: Condition, isOn: boolean): void {
+  #recordCondition(target: string, condition: Condition, isOn: boolean): void {
     this.#stage.journal.condition(monotonicMs(), target, condition, isOn);
   }
 
   /** Tracks a background fault and reports its failure. */
-  #own(work: Promise<void>): void {
-    this.#passing.push(work.catch((error: unknown) => this.#stage.failed(String(error))));
+  #trackInBackground(work: Promise<void>): void {
+    this.#timedFaults.push(work.catch((error: unknown) => this.#stage.failed(String(error))));
   }
 
   #servers({ nodes }: { readonly nodes: readonly number[] }): ChaosNode[] {
@@ -264,7 +265,7 @@ function triggerOf(cue: WireCue, key: string): Trigger {
   if ("hears" in cue) return { mark: /\r\nmessage\r\n/, from: "node", keeps: "down" };
   const opcodes = `\\r\\n(?:${OPCODE})*${LETTER[cue.request]}\\d(?:${OPCODE})*\\r\\n`;
   const mark = new RegExp(cue.request === "release" ? `${opcodes}|${LONE_RELEASE.source}` : opcodes, "i");
-  const asks = cue.request === "acquire" ? askingFor(key) : undefined;
+  const asks = cue.request === "acquire" ? matchesAcquireOf(key) : undefined;
   return {
     mark: { test: (text) => mark.test(text) || asks?.(text) === true },
     from: "client",
@@ -280,7 +281,7 @@ const LONE_RELEASE = /\*9\r\n\$7\r\nevalsha\r\n\$40\r\n\w+\r\n\$1\r\n4\r\n/;
 const OTHERS_MAX = 5;
 
 /** Other libraries have no opcodes: most take a lock with SET or SETNX. */
-function askingFor(key: string): (text: string) => boolean {
+function matchesAcquireOf(key: string): (text: string) => boolean {
   let others = 0;
   return (text) =>
     text.includes(key) && !OPCODES.test(text) && (/\r\nset(nx)?\r\n/i.test(text) || ++others > OTHERS_MAX);

@@ -234,7 +234,7 @@ export class RealWorld implements World {
   }
 
   async holders(): Promise<(string | undefined)[]> {
-    return (await this.#views()).map(({ holder }) => holder);
+    return (await this.#holdersByNode()).map(({ holder }) => holder);
   }
 
   close(): Promise<void> {
@@ -327,18 +327,18 @@ export class RealWorld implements World {
   }
 
   async locksLeft(): Promise<LeftLock[]> {
-    return (await this.#views()).flatMap(({ node, holder }) =>
-      holder !== undefined && this.#isOurs(clientOf(holder)) ? [{ node, key: this.key, holder }] : [],
+    return (await this.#holdersByNode()).flatMap(({ node, holder }) =>
+      holder !== undefined && this.#isLiveClient(clientOf(holder)) ? [{ node, key: this.key, holder }] : [],
     );
   }
 
   /** Dead clients cannot release, and a worker's own lockers have other names. */
-  #isOurs(client: string): boolean {
+  #isLiveClient(client: string): boolean {
     return this.clients.includes(client) && !this.#injector.killed.has(client);
   }
 
   /** Replicas and former primaries decide nothing. In a Redis Cluster, only the master of the slot replies. */
-  async #views(): Promise<{ node: string; holder: string | undefined }[]> {
+  async #holdersByNode(): Promise<{ node: string; holder: string | undefined }[]> {
     const primary = await this.#replicaSet?.primary();
     const views = this.servers.map(async (server, index) => {
       if (primary !== undefined && server !== primary) return [];

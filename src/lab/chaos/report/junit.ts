@@ -35,21 +35,21 @@ export function junitOf(
       timestamp: about.startedAt,
     },
     tag("properties", {}, property("seed"), property("command")),
-    records.map(caseOf),
+    records.map(testCase),
   );
   return `<?xml version="1.0" encoding="UTF-8"?>\n${tag("testsuites", {}, suite).text}\n`;
 }
 
-function caseOf(record: ScenarioRecord): Markup {
+function testCase(record: ScenarioRecord): Markup {
   const { name, ms = 0 } = record;
   return tag(
     "testcase",
     { classname: "holdfast.chaos", name: printable(name), time: seconds(ms) },
-    wrongIn(record),
+    failureOrSkip(record),
   );
 }
 
-function wrongIn({ verdict, reasons, seed }: ScenarioRecord): Content {
+function failureOrSkip({ verdict, reasons, seed }: ScenarioRecord): Content {
   const lines = reasons.flatMap((text) => text.split("\n")).map(printable);
   const [message = ""] = lines;
   if (verdict === "passed") return undefined;

@@ -9,7 +9,7 @@ import { eventsOf } from "../../history/history.ts";
 import { STYLE } from "./style.ts";
 import { cellsOf, COLUMNS } from "./table.ts";
 import { timelineOf } from "./timeline.ts";
-import { duration, outcomeInWords } from "./words.ts";
+import { duration, describeOutcome } from "./words.ts";
 import { type RunVerdict, runVerdictOf } from "../run-verdict.ts";
 
 export interface ReportAbout {
@@ -43,24 +43,24 @@ export function reportOf(
   const header = [
     tag("h1", { class: `verdict ${verdict}` }, headline),
     tag("p", { class: "title" }, title),
-    worstOf(finished),
+    renderWorstMoment(finished),
     verdicts.map((words) => tag("p", {}, words)),
-    failedList(results),
-    finished.flatMap(remarkOn).slice(0, LISTED_MAX),
+    renderFailedList(results),
+    finished.flatMap(renderRemark).slice(0, LISTED_MAX),
     facts({ ...environment, began: startedAt, seed }),
     tag("p", { class: "again" }, "Run it again: ", tag("code", {}, command)),
   ];
   const section = (heading: string, content: Content) => tag("section", {}, tag("h2", {}, heading), content);
   const overview = tables ?? [
-    section("Summary", wideTable(["scenario", "", ...COLUMNS], results.map(rowOf))),
+    section("Summary", wideTable(["scenario", "", ...COLUMNS], results.map(renderSummaryRow))),
     finished.length === 0 ? undefined : section("Where it took longest", rankings(finished, linkTo)),
   ];
-  const main = [overview, legend(), finished.map(sectionOf)];
+  const main = [overview, legend(), finished.map(renderScenario)];
   return pageOf(`${headline} (${title})`, STYLE, tag("header", {}, header), tag("main", {}, main));
 }
 
 /** The worst moment of any failure, or else the longest unavailability. */
-function worstOf(finished: readonly PlayedScenario[]): Content {
+function renderWorstMoment(finished: readonly PlayedScenario[]): Content {
   const failed = finished.filter(({ verdict }) => verdict === "failed");
   const [result] =
     failed.length > 0
@@ -73,14 +73,14 @@ function worstOf(finished: readonly PlayedScenario[]): Content {
   return tag("figure", { class: "chart" }, caption, timelineOf(result));
 }
 
-function failedList(results: readonly ReportedScenario[]): Content {
+function renderFailedList(results: readonly ReportedScenario[]): Content {
   const failed = results.filter(({ verdict }) => verdict === "failed").slice(0, LISTED_MAX);
   if (failed.length === 0) return undefined;
   const links = failed.map(({ scenario: { name } }, index) => [index > 0 ? ", " : "", linkTo(name)]);
   return tag("p", { class: "again" }, "Failed: ", links);
 }
 
-function remarkOn(result: PlayedScenario): Markup[] {
+function renderRemark(result: PlayedScenario): Markup[] {
   const [label, words] =
     result.verdict === "not judged" ? ["Not judged", result.reason] : ["Warning", result.warning];
   return words === undefined ? [] : [tag("p", {}, `${label}: `, linkTo(result.scenario.name), `: ${words}`)];
@@ -90,7 +90,7 @@ function linkTo(name: string): Markup {
   return tag("a", { href: `#${anchorOf(name)}` }, name);
 }
 
-function rowOf(result: ReportedScenario): Markup {
+function renderSummaryRow(result: ReportedScenario): Markup {
   const { verdict, scenario } = result;
   const cells = cellsOf(result);
   const link = cells === undefined ? scenario.name : linkTo(scenario.name);
@@ -105,26 +105,26 @@ function rowOf(result: ReportedScenario): Markup {
   );
 }
 
-function sectionOf(result: PlayedScenario): Markup {
+function renderScenario(result: PlayedScenario): Markup {
   const { scenario, verdict } = result;
   return tag(
     "section",
     { id: anchorOf(scenario.name), class: `scenario ${verdict.replace(" ", "-")}` },
     tag("h2", {}, scenario.name, " ", tag("span", { class: "mark" }, verdict)),
     tag("p", { class: "title" }, scenario.title),
-    wrongOf(result),
+    renderFailures(result),
     timelineOf(result),
     tag(
       "details",
       {},
       tag("summary", {}, "What was expected, and the faults"),
-      expectationsOf(result),
-      faultsOf(result),
+      renderExpectations(result),
+      renderFaults(result),
     ),
   );
 }
 
-function wrongOf(result: PlayedScenario): Content {
+function renderFailures(result: PlayedScenario): Content {
   const { reasons } = recordOf(result);
   const [why, ...rest] = reasons;
   const lines = result.verdict === "not judged" ? [`Not judged: ${why}.`, ...rest] : reasons;
@@ -134,18 +134,18 @@ function wrongOf(result: PlayedScenario): Content {
   return tag("ul", { class: "wrong" }, items, more > 0 ? tag("li", {}, `and ${more} more`) : undefined);
 }
 
-function expectationsOf({ scenario, history }: PlayedScenario): Markup {
+function renderExpectations({ scenario, history }: PlayedScenario): Markup {
   const promises = eventsOf(history, "promised")[0]?.promises.join(", ") ?? "of a lock";
   const { breaks, outcomes = [] } = scenario.expect;
   const properties =
     breaks === undefined
       ? `the promises ${promises} (docs/algorithm.md)`
       : `only the unconditional properties, since this assumption is broken: ${breaks}`;
-  const items = [properties, ...outcomes.map(outcomeInWords)].map((text) => tag("li", {}, text));
+  const items = [properties, ...outcomes.map(describeOutcome)].map((text) => tag("li", {}, text));
   return tag("ul", {}, items);
 }
 
-function faultsOf({ history, startedAt }: PlayedScenario): Markup {
+function renderFaults({ history, startedAt }: PlayedScenario): Markup {
   const faults = eventsOf(history, "fault");
   const items = faults.slice(0, LISTED_MAX).map(({ at, fault, target }) => {
     const time = tag("span", { class: "at" }, `${((at - startedAt) / 1_000).toFixed(3)} s`);

@@ -17,11 +17,14 @@ export function signalsOf(history: History): Signal[] {
       away.add(event.target);
     if (event.type === "shortened") away.add(event.client);
     if (event.type !== "lost") return [];
-    return [{ event, marginMs: event.until - event.at, hindrance: hindranceOf(event, away) }];
+    return [{ event, marginMs: event.until - event.at, hindrance: reasonForLateSignal(event, away) }];
   });
 }
 
-function hindranceOf({ client, cause }: Signal["event"], away: ReadonlySet<string>): string | undefined {
+function reasonForLateSignal(
+  { client, cause }: Signal["event"],
+  away: ReadonlySet<string>,
+): string | undefined {
   if (away.has(client)) return "the client was paused, or its clock jumped";
   return cause === "expired" ? undefined : "the lock disappeared before its expiry";
 }

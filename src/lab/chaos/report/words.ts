@@ -24,14 +24,14 @@ export function tally(results: readonly { readonly verdict: string }[]): string 
     .join(", ");
 }
 
-export function outcomeInWords(outcome: Outcome): string {
+export function describeOutcome(outcome: Outcome): string {
   switch (outcome.is) {
     case "kept":
       return `c${outcome.client} keeps its lease`;
     case "told in time":
       return `c${outcome.client} gets its loss signal before the validity ends`;
     case "leases":
-      return leasesInWords(outcome);
+      return describeLeases(outcome);
     case "overlap":
       return `there are two holders for at most ${outcome.atMostMs} ms`;
     case "nothing granted":
@@ -47,7 +47,13 @@ export function outcomeInWords(outcome: Outcome): string {
   }
 }
 
-function leasesInWords({ client, atLeast, atMost, afterStep, withinMs }: Outcome & { is: "leases" }): string {
+function describeLeases({
+  client,
+  atLeast,
+  atMost,
+  afterStep,
+  withinMs,
+}: Outcome & { is: "leases" }): string {
   const who = client === undefined ? "all clients together have" : `c${client} has`;
   const bounds = [
     ...(atLeast === undefined ? [] : [`at least ${atLeast}`]),

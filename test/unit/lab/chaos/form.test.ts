@@ -1,7 +1,7 @@
 /** Validation of hand-written scenarios. */
 import { expect, test } from "vitest";
 
-import { objectionsTo } from "../../../../src/lab/chaos/form/scenario-form.ts";
+import { scenarioErrors } from "../../../../src/lab/chaos/form/scenario-form.ts";
 import { drawScenario } from "../../../../src/lab/chaos/random.ts";
 import { runScenarios } from "../../../../src/lab/chaos/run-scenarios.ts";
 import type { Scenario } from "../../../../src/lab/chaos/scenario.ts";
@@ -18,7 +18,7 @@ const GOOD: Scenario = {
 test("the scenarios of the catalogue, and random ones, are right", () => {
   const drawn = Array.from({ length: 300 }, (_, index) => drawScenario("form", index + 1));
   for (const scenario of [GOOD, ...SCENARIOS, ...drawn])
-    expect(objectionsTo(scenario), scenario.name).toEqual([]);
+    expect(scenarioErrors(scenario), scenario.name).toEqual([]);
 });
 
 const once = (cue: object) => ({ steps: [{ once: cue, fault: { do: "kill", nodes: [1] } }] });
@@ -62,12 +62,12 @@ test.each<[change: object, words: string]>([
   [{ locker: { mode: "single" }, cluster: { nodes: 3 } }, 'the mode "single" has one node'],
   [outcome({ is: "no lost update" }), "checks nothing"],
 ])("%j: %s", (change, words) => {
-  expect(objectionsTo({ ...GOOD, ...change }).join("; ")).toContain(words);
+  expect(scenarioErrors({ ...GOOD, ...change }).join("; ")).toContain(words);
 });
 
 test("what is no scenario at all is said, and not thrown", () => {
   for (const wrong of [undefined, null, 7, "kill", [], {}, { work: 3, steps: 4, cluster: 5, locker: 6 }])
-    expect(objectionsTo(wrong).length).toBeGreaterThan(0);
+    expect(scenarioErrors(wrong).length).toBeGreaterThan(0);
 });
 
 test("runScenarios refuses it before anything runs, and options that it does not know", async () => {

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 
 import { argumentsIn } from "../../../../src/lab/chaos/command-arguments.ts";
-import { stallBehind, type Findings } from "../../../../src/lab/chaos/interference.ts";
+import { explainingStall, type Findings } from "../../../../src/lab/chaos/interference.ts";
 import { figuresOf } from "../../../../src/lab/chaos/figures.ts";
 import { Witness } from "../../../../src/lab/chaos/client/witness.ts";
 import { overlapsOf } from "../../../../src/lab/history/overlaps.ts";
@@ -165,28 +165,32 @@ const FINDINGS: Findings = {
 
 test("a stall explains what is late, and never two holders, an error of a program or a pause on purpose", () => {
   const condition = { type: "condition", target: "c1", condition: "stopped" } as const;
-  expect(stallBehind(FINDINGS)).toStrictEqual(STALL);
-  expect(stallBehind({ ...FINDINGS, stalls: [] })).toBeUndefined();
-  expect(stallBehind({ ...FINDINGS, startedAt: 600 })).toBeUndefined();
-  expect(stallBehind({ ...FINDINGS, violations: [{ property: "S1", at: 1, detail: "" }] })).toBeUndefined();
-  expect(stallBehind({ ...FINDINGS, defects: ["TypeError"] })).toBeUndefined();
+  expect(explainingStall(FINDINGS)).toStrictEqual(STALL);
+  expect(explainingStall({ ...FINDINGS, stalls: [] })).toBeUndefined();
+  expect(explainingStall({ ...FINDINGS, startedAt: 600 })).toBeUndefined();
+  expect(
+    explainingStall({ ...FINDINGS, violations: [{ property: "S1", at: 1, detail: "" }] }),
+  ).toBeUndefined();
+  expect(explainingStall({ ...FINDINGS, defects: ["TypeError"] })).toBeUndefined();
   // Half a second of stalling does not explain a timeout of 10 s, however many processes it hits.
   const all = ["referee", "c1", "c2", "n1", "n2"].map((who) => ({ ...STALL, who }));
-  expect(stallBehind({ ...FINDINGS, stalls: all, waits: ["waited 10000 ms"] })).toBeUndefined();
+  expect(explainingStall({ ...FINDINGS, stalls: all, waits: ["waited 10000 ms"] })).toBeUndefined();
   expect(
-    stallBehind({ ...FINDINGS, stalls: [{ ...STALL, to: 1_200 }], waits: ["waited 10000 ms"] }),
+    explainingStall({ ...FINDINGS, stalls: [{ ...STALL, to: 1_200 }], waits: ["waited 10000 ms"] }),
   ).toBeDefined();
   const long = [{ ...STALL, to: 2_000 }];
   const terms = { keys: ["a"], fence: 1, quorum: 0, remainingMs: 900, minValidityMs: 0, until: 1_000 };
   const starved: HistoryEvent[] = [
     { at: 100, client: "c1", op: "c1#w1", type: "acquired", holder: "c1#w1", ...terms },
   ];
-  expect(stallBehind({ ...FINDINGS, stalls: long, waits: ["no lock"], history: starved })).toBeUndefined();
+  expect(
+    explainingStall({ ...FINDINGS, stalls: long, waits: ["no lock"], history: starved }),
+  ).toBeUndefined();
   const stopped = [
     { ...condition, at: 90, isOn: true },
     { ...condition, at: 570, isOn: false },
   ];
-  expect(stallBehind({ ...FINDINGS, history: stopped })).toBeUndefined();
+  expect(explainingStall({ ...FINDINGS, history: stopped })).toBeUndefined();
 });
 
 test("a stall between question and answer explains a claim that is as much too long, and no more", () => {
@@ -211,9 +215,9 @@ test("a stall between question and answer explains a claim that is as much too l
     const first = lock("c1#w1", askedAt, 600, 5_600, 5_600);
     return { ...FINDINGS, history: [...first, ...lock("c2#w1", at, at, at + 5_000, at + 50)], violations };
   };
-  expect(stallBehind(withNext(5_200))).toStrictEqual(STALL);
+  expect(explainingStall(withNext(5_200))).toStrictEqual(STALL);
   // The next lock is as short, but came while the first one was surely held.
-  expect(stallBehind(withNext(3_000))).toBeUndefined();
+  expect(explainingStall(withNext(3_000))).toBeUndefined();
   // The stall came before the request.
-  expect(stallBehind(withNext(5_200, 590))).toBeUndefined();
+  expect(explainingStall(withNext(5_200, 590))).toBeUndefined();
 });
