@@ -40,7 +40,7 @@ beforeAll(() => {
   writeFileSync(join(modules, "redlock", "index.js"), BROKEN);
 });
 
-const BUSY = "not judged: this machine stood still";
+const BUSY = "not judged: this machine stalled";
 
 test("an installed library that deletes another client's lock is found", async ({ skip }) => {
   const { code, text } = await run("test", "--compare", "--only", "redlock,late-release");

@@ -21,9 +21,10 @@ Breaks real Redis servers while programs work under locks, and checks that no
 two programs held one lock.
 
 your application
-  -- COMMAND          run copies of this Node.js program as it is; HOLDFAST_
-                      variables lead it to the servers of each scenario
-  --worker FILE       the same for a module whose default export does one turn
+  -- COMMAND          run copies of this Node.js program, unchanged; HOLDFAST_
+                      variables point it at the servers of each scenario
+  --worker FILE       test a module instead, by calling its default export in a
+                      loop
   --check FILE        judge your data after each scenario: a module that throws
                       or returns false, or a shell command that fails
   --topology KIND     ${TOPOLOGIES.join(", ")} (default:
@@ -32,20 +33,20 @@ your application
 
 scenarios
   --only A,B          only these scenarios
-  --list              every scenario in a sentence
+  --list              describe the scenarios without running them
   --scenarios FILE    your own scenarios: a module whose default export is a
                       list of them, or the list as JSON
-  --compare           judge the lock libraries that this project has installed;
-                      --only redlock,./lock.mjs: these, and a lock of your own;
-                      names of scenarios in that list select these scenarios
+  --compare           test the lock libraries installed in this project; --only
+                      selects libraries, your own lock and scenarios, as in
+                      --only redlock,./lock.mjs,late-release
   --adapter COMMAND   with --compare: a lock or worker in any language
   --compare RUN RUN   compare two runs, by their folders; fails if the second
                       one failed or is worse
-  --nodes URL,URL     use these nodes, and harm only connections and programs on
-                      this machine
+  --nodes URL,URL     use these servers; faults then hit only local connections
+                      and clients
   --simulated         use simulated servers and a virtual clock
   --minutes M         random scenarios for M minutes
-  --round N           only round N of them; with --minutes: begin there
+  --round N           only random scenario N; with --minutes, start at N
   --seed S            the seed of all random numbers (default: a new one, which
                       is printed)
   --concurrency N     scenarios at once (default: one more than there are cores)
@@ -55,19 +56,19 @@ for CI
                       "not run", and the exit code 1 (default: none; 5m for the
                       built-in scenarios of an application, whose faults last
                       longer with a higher limit)
-  --fail-if LIMIT     fail if a figure is beyond this, such as "overlap > 0 ms";
+  --fail-if LIMIT     fail if this condition holds, such as "overlap > 0 ms";
                       can be given several times. The figures:
 ${folded(`                      ${LIMIT_NAMES.join(", ")}`, " ".repeat(22))}
   --baseline RUN      fail if a scenario is worse than in this earlier run
   --json              print the summary as JSON, for programs
   --out FOLDER        for report.html, summary.json, junit.xml and the histories
-                      (default reports/chaos); runs/ in it keeps every run
+                      (default reports/chaos); its runs/ folder keeps every run
 
-holdfast chaos check-adapter -- COMMAND says what the adapter of another lock
-library does wrong.
+holdfast chaos check-adapter -- COMMAND checks the adapter of another lock
+library.
 
-A scenario that fails while this machine stands still is repeated, up to twice.
-If the machine does so again, it is "not judged".
+A scenario that fails while this machine stalls is repeated, up to twice. If the
+machine stalls each time, the scenario is "not judged".
 
 exit codes: 0 nothing failed; 1 something failed, nothing could be judged, or
 your code took no lock under the faults; 2 wrong arguments; 130 Ctrl-C`;
@@ -135,7 +136,7 @@ const CONFLICTS: readonly (readonly [Option, Option])[] = [
 
 export interface Arguments extends ApplicationFlags {
   readonly only: string | undefined;
-  /** Empty until a file has been read, or an application has named its own. */
+  /** The selected built-in scenarios. Empty with --scenarios, --compare or an application. */
   readonly scenarios: readonly (Scenario | OwnScenario)[];
   readonly file: string | undefined;
   readonly list: boolean;

@@ -11,7 +11,7 @@ const GOLDEN = 0.618;
 export class Cues {
   /** The client that was caught last. */
   holder: number | undefined;
-  /** A fault never came, since other clients had all the turns. */
+  /** Whether a cue never came because other clients always got the lock first. */
   isUnlucky = false;
   readonly #world: World;
   #share: number;
@@ -22,7 +22,7 @@ export class Cues {
     this.#share = share;
   }
 
-  /** `place`: events count from here in the journal. Resolves to what is held back until the fault has happened. */
+  /** Counts events from journal position `place`. Resolves to the frozen holder or held message, to release after the fault. */
   async await(cue: Cue, place: number, ms: number): Promise<Pick<Interception, "release"> | undefined> {
     if ("holds" in cue) return this.#catchHolder(ms);
     if ("node" in cue) return this.#intercept(cue, ms);
@@ -95,7 +95,7 @@ export class Cues {
     const late = this.#world.sleep(ms).then(() => "late");
     if ((await Promise.race([happening, late])) !== "late") return;
     throw new Error(
-      `waited ${ms} ms in vain for this: ${what}${this.#world.lastErrors.get(`c${client}`) ?? ""}`,
+      `timed out after ${ms} ms waiting until ${what}${this.#world.lastErrors.get(`c${client}`) ?? ""}`,
     );
   }
 }

@@ -86,6 +86,6 @@ export function unplannedStalls({
 }
 
 export function describeStall(stall: Stall): string {
-  const who = stall.who === "referee" ? "" : ` (${stall.who} got no processor)`;
-  return `this machine stood still for ${Math.round(lengthOf(stall))} ms${who}`;
+  const who = stall.who === "referee" ? "" : ` (${stall.who} got no CPU time)`;
+  return `this machine stalled for ${Math.round(lengthOf(stall))} ms${who}`;
 }

@@ -45,7 +45,7 @@ interface Comparison {
   readonly commandOf: (entry: Entry) => string;
 }
 
-/** Timelines of passed scenarios in a report, and as many again of others. A long run has more histories than fit in memory. */
+/** The limit for timelines of passed scenarios; twice this for all scenarios. A long run has more histories than fit in memory. */
 const TIMELINES_MAX = 80;
 
 export class ReportedRun implements Disposable {
@@ -185,7 +185,7 @@ export class ReportedRun implements Disposable {
   }
 }
 
-/** Later scenarios would find the same damage in the data, or wait for a lock in vain again. */
+/** Later scenarios would find the same damage in the data, or time out again waiting for a first lock. */
 function isLast(result: ReportedScenario): string | undefined {
   if (result.verdict === "not run") return undefined;
   if (result.hasFailedCheck) return `the check has failed after ${result.scenario.name}`;

@@ -34,9 +34,9 @@ const SETTLE_MS = 2_000;
 const FAILOVER_MS = 10_000;
 /** How long other clients work on a holder's keys after its locks have expired. */
 const TAKE_OVER_MS = 1_000;
-/** How long an application may take to its first lock, and how often each copy may fail before it. */
+/** The timeout for an application's first lock, and the number of crashes of each copy that ends the wait early. */
 const [START_MS, FAILED_STARTS] = [30_000, 3];
-/** How long an application may take to end. */
+/** The timeout for an application's shutdown. */
 const SHUTDOWN_MS = 8_000;
 /** The expiry of a longer lock is waited for only in an application, whose run has a time limit. */
 const VALIDITY_MAX_MS = 60_000;

@@ -61,7 +61,7 @@ export interface Work {
   /**
    * `mutex` takes and releases the lock. `counter` reads a number under the lock and stores one more, without a fence. `register` writes to a
    * resource that checks fences, also after a loss of the lock. `herd` has many contenders in every client. With `long-hold` the first client keeps
-   * and extends the lock, and the others contend for it in vain.
+   * and extends the lock, and the others are refused.
    */
   readonly kind: "mutex" | "counter" | "register" | "herd" | "long-hold";
   /** Your own worker in place of a kind: a JavaScript module whose default export is a `Worker`. A path from the current folder, or a `file:` URL. */

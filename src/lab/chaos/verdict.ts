@@ -25,7 +25,7 @@ export interface Observed {
   readonly mistake?: string | undefined;
   /** Why the run proves nothing, unless it found a violation or a defect. */
   readonly doubt?: string | undefined;
-  /** A doubt that a calm machine would not remove: the user's code took no lock under the faults. */
+  /** Why the faults did not reach the user's code. Unlike after `doubt`, a repeat on a calm machine would not help. */
   readonly untested?: string | undefined;
   readonly warnings?: readonly string[];
 }

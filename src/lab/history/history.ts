@@ -104,7 +104,7 @@ export type HistoryEvent =
   | { readonly at: number; readonly type: "promised"; readonly promises: readonly string[] };
 
 /**
- * Conditions of nodes: a node that is `down` has no process, `hung` answers nothing, `empty` has lost its memory and is not admitted yet,
+ * Conditions of nodes: a node that is `down` has no process, `hung` answers nothing, `empty` has lost its data and is not admitted yet,
  * `quarantined` is admitted and silent, `cut off` is behind a broken network, `slow` behind a slow one, `clock off` tells a wrong time,
  * `demoted` is a replica, `full` stores nothing new, `locked` refuses clients. Conditions of clients: `stopped`, `blocked`, `down`, `clock off`.
  */

@@ -2,7 +2,7 @@
 import { type CommandOutput, UsageError } from "../../usage.ts";
 import { checkAdapter, type Finding } from "./check.ts";
 
-const HELP = `check-adapter: says what an adapter does wrong. An adapter lets a lock library, in any language, take part in the comparison.
+const HELP = `check-adapter: checks that an adapter follows the protocol. An adapter lets a lock library, in any language, take part in the comparison.
 
   check-adapter -- python3 my-adapter.py
 

@@ -15,11 +15,11 @@ const CAUGHT = { once: { holds: "any client" } } as const;
 const HOLDER = { clients: [] } as const;
 /** With the clean-up and the report, five minutes. */
 export const SUITE_MS = 290_000;
-/** Each time at another point of the hold. */
+/** Each repetition hits the holder at a different point of its work. */
 const REPEATED = { untilExpiry: true, repeat: { times: 6, withinMs: 52_000 } } as const;
 /** Long enough for the default TTL of 10 s. */
 const OUTAGE = { untilExpiry: true, forMs: 15_000 } as const;
-/** Longer than a mandate, so that a lock after this time is one of the new primary. */
+/** Outlasts a client's mandate for the old primary, so later locks come from the new one. */
 const SWITCHED = { afterMs: 3_000 } as const;
 
 const HOLDER_FAULTS: readonly Plan[] = [
@@ -54,7 +54,7 @@ function networkFaults(nodes: readonly number[]): Plan[] {
   ];
 }
 
-/** The holder sleeps through the fault, and wakes up soon enough that its lease may still be valid. */
+/** The holder is paused during the faults, and resumes early enough that its lease may still be valid. */
 function whileHolderIsPaused(...faults: readonly Fault[]): Step[] {
   return [
     { ...CAUGHT, fault: { do: "stop", ...HOLDER } },
@@ -90,7 +90,7 @@ function serverFaults(nodes: readonly number[]): Plan[] {
 
 function failovers({ topology, waitReplicas }: Setting): Plan[] {
   const promote: Fault = { do: "become the primary", nodes: [2] };
-  // A replica that merely lags has an earlier lock of a busy key, which would hide the loss.
+  // The replica is emptied: a lagging one could still have an earlier lock on the key, and refuse the second holder.
   const unreplicated: Fault[] = [
     { do: "isolate", nodes: [1] },
     { do: "restart empty", nodes: [2] },

@@ -48,7 +48,7 @@ function clusterOf(topology: Topology, quorumNodes: number, waitReplicas: number
   return topology === "quorum" ? { nodes: quorumNodes } : {};
 }
 
-/** Undefined without a complete configuration. `settingOf` reports errors that other servers would not mend. */
+/** Undefined without a complete configuration. `settingOf` reports invalid options, except for the mode and the addresses, which chaos replaces. */
 function ownOptions(): LockerOptions | undefined {
   // As in the other commands, one address implies `single` mode, and several imply `quorum`.
   const { length } = orUsage(() => addressesIn(variable("HOLDFAST_NODES") ?? ""));
@@ -80,7 +80,7 @@ function singleTopologyOf(own: LockerOptions | undefined): Topology {
   return (own.waitReplicas ?? 0) > 0 ? "address" : "single";
 }
 
-/** One shard stands for all. */
+/** With shards, the first one is taken as the topology. */
 function nodesOf(own: Exclude<LockerOptions, { mode: "memory" }>): readonly unknown[] {
   return own.nodes ?? Object.values(own.shards ?? {})[0] ?? [];
 }

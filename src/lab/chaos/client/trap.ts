@@ -12,7 +12,7 @@ const SET = "trap";
 const CAUGHT = "caught-";
 const POLL_MS = 50;
 const BLOCK_MS = 2;
-/** The longest of this many holds is taken for one that does work: many only find that nothing is left to do. */
+/** The delay is a share of the longest of this many holds, since short holds often find no work to do. */
 const RECENT_HOLDS = 20;
 /** Each hold that ends too early shortens the next delay by this factor. */
 const SHRINK = 0.85;

@@ -33,7 +33,7 @@ export const MISTAKES: readonly Script[] = [
       for (let commands = 1; commands <= COMMANDS_MAX; commands++) {
         const resume = await stall(site, commands, () => site.contend(1));
         if (resume === undefined) return;
-        site.mark("its acquire stood still");
+        site.mark("its acquire stalled");
         const isTaken = (await site.contend(2, 700))?.ok === true;
         site.chances.push({ client: "c2", from: site.now() - 700, to: site.now() });
         const asked = resume();
@@ -61,7 +61,7 @@ export const MISTAKES: readonly Script[] = [
     mistake: DELETED,
     ...TAKE_OVER,
     uses: ["break connections"],
-    play: (site) => stallEachCommand(site, "its release stood still", () => site.release(1)),
+    play: (site) => stallEachCommand(site, "its release stalled", () => site.release(1)),
   },
   {
     name: "late-extension",
@@ -76,7 +76,7 @@ export const MISTAKES: readonly Script[] = [
       await takeOver(site);
       site.mark("a late extension");
       await challengeAfter(site, extend());
-      await stallEachCommand(site, "its extension stood still", extend);
+      await stallEachCommand(site, "its extension stalled", extend);
     },
   },
   {

@@ -23,7 +23,8 @@ export async function waitForValue<T>(find: () => Promise<T | undefined>, patien
     signal?.throwIfAborted();
     const found = await find();
     if (found !== undefined) return found;
-    if (performance.now() > deadline) throw new Error(`waited ${timeoutMs} ms in vain: ${what}`);
+    if (performance.now() > deadline)
+      throw new Error(`timed out after ${timeoutMs} ms waiting until ${what}`);
     await sleep(pollMs);
   }
 }

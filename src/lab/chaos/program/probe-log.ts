@@ -51,7 +51,7 @@ export class ProbeLog {
   }
 }
 
-/** A kill can cut a line short at a page boundary. What it announced has then not happened. */
+/** A kill can cut a line short at a page boundary. The program then never got past that event, so the line is dropped. */
 function entryIn(line: string): LogEntry[] {
   try {
     return [JSON.parse(line) as LogEntry];

@@ -29,7 +29,7 @@ function observe(terms: ProbeTerms): void {
   const tell = (...entry: LogEntry): void => void writeSync(log, `${JSON.stringify(entry)}\n`);
   const witness = new Witness({
     client: terms.name,
-    // Unique among the processes and threads of all lives.
+    // Unique across processes, threads and restarts.
     life: process.pid * 1_000 + threadId,
     now: monotonicMs,
     record: (event) => tell("history", event),

@@ -1,4 +1,4 @@
-/** One life of a user's command, with every process that it starts: `npm start` and shells put the program in a child. */
+/** One run of a user's command, with every process that it starts: `npm start` and shells put the program in a child. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { setImmediate } from "node:timers/promises";
 

@@ -14,7 +14,7 @@ import { mostRelevantLine, ProcessGroup } from "./process-group.ts";
 
 const READ_MS = 10;
 const RESTART_MS = 300;
-/** How long the end of a scenario waits for a moment without a lock, and then for the exit. */
+/** At the end of a scenario: the wait until the program holds no lock, and the wait from SIGTERM to SIGKILL. */
 const [IDLE_MS, GRACE_MS] = [2_000, 1_500];
 
 export class ProgramClient implements Omit<ClientProcess, "on"> {
@@ -103,7 +103,7 @@ export class ProgramClient implements Omit<ClientProcess, "on"> {
     }
   }
 
-  /** Ends the program between two locks: work that is cut off now would have no successor, and the user's check would find it half done. */
+  /** Ends the program between two locks: no other copy would finish interrupted work, and the user's check would find it half done. */
   async #end(): Promise<void> {
     const group = this.#group;
     this.#isOn = false;

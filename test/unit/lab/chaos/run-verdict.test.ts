@@ -27,7 +27,7 @@ const RECORDS = [
   record("one", 0),
   record("two", 12, { verdict: "failed", reasons: ["<b>two</b>\u0007 holders"] }),
   record("on-purpose", 900, { breaks: "servers keep their data" }),
-  record("spoilt", 50, { verdict: "not judged", reasons: ["this machine stood still for 480 ms"] }),
+  record("spoilt", 50, { verdict: "not judged", reasons: ["this machine stalled for 480 ms"] }),
 ];
 
 test("a limit names the scenarios that are beyond it, and not those that break an assumption on purpose", () => {
@@ -89,7 +89,7 @@ test("JUnit has each verdict with its reason and seed, escaped", () => {
   expect(xml).toContain('tests="4" failures="1" skipped="1"');
   expect(xml).toContain('<failure message="&lt;b&gt;two&lt;/b&gt;\\x07 holders">');
   expect(xml).toContain("seed 7/two</failure>");
-  expect(xml).toContain('<skipped message="not judged: this machine stood still for 480 ms">');
+  expect(xml).toContain('<skipped message="not judged: this machine stalled for 480 ms">');
 });
 
 test("two runs beside each other show what has changed", () => {

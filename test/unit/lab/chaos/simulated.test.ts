@@ -65,7 +65,7 @@ test("a cue that never comes fails the scenario, and ends it", async () => {
     expect: {},
   };
   const { failures } = await simulated(scenario, "1");
-  expect(failures.join()).toContain("waited 10000 ms in vain for this: client 1 has lost");
+  expect(failures.join()).toContain("timed out after 10000 ms waiting until client 1 has lost");
 });
 
 test("drawn scenarios keep to the seed, and within the assumptions", () => {

@@ -83,7 +83,7 @@ test("stalls explain an overlap only up to the delay of one round trip", () => {
   const long = [{ who: "referee", from: 0, to: 4_500 }];
   expect(forgedRun({ ...TWO, stalls: long })).toMatchObject({
     verdict: "not judged",
-    reason: "this machine stood still for 4500 ms",
+    reason: "this machine stalled for 4500 ms",
   });
   const both = forgedRun({ claims: [FIRST, SECOND, ["c3", 8_000, 9_000]], stalls: long });
   expect(both).toMatchObject({ verdict: "failed", worst: { from: 8_000, to: 9_000 } });
