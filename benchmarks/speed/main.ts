@@ -1,10 +1,13 @@
-/** `npm run bench`: latency and throughput of all libraries, on the same nodes and in interleaved rounds. */
+/** `npm run bench`: latency, throughput and round trips of all libraries, on the same nodes and in interleaved rounds. */
 import { availableParallelism, loadavg } from "node:os";
 
 import { LIBRARIES } from "../../src/lab/chaos/compare/libraries.ts";
 import { watchOwnStalls } from "../../src/lab/chaos/machine/stalls.ts";
 import { lengthOf, type Span } from "../../src/lab/history/spans.ts";
 import { columns, environmentWith, rounded, save } from "../output.ts";
+import { whileIdle } from "../round-trips/idle.ts";
+import { timings } from "../round-trips/latency.ts";
+import { ROUND_TRIPS_LEGEND, roundTripsTable } from "../round-trips/table.ts";
 import { chosen, flagsOf, usage, wholeNumbers } from "../usage.ts";
 import type { Report } from "./measure.ts";
 import { leftOut, overview } from "./overview.ts";
@@ -14,7 +17,10 @@ import { type Row, type Scale, SUITES } from "./suites.ts";
 import { LEGEND, smallCurve, summaryOf } from "./summary.ts";
 
 const HELP = `npm run bench -- [--quick] [--json FILE] [--html FILE]
-    compares all libraries in one table, within three minutes
+    compares all libraries in speed and in round trips, in about five minutes
+
+npm run bench -- --round-trips [--quick] [--json FILE]
+    only the round trips to the first lock and of using, and idle commands
 
 npm run bench -- --suite A,B|all [--nodes 1,3,5] [--quick] [--json FILE] [--html FILE]
     runs the named suites (all: half an hour), and compares with bare commands
@@ -29,8 +35,10 @@ ${Object.entries(SUITES)
   .map(([name, { title }]) => `  ${name.padEnd(12)} ${title}`)
   .join("\n")}`;
 
-/** Leaves 30 s of the three minutes for startup and a slow last round. */
+/** The time for the table of speed. Startup and a slow last round can add 30 s. */
 const [OVERVIEW_MS, QUICK_OVERVIEW_MS] = [150_000, 75_000];
+/** Rounds for the table of round trips, of about 30 s each. */
+const [ROUNDS, QUICK_ROUNDS] = [3, 1];
 
 const FULL: Scale = {
   concurrencies: [1, 3, 10, 50, 200, 1_000],
@@ -52,18 +60,34 @@ const QUICK: Scale = {
 const values = flagsOf(HELP, {
   suite: { type: "string" },
   nodes: { type: "string" },
+  "round-trips": { type: "boolean", default: false },
   quick: { type: "boolean", default: false },
   json: { type: "string" },
   html: { type: "string", default: "reports/bench.html" },
 });
 if (values.suite === undefined && values.nodes !== undefined) usage("--nodes needs --suite");
+if (values.suite !== undefined && values["round-trips"]) usage("give either --suite or --round-trips");
 const environment = environmentWith(LIBRARIES);
-const results = await (values.suite === undefined ? compare() : runSuites());
-save(values.html, benchPage(results, environment));
-console.log(`\npage: ${values.html}`);
-save(values.json, { environment, rows: rated(results) });
+const { rows: results, ...roundTrips } =
+  values.suite === undefined ? await compareWhileIdle() : { rows: await runSuites() };
+if (!values["round-trips"]) {
+  save(values.html, benchPage(results, environment));
+  console.log(`\npage: ${values.html}`);
+}
+save(values.json, { environment, rows: rated(results), ...roundTrips });
 // Some libraries leave timers and reconnecting clients behind.
 process.exit();
+
+/** The idle processes are watched during all other measurements. */
+async function compareWhileIdle() {
+  const { result, idle } = await whileIdle(async () => {
+    const rows = values["round-trips"] ? [] : await compare();
+    process.stderr.write("measuring round trips\n");
+    return { rows, timings: await timings(values.quick ? QUICK_ROUNDS : ROUNDS) };
+  });
+  console.log(`\n${roundTripsTable(result.timings, idle)}\n\n${ROUND_TRIPS_LEGEND}`);
+  return { ...result, idle };
+}
 
 async function compare(): Promise<readonly Row[]> {
   const [loadBefore = 0] = loadavg();

@@ -62,11 +62,23 @@ process's turns divided by the mean. After holdfast's figure comes each
 library's ratio to the best library other than holdfast: above 1 is better.
 "others pipelined": their ioredis clients have enableAutoPipelining: true.`;
 
+const PEER_HEADS = PEERS.map((name) => HEADS[name] ?? ["", name]);
+const PEER_WIDTHS = PEER_HEADS.map((head) => 1 + Math.max(...head.map(({ length }) => length)));
+
+function peerCells(texts: readonly string[]): string {
+  return texts.map((text, index) => text.padStart(PEER_WIDTHS[index] ?? 0)).join("");
+}
+
+export const PEER_HEADINGS: readonly string[] = ["", "holdfast"].map(
+  (ours, line) =>
+    ours.padStart(LABEL + FIGURE + RATIO) + peerCells(PEER_HEADS.map((head) => head[line] ?? "")),
+);
+
+export function tableLine(label: string, ours: string, ratio: string, peers: readonly string[]): string {
+  return label.padEnd(LABEL) + ours.padStart(FIGURE) + ratio.padStart(RATIO) + peerCells(peers);
+}
+
 export function summaryOf(rows: readonly Row[]): string {
-  const heads = PEERS.map((name) => HEADS[name] ?? ["", name]);
-  const widths = heads.map((head) => 1 + Math.max(...head.map(({ length }) => length)));
-  const lineOf = (left: string, others: readonly string[]): string =>
-    left.padStart(LABEL + FIGURE + RATIO) + others.map((text, i) => text.padStart(widths[i] ?? 0)).join("");
   const lines = LINES.map(({ label, figure, shown, peers = PEERS, ...setting }) => {
     const values = valuesOf(rows, setting, figure);
     const others = peers.map((name) => values.get(name));
@@ -74,14 +86,12 @@ export function summaryOf(rows: readonly Row[]): string {
     const best = bestOf(measured, figure);
     const ratio = (value = NaN): string => ratioText(isMoreBetter(figure) ? value / best : best / value);
     const own = [...values].find(([name]) => isOurs(name))?.[1];
-    const left = label.padEnd(LABEL) + (own === undefined ? "–" : shown(own)).padStart(FIGURE);
-    return lineOf(left + ratio(own).padStart(RATIO), others.map(ratio));
+    return tableLine(label, own === undefined ? "–" : shown(own), ratio(own), others.map(ratio));
   });
-  const headings = (line: 0 | 1): string[] => heads.map((head) => head[line]);
-  return [lineOf("", headings(0)), lineOf("holdfast", headings(1)), ...lines].join("\n");
+  return [...PEER_HEADINGS, ...lines].join("\n");
 }
 
-function ratioText(ratio: number): string {
+export function ratioText(ratio: number): string {
   if (Number.isNaN(ratio)) return "–";
   if (ratio >= 100) return ">99";
   return ratio < 10 ? ratio.toFixed(2) : ratio.toFixed(0);

@@ -3,7 +3,9 @@ import { expect, test } from "vitest";
 
 import { type Case } from "../../../benchmarks/growth/measure.ts";
 import { growthTable } from "../../../benchmarks/growth/table.ts";
-import { librariesFor, PIPELINED } from "../../../benchmarks/speed/contestants.ts";
+import type { Timing } from "../../../benchmarks/round-trips/latency.ts";
+import { ROUND_TRIPS_LEGEND, roundTripsTable } from "../../../benchmarks/round-trips/table.ts";
+import { librariesFor, PEERS, PIPELINED } from "../../../benchmarks/speed/contestants.ts";
 import type { Row } from "../../../benchmarks/speed/suites.ts";
 import { LEGEND, smallCurve, summaryOf } from "../../../benchmarks/speed/summary.ts";
 
@@ -60,3 +62,26 @@ test("the growth of two libraries fits beside each other", () => {
 function widest(text: string): number {
   return Math.max(...text.split("\n").map(({ length }) => length));
 }
+
+test("the table of round trips shows each library's best round, divided by the round trip", () => {
+  const timingsOf = (step: Timing["step"], libraries: Timing["name"][], ms: number): Timing[] =>
+    libraries.flatMap((name, index) =>
+      [3, 1].map((noise) => ({ step, nodes: 1, roundTripMs: 50, name, ms: noise * (ms + 50 * index) })),
+    );
+  const timings = [
+    ...timingsOf("first lock", librariesFor(1), 100),
+    ...timingsOf("first lock, no handshake", [...PEERS], 50),
+  ];
+  const idle = librariesFor(1).map((name, index) => {
+    const counted = index === 0 ? 12 : 0;
+    return { name, counted, watchedMs: 240_000, perMonth: 100_000 * counted };
+  });
+
+  const table = roundTripsTable(timings, idle);
+
+  expect(table).toMatch(/50 ms\nfirst lock, 1 node +2\.0 +1\.50 +3\.0 +4\.0 +5\.0 +6\.0 +7\.0\n/);
+  expect(table).toMatch(/\n others no handshake +2\.0 +0\.50 +1\.0 +2\.0 +3\.0 +4\.0 +5\.0\n/);
+  expect(table).toMatch(/ 1 ms\nfirst lock, 1 node(?: +–){7}\n/);
+  expect(table).toMatch(/\nits first 240 s +12 +0\.00(?: +0){5}\na month +1 200 000 +0\.00(?: +0){5}$/);
+  expect(widest(`${table}\n${ROUND_TRIPS_LEGEND}`)).toBeLessThanOrEqual(80);
+});
