@@ -33,7 +33,7 @@ interface Scope {
 /** Shared by all lockers: before Node 24, every promise copies every storage. With 200 storages, a lease cost 30 ms of CPU. */
 const contexts = new AsyncLocalStorage<Scope | undefined>();
 
-const STOPPED: ReleaseOptions = { done: false };
+const NOT_DONE: ReleaseOptions = { done: false };
 
 type Outcome<T> = { readonly value: T } | { readonly error: unknown };
 
@@ -52,17 +52,17 @@ export async function workUnder<T>(
   awaitRelease = true,
 ): Promise<T> {
   const lossBefore = controlOf(lease).lossSinceGrant();
-  const outcome = lossBefore === undefined ? await outcomeOf(lease, nodeKeys, body) : { error: lossBefore };
+  const outcome = lossBefore === undefined ? await runInScope(lease, nodeKeys, body) : { error: lossBefore };
   if ("value" in outcome) warnIfDeferred(outcome.value, lease);
   const { nestedBodies } = controlOf(lease);
   // Another body may begin before this function resumes, so no `await` may come between the last check and the release.
   while (nestedBodies?.count) await nestedBodies.allEnded();
   const loss = controlOf(lease).lossOfWork();
-  // K10: a body that fails while its locker closes was interrupted.
+  // K10: a body that fails while its locker closes was interrupted, so its work does not count as done.
   const wasInterrupted = "error" in outcome && !controlOf(lease).isOpen;
-  const options = wasInterrupted ? STOPPED : undefined;
+  const options = wasInterrupted ? NOT_DONE : undefined;
   await (awaitRelease ? lease.release(options) : releaseUnconfirmed(lease, options));
-  return resultOf(outcome, loss);
+  return resultOrThrow(outcome, loss);
 }
 
 /** K5: resolves once the release is written to a quorum's sockets. If it cannot be written, resolves with its report. */
@@ -79,17 +79,17 @@ export async function workWithin<T>(
   nodeKeys: readonly string[],
   body: () => T | Promise<T>,
 ): Promise<T> {
-  const others = (controlOf(lease).nestedBodies ??= new OpenCalls());
-  others.begin();
-  const outcome = await outcomeOf(lease, nodeKeys, body);
+  const nestedBodies = (controlOf(lease).nestedBodies ??= new OpenCalls());
+  nestedBodies.begin();
+  const outcome = await runInScope(lease, nodeKeys, body);
   const loss =
     controlOf(lease).lossOfWork() ??
     (controlOf(lease).isReleased ? new LeaseLostError(lease, "released") : undefined);
-  others.end();
-  return resultOf(outcome, loss);
+  nestedBodies.end();
+  return resultOrThrow(outcome, loss);
 }
 
-async function outcomeOf<T>(
+async function runInScope<T>(
   lease: Lease,
   nodeKeys: readonly string[],
   body: () => T | Promise<T>,
@@ -104,7 +104,7 @@ async function outcomeOf<T>(
   }
 }
 
-function resultOf<T>(outcome: Outcome<T>, loss: LeaseLostError | undefined): T {
+function resultOrThrow<T>(outcome: Outcome<T>, loss: LeaseLostError | undefined): T {
   if (loss !== undefined)
     throw "error" in outcome && outcome.error !== loss
       ? new LeaseLostError(loss, loss.lossCause, loss.nodes, { cause: outcome.error })
@@ -122,11 +122,11 @@ export function outerLeaseOf(
   const { within, reentrant } = options;
   if (within === undefined && !(reentrant ?? settings.reentrant)) return undefined;
   const { keys, nodeKeys } = call;
-  const around = within === undefined ? scopesOf(shards) : [scopeOf(within, shards)];
-  const outer = around.find(({ nodeKeys: held }) => nodeKeys.every((key) => held.includes(key)))?.lease;
+  const scopes = within === undefined ? scopesOf(shards) : [scopeOf(within, shards)];
+  const outer = scopes.find(({ nodeKeys: held }) => nodeKeys.every((key) => held.includes(key)))?.lease;
   const namesOf = (held: readonly string[]) => held.map((key) => key.slice(settings.keyPrefix.length));
   if (outer === undefined) {
-    const held = nodeKeys.filter((key) => around.some((each) => each.nodeKeys.includes(key)));
+    const held = nodeKeys.filter((key) => scopes.some((each) => each.nodeKeys.includes(key)));
     if (held.length > 0) throw new DeadlockError(keys, namesOf(held));
     if (within === undefined) return undefined;
     throw new OptionRangeError("within", `hold ${keys.map((key) => shown(key)).join(", ")}`, within.key);
@@ -148,15 +148,15 @@ function scopeOf(lease: Lease, shards: Shards): Scope {
 
 /** This locker's enclosing `using` calls, innermost first. */
 export function scopesOf(shards: Shards): readonly Scope[] {
-  return scopesAround().filter(({ lease }) => lease !== undefined && shards.haveMade(lease));
+  return enclosingScopes().filter(({ lease }) => lease !== undefined && shards.haveMade(lease));
 }
 
 /** The enclosing leases of all lockers. For messages only. */
 export function leasesAround(): readonly Lease[] {
-  return scopesAround().flatMap(({ lease }) => lease ?? []);
+  return enclosingScopes().flatMap(({ lease }) => lease ?? []);
 }
 
-function scopesAround(): readonly Scope[] {
+function enclosingScopes(): readonly Scope[] {
   const scopes: Scope[] = [];
   for (let scope = liveScope(contexts.getStore()); scope !== undefined; scope = scope.outer)
     scopes.push(scope);

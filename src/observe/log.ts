@@ -27,7 +27,7 @@ export interface LogOptions {
  */
 export function logObserver({ write = toStderr, all = false }: LogOptions = {}): Observer {
   return (event) => {
-    if (!all && !isWorthALine(event)) return;
+    if (!all && !isLoggedByDefault(event)) return;
     const sentenceOf = SENTENCES[event.type] as (event: HoldfastEvent) => string;
     // Callers usually drop an observer's result, so the rejection of an async `write` is handled here.
     syncResult<unknown>(write(printable(`holdfast: ${sentenceOf(event)}`), event), (error) =>
@@ -53,7 +53,7 @@ function toStderr(line: string): void {
   }
 }
 
-function isWorthALine(event: HoldfastEvent): boolean {
+function isLoggedByDefault(event: HoldfastEvent): boolean {
   switch (event.type) {
     case "acquired":
     case "extended":
@@ -75,25 +75,25 @@ const SENTENCES: {
   readonly [Type in HoldfastEvent["type"]]: (event: Extract<HoldfastEvent, { type: Type }>) => string;
 } = {
   acquired: ({ keys, waitedMs, attempts, fence, remainingMs, holder }) =>
-    `acquired ${named(keys)} after ${span(waitedMs)} (${counted(attempts, "attempt")}): fence ${fence}, valid for ${span(remainingMs)}, holder ${holder}`,
+    `acquired ${keyList(keys)} after ${duration(waitedMs)} (${counted(attempts, "attempt")}): fence ${fence}, valid for ${duration(remainingMs)}, holder ${holder}`,
   "acquire-failed": ({ keys, waitedMs, attempts, code, nodes }) =>
-    `did not acquire ${named(keys)} after ${span(waitedMs)} (${counted(attempts, "attempt")}): ${code}${replies(nodes)}`,
+    `did not acquire ${keyList(keys)} after ${duration(waitedMs)} (${counted(attempts, "attempt")}): ${code}${nodeReplies(nodes)}`,
   extended: ({ keys, durationMs, remainingMs, fence }) =>
-    `extended ${named(keys)} in ${span(durationMs)}: valid for ${span(remainingMs)}, fence ${fence}`,
-  wanted: ({ waiters, keys, fence }) => `${waiters} wait for ${named(keys)}, fence ${fence}`,
+    `extended ${keyList(keys)} in ${duration(durationMs)}: valid for ${duration(remainingMs)}, fence ${fence}`,
+  wanted: ({ waiters, keys, fence }) => `${waiters} wait for ${keyList(keys)}, fence ${fence}`,
   "extension-failed": ({ keys, outcome, remainingMs, fence, nodes }) =>
-    `could not extend ${named(keys)} (${outcome}): ${span(remainingMs)} of its validity left, fence ${fence}${replies(nodes)}`,
+    `could not extend ${keyList(keys)} (${outcome}): ${duration(remainingMs)} of its validity left, fence ${fence}${nodeReplies(nodes)}`,
   lost: ({ keys, cause, marginMs, fence }) =>
-    `LOST ${named(keys)} (${LOSSES[cause]}): told ${margin(marginMs)}, fence ${fence}`,
+    `LOST ${keyList(keys)} (${LOSSES[cause]}): told ${margin(marginMs)}, fence ${fence}`,
   released: ({ keys, outcome, heldMs, durationMs, fence }) =>
-    `gave ${named(keys)} back (${outcome}): held for ${span(heldMs)}, the release took ${span(durationMs)}, fence ${fence}`,
+    `gave ${keyList(keys)} back (${outcome}): held for ${duration(heldMs)}, the release took ${duration(durationMs)}, fence ${fence}`,
   node: ({ node, state, detail }) => `node ${node} is ${state}: ${detail}`,
   "node-clock": ({ node, skewMs }) =>
-    `clock of node ${node} is ${span(Math.abs(skewMs))} ${skewMs < 0 ? "behind" : "ahead of"} the median of the nodes`,
+    `clock of node ${node} is ${duration(Math.abs(skewMs))} ${skewMs < 0 ? "behind" : "ahead of"} the median of the nodes`,
   "mixed-options": ({ node, own, others }) =>
     `node ${node} was admitted by a client with other options, and the weaker ones count: own ${own}, others' ${others}`,
   "clock-jump": ({ jumpMs }) =>
-    `the clocks of this machine jumped ahead by ${span(jumpMs)}: leases end that much earlier`,
+    `the clocks of this machine jumped ahead by ${duration(jumpMs)}: leases end that much earlier`,
   "clock-rate": ({ rate }) =>
     rate === 1
       ? "the nodes' clocks run as fast as this machine's again"
@@ -110,18 +110,18 @@ const LOSSES: Readonly<Record<LossCause, string>> = {
 };
 
 function margin(ms: number): string {
-  return ms > 0 ? `${span(ms)} before its validity ends` : "after its validity had ended";
+  return ms > 0 ? `${duration(ms)} before its validity ends` : "after its validity had ended";
 }
 
-function named(keys: readonly string[]): string {
+function keyList(keys: readonly string[]): string {
   return keys.map((key) => shown(key)).join(", ");
 }
 
-function replies(nodes: readonly NodeReport[]): string {
+function nodeReplies(nodes: readonly NodeReport[]): string {
   return nodes.map(({ node, detail }) => `; ${node}: ${detail}`).join("");
 }
 
-function span(ms: number): string {
+function duration(ms: number): string {
   if (ms < 1_000) return `${ms < 10 ? Number(ms.toFixed(1)) : Math.round(ms)} ms`;
   return `${(ms / 1_000).toFixed(1)} s`;
 }

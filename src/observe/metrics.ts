@@ -27,7 +27,9 @@ const OUTCOMES: Readonly<Record<string, string>> = {
 const ACQUIRE_OUTCOMES: readonly string[] = ["acquired", ...Object.values(OUTCOMES)];
 const LOSS_CAUSES: readonly LossCause[] = ["expired", "gone", "max-hold", "closed"];
 
-const [counter, gauge, histogram] = [rowOf("counter"), rowOf("gauge"), rowOf("histogram")];
+const counter = metricFactory("counter");
+const gauge = metricFactory("gauge");
+const histogram = metricFactory("histogram");
 
 const TABLE = {
   acquire_duration_seconds: histogram("Duration of a call, waiting included", ["outcome"], ACQUIRE_OUTCOMES),
@@ -61,7 +63,7 @@ const TABLE = {
 /** By their Prometheus names. */
 export const METRICS: Readonly<Record<string, Metric>> = TABLE;
 
-function rowOf(type: Metric["type"]) {
+function metricFactory(type: Metric["type"]) {
   return (help: string, labels: readonly string[] = [], known: readonly string[] = []): Metric => {
     return { type, help, labels, known };
   };
@@ -79,9 +81,9 @@ export function measured(recorderOf: (name: string, metric: Metric) => Recorder)
   return (event) => {
     measure(event, record);
     if ("nodes" in event) measureVotes(event.nodes, record);
-    if (event.type === "acquired") record.leases(held.add(nameOf(event)).size);
+    if (event.type === "acquired") record.leases(held.add(leaseId(event)).size);
     else if (event.type === "lost" || event.type === "released") {
-      held.delete(nameOf(event));
+      held.delete(leaseId(event));
       record.leases(held.size);
     } else if (event.type === "node") {
       const { node, state } = event;
@@ -131,6 +133,6 @@ function measureVotes(nodes: readonly NodeReport[], record: Recorders): void {
 }
 
 /** Keys and fence identify a lease. */
-export function nameOf(lease: { readonly keys: readonly string[]; readonly fence: number }): string {
+export function leaseId(lease: { readonly keys: readonly string[]; readonly fence: number }): string {
   return `${lease.fence} ${lease.keys.join(" ")}`;
 }

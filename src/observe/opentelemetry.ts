@@ -5,7 +5,7 @@ import type { Attributes, MeterProvider, Span, Tracer, TracerProvider } from "@o
 import { warn } from "../callbacks.ts";
 import { wallMs } from "../clock/machine-time.ts";
 import { type Observer, ORDINARY_CODES } from "../events.ts";
-import { measured, nameOf } from "./metrics.ts";
+import { measured, leaseId } from "./metrics.ts";
 import { Instrument } from "./otel-instrument.ts";
 
 /** Options of `openTelemetryObserver`. */
@@ -79,7 +79,7 @@ function spanObserver(tracer: Tracer): Observer {
     holds.delete(lease);
   };
   return (event) => {
-    const hold = "fence" in event && event.type !== "acquired" ? holds.get(nameOf(event)) : undefined;
+    const hold = "fence" in event && event.type !== "acquired" ? holds.get(leaseId(event)) : undefined;
     const recordEnded = (name: string, tookMs: number, attributes: Attributes, error?: string): void => {
       const parent = hold === undefined ? context.active() : trace.setSpan(context.active(), hold);
       const endTime = wallMs();
@@ -93,7 +93,7 @@ function spanObserver(tracer: Tracer): Observer {
         const attributes = { "holdfast.keys": [...keys], "holdfast.holder": holder, "holdfast.fence": fence };
         recordEnded("holdfast acquire", waitedMs, { ...attributes, "holdfast.attempts": attempts });
         if (holds.size >= HOLDS_MAX) endHold(holds.keys().next().value);
-        return void holds.set(nameOf(event), tracer.startSpan("holdfast hold", { attributes }));
+        return void holds.set(leaseId(event), tracer.startSpan("holdfast hold", { attributes }));
       }
       case "acquire-failed": {
         const { keys, attempts, code, waitedMs } = event;
@@ -111,7 +111,7 @@ function spanObserver(tracer: Tracer): Observer {
       case "released":
         recordEnded("holdfast release", event.durationMs, { "holdfast.outcome": event.outcome });
         hold?.setAttributes({ "holdfast.outcome": event.outcome, "holdfast.margin_ms": event.remainingMs });
-        return endHold(nameOf(event));
+        return endHold(leaseId(event));
       default:
     }
   };

@@ -29,7 +29,8 @@ export class Instrument {
   }
 
   #recorderOf(meter: Meter): Recorder {
-    const [name, options] = [this.#name, this.#options];
+    const name = this.#name;
+    const options = this.#options;
     if (this.#type === "counter") {
       const counter = meter.createCounter(name, options);
       return (value, labels) => counter.add(value, labels);

@@ -10,7 +10,7 @@ const DEPTH_MAX = 32;
 /** Errors give a position but never quote the file, which may contain passwords. */
 export function dataInFile(path: string): unknown {
   // Comments become spaces, which preserves positions.
-  const data = parsed(stripJsonComments(textOf(bytesInFile(path)), { trailingCommas: true }));
+  const data = parseJson(stripJsonComments(decodeText(bytesInFile(path)), { trailingCommas: true }));
   if (isDeeperThan(DEPTH_MAX, data)) throw new Error(`it is nested more than ${DEPTH_MAX} levels deep`);
   return data;
 }
@@ -20,7 +20,7 @@ function isDeeperThan(levels: number, data: unknown): boolean {
   return levels === 0 || Object.values(data).some((each) => isDeeperThan(levels - 1, each));
 }
 
-function parsed(json: string): unknown {
+function parseJson(json: string): unknown {
   try {
     return JSON.parse(json);
   } catch {
@@ -29,7 +29,7 @@ function parsed(json: string): unknown {
 }
 
 /** Drops a byte-order mark. Rejects other encodings, because a wrong guess would corrupt passwords. */
-function textOf(bytes: Uint8Array): string {
+function decodeText(bytes: Uint8Array): string {
   const encoding = encodingOf(bytes);
   const lenient = new TextDecoder(encoding).decode(bytes);
   if (lenient.includes("\0")) throw new Error("it is binary, or in another encoding than UTF-8 or UTF-16");

@@ -8,7 +8,7 @@ import { isObject } from "./checks.ts";
 
 type Options = Readonly<Record<string, unknown>>;
 
-/** `written`: the config file's content, unchanged. `read`: the options that this release makes of it and of `env`. */
+/** `written` is the config file as it stands. `read` has the options that this release derives from the file and `env`. */
 export function warningsOnReadings(written: Options, env: Variables, read: Options): string[] {
   const literal = env["HOLDFAST_KEY_PREFIX"] || (written["keyPrefix"] ?? "");
   const shards = isObject(written["shards"]) ? written["shards"] : {};
@@ -17,13 +17,19 @@ export function warningsOnReadings(written: Options, env: Variables, read: Optio
     .map((node) => isObject(node) && node["keyPrefix"])
     .filter((prefix) => typeof prefix === "string");
   return [
-    ...compared("the key prefix (HOLDFAST_KEY_PREFIX or keyPrefix)", literal, read["keyPrefix"] ?? ""),
-    ...Object.keys(shards).flatMap((name) => compared("a shard name", name, name.trim())),
-    ...nodePrefixes.flatMap((prefix) => compared("the keyPrefix of a node", prefix, plainText(prefix))),
+    ...warningIfDifferent(
+      "the key prefix (HOLDFAST_KEY_PREFIX or keyPrefix)",
+      literal,
+      read["keyPrefix"] ?? "",
+    ),
+    ...Object.keys(shards).flatMap((name) => warningIfDifferent("a shard name", name, name.trim())),
+    ...nodePrefixes.flatMap((prefix) =>
+      warningIfDifferent("the keyPrefix of a node", prefix, plainText(prefix)),
+    ),
   ];
 }
 
-function compared(what: string, earlier: unknown, now: unknown): string[] {
+function warningIfDifferent(what: string, earlier: unknown, now: unknown): string[] {
   if (earlier === now) return [];
   return [
     `this release reads ${what} as ${printableJson(now)}, but earlier releases read it as ${printableJson(earlier)}. ` +

@@ -20,10 +20,10 @@ export interface ConfigSources {
 }
 
 /** Each returns undefined for text that it cannot parse. */
-const READERS: Readonly<Record<string, (text: string, place: string) => unknown>> = {
+const PARSERS: Readonly<Record<string, (text: string, place: string) => unknown>> = {
   word: (text) => text.toLowerCase(),
   addresses: addressesIn,
-  shards: asShards,
+  shards: parseShards,
   number: numberIn,
   flag: flagIn,
   text: (text) => text,
@@ -49,7 +49,7 @@ export function configOf(
   const path = file ?? valueOf("HOLDFAST_CONFIG", env);
   const written = path === undefined ? {} : objectInFile(path);
   const options = optionsInFile(written, path);
-  const given = optionsIn(env);
+  const given = optionsInVariables(env);
   for (const message of warningsOnNames(env)) onWarning(message);
   // The two are mutually exclusive, so either variable replaces both.
   if (given["nodes"] !== undefined || given["shards"] !== undefined) {
@@ -75,7 +75,7 @@ function objectInFile(path: string): Record<string, unknown> {
     throw new ConfigError(
       "the config file must be a path, got a URL; the addresses of servers belong in HOLDFAST_NODES",
     );
-  const data = contentOf(path);
+  const data = readConfigFile(path);
   if (!isObject(data) || Array.isArray(data)) {
     const kind = typeof data === "string" ? "a string" : shown(data);
     throw new ConfigError(`config file ${shown(path)} must hold one JSON object, got ${kind}`);
@@ -90,13 +90,13 @@ function optionsInFile(written: object, path: string | undefined): Record<string
     const option = Object.keys(OPTIONS).find((each) => each.toLowerCase() === plain) ?? name;
     if (Object.hasOwn(options, option))
       throw new ConfigError(`config file ${shown(path)} has ${option} twice, in different letter case`);
-    const meant = meantBy(value, option);
+    const meant = parseFileValue(value, option);
     if (meant !== undefined) options[option] = meant;
   }
   return options;
 }
 
-function contentOf(path: string): unknown {
+function readConfigFile(path: string): unknown {
   try {
     return dataInFile(path);
   } catch (error) {
@@ -105,11 +105,11 @@ function contentOf(path: string): unknown {
 }
 
 /** Parses strings like variables. Anything unparsable is left for `resolveOptions` to reject. */
-function meantBy(value: unknown, option: string): unknown {
+function parseFileValue(value: unknown, option: string): unknown {
   const kind = (OPTIONS as Readonly<Record<string, string>>)[option] ?? "";
   if (typeof value === "string") {
-    const text = plainText(notTooLong(value, option));
-    return text === "" ? undefined : (READERS[kind]?.(text, option) ?? value);
+    const text = plainText(checkLength(value, option));
+    return text === "" ? undefined : (PARSERS[kind]?.(text, option) ?? value);
   }
   if (kind === "addresses") return nodesIn(value);
   if (kind === "shards" && isObject(value) && !Array.isArray(value))
@@ -121,7 +121,7 @@ function meantBy(value: unknown, option: string): unknown {
 /** Room for 15 URLs with tokens as passwords. Splitting a much longer text into addresses can take minutes. */
 const TEXT_LENGTH_MAX = 32_768;
 
-function notTooLong(text: string, what: string): string {
+function checkLength(text: string, what: string): string {
   if (text.length <= TEXT_LENGTH_MAX) return text;
   throw new ConfigError(
     `${what} in a config file must have at most ${TEXT_LENGTH_MAX} characters, got ${text.length}`,
@@ -129,14 +129,14 @@ function notTooLong(text: string, what: string): string {
 }
 
 function nodesIn(nodes: unknown): unknown {
-  if (typeof nodes === "string") return addressesIn(notTooLong(nodes, "an address"));
+  if (typeof nodes === "string") return addressesIn(checkLength(nodes, "an address"));
   return Array.isArray(nodes) ? nodes.flatMap((node) => addressOf(node)) : nodes;
 }
 
 /** Keeps an empty address so that it is rejected: dropping it would shrink the quorum. */
 function addressOf(node: unknown): unknown {
   if (typeof node !== "string") return withTexts(node, ioredisOptionIn);
-  const addresses = addressesIn(notTooLong(node, "an address"));
+  const addresses = addressesIn(checkLength(node, "an address"));
   return addresses.length === 0 ? node : addresses;
 }
 
@@ -149,7 +149,7 @@ function ioredisOptionIn(text: string, field: string): unknown {
 /** A trailing comment, which docker, systemd and Kubernetes keep. One containing @ may be part of a password. */
 const COMMENT = /(?<=^|\s)#[^@\r\n]*$/gm;
 
-function optionsIn(env: Variables): Record<string, unknown> {
+function optionsInVariables(env: Variables): Record<string, unknown> {
   const options: Record<string, unknown> = {};
   for (const [option, variable] of VARIABLES) {
     const kind = OPTIONS[option];
@@ -157,7 +157,7 @@ function optionsIn(env: Variables): Record<string, unknown> {
     const text = kind === "text" ? whole : whole.replaceAll(COMMENT, "").trim();
     if (text === "") continue;
     if (option === "keyPrefix") refuseAmbiguous(text, variable);
-    const value = READERS[kind]?.(text, variable);
+    const value = PARSERS[kind]?.(text, variable);
     if (value === undefined)
       throw new ConfigError(
         `${variable} must be ${kind === "flag" ? "true or false" : "a number"}, got ${shown(text)}`,
@@ -183,7 +183,7 @@ const SHARD = new RegExp(
   "gi",
 );
 
-function asShards(value: string, variable: string): Record<string, string[]> {
+function parseShards(value: string, variable: string): Record<string, string[]> {
   const shards: Record<string, string[]> = {};
   const starts = [...value.matchAll(SHARD)];
   // The message omits the value, which may contain a password.

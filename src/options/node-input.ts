@@ -35,7 +35,7 @@ const SENTINEL_OF_NODE_REDIS =
   "give the options that name its sentinels, nodeRedisSentinel(options, createClient) from holdfast/node-redis";
 
 /** Hints for other libraries' option names. */
-const INSTEAD: Readonly<Record<string, string>> = {
+const HINTS_BY_OPTION: Readonly<Record<string, string>> = {
   url: "give the URL itself, as a string: nodes: [url]",
   uri: "give the URL itself, as a string: nodes: [uri]",
   href: "give the URL itself, as a string: nodes: [href]",
@@ -110,9 +110,11 @@ function faultOfOptions(options: object): string | undefined {
   if (!isPlain(options) && !names.some((name) => KNOWN.has(name)))
     return `${kindOf(options)}: it has no options of ioredis`;
   const unknown =
-    names.find((name) => Object.hasOwn(INSTEAD, name)) ?? names.find((name) => !KNOWN.has(name));
+    names.find((name) => Object.hasOwn(HINTS_BY_OPTION, name)) ?? names.find((name) => !KNOWN.has(name));
   if (unknown !== undefined) {
-    const hint = Object.hasOwn(INSTEAD, unknown) ? `: ${INSTEAD[unknown]}` : didYouMean(unknown, KNOWN);
+    const hint = Object.hasOwn(HINTS_BY_OPTION, unknown)
+      ? `: ${HINTS_BY_OPTION[unknown]}`
+      : didYouMean(unknown, KNOWN);
     return `the unknown option ${shown(unknown)}${hint}`;
   }
   const { credentials } = options as Unchecked;

@@ -25,7 +25,8 @@ export function bytesInFile(path: string): Uint8Array {
 
 function readToEnd(file: number, isPipe: boolean): Uint8Array {
   const bytes = new Uint8Array(BYTES_MAX + 1);
-  let [length, waitedMs] = [0, 0];
+  let length = 0;
+  let waitedMs = 0;
   while (length <= BYTES_MAX) {
     const count = readAvailable(file, bytes.subarray(length));
     if (count === 0 && (length > 0 || !isPipe)) return bytes.subarray(0, length);

@@ -8,18 +8,22 @@ const LENGTH_MAX = 200;
 
 export function nearest(name: string, known: Iterable<string>): string | undefined {
   if (name.length > LENGTH_MAX) return undefined;
-  const wanted = plain(name);
+  const wanted = normalize(name);
   let best: { readonly name: string; readonly distance: number } | undefined;
   for (const each of known) {
     // A prefix match breaks ties: NODE suggests NODES, not MODE.
-    const distance = distanceOf(wanted, plain(each)) - (isBeginning(wanted, plain(each)) ? 0.5 : 0);
+    const distance =
+      editDistance(wanted, normalize(each)) - (isPrefixOfEither(wanted, normalize(each)) ? 0.5 : 0);
     if (distance <= Math.max(1, Math.floor(wanted.length / 3)) && !(best && best.distance <= distance))
       best = { name: each, distance };
   }
   if (best !== undefined) return best.name;
   const names = [...known];
-  const ends = names.filter((each) => wanted.length >= PART_MIN && plain(each).endsWith(wanted));
-  return names.find((each) => isBeginning(wanted, plain(each))) ?? (ends.length === 1 ? ends[0] : undefined);
+  const ends = names.filter((each) => wanted.length >= PART_MIN && normalize(each).endsWith(wanted));
+  return (
+    names.find((each) => isPrefixOfEither(wanted, normalize(each))) ??
+    (ends.length === 1 ? ends[0] : undefined)
+  );
 }
 
 export function didYouMean(name: string, known: Iterable<string>): string {
@@ -36,20 +40,20 @@ export function flagFault(error: unknown, flags: object): string {
 }
 
 /** Drops case, separators and unit. */
-function plain(name: string): string {
+function normalize(name: string): string {
   return name
     .toLowerCase()
     .replaceAll(/[^a-z0-9]/g, "")
     .replace(/(ms|millis|milliseconds)$/, "");
 }
 
-function isBeginning(one: string, other: string): boolean {
+function isPrefixOfEither(one: string, other: string): boolean {
   const isLongEnough = Math.min(one.length, other.length) >= PART_MIN;
   return isLongEnough && (one.startsWith(other) || other.startsWith(one));
 }
 
 /** The restricted Damerau–Levenshtein distance. */
-function distanceOf(a: string, b: string): number {
+function editDistance(a: string, b: string): number {
   const rows = [Array.from({ length: b.length + 1 }, (_, index) => index)];
   const at = (i: number, j: number): number => rows[i]?.[j] ?? Infinity;
   for (let i = 1; i <= a.length; i++) {

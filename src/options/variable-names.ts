@@ -16,10 +16,13 @@ export const VARIABLES: readonly (readonly [Option, string])[] = (Object.keys(OP
 const SETTINGS: readonly string[] = ["CONFIG", ...VARIABLES.map(([, name]) => name.slice(PREFIX.length))];
 
 /** Read elsewhere, or set by `holdfast run` and `holdfast lead`. */
-const OTHERS = "DEBUG SERVE_TOKEN REDIS_SERVER KEY FENCE HOLDER OUTER_HOLDERS TERM CLOCK_FILE".split(" ");
+const OTHER_NAMES = "DEBUG SERVE_TOKEN REDIS_SERVER KEY FENCE HOLDER OUTER_HOLDERS TERM CLOCK_FILE".split(
+  " ",
+);
 
 /** Kubernetes injects these for a service named holdfast. */
-const OF_SERVICE = /(?:^|_)(?:SERVICE_HOST|SERVICE_PORT(?:_.+)?|PORT(?:_\d+_(?:TCP|UDP|SCTP)(?:_.+)?)?)$/;
+const KUBERNETES_SERVICE_NAME =
+  /(?:^|_)(?:SERVICE_HOST|SERVICE_PORT(?:_.+)?|PORT(?:_\d+_(?:TCP|UDP|SCTP)(?:_.+)?)?)$/;
 
 /** An assignment that an env file's parser took for part of another variable: after an open quote, or without its `=`. */
 const SWALLOWED = new RegExp(String.raw`(?:^|\n)[ \t]*(?:export |set )?${PREFIX}([A-Z_]+)[ \t]*[=:\n]`, "g");
@@ -27,7 +30,7 @@ const SWALLOWED = new RegExp(String.raw`(?:^|\n)[ \t]*(?:export |set )?${PREFIX}
 /** A misspelt or lost key prefix would silently break exclusion. Warnings never quote values, or the lines that a mangled name includes. */
 export function warningsOnNames(env: Variables): string[] {
   return Object.entries(env).flatMap(([given, value = ""]) => [
-    ...swallowedBy(given, value, env),
+    ...swallowedAssignmentWarnings(given, value, env),
     ...(plainText(value) === "" ? [] : faultsOfName(given, env)),
   ]);
 }
@@ -36,18 +39,20 @@ function faultsOfName(given: string, env: Variables): string[] {
   const name = intendedName(given);
   const [, prefix, own = ""] = /^(HOLDFAST[_-])(.*)$/i.exec(name) ?? [];
   if (prefix === undefined) return [];
-  if (prefix !== PREFIX || !isKnown(own)) return [unknown(name, own)];
-  return given === name || given === BYTE_ORDER_MARK + name ? [] : [mangled(name, env[name] === undefined)];
+  if (prefix !== PREFIX || !isKnown(own)) return [unknownNameWarning(name, own)];
+  return given === name || given === BYTE_ORDER_MARK + name
+    ? []
+    : [mangledNameWarning(name, env[name] === undefined)];
 }
 
-function unknown(name: string, own: string): string {
+function unknownNameWarning(name: string, own: string): string {
   const meant = nearest(own, SETTINGS);
   const names = (meant === undefined ? SETTINGS : [meant]).map((each) => PREFIX + each).join(", ");
   const advice = meant === undefined ? `valid names are ${names}` : `did you mean ${names}?`;
   return `the environment variable ${printable(name)} is unknown and has no effect; ${advice}`;
 }
 
-function mangled(name: string, isUsed: boolean): string {
+function mangledNameWarning(name: string, isUsed: boolean): string {
   const effect = isUsed
     ? "This release uses it anyway, but earlier releases ignore it"
     : "It has no effect, because the variable is also set under its proper name";
@@ -57,7 +62,7 @@ function mangled(name: string, isUsed: boolean): string {
   );
 }
 
-function swallowedBy(given: string, value: string, env: Variables): string[] {
+function swallowedAssignmentWarnings(given: string, value: string, env: Variables): string[] {
   const name = intendedName(given);
   return [...`${given}=${value}`.matchAll(SWALLOWED)]
     .map(([, own = ""]) => own)
@@ -70,5 +75,5 @@ function swallowedBy(given: string, value: string, env: Variables): string[] {
 }
 
 function isKnown(name: string): boolean {
-  return SETTINGS.includes(name) || OTHERS.includes(name) || OF_SERVICE.test(name);
+  return SETTINGS.includes(name) || OTHER_NAMES.includes(name) || KUBERNETES_SERVICE_NAME.test(name);
 }

@@ -38,24 +38,24 @@ export function applicationLocker(given: LockerOptions): Locker {
   resolveOptions(options);
   let locker: Locker | undefined;
   let isClosed = false;
-  const opened = (): Locker => {
+  const createOnce = (): Locker => {
     locker ??= new Locker(options);
     if (isClosed) void locker.close();
     return locker;
   };
-  const late = Object.create(Locker.prototype) as Locker;
+  const lazyLocker = Object.create(Locker.prototype) as Locker;
   for (const name of Reflect.ownKeys(Locker.prototype)) {
     const method: unknown = Reflect.get(Locker.prototype, name);
     if (name === "constructor" || typeof method !== "function") continue;
-    const value = (...args: unknown[]): unknown => method.apply(opened(), args);
-    Object.defineProperty(late, name, { value, writable: true, configurable: true });
+    const value = (...args: unknown[]): unknown => method.apply(createOnce(), args);
+    Object.defineProperty(lazyLocker, name, { value, writable: true, configurable: true });
   }
-  late.close = async (close) => {
+  lazyLocker.close = async (close) => {
     isClosed = true;
     await locker?.close(close);
   };
-  late[Symbol.asyncDispose] = () => late.close();
-  return late;
+  lazyLocker[Symbol.asyncDispose] = () => lazyLocker.close();
+  return lazyLocker;
 }
 
 /** Waits up to `withinMs` for a quorum, and returns a warning if servers are missing. Rejects only if waiting cannot help. */

@@ -43,7 +43,7 @@ interface Message {
 
 const DAEMON = /node-cron.*[/\\]daemon\.c?js$/;
 
-/** Runs that no coordinator has been asked about yet, oldest first. */
+/** Runs whose `shouldRun` message has not reached a coordinator yet, oldest first. */
 const unclaimed = new Set<ChildRun>();
 let isWatching = false;
 

@@ -15,13 +15,13 @@ export const PERIOD_MS_MIN = 1_000;
 export type CronLocks = Pick<WorkspaceLocks, "oncePer"> & Partial<Pick<WorkspaceLocks, "whenFree">>;
 
 /** One call of `shouldRun`. */
-interface Question {
+interface RunRequest {
   readonly key: string;
   /** The lock of the occurrence. */
   readonly occurrence: string;
   readonly periodMs: number;
   readonly child: ChildRun | undefined;
-  /** Those of the task's lock. */
+  /** The options of the task's lock. */
   readonly options: OncePerOptions | undefined;
 }
 
@@ -43,11 +43,11 @@ export class Elections {
     const periodMs = Math.max(PERIOD_MS_MIN, Math.ceil(ttlMs / PERIODS_IN_LEASE));
     const child = claimChildRun(key);
     const options = this.#taskOptions(periodMs, isWrapped && child === undefined);
-    const question = { key, occurrence: lockOf(key, ttlMs), periodMs, child, options };
+    const request = { key, occurrence: lockOf(key, ttlMs), periodMs, child, options };
     // A user's wrapper of the locker may implement only `oncePer`.
-    if (this.#locker.whenFree === undefined) return this.#isElected(question);
-    const task = await this.#taskLock(question);
-    if (task === undefined || !(await task.during(() => this.#isElected(question), child?.ended)))
+    if (this.#locker.whenFree === undefined) return this.#isElected(request);
+    const task = await this.#taskLock(request);
+    if (task === undefined || !(await task.during(() => this.#isElected(request), child?.ended)))
       return false;
     for (const [other, lock] of this.#runs) if (lock.isLost) this.#leave(other);
     this.#runs.set(key, task);
@@ -60,7 +60,7 @@ export class Elections {
     this.#leave(key);
   }
 
-  /** A wrapper may drop `onComplete`. Until the first one arrives, its runs count as over after the task's `distributedLease`. */
+  /** A wrapper may drop `onComplete`. Until the first one arrives, its runs count as finished after the task's `distributedLease`. */
   #taskOptions(periodMs: number, isWrapped: boolean): OncePerOptions | undefined {
     if (!isWrapped || this.#hasSeenCompletion) return this.#options;
     return { maxHoldMs: this.#options?.maxHoldMs ?? periodMs };
@@ -72,7 +72,7 @@ export class Elections {
   }
 
   /** A child may stop waiting for the answer, so the occurrence counts as run only once the child starts it. */
-  async #isElected({ occurrence, periodMs, child }: Question): Promise<boolean> {
+  async #isElected({ occurrence, periodMs, child }: RunRequest): Promise<boolean> {
     if (child === undefined) return (await this.#locker.oncePer(periodMs, occurrence, () => {})).ran;
     if (child.isOver) return false;
     const asking = new AbortController();
@@ -88,7 +88,7 @@ export class Elections {
   }
 
   /** Undefined if the occurrence has already run: a process with a late clock must not block the next one. */
-  async #taskLock({ key, occurrence, periodMs, child, options }: Question): Promise<TaskLock | undefined> {
+  async #taskLock({ key, occurrence, periodMs, child, options }: RunRequest): Promise<TaskLock | undefined> {
     const name = key.replace(OCCURRENCE, "");
     const last = this.#tasks.get(name);
     const shared = last?.join();
@@ -116,10 +116,10 @@ function lockOf(key: string, ttlMs: number): string {
 class TaskLock {
   /** Undefined until the last run leaves. */
   released: Promise<unknown> | undefined;
-  readonly #isOurs: Promise<boolean>;
+  readonly #isAcquired: Promise<boolean>;
   readonly #held: Promise<unknown>;
   /** Stops the retries of an outage once no run waits for the lock. */
-  readonly #wanted = new AbortController();
+  readonly #stopWaiting = new AbortController();
   #lease: Lease | undefined;
   #runs = 0;
   #end: () => void = () => {};
@@ -128,15 +128,15 @@ class TaskLock {
     hold: (job: (lease: Lease) => Promise<void>, signal: AbortSignal) => Promise<{ readonly ran: boolean }>,
   ) {
     const ended = new Promise<void>((resolve) => (this.#end = resolve));
-    let begin: (isOurs: true) => void = () => {};
+    let begin: (isAcquired: true) => void = () => {};
     const begun = new Promise<true>((resolve) => (begin = resolve));
     this.#held = hold(async (lease) => {
       this.#lease = lease;
       begin(true);
       await ended;
       await lease.release({ done: false });
-    }, this.#wanted.signal);
-    this.#isOurs = Promise.race([begun, this.#held.then(() => false)]);
+    }, this.#stopWaiting.signal);
+    this.#isAcquired = Promise.race([begun, this.#held.then(() => false)]);
   }
 
   get isLost(): boolean {
@@ -152,20 +152,20 @@ class TaskLock {
 
   /** Runs `ask` under the lock, and leaves unless it returns true. Stops waiting for the lock when `abandoned` resolves. */
   async during(ask: () => Promise<boolean>, abandoned?: Promise<void>): Promise<boolean> {
-    let isYes = false;
+    let mayRun = false;
     try {
-      const isOurs = await (abandoned ? Promise.race([this.#isOurs, abandoned]) : this.#isOurs);
-      isYes = isOurs === true && (await ask());
-      return isYes;
+      const isAcquired = await (abandoned ? Promise.race([this.#isAcquired, abandoned]) : this.#isAcquired);
+      mayRun = isAcquired === true && (await ask());
+      return mayRun;
     } finally {
-      if (!isYes) this.leave();
+      if (!mayRun) this.leave();
     }
   }
 
   leave(): void {
     if (--this.#runs > 0) return;
     this.#end();
-    this.#wanted.abort();
+    this.#stopWaiting.abort();
     // A lost lock is not an error of the runs.
     this.released = this.#held.catch(() => {});
   }

@@ -35,10 +35,13 @@ export class JobNames {
     const known = new Map<string, { readonly job: Job; readonly name: string }>();
     for (const [job, classes] of this.#classes)
       for (const by of classes) {
-        const [key, name] = [this.keyOf(job, by), `${by.name}.${job.method}`];
+        const key = this.keyOf(job, by);
+        const name = `${by.name}.${job.method}`;
         const other = known.get(key);
         known.set(key, { job, name });
-        if (other === undefined || (other.job !== job && other.job.key === key && job.key === key)) continue;
+        if (other === undefined) continue;
+        const isSharedOnPurpose = other.job !== job && other.job.key === key && job.key === key;
+        if (isSharedOnPurpose) continue;
         const place = other.job === job ? ", in a method of each class" : "";
         throw new ConfigError(
           `two jobs with @OncePer share the lock ${shown(key)}, so only one would run: ${other.name} and ${name}. ` +

@@ -105,7 +105,7 @@ export class HoldfastModule {
 
   /** @internal All providers exist, and no job has started. */
   onModuleInit(): void {
-    jobsOf(this.locker).check();
+    jobNamesOf(this.locker).check();
   }
 
   /** @internal */
@@ -169,7 +169,7 @@ export function Locked<Args extends readonly unknown[]>(
   options: UsingOptions = {},
 ): AsyncMethodDecorator<Args> {
   return (target, name, descriptor) =>
-    wrap(target, name, descriptor, ({ locker }, _, args) => {
+    wrapInLock(target, name, descriptor, ({ locker }, _, args) => {
       const keys = keyOf(...(args as unknown as Args));
       return (run) => locker().using(keys, options, run);
     });
@@ -195,7 +195,7 @@ export function OncePer(period: Period, key?: string, options?: OncePerOptions):
   return (target, name, descriptor) => {
     const job = { key, owner: target.constructor, method: String(name) };
     jobs.set(target, [...(jobs.get(target) ?? []), job]);
-    wrap(target, name, descriptor, ({ locker, keyOf }, object) => async (run) => {
+    wrapInLock(target, name, descriptor, ({ locker, keyOf }, object) => async (run) => {
       const outer = running.getStore();
       // An override and the `super` method that it calls are one job.
       const isSuper = outer?.object === object && outer.method === job.method && outer.owner !== job.owner;
@@ -222,17 +222,17 @@ const BINDING = Symbol("holdfast.binding");
 const jobs = new WeakMap<object, Job[]>();
 const names = new WeakMap<Locker, JobNames>();
 
-function jobsOf(locker: Locker): JobNames {
+function jobNamesOf(locker: Locker): JobNames {
   const found = names.get(locker) ?? new JobNames();
   names.set(locker, found);
   return found;
 }
 
 /** Own and inherited jobs. A decorated override replaces the job it overrides. */
-function jobsIn(target: object | null): Job[] {
+function jobsOfPrototype(target: object | null): Job[] {
   if (target === null) return [];
   const own = jobs.get(target) ?? [];
-  const inherited = jobsIn(Reflect.getPrototypeOf(target));
+  const inherited = jobsOfPrototype(Reflect.getPrototypeOf(target));
   return [...own, ...inherited.filter((job) => !own.some(({ method }) => method === job.method))];
 }
 
@@ -248,7 +248,7 @@ interface Bound {
 
 /**
  * Nest injects the locker through this setter before startup, which registers the object's jobs. The binding is an ordinary property, so a
- * Proxy, an heir or a copy of the object has it too.
+ * Proxy or a copy of the object has it too, and so does an object that inherits from it.
  */
 const INJECTED: PropertyDescriptor & ThisType<Bound> = {
   get() {
@@ -257,8 +257,8 @@ const INJECTED: PropertyDescriptor & ThisType<Bound> = {
   set(locker: Locker) {
     // Not `this.constructor`: a Proxy may bind every function, which renames the class.
     const type = Reflect.getPrototypeOf(this)?.constructor ?? Object;
-    this[BINDING] = { locker: () => locker, keyOf: (job) => jobsOf(locker).keyOf(job, type) };
-    for (const job of jobsIn(Reflect.getPrototypeOf(this))) jobsOf(locker).add(job, type);
+    this[BINDING] = { locker: () => locker, keyOf: (job) => jobNamesOf(locker).keyOf(job, type) };
+    for (const job of jobsOfPrototype(Reflect.getPrototypeOf(this))) jobNamesOf(locker).add(job, type);
   },
 };
 
@@ -269,7 +269,12 @@ type LockOf = (
   args: unknown[],
 ) => (run: (lease: Lease) => Promise<unknown>) => Promise<unknown>;
 
-function wrap(target: object, name: string | symbol, descriptor: { value?: unknown }, lockOf: LockOf): void {
+function wrapInLock(
+  target: object,
+  name: string | symbol,
+  descriptor: { value?: unknown },
+  lockOf: LockOf,
+): void {
   const method = descriptor.value;
   if (typeof method !== "function") throw new ConfigError(`${String(name)} must be a method`);
   if (!Object.hasOwn(target, LOCKER)) {

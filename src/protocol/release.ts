@@ -19,6 +19,7 @@ export function release(
     const pending = lock.releaseEverywhere(true, (vote, index) => {
       const place = pending.indexOf(index);
       assert(place >= 0, "a node replied twice to one release");
+      // The order of `pending` does not matter, so its last entry fills the gap.
       pending[place] = pending.at(-1) ?? index;
       pending.pop();
       if (vote.kind === "granted") confirmed++;
@@ -27,17 +28,23 @@ export function release(
     // Nodes that never had the lock may be dead: they count for the outcome, but do not shorten the wait.
     const neverHeld = nodes.length - pending.length;
     const needed = Math.min(quorum, pending.length);
-    // A timer this late means that the process was paused, and may only just have written its request.
-    let timer = deadline(clock, endsAt, () => timeOut(clock.coarseNow() - endsAt > nodeTimeoutMs / 4));
+    const askedAt = endsAt - nodeTimeoutMs;
+    let timer = deadline(clock, endsAt, () => {
+      // A timer this late means that the process was paused, and may only just have written its request.
+      const now = clock.coarseNow();
+      const wasPaused = now - endsAt > nodeTimeoutMs / 4;
+      waitForBusyNodes(wasPaused ? now : askedAt);
+    });
     if (needed === 0) end();
 
-    /** Goes on while enough of the pending nodes are busy to complete the count. */
-    function timeOut(wasPaused = false): void {
-      const askedAt = wasPaused ? clock.coarseNow() : endsAt - nodeTimeoutMs;
+    /** A node that replies to other requests is busy, not dead. Waits while enough of them are left to supply the missing confirmations. */
+    function waitForBusyNodes(writtenAt: Instant): void {
       const poll = { timeoutMs: nodeTimeoutMs, patienceMs: Infinity };
-      const ends = pending.map((index) => silenceEnds(nodes[index]?.heardAt, poll, askedAt));
-      const until = ends.sort((a, b) => b - a)[needed - confirmed - 1] ?? -Infinity;
-      if (until > clock.coarseNow()) timer = deadline(clock, until, timeOut);
+      const ends = pending.map((index) => silenceEnds(nodes[index]?.heardAt, poll, writtenAt));
+      const latestFirst = ends.sort((a, b) => b - a);
+      const missing = needed - confirmed;
+      const until = latestFirst[missing - 1] ?? -Infinity;
+      if (until > clock.coarseNow()) timer = deadline(clock, until, () => waitForBusyNodes(askedAt));
       else end();
     }
 

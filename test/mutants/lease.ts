@@ -167,8 +167,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     name: "a call for all permits leaves one to the others",
     rule: "semaphore",
     file: "src/locker/semaphore/collector.ts",
-    find: "this.#context.acquire({ ...call, once: true }, this.#keys(KEYS_MAX))",
-    replace: "this.#context.acquire({ ...call, once: true }, this.#keys(KEYS_MAX).slice(1))",
+    find: "this.#context.acquire({ ...call, once: true }, this.#slotKeys(KEYS_MAX))",
+    replace: "this.#context.acquire({ ...call, once: true }, this.#slotKeys(KEYS_MAX).slice(1))",
   },
   {
     name: "a leader is not told that it has lost its lock",
@@ -209,7 +209,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     name: "a call for all permits takes those that its process counts",
     rule: "S12",
     file: "src/locker/semaphore/collector.ts",
-    find: "once: true }, this.#keys(KEYS_MAX)",
-    replace: "once: true }, this.#keys(Math.min(this.#context.slots.permits, KEYS_MAX))",
+    find: "once: true }, this.#slotKeys(KEYS_MAX)",
+    replace: "once: true }, this.#slotKeys(Math.min(this.#context.slots.permits, KEYS_MAX))",
   },
 ];

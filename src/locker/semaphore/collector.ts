@@ -27,13 +27,16 @@ interface CollectorContext extends LockerParts {
   readonly isTaken: (outcome: Outcome) => Promise<boolean>;
 }
 
-/** Collects and swaps once. `wait` has the terms of the temporary leases, and `stop` aborts its signal. Undefined asks for another round. */
+/**
+ * Collects slots and swaps them, once. `wait` is the call that acquires the temporary leases, and `stop` aborts it.
+ * Resolves to undefined if another round is needed.
+ */
 type Round = (wait: AcquireCall, stop: () => void) => Promise<Outcome | undefined>;
 
 /** How often a single try reads the slots and asks for free ones. More would keep `tryAcquire` waiting under contention. */
 const READS_MAX = 3;
 /** The reason with which a round stops its own acquires. */
-const ROUND_OVER = "the call no longer collects slots";
+const COLLECTING_STOPPED = "the call no longer collects slots";
 
 export class Collector {
   readonly #context: CollectorContext;
@@ -42,50 +45,57 @@ export class Collector {
     this.#context = context;
   }
 
-  /** Every slot. */
+  /** Takes every slot. */
   async takeAll(call: AcquireCall): Promise<Outcome> {
     const { acquire, settings, slots } = this.#context;
     const first = await this.#tryAll(call);
     if (first instanceof Lease || isSingleTry(call) || isFinal(first)) return first;
     // Slots beyond our own count are added only after they cause a denial.
-    const wanted = new Set(this.#keys(slots.permits));
-    return this.#behindGate(call, async (wait) => {
+    const wanted = new Set(this.#slotKeys(slots.permits));
+    return this.#collectUnderGate(call, async (wait) => {
       const taken = await Promise.all([...wanted].map((slot) => acquire(wait, [slot])));
       const failure = taken.find((each) => !(each instanceof Lease));
-      if (failure !== undefined) return released(taken).then(() => failure);
+      if (failure !== undefined) {
+        await releaseAll(taken);
+        return failure;
+      }
       const outcome = await this.#swap(taken, () => this.#tryAll(call));
       const held = "denial" in outcome ? outcome.denial.heldNodeKeys : [];
-      for (const slot of this.#keys(KEYS_MAX)) if (held.includes(settings.keyPrefix + slot)) wanted.add(slot);
-      return this.#isOver(outcome, call) ? outcome : undefined;
+      for (const slot of this.#slotKeys(KEYS_MAX))
+        if (held.includes(settings.keyPrefix + slot)) wanted.add(slot);
+      return this.#isLastRound(outcome, call) ? outcome : undefined;
     });
   }
 
-  /** Any `count` slots. A call that may wait does not overtake this locker's waiting calls. */
+  /** Takes any `count` slots. A call that may wait does not overtake this locker's waiting calls. */
   async take(call: AcquireCall, count: number): Promise<Outcome> {
     if (isSingleTry(call) || this.#context.waiting.isEmpty) {
-      const first = await this.#try(call, count);
+      const first = await this.#tryFreeSlots(call, count);
       if (first instanceof Lease || isSingleTry(call) || isFinal(first)) return first;
     }
-    return this.#behindGate(call, async (wait, stop) => {
+    return this.#collectUnderGate(call, async (wait, stop) => {
       const taken = await this.#collect(wait, count, stop);
       const failure = taken.find((each) => !(each instanceof Lease));
-      if (failure !== undefined) return released(taken).then(() => failure);
+      if (failure !== undefined) {
+        await releaseAll(taken);
+        return failure;
+      }
       // A slot is collected twice if its first lease was lost meanwhile.
       const slots = [...new Set(taken.flatMap((each) => (each instanceof Lease ? slotsOf(each.keys) : [])))];
       const outcome = await (slots.length === count
         ? this.#swap(taken, () => this.#trySlots(call, slots))
-        : released(taken).then(() => this.#try(call, count)));
-      return this.#isOver(outcome, call) ? outcome : undefined;
+        : releaseAll(taken).then(() => this.#tryFreeSlots(call, count)));
+      return this.#isLastRound(outcome, call) ? outcome : undefined;
     });
   }
 
   /** One lock on KEYS_MAX slots, since other processes may count more permits. Its fence is ordered against every permit's. */
   #tryAll(call: AcquireCall): Promise<Outcome> {
-    return this.#context.acquire({ ...call, once: true }, this.#keys(KEYS_MAX));
+    return this.#context.acquire({ ...call, once: true }, this.#slotKeys(KEYS_MAX));
   }
 
   /** Tries the most likely slots, then slots that appear free. */
-  async #try(call: AcquireCall, count: number): Promise<Outcome> {
+  async #tryFreeSlots(call: AcquireCall, count: number): Promise<Outcome> {
     const { entropy, freeSlots, isTaken, slots } = this.#context;
     let outcome = await this.#trySlots(call, slots.likeliest(count));
     for (let reads = 0; reads < READS_MAX && (await isTaken(outcome)); reads++) {
@@ -105,7 +115,7 @@ export class Collector {
     return outcome;
   }
 
-  /** Locks the free slots together, and waits for each missing one like a call for one permit. Has too few slots after `waitMs`. */
+  /** Locks the free slots together, and waits for each missing one like a call for one permit. Returns too few if `waitMs` runs out. */
   async #collect(wait: AcquireCall, count: number, stop: () => void): Promise<Outcome[]> {
     const { freeSlots, waiting } = this.#context;
     const free = waiting.isEmpty ? (await freeSlots()).slice(0, count) : [];
@@ -117,29 +127,28 @@ export class Collector {
       taken.push(outcome);
       if (!(outcome instanceof Lease)) stop();
     };
-    await Promise.all(
-      Array.from({ length: first instanceof Lease ? count - free.length : count }, waitForOne),
-    );
+    const missing = first instanceof Lease ? count - free.length : count;
+    await Promise.all(Array.from({ length: missing }, waitForOne));
     return taken;
   }
 
   #swap(taken: readonly Outcome[], tryTogether: () => Promise<Outcome>): Promise<Outcome> {
-    // Paused, or a released slot would be handed over to a local waiter.
+    // Bids are paused, because a released slot would otherwise be handed over to a local waiter.
     return this.#context.waiting.paused(async () => {
       // Sent together, so each node runs the acquire right after the releases.
-      const releases = released(taken);
+      const releases = releaseAll(taken);
       const outcome = await tryTogether();
       await releases;
       // A release may have waited for an extension (K5) or for the limit (C8), so that our own slots denied the acquire.
       const holders = new Set(taken.flatMap((each) => (each instanceof Lease ? each.holder : [])));
-      const wasEarly =
+      const wasDeniedByOwnSlots =
         "denial" in outcome && outcome.denial.reports().some(({ holder = "" }) => holders.has(holder));
-      return wasEarly ? tryTogether() : outcome;
+      return wasDeniedByOwnSlots ? tryTogether() : outcome;
     });
   }
 
-  /** Runs rounds while it holds the gate. If that lock is lost, another collector may be at work, so this one yields its slots. */
-  async #behindGate(call: AcquireCall, round: Round): Promise<Outcome> {
+  /** Runs rounds while it holds the gate. If that lock is lost, another collector may have started, so this one releases its slots. */
+  async #collectUnderGate(call: AcquireCall, round: Round): Promise<Outcome> {
     const { acquire, clock, key } = this.#context;
     const wait = { ...call, autoExtend: true, maxHoldMs: Infinity, holdAtLeastMs: 0, once: false };
     for (;;) {
@@ -148,7 +157,7 @@ export class Collector {
       const stop = new AbortController();
       const over = new Latch(clock, Infinity, [call.signal, gate.signal]);
       void over.settled.then(() =>
-        stop.abort(call.signal?.aborted === true ? call.signal.reason : ROUND_OVER),
+        stop.abort(call.signal?.aborted === true ? call.signal.reason : COLLECTING_STOPPED),
       );
       let outcome: Outcome | undefined;
       try {
@@ -158,19 +167,19 @@ export class Collector {
         over.settle();
         void gate.release();
       }
-      if (!("error" in outcome && outcome.error === ROUND_OVER)) return outcome;
+      if (!("error" in outcome && outcome.error === COLLECTING_STOPPED)) return outcome;
     }
   }
 
-  #isOver(outcome: Outcome, { began, waitMs }: AcquireCall): boolean {
+  #isLastRound(outcome: Outcome, { began, waitMs }: AcquireCall): boolean {
     return outcome instanceof Lease || isFinal(outcome) || this.#context.clock.now() >= began + waitMs;
   }
 
-  #keys(count: number): string[] {
+  #slotKeys(count: number): string[] {
     return Array.from({ length: count }, (_, slot) => slotKey(this.#context.key, slot));
   }
 }
 
-function released(taken: readonly Outcome[]): Promise<unknown> {
+function releaseAll(taken: readonly Outcome[]): Promise<unknown> {
   return Promise.all(taken.filter((each) => each instanceof Lease).map((lease) => lease.release()));
 }

@@ -88,7 +88,7 @@ export class Semaphore {
     this.key = key;
     this.permits = permits;
     this.#parts = parts;
-    this.#shard = parts.shards.of(this.#nodeKeys(this.#keys())); // Throws if the slots span shards.
+    this.#shard = parts.shards.of(this.#nodeKeys(this.#slotKeys())); // Throws if the slots span shards.
     this.#slots = new Slots(permits, parts.entropy.random());
     this.#waiting = new WaitingCalls({
       ...parts,
@@ -117,7 +117,7 @@ export class Semaphore {
    * await permit.release();
    */
   async acquire(options: PermitOptions = {}): Promise<Permit> {
-    return this.#acquired(options, this.#parts.kinds.acquire);
+    return this.#acquireOrThrow(options, this.#parts.kinds.acquire);
   }
 
   /** Like `locker.tryAcquire`: resolves to a permit, or to undefined if too few are free. */
@@ -129,8 +129,8 @@ export class Semaphore {
 
   /** As `tryAcquire`, but distinguishes the three outcomes. */
   async attempt(options: PermitOptions = {}): Promise<PermitAttempt> {
-    const { count, call } = this.#checked(options, this.#parts.kinds.attempt);
-    const result = await this.#outcomeOf(call, count);
+    const { count, call } = this.#checkCall(options, this.#parts.kinds.attempt);
+    const result = await this.#takePermits(call, count);
     if (result instanceof Lease)
       return { outcome: "acquired", owner: result.owner, lease: permitOf(result, count) };
     return this.#shard.failures.attempt(result, call);
@@ -142,7 +142,7 @@ export class Semaphore {
   using<T>(options: PermitOptions, body: (lease: Permit) => T | Promise<T>): Promise<T>;
   async using<T>(first: PermitOptions | Body<T, Permit>, second?: Body<T, Permit>): Promise<T> {
     const [options, body] = usingArguments<PermitOptions, Body<T, Permit>>(first, second);
-    const lease = await this.#acquired(options, this.#parts.kinds.using);
+    const lease = await this.#acquireOrThrow(options, this.#parts.kinds.using);
     const awaitRelease = options.awaitRelease ?? this.#parts.settings.awaitRelease;
     return workUnder(lease, this.#nodeKeys(lease.keys), () => body(lease), awaitRelease);
   }
@@ -150,12 +150,12 @@ export class Semaphore {
   /** The holders of the permits on each node. For diagnosis, never for decisions. */
   async inspect(): Promise<SemaphoreInspection> {
     const { key, permits } = this;
-    const slots = await Promise.all(this.#keys().map((name) => this.#parts.shards.inspect(name)));
+    const slots = await Promise.all(this.#slotKeys().map((name) => this.#parts.shards.inspect(name)));
     const count = (state: Inspection["state"]) => slots.filter((slot) => slot.state === state).length;
     return { key, permits, held: count("held"), free: count("free"), unknown: count("unknown"), slots };
   }
 
-  #checked(given: Omit<PermitOptions, "retry" | "shared">, kind: CallKind) {
+  #checkCall(given: Omit<PermitOptions, "retry" | "shared">, kind: CallKind) {
     const { all, permits, ...options } = namedOptions(given, OPTION_NAMES);
     const isAll = flag("all", all, false);
     if (isAll && this.permits > KEYS_MAX)
@@ -166,35 +166,35 @@ export class Semaphore {
     return { count, call: kind(this.key, "all" in given || "permits" in given ? options : given) } as const;
   }
 
-  async #acquired(options: PermitOptions, kind: CallKind): Promise<Permit> {
-    const { count, call } = this.#checked(options, kind);
-    const result = await this.#outcomeOf(call, count);
+  async #acquireOrThrow(options: PermitOptions, kind: CallKind): Promise<Permit> {
+    const { count, call } = this.#checkCall(options, kind);
+    const result = await this.#takePermits(call, count);
     if (!(result instanceof Lease)) throw await this.#shard.failures.error(result, call);
     return permitOf(result, count);
   }
 
-  #outcomeOf(call: AcquireCall, count: number | "all"): Promise<Lease | AcquireFailure> {
+  #takePermits(call: AcquireCall, count: number | "all"): Promise<Lease | AcquireFailure> {
     if (count === "all") return this.#collector.takeAll(call);
-    return count === 1 ? this.#take(call) : this.#collector.take(call, count);
+    return count === 1 ? this.#takeOne(call) : this.#collector.take(call, count);
   }
 
-  async #take(call: AcquireCall): Promise<Lease | AcquireFailure> {
+  async #takeOne(call: AcquireCall): Promise<Lease | AcquireFailure> {
     const mayWait = !isSingleTry(call);
     const mustWait = mayWait && (!this.#waiting.isEmpty || this.#slots.next() === undefined);
-    const first = mustWait ? undefined : await this.#try(call);
+    const first = mustWait ? undefined : await this.#tryFreeSlots(call);
     if (first !== undefined && (first instanceof Lease || !mayWait || isFinal(first))) return first;
-    return (await this.#waiting.wait(call)) ?? this.#try(call);
+    return (await this.#waiting.wait(call)) ?? this.#tryFreeSlots(call);
   }
 
   /** Tries the most likely slot, then every slot that appears free. */
-  async #try(call: AcquireCall): Promise<Lease | AcquireFailure> {
+  async #tryFreeSlots(call: AcquireCall): Promise<Lease | AcquireFailure> {
     const first = this.#slots.next() ?? 0;
-    let outcome = await this.#tryOne(call, first);
+    let outcome = await this.#trySlot(call, first);
     if (!(await this.#isTaken(outcome)) || this.permits === 1) return outcome;
     const free = (await this.#freeSlots()).filter((slot) => slot !== first);
     for (const slot of rotated(free, this.#parts.entropy.random())) {
       if (this.#slots.isInUse(slot)) continue;
-      outcome = await this.#tryOne(call, slot);
+      outcome = await this.#trySlot(call, slot);
       if (!(await this.#isTaken(outcome))) break;
     }
     return outcome;
@@ -205,7 +205,7 @@ export class Semaphore {
     return (await this.#shard.failures.meaningOf(outcome.denial)) === "held";
   }
 
-  async #tryOne(call: AcquireCall, slot: number): Promise<Lease | AcquireFailure> {
+  async #trySlot(call: AcquireCall, slot: number): Promise<Lease | AcquireFailure> {
     this.#slots.requested.add(slot);
     const outcome = await this.#acquireSlot({ ...call, once: true }, slot);
     this.#slots.requested.delete(slot);
@@ -241,7 +241,7 @@ export class Semaphore {
   /** A hint only: the slots that are free in most of the first quorum of replies. */
   async #freeSlots(): Promise<number[]> {
     const { settings, clock } = this.#parts;
-    const nodeKeys = this.#nodeKeys(this.#keys());
+    const nodeKeys = this.#nodeKeys(this.#slotKeys());
     const { quorum, homeOf } = this.#shard.deciders;
     const { nodes } = await homeOf(nodeKeys[0] ?? "");
     const snapshots: NodeSnapshot[] = [];
@@ -254,7 +254,7 @@ export class Semaphore {
     return [...nodeKeys.keys()].filter(isFree);
   }
 
-  #keys(): string[] {
+  #slotKeys(): string[] {
     return Array.from({ length: this.permits }, (_, slot) => slotKey(this.key, slot));
   }
 }

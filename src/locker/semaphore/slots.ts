@@ -23,7 +23,7 @@ export class Slots {
     return undefined;
   }
 
-  /** `count` different slots: from the one used last, and those in use only if there are too few others. */
+  /** The `count` slots most likely to be free, starting at the one used last. Slots in use come last. */
   likeliest(count: number): number[] {
     const all = Array.from({ length: this.permits }, (_, step) => (this.#last + step) % this.permits);
     return all.sort((a, b) => Number(this.isInUse(a)) - Number(this.isInUse(b))).slice(0, count);

@@ -44,7 +44,7 @@ export class WaitingCalls {
   /** The call whose options the bids use. */
   #biddingFor: AcquireCall | undefined;
   /** Includes cancelled bids until they settle. */
-  readonly #running = new OpenCalls();
+  readonly #unsettledBids = new OpenCalls();
   #isPaused = false;
   #isScanning = false;
 
@@ -56,7 +56,7 @@ export class WaitingCalls {
   async paused<T>(work: () => Promise<T>): Promise<T> {
     this.#isPaused = true;
     this.#cancelBids();
-    await this.#running.allEnded();
+    await this.#unsettledBids.allEnded();
     try {
       return await work();
     } finally {
@@ -85,7 +85,7 @@ export class WaitingCalls {
     this.#waiters.delete(waiter);
     const { outcome } = waiter;
     const isUnwanted = closing.aborted || call.signal?.aborted === true;
-    if (isUnwanted && outcome instanceof Lease) this.#give(outcome, call);
+    if (isUnwanted && outcome instanceof Lease) this.#serveOldestCall(outcome, call);
     this.#updateBids();
     if (!isUnwanted) return outcome;
     return { kind: "given-up", error: closing.aborted ? new LockerClosedError() : call.signal?.reason };
@@ -96,16 +96,16 @@ export class WaitingCalls {
     if (first === undefined || !hasSameTerms(first.call, this.#biddingFor)) this.#cancelBids();
     if (first === undefined || this.#isPaused) return;
     this.#biddingFor = first.call;
-    for (const slot of this.#wanted()) if (!this.#bids.has(slot)) this.#begin(slot, first.call);
+    for (const slot of this.#slotsToBidOn()) if (!this.#bids.has(slot)) this.#startBid(slot, first.call);
   }
 
-  #begin(slot: number, wanted: AcquireCall): void {
+  #startBid(slot: number, wanted: AcquireCall): void {
     // A bid may serve any waiter, so it must not inherit one call's async context.
-    void this.#running.during(outside(() => this.#bidFor(slot, wanted)));
+    void this.#unsettledBids.during(outside(() => this.#bidFor(slot, wanted)));
   }
 
   /** Slots held locally, which cost nothing to wait for, plus a sample of the others. */
-  #wanted(): readonly number[] {
+  #slotsToBidOn(): readonly number[] {
     const { slots, entropy } = this.#context;
     const all = Array.from({ length: slots.permits }, (_, slot) => slot);
     if (slots.permits <= FOREIGN_SLOTS_MAX) return all;
@@ -120,20 +120,20 @@ export class WaitingCalls {
     const { acquire, clock } = this.#context;
     const bid = new AbortController();
     this.#bids.set(slot, bid);
-    const tell = (send: () => void): void => this.#emitForNext(send, wanted);
-    const [began, { signal }] = [clock.coarseNow(), bid];
-    const call = { ...wanted, began, waitMs: Infinity, signal, retry: undefined, tell };
+    const tell = (send: () => void): void => this.#emitInContextOfNextCall(send, wanted);
+    const { signal } = bid;
+    const call = { ...wanted, began: clock.coarseNow(), waitMs: Infinity, signal, retry: undefined, tell };
     const outcome = await acquire(call, slot);
     if (this.#bids.get(slot) === bid) this.#bids.delete(slot);
     const isQueueFull = "error" in outcome && outcome.error instanceof QueueFullError;
     // The locker's queue is full, but the bids already in it are enough.
     if (isQueueFull && !signal.aborted && this.#bids.size > 0) return;
-    if (outcome instanceof Lease || !signal.aborted) this.#give(outcome, wanted);
+    if (outcome instanceof Lease || !signal.aborted) this.#serveOldestCall(outcome, wanted);
     this.#updateBids();
   }
 
   /** Emits `acquired` in the async context of the call that will get the slot. */
-  #emitForNext(send: () => void, wanted: AcquireCall): void {
+  #emitInContextOfNextCall(send: () => void, wanted: AcquireCall): void {
     const next = [...this.#waiters].find(({ isServed }) => !isServed);
     if (next === undefined || !hasSameTerms(next.call, wanted)) return send();
     next.isServed = true;
@@ -152,7 +152,7 @@ export class WaitingCalls {
       if (first === undefined) break;
       if (this.#isPaused) continue;
       for (const slot of free.slice(0, this.#waiters.size))
-        if (!this.#bids.has(slot)) this.#begin(slot, this.#biddingFor ?? first.call);
+        if (!this.#bids.has(slot)) this.#startBid(slot, this.#biddingFor ?? first.call);
     }
     this.#isScanning = false;
   }
@@ -164,7 +164,7 @@ export class WaitingCalls {
   }
 
   /** Passes a lease or a final failure to the oldest call. Releases a lease that this call cannot use. */
-  #give(outcome: Lease | AcquireFailure, wanted: AcquireCall): void {
+  #serveOldestCall(outcome: Lease | AcquireFailure, wanted: AcquireCall): void {
     const [first] = this.#waiters;
     const isLease = outcome instanceof Lease;
     if (first === undefined || (isLease && !hasSameTerms(first.call, wanted))) {
