@@ -2,8 +2,13 @@
  * `awaitRelease: false` (K5). Proxies hold replies back and timeouts are longer than a test may take, so a call
  * settles only if it needs no reply.
  */
-import { execFileSync } from "node:child_process";
+import "reflect-metadata";
 
+import { execFileSync } from "node:child_process";
+import { setImmediate } from "node:timers/promises";
+
+import { Module } from "@nestjs/common";
+import { NestFactory } from "@nestjs/core";
 import { Redis as Valkey } from "iovalkey";
 import { createClient } from "redis";
 import { createClient as createClient6 } from "redis6";
@@ -24,6 +29,7 @@ import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { proxied } from "../../src/lab/chaos/network/proxy.ts";
 import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
+import { HoldfastModule, Locked, Locker } from "../../src/plugins/nestjs.ts";
 import { clientTls, tlsArguments } from "../harness/certificates.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
@@ -263,7 +269,7 @@ test("using waits for an extension in flight, which the release must follow", as
   const order: string[] = [];
   const extending = gate();
 
-  const using = locker.using("key", (lease) => {
+  const call = locker.using("key", (lease) => {
     holdReplies();
     proxy?.catchNext(
       { from: "client", mark: new RegExp(`\\b${lease.fence}\\b`), keeps: "down" },
@@ -271,11 +277,11 @@ test("using waits for an extension in flight, which the release must follow", as
     );
     void lease.extend().then(() => order.push("extended"));
   });
-  void using.then(() => order.push("returned"));
+  void call.then(() => order.push("returned"));
   await extending.opened;
   expect(await nodes[0]?.cli("EXISTS", "key")).toBe(1);
   deliverReplies();
-  await using;
+  await call;
 
   expect(order).toEqual(["extended", "returned"]);
   await untilFree(nodes, "key");
@@ -311,6 +317,59 @@ test("at most 1,024 calls return while the server confirms no release", async ()
   deliverReplies();
   await Promise.all(calls);
   await untilFree(nodes, ...keys);
+});
+
+test("using waits while its release is queued behind other lockers' requests", async () => {
+  const { locker, nodes, proxies, holdReplies, deliverReplies } = await behindProxies(1);
+  const urls = proxies.map(({ url }) => url);
+  const others: Lease[] = [];
+  // Together they fill the connection's window of 2,048 written requests.
+  for (const name of ["a", "b"]) {
+    const other = (await lockerOn(urls)).locker;
+    others.push(
+      ...(await Promise.all(Array.from({ length: 1_024 }, (_, index) => other.acquire(`${name}:${index}`)))),
+    );
+  }
+  const othersKeys = others.map(({ key }) => key);
+  const workEnded = gate();
+  let hasReturned = false;
+
+  const call = locker.using("key", async () => {
+    holdReplies();
+    for (const lease of others) void lease.release();
+    await untilFree(nodes, ...othersKeys);
+    workEnded.open();
+  });
+  void call.then(() => (hasReturned = true));
+  await workEnded.opened;
+  for (let turn = 0; turn < 5; turn++) await setImmediate();
+
+  expect(await nodes[0]?.cli("EXISTS", "key")).toBe(1);
+  expect(hasReturned).toBe(false);
+  deliverReplies();
+  await call;
+  await untilFree(nodes, "key");
+});
+
+test("a Nest method with @Locked returns without the reply", async () => {
+  const { locker, releases, holdReplies } = await behindProxies(1, { awaitRelease: true });
+  class Service {
+    async work(): Promise<string> {
+      holdReplies();
+      return "done";
+    }
+  }
+  const descriptor = Object.getOwnPropertyDescriptor(Service.prototype, "work") as PropertyDescriptor;
+  Locked(() => "key", { awaitRelease: false })(Service.prototype, "work", descriptor);
+  Object.defineProperty(Service.prototype, "work", descriptor);
+  class AppModule {}
+  const providers = [{ provide: Locker, useValue: locker }];
+  const imports = [{ ...HoldfastModule.forRoot({ mode: "memory" }), providers }];
+  Module({ imports, providers: [Service] })(AppModule);
+  const app = await NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
+
+  expect(await app.get(Service).work()).toBe("done");
+  expect(releases()).toEqual([]);
 });
 
 test("after a failover that lost the release, it is retried on the new primary", async () => {
