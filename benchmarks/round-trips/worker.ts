@@ -1,5 +1,5 @@
 /** The process of one library. All modules are loaded before the clock starts. */
-// oxlint-disable-next-line import/no-unassigned-import -- holdfast would load it at its first connection.
+// holdfast would otherwise load it at its first connection.
 import "ioredis";
 import { Redis } from "ioredis5";
 
