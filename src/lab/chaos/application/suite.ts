@@ -15,25 +15,28 @@ const CAUGHT = { once: { holds: "any client" } } as const;
 const HOLDER = { clients: [] } as const;
 /** With the clean-up and the report, five minutes. */
 export const SUITE_MS = 290_000;
-/** Each repetition hits the holder at a different point of its work. */
-const REPEATED = { untilExpiry: true, repeat: { times: 6, withinMs: 52_000 } } as const;
 /** Long enough for the default TTL of 10 s. */
 const OUTAGE = { untilExpiry: true, forMs: 15_000 } as const;
 /** Outlasts a client's mandate for the old primary, so later locks come from the new one. */
 const SWITCHED = { afterMs: 3_000 } as const;
 
-const HOLDER_FAULTS: readonly Plan[] = [
-  {
-    name: "holder-killed",
-    title: "A copy is killed while it holds a lock, and is restarted when the lock has expired.",
-    steps: [{ ...CAUGHT, ...REPEATED, fault: { do: "kill a client", ...HOLDER } }],
-  },
-  {
-    name: "holder-paused",
-    title: "A copy is paused while it holds a lock, and goes on after the lock has expired.",
-    steps: [{ ...CAUGHT, ...REPEATED, fault: { do: "stop", ...HOLDER } }],
-  },
-];
+/** Each repetition hits the holder at a different point of its work. One server has no slow failovers, which leaves more time for these. */
+function holderFaults(topology: Topology): Plan[] {
+  const repeat = { times: 6, withinMs: topology === "single" ? 80_000 : 52_000 };
+  const repeated = { ...CAUGHT, untilExpiry: true, repeat };
+  return [
+    {
+      name: "holder-killed",
+      title: "A copy is killed while it holds a lock, and is restarted when the lock has expired.",
+      steps: [{ ...repeated, fault: { do: "kill a client", ...HOLDER } }],
+    },
+    {
+      name: "holder-paused",
+      title: "A copy is paused while it holds a lock, and goes on after the lock has expired.",
+      steps: [{ ...repeated, fault: { do: "stop", ...HOLDER } }],
+    },
+  ];
+}
 
 function networkFaults(nodes: readonly number[]): Plan[] {
   return [
@@ -176,7 +179,7 @@ export function suiteFor(setting: Setting, timeLimitMs: number = SUITE_MS): Plan
     cluster: () => [...CLUSTER_FAULTS, ...networkFaults(nodes)],
   };
   const factor = Math.max(1, timeLimitMs / SUITE_MS);
-  return [...HOLDER_FAULTS, ...others[setting.topology]()].map((plan) => ({
+  return [...holderFaults(setting.topology), ...others[setting.topology]()].map((plan) => ({
     ...plan,
     steps: plan.steps.map((step) => withMoreTime(step, factor)),
   }));
