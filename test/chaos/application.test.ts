@@ -231,9 +231,12 @@ test.concurrent("a job that exits after one lock is killed in the middle of its 
   expect([code, said]).toEqual([1, expect.stringContaining("failed: half done")]);
 });
 
-test.skipIf(process.platform !== "linux")(
-  "Ctrl-C ends a paused program that a shell script has started",
-  async () => {
+test.skipIf(process.platform !== "linux").for([
+  ["SIGINT", [130, null]],
+  ["SIGKILL", [null, "SIGKILL"]],
+] as const)(
+  "%s to the command ends a paused program that a shell script has started",
+  async ([signal, exit]) => {
     const cwd = project({
       "app.js": `for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"]) process.on(signal, () => {});\n${LOOP}`,
       "start.sh": "node app.js; echo ended",
@@ -249,9 +252,9 @@ test.skipIf(process.platform !== "linux")(
     const isPaused = () => descendantsOf(child.pid).some(isStopped);
     await waitFor(isPaused, { what: "a copy is paused", timeoutMs: 200_000, pollMs: 200 }).finally(() => {
       started = descendantsOf(child.pid);
-      child.kill("SIGINT");
+      child.kill(signal);
     });
-    expect(await exited).toEqual([130, null]);
+    expect(await exited).toEqual(exit);
     await waitFor(() => !started.some(isRunning), { what: "servers and copies have ended" });
   },
 );

@@ -1,5 +1,5 @@
 /** Kills child processes on exit. If this process is killed, the kernel does it instead, provided `setpriv` is installed. */
-import type { ChildProcess } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { rmSync } from "node:fs";
 
@@ -11,6 +11,21 @@ export function diesWithUs(program: string, args: readonly string[]): [string, s
   return setpriv === undefined
     ? [program, [...args]]
     : [setpriv, ["--pdeathsig", "KILL", "--", program, ...args]];
+}
+
+/**
+ * Kills a process group if this process is killed: `diesWithUs` reaches only its leader. The watcher is detached to survive signals to our
+ * own group, and acts when our pipe closes without a line. Returns a function that dismisses it.
+ */
+export function killGroupWhenWeDie(pid: number): () => void {
+  const watcher = spawn("sh", ["-c", 'read -r line || kill -s KILL -- "-$1"', "sh", String(pid)], {
+    stdio: ["pipe", "ignore", "ignore"],
+    detached: true,
+  });
+  // Without a shell, only the leader dies with us.
+  watcher.on("error", () => {});
+  watcher.stdin.on("error", () => {});
+  return () => void watcher.stdin.end("\n");
 }
 
 /** Also true for a program that failed to start, which has no process id. */

@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { setImmediate } from "node:timers/promises";
 
-import { diesWithUs, undoWhenWeExit } from "../machine/mortality.ts";
+import { diesWithUs, killGroupWhenWeDie, undoWhenWeExit } from "../machine/mortality.ts";
 import { within } from "../machine/wait-for.ts";
 
 const OUTPUT_CHARACTERS = 4_000;
@@ -22,7 +22,11 @@ export class ProcessGroup {
   constructor([program = "", ...args]: readonly string[], env: Readonly<Record<string, string>>) {
     const child = spawn(...diesWithUs(program, args), { env: { ...process.env, ...env }, detached: true });
     this.#child = child;
-    const killRest = undoWhenWeExit(() => this.signal("SIGKILL"));
+    const dismissWatcher = child.pid === undefined ? undefined : killGroupWhenWeDie(child.pid);
+    const killRest = undoWhenWeExit(() => {
+      this.signal("SIGKILL");
+      dismissWatcher?.();
+    });
     for (const stream of [child.stdout, child.stderr])
       stream.on("data", (text) => (this.#output = (this.#output + String(text)).slice(-OUTPUT_CHARACTERS)));
     child.stdin.on("error", () => {});
