@@ -1,6 +1,6 @@
-/** Lint enforces the kernel boundary of docs/audit.md, and random mutants outside it are harmless. */
+/** Random mutants outside the kernel of docs/audit.md are harmless. */
 import { spawnSync } from "node:child_process";
-import { appendFileSync, cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 
@@ -16,7 +16,6 @@ function run(cwd: string, program: string, ...args: string[]) {
   return { status, output: stdout + stderr };
 }
 
-const lint = (folder: string) => run(folder, "scripts/import-directions.mjs", ".");
 const mutate = (folder: string, args: string) =>
   run(folder, "build/test/mutants/random.js", ...args.split(" "));
 
@@ -30,21 +29,6 @@ function copy(): string {
     cpSync(path, join(folder, path), { recursive: true });
   return folder;
 }
-
-test("the kernel imports only itself", () => {
-  expect(lint(".")).toEqual({ status: 0, output: expect.stringContaining("kernel: imports only itself") });
-});
-
-test("lint rejects an import or include from outside, and a missing file", () => {
-  const folder = copy();
-  appendFileSync(join(folder, "src/protocol/attempt.ts"), 'import type { Events } from "../events.ts";\n');
-  appendFileSync(join(folder, "src/node/lua/vote.lua"), "-- include spent.lua\n");
-  rmSync(join(folder, "src/assert.ts"));
-  const { status, output } = lint(folder);
-  expect(status).toBe(1);
-  for (const text of ['events.ts": it is outside', 'spent.lua": it is outside', "not exist"])
-    expect(output).toContain(text);
-});
 
 test(
   "the runs that find a sample of seeded bugs in the kernel find no unsafe mutant outside it",

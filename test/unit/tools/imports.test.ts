@@ -1,0 +1,92 @@
+/** `npm run lint` finds imports that cross a layer or the kernel's border. */
+import { spawnSync } from "node:child_process";
+import { appendFileSync, cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join, resolve } from "node:path";
+
+import { expect, onTestFinished, test } from "vitest";
+
+const DEPCRUISE = ["node_modules/.bin/depcruise", "src", "--output-type", "err"];
+const CHECK_KERNEL = ["scripts/check-kernel.mjs"];
+
+const KERNEL_TABLE = `
+| \`src/protocol/\` | \`attempt.ts\`, \`tally.ts\` | S1 |
+| \`src/node/lua/\` | \`vote.lua\`, \`now.lua\` | S1 |
+`;
+/** A small tree that keeps every rule. */
+const SOURCES = {
+  "errors.ts": "export type Failure = 1;",
+  "node/lua/now.lua": "",
+  "node/lua/vote.lua": "-- include now.lua",
+  "protocol/attempt.ts": 'import "./tally.ts";',
+  "protocol/tally.ts": "",
+  "protocol/contract.ts": "export type Contract = 1;",
+  "redis/link.ts": 'import "../errors.ts";',
+  "locker/locker.ts": 'import type { Contract } from "../protocol/contract.ts";',
+  "lab/sim/network.ts": 'import "../../locker/locker.ts";',
+  "lab/chaos/run.ts": 'import "../sim/network.ts";',
+};
+
+/** A repository with the real rules, the sources above, and these lines added to them. */
+function repository(added: Readonly<Record<string, string>> = {}): string {
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-imports-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  for (const file of [".dependency-cruiser.mjs", "scripts/kernel.mjs"]) cpSync(file, join(folder, file));
+  mkdirSync(join(folder, "docs"));
+  writeFileSync(join(folder, "docs/audit.md"), KERNEL_TABLE);
+  for (const [name, line] of [...Object.entries(SOURCES), ...Object.entries(added)]) {
+    const file = join(folder, "src", name);
+    mkdirSync(dirname(file), { recursive: true });
+    appendFileSync(file, `${line}\n`);
+  }
+  return folder;
+}
+
+function run(cwd: string, [program = "", ...args]: readonly string[]) {
+  const { status, stdout, stderr } = spawnSync(process.execPath, [resolve(program), ...args], {
+    cwd,
+    env: { ...process.env, NO_COLOR: "1", FORCE_COLOR: undefined },
+    encoding: "utf8",
+  });
+  return { hasFailed: status !== 0, output: stdout + stderr };
+}
+
+test("accepts imports from lower layers and within the kernel", () => {
+  const folder = repository();
+  expect(run(folder, DEPCRUISE)).toMatchObject({ hasFailed: false });
+  expect(run(folder, CHECK_KERNEL)).toEqual({ hasFailed: false, output: "" });
+});
+
+test("reports each forbidden import with its rule", () => {
+  const folder = repository({
+    "errors.ts": 'await import("./locker/locker.ts");',
+    "redis/link.ts": 'export * from "../protocol/tally.ts";',
+    "lab/sim/network.ts": 'import "../chaos/run.ts";',
+    "protocol/attempt.ts": 'import type { Failure } from "../errors.ts";',
+    "protocol/tally.ts": 'import "./missing.ts";',
+    "locker/build.ts": 'import "../protocol/contract.ts";',
+    "locker/locker.ts": 'import "../../scripts/kernel.mjs";',
+    "extras/new.ts": 'import "../errors.ts";',
+  });
+  const { hasFailed, output } = run(folder, DEPCRUISE);
+  expect(hasFailed).toBe(true);
+  expect([...output.matchAll(/^ *error (.*)$/gm)].map(([, violation = ""]) => violation).sort()).toEqual([
+    "kernel: src/protocol/attempt.ts → src/errors.ts",
+    "layers: src/errors.ts → src/locker/locker.ts",
+    "layers: src/lab/sim/network.ts → src/lab/chaos/run.ts",
+    "layers: src/redis/link.ts → src/protocol/tally.ts",
+    "no-layer: src/extras/new.ts → src/errors.ts",
+    "outside-src: src/locker/locker.ts → scripts/kernel.mjs",
+    "types-only: src/locker/build.ts → src/protocol/contract.ts",
+    "unresolved: src/protocol/tally.ts → ./missing.ts",
+  ]);
+});
+
+test("reports a Lua include from outside the kernel, and a kernel file that is missing", () => {
+  const folder = repository({ "node/lua/vote.lua": "  -- include spent.lua" });
+  rmSync(join(folder, "src/protocol/tally.ts"));
+  const { hasFailed, output } = run(folder, CHECK_KERNEL);
+  expect(hasFailed).toBe(true);
+  expect(output).toContain("vote.lua includes src/node/lua/spent.lua, which is outside the kernel");
+  expect(output).toContain("lists src/protocol/tally.ts, which does not exist");
+});
