@@ -128,7 +128,7 @@ export class Acquirer {
   acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
     const { open, pace, protocol, queue } = this.#parts;
     const acquisition = new Acquisition(call, this.#parts);
-    if (queue.isIdle(call.nodeKeys)) queue.enter(acquisition);
+    if (queue.isIdle(call.nodeKeys)) queue.join(acquisition);
     else if (!isSingleTry(call)) return this.#waitForTurn(acquisition);
     open.begin();
     const holdBackMs = pace.holdBackMs(call.nodeKeys);
@@ -180,9 +180,9 @@ export class Acquirer {
       return Promise.resolve({ kind: "given-up", error: new QueueFullError(settings.queueLengthMax) });
     open.begin();
     queue.join(acquisition);
-    if (acquisition.isCalled) return this.#start(acquisition, pace.holdBackMs(nodeKeys)); // A reader beside others, or an overtaker.
-    for (const { lease } of events.isHeard ? queue.holdersBefore(acquisition) : [])
-      if (lease !== undefined && !controlOf(lease).isWanted) controlOf(lease).noteWaiters(); // Q7
+    // It need not wait if it is a reader beside other readers, or overtakes a blocked call.
+    if (acquisition.isCalled) return this.#start(acquisition, pace.holdBackMs(nodeKeys));
+    if (events.isHeard) this.#emitWanted(acquisition);
     return queue.turn(acquisition, { deadline: began + waitMs, signal, closing }).then(
       (turn) => {
         if (acquisition.grant !== undefined) return this.#finish(acquisition, acquisition.grant);
@@ -199,6 +199,12 @@ export class Acquirer {
       },
       (error: unknown) => this.#finish(acquisition, { kind: "given-up", error }),
     );
+  }
+
+  /** Q7: emits `wanted` for each lease of this locker that gets its first waiter. */
+  #emitWanted(waiter: Acquisition): void {
+    for (const { lease } of this.#parts.queue.holdersBefore(waiter))
+      if (lease !== undefined && !controlOf(lease).isWanted) controlOf(lease).noteWaiters();
   }
 
   /** Every call ends here, once. */
@@ -286,7 +292,7 @@ export class Acquirer {
     }
     signal?.throwIfAborted();
     if (closing.aborted) throw new LockerClosedError();
-    if (queue.isIdle(nodeKeys)) queue.enter(acquisition);
+    if (queue.isIdle(nodeKeys)) queue.join(acquisition);
     acquisition.attempts = 1;
     return this.#handOut(acquisition, outcome);
   }

@@ -44,8 +44,9 @@ export class HandOver {
     if (from.onReleaseWritten) this.#unconfirmed.follow(from, lock, given, from.onReleaseWritten);
     return given.then((report) => {
       releaseLimit.leave(askedAt);
-      if (report.outcome === "released" || report.uncertain.length === 0) this.#unansweredInARow = 0;
-      else if (++this.#unansweredInARow >= UNANSWERED_MAX) releaseLimit.admitAll();
+      const isAnswered = report.outcome === "released" || report.uncertain.length === 0;
+      this.#unansweredInARow = isAnswered ? 0 : this.#unansweredInARow + 1;
+      if (this.#unansweredInARow >= UNANSWERED_MAX) releaseLimit.admitAll();
       if (lock.hasNotifiedWaiter) pace.noteNotified(lock.nodeKeys, clock.coarseNow() - askedAt);
       queue.leave(from);
       open.end();

@@ -18,14 +18,18 @@ const EXTENSION_RETRY_MS = 100;
 export class KeptLocks {
   /** Locks that still need an extension; a closing locker waits for them. */
   readonly extending: OpenCalls = new OpenCalls();
-  isClosed = false;
   readonly #parts: AcquireParts;
   readonly #handOver: HandOver;
   readonly #timers = new Set<Timer>();
+  #isClosed = false;
 
   constructor(parts: AcquireParts, handOver: HandOver) {
     this.#parts = parts;
     this.#handOver = handOver;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
   /** Undefined if the lock need not stay. */
@@ -46,7 +50,7 @@ export class KeptLocks {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.#isClosed = true;
     for (const timer of this.#timers) timer.cancel();
     this.#timers.clear();
   }

@@ -36,16 +36,11 @@ export class LocalQueue<T extends Ticket> {
     return nodeKeys.every((key) => !this.#rows.called.has(key) && !this.#rows.waiting.has(key));
   }
 
-  /** Calls a ticket. If its keys are idle, it need not `join` first. */
-  enter(ticket: T): void {
-    assert(!ticket.isCalled, "a ticket was called twice");
-    ticket.isInQueue = ticket.isCalled = true;
-    for (const key of ticket.nodeKeys) addTo(this.#rows.called, key, ticket);
-  }
-
+  /** The ticket is called at once if no other is in its way. */
   join(ticket: T): void {
     assert(!ticket.isInQueue && !ticket.isCalled, "a ticket joined the local queue twice");
     ticket.isInQueue = true;
+    if (this.isIdle(ticket.nodeKeys)) return this.#enter(ticket);
     for (const key of ticket.nodeKeys) addTo(this.#rows.waiting, key, ticket);
     this.#waiting++;
     if (this.#mayGo(ticket)) this.#admit(ticket);
@@ -158,8 +153,14 @@ export class LocalQueue<T extends Ticket> {
       for (const each of this.#takers(ticket, key)) if (!each.hasLock) each.notePassed(ticket);
     }
     this.#unqueue(ticket);
-    this.enter(ticket);
+    this.#enter(ticket);
     ticket.latch?.settle();
+  }
+
+  #enter(ticket: T): void {
+    assert(!ticket.isCalled, "a ticket was called twice");
+    ticket.isCalled = true;
+    for (const key of ticket.nodeKeys) addTo(this.#rows.called, key, ticket);
   }
 
   #unqueue(ticket: T): void {

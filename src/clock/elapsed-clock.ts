@@ -113,8 +113,12 @@ export abstract class ElapsedClock implements Paced {
         const atMs = this.#source.monotonicMs();
         const bootMs = this.#source.bootMs();
         if (bootMs === undefined) return undefined;
-        if (!Number.isFinite(bootMs)) this.#dropBoot("its reading is not a time");
-        else if (this.#source.monotonicMs() - atMs < 1) return bootMs - (this.#bootReadAt = atMs);
+        if (!Number.isFinite(bootMs)) {
+          this.#dropBoot("its reading is not a time");
+        } else if (this.#source.monotonicMs() - atMs < 1) {
+          this.#bootReadAt = atMs;
+          return bootMs - atMs;
+        }
       }
     } catch (error) {
       this.#dropBoot("it cannot be read", error);

@@ -44,8 +44,11 @@ export class Latch {
   settle(): void {
     this.#timer?.cancel();
     for (const signal of this.#ends) {
-      const listener = signal && listeners.get(signal);
-      if (listener?.delete(this) && listener.size === 0) signal?.removeEventListener("abort", listener.wake);
+      if (signal === undefined) continue;
+      const listener = listeners.get(signal);
+      if (listener?.has(this) !== true) continue;
+      listener.delete(this);
+      if (listener.size === 0) signal.removeEventListener("abort", listener.wake);
     }
     this.#resolve?.(undefined);
   }

@@ -2,16 +2,22 @@ import { assert } from "../assert.ts";
 
 /** Counts calls in progress, so that `close()` can wait for them. */
 export class OpenCalls {
-  count = 0;
+  #count = 0;
   readonly #waiting: (() => void)[] = [];
 
+  get count(): number {
+    return this.#count;
+  }
+
   begin(): void {
-    this.count++;
+    this.#count++;
   }
 
   end(): void {
     assert(this.count > 0, "more calls ended than began");
-    if (--this.count === 0 && this.#waiting.length > 0) for (const go of this.#waiting.splice(0)) go();
+    this.#count--;
+    if (this.#count > 0 || this.#waiting.length === 0) return;
+    for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
   during<T>(call: Promise<T>): Promise<T> {

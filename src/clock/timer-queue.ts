@@ -21,84 +21,100 @@ class Entry implements Timer {
   }
 
   cancel(): void {
-    if (this.run === undefined) return;
-    const queue = this.#queue;
-    this.run = undefined;
-    if (!this.unref && --queue.refs === 0) queue.onIdle?.();
-    if (queue.heap.length > Math.max(SIZE_MIN, 2 * --queue.size)) queue.compact();
+    this.#queue.cancel(this);
   }
 }
 
 /** A binary heap of timers. Nearly all are cancelled, so a cancel only marks its entry; the heap is compacted when half of it is marked. */
 export class TimerQueue {
-  size = 0;
-  /** How many timers keep the process alive. */
-  refs = 0;
-  /** @internal */
-  readonly heap: Entry[] = [];
+  readonly #heap: Entry[] = [];
+  readonly #onIdle: (() => void) | undefined;
+  #size = 0;
+  #refs = 0;
   #sequence = 0;
-  readonly onIdle: (() => void) | undefined;
 
   /** `onIdle` is called when `refs` drops to 0. */
   constructor(onIdle?: () => void) {
-    this.onIdle = onIdle;
+    this.#onIdle = onIdle;
   }
 
+  /** How many timers are neither cancelled nor taken. */
+  get size(): number {
+    return this.#size;
+  }
+
+  /** How many of them keep the process alive. */
+  get refs(): number {
+    return this.#refs;
+  }
+
+  /** The instant of the earliest timer. */
   next(): Instant | undefined {
-    while (this.heap.length > 0 && this.heap[0]?.run === undefined) {
-      const last = this.heap.pop();
-      if (last !== undefined && this.heap.length > 0) this.#sink(last);
+    while (this.#heap.length > 0 && this.#heap[0]?.run === undefined) {
+      const last = this.#heap.pop();
+      if (last !== undefined && this.#heap.length > 0) this.#sink(last);
     }
-    return this.heap[0]?.instant;
+    return this.#heap[0]?.instant;
   }
 
   add(instant: Instant, run: () => void, unref = false): Timer {
     const entry = new Entry(this, instant, this.#sequence++, run, unref);
-    this.size++;
-    if (!unref) this.refs++;
+    this.#size++;
+    if (!unref) this.#refs++;
     this.#rise(entry);
     return entry;
   }
 
-  /** @internal */
-  compact(): void {
-    for (const kept of this.heap.splice(0)) if (kept.run !== undefined) this.#rise(kept);
+  /** @internal For `Timer.cancel`. */
+  cancel(entry: Entry): void {
+    if (entry.run === undefined) return;
+    entry.run = undefined;
+    this.#size--;
+    if (!entry.unref) {
+      this.#refs--;
+      if (this.#refs === 0) this.#onIdle?.();
+    }
+    if (this.#heap.length > Math.max(SIZE_MIN, 2 * this.#size)) this.#compact();
   }
 
   /** Removes the earliest timer if it is due, and returns its callback. */
   takeDue(now: Instant): (() => void) | undefined {
     this.next(); // Drops cancelled timers.
-    const first = this.heap[0];
+    const first = this.#heap[0];
     if (first === undefined || first.instant > now) return undefined;
     const { run } = first;
-    first.cancel();
+    this.cancel(first);
     return run;
   }
 
+  #compact(): void {
+    for (const entry of this.#heap.splice(0)) if (entry.run !== undefined) this.#rise(entry);
+  }
+
   #rise(entry: Entry): void {
-    let place = this.heap.length;
+    let place = this.#heap.length;
     while (place > 0) {
       const parentPlace = (place - 1) >> 1;
-      const parent = this.heap[parentPlace];
+      const parent = this.#heap[parentPlace];
       if (parent === undefined || !isBefore(entry, parent)) break;
-      this.heap[place] = parent;
+      this.#heap[place] = parent;
       place = parentPlace;
     }
-    this.heap[place] = entry;
+    this.#heap[place] = entry;
   }
 
   #sink(entry: Entry): void {
     let place = 0;
     for (;;) {
-      const left = this.heap[2 * place + 1];
-      const right = this.heap[2 * place + 2];
+      const left = this.#heap[2 * place + 1];
+      const right = this.#heap[2 * place + 2];
       const childPlace = 2 * place + (left && right && isBefore(right, left) ? 2 : 1);
-      const child = this.heap[childPlace];
+      const child = this.#heap[childPlace];
       if (child === undefined || !isBefore(child, entry)) break;
-      this.heap[place] = child;
+      this.#heap[place] = child;
       place = childPlace;
     }
-    this.heap[place] = entry;
+    this.#heap[place] = entry;
   }
 }
 

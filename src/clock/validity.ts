@@ -15,7 +15,10 @@ export const DRIFT_FACTOR = 0.085;
 /** Redis expires keys on a grid of 1 ms: one ms for the rounding at each end of a ttl. */
 const EXPIRY_GRID_MS = 2;
 
-/** M, in windows. The node that two quorums share is within W of a good clock in each, and those two are within W of each other. */
+/**
+ * M, in windows: how much sooner than its ttl a lock can end on the node that two quorums share, if that node's clock is wrong. In each
+ * quorum the node is within W of a good clock, and two good clocks are within W of each other: see "Why the margin is 3 W" in docs/algorithm.md.
+ */
 const MARGIN_WINDOWS = 3;
 
 /**

@@ -61,8 +61,8 @@ export abstract class GuardedNode {
   /** The last reading, kept while the node is unreachable. */
   server: ServerInfo | undefined;
   wasAdmitted = false;
-  /** Whether scripts do without the server's ids. Only `noteInfo` sets it. */
-  protected skipsInfo = false;
+  /** Whether the server reports no ids, or refuses INFO in scripts. */
+  #lacksInfo = false;
   #replicas: ReplicaWatch;
   readonly #transport: Transport;
   readonly #terms: VoteTerms;
@@ -89,7 +89,6 @@ export abstract class GuardedNode {
     this.#clock = clock;
     this.#callKeys = codec.callKeysOf(terms.ownKeys ?? OWN_KEYS);
     this.#head = this.#unadmittedHead = this.#headFor(undefined, 0);
-    this.noteInfo(false);
   }
 
   abstract readonly name: string;
@@ -133,11 +132,15 @@ export abstract class GuardedNode {
     return this.mandate.covers(this.server?.runId ?? "", this.#transport.session, this.#clock.now());
   }
 
-  /** G1: only an option, or `trust` in a single server, lets scripts skip INFO. */
   protected noteInfo(isLacking: boolean): void {
+    this.#lacksInfo = isLacking;
+  }
+
+  /** G1: scripts do without the server's ids only by an option, or under `trust` in a single server that lacks them. */
+  protected get skipsInfo(): boolean {
     const { infoInScripts, restartGuard } = this.#terms;
     const mayLack = this.fleetSize === 1 && restartGuard === "trust";
-    this.skipsInfo = infoInScripts === false || (isLacking && mayLack);
+    return infoInScripts === false || (this.#lacksInfo && mayLack);
   }
 
   /** Lockers may share an ADMIT with the same `name`. It omits their clocks: admission.ts checks G6 again on the reply. */

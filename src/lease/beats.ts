@@ -39,7 +39,8 @@ export class Beats {
     const { beat, index } = extender;
     if (beat === undefined) return;
     extender.beat = beat.extenders[index] = undefined;
-    if (--beat.size > 0) return;
+    beat.size--;
+    if (beat.size > 0) return;
     beat.timer.cancel();
     this.#beats.delete(beat.instant);
   }
@@ -52,12 +53,14 @@ export class Beats {
   }
 
   #extendAll({ extenders }: Beat): void {
-    const [together, alone]: [Extender[], Extender[]] = [[], []];
+    const together: Extender[] = [];
+    const alone: Extender[] = [];
     const isSupported = this.#protocol.extendTogether !== undefined;
     for (const each of extenders) {
       if (each === undefined) continue;
       this.remove(each);
-      (isSupported && this.#isPlain(each) ? together : alone).push(each);
+      if (isSupported && this.#isPlain(each)) together.push(each);
+      else alone.push(each);
     }
     while (together.length > 1) this.#extendTogether(together.splice(0, LOCKS_PER_CALL_MAX));
     for (const each of [...together, ...alone]) each.extendAlone();

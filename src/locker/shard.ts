@@ -50,7 +50,8 @@ export class Shard {
     const { clock, closing } = this.#context;
     const until = Math.max(clock.now() + this.#contactMs, deadline);
     const contact = new Latch(clock, Infinity, [signal]);
-    if (this.#callers.push(contact) === 1) void this.#awaitContact();
+    this.#callers.push(contact);
+    if (this.#callers.length === 1) void this.#awaitContact();
     await contact.settled;
     if (this.isOpen) return;
     await within(clock, Math.max(0, until - clock.now()), this.fleet.opened(), [signal, closing]);

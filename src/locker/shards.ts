@@ -43,9 +43,7 @@ export class Shards {
 
   /** Not async: an open shard costs no extra promise. May throw synchronously. */
   acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
-    this.refuseClosed();
-    call.signal?.throwIfAborted();
-    const shard = this.of(call.nodeKeys);
+    const shard = this.#shardFor(call);
     if (shard.isOpen) return shard.acquirer.acquire(call);
     return this.#whenOpen(call, shard, () => shard.acquirer.acquire(call));
   }
@@ -65,9 +63,7 @@ export class Shards {
   }
 
   async adopt(call: AcquireCall, lock: DetachedLock): Promise<Lease> {
-    this.refuseClosed();
-    call.signal?.throwIfAborted();
-    const shard = this.of(call.nodeKeys);
+    const shard = this.#shardFor(call);
     return this.#whenOpen(call, shard, () => shard.acquirer.adopt(call, lock));
   }
 
@@ -142,6 +138,13 @@ export class Shards {
 
   refuseClosed(): void {
     if (this.#context.closing.aborted) throw new LockerClosedError();
+  }
+
+  /** Throws if the call must not start. */
+  #shardFor(call: AcquireCall): Shard {
+    this.refuseClosed();
+    call.signal?.throwIfAborted();
+    return this.of(call.nodeKeys);
   }
 
   #refuseSpread(nodeKeys: readonly string[]): never {

@@ -93,7 +93,8 @@ export class FreeWaits {
     if (watch.callers.size > settings.queueLengthMax) throw new QueueFullError(settings.queueLengthMax);
     const waitMs = Math.max(2 * settings.nodeTimeoutMs, deadline - clock.now());
     const caller: Caller = { deadline, latch: new Latch(clock, waitMs, [signal, closing], patiently) };
-    if (watch.callers.add(caller).size === 1) outside(() => void this.#run(watch));
+    watch.callers.add(caller);
+    if (watch.callers.size === 1) outside(() => void this.#run(watch));
     else watch.subscription?.notify(); // The deadline may come before the next regular probe.
     await caller.latch.settled;
     this.#leave(watch, caller);

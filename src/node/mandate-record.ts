@@ -3,6 +3,7 @@
  * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
 import { MARKER_KEY } from "./key-names.ts";
+import { textOf } from "./marker-text.ts";
 
 export interface MandateRecord {
   readonly incarnation: string;
@@ -35,7 +36,7 @@ export function mandateText({ incarnation, epoch, sinceUs, isFirst }: MandateRec
 }
 
 export function parseMandate(text: unknown): MandateRecord | undefined {
-  const [, incarnation, epoch, sinceUs, isFirst] = /^([^|]*)\|(\d+)\|(\d+)\|([01])$/.exec(String(text)) ?? [];
+  const [, incarnation, epoch, sinceUs, isFirst] = /^([^|]*)\|(\d+)\|(\d+)\|([01])$/.exec(textOf(text)) ?? [];
   if (incarnation === undefined) return undefined;
   return { incarnation, epoch: Number(epoch), sinceUs: Number(sinceUs), isFirst: isFirst === "1" };
 }

@@ -56,7 +56,7 @@ export function knownNode(marker: Marker, terms: { silenceMs: number; usualTtlMs
 
 /** Undefined unless the text is a marker of another version. */
 export function otherVersionOf(text: unknown): string | undefined {
-  const [, version] = /^(\d+)\|master_replid:/.exec(typeof text === "string" ? text : "") ?? [];
+  const [, version] = /^(\d+)\|master_replid:/.exec(textOf(text)) ?? [];
   return version === String(MARKER_VERSION) ? undefined : version;
 }
 
@@ -66,7 +66,7 @@ export function otherVersionDetail(version: string): string {
 
 /** Undefined if the marker is absent, foreign, or of another version. */
 export function parseMarker(text: unknown): Marker | undefined {
-  const fields = (typeof text === "string" ? text : "").split(SEPARATOR);
+  const fields = textOf(text).split(SEPARATOR);
   if (fields[0] !== String(MARKER_VERSION) || fields.length !== MARKER_FIELDS.length) return undefined;
   const field = (name: keyof Marker) => fields[MARKER_FIELDS.indexOf(name)] ?? "";
   // An absent field is not 0.
@@ -89,6 +89,11 @@ export function parseMarker(text: unknown): Marker | undefined {
   if (marker.incarnation === "" || marker.replicationId === "") return undefined;
   const numbers = Object.values(marker).filter((value) => typeof value === "number");
   return numbers.every(Number.isSafeInteger) ? marker : undefined;
+}
+
+/** Not `String(reply)`, which would read a list that holds a marker as that marker. */
+export function textOf(reply: unknown): string {
+  return typeof reply === "string" ? reply : "";
 }
 
 const DECLARATIONS: readonly Declaration[] = ["init", "first-use"];

@@ -25,8 +25,10 @@ export async function adopt(
   lock.largestProposal = detached.largestProposal;
   proposals.learn(lock.nodeKeys, lock.largestProposal);
   // A top-up may still be on its way to any node (K4), so all of them will need the release.
-  voters.nodes.forEach((_, index) => lock.standings.set(index, "unsure"));
-  const finding = await verify(lock, (index, isHeld) => isHeld && lock.standings.set(index, "holds"));
+  voters.nodes.forEach((_, index) => lock.standings.doubt(index));
+  const finding = await verify(lock, (index, isHeld) => {
+    if (isHeld) lock.standings.set(index, "holds");
+  });
 
   // E2: only the nodes that had the lock are asked.
   const heldBefore = lock.standings.holders();

@@ -6,41 +6,50 @@ import type { KernelContext, Poll } from "./context.ts";
 import { Grant, VotedLock } from "./held-lock.ts";
 import { Tally } from "./tally.ts";
 
+/** C6: one repeat corrects a stale fence or τ. Further ones are left to the caller, which waits between them. */
+const ROUNDS_MAX = 2;
+
 /** Never rejects. `from`: this client's own lock on the same keys, which the new one replaces (X1). */
 export async function attempt<Denial extends { readonly why: RefusalKind }>(
   context: KernelContext,
   call: AttemptRequest,
   plan: AttemptPlan<Denial>,
   from?: VotedLock,
-  isRepeat = false,
 ): Promise<Grant | Denial> {
   const { clock, entropy, nodeTime, proposals, rules, voters } = context;
 
-  // C1, C2: propose. Holder and fence are fresh, so votes on an earlier attempt can never count.
-  const t0 = clock.now();
-  const tauUs = nodeTime.estimateUs(t0);
-  const fence = proposals.next(call.nodeKeys, tauUs);
-  const lock = new VotedLock(context, call, holderOf(call.owner, fence, entropy.unique(), call.note), fence);
-  const request = new Acquire(lock, tauUs, call.ttlMs, plan.waiter);
+  for (let round = 1; ; round++) {
+    // C1, C2: propose. Holder and fence are fresh, so votes on an earlier attempt can never count.
+    const t0 = clock.now();
+    const tauUs = nodeTime.estimateUs(t0);
+    const fence = proposals.next(call.nodeKeys, tauUs);
+    const lock = new VotedLock(
+      context,
+      call,
+      holderOf(call.owner, fence, entropy.unique(), call.note),
+      fence,
+    );
+    const request = new Acquire(lock, tauUs, call.ttlMs, plan.waiter);
 
-  // C3: ask, until a quorum has granted or no longer can. Late votes do not change that verdict:
-  // they only update the record of which nodes have the lock.
-  const tally = new Tally(context, t0, tauUs, from?.exchangeFor(request) ?? request);
-  await voters.poll(tally, plan);
-  lock.follow(tally, call.ttlMs);
-  from?.followExchange(tally);
+    // C3: ask, until a quorum has granted or no longer can. Late votes do not change that verdict:
+    // they only update the record of which nodes have the lock.
+    const tally = new Tally(context, t0, tauUs, from?.exchangeFor(request) ?? request);
+    await voters.poll(tally, plan);
+    lock.follow(tally, call.ttlMs);
+    from?.followExchange(tally);
 
-  // C4: read the clock again. The validity counts from t0, so the round trip is already spent.
-  const validUntil = t0 + validityMs(call.ttlMs, rules);
-  if (tally.won && validUntil - clock.now() >= call.minValidityMs)
-    return new Grant(lock, tally, call.ttlMs, validUntil);
+    // C4: read the clock again. The validity counts from t0, so the round trip is already spent.
+    const validUntil = t0 + validityMs(call.ttlMs, rules);
+    if (tally.won && validUntil - clock.now() >= call.minValidityMs)
+      return new Grant(lock, tally, call.ttlMs, validUntil);
 
-  // C5: undo, also on silent nodes, which may still grant. Waiters are notified if a quorum may have granted.
-  const denial = plan.deny(tally, isRepeat);
-  lock.releaseEverywhere(denial.why === "slow" || denial.why === "unreachable");
+    // C5: undo, also on silent nodes, which may still grant. Waiters are notified if a quorum may have granted.
+    const denial = plan.deny(tally, round > 1);
+    lock.releaseEverywhere(denial.why === "slow" || denial.why === "unreachable");
 
-  // C6: the refusals carried the right fence or time, so try once more.
-  return denial.why === "stale" && !isRepeat ? attempt(context, call, plan, from, true) : denial;
+    // C6: the refusals carried the right fence or time, so try once more.
+    if (denial.why !== "stale" || round === ROUNDS_MAX) return denial;
+  }
 }
 
 export interface AttemptRequest {

@@ -178,8 +178,9 @@ export class VotedLock implements Extended {
 
   /** A node that grants the exchange no longer has this lock. */
   followExchange(tally: Tally): void {
-    const record = (vote: Vote | undefined, index: number) =>
-      vote?.kind === "granted" && this.standings.set(index, "absent");
+    const record = (vote: Vote | undefined, index: number): void => {
+      if (vote?.kind === "granted") this.standings.set(index, "absent");
+    };
     tally.votes.forEach(record);
     tally.onLateVote(record);
   }

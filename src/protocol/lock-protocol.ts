@@ -47,18 +47,12 @@ export class VotingProtocol implements LockProtocol {
     };
   }
 
-  /** `hasEntered`: the attempt has waited for its place in the limit. */
-  attempt(request: AttemptRequest, way?: AttemptWay, hasEntered = false): Promise<Grant | Denial> {
-    const context = this.#context;
-    if (!hasEntered) {
-      if (!context.attemptLimit.hasRoom && way?.goesFirst !== true)
-        return context.attemptLimit.entered().then(() => this.attempt(request, way, true));
-      context.attemptLimit.enter();
-    }
-    const instead = way && this.#insteadOfAttempt(way);
-    if (instead !== undefined) return instead;
-    const plan = new Plan(context, request, way);
-    return attempt(context, request, plan).then(plan.end);
+  attempt(request: AttemptRequest, way?: AttemptWay): Promise<Grant | Denial> {
+    const { attemptLimit } = this.#context;
+    if (!attemptLimit.hasRoom && way?.goesFirst !== true)
+      return attemptLimit.entered().then(() => this.#start(request, way));
+    attemptLimit.enter();
+    return this.#start(request, way);
   }
 
   adopt(detached: DetachedLock, ttlMs: number, minValidityMs: number): Promise<Adoption> {
@@ -85,14 +79,20 @@ export class VotingProtocol implements LockProtocol {
     };
   }
 
-  /** A call that has ended, or that starts in the nodes' queue (Q5), makes no attempt. */
-  #insteadOfAttempt(way: AttemptWay): Promise<Denial> | undefined {
-    if (way.hasEnded === true) {
-      this.#context.clock.whenRead(this.#leaveUnused); // Draining 100,000 calls in one turn would delay extensions.
+  /** The call has its place in the limit. It makes no attempt if it has ended meanwhile, or starts in the nodes' queue (Q5). */
+  #start(request: AttemptRequest, way: AttemptWay | undefined): Promise<Grant | Denial> {
+    const context = this.#context;
+    if (way?.hasEnded === true) {
+      // Not at once: the next call would start, and draining 100,000 ended calls in one turn would delay extensions.
+      context.clock.whenRead(this.#leaveUnused);
       return new Promise<never>(() => {});
     }
-    if (way.startsInQueue?.(this.#leaveUnused) !== true) return undefined;
-    return Promise.resolve((this.#queued ??= queuedDenial(this.#context)));
+    if (way?.startsInQueue?.(this.#leaveUnused) === true) {
+      this.#queued ??= queuedDenial(context);
+      return Promise.resolve(this.#queued);
+    }
+    const plan = new Plan(context, request, way);
+    return attempt(context, request, plan).then(plan.end);
   }
 }
 
@@ -143,8 +143,9 @@ class Plan implements AttemptPlan<Denial> {
   /** Q2: a node that refused has queued the winner, and would keep readers out for it (J5). */
   #leaveQueues({ id }: Waiter, { tally }: Grant): void {
     const request = { op: "leave", keys: this.#nodeKeys, waiter: id } as const;
-    const leave = (vote: Vote | undefined, index: number) =>
-      isHeldVote(vote) && this.#context.voters.nodes[index]?.ask(request, () => {});
+    const leave = (vote: Vote | undefined, index: number): void => {
+      if (isHeldVote(vote)) this.#context.voters.nodes[index]?.ask(request, () => {});
+    };
     tally?.votes.forEach(leave);
     tally?.onLateVote(leave);
   }

@@ -53,9 +53,10 @@ export class NodeStandings {
 
   /** Records a vote on an acquire or extension, or the lack of one. Refusals that are not listed changed nothing on the node. */
   recordVote(index: number, vote: Vote | undefined): void {
-    if (vote === undefined || vote.kind === "faulted") {
-      // The node may have executed the request, or may still do so.
-      if (vote?.sent !== false && this.#nodes[index] !== "holds") this.set(index, "unsure");
+    if (vote === undefined) {
+      this.doubt(index);
+    } else if (vote.kind === "faulted") {
+      if (vote.sent) this.doubt(index);
     } else if (vote.kind === "granted") {
       this.set(index, "holds");
     } else if (vote.reason === "missing") {
@@ -68,6 +69,11 @@ export class NodeStandings {
       // E1, E2: the node may have lost its data, and must confirm the lock again before it counts.
       if (this.of(index) === "holds") this.set(index, "unsure");
     }
+  }
+
+  /** The node may have executed a request for the lock, or may still do so. A lock that it has confirmed stays confirmed. */
+  doubt(index: number): void {
+    if (this.of(index) !== "holds") this.set(index, "unsure");
   }
 
   noteLacking(index: number): void {

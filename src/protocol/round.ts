@@ -23,8 +23,7 @@ export class Round<Patience extends NodePatience | undefined> {
     this.patience = patience;
     this.#resolve = resolve;
     this.#endsAt = tally.t0 + poll.timeoutMs;
-    // Not `deadline`, which would cost each attempt another object.
-    this.#timer = clock.at(this.#endsAt, () => clock.whenRead(() => this.hasEnded || this.#timeOut()));
+    this.#timer = deadline(clock, this.#endsAt, () => this.#timeOut());
   }
 
   end(timeout?: Faulted): void {

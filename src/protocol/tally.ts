@@ -27,13 +27,10 @@ export class Tally {
   /** The client's clock before the first request was sent, and τ at that instant. */
   readonly t0: Instant;
   readonly tauUs: number;
-  /** By node. Late votes are added, but never change `won`. */
-  readonly votes: readonly (Vote | undefined)[];
-  readonly asked: readonly boolean[];
-  /** Whether the verdict stands. */
-  readonly isClosed: boolean = false;
-  /** Set if the poll timed out. */
-  timeout: Faulted | undefined;
+  #votes: (Vote | undefined)[];
+  #asked: boolean[];
+  #isClosed = false;
+  #timeout: Faulted | undefined;
   readonly #counted: readonly boolean[] | undefined;
   #requests: Requests | undefined;
   #won = false;
@@ -47,10 +44,30 @@ export class Tally {
     this.context = context;
     this.t0 = t0;
     this.tauUs = tauUs;
-    this.votes = context.voters.nodes.map(() => undefined);
-    this.asked = context.voters.nodes.map(() => false);
+    this.#votes = context.voters.nodes.map(() => undefined);
+    this.#asked = context.voters.nodes.map(() => false);
     this.#requests = requests;
     this.#counted = counted;
+  }
+
+  /** By node. Late votes are added, but never change `won`. */
+  get votes(): readonly (Vote | undefined)[] {
+    return this.#votes;
+  }
+
+  /** By node: whether it was sent a request. */
+  get asked(): readonly boolean[] {
+    return this.#asked;
+  }
+
+  /** Whether the verdict stands. */
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** Set if the poll timed out. */
+  get timeout(): Faulted | undefined {
+    return this.#timeout;
   }
 
   get won(): boolean {
@@ -79,11 +96,11 @@ export class Tally {
 
   /** Ends the count: an undecided tally is lost. `timeout` becomes the vote of each silent node. */
   close(timeout?: Faulted): void {
-    (this as { isClosed: boolean }).isClosed = true;
-    this.#requests = undefined; // A lease may keep its tally.
+    this.#isClosed = true;
+    this.#requests = undefined; // Frees them: a lease may keep its tally for as long as it lives.
     if (timeout === undefined) return;
-    this.timeout = timeout;
-    for (const index of this.silentNodes()) (this.votes as Vote[])[index] = timeout;
+    this.#timeout = timeout;
+    for (const index of this.silentNodes()) this.#votes[index] = timeout;
   }
 
   silentNodes(): number[] {
@@ -97,14 +114,19 @@ export class Tally {
   /** Resolves when every node that was asked has voted or timed out; a hung node may never vote. */
   complete(): Promise<void> {
     if (this.#pending === 0 || this.timeout !== undefined) return Promise.resolve();
-    return new Promise((resolve) => this.onLateVote(() => this.#pending === 0 && resolve()));
+    return new Promise((resolve) => {
+      this.onLateVote(() => {
+        if (this.#pending === 0) resolve();
+      });
+    });
   }
 
   /** K3: the votes so far on one of several locks that a request extends. */
   part(place: number): Tally {
-    const votes = this.votes.map((vote) => vote?.each?.[place] ?? vote);
-    const part = Object.assign(new Tally(this.context, this.t0, this.tauUs), { votes, asked: this.asked });
-    part.#won = part.grants() >= quorumOf(votes.length);
+    const part = new Tally(this.context, this.t0, this.tauUs);
+    part.#votes = this.votes.map((vote) => vote?.each?.[place] ?? vote);
+    part.#asked = this.#asked;
+    part.#won = part.grants() >= quorumOf(this.votes.length);
     return part;
   }
 
@@ -116,7 +138,7 @@ export class Tally {
     if (request === undefined) return this.#count(NOT_ASKED, index, onVote);
     // G2: since the probe, this node's address may have moved to the probed server.
     if (this.#probedServers?.includes(node.identity ?? "")) return this.#count(SAME_SERVER, index, onVote);
-    (this.asked as boolean[])[index] = true;
+    this.#asked[index] = true;
     this.#pending++;
     let hasReplied = false;
     node.ask(request, (vote) => {
@@ -129,12 +151,13 @@ export class Tally {
 
   #count(vote: Vote, index: number, onVote: VoteListener): void {
     assert(this.isClosed || this.votes[index] === undefined, "a node would vote twice in a round");
-    (this.votes as Vote[])[index] = vote;
+    this.#votes[index] = vote;
     if (!this.isClosed) {
       // C3: won at the q-th grant, lost as soon as q grants are out of reach.
       const granted = this.grants();
       const quorum = quorumOf(this.votes.length);
-      const silent = this.votes.length - ++this.#voted;
+      this.#voted++;
+      const silent = this.votes.length - this.#voted;
       this.#won = granted >= quorum;
       if (this.#won || granted + silent < quorum) this.close();
     } else if (this.#lateListeners !== undefined) {

@@ -1,6 +1,7 @@
 /**
  * Quorum mode: asks independent nodes at once, and ends at the verdict, so a dead minority costs no time (L2).
- * This file orders the requests and gives up on slow nodes; protocol/tally.ts counts the votes.
+ * The algorithm itself is in protocol/attempt.ts, and protocol/tally.ts counts the votes. This file only orders the requests and gives up
+ * on slow nodes.
  */
 import type { Clock, Instant } from "../clock/clock.ts";
 import { deadline } from "../clock/deadline.ts";

@@ -1,4 +1,4 @@
-/** Single mode: one node, whose vote ends the round. */
+/** Single mode: one node, whose vote ends the round. The algorithm is the same as with a quorum: see protocol/attempt.ts. */
 import type { Clock } from "../clock/clock.ts";
 import type { LockNode } from "../node/lock-node.ts";
 import type { Poll, Voters } from "../protocol/context.ts";

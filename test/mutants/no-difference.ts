@@ -27,7 +27,6 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["? epoch : -«1»", "changed", "After an election the epoch is at least 1, so no smaller one is current"],
   ],
   "src/fleet/guarded-node.ts": [
-    ["skipsInfo = «false»", "negated", "The constructor overwrites it"],
     ["...request, tauUs: «0»", "changed", "Any constant leaves this field out of the name"],
     ["notBeforeUs: «0» }]", "changed", "Any constant leaves this field out of the name"],
     ["{ session: -«1»", "changed", "This proof has expired, in any session"],

@@ -69,7 +69,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "the extension of many leases needs no quorum",
     rule: "K3",
     file: "src/protocol/tally.ts",
-    find: "part.grants() >= quorumOf(votes.length)",
+    find: "part.grants() >= quorumOf(this.votes.length)",
     replace: "true",
   },
   {
@@ -111,8 +111,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "a lock that moved is not released where it was not seen",
     rule: "H1",
     file: "src/protocol/adopt.ts",
-    find: 'isHeld && lock.standings.set(index, "holds")',
-    replace: 'isHeld ? lock.standings.set(index, "holds") : lock.standings.set(index, "absent")',
+    find: 'if (isHeld) lock.standings.set(index, "holds");',
+    replace: 'lock.standings.set(index, isHeld ? "holds" : "absent");',
   },
   {
     name: "a failed attempt leaves its votes",
@@ -133,8 +133,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "an acquire that was not answered did nothing",
     rule: "C5",
     file: "src/protocol/node-standings.ts",
-    find: "vote?.sent !== false",
-    replace: "vote?.sent !== true",
+    find: "if (vote.sent) this.doubt(index);",
+    replace: "if (!vote.sent) this.doubt(index);",
   },
   {
     name: "a node whose memory was lost counts in the next extension",
@@ -281,8 +281,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "a writer that has its lock keeps readers out of other nodes",
     rule: "Q2",
     file: "src/protocol/lock-protocol.ts",
-    find: "isHeldVote(vote) && ",
-    replace: "false && ",
+    find: "if (isHeldVote(vote)) ",
+    replace: "if (false) ",
   },
   {
     name: "a reader that a node forgot waits behind a writer",

@@ -191,8 +191,10 @@ export class NodeState {
 
   #decide(request: Request, terms: NodeTerms, nowUs: number): Outcome {
     const keys = this.#open(request.keys, nowUs);
-    if (request.op === "leave")
-      return doneOf(keys.filter((key) => this.#leaveQueue(key, request.waiter)).length > 0);
+    if (request.op === "leave") {
+      const notified = keys.map((key) => this.#leaveQueue(key, request.waiter));
+      return doneOf(notified.includes(true));
+    }
     if (request.op === "stay") return keys[0] && this.#stay(keys[0], request);
     if (request.op === "release") return this.#release(request, keys, terms, nowUs);
     const refusal = this.#admission(terms, nowUs);

@@ -7,17 +7,32 @@ export type Answer = (votes: readonly Vote[]) => void;
 export type Send = (requests: readonly EncodedRequest[], answer: Answer) => void;
 
 export class Batch {
-  size = 0;
-  locks = 0;
-  keys = 0;
   // No literals: V8 pretenures those in a burst, and each then keeps its calls alive (30 % more CPU for 100,000 acquires).
   readonly #requests = Array<EncodedRequest>();
   readonly #replies = Array<(vote: Vote) => void>();
 
+  #locks = 0;
+  #keys = 0;
+
+  /** The number of requests. */
+  get size(): number {
+    return this.#requests.length;
+  }
+
+  /** A batched extension (K3) is one request for many locks. */
+  get locks(): number {
+    return this.#locks;
+  }
+
+  /** The number of Redis keys that the script reads in one command. */
+  get keys(): number {
+    return this.#keys;
+  }
+
   add(request: EncodedRequest, reply: (vote: Vote) => void): void {
-    this.locks += request.letter.length;
-    this.keys += request.keyCount;
-    this.size = this.#requests.push(request);
+    this.#locks += request.letter.length;
+    this.#keys += request.keyCount;
+    this.#requests.push(request);
     this.#replies.push(reply);
   }
 

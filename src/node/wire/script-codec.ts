@@ -71,7 +71,8 @@ function encode(request: Request, usualTtlMs: number): EncodedRequest {
   const fields = request.op === "acquire" ? bidOf(request, ttlMs) : fieldsOf(request, ttlMs);
   let count = fields.length;
   while (count > 1 && fields[count - 1] === "") count--;
-  while (encoded.fieldCount < count) encoded.fields += bulk(fields[encoded.fieldCount++] ?? "");
+  for (let index = 0; index < count; index++) encoded.fields += bulk(fields[index] ?? "");
+  encoded.fieldCount = count;
   encodeKeys(encoded, request.keys, "shared" in request ? request.shared : undefined);
   return encoded;
 }
