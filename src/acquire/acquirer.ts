@@ -9,7 +9,7 @@ import type { Events } from "../events.ts";
 import { Beats } from "../lease/beats.ts";
 import { CONTROL, LeaseControl } from "../lease/lease-control.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
-import type { LeaseHome, LeaseTerms, Work } from "../lease/terms.ts";
+import type { LeaseServices, LeaseTerms, Work } from "../lease/terms.ts";
 import { waiterName } from "../node/client-name.ts";
 import type { Fleet, NoticeSource } from "../node/fleet.ts";
 import { checkTtl, type Settings } from "../options/settings.ts";
@@ -49,7 +49,7 @@ export interface AcquirerContext {
 export type AcquireResult = Lease | AcquireFailure | Promise<AcquireFailure>;
 
 /** What the calls and leases of one shard share. */
-export interface AcquireParts extends AcquirerContext, LeaseHome<Acquisition> {
+export interface AcquireParts extends AcquirerContext, LeaseServices<Acquisition> {
   readonly queue: LocalQueue<Acquisition>;
   readonly pace: AttemptPace;
   readonly notices: ReleaseNotices | undefined;
@@ -117,7 +117,7 @@ export class Acquirer {
       beats: new Beats(clock, context.protocol, settings.ttlMs),
       checkTtl: (ttlMs) => checkTtl(settings, ttlMs),
       finish: this.#finish.bind(this),
-      giveBack: this.#giveBack.bind(this),
+      releaseLock: this.#releaseLock.bind(this),
       unlist: this.#unlist.bind(this),
     };
     this.#handOver = new HandOver(this.#parts);
@@ -153,7 +153,7 @@ export class Acquirer {
     return this.#held.flatMap(({ lease }) => lease ?? []);
   }
 
-  hasMade(lease: Lease): boolean {
+  ownsLease(lease: Lease): boolean {
     return controlOf(lease).terms.home === (this.#parts as object);
   }
 
@@ -181,7 +181,7 @@ export class Acquirer {
     open.begin();
     queue.join(acquisition);
     // It need not wait if it is a reader beside other readers, or overtakes a blocked call.
-    if (acquisition.isCalled) return this.#start(acquisition, pace.holdBackMs(nodeKeys));
+    if (acquisition.isActive) return this.#start(acquisition, pace.holdBackMs(nodeKeys));
     if (events.isHeard) this.#emitWanted(acquisition);
     return queue.turn(acquisition, { deadline: began + waitMs, signal, closing }).then(
       (turn) => {
@@ -250,21 +250,21 @@ export class Acquirer {
 
   #emitAcquired({ call, attempts }: Acquisition, control: LeaseControl): void {
     const { clock, events } = this.#parts;
-    const { keys, tell = (send) => send() } = call;
+    const { keys, inCallerContext = (send) => send() } = call;
     const { holder, fence } = control.lock;
     const waitedMs = clock.coarseNow() - call.began;
     const [remainingMs, nodes] = [control.remainingMs(), control.reports()];
     const event = { type: "acquired", keys, holder, fence, attempts, waitedMs, remainingMs, nodes } as const;
     Object.defineProperty(event, CONTROL, { value: control });
-    tell(() => events.emit(() => event));
+    inCallerContext(() => events.emit(() => event));
   }
 
-  #giveBack(acquisition: Acquisition, control: LeaseControl, work: Work): Promise<ReleaseReport> {
+  #releaseLock(acquisition: Acquisition, control: LeaseControl, work: Work): Promise<ReleaseReport> {
     const { clock, open } = this.#parts;
     const { lock, extension } = control;
     if (this.#kept.isClosed) return Promise.resolve(lock.report(clock.now(), false)); // No connection is left.
     const kept = this.#kept.keep(acquisition, control, work);
-    const free = () => this.#handOver.giveBack(acquisition, lock);
+    const free = () => this.#handOver.releaseOrHandOver(acquisition, lock);
     // K5: an extension in flight could put the lock back after the release.
     return kept ?? (extension ? open.during(extension.then(free)) : free());
   }

@@ -27,7 +27,7 @@ export interface AcquireCall extends AttemptRequest, LeaseRequest {
   readonly signal: AbortSignal | undefined;
   readonly retry: RetryFunction | undefined;
   /** For a call made on behalf of another: emits `acquired` in that call's async context. */
-  readonly tell?: ((send: () => void) => void) | undefined;
+  readonly inCallerContext?: ((send: () => void) => void) | undefined;
 }
 
 /** A single try bypasses the local queue. */
@@ -47,9 +47,9 @@ export type CallKind = (keys: unknown, options?: unknown) => AcquireCall;
 
 function callKind(settings: Settings, clock: Clock, terms: CallTerms): CallKind {
   /** The template for calls without options. */
-  let usual: AcquireCall | undefined;
+  let defaultTemplate: AcquireCall | undefined;
   try {
-    usual = withoutKeys(NO_OPTIONS, terms, settings);
+    defaultTemplate = callTemplate(NO_OPTIONS, terms, settings);
   } catch {
     // The locker's `minValidityMs` may need a longer ttl. Only calls that lack one get the error.
   }
@@ -58,7 +58,8 @@ function callKind(settings: Settings, clock: Clock, terms: CallTerms): CallKind 
     const options: UsingOptions = given === NO_OPTIONS ? NO_OPTIONS : checkCallOptions(given);
     checkKeys(keys, settings.nodePrefixes);
     const asked = new LockKeys(keys, options, settings);
-    const call = (options === NO_OPTIONS ? usual : undefined) ?? withoutKeys(options, terms, settings);
+    const call =
+      (options === NO_OPTIONS ? defaultTemplate : undefined) ?? callTemplate(options, terms, settings);
     if (settings.mode === "cluster") checkSlots(asked.keys, settings.nodePrefixes[0] ?? "");
     checkShared(options.shared, asked.keys);
     const retry = (options.retry === undefined ? settings.retry : retrying(options.retry))?.();
@@ -88,14 +89,14 @@ export function callKindsOf(settings: Settings, clock: Clock): CallKinds {
 const NO_KEYS = new LockKeys([], NO_OPTIONS, { keyPrefix: "" });
 
 /** Lists every field: a spread takes 0.1 µs, but 15 µs if it adds one (Node 20). */
-function withoutKeys(options: UsingOptions, terms: CallTerms, settings: Settings): AcquireCall {
+function callTemplate(options: UsingOptions, terms: CallTerms, settings: Settings): AcquireCall {
   if (options.within !== undefined && !terms.runsBody)
     throw new ConfigError("within is an option of using; acquire always creates a lease of its own");
   const askedTtlMs = options.ttlMs ?? settings.ttlMs;
   checkTtl(settings, askedTtlMs);
   const maxHoldMs = number("maxHoldMs", options.maxHoldMs, Infinity, AT_LEAST_1);
   const minValidityMs = minValidityOf(options, { ttlMs: askedTtlMs, maxHoldMs }, terms, settings);
-  const ttlMs = heldTtlOf({ ttlMs: askedTtlMs, maxHoldMs }, minValidityMs, settings);
+  const ttlMs = ttlWithinMaxHold({ ttlMs: askedTtlMs, maxHoldMs }, minValidityMs, settings);
   const lockDelayMs = lockDelayOf(options, askedTtlMs, settings);
   const reserveMs = validityMs(ttlMs + lockDelayMs, settings) - validityMs(ttlMs, settings);
   return {
@@ -113,12 +114,12 @@ function withoutKeys(options: UsingOptions, terms: CallTerms, settings: Settings
     waitMs: number("waitMs", options.waitMs, settings.waitMs, AT_LEAST_0),
     autoExtend: options.autoExtend ?? terms.runsBody,
     maxHoldMs,
-    holdAtLeastMs: leastHoldOf(options, settings),
+    holdAtLeastMs: holdAtLeastOf(options, settings),
     once: terms.once,
     signal: options.signal,
     began: 0,
     retry: undefined,
-    tell: undefined,
+    inCallerContext: undefined,
   };
 }
 
@@ -184,7 +185,7 @@ function lockDelayOf(
 }
 
 /** No node keeps a lock for longer than `maxTtlMs` without an extension. */
-function leastHoldOf({ holdAtLeastMs = 0 }: AcquireOptions, { maxTtlMs }: Settings): number {
+function holdAtLeastOf({ holdAtLeastMs = 0 }: AcquireOptions, { maxTtlMs }: Settings): number {
   if (typeof holdAtLeastMs === "number" && holdAtLeastMs >= 0 && holdAtLeastMs <= maxTtlMs)
     return holdAtLeastMs;
   throw new OptionRangeError("holdAtLeastMs", `be a number from 0 to maxTtlMs (${maxTtlMs})`, holdAtLeastMs);
@@ -193,7 +194,7 @@ function leastHoldOf({ holdAtLeastMs = 0 }: AcquireOptions, { maxTtlMs }: Settin
 type Wanted = Pick<AcquireCall, "ttlMs" | "maxHoldMs">;
 
 /** K9: a short `maxHoldMs` shortens the ttl, so the lock ends soon after a crashed holder. */
-function heldTtlOf({ ttlMs, maxHoldMs }: Wanted, minValidityMs: number, settings: Settings): number {
+function ttlWithinMaxHold({ ttlMs, maxHoldMs }: Wanted, minValidityMs: number, settings: Settings): number {
   if (maxHoldMs === Infinity) return ttlMs;
   const neededMs = Math.max(maxHoldMs, minValidityMs + votingMs(settings));
   return Math.min(ttlMs, Math.max(TTL_MS_MIN, ttlForValidityMs(neededMs, settings)));

@@ -47,7 +47,7 @@ const STRAGGLERS_MS = 5;
 
 interface FailuresContext extends Pick<AcquirerContext, "quorum" | "clock" | "events" | "closing"> {
   /** The leases that the caller's async context works under. */
-  readonly around: () => readonly Lease[];
+  readonly enclosingLeases: () => readonly Lease[];
 }
 
 export class Failures {
@@ -87,7 +87,7 @@ export class Failures {
   /** Waits briefly for late votes if they could show that too few nodes can vote. */
   async meaningOf(denial: Denial): Promise<Meaning> {
     const { quorum } = this.#context;
-    if (mayChange(denial, denial.reports(), quorum)) await this.#awaitStragglers(denial);
+    if (dependsOnLateVotes(denial, denial.reports(), quorum)) await this.#awaitStragglers(denial);
     return meaningOf(denial, denial.reports(), quorum);
   }
 
@@ -106,7 +106,7 @@ export class Failures {
     failure: Exclude<AcquireFailure, { kind: "given-up" }>,
     { keys, nodeKeys, began }: AcquireCall,
   ): AcquireTimeoutError | QuorumUnreachableError {
-    const around = this.#context.around();
+    const around = this.#context.enclosingLeases();
     const waitedMs = this.#context.clock.coarseNow() - began;
     // A queued call has asked no node, so its error draws on the calls before it.
     const before = failure.kind === "queued" ? failure.before : [];
@@ -145,7 +145,7 @@ export function meaningOf({ why }: Diagnosis, nodes: readonly NodeReport[], quor
 }
 
 /** A late vote can only show that its node cannot vote. */
-export function mayChange(denial: Diagnosis, nodes: readonly NodeReport[], quorum: number): boolean {
+export function dependsOnLateVotes(denial: Diagnosis, nodes: readonly NodeReport[], quorum: number): boolean {
   const answered = nodes.filter(({ verdict }) => verdict !== "unanswered");
   return meaningOf(denial, nodes, quorum) !== meaningOf(denial, answered, quorum);
 }

@@ -21,15 +21,15 @@ export class HandOver {
   }
 
   /** Never rejects. The call leaves the local queue when the nodes have replied, unless its caller does not wait for that. */
-  giveBack(acquisition: Acquisition, lock: HeldLock): Promise<ReleaseReport> {
+  releaseOrHandOver(acquisition: Acquisition, lock: HeldLock): Promise<ReleaseReport> {
     const { clock, open, releaseLimit } = this.#parts;
     const beganAt = clock.coarseNow();
     open.begin();
     if (releaseLimit.hasRoom) {
-      releaseLimit.enter();
+      releaseLimit.takeSlot();
       return this.#send(acquisition, lock, beganAt);
     }
-    return releaseLimit.entered().then(() => {
+    return releaseLimit.waitForSlot().then(() => {
       const endsAt = this.#unansweredInARow >= UNANSWERED_MAX ? clock.coarseNow() : undefined;
       return this.#send(acquisition, lock, beganAt, endsAt);
     });
@@ -43,7 +43,7 @@ export class HandOver {
     const given = next === undefined ? lock.release(beganAt, endsAt) : this.#handOver(from, lock, next);
     if (from.onReleaseWritten) this.#unconfirmed.follow(from, lock, given, from.onReleaseWritten);
     return given.then((report) => {
-      releaseLimit.leave(askedAt);
+      releaseLimit.freeSlot(askedAt);
       const isAnswered = report.outcome === "released" || report.uncertain.length === 0;
       this.#unansweredInARow = isAnswered ? 0 : this.#unansweredInARow + 1;
       if (this.#unansweredInARow >= UNANSWERED_MAX) releaseLimit.admitAll();
@@ -59,7 +59,7 @@ export class HandOver {
     const { outcome, report } = await protocol.handOver(lock, next.request);
     if (outcome.kind === "denied") {
       pace.noteFailure(lock.nodeKeys, outcome);
-    } else if (queue.hand(next)) {
+    } else if (queue.handLockTo(next)) {
       next.grant = outcome;
       next.attempts = 1;
       next.heldSince = from.heldSince;

@@ -57,7 +57,7 @@ export class KeptLocks {
 
   async #hold(acquisition: Acquisition, { lock, extension }: LeaseControl): Promise<ReleaseReport> {
     const { clock, closing, queue } = this.#parts;
-    const free = () => this.#handOver.giveBack(acquisition, lock);
+    const free = () => this.#handOver.releaseOrHandOver(acquisition, lock);
     await extension;
     const until = acquisition.handedOutAt + acquisition.call.holdAtLeastMs;
     const now = clock.now();

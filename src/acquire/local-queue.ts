@@ -1,19 +1,19 @@
 /**
  * Orders the calls of one locker by arrival: for each key, only the first asks the nodes. A ticket stays until
- * its lease has ended. A call for several keys joins all its rows at once, so calls cannot deadlock.
+ * its lease has ended: first it waits, then it is active. A call for several keys queues for all of them at once, so calls cannot deadlock.
  */
 import { assert } from "../assert.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { isShared } from "../node/memory/readers.ts";
-import { LOOKED_AT_MAX, mayGo, type Rows } from "./overtaking.ts";
+import { LOOKAHEAD_MAX, mayGo, type Rows } from "./overtaking.ts";
 import { addTo, removeFrom } from "./rows.ts";
 import type { Ticket } from "./ticket.ts";
 
 /** `first`: the call may ask the nodes. `handed`: an earlier holder handed its lock on. `late`: the deadline came, or the locker closes. */
 export type Turn = "first" | "handed" | "late";
 
-export interface Patience {
+export interface WaitLimits {
   readonly deadline: Instant;
   readonly signal: AbortSignal | undefined;
   readonly closing: AbortSignal;
@@ -21,7 +21,7 @@ export interface Patience {
 
 export class LocalQueue<T extends Ticket> {
   readonly #clock: Clock;
-  readonly #rows: Rows<T> = { waiting: new Map(), called: new Map() };
+  readonly #rows: Rows<T> = { waiting: new Map(), active: new Map() };
   #waiting = 0;
 
   constructor(clock: Clock) {
@@ -33,28 +33,28 @@ export class LocalQueue<T extends Ticket> {
   }
 
   isIdle(nodeKeys: readonly string[]): boolean {
-    return nodeKeys.every((key) => !this.#rows.called.has(key) && !this.#rows.waiting.has(key));
+    return nodeKeys.every((key) => !this.#rows.active.has(key) && !this.#rows.waiting.has(key));
   }
 
-  /** The ticket is called at once if no other is in its way. */
+  /** The ticket becomes active at once if no other blocks it. */
   join(ticket: T): void {
-    assert(!ticket.isInQueue && !ticket.isCalled, "a ticket joined the local queue twice");
+    assert(!ticket.isInQueue && !ticket.isActive, "a ticket joined the local queue twice");
     ticket.isInQueue = true;
-    if (this.isIdle(ticket.nodeKeys)) return this.#enter(ticket);
+    if (this.isIdle(ticket.nodeKeys)) return this.#activate(ticket);
     for (const key of ticket.nodeKeys) addTo(this.#rows.waiting, key, ticket);
     this.#waiting++;
-    if (this.#mayGo(ticket)) this.#admit(ticket);
+    if (this.#mayGo(ticket)) this.#endWait(ticket);
   }
 
   /** Rejects with the reason of the signal. */
-  async turn(ticket: T, { deadline, signal, closing }: Patience): Promise<Turn> {
-    if (ticket.isCalled) return "first";
+  async turn(ticket: T, { deadline, signal, closing }: WaitLimits): Promise<Turn> {
+    if (ticket.isActive) return "first";
     ticket.latch = new Latch(this.#clock, Math.max(0, deadline - this.#clock.now()), [signal, closing]);
     await ticket.latch.settled;
-    ticket.isDecided = true;
+    ticket.hasStoppedWaiting = true;
     if (ticket.hasLock) return "handed";
     signal?.throwIfAborted();
-    return ticket.isCalled && !closing.aborted ? "first" : "late";
+    return ticket.isActive && !closing.aborted ? "first" : "late";
   }
 
   /** How many tickets wait for a key of this one, and cannot share it. */
@@ -66,13 +66,15 @@ export class LocalQueue<T extends Ticket> {
   }
 
   holdersBefore(ticket: T): T[] {
-    return ticket.nodeKeys.flatMap((key) => this.#takers(ticket, key)).filter(({ hasLock }) => hasLock);
+    return ticket.nodeKeys
+      .flatMap((key) => this.#activeConflicts(ticket, key))
+      .filter(({ hasLock }) => hasLock);
   }
 
   /** The tickets that this one waits for. */
   before(ticket: T): T[] {
     const before = ticket.nodeKeys.flatMap((key) =>
-      this.#takers(ticket, key).concat(this.#aheadOf(ticket, key)),
+      this.#activeConflicts(ticket, key).concat(this.#aheadOf(ticket, key)),
     );
     return [...new Set(before)];
   }
@@ -85,53 +87,53 @@ export class LocalQueue<T extends Ticket> {
   }
 
   /** Marks a waiting ticket as locked; false if it no longer waits. */
-  hand(ticket: T): boolean {
-    if (!ticket.isInQueue || ticket.isDecided || ticket.isCalled) return false;
-    this.#admit(ticket);
+  handLockTo(ticket: T): boolean {
+    if (!ticket.isInQueue || ticket.hasStoppedWaiting || ticket.isActive) return false;
+    this.#endWait(ticket);
     this.noteLocked(ticket);
     return true;
   }
 
   noteLocked(ticket: T): void {
     ticket.hasLock = true;
-    if (ticket.lostChances > 0) ticket.reopen();
+    if (ticket.timesStarved > 0) ticket.allowOvertaking();
   }
 
   /** J6: the lock was downgraded, so readers may go. */
   share(ticket: T): void {
     ticket.sharedKeys = ticket.nodeKeys;
-    if (ticket.isInQueue && this.#waiting > 0) this.#callNext(ticket.nodeKeys);
+    if (ticket.isInQueue && this.#waiting > 0) this.#activateNext(ticket.nodeKeys);
   }
 
   /** The nodes reported these keys as held. */
-  noteStuck(ticket: T, nodeKeys: readonly string[]): void {
+  noteBlocked(ticket: T, nodeKeys: readonly string[]): void {
     if (!ticket.isInQueue || ticket.hasLock) return;
-    ticket.stuckOn = nodeKeys;
+    ticket.blockedOn = nodeKeys;
     if (ticket.nodeKeys.length === 1) return;
-    if (ticket.wasPassed) this.#judgeChance(ticket);
-    if (this.#waiting > 0) this.#callNext(ticket.nodeKeys);
+    if (ticket.wasOvertaken) this.#stopOvertakingIfStarved(ticket);
+    if (this.#waiting > 0) this.#activateNext(ticket.nodeKeys);
   }
 
   /** Idempotent. */
   leave(ticket: T): void {
     if (!ticket.isInQueue) return;
     ticket.isInQueue = false;
-    if (ticket.isCalled) for (const key of ticket.nodeKeys) removeFrom(this.#rows.called, key, ticket);
+    if (ticket.isActive) for (const key of ticket.nodeKeys) removeFrom(this.#rows.active, key, ticket);
     else this.#unqueue(ticket);
-    ticket.forget();
+    ticket.unlink();
     if (this.#waiting === 0) return;
     for (const key of ticket.nodeKeys)
-      for (const each of this.#front(key)) if (each.wasPassed) this.#judgeChance(each);
-    this.#callNext(ticket.nodeKeys);
+      for (const each of this.#front(key)) if (each.wasOvertaken) this.#stopOvertakingIfStarved(each);
+    this.#activateNext(ticket.nodeKeys);
   }
 
   #front(key: string): readonly T[] {
-    return this.#rows.waiting.get(key)?.slice(0, LOOKED_AT_MAX) ?? [];
+    return this.#rows.waiting.get(key)?.slice(0, LOOKAHEAD_MAX) ?? [];
   }
 
-  /** The other tickets that were called for the key, and do not share it with this one. */
-  #takers(ticket: T, key: string): readonly T[] {
-    return (this.#rows.called.get(key) ?? []).filter(
+  /** The other active tickets for the key that do not share it with this one. */
+  #activeConflicts(ticket: T, key: string): readonly T[] {
+    return (this.#rows.active.get(key) ?? []).filter(
       (each) => each !== ticket && !ticket.sharesWith(each, key),
     );
   }
@@ -145,22 +147,22 @@ export class LocalQueue<T extends Ticket> {
     return mayGo(ticket, this.#rows, this.#clock.coarseNow(), without);
   }
 
-  /** Calls a waiting ticket, and records whom it overtakes. */
-  #admit(ticket: T): void {
+  /** Activates a waiting ticket, and records whom it overtakes. */
+  #endWait(ticket: T): void {
     for (const key of ticket.nodeKeys) {
       for (const each of this.#aheadOf(ticket, key))
-        if (!ticket.sharesWith(each, key)) each.notePassed(ticket);
-      for (const each of this.#takers(ticket, key)) if (!each.hasLock) each.notePassed(ticket);
+        if (!ticket.sharesWith(each, key)) each.noteOvertakenBy(ticket);
+      for (const each of this.#activeConflicts(ticket, key)) if (!each.hasLock) each.noteOvertakenBy(ticket);
     }
     this.#unqueue(ticket);
-    this.#enter(ticket);
+    this.#activate(ticket);
     ticket.latch?.settle();
   }
 
-  #enter(ticket: T): void {
-    assert(!ticket.isCalled, "a ticket was called twice");
-    ticket.isCalled = true;
-    for (const key of ticket.nodeKeys) addTo(this.#rows.called, key, ticket);
+  #activate(ticket: T): void {
+    assert(!ticket.isActive, "a ticket was activated twice");
+    ticket.isActive = true;
+    for (const key of ticket.nodeKeys) addTo(this.#rows.active, key, ticket);
   }
 
   #unqueue(ticket: T): void {
@@ -169,41 +171,41 @@ export class LocalQueue<T extends Ticket> {
     for (const key of ticket.nodeKeys) removeFrom(this.#rows.waiting, key, ticket);
   }
 
-  #callNext(nodeKeys: readonly string[]): void {
+  #activateNext(nodeKeys: readonly string[]): void {
     const concerned = new Set(nodeKeys);
     // The loop adds keys to the set: a ticket that is blocked on one key may be overtaken on its other keys.
     for (const key of concerned) {
-      const others = this.#callFor(key);
-      if (concerned.size < LOOKED_AT_MAX) for (const other of others) concerned.add(other);
+      const others = this.#activateFront(key);
+      if (concerned.size < LOOKAHEAD_MAX) for (const other of others) concerned.add(other);
     }
   }
 
-  /** Calls one writer, or all readers at the front. Returns the keys of the skipped tickets. */
-  #callFor(key: string): readonly string[] {
-    const passed: string[] = [];
+  /** Activates one writer, or all readers at the front. Returns the keys of the skipped tickets. */
+  #activateFront(key: string): readonly string[] {
+    const skipped: string[] = [];
     for (;;) {
       const front = this.#front(key);
-      let haveAllGone = front.length > 0;
+      let areAllActivated = front.length > 0;
       for (const ticket of front) {
-        const isCalled = this.#mayGo(ticket);
-        haveAllGone &&= isCalled;
-        if (isCalled) this.#admit(ticket);
-        else passed.push(...ticket.nodeKeys);
-        // A called writer blocks the rest of the row, and so does a waiting call for one key.
-        const isLast = isCalled ? !isShared(ticket.sharedKeys, key) : ticket.nodeKeys.length === 1;
-        if (isLast) return passed;
+        const isActivated = this.#mayGo(ticket);
+        areAllActivated &&= isActivated;
+        if (isActivated) this.#endWait(ticket);
+        else skipped.push(...ticket.nodeKeys);
+        // An active writer blocks all tickets behind it, and so does a waiting call for one key.
+        const isLast = isActivated ? !isShared(ticket.sharedKeys, key) : ticket.nodeKeys.length === 1;
+        if (isLast) return skipped;
       }
-      if (!haveAllGone) return passed;
+      if (!areAllActivated) return skipped;
     }
   }
 
-  /** Prevents starvation: a ticket that only its overtakers block is closed to further ones. */
-  #judgeChance(ticket: T): void {
-    const nodeKeys = ticket.isCalled ? ticket.stuckOn : ticket.nodeKeys;
-    const takers = nodeKeys.map((key) => this.#takers(ticket, key));
-    if (ticket.isCalled && takers.some(({ length }) => length === 0)) return; // Another process has the key.
-    const all = takers.flat();
-    if (all.length > 0 && ticket.losesChanceTo(all))
-      ticket.close(this.#clock, () => this.#callNext(ticket.nodeKeys));
+  /** A ticket that only its overtakers block is starved. No further call may overtake it for a while. */
+  #stopOvertakingIfStarved(ticket: T): void {
+    const nodeKeys = ticket.isActive ? ticket.blockedOn : ticket.nodeKeys;
+    const blockers = nodeKeys.map((key) => this.#activeConflicts(ticket, key));
+    if (ticket.isActive && blockers.some(({ length }) => length === 0)) return; // Another process has the key.
+    const all = blockers.flat();
+    if (all.length > 0 && ticket.noteStarvedBy(all))
+      ticket.stopOvertaking(this.#clock, () => this.#activateNext(ticket.nodeKeys));
   }
 }

@@ -2,34 +2,34 @@
 import type { Instant } from "../clock/clock.ts";
 import type { Ticket } from "./ticket.ts";
 
-/** Bound the cost of a decision, per row and in total. Beyond them, the order of arrival applies. */
-export const LOOKED_AT_MAX = 32;
-const FINDINGS_MAX = 1_024;
+/** How many tickets one decision looks at, for each key and in total. Beyond these limits, the order of arrival applies. */
+export const LOOKAHEAD_MAX = 32;
+const VISITED_MAX = 1_024;
 
 /** Tickets by key. */
 export interface Rows<T> {
   /** In the order of arrival. */
   readonly waiting: Map<string, T[]>;
   /** Several only if they are readers, or one was overtaken. */
-  readonly called: Map<string, T[]>;
+  readonly active: Map<string, T[]>;
 }
 
 /** Whether `ticket` may ask the nodes now. `without` counts as having left. */
 export function mayGo<T extends Ticket>(
   ticket: T,
-  { waiting, called }: Rows<T>,
+  { waiting, active }: Rows<T>,
   now: Instant,
   without?: T,
 ): boolean {
   /** The blocked keys of each ticket visited so far. */
-  const findings = new Map<T, readonly string[]>();
+  const visited = new Map<T, readonly string[]>();
 
-  /** `other` is earlier or called. It gives way if it is blocked on a key that `each` does not want. */
+  /** `other` is ahead in the queue, or active. It gives way if it is blocked on a key that `each` does not want. */
   const isInTheWay = (each: T, other: T, key: string): boolean => {
     if (other === each || other === without || each.sharesWith(other, key)) return false;
-    if (other.nodeKeys.length === 1 || other.hasLock || now < other.closedUntil) return true;
-    if (findings.size >= FINDINGS_MAX) return true;
-    const obstacles = other.isCalled ? other.stuckOn : obstaclesOf(other);
+    if (other.nodeKeys.length === 1 || other.hasLock || now < other.protectedUntil) return true;
+    if (visited.size >= VISITED_MAX) return true;
+    const obstacles = other.isActive ? other.blockedOn : obstaclesOf(other);
     return obstacles.every((obstacle) => each.nodeKeys.includes(obstacle));
   };
 
@@ -37,18 +37,18 @@ export function mayGo<T extends Ticket>(
     let place = 0;
     for (const other of waiting.get(key) ?? []) {
       if (other === each) return false;
-      if (place++ >= LOOKED_AT_MAX || isInTheWay(each, other, key)) return true;
+      if (place++ >= LOOKAHEAD_MAX || isInTheWay(each, other, key)) return true;
     }
     return false;
   };
 
   const obstaclesOf = (each: T): readonly string[] => {
-    const known = findings.get(each);
+    const known = visited.get(each);
     if (known !== undefined) return known;
-    findings.set(each, []); // Set before the recursion, so that FINDINGS_MAX bounds its depth, too.
-    const isTaken = (key: string) => called.get(key)?.some((other) => isInTheWay(each, other, key)) === true;
+    visited.set(each, []); // Set before the recursion, so that FINDINGS_MAX bounds its depth, too.
+    const isTaken = (key: string) => active.get(key)?.some((other) => isInTheWay(each, other, key)) === true;
     const found = each.nodeKeys.filter((key) => isTaken(key) || isBehind(each, key));
-    findings.set(each, found);
+    visited.set(each, found);
     return found;
   };
 

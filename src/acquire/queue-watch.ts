@@ -11,7 +11,7 @@ const WATCHED_CALLS_MIN = 500;
 /** Ten keys per ms, a tenth of a server's capacity. A slow batch is followed by a pause four times as long. */
 const SWEEP = { keys: 500, pauseMsMin: 50, pauseFactor: 4, intervalMsMin: 500 };
 /** New calls join at a higher rate, with pauses for the extensions of this process. */
-const ENTRY = { keys: 1_024, pauseMsMin: 5, pauseFactor: 1 / 4, leftMsMin: 2_000, heldInARowMin: 16 };
+const JOIN = { keys: 1_024, pauseMsMin: 5, pauseFactor: 1 / 4, leftMsMin: 2_000, heldInARowMin: 16 };
 /** A slower batch means a paused process or server, not load. */
 const TOOK_MS_MAX = 250;
 /** The time to connect for notices; after it, new calls make attempts. */
@@ -21,7 +21,7 @@ export class QueueWatch {
   readonly #notices: ReleaseNotices;
   readonly #calls = new Set<Call>();
   /** Calls without a place yet, each with its pending `onJoined`. */
-  readonly #entering = new Map<Call, (() => void) | undefined>();
+  readonly #joining = new Map<Call, (() => void) | undefined>();
   /** The rest of the current pass over all calls. */
   #sweep: Iterator<Call, undefined> | undefined;
   #sweepBeganAt = -Infinity;
@@ -40,7 +40,7 @@ export class QueueWatch {
 
   /** Whether new calls skip their first attempt. With 20,000 waiting, each then takes 2.2 kB instead of 3.7. */
   get expectsToWait(): boolean {
-    return this.#heldInARow >= ENTRY.heldInARowMin && this.#notices.calls >= WATCHED_CALLS_MIN;
+    return this.#heldInARow >= JOIN.heldInARowMin && this.#notices.calls >= WATCHED_CALLS_MIN;
   }
 
   noteFirstAttempt(isGranted: boolean): void {
@@ -49,7 +49,7 @@ export class QueueWatch {
 
   /** Watches a call that has its place. False if the call must poll for itself. */
   add(call: Call): boolean {
-    if (this.#calls.has(call) || this.#entering.has(call)) return true;
+    if (this.#calls.has(call) || this.#joining.has(call)) return true;
     if (this.#notices.calls < WATCHED_CALLS_MIN || !this.#canWatch(call)) return false;
     this.#calls.add(call);
     if (this.#timer === undefined) this.#schedule();
@@ -57,32 +57,32 @@ export class QueueWatch {
   }
 
   /** Gets a place for a new call. False if it must start with an attempt, as readers do (J5). */
-  enter(call: Call, leftMs: number, onJoined: () => void): boolean {
+  join(call: Call, leftMs: number, onJoined: () => void): boolean {
     const { clock, nodeTime } = this.#notices.terms;
-    if (call.isReader || leftMs < ENTRY.leftMsMin || nodeTime === undefined || !this.#canWatch(call))
+    if (call.isReader || leftMs < JOIN.leftMsMin || nodeTime === undefined || !this.#canWatch(call))
       return false;
     if (this.#batchesWithoutNotices >= BATCHES_WITHOUT_NOTICES_MAX && !this.#notices.isListening)
       return false;
-    const hasRoom = this.#entering.size < ENTRY.keys;
-    this.#entering.set(call, hasRoom ? undefined : onJoined);
+    const hasRoom = this.#joining.size < JOIN.keys;
+    this.#joining.set(call, hasRoom ? undefined : onJoined);
     if (hasRoom) clock.whenRead(onJoined);
-    if (this.#entering.size === 1) this.#schedule();
+    if (this.#joining.size === 1) this.#schedule();
     return true;
   }
 
   delete(call: Call): void {
     this.#calls.delete(call);
-    this.#endEntry(call);
-    if (this.#calls.size + this.#entering.size === 0) this.#schedule();
+    this.#endJoin(call);
+    if (this.#calls.size + this.#joining.size === 0) this.#schedule();
   }
 
   #canWatch({ keys }: Call): boolean {
-    return keys.length === 1 && this.#notices.terms.noticeSources.every(({ knowsStay }) => knowsStay);
+    return keys.length === 1 && this.#notices.terms.noticeSources.every(({ supportsStay }) => supportsStay);
   }
 
-  #endEntry(call: Call): void {
-    const onJoined = this.#entering.get(call);
-    this.#entering.delete(call);
+  #endJoin(call: Call): void {
+    const onJoined = this.#joining.get(call);
+    this.#joining.delete(call);
     onJoined?.();
   }
 
@@ -92,9 +92,9 @@ export class QueueWatch {
     const { terms, isListening } = this.#notices;
     const now = terms.clock.coarseNow();
     const entryMs = isListening
-      ? Math.max(ENTRY.pauseMsMin, ENTRY.pauseFactor * this.#tookMs)
+      ? Math.max(JOIN.pauseMsMin, JOIN.pauseFactor * this.#tookMs)
       : SWEEP.pauseMsMin;
-    const at = Math.min(this.#entering.size > 0 ? now + entryMs : Infinity, this.#sweepAt);
+    const at = Math.min(this.#joining.size > 0 ? now + entryMs : Infinity, this.#sweepAt);
     this.#timer?.cancel();
     this.#timer = at === Infinity ? undefined : terms.clock.at(Math.max(now, at), () => this.#sendBatch());
   }
@@ -113,8 +113,8 @@ export class QueueWatch {
     // New calls must not starve the sweep, or the nodes' queues would expire.
     if (this.#batchBeganAt >= this.#sweepAt) this.#continueSweep(this.#batchBeganAt);
     if (isListening || this.#batchesWithoutNotices >= BATCHES_WITHOUT_NOTICES_MAX) {
-      for (const call of this.#entering.keys()) {
-        this.#endEntry(call);
+      for (const call of this.#joining.keys()) {
+        this.#endJoin(call);
         this.#calls.add(call);
         if (isListening) this.#ask(call, true);
         else call.notify();

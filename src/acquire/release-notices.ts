@@ -24,7 +24,7 @@ interface NoticeTerms extends Pick<AcquirerContext, Shared> {
   readonly isInUse: (key: string) => boolean;
 }
 
-/** C8: notified calls that ask at once. More would only wait awake, which doubled the garbage collector's work. */
+/** C8: how many notified calls are woken at a time. More would only wait for the limit, which doubled the garbage collector's work. */
 const AWAKE_MAX = 256;
 
 export class ReleaseNotices {
@@ -59,7 +59,7 @@ export class ReleaseNotices {
 
   close(): void {
     this.#idle?.cancel();
-    for (const source of this.terms.noticeSources) source.deafen(this.terms.waiter);
+    for (const source of this.terms.noticeSources) source.stopListening(this.terms.waiter);
   }
 
   add(subscription: NoticeSubscription): void {
@@ -95,7 +95,7 @@ export class ReleaseNotices {
   }
 
   /** The call's attempt has ended, so another call may wake. */
-  rest(subscription: NoticeSubscription): void {
+  noteAsleep(subscription: NoticeSubscription): void {
     if (this.#awake.delete(subscription)) this.#wakeNext();
   }
 
@@ -158,7 +158,7 @@ export class NoticeSubscription {
   /** Q5: joins without an attempt, if the watch takes the call. */
   startInQueue(leftMs: number, onJoined: () => void): boolean {
     this.open();
-    this.hasJoined = this.#lastAttemptJoined = this.#notices.watch.enter(this, leftMs, onJoined);
+    this.hasJoined = this.#lastAttemptJoined = this.#notices.watch.join(this, leftMs, onJoined);
     return this.hasJoined;
   }
 
@@ -175,14 +175,14 @@ export class NoticeSubscription {
 
   /** Q2: a grant has already removed the locker from the nodes' queues. */
   close({ isGranted }: { readonly isGranted: boolean }): void {
-    this.forget();
-    this.#notices.rest(this);
+    this.beginAttempt();
+    this.#notices.noteAsleep(this);
     if (this.since !== undefined) this.#notices.remove(this, this.hasJoined && !isGranted);
     this.since = undefined;
   }
 
-  /** A new attempt begins. */
-  forget(): void {
+  /** Earlier notices no longer count. */
+  beginAttempt(): void {
     this.isNotified = false;
     this.latch = undefined;
   }
@@ -192,7 +192,7 @@ export class NoticeSubscription {
     const { clock, closing } = this.#notices.terms;
     this.open();
     this.latch = new Latch(clock, closing.aborted ? 0 : ms, signal && [signal]);
-    this.#notices.rest(this);
+    this.#notices.noteAsleep(this);
     if (this.isNotified) this.#notices.wake(this);
     return this.latch.settled;
   }

@@ -4,7 +4,7 @@
  */
 import { assert } from "../assert.ts";
 import { type Ends, sleep, within } from "../clock/latch.ts";
-import type { AttemptWay, Denial, Grant, QueuePlace } from "../protocol/contract.ts";
+import type { AttemptOptions, Denial, Grant, QueuePlace } from "../protocol/contract.ts";
 import type { AcquireParts, Acquisition, AcquireResult } from "./acquirer.ts";
 import { type Next, nextAttempt, probesFirst, waitsForHolder } from "./backoff.ts";
 import { isSingleTry } from "./call.ts";
@@ -22,10 +22,10 @@ function wasCutOff({ tally }: Denial): boolean {
   );
 }
 
-export class RetryLoop implements AttemptWay {
-  goesFirst = false;
+export class RetryLoop implements AttemptOptions {
+  bypassesLimit = false;
   probeFirst = false;
-  silences = 0;
+  timeoutsInARow = 0;
   hasEnded = false;
   readonly #acquisition: Acquisition;
   readonly #parts: AcquireParts;
@@ -63,7 +63,7 @@ export class RetryLoop implements AttemptWay {
 
   #onDenial(denial: Denial): void {
     const { pace, queue } = this.#parts;
-    queue.noteStuck(this.#acquisition, denial.heldNodeKeys);
+    queue.noteBlocked(this.#acquisition, denial.heldNodeKeys);
     pace.noteFailure(this.#acquisition.nodeKeys, denial);
     this.retryAfter(denial);
   }
@@ -93,10 +93,10 @@ export class RetryLoop implements AttemptWay {
   retryAfter(denial: Denial): void {
     const acquisition = this.#acquisition;
     this.#failures = denial.why === acquisition.denial?.why ? this.#failures + 1 : 1;
-    this.silences = denial.isSilent === true ? this.silences + 1 : 0;
+    this.timeoutsInARow = denial.isSilent === true ? this.timeoutsInARow + 1 : 0;
     acquisition.denial = denial;
     if (!this.probeFirst) this.#reported = denial;
-    if (this.#subscription !== undefined) this.#parts.notices?.rest(this.#subscription);
+    if (this.#subscription !== undefined) this.#parts.notices?.noteAsleep(this.#subscription);
     if (waitsForHolder(denial, this.#failures)) this.#subscription?.open();
     try {
       const next = this.#decide(denial);
@@ -134,7 +134,7 @@ export class RetryLoop implements AttemptWay {
     const fail = (error: unknown) => this.#end({ kind: "given-up", error });
     // Only the first attempt may outlast the deadline. One that bypasses the limit takes two ttls at most (C6).
     const leftMs = this.#reported === undefined ? Infinity : this.#leftMs;
-    const endsInTime = leftMs === Infinity || (this.goesFirst && leftMs > 2 * call.ttlMs);
+    const endsInTime = leftMs === Infinity || (this.bypassesLimit && leftMs > 2 * call.ttlMs);
     if (signal === undefined && endsInTime)
       return void attempt.then((outcome) => this.onOutcome(outcome), fail);
     within(this.#parts.clock, leftMs, attempt, [signal]).then((outcome) => {
@@ -186,9 +186,9 @@ export class RetryLoop implements AttemptWay {
     if (this.#parts.closing.aborted || on === "deadline" || (on === "notice" && !isNotified))
       return this.#giveUp();
     if (on.startsWith("notice")) this.#futileNotices = isNotified ? this.#futileNotices + 1 : 0;
-    this.goesFirst = isNotified;
+    this.bypassesLimit = isNotified;
     this.probeFirst = probesFirst(last, this.#failures);
-    this.#subscription?.forget();
+    this.#subscription?.beginAttempt();
     this.#ask();
   }
 

@@ -4,32 +4,32 @@ import type { Latch } from "../clock/latch.ts";
 import type { SharedKeys } from "../node/lock-node.ts";
 import { isShared } from "../node/memory/readers.ts";
 
-/** How long the first lost chance closes a ticket to overtakers. It doubles with each further one. */
-const CLOSED_MS_MIN = 100;
-/** Longer would block free keys beyond a usual wait; leases that last longer can overtake indefinitely. */
-const CLOSED_MS_MAX = 5_000;
+/** How long a ticket cannot be overtaken after overtakers have first starved it. The time doubles whenever that happens again. */
+const PROTECTED_MS_MIN = 100;
+/** A longer protection would keep free keys unused beyond a usual `waitMs`. Leases that outlast it can starve a ticket indefinitely. */
+const PROTECTED_MS_MAX = 5_000;
 const NONE: readonly never[] = [];
 
 export class Ticket {
   readonly nodeKeys: readonly string[];
   sharedKeys: SharedKeys;
   isInQueue = false;
-  /** The call may ask the nodes. Stays true. */
-  isCalled = false;
+  /** It is the ticket's turn: its call may ask the nodes. Stays true. */
+  isActive = false;
   hasLock = false;
   /** The wait for the turn has ended, so no lock may be handed to it any more. */
-  isDecided = false;
+  hasStoppedWaiting = false;
   /** The keys that the nodes reported as held. */
-  stuckOn: readonly string[] = NONE;
+  blockedOn: readonly string[] = NONE;
   /** The ticket cannot be overtaken before this instant. */
-  closedUntil: Instant = -Infinity;
+  protectedUntil: Instant = -Infinity;
   /** How often only overtakers blocked the ticket. */
-  lostChances = 0;
+  timesStarved = 0;
   latch: Latch | undefined;
-  /** Overtakers still in the queue; true for those that have cost this ticket a chance. */
-  #passedBy: Map<Ticket, boolean> | undefined;
-  #hasPassed: Set<Ticket> | undefined;
-  #opening: Timer | undefined;
+  /** Overtakers still in the queue; true for those that `timesStarved` has counted. */
+  #overtakers: Map<Ticket, boolean> | undefined;
+  #overtaken: Set<Ticket> | undefined;
+  #protectionTimer: Timer | undefined;
 
   constructor(nodeKeys: readonly string[], sharedKeys?: SharedKeys) {
     this.nodeKeys = nodeKeys;
@@ -46,55 +46,56 @@ export class Ticket {
     return this.nodeKeys.length === nodeKeys.length && this.nodeKeys.every((key) => nodeKeys.includes(key));
   }
 
-  get wasPassed(): boolean {
-    return this.#passedBy !== undefined && this.#passedBy.size > 0;
+  get wasOvertaken(): boolean {
+    return this.#overtakers !== undefined && this.#overtakers.size > 0;
   }
 
-  notePassed(by: Ticket): void {
-    this.#passedBy ??= new Map();
-    this.#passedBy.set(by, false);
-    by.#hasPassed ??= new Set();
-    by.#hasPassed.add(this);
+  noteOvertakenBy(by: Ticket): void {
+    this.#overtakers ??= new Map();
+    this.#overtakers.set(by, false);
+    by.#overtaken ??= new Set();
+    by.#overtaken.add(this);
   }
 
-  /** Counts a lost chance if all `takers` are overtakers, and at least one was not counted before. */
-  losesChanceTo(takers: readonly Ticket[]): boolean {
-    const passedBy = this.#passedBy;
-    if (passedBy === undefined || !takers.every((taker) => passedBy.has(taker))) return false;
-    if (takers.every((taker) => passedBy.get(taker))) return false;
-    for (const taker of takers) passedBy.set(taker, true);
-    this.lostChances++;
+  /** True, and counted, if all blockers have overtaken this ticket, and at least one was not counted before. */
+  noteStarvedBy(blockers: readonly Ticket[]): boolean {
+    const overtakers = this.#overtakers;
+    if (overtakers === undefined || !blockers.every((blocker) => overtakers.has(blocker))) return false;
+    if (blockers.every((blocker) => overtakers.get(blocker))) return false;
+    for (const blocker of blockers) overtakers.set(blocker, true);
+    this.timesStarved++;
     return true;
   }
 
   /** Overtakers' keys come last, because a node reports only the first held key. */
   keysInAskingOrder(): readonly string[] {
-    const passedBy = this.#passedBy;
-    if (passedBy === undefined || passedBy.size === 0) return this.nodeKeys;
-    const isTaken = (key: string) => [...passedBy.keys()].some(({ nodeKeys }) => nodeKeys.includes(key));
+    const overtakers = this.#overtakers;
+    if (overtakers === undefined || overtakers.size === 0) return this.nodeKeys;
+    const isTaken = (key: string) => [...overtakers.keys()].some(({ nodeKeys }) => nodeKeys.includes(key));
     return [...this.nodeKeys.filter((key) => !isTaken(key)), ...this.nodeKeys.filter(isTaken)];
   }
 
-  close(clock: Clock, opened: () => void): void {
-    this.reopen();
-    this.closedUntil = clock.now() + Math.min(CLOSED_MS_MIN * 2 ** (this.lostChances - 1), CLOSED_MS_MAX);
-    this.#opening = clock.at(this.closedUntil, () => {
-      this.reopen();
-      opened();
+  stopOvertaking(clock: Clock, onAllowed: () => void): void {
+    this.allowOvertaking();
+    this.protectedUntil =
+      clock.now() + Math.min(PROTECTED_MS_MIN * 2 ** (this.timesStarved - 1), PROTECTED_MS_MAX);
+    this.#protectionTimer = clock.at(this.protectedUntil, () => {
+      this.allowOvertaking();
+      onAllowed();
     });
   }
 
-  reopen(): void {
-    this.closedUntil = -Infinity;
-    this.#opening?.cancel();
-    this.#opening = undefined;
+  allowOvertaking(): void {
+    this.protectedUntil = -Infinity;
+    this.#protectionTimer?.cancel();
+    this.#protectionTimer = undefined;
   }
 
-  /** Unlinks a ticket that has left the queue. */
-  forget(): void {
-    this.reopen();
-    if (this.#hasPassed !== undefined) for (const other of this.#hasPassed) other.#passedBy?.delete(this);
-    if (this.#passedBy !== undefined)
-      for (const other of this.#passedBy.keys()) other.#hasPassed?.delete(this);
+  /** For a ticket that has left the queue: other tickets drop their references to it. */
+  unlink(): void {
+    this.allowOvertaking();
+    if (this.#overtaken !== undefined) for (const other of this.#overtaken) other.#overtakers?.delete(this);
+    if (this.#overtakers !== undefined)
+      for (const other of this.#overtakers.keys()) other.#overtaken?.delete(this);
   }
 }

@@ -3,7 +3,7 @@
  * until a new one contradicts it, which means a clock step. The estimate is the median, so a minority of wrong clocks cannot move it.
  */
 import type { Instant } from "./clock.ts";
-import type { Forward, Offset, RateWatch } from "./rate-watch.ts";
+import type { ClockAdvance, Offset, RateWatch } from "./rate-watch.ts";
 
 /** How fast a sample loses precision: 200 ppm, twice the error that NTP allows. */
 const AGEING_US_PER_MS = 0.2;
@@ -74,7 +74,7 @@ export class NodeTime {
   }
 
   /** Corrects the samples after the client's clock was advanced: the newer a sample, the more of `lostMs` it contains. */
-  #lowerOffsets({ lostMs, baselineMs }: Forward, now: Instant): void {
+  #lowerOffsets({ lostMs, baselineMs }: ClockAdvance, now: Instant): void {
     for (const node of this.#nodes) {
       const { sample } = node;
       if (sample === undefined) continue;

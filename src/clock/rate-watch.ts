@@ -27,7 +27,7 @@ interface Gain {
 }
 
 /** The client's clock was advanced by `lostMs`, which it lost over `baselineMs`. */
-export interface Forward {
+export interface ClockAdvance {
   readonly lostMs: number;
   readonly baselineMs: number;
 }
@@ -42,7 +42,7 @@ export class RateWatch {
   readonly #clock: Paced;
   readonly #changed: (rate: number) => void;
   /** The start of each node's baseline. A change of pace invalidates it. */
-  readonly #begins: ((Offset & { readonly pace: number }) | undefined)[];
+  readonly #baselineStarts: ((Offset & { readonly pace: number }) | undefined)[];
   readonly #gains: (Gain | undefined)[];
   readonly #ignoredUntil: Instant[];
 
@@ -50,29 +50,29 @@ export class RateWatch {
     this.quorum = quorum;
     this.#clock = clock;
     this.#changed = changed;
-    this.#begins = Array.from({ length: nodes }, () => undefined);
+    this.#baselineStarts = Array.from({ length: nodes }, () => undefined);
     this.#gains = Array.from({ length: nodes }, () => undefined);
     this.#ignoredUntil = Array.from({ length: nodes }, () => -Infinity);
   }
 
-  observe(index: number, end: Offset): Forward | undefined {
+  observe(index: number, end: Offset): ClockAdvance | undefined {
     return end.at < (this.#ignoredUntil[index] ?? Infinity) ? undefined : this.#measure(index, end);
   }
 
-  #measure(index: number, end: Offset): Forward | undefined {
+  #measure(index: number, end: Offset): ClockAdvance | undefined {
     const { pace } = this.#clock;
-    const last = this.#begins[index];
+    const last = this.#baselineStarts[index];
     const begin = last?.pace === pace ? last : undefined;
     const endsAt = begin === undefined ? end.at : begin.at + baselineForMs(begin, end);
     const isLongEnough = end.at >= endsAt;
     this.#ignoredUntil[index] = isLongEnough ? end.at + BASELINE_MS_MIN : endsAt;
     if (!isLongEnough) return undefined;
-    this.#begins[index] = { ...end, pace };
+    this.#baselineStarts[index] = { ...end, pace };
     this.#gains[index] = begin && gainBetween(begin, end);
     return this.#decide(end.at);
   }
 
-  #decide(now: Instant): Forward | undefined {
+  #decide(now: Instant): ClockAdvance | undefined {
     const recent = this.#gains.filter((gain): gain is Gain => !!gain && now - gain.at <= MEASURE_TTL_MS);
     const faster = recent.toSorted((a, b) => b.low - a.low)[this.quorum - 1];
     if (faster === undefined) return undefined;
@@ -81,7 +81,7 @@ export class RateWatch {
     return this.#clock.pace > 1 && gain < -RATE_NOISE / 2 ? this.#follow(gain, 0) : undefined;
   }
 
-  #follow(gain: number, baselineMs: number): Forward | undefined {
+  #follow(gain: number, baselineMs: number): ClockAdvance | undefined {
     const before = this.#clock.pace;
     const proven = before * (1 + gain);
     // `driftFactor` covers a pace this close to 1.

@@ -13,7 +13,7 @@ export function unrefed(clock: Clock): Clock {
 const DAY_MS = 86_400_000;
 
 /** Keeps the process alive until the work settles. */
-export function heldBy<T>(clock: Clock, work: Promise<T>): Promise<T> {
+export function keepAliveDuring<T>(clock: Clock, work: Promise<T>): Promise<T> {
   const timer = clock.at(clock.coarseNow() + DAY_MS, () => {});
   return work.finally(() => timer.cancel());
 }

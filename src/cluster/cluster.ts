@@ -8,7 +8,7 @@ import type { LeaveRequest, LockNode, Vote } from "../node/lock-node.ts";
 import type {
   Adoption,
   AttemptRequest,
-  AttemptWay,
+  AttemptOptions,
   Denial,
   DetachedLock,
   Grant,
@@ -57,11 +57,11 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     return this.#speakers;
   }
 
-  attempt(request: AttemptRequest, way?: AttemptWay): Promise<Grant | Denial> {
+  attempt(request: AttemptRequest, options?: AttemptOptions): Promise<Grant | Denial> {
     const slot = this.slotOf(request.nodeKeys);
     return slot.isOpen
-      ? slot.protocol.attempt(request, way)
-      : this.#met(slot).then(() => slot.protocol.attempt(request, way));
+      ? slot.protocol.attempt(request, options)
+      : this.#met(slot).then(() => slot.protocol.attempt(request, options));
   }
 
   async adopt(lock: DetachedLock, ttlMs: number, minValidityMs: number): Promise<Adoption> {
@@ -111,7 +111,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     this.#topology.masters.forEach(this.#listenAt);
   }
 
-  deafen(): void {
+  stopListening(): void {
     this.#listenAt = undefined;
     for (const link of this.#topology.servers) link.stopListening();
   }
@@ -195,7 +195,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     this.#isClosed = true;
     this.#cleaning?.cancel();
     this.#unused.close();
-    this.deafen();
+    this.stopListening();
     this.#changed();
     await Promise.all([...this.#slots.values()].map((slot) => slot.close()));
     await this.#topology.close();

@@ -251,9 +251,9 @@ export abstract class GuardedNode {
   }
 
   async #replicated(requests: Requests, votes: readonly Vote[], session: number): Promise<readonly Vote[]> {
-    const fault = await this.replicaFault(session, requests.some(codec.givesLock));
+    const fault = await this.replicaFault(session, requests.some(codec.acquires));
     // G10: extensions still count after a replica has left.
-    const affected = requests.map(fault === REPLICA_LEFT ? codec.givesLock : codec.mustOutlive);
+    const affected = requests.map(fault === REPLICA_LEFT ? codec.acquires : codec.mustOutlive);
     return votes.map((vote, index) => (fault && affected[index] ? withoutGrant(vote, fault) : vote));
   }
 

@@ -1,4 +1,7 @@
-/** For thousands of leases: extensions that are due together share one timer, and plain ones one request (K3). */
+/**
+ * Schedules automatic extensions, for thousands of leases. A beat is one timer for all extensions that are due within a few ms. Those that
+ * can be batched also share one request (K3).
+ */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { LOCKS_PER_CALL_MAX } from "../node/wire/commands.ts";
 import type { LockProtocol } from "../protocol/contract.ts";
@@ -59,16 +62,16 @@ export class Beats {
     for (const each of extenders) {
       if (each === undefined) continue;
       this.remove(each);
-      if (isSupported && this.#isPlain(each)) together.push(each);
+      if (isSupported && this.#isBatchable(each)) together.push(each);
       else alone.push(each);
     }
     while (together.length > 1) this.#extendTogether(together.splice(0, LOCKS_PER_CALL_MAX));
     for (const each of [...together, ...alone]) each.extendAlone();
   }
 
-  #isPlain({ control: { extension, lock, terms }, ttlMs }: Extender): boolean {
+  #isBatchable({ control: { extension, lock, terms }, ttlMs }: Extender): boolean {
     const hasLimit = terms.call.maxHoldMs < Infinity || terms.call.lockDelayMs > 0;
-    return lock.isPlain && ttlMs === this.#usualTtlMs && !hasLimit && extension === undefined;
+    return lock.isBatchable && ttlMs === this.#usualTtlMs && !hasLimit && extension === undefined;
   }
 
   #extendTogether(extenders: readonly Extender[]): void {
@@ -77,11 +80,11 @@ export class Beats {
     // Starts after all are marked, since user code may run then and extend or release one of them.
     const inFlight = Promise.resolve().then(() => this.#protocol.extendTogether?.(due, this.#usualTtlMs));
     for (const each of extenders) each.control.extension = inFlight;
-    void inFlight.then(() => extenders.forEach((each) => afterCommonExtension(each, beganAt)));
+    void inFlight.then(() => extenders.forEach((each) => afterBatchedExtension(each, beganAt)));
   }
 }
 
-function afterCommonExtension(extender: Extender, beganAt: Instant): void {
+function afterBatchedExtension(extender: Extender, beganAt: Instant): void {
   const { grant, isOpen, lock } = extender.control;
   extender.control.extension = undefined;
   if (!isOpen) return;

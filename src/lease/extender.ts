@@ -38,7 +38,7 @@ export class Extender {
     this.#home.checkTtl(ttlMs);
     const { kind, tally } = await this.#renew(ttlMs);
     if (kind !== "renewed") {
-      control.refuseEnded();
+      control.throwIfEnded();
       const what = `extension of ${quoted(control.lease.keys)} not confirmed`;
       throw new QuorumUnreachableError(what, this.#home.quorum, reportsOfTally(tally, control.lock.nodeKeys));
     }
@@ -70,7 +70,7 @@ export class Extender {
       return this.extendBy().then(() => "extended");
     const finding = await lease.verify();
     if (finding === "lost" && lease.isHeld()) this.control.lose("gone");
-    this.control.refuseEnded();
+    this.control.throwIfEnded();
     if (finding !== "unknown") return "verified";
     throw new QuorumUnreachableError(`${quoted(lease.keys)} not verified`, this.#home.quorum, []);
   }

@@ -59,7 +59,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   }
 
   /** Throws if the lease is lost or released. */
-  refuseEnded(): void {
+  throwIfEnded(): void {
     const loss = this.loss();
     if (loss !== undefined) throw loss;
     if (this.isReleased) throw new LeaseLostError(this.lease, "released");
@@ -86,7 +86,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
   release(work: Work): Promise<ReleaseReport> {
     if (this.#report !== undefined) return this.#report;
     this.isReleased = true;
-    this.#report = this.#giveBack(work);
+    this.#report = this.#endAndRelease(work);
     this.#stopNestedBodies();
     return this.#report;
   }
@@ -95,7 +95,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     const { extender, terms } = this;
     extender.stop();
     while (this.extension !== undefined) await this.extension; // H1
-    this.refuseEnded();
+    this.throwIfEnded();
     this.onYield?.("release");
     this.end();
     this.lock.end("detached");
@@ -129,7 +129,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     const { keys, fence } = this.lease;
     this.#extender?.stop();
     // K9: a hung holder would otherwise block the key for the rest of the ttl.
-    if (cause === "max-hold") this.atExpiry(() => void (this.#report ??= this.#giveBack("undone")));
+    if (cause === "max-hold") this.atExpiry(() => void (this.#report ??= this.#endAndRelease("undone")));
     this.terms.home.events.emit(() => ({ type: "lost", keys, fence, cause, marginMs: this.remainingMs() }));
   }
 
@@ -143,7 +143,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     if (this.nestedBodies?.count) this.abortSignal(new LeaseLostError(this.lease, "released"));
   }
 
-  #giveBack(work: Work): Promise<ReleaseReport> {
+  #endAndRelease(work: Work): Promise<ReleaseReport> {
     const { terms, validUntil } = this;
     const { clock, events } = terms.home;
     this.onYield?.("release");
@@ -154,7 +154,7 @@ export class LeaseControl extends LeaseState<LeaseLostError> {
     this.end();
     this.#extender?.stop();
     terms.home.unlist(terms);
-    const reply = terms.home.giveBack(terms, this, work);
+    const reply = terms.home.releaseLock(terms, this, work);
     const given = hasExpired ? reply.then(asExpired) : reply;
     this.#onRelease?.(given);
     if (beganAt !== undefined)

@@ -119,7 +119,7 @@ export class Lease implements AsyncDisposable {
    */
   assertHeld(minMs = 0): void {
     if (!(minMs >= 0)) throw new OptionRangeError("minMs", "be a number of at least 0", minMs);
-    this.#control.refuseEnded();
+    this.#control.throwIfEnded();
     const remainingMs = this.remainingMs();
     if (remainingMs <= 0) throw new LeaseLostError(this, "expired");
     if (remainingMs >= minMs) return;

@@ -19,12 +19,13 @@ export type Work = "done" | "undone" | "unused";
 /** The call that acquired a lease, and its locker. */
 export interface LeaseTerms {
   readonly call: LeaseRequest;
-  readonly home: LeaseHome<this>;
+  /** `holdfast chaos` reads `home.clock` in programs with another version of this package, so these names must stay. */
+  readonly home: LeaseServices<this>;
   /** K5: set before the release by a caller that does not wait for its confirmation. */
   onReleaseWritten?: (() => void) | undefined;
 }
 
-export interface LeaseHome<Call> {
+export interface LeaseServices<Call> {
   readonly clock: Clock;
   readonly events: Events;
   readonly beats: Beats;
@@ -32,7 +33,7 @@ export interface LeaseHome<Call> {
   readonly queue: { waitingFor(call: Call): number; share(call: Call): void; leave(call: Call): void };
   checkTtl(ttlMs: number): void;
   /** Never rejects. */
-  giveBack(call: Call, control: LeaseControl, work: Work): Promise<ReleaseReport>;
+  releaseLock(call: Call, control: LeaseControl, work: Work): Promise<ReleaseReport>;
   /** Removes the lease from `locker.leases()`; idempotent. */
   unlist(call: Call): void;
 }

@@ -36,22 +36,25 @@ type Voting = Pick<
   "protocol" | "releaseLimit" | "noticeSources" | "quorum" | "fleet" | "nodeTime"
 >;
 
-export interface Deciders extends Voting {
+/** The nodes of a shard, and the protocol that asks them. */
+export interface Backend extends Voting {
   readonly fleet: Fleet;
   readonly nodeTime?: NodeTime;
   /** The nodes that decide about a key: in a cluster, the master of its slot. */
-  readonly homeOf: (nodeKey: string) => Promise<Fleet>;
+  readonly fleetOf: (nodeKey: string) => Promise<Fleet>;
   /** For `doctor`: a grant of this protocol is the vote of one node, not a lock. */
   readonly protocolThrough: (node: LockNode) => LockProtocol;
   /** A key prefix that leads to this node: a hash tag in a cluster, otherwise empty. */
   readonly tagFor: (node: LockNode) => string;
 }
 
-export function decidersOf(shard: ShardSettings, context: ShardContext): Deciders {
-  return context.settings.mode === "cluster" ? clusterOf(shard.nodes, context) : votersOf(shard, context);
+export function createBackend(shard: ShardSettings, context: ShardContext): Backend {
+  return context.settings.mode === "cluster"
+    ? createClusterBackend(shard.nodes, context)
+    : createVotingBackend(shard, context);
 }
 
-function votersOf({ name: shardName, nodes }: ShardSettings, context: ShardContext): Deciders {
+function createVotingBackend({ name: shardName, nodes }: ShardSettings, context: ShardContext): Backend {
   const { settings: rules, clock, entropy } = context;
   const nodeTime = createNodeTime(nodes.length, context);
   const proposals = new Proposals(leadMs(rules.clockWindowMs));
@@ -76,13 +79,13 @@ function votersOf({ name: shardName, nodes }: ShardSettings, context: ShardConte
     noticeSources,
     quorum: voters.quorum,
     nodeTime,
-    homeOf: () => Promise.resolve(fleet),
+    fleetOf: () => Promise.resolve(fleet),
     protocolThrough: (node) => protocolOf(new Single(node, clock)),
     tagFor: () => "",
   };
 }
 
-function clusterOf(seeds: readonly NodeInput[], context: ShardContext): Deciders {
+function createClusterBackend(seeds: readonly NodeInput[], context: ShardContext): Backend {
   const { settings } = context;
   const { mandateMs = 0 } = settings;
   const fleet = fleetTermsOf(context, 1);
@@ -100,7 +103,7 @@ function clusterOf(seeds: readonly NodeInput[], context: ShardContext): Deciders
     releaseLimit: limits.releaseLimit,
     noticeSources: [cluster],
     quorum: 1,
-    homeOf: (nodeKey) => cluster.home(nodeKey),
+    fleetOf: (nodeKey) => cluster.home(nodeKey),
     protocolThrough: (node) => cluster.protocolThrough(node),
     tagFor: (node) => cluster.tagFor(node),
   };
@@ -118,7 +121,7 @@ function createFleet(
   context: ShardContext,
   nodeTime: NodeTime,
   proposals: Proposals,
-): Pick<Deciders, "fleet" | "noticeSources"> & { readonly links: readonly Link[] } {
+): Pick<Backend, "fleet" | "noticeSources"> & { readonly links: readonly Link[] } {
   const { settings, clock, background, events, memory } = context;
   if (settings.mode === "memory") {
     const onTime = (nowUs: number) => nodeTime.observe(0, nowUs, clock.coarseNow(), clock.coarseNow());
@@ -131,12 +134,12 @@ function createFleet(
   const lists = listTermsOf(nodes, settings, context.warn);
   const fleet = new RedisFleet(links, { ...terms, learnFloor, lists }, background, nodeTime, events);
   const noticeSources = links.map((link, index): NoticeSource => ({
-    knowsStay: true,
+    supportsStay: true,
     get isListening() {
       return link.isListening;
     },
     listen: (waiter, heard, ready) => link.listen(waiter, heard, ready),
-    deafen: () => link.stopListening(),
+    stopListening: () => link.stopListening(),
     ask: (request, reply) => fleet.nodes[index]?.ask(request, reply),
   }));
   return { fleet, links, noticeSources };

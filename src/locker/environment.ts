@@ -6,7 +6,7 @@ import { MachineClocks } from "../clock/machine-clocks.ts";
 import { systemEntropy } from "../clock/machine-time.ts";
 import type { ClockSource } from "../clock/system-clock.ts";
 import { SystemClock } from "../clock/system-clock.ts";
-import { heldBy, unrefed } from "../clock/unref.ts";
+import { keepAliveDuring, unrefed } from "../clock/unref.ts";
 import { Events, type Observer } from "../events.ts";
 import { sharedMemory } from "../node/memory/memory-fleet.ts";
 import type { Memory } from "../node/memory/memory-node.ts";
@@ -94,7 +94,7 @@ export function partsOf(options: LockerOptions, environment: Environment, closin
       // Programs often make their locker in the first request that needs one.
       shards: outside(() => new Shards(context)),
       kinds: (environment.callKinds ?? callKindsOf)(settings, clock),
-      awake: (work) => (background === undefined ? work : heldBy(clock, work)),
+      awake: (work) => (background === undefined ? work : keepAliveDuring(clock, work)),
       closeClocks,
     };
   } catch (error) {

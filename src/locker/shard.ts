@@ -4,14 +4,14 @@ import { Failures } from "../acquire/failures.ts";
 import type { Instant } from "../clock/clock.ts";
 import { Latch, within } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
-import { heldBy } from "../clock/unref.ts";
+import { keepAliveDuring } from "../clock/unref.ts";
 import { QuorumUnreachableError } from "../errors.ts";
 import { RedisFleet } from "../fleet/fleet.ts";
 import type { Fleet, FleetNodeState } from "../node/fleet.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
 import { reportsOfStates } from "../protocol/report.ts";
 import { doesRedisRun, printable, QUARANTINE_ADVICE } from "../text.ts";
-import { type Deciders, decidersOf, type ShardContext } from "./build.ts";
+import { type Backend, createBackend, type ShardContext } from "./build.ts";
 import { leasesAround } from "./using.ts";
 
 /** Login, loading, INFO and admission may each take one connect timeout. */
@@ -23,7 +23,7 @@ export class Shard {
   readonly fleet: Fleet;
   readonly acquirer: Acquirer;
   readonly failures: Failures;
-  readonly deciders: Deciders;
+  readonly backend: Backend;
   /** Every first connection has succeeded or failed. */
   isOpen = false;
   readonly #context: ShardContext;
@@ -35,14 +35,14 @@ export class Shard {
     this.name = name;
     this.#context = context;
     this.#contactMs = Math.max(nodeTimeoutMs, FIRST_CONTACT_STEPS * connectTimeoutMs);
-    this.deciders = decidersOf({ name, nodes }, context);
-    this.fleet = this.deciders.fleet;
+    this.backend = createBackend({ name, nodes }, context);
+    this.fleet = this.backend.fleet;
     this.acquirer = new Acquirer({
       ...context,
-      ...this.deciders,
+      ...this.backend,
       reconnected: (nodeKey, signal) => this.#reconnected(nodeKey, signal),
     });
-    this.failures = new Failures({ ...context, ...this.deciders, around: leasesAround });
+    this.failures = new Failures({ ...context, ...this.backend, enclosingLeases: leasesAround });
   }
 
   /** Waits for the first connections, even past a short deadline: no attempt is possible without them. */
@@ -66,7 +66,7 @@ export class Shard {
     const opened = this.fleet.opened();
     const contact = new Latch(clock, Infinity, [closing]);
     const patience = patiently(clock, this.#contactMs, () => contact.settle());
-    void (settings.unref ? heldBy(clock, opened) : opened).then(() => contact.settle());
+    void (settings.unref ? keepAliveDuring(clock, opened) : opened).then(() => contact.settle());
     await contact.settled;
     patience.cancel();
     if (this.fleet.misconfigured() === undefined) this.#checkStates();
@@ -76,9 +76,9 @@ export class Shard {
   /** A new connection gets as much time as the first one. */
   async #reconnected(nodeKey: string, signal: AbortSignal | undefined): Promise<boolean> {
     const { clock, closing } = this.#context;
-    // A slot that was never met has had its wait already.
-    const home = await within(clock, 0, this.deciders.homeOf(nodeKey));
-    const reconnection = home instanceof RedisFleet ? home.reconnection() : undefined;
+    // Does not wait for a hash slot that was never reached: its first attempt has done that.
+    const fleet = await within(clock, 0, this.backend.fleetOf(nodeKey));
+    const reconnection = fleet instanceof RedisFleet ? fleet.reconnection() : undefined;
     if (reconnection !== undefined) await within(clock, this.#contactMs, reconnection, [signal, closing]);
     return reconnection !== undefined;
   }
@@ -104,13 +104,13 @@ export class Shard {
     else if (clock.now() >= deadline) what = `the locker was not ready within ${timeoutMs} ms`;
     const cause = isGivenUp ? { cause: signal.reason as unknown } : undefined;
     const reports = reportsOfStates(this.fleet.state());
-    throw new QuorumUnreachableError(what, this.deciders.quorum, reports, cause);
+    throw new QuorumUnreachableError(what, this.backend.quorum, reports, cause);
   }
 
   /** Otherwise a wait for a free lock would have no visible cause. */
   #warnOfQuarantine(states: readonly FleetNodeState[]): void {
     const count = (wanted: FleetNodeState["state"]) => states.filter(({ state }) => state === wanted).length;
-    const { quorum } = this.deciders;
+    const { quorum } = this.backend;
     const [able, quarantined] = [count("admitted"), count("quarantined")];
     if (this.#context.settings.readOnly || able >= quorum || able + quarantined < quorum) return;
     const details = states.map(({ node, detail }) => printable(`${node} ${detail}`)).join(", ");

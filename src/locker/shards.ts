@@ -23,7 +23,7 @@ const CLAIM_AGAIN_MS = 100;
 export class Shards {
   readonly all: Shard[] = [];
   readonly #context: ShardContext;
-  readonly #homeOf: (nodeKeys: readonly string[]) => Shard | undefined;
+  readonly #shardOf: (nodeKeys: readonly string[]) => Shard | undefined;
 
   constructor(context: ShardContext) {
     this.#context = context;
@@ -34,11 +34,11 @@ export class Shards {
       for (const shard of this.all) void shard.close(context.closing);
       throw error;
     }
-    this.#homeOf = rendezvous(this.all);
+    this.#shardOf = rendezvous(this.all);
   }
 
   of(nodeKeys: readonly string[]): Shard {
-    return this.#homeOf(nodeKeys) ?? this.#refuseSpread(nodeKeys);
+    return this.#shardOf(nodeKeys) ?? this.#throwKeysSpanShards(nodeKeys);
   }
 
   /** Not async: an open shard costs no extra promise. May throw synchronously. */
@@ -72,23 +72,23 @@ export class Shards {
   }
 
   haveMade(lease: Lease): boolean {
-    return this.all.some(({ acquirer }) => acquirer.hasMade(lease));
+    return this.all.some(({ acquirer }) => acquirer.ownsLease(lease));
   }
 
   async opened(nodeKeys: readonly string[]): Promise<Shard> {
-    this.refuseClosed();
+    this.throwIfClosed();
     const shard = this.of(nodeKeys);
     await shard.opened();
-    this.refuseClosed();
+    this.throwIfClosed();
     return shard;
   }
 
   async inspect(key: string): Promise<Inspection> {
-    this.refuseClosed();
+    this.throwIfClosed();
     const { clock, settings } = this.#context;
     const nodeKey = nodeKeyOf(key, settings);
-    const { quorum, homeOf } = (await this.opened([nodeKey])).deciders;
-    return inspectAll(key, nodeKey, await homeOf(nodeKey), quorum, settings.nodeTimeoutMs, clock);
+    const { quorum, fleetOf } = (await this.opened([nodeKey])).backend;
+    return inspectAll(key, nodeKey, await fleetOf(nodeKey), quorum, settings.nodeTimeoutMs, clock);
   }
 
   /** `held` and `gone` need a quorum. K8: a reply counts only until its lock would expire. */
@@ -99,8 +99,8 @@ export class Shards {
       throw new OptionRangeError("token", "have the keys and the holder of a lease", token);
     checkKeys(keys, settings.nodePrefixes);
     const { nodeKeys } = new LockKeys(keys, {}, settings);
-    const { quorum, homeOf } = (await this.opened(nodeKeys)).deciders;
-    const { nodes } = await homeOf(nodeKeys[0] ?? "");
+    const { quorum, fleetOf } = (await this.opened(nodeKeys)).backend;
+    const { nodes } = await fleetOf(nodeKeys[0] ?? "");
     const askedAt = clock.now();
     const heldUntil: Instant[] = [];
     let gone = 0;
@@ -117,7 +117,7 @@ export class Shards {
   }
 
   async init(resetsFences: boolean): Promise<readonly FleetNodeState[]> {
-    this.refuseClosed();
+    this.throwIfClosed();
     if (this.#context.settings.readOnly)
       throw new ConfigError("init needs a locker without the option readOnly");
     const states = await Promise.all(this.all.map(({ fleet }) => fleet.init(resetsFences)));
@@ -129,29 +129,29 @@ export class Shards {
   }
 
   async ready(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
-    this.refuseClosed();
+    this.throwIfClosed();
     const { clock, closing } = this.#context;
     const ready = this.all.map((shard) => shard.ready(timeoutMs, signal));
     await within(clock, Infinity, Promise.all(ready), [closing]);
-    this.refuseClosed();
+    this.throwIfClosed();
   }
 
-  refuseClosed(): void {
+  throwIfClosed(): void {
     if (this.#context.closing.aborted) throw new LockerClosedError();
   }
 
   /** Throws if the call must not start. */
   #shardFor(call: AcquireCall): Shard {
-    this.refuseClosed();
+    this.throwIfClosed();
     call.signal?.throwIfAborted();
     return this.of(call.nodeKeys);
   }
 
-  #refuseSpread(nodeKeys: readonly string[]): never {
-    const homes = nodeKeys.map((key) => this.#homeOf([key])?.name);
+  #throwKeysSpanShards(nodeKeys: readonly string[]): never {
+    const homes = nodeKeys.map((key) => this.#shardOf([key])?.name);
     const [home = ""] = homes;
-    const strayed = homes.findIndex((each) => each !== home);
-    const rule = `live on one shard (${shown(nodeKeys[0])} on ${home}, ${shown(nodeKeys[strayed])} on ${homes[strayed] ?? "none"}); a common {tag} in them keeps keys together`;
+    const other = homes.findIndex((each) => each !== home);
+    const rule = `live on one shard (${shown(nodeKeys[0])} on ${home}, ${shown(nodeKeys[other])} on ${homes[other] ?? "none"}); a common {tag} in them keeps keys together`;
     throw new OptionRangeError("keys", rule, nodeKeys.length);
   }
 

@@ -131,7 +131,7 @@ export function outerLeaseOf(
     if (within === undefined) return undefined;
     throw new OptionRangeError("within", `hold ${keys.map((key) => shown(key)).join(", ")}`, within.key);
   }
-  controlOf(outer).refuseEnded();
+  controlOf(outer).throwIfEnded();
   const { sharedKeys } = controlOf(outer).lock;
   const shared = nodeKeys.filter((key) => isShared(sharedKeys, key) && !isShared(call.sharedKeys, key));
   if (shared.length > 0) throw new UpgradeError(keys, namesOf(shared));

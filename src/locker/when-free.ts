@@ -70,15 +70,15 @@ export class FreeWaits {
   /** Resolves when the key is free, or at the deadline. Rejects like `Locker.whenFree`. */
   async wait(nodeKey: string, deadline: Instant, signal: AbortSignal | undefined): Promise<KeyState> {
     const { shards } = this.#parts;
-    shards.refuseClosed();
+    shards.throwIfClosed();
     const shard = shards.of([nodeKey]);
     if (!shard.isOpen) await shard.opened(deadline, signal);
     const { state } = await this.#join(shard, nodeKey, deadline, signal);
     if (state?.isFree === true) return state;
     signal?.throwIfAborted();
-    shards.refuseClosed();
+    shards.throwIfClosed();
     if (state?.isKnown === true) return state;
-    const { quorum } = shard.deciders;
+    const { quorum } = shard.backend;
     throw new QuorumUnreachableError("it is unknown whether the key is free", quorum, state?.nodes ?? []);
   }
 
@@ -113,7 +113,7 @@ export class FreeWaits {
     const { callers, subscription } = watch;
     try {
       while (callers.size > 0) {
-        subscription?.forget();
+        subscription?.beginAttempt();
         const present = [...callers]; // The reply may be outdated for callers that join later.
         const isQueued = subscription?.canJoin === true;
         const state = await this.#probe(watch);
@@ -135,8 +135,8 @@ export class FreeWaits {
   }
 
   async #probe({ shard, nodeKey, subscription }: Watch): Promise<KeyState> {
-    const { quorum, homeOf } = shard.deciders;
-    const { nodes } = await homeOf(nodeKey);
+    const { quorum, fleetOf } = shard.backend;
+    const { nodes } = await fleetOf(nodeKey);
     const { clock, entropy, settings } = this.#parts;
     const keys = [nodeKey];
     // A locker has one place per queue. If an acquire holds it, its notices reach this subscription too.

@@ -7,8 +7,8 @@ export interface NoticeSource {
   readonly isListening: boolean;
   /** `heard` gets each released key; `ready` is called on every (re)subscription. */
   listen(waiter: string, heard: (key: string) => void, ready: () => void): void;
-  deafen(waiter: string): void;
-  readonly knowsStay?: boolean;
+  stopListening(waiter: string): void;
+  readonly supportsStay?: boolean;
   ask(request: LeaveRequest | StayRequest, reply: (vote: Vote) => void): void;
 }
 

@@ -1,15 +1,15 @@
 import type { Instant } from "../clock/clock.ts";
 
-/** C8: back-pressure from the servers (redis/limit.ts). An operation enters before it reads the clock. */
+/** C8: back-pressure from the servers (redis/limit.ts). An operation takes a slot before it reads the clock. */
 export interface AttemptLimit {
   readonly hasRoom: boolean;
-  /** Enters at once, even without room. */
-  enter(): void;
-  /** Waits for a place, in order of arrival. */
-  entered(): Promise<void>;
-  /** Lets all that wait enter. */
+  /** Takes a slot at once, even if none is free. */
+  takeSlot(): void;
+  /** Waits for a free slot and takes it, in order of arrival. */
+  waitForSlot(): Promise<void>;
+  /** Gives every waiting operation a slot, even beyond the limit. */
   admitAll(): void;
-  leave(began: Instant): void;
+  freeSlot(began: Instant): void;
   /** `late`: by node, whether the operation arrived too late (N8). */
   narrow(began: Instant, late: readonly boolean[]): void;
 }

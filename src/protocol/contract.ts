@@ -10,7 +10,7 @@ export type { Adoption, AttemptRequest, DetachedLock, Grant, HeldLock, RefusalKi
 
 /** No method rejects. */
 export interface LockProtocol {
-  attempt(request: AttemptRequest, way?: AttemptWay): Promise<Grant | Denial>;
+  attempt(request: AttemptRequest, options?: AttemptOptions): Promise<Grant | Denial>;
   adopt(detached: DetachedLock, ttlMs: number, minValidityMs: number): Promise<Adoption>;
   /** Ends `from`, whether or not the new lock is granted. */
   handOver(from: HeldLock, request: AttemptRequest): Promise<HandOver>;
@@ -19,13 +19,13 @@ export interface LockProtocol {
 }
 
 /** How a waiting call asks. Read when the attempt starts, which the limit may delay (C8). */
-export interface AttemptWay {
+export interface AttemptOptions {
   /** C7: one node must grant before the others are asked. */
   readonly probeFirst?: boolean;
   /** C8: the call was notified and bypasses the limit, or its key would sit idle. */
-  readonly goesFirst?: boolean;
+  readonly bypassesLimit?: boolean;
   /** C3: how many attempts in a row got no reply in time. */
-  readonly silences?: number;
+  readonly timeoutsInARow?: number;
   /** The call gave up: the attempt is dropped, and never settles. */
   readonly hasEnded?: boolean;
   /** Q5: true if the call joins the nodes' queue instead of making an attempt. It calls `onJoined` then. */

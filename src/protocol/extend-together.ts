@@ -7,8 +7,8 @@ import { Tally } from "./tally.ts";
 
 /** A lock whose `extendedAt` has not moved afterwards must be extended alone. */
 export async function extendTogether(due: readonly VotedLock[], ttlMs: number): Promise<{ tally?: Tally }> {
-  // E2: every node has every plain lock, so all grants count.
-  const locks = due.filter((lock) => lock.isPlain && lock.state === "open");
+  // E2: every node has every batchable lock, so all grants count.
+  const locks = due.filter((lock) => lock.isBatchable && lock.state === "open");
   const [first] = locks;
   if (first === undefined) return {};
   const { clock, rules, voters } = first.context;

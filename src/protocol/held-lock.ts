@@ -89,7 +89,7 @@ export class VotedLock implements Extended {
   }
 
   /** K3: one exclusive key that all nodes have, so it can be extended together with others. */
-  get isPlain(): boolean {
+  get isBatchable(): boolean {
     return this.nodeKeys.length === 1 && this.sharedKeys === undefined && this.standings.isOnAllNodes;
   }
 

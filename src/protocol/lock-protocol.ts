@@ -6,7 +6,7 @@ import { adopt, type Adoption, type DetachedLock } from "./adopt.ts";
 import type { AttemptLimit } from "./attempt-limit.ts";
 import { attempt, type AttemptPlan, type AttemptRequest } from "./attempt.ts";
 import type { ClientContext, KernelContext } from "./context.ts";
-import type { AttemptWay, Denial, HandOver, LockProtocol } from "./contract.ts";
+import type { AttemptOptions, Denial, HandOver, LockProtocol } from "./contract.ts";
 import { denialOf, queuedDenial } from "./denial.ts";
 import { extendTogether } from "./extend-together.ts";
 import { handOver } from "./hand-over.ts";
@@ -16,7 +16,7 @@ import { isClockVote, isHeldVote } from "./report.ts";
 import { attemptTimeoutMs } from "./silence.ts";
 import type { Tally } from "./tally.ts";
 
-/** Repeats of a common extension that arrived too late (N8). Single extensions would be later still. */
+/** How often a batched extension is repeated if it arrived too late (N8). Extending each lock alone would take even longer. */
 const LATE_REPEATS = 8;
 
 export interface ProtocolContext extends ClientContext {
@@ -27,7 +27,7 @@ export interface ProtocolContext extends ClientContext {
 export class VotingProtocol implements LockProtocol {
   readonly #context: ProtocolContext & KernelContext;
   #queued: Denial | undefined;
-  readonly #leaveUnused = (): void => this.#context.attemptLimit.leave(-Infinity);
+  readonly #freeUnusedSlot = (): void => this.#context.attemptLimit.freeSlot(-Infinity);
 
   constructor(context: ProtocolContext) {
     const { clock, extensionLimit, rules, voters } = context;
@@ -36,23 +36,23 @@ export class VotingProtocol implements LockProtocol {
       release: (lock, beganAt, endsAt) => release(context, lock, beganAt, endsAt),
       readAll: (nodeKeys, onReply) => readAll(voters.nodes, nodeKeys, clock, rules.nodeTimeoutMs, onReply),
       async limitExtension(extend) {
-        if (extensionLimit.hasRoom) extensionLimit.enter();
-        else await extensionLimit.entered();
+        if (extensionLimit.hasRoom) extensionLimit.takeSlot();
+        else await extensionLimit.waitForSlot();
         const outcome = await extend();
         const { tally } = outcome;
         if (tally?.won === false) narrow(extensionLimit, tally);
-        extensionLimit.leave(tally?.t0 ?? -Infinity);
+        extensionLimit.freeSlot(tally?.t0 ?? -Infinity);
         return outcome;
       },
     };
   }
 
-  attempt(request: AttemptRequest, way?: AttemptWay): Promise<Grant | Denial> {
+  attempt(request: AttemptRequest, options?: AttemptOptions): Promise<Grant | Denial> {
     const { attemptLimit } = this.#context;
-    if (!attemptLimit.hasRoom && way?.goesFirst !== true)
-      return attemptLimit.entered().then(() => this.#start(request, way));
-    attemptLimit.enter();
-    return this.#start(request, way);
+    if (!attemptLimit.hasRoom && options?.bypassesLimit !== true)
+      return attemptLimit.waitForSlot().then(() => this.#start(request, options));
+    attemptLimit.takeSlot();
+    return this.#start(request, options);
   }
 
   adopt(detached: DetachedLock, ttlMs: number, minValidityMs: number): Promise<Adoption> {
@@ -60,7 +60,7 @@ export class VotingProtocol implements LockProtocol {
   }
 
   async handOver(from: HeldLock, request: AttemptRequest): Promise<HandOver> {
-    this.#context.attemptLimit.enter(); // C8: it never waits, or the key would sit idle.
+    this.#context.attemptLimit.takeSlot(); // C8: it never waits, or the key would sit idle.
     const plan = new Plan(this.#context, request);
     const handed = await handOver(from as VotedLock, request, plan);
     plan.end(handed.outcome);
@@ -79,19 +79,19 @@ export class VotingProtocol implements LockProtocol {
     };
   }
 
-  /** The call has its place in the limit. It makes no attempt if it has ended meanwhile, or starts in the nodes' queue (Q5). */
-  #start(request: AttemptRequest, way: AttemptWay | undefined): Promise<Grant | Denial> {
+  /** The call has its slot in the limit. It makes no attempt if it has ended meanwhile, or starts in the nodes' queue (Q5). */
+  #start(request: AttemptRequest, options: AttemptOptions | undefined): Promise<Grant | Denial> {
     const context = this.#context;
-    if (way?.hasEnded === true) {
+    if (options?.hasEnded === true) {
       // Not at once: the next call would start, and draining 100,000 ended calls in one turn would delay extensions.
-      context.clock.whenRead(this.#leaveUnused);
+      context.clock.whenRead(this.#freeUnusedSlot);
       return new Promise<never>(() => {});
     }
-    if (way?.startsInQueue?.(this.#leaveUnused) === true) {
+    if (options?.startsInQueue?.(this.#freeUnusedSlot) === true) {
       this.#queued ??= queuedDenial(context);
       return Promise.resolve(this.#queued);
     }
-    const plan = new Plan(context, request, way);
+    const plan = new Plan(context, request, options);
     return attempt(context, request, plan).then(plan.end);
   }
 }
@@ -111,14 +111,14 @@ class Plan implements AttemptPlan<Denial> {
   readonly #context: ProtocolContext;
   readonly #nodeKeys: readonly string[];
 
-  constructor(context: ProtocolContext, call: AttemptRequest, way?: AttemptWay) {
+  constructor(context: ProtocolContext, call: AttemptRequest, options?: AttemptOptions) {
     const { nodeTimeoutMs } = context.rules;
     const validMs = validityMs(call.ttlMs, context.rules);
-    this.probeFirst = way?.probeFirst === true;
+    this.probeFirst = options?.probeFirst === true;
     this.patienceMs = validMs - call.minValidityMs;
-    const longerMs = way?.silences ? attemptTimeoutMs(nodeTimeoutMs, way.silences) : 0;
+    const longerMs = options?.timeoutsInARow ? attemptTimeoutMs(nodeTimeoutMs, options.timeoutsInARow) : 0;
     this.timeoutMs = Math.max(Math.min(nodeTimeoutMs, validMs), Math.min(longerMs, this.patienceMs));
-    const place = way?.queuePlace?.();
+    const place = options?.queuePlace?.();
     this.waiter = place && {
       id: place.id,
       sinceUs: context.nodeTime.estimateUs(place.since),
@@ -135,7 +135,7 @@ class Plan implements AttemptPlan<Denial> {
   }
 
   readonly end = (outcome: Grant | Denial): Grant | Denial => {
-    this.#context.attemptLimit.leave(outcome.tally?.t0 ?? -Infinity);
+    this.#context.attemptLimit.freeSlot(outcome.tally?.t0 ?? -Infinity);
     if (outcome.kind === "granted" && this.waiter !== undefined) this.#leaveQueues(this.waiter, outcome);
     return outcome;
   };

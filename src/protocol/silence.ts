@@ -19,8 +19,8 @@ export function silenceEnds(heardAt: Instant | undefined = -Infinity, poll: Poll
 }
 
 /** Doubles with each attempt that got no reply at all: more requests would only slow a busy server down. */
-export function attemptTimeoutMs(nodeTimeoutMs: number, silences: number): number {
-  return nodeTimeoutMs * 2 ** Math.min(silences, DOUBLINGS_MAX);
+export function attemptTimeoutMs(nodeTimeoutMs: number, timeoutsInARow: number): number {
+  return nodeTimeoutMs * 2 ** Math.min(timeoutsInARow, DOUBLINGS_MAX);
 }
 
 export type RoundTrips = { roundTripMs(index: number): number | undefined };

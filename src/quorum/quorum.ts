@@ -51,7 +51,7 @@ class QuorumRound extends Round<NodePatience> {
   readonly onVote = (vote: Vote, index: number): void => {
     if (this.tally.asked[index] === true) this.patience.late.delete(index);
     if (this.hasEnded) return;
-    if (vote.kind === "refused" && isAboutTheAttempt(vote)) this.#contested++;
+    if (vote.kind === "refused" && isContention(vote)) this.#contested++;
     if (this.#contested > 0 && !this.tally.won) this.#shortenWait();
     if (this.tally.isClosed) this.end();
   };
@@ -95,7 +95,7 @@ class QuorumRound extends Round<NodePatience> {
 }
 
 /** A refusal because of the key or the proposal: the node may grant the next attempt. */
-export function isAboutTheAttempt(vote: Vote): boolean {
+export function isContention(vote: Vote): boolean {
   return vote.kind === "refused" && ["held", "stale", "clock"].includes(vote.reason);
 }
 

@@ -125,13 +125,13 @@ class Share {
     return this.#underWay < Math.min(MAX, ATTEMPTS_PER_MS * this.#roundTripMs());
   }
 
-  enter(): void {
+  takeSlot(): void {
     this.#underWay++;
     for (const window of this.#windows) window.underWay++;
   }
 
   /** Needs no timeout: each operation ahead ends within a node timeout. */
-  entered(): Promise<void> {
+  waitForSlot(): Promise<void> {
     for (const window of this.#windows) window.waiting.add(this);
     if (this.#watch === undefined) this.#watch = this.#watchForStall();
     return new Promise((resolve) => this.#queue.push(resolve));
@@ -142,7 +142,7 @@ class Share {
   }
 
   admitNext(): void {
-    this.enter();
+    this.takeSlot();
     this.#queue.shift()?.();
     for (const { waiting } of this.#windows) {
       waiting.delete(this);
@@ -150,7 +150,7 @@ class Share {
     }
   }
 
-  leave(began: Instant): void {
+  freeSlot(began: Instant): void {
     assert(this.#underWay-- > 0, "an attempt left that had not entered");
     for (const window of this.#windows) {
       window.underWay--;

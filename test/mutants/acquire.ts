@@ -132,8 +132,8 @@ export const ACQUIRE_MUTANTS: readonly Mutant[] = [
     name: "calls that want several keys are passed for ever",
     rule: "waiting",
     file: "src/acquire/local-queue.ts",
-    find: "all.length > 0 && ticket.losesChanceTo(all)",
-    replace: "all.length < 0 && ticket.losesChanceTo(all)",
+    find: "all.length > 0 && ticket.noteStarvedBy(all)",
+    replace: "all.length < 0 && ticket.noteStarvedBy(all)",
   },
   {
     name: "a call with its lock is overtaken",
@@ -146,8 +146,8 @@ export const ACQUIRE_MUTANTS: readonly Mutant[] = [
     name: "a lock is handed to a call that has just given up",
     rule: "X2",
     file: "src/acquire/local-queue.ts",
-    find: "!ticket.isInQueue || ticket.isDecided || ticket.isCalled",
-    replace: "!ticket.isInQueue || ticket.isCalled",
+    find: "!ticket.isInQueue || ticket.hasStoppedWaiting || ticket.isActive",
+    replace: "!ticket.isInQueue || ticket.isActive",
   },
   {
     name: "a lock that has to stay ends with its ttl",

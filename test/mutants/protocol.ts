@@ -6,7 +6,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "a call asks a busy node again and again, and never waits for its answer",
     rule: "C3",
     file: "src/protocol/silence.ts",
-    find: " * 2 ** Math.min(silences, DOUBLINGS_MAX)",
+    find: " * 2 ** Math.min(timeoutsInARow, DOUBLINGS_MAX)",
     replace: "",
   },
   {
@@ -84,7 +84,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     rule: "Q7",
     file: "src/protocol/extend.ts",
     find: "vote.waiting ?? 0",
-    replace: "lock.isPlain ? 0 : (vote.waiting ?? 0)",
+    replace: "lock.isBatchable ? 0 : (vote.waiting ?? 0)",
   },
   {
     name: "one of many leases whose lock is gone is put back",

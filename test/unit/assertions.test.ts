@@ -31,9 +31,9 @@ test("an assertion throws what is wrong, and only then", () => {
 
 test("an attempt that leaves without having entered would let too many in", () => {
   const limit = createShares(new VirtualClock()).attemptLimit;
-  limit.enter();
-  limit.leave(0);
-  expect(() => limit.leave(0)).toThrow("bug:");
+  limit.takeSlot();
+  limit.freeSlot(0);
+  expect(() => limit.freeSlot(0)).toThrow("bug:");
   expect(limit.hasRoom).toBe(true);
 });
 

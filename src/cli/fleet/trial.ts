@@ -235,13 +235,13 @@ class Trials implements AsyncDisposable {
 
   async #try(shard: Shard, tried: Tried): Promise<NodeHealth> {
     const { node, state } = tried;
-    const { deciders } = shard;
+    const { backend } = shard;
     if (this.#readsOnly(shard, tried.place) === true) {
       const votes =
         state.state === "unadmitted" ? this.#votesOnceAdmitted(shard) : state.state === "admitted";
       return { ...state, votes, isUntested: true };
     }
-    const key = this.#keyPrefix + deciders.tagFor(node) + machine.entropy.unique();
+    const key = this.#keyPrefix + backend.tagFor(node) + machine.entropy.unique();
     // An admitted server that refused a request stays `excluded` until one succeeds, so try it too.
     if (node.identity !== undefined && state.state !== "quarantined") return this.#vote(shard, tried, key);
     if (state.state !== "unadmitted" && state.state !== "quarantined") return { ...state, votes: false };
@@ -254,7 +254,7 @@ class Trials implements AsyncDisposable {
 
   /** Acquires and releases a lock. With a subscription, also queues a waiter to test the notice. */
   async #vote(shard: Shard, { node, state, subscriber }: Tried, key: string): Promise<NodeHealth> {
-    const protocol = shard.deciders.protocolThrough(node);
+    const protocol = shard.backend.protocolThrough(node);
     const isLongEnough = validityMs(TRIAL_TTL_MS, this.#settings) >= this.#settings.nodeTimeoutMs;
     const request: AttemptRequest = {
       nodeKeys: [key],
@@ -267,7 +267,7 @@ class Trials implements AsyncDisposable {
     let first = await protocol.attempt(request);
     // Retry with a longer timeout, as a real acquire does.
     if (first.kind === "denied" && first.isSilent === true)
-      first = await protocol.attempt(request, { silences: 2 });
+      first = await protocol.attempt(request, { timeoutsInARow: 2 });
     const tookMs = performance.now() - asked;
     if (first.kind === "denied") return denying(state, first.reports());
     if (subscriber?.isListening === true) {
@@ -300,13 +300,13 @@ class Trials implements AsyncDisposable {
   }
 
   /** Why a client could not admit the node or lock on it afterwards. */
-  async #obstacle({ deciders }: Shard, { place, node }: Tried, key: string): Promise<string | undefined> {
+  async #obstacle({ backend }: Shard, { place, node }: Tried, key: string): Promise<string | undefined> {
     const server = redisNodeOf(node);
     if (server === undefined) return undefined;
     const askedAt = this.#clock.now();
     const answer = await server.admit({ ...NEUTRAL_ADMISSION, incarnation: NO_INCARNATION });
     if (answer.kind === "faulted") return answer.detail;
-    deciders.nodeTime?.observe(place, answer.nowUs, askedAt, this.#clock.now());
+    backend.nodeTime?.observe(place, answer.nowUs, askedAt, this.#clock.now());
     // Like a vote, an inspection names the marker and a lock, which a sharded service refuses with CROSSSLOT.
     const snapshot = await new Promise<NodeSnapshot | Faulted>((resolve) => server.inspect([key], resolve));
     if ("kind" in snapshot) return snapshot.detail;
@@ -322,7 +322,7 @@ class Trials implements AsyncDisposable {
   }
 
   /** Rules C4 and G3: votes whose clocks disagree do not count together. */
-  #clockFault({ deciders: { nodeTime, quorum } }: Shard, place: number): string | undefined {
+  #clockFault({ backend: { nodeTime, quorum } }: Shard, place: number): string | undefined {
     const { clockWindowMs } = this.#settings;
     const now = this.#clock.now();
     if (clockWindowMs === 0 || nodeTime === undefined || nodeTime.known(now) < quorum) return undefined;

@@ -34,7 +34,7 @@ export async function lead<T>(
   checkBody("body", body);
   const { value, ttlMs, signal } = namedOptions(given, { value: true, signal: true, ttlMs: true });
   if (value !== undefined) checkOwner(value, "value");
-  shards.refuseClosed();
+  shards.throwIfClosed();
   const ends = [signal, closing];
   const options = { ttlMs, signal, owner: value, autoExtend: true, waitMs: Infinity };
   for (let lost = 0; !hasAborted(ends);) {

@@ -39,7 +39,7 @@ export function changesOf(
 ): AsyncIterable<Leader | undefined> {
   const { everyMs, signal } = watchTerms(options);
   nodeKeyOf(key, settings);
-  shards.refuseClosed();
+  shards.throwIfClosed();
   const ends = [signal, closing];
   const poll = async (): Promise<Leader | "unknown" | undefined> => {
     try {

@@ -242,8 +242,8 @@ export class Semaphore {
   async #freeSlots(): Promise<number[]> {
     const { settings, clock } = this.#parts;
     const nodeKeys = this.#nodeKeys(this.#slotKeys());
-    const { quorum, homeOf } = this.#shard.deciders;
-    const { nodes } = await homeOf(nodeKeys[0] ?? "");
+    const { quorum, fleetOf } = this.#shard.backend;
+    const { nodes } = await fleetOf(nodeKeys[0] ?? "");
     const snapshots: NodeSnapshot[] = [];
     await readAll(nodes, nodeKeys, clock, settings.nodeTimeoutMs, (answer) => {
       if (!("kind" in answer)) snapshots.push(answer);

@@ -120,9 +120,16 @@ export class WaitingCalls {
     const { acquire, clock } = this.#context;
     const bid = new AbortController();
     this.#bids.set(slot, bid);
-    const tell = (send: () => void): void => this.#emitInContextOfNextCall(send, wanted);
+    const inCallerContext = (send: () => void): void => this.#emitInContextOfNextCall(send, wanted);
     const { signal } = bid;
-    const call = { ...wanted, began: clock.coarseNow(), waitMs: Infinity, signal, retry: undefined, tell };
+    const call = {
+      ...wanted,
+      began: clock.coarseNow(),
+      waitMs: Infinity,
+      signal,
+      retry: undefined,
+      inCallerContext,
+    };
     const outcome = await acquire(call, slot);
     if (this.#bids.get(slot) === bid) this.#bids.delete(slot);
     const isQueueFull = "error" in outcome && outcome.error instanceof QueueFullError;

@@ -25,7 +25,7 @@ export function memoryFleet(
     ...memoryVoter(memory, onTime),
     isListening: true,
     listen: (waiter, heard, ready) => memory.listen(waiter, heard, ready),
-    deafen: (waiter) => memory.deafen(waiter),
+    stopListening: (waiter) => memory.deafen(waiter),
   };
   const states: readonly FleetNodeState[] = [
     { node: "memory", state: "admitted", detail: "in this thread of this process" },

@@ -66,8 +66,8 @@ export function admit(
   const leadUs = nowUs + terms.leadMs * 1_000;
   const marker =
     old !== undefined && isUnbroken(old, server, request, nowUs)
-      ? continued(old, request, nowUs, leadUs, evictedKeys)
-      : begun(old, request, nowUs, leadUs, evictedKeys);
+      ? continuedMarker(old, request, nowUs, leadUs, evictedKeys)
+      : newMarker(old, request, nowUs, leadUs, evictedKeys);
   return { kind: "admitted", nowUs, marker: { ...marker, replicationId, history } };
 }
 
@@ -94,7 +94,7 @@ export function isSameIncarnation(marker: Marker, server: ServerFacts): boolean 
 }
 
 /** A1. If the node's clock stepped, `since` is in the future or before `youngSinceUs` (G8), and is corrected. */
-function continued(
+function continuedMarker(
   old: Marker,
   { declared, youngSinceUs, staleAfterMs, resetsFloor, forgot }: AdmitRequest,
   nowUs: number,
@@ -125,7 +125,7 @@ export function isTurnDue({ ttlMs, earlierTtlMs, turnUs }: Marker, nowUs: number
 }
 
 /** A2 */
-function begun(
+function newMarker(
   old: Marker | undefined,
   { incarnation, declared, options, resetsFloor }: AdmitRequest,
   nowUs: number,

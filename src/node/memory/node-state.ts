@@ -62,7 +62,7 @@ export interface ForgetRequest {
 }
 
 /** An acquire or an exchange (X1). */
-type Bid = Omit<AcquireRequest, "op"> & { readonly from?: string };
+type AcquireOrExchange = Omit<AcquireRequest, "op"> & { readonly from?: string };
 
 /** A key, as a request for it sees it. */
 interface View {
@@ -115,7 +115,7 @@ export class NodeState {
 
   /** Drops expired entries, and the oldest records of free keys beyond `recordsMax`. */
   sweep(nowUs: number, recordsMax: number = Infinity): void {
-    const keys = this.#open([...this.#keys.keys()], nowUs);
+    const keys = this.#load([...this.#keys.keys()], nowUs);
     for (const { name, size } of keys) if (size === 0) this.#keys.delete(name);
     const marker = this.#marker;
     if (marker === undefined) return;
@@ -132,7 +132,7 @@ export class NodeState {
 
   /** `SET <key> <value> NX PX <ttl>`, as other libraries send it. */
   setIfAbsent(name: string, value: string, ttlMs: number, nowUs: number): void {
-    for (const key of this.#open([name], nowUs)) if (key.value === undefined) key.setValue(value, ttlMs);
+    for (const key of this.#load([name], nowUs)) if (key.value === undefined) key.setValue(value, ttlMs);
   }
 
   /** Whether lua/lone-release.lua would accept the release. */
@@ -146,7 +146,7 @@ export class NodeState {
   }
 
   /** As in Redis, reading an expired key deletes it, even if the clock goes back later. */
-  #open(names: readonly string[], nowUs: number): StoredKey[] {
+  #load(names: readonly string[], nowUs: number): StoredKey[] {
     return names.map((name) => {
       const key = this.#at(name, nowUs);
       this.#keys.set(name, key);
@@ -174,7 +174,7 @@ export class NodeState {
     const marker = this.#marker;
     if (marker === undefined || this.refuses === "everything") return 0;
     const risen = Math.max(marker.floor, Math.min(floor, nowUs));
-    const fences = this.#open(keys, nowUs)
+    const fences = this.#load(keys, nowUs)
       .map((key) => key.forgetSpent(risen))
       .filter((fence) => fence > 0);
     if (fences.some((fence) => fence > marker.floor)) this.#marker = { ...marker, floor: risen };
@@ -190,7 +190,7 @@ export class NodeState {
   }
 
   #decide(request: Request, terms: NodeTerms, nowUs: number): Outcome {
-    const keys = this.#open(request.keys, nowUs);
+    const keys = this.#load(request.keys, nowUs);
     if (request.op === "leave") {
       const notified = keys.map((key) => this.#leaveQueue(key, request.waiter));
       return doneOf(notified.includes(true));
@@ -206,7 +206,12 @@ export class NodeState {
   }
 
   /** `isInTime` is the result of N8. */
-  #acquire(request: Bid, keys: readonly StoredKey[], terms: NodeTerms, isInTime: boolean): Outcome {
+  #acquire(
+    request: AcquireOrExchange,
+    keys: readonly StoredKey[],
+    terms: NodeTerms,
+    isInTime: boolean,
+  ): Outcome {
     const { holder, proposal, ttlMs, waiter, shared, from } = request;
     assert(this.#marker !== undefined, "an admitted node has no marker");
     const views = keys.map((key) => this.#viewOf(key, request));
@@ -230,7 +235,7 @@ export class NodeState {
     return undefined;
   }
 
-  #viewOf(key: StoredKey, request: Bid): View {
+  #viewOf(key: StoredKey, request: AcquireOrExchange): View {
     const { holder, proposal, shared } = request;
     const present = key.state.holder; // N10
     if (!isShared(shared, key.name)) {
@@ -248,13 +253,18 @@ export class NodeState {
   }
 
   /** J5. A top-up counts as older than every waiting writer. */
-  #isBehindWriter({ queue }: StoredKey, { tauUs, isTopUp, waiter }: Bid): boolean {
+  #isBehindWriter({ queue }: StoredKey, { tauUs, isTopUp, waiter }: AcquireOrExchange): boolean {
     const sinceUs = waiter?.sinceUs ?? (isTopUp === true ? 0 : tauUs);
     return queue?.hasWriterBefore(sinceUs, waiter?.id, this.#notify) === true;
   }
 
   /** N6. The waiter joins only the queue of the held key (Q1). */
-  #held({ waiter, shared }: Bid, keys: readonly StoredKey[], key: StoredKey, fence: number): Refusal {
+  #held(
+    { waiter, shared }: AcquireOrExchange,
+    keys: readonly StoredKey[],
+    key: StoredKey,
+    fence: number,
+  ): Refusal {
     const { holder = "", remainingMs } = key.state;
     const refusal = { reason: "held", key: keys.indexOf(key), holder, remainingMs, fence } as const;
     if (waiter === undefined) return refusal;
@@ -282,7 +292,7 @@ export class NodeState {
 
   #release(request: ReleaseRequest, keys: readonly StoredKey[], terms: NodeTerms, nowUs: number): Outcome {
     const { holder, proposal, wakes, shared } = request;
-    const ownKeys = keys.filter((key) => key.isOf(holder, isShared(shared, key.name)));
+    const ownKeys = keys.filter((key) => key.belongsTo(holder, isShared(shared, key.name)));
     if (ownKeys.length > 0 && this.refuses === "everything") return UNWRITTEN;
     let woke = false;
     for (const key of ownKeys) {

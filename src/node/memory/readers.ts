@@ -17,7 +17,7 @@ export function isHeldBy(
 
 /** J4: beyond this number of released readers, the older half is replaced by a higher bound. */
 export const RELEASED_MAX = 1_000;
-/** J4: a bound of twice this age is raised to this age, which frees the names below it. */
+/** J4: once `bound` is 20 s old, it is raised to 10 s ago, and the tombstones of readers below it are dropped. */
 export const RELEASED_KEPT_US = 10_000_000;
 
 export class Readers {
@@ -82,7 +82,7 @@ export class Readers {
   }
 
   /** In the order of a Redis sorted set. */
-  living(nowMs: number): readonly { readonly holder: string; readonly remainingMs: number }[] {
+  unexpired(nowMs: number): readonly { readonly holder: string; readonly remainingMs: number }[] {
     return [...this.#ends]
       .filter(([, endMs]) => endMs >= nowMs)
       .sort(([one, first], [other, second]) => first - second || (one < other ? -1 : 1))

@@ -11,7 +11,7 @@ export interface KeptTerms {
   readonly lingerMs: number;
 }
 
-type Bid = Pick<AcquireRequest, "holder" | "proposal" | "ttlMs">;
+type NewLock = Pick<AcquireRequest, "holder" | "proposal" | "ttlMs">;
 
 interface Expiring<T> {
   readonly value: T;
@@ -32,17 +32,17 @@ export class StoredKey {
     this.name = name;
     this.#nowUs = nowUs;
     if (earlier === undefined) return;
-    this.#lock = this.#living(earlier.#lock);
-    this.#record = this.#living(earlier.#record);
-    this.#readers = this.#living(earlier.#readers);
-    this.#queue = this.#living(earlier.#queue);
+    this.#lock = this.#unexpired(earlier.#lock);
+    this.#record = this.#unexpired(earlier.#record);
+    this.#readers = this.#unexpired(earlier.#readers);
+    this.#queue = this.#unexpired(earlier.#queue);
   }
 
   get #nowMs(): number {
     return Math.floor(this.#nowUs / 1_000);
   }
 
-  #living<T>(entry: Expiring<T> | undefined): Expiring<T> | undefined {
+  #unexpired<T>(entry: Expiring<T> | undefined): Expiring<T> | undefined {
     return entry !== undefined && entry.expiresMs >= this.#nowMs ? entry : undefined;
   }
 
@@ -73,7 +73,7 @@ export class StoredKey {
   get snapshot(): NodeSnapshot["keys"][number] {
     const { state, fence } = this;
     if (state.holder !== READERS) return { ...state, fence };
-    return { ...state, fence, readers: this.readers?.living(this.#nowMs) ?? [] };
+    return { ...state, fence, readers: this.readers?.unexpired(this.#nowMs) ?? [] };
   }
 
   get fence(): number {
@@ -114,7 +114,7 @@ export class StoredKey {
   }
 
   /** Includes a lock that has ended. */
-  isOf(holder: string, isShared: boolean): boolean {
+  belongsTo(holder: string, isShared: boolean): boolean {
     if (this.value !== READERS) return this.value === holder;
     return isShared && this.readers?.has(holder) === true;
   }
@@ -125,7 +125,7 @@ export class StoredKey {
   }
 
   /** N9 */
-  grant({ holder, proposal, ttlMs }: Bid, { fenceTtlMs, lingerMs }: KeptTerms): void {
+  grant({ holder, proposal, ttlMs }: NewLock, { fenceTtlMs, lingerMs }: KeptTerms): void {
     const untilMs = this.#nowMs + ttlMs;
     const record = { fence: proposal, lock: { holder, untilMs } };
     this.#record = { value: record, expiresMs: untilMs + fenceTtlMs };
@@ -133,7 +133,7 @@ export class StoredKey {
   }
 
   /** J3 */
-  addReader({ holder, proposal, ttlMs }: Bid, terms: KeptTerms): void {
+  addReader({ holder, proposal, ttlMs }: NewLock, terms: KeptTerms): void {
     const readers = this.#readersWith(this.boundOfReaders);
     readers.forgetEnded(this.#nowMs - terms.lingerMs);
     readers.keep(holder, this.#nowMs + ttlMs);

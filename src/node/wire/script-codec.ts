@@ -38,7 +38,7 @@ export function mustOutlive({ letter }: EncodedRequest): boolean {
   return letter === LETTER.acquire || letter.startsWith(LETTER.extend);
 }
 
-export function givesLock({ letter }: EncodedRequest): boolean {
+export function acquires({ letter }: EncodedRequest): boolean {
   return letter === LETTER.acquire;
 }
 
@@ -68,7 +68,7 @@ function encode(request: Request, usualTtlMs: number): EncodedRequest {
   const encoded = new EncodedRequest();
   encoded.letter = LETTER[request.op === "exchange" ? "acquire" : request.op];
   const ttlMs = "ttlMs" in request && request.ttlMs !== usualTtlMs ? request.ttlMs : "";
-  const fields = request.op === "acquire" ? bidOf(request, ttlMs) : fieldsOf(request, ttlMs);
+  const fields = request.op === "acquire" ? acquireFieldsOf(request, ttlMs) : fieldsOf(request, ttlMs);
   let count = fields.length;
   while (count > 1 && fields[count - 1] === "") count--;
   for (let index = 0; index < count; index++) encoded.fields += bulk(fields[index] ?? "");
@@ -98,7 +98,7 @@ function encodeKeys(encoded: EncodedRequest, keys: readonly string[], shared: Sh
 type Field = string | number;
 
 /** The parameters of acquire.lua. An empty field has its default; trailing ones are not sent. */
-function bidOf({ holder, proposal, waiter, isTopUp }: AcquireRequest, ttlMs: Field): Field[] {
+function acquireFieldsOf({ holder, proposal, waiter, isTopUp }: AcquireRequest, ttlMs: Field): Field[] {
   // J5: a top-up counts as older than every waiting writer.
   const sinceUs = waiter?.sinceUs ?? (isTopUp === true ? 0 : "");
   return [holder, proposal, waiter?.id ?? "", sinceUs, ttlMs, waiter?.leavesOthers === true ? 1 : ""];

@@ -1,7 +1,7 @@
 /** The result of a single try: acquired, held or unknown. */
 import { describe, expect, test } from "vitest";
 
-import { holderIn, mayChange, meaningOf } from "../../../src/acquire/failures.ts";
+import { holderIn, dependsOnLateVotes, meaningOf } from "../../../src/acquire/failures.ts";
 import type { NodeReport } from "../../../src/errors.ts";
 import type { RefusalKind } from "../../../src/protocol/contract.ts";
 
@@ -73,6 +73,6 @@ describe("what a denial by two of three nodes means for the key", () => {
     ["slow", "gg-", "unknown", false, "the same"],
   ])("%s, %s: %s, may change: %s, %s", (why, picture, meaning, changes) => {
     expect(meaningOf({ why }, answersOf(picture), 2)).toBe(meaning);
-    expect(mayChange({ why }, answersOf(picture), 2)).toBe(changes);
+    expect(dependsOnLateVotes({ why }, answersOf(picture), 2)).toBe(changes);
   });
 });

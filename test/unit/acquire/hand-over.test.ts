@@ -166,7 +166,7 @@ describe("a lock is handed on", () => {
     const here = setUp(["k"], ["k"]);
     here.holder.handOvers = handOvers;
     here.clock.skip(heldMs);
-    await here.handOver.giveBack(here.holder, here.lock.held);
+    await here.handOver.releaseOrHandOver(here.holder, here.lock.held);
     expect(here.lock.asked).toEqual([asked]);
     await here.clock.advance(0);
     expect(here.turns).toEqual([asked === "release" ? "first" : "handed"]);
@@ -180,14 +180,14 @@ describe("a lock is handed on", () => {
     ["the second one wants the same keys, the first one fewer", ["a", "b"], [["a"], ["a", "b"]], "release"],
   ])("where %s: %s %j %s", async (_, keys, others, asked) => {
     const here = setUp(keys, ...others);
-    await here.handOver.giveBack(here.holder, here.lock.held);
+    await here.handOver.releaseOrHandOver(here.holder, here.lock.held);
     expect(here.lock.asked).toEqual([asked]);
   });
 
   test("not in a locker that closes: those who wait are to give up", async () => {
     const here = setUp(["k"], ["k"]);
     here.closing.abort();
-    await here.handOver.giveBack(here.holder, here.lock.held);
+    await here.handOver.releaseOrHandOver(here.holder, here.lock.held);
     expect(here.lock.asked).toEqual(["release"]);
   });
 });
@@ -198,7 +198,7 @@ describe("a call that is handed the lock", () => {
     const since = clock.now();
     holder.handOvers = 4;
     clock.skip(30);
-    const report = await handOver.giveBack(holder, lock.held);
+    const report = await handOver.releaseOrHandOver(holder, lock.held);
     await clock.advance(0);
     expect(turns).toEqual(["handed"]);
     expect(report).toBe(HANDED);
@@ -210,13 +210,13 @@ describe("a call that is handed the lock", () => {
 
   test("is asked for as it asks for itself", async () => {
     const here = setUp(["a", "b"], ["b", "a"]);
-    await here.handOver.giveBack(here.holder, here.lock.held);
+    await here.handOver.releaseOrHandOver(here.holder, here.lock.held);
     expect(here.lock.request).toMatchObject({ nodeKeys: ["b", "a"], owner: "test", ttlMs: 10_000 });
   });
 
   test("is the longest waiting", async () => {
     const here = setUp(["k"], ["k"], ["k"]);
-    await here.handOver.giveBack(here.holder, here.lock.held);
+    await here.handOver.releaseOrHandOver(here.holder, here.lock.held);
     await here.clock.advance(0);
     expect(here.turns).toEqual(["handed", undefined]);
   });
@@ -228,7 +228,7 @@ describe("a hand-over that the nodes deny", () => {
     here.lock.answer = () => Promise.resolve(here.lock.denied());
     const noted: (readonly string[])[] = [];
     here.pace.noteFailure = (nodeKeys) => noted.push(nodeKeys);
-    const report = await here.handOver.giveBack(here.holder, here.lock.held);
+    const report = await here.handOver.releaseOrHandOver(here.holder, here.lock.held);
     await here.clock.advance(0);
     expect([report, here.turns, here.next.grant]).toEqual([RELEASED, ["first"], undefined]);
     expect(noted).toEqual([["k"]]);
@@ -242,7 +242,7 @@ test("a grant for a call that gave up is released before the next one is called"
   let answer: () => void = () => {};
   const asked = new Promise<void>((resolve) => (answer = resolve));
   lock.answer = () => asked.then(() => lock.granted());
-  const given = handOver.giveBack(holder, lock.held);
+  const given = handOver.releaseOrHandOver(holder, lock.held);
   giveUps[0]?.abort();
   await clock.advance(0);
   expect([next.isInQueue, turns]).toEqual([false, [undefined, undefined]]);
@@ -267,7 +267,7 @@ test("a grant that races with an abort is handed out or released, at every step"
       await microtasks(steps);
       return lock.granted();
     };
-    await handOver.giveBack(holder, lock.held);
+    await handOver.releaseOrHandOver(holder, lock.held);
     await clock.advance(0);
     const end = `${turns[0] ?? "gave up"}, lock ${lock.next().asked.join()}`;
     expect(["handed, lock ", "gave up, lock release"], `after ${steps} steps`).toContain(end);
@@ -292,7 +292,7 @@ describe("of the locks that are given back at once (K5)", () => {
       lock.release = (_beganAt?: number, endsAt?: number) =>
         new Promise((answer) => asked.push({ answer, endsAt }));
       queue.join(holder);
-      void handOver.giveBack(holder, lock.held).then((report) => reports.push(report));
+      void handOver.releaseOrHandOver(holder, lock.held).then((report) => reports.push(report));
     }
     const answer = async (from: number, to: number, report: ReleaseReport): Promise<void> => {
       for (const each of asked.slice(from, to)) each.answer(report);
@@ -344,7 +344,7 @@ describe("holding back after a release that notified another process (Q6)", () =
       lock.hasNotifiedWaiter = hasNotifiedWaiter;
       return RELEASED;
     };
-    await handOver.giveBack(holder, lock.held);
+    await handOver.releaseOrHandOver(holder, lock.held);
     expect(pace.holdBackMs(["k"])).toBe(delayMs);
   });
 });
@@ -354,7 +354,7 @@ test("the next call gets its turn only after the nodes have replied to the relea
   holder.handOvers = HAND_OVERS_MAX;
   let answer: (report: ReleaseReport) => void = () => {};
   lock.release = () => new Promise((resolve) => (answer = resolve));
-  const given = handOver.giveBack(holder, lock.held);
+  const given = handOver.releaseOrHandOver(holder, lock.held);
   await clock.advance(10);
   expect([turns, holder.isInQueue, settled]).toEqual([[undefined], true, []]);
   answer(RELEASED);

@@ -32,7 +32,7 @@ class Call extends Ticket {
   }
 
   hand(): boolean {
-    return this.#queue.hand(this);
+    return this.#queue.handLockTo(this);
   }
 
   hold(): void {
@@ -40,7 +40,7 @@ class Call extends Ticket {
   }
 
   stuck(keys: readonly string[]): void {
-    this.#queue.noteStuck(this, keys);
+    this.#queue.noteBlocked(this, keys);
   }
 
   leave(): void {
@@ -55,7 +55,7 @@ function setUp() {
   /** Joins and gets its lock. */
   const hold = (...keys: string[]): Call => {
     const call = join(...keys);
-    expect(call.isCalled).toBe(true);
+    expect(call.isActive).toBe(true);
     call.hold();
     return call;
   };
@@ -67,14 +67,14 @@ describe("readers", () => {
     const { queue, join } = setUp();
     const read = (...keys: string[]) => new Call(queue, keys, keys);
     const first = [read("a"), read("a"), read("a", "b")];
-    expect(first.map(({ isCalled }) => isCalled)).toEqual([true, true, true]);
+    expect(first.map(({ isActive }) => isActive)).toEqual([true, true, true]);
     const writer = join("a");
     const later = [read("a"), read("a")];
-    expect([writer, ...later].map(({ isCalled }) => isCalled)).toEqual([false, false, false]);
+    expect([writer, ...later].map(({ isActive }) => isActive)).toEqual([false, false, false]);
     for (const each of first) each.leave();
-    expect([writer, ...later].map(({ isCalled }) => isCalled)).toEqual([true, false, false]);
+    expect([writer, ...later].map(({ isActive }) => isActive)).toEqual([true, false, false]);
     writer.leave();
-    expect(later.map(({ isCalled }) => isCalled)).toEqual([true, true]);
+    expect(later.map(({ isActive }) => isActive)).toEqual([true, true]);
   });
 });
 
@@ -83,16 +83,16 @@ describe("overtaking a blocked call", () => {
     const { queue, join, hold } = setUp();
     const b = hold("b");
     const ab = join(...both);
-    expect(ab.isCalled).toBe(false);
+    expect(ab.isActive).toBe(false);
     const a = join("a");
-    expect(a.isCalled).toBe(true);
+    expect(a.isActive).toBe(true);
     a.hold();
-    expect(join("b").isCalled).toBe(false);
-    expect(join("a", "c").isCalled).toBe(false);
-    expect(join("c").isCalled).toBe(true); // Past the one before, which waits for `a`.
+    expect(join("b").isActive).toBe(false);
+    expect(join("a", "c").isActive).toBe(false);
+    expect(join("c").isActive).toBe(true); // Past the one before, which waits for `a`.
     a.leave();
     b.leave();
-    expect(ab.isCalled).toBe(true);
+    expect(ab.isActive).toBe(true);
     expect(queue.waiting).toBe(2);
   });
 
@@ -100,11 +100,11 @@ describe("overtaking a blocked call", () => {
     const { join } = setUp();
     const ab = join("a", "b");
     const [early, other] = [join("a"), join("b")];
-    expect([early.isCalled, other.isCalled]).toEqual([false, false]);
+    expect([early.isActive, other.isActive]).toEqual([false, false]);
     ab.stuck(["b"]);
-    expect([early.isCalled, other.isCalled]).toEqual([true, false]);
+    expect([early.isActive, other.isActive]).toEqual([true, false]);
     ab.stuck(["a"]); // By the one that went past.
-    expect(join("a").isCalled).toBe(false);
+    expect(join("a").isActive).toBe(false);
   });
 
   test("but not past one that has what it came for, nor one that may go", () => {
@@ -112,10 +112,10 @@ describe("overtaking a blocked call", () => {
     const ab = join("a", "b");
     ab.stuck(["b"]);
     ab.hold();
-    expect(join("a").isCalled).toBe(false);
+    expect(join("a").isActive).toBe(false);
     const cd = join("c", "d");
-    expect(cd.isCalled).toBe(true);
-    expect(join("c").isCalled).toBe(false);
+    expect(cd.isActive).toBe(true);
+    expect(join("c").isActive).toBe(false);
   });
 
   test("through chains: a call behind a waiting call is blocked too", () => {
@@ -123,12 +123,12 @@ describe("overtaking a blocked call", () => {
     const d = hold("d");
     const places = [join("c", "d"), join("b", "c"), join("a", "b")];
     // `cd` waits for `d`, so `bc` goes past it, and `ab` waits for `bc`.
-    expect(places.map(({ isCalled }) => isCalled)).toEqual([false, true, false]);
-    expect(join("a").isCalled).toBe(true);
+    expect(places.map(({ isActive }) => isActive)).toEqual([false, true, false]);
+    expect(join("a").isActive).toBe(true);
     d.leave();
-    expect(places[0]?.isCalled).toBe(false);
+    expect(places[0]?.isActive).toBe(false);
     places[1]?.leave();
-    expect(places[0]?.isCalled).toBe(true);
+    expect(places[0]?.isActive).toBe(true);
   });
 
   test("a lock is handed on past it", () => {
@@ -140,7 +140,7 @@ describe("overtaking a blocked call", () => {
     expect(first.after()).toBe(second);
     expect(second.hand()).toBe(true);
     first.leave();
-    expect([second.isCalled, ab.isCalled]).toEqual([true, false]);
+    expect([second.isActive, ab.isActive]).toEqual([true, false]);
   });
 });
 
@@ -154,11 +154,11 @@ describe("a call that was passed", () => {
     const later = join("a");
     b.leave(); // Only `a` is in its way now.
     const other = join("b");
-    expect([other.isCalled, a.after(), ab.isCalled]).toEqual([false, undefined, false]);
+    expect([other.isActive, a.after(), ab.isActive]).toEqual([false, undefined, false]);
     a.leave();
-    expect([ab.isCalled, later.isCalled, other.isCalled]).toEqual([true, false, false]);
+    expect([ab.isActive, later.isActive, other.isActive]).toEqual([true, false, false]);
     ab.leave();
-    expect([later.isCalled, other.isCalled]).toEqual([true, true]);
+    expect([later.isActive, other.isActive]).toEqual([true, true]);
     expect(clock.pending).toBe(0);
   });
 
@@ -170,11 +170,11 @@ describe("a call that was passed", () => {
     b.leave();
     const others = [join("b"), join("b")];
     await clock.advance(99);
-    expect(others.map(({ isCalled }) => isCalled)).toEqual([false, false]);
+    expect(others.map(({ isActive }) => isActive)).toEqual([false, false]);
     await clock.advance(1);
-    expect(others.map(({ isCalled }) => isCalled)).toEqual([true, false]);
+    expect(others.map(({ isActive }) => isActive)).toEqual([true, false]);
     others[0]?.leave(); // The same lease still blocks it, which is no further lost chance.
-    expect(others[1]?.isCalled).toBe(true);
+    expect(others[1]?.isActive).toBe(true);
     expect(clock.pending).toBe(0);
   });
 
@@ -199,7 +199,7 @@ describe("a call that was passed", () => {
     b.leave();
     const other = join("b");
     ab.leave();
-    expect(other.isCalled).toBe(true);
+    expect(other.isActive).toBe(true);
     for (const ticket of [a, other]) ticket.leave();
     expect([clock.pending, queue.waiting, queue.isIdle(["a", "b"])]).toEqual([0, 0, true]);
   });
@@ -323,7 +323,7 @@ describe("a broken invariant is a bug, and throws", () => {
     const queue = new LocalQueue<Ticket>(new VirtualClock());
     const ticket = new Ticket(["a"]);
     queue.join(ticket);
-    ticket.isCalled = false;
+    ticket.isActive = false;
     expect(() => queue.leave(ticket)).toThrow("bug: more tickets left the queue than joined it");
   });
 

@@ -12,21 +12,21 @@ import { Ticket } from "../../../src/acquire/ticket.ts";
 const CLOSED_UNTIL = 100;
 
 function ticketOf(word: string): Ticket {
-  const [, keys = "", mark = "", stuckOn = "", closed] = /^([a-z]+)([*+]?)([a-z]*)(!?)$/.exec(word) ?? [];
+  const [, keys = "", mark = "", blockedOn = "", closed] = /^([a-z]+)([*+]?)([a-z]*)(!?)$/.exec(word) ?? [];
   if (keys === "") throw new Error(`no ticket is drawn as ${word}`);
   const ticket = new Ticket(keys.split(""));
   ticket.isInQueue = true;
-  ticket.isCalled = mark !== "";
+  ticket.isActive = mark !== "";
   ticket.hasLock = mark === "+";
-  ticket.stuckOn = stuckOn.split("");
-  if (closed === "!") ticket.closedUntil = CLOSED_UNTIL;
+  ticket.blockedOn = blockedOn.split("");
+  if (closed === "!") ticket.protectedUntil = CLOSED_UNTIL;
   return ticket;
 }
 
 function rowsOf(tickets: readonly Ticket[]): Rows<Ticket> {
-  const rows: Rows<Ticket> = { waiting: new Map(), called: new Map() };
+  const rows: Rows<Ticket> = { waiting: new Map(), active: new Map() };
   for (const ticket of tickets)
-    for (const key of ticket.nodeKeys) addTo(ticket.isCalled ? rows.called : rows.waiting, key, ticket);
+    for (const key of ticket.nodeKeys) addTo(ticket.isActive ? rows.active : rows.waiting, key, ticket);
   return rows;
 }
 
@@ -119,7 +119,7 @@ describe("the search ends", () => {
   /** A chain: each call wants its own key and that of the call before it. */
   function chain(length: number): boolean {
     const holder = new Ticket(["0"]);
-    holder.isCalled = holder.hasLock = true;
+    holder.isActive = holder.hasLock = true;
     const links = Array.from({ length }, (_, at) => new Ticket([String(at), String(at + 1)]));
     const last = new Ticket([String(length)]);
     return mayGo(last, rowsOf([holder, ...links, last]), 0);

@@ -5,7 +5,7 @@ import { ReleaseNotices } from "../../../src/acquire/release-notices.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { client, world } from "../support/sim-world.ts";
 
-const listening = { isListening: true, listen: () => {}, deafen: () => {}, ask: () => {} };
+const listening = { isListening: true, listen: () => {}, stopListening: () => {}, ask: () => {} };
 
 function subscribe(...calls: readonly (readonly string[])[]) {
   const clock = new VirtualClock(1_000);

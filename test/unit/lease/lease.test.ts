@@ -20,7 +20,7 @@ const GUARD_MS = 500;
 
 /** A held lock whose nodes answer as the test says, after a delay. Valid for its whole ttl. */
 class TestLock {
-  readonly isPlain = false;
+  readonly isBatchable = false;
   sharedKeys: readonly string[] | undefined;
   readonly waiting = 0;
   readonly nodeKeys = ["k"];
@@ -101,7 +101,7 @@ function leasedAt(
     beats: new Beats(clock, {}, 10_000),
     quorum: 1,
     checkTtl: () => {},
-    giveBack: async (_: unknown, { extension }: LeaseControl) => {
+    releaseLock: async (_: unknown, { extension }: LeaseControl) => {
       await extension;
       return lock.release();
     },

@@ -44,7 +44,7 @@ test("nor does it when the votes are late", async () => {
   const { nodes, locks, gains } = await twoLocksAfter(10);
   await nodes.round(extendTogether(locks, TTL_MS), "g - -");
   await nodes.reply([undefined, each("g m")]);
-  expect([gains(), locks.map(({ isPlain }) => isPlain)]).toEqual([
+  expect([gains(), locks.map(({ isBatchable }) => isBatchable)]).toEqual([
     [10, 0],
     [true, false],
   ]);
@@ -75,7 +75,7 @@ test("a late vote for all locks counts for each", async () => {
   const { nodes, locks } = await twoLocksAfter(10);
   await nodes.round(extendTogether(locks, TTL_MS), "g g -");
   await nodes.reply("- - u");
-  expect(locks.map(({ isPlain }) => isPlain)).toEqual([false, false]);
+  expect(locks.map(({ isBatchable }) => isBatchable)).toEqual([false, false]);
 });
 
 test("every node must be able to extend several locks", async () => {

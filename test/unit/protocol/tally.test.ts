@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 
 import type { LockNode, Vote } from "../../../src/node/lock-node.ts";
 import { quorumOf, Tally } from "../../../src/protocol/tally.ts";
-import { canDecideWithoutTheSilent, isAboutTheAttempt } from "../../../src/quorum/quorum.ts";
+import { canDecideWithoutTheSilent, isContention } from "../../../src/quorum/quorum.ts";
 import { ScriptedNodes, TIMEOUT } from "../support/scripted-nodes.ts";
 import { voteOf } from "../support/votes.ts";
 
@@ -98,11 +98,11 @@ test("the silent ones are not needed once a quorum has granted or may grant the 
 });
 
 test("refusals that lie with the key or the proposal may be grants the next time, others not", () => {
-  const refused = (reason: string) => isAboutTheAttempt({ kind: "refused", nowUs: 0, reason } as Vote);
+  const refused = (reason: string) => isContention({ kind: "refused", nowUs: 0, reason } as Vote);
   expect(["held", "stale", "clock"].map(refused)).toEqual([true, true, true]);
   expect(["unadmitted", "quarantined", "missing"].map(refused)).toEqual([false, false, false]);
-  expect(isAboutTheAttempt({ kind: "granted", nowUs: 0 })).toBe(false);
-  expect(isAboutTheAttempt({ kind: "faulted", reason: "timeout", detail: "", sent: true })).toBe(false);
+  expect(isContention({ kind: "granted", nowUs: 0 })).toBe(false);
+  expect(isContention({ kind: "faulted", reason: "timeout", detail: "", sent: true })).toBe(false);
 });
 
 describe("votes after the verdict", () => {

@@ -8,55 +8,55 @@ import { testProtocol, testNodes } from "../support/test-nodes.ts";
 /** The attempts of a locker with room for `room` more. */
 function withRoom(room: number) {
   const { attemptLimit } = createShares(new VirtualClock());
-  for (let each = room; each < 1_024; each++) attemptLimit.enter();
+  for (let each = room; each < 1_024; each++) attemptLimit.takeSlot();
   return attemptLimit;
 }
 
 test("a slot that is given back goes to the first that waits", async () => {
   const attemptLimit = withRoom(2);
-  attemptLimit.enter();
-  attemptLimit.enter();
+  attemptLimit.takeSlot();
+  attemptLimit.takeSlot();
   expect(attemptLimit.hasRoom).toBe(false);
   const served: string[] = [];
   const waits = ["first", "second"].map(async (name) => {
-    await attemptLimit.entered();
+    await attemptLimit.waitForSlot();
     served.push(name);
   });
-  attemptLimit.leave(0);
+  attemptLimit.freeSlot(0);
   await waits[0];
   expect(served).toEqual(["first"]);
-  attemptLimit.leave(0);
+  attemptLimit.freeSlot(0);
   await waits[1];
   expect(served).toEqual(["first", "second"]);
-  attemptLimit.leave(0);
+  attemptLimit.freeSlot(0);
   expect(attemptLimit.hasRoom).toBe(true);
 });
 
 test("extensions go first, then releases, then attempts", async () => {
   const { extensionLimit, releaseLimit, attemptLimit } = createShares(new VirtualClock());
-  while (extensionLimit.hasRoom) extensionLimit.enter();
-  for (let each = 0; each < 64; each++) releaseLimit.enter();
+  while (extensionLimit.hasRoom) extensionLimit.takeSlot();
+  for (let each = 0; each < 64; each++) releaseLimit.takeSlot();
   expect([releaseLimit.hasRoom, attemptLimit.hasRoom]).toEqual([true, true]);
   const served: string[] = [];
-  const extension = extensionLimit.entered().then(() => served.push("extension"));
+  const extension = extensionLimit.waitForSlot().then(() => served.push("extension"));
   expect([releaseLimit.hasRoom, attemptLimit.hasRoom]).toEqual([false, false]);
-  const attempt = attemptLimit.entered().then(() => served.push("attempt"));
-  const release = releaseLimit.entered().then(() => served.push("release"));
-  extensionLimit.leave(0);
+  const attempt = attemptLimit.waitForSlot().then(() => served.push("attempt"));
+  const release = releaseLimit.waitForSlot().then(() => served.push("release"));
+  extensionLimit.freeSlot(0);
   await Promise.all([extension, attempt, release]);
   expect(served).toEqual(["extension", "release", "attempt"]);
 });
 
 test.each([false, true])("waiting extensions never starve releases (overloaded: %s)", async (isLate) => {
   const { extensionLimit, releaseLimit } = createShares(new VirtualClock());
-  while (extensionLimit.hasRoom) extensionLimit.enter();
-  void extensionLimit.entered();
+  while (extensionLimit.hasRoom) extensionLimit.takeSlot();
+  void extensionLimit.waitForSlot();
   if (isLate) extensionLimit.narrow(0);
   let room = 0;
-  for (; releaseLimit.hasRoom; room++) releaseLimit.enter();
+  for (; releaseLimit.hasRoom; room++) releaseLimit.takeSlot();
   expect(room).toBe(64);
-  const next = releaseLimit.entered().then(() => "served");
-  releaseLimit.leave(0);
+  const next = releaseLimit.waitForSlot().then(() => "served");
+  releaseLimit.freeSlot(0);
   expect(await next).toBe("served");
 });
 
@@ -65,8 +65,8 @@ test("another locker's extensions hold attempts back only if the server is overl
   const server = { limit: createLimit(clock) };
   const [holder, other] = [createShares(clock), createShares(clock)];
   for (const each of [holder, other]) each.countAt([{ server }]);
-  while (holder.extensionLimit.hasRoom) holder.extensionLimit.enter();
-  void holder.extensionLimit.entered();
+  while (holder.extensionLimit.hasRoom) holder.extensionLimit.takeSlot();
+  void holder.extensionLimit.waitForSlot();
   expect(other.attemptLimit.hasRoom).toBe(true);
   holder.extensionLimit.narrow(0);
   expect(other.attemptLimit.hasRoom).toBe(false);
@@ -74,14 +74,14 @@ test("another locker's extensions hold attempts back only if the server is overl
 
 test("what must not wait makes the others wait longer", async () => {
   const attemptLimit = withRoom(1);
-  attemptLimit.enter();
-  attemptLimit.enter();
+  attemptLimit.takeSlot();
+  attemptLimit.takeSlot();
   let isServed = false;
-  const wait = attemptLimit.entered().then(() => (isServed = true));
-  attemptLimit.leave(0);
+  const wait = attemptLimit.waitForSlot().then(() => (isServed = true));
+  attemptLimit.freeSlot(0);
   await Promise.resolve();
   expect(isServed).toBe(false);
-  attemptLimit.leave(0);
+  attemptLimit.freeSlot(0);
   await wait;
   expect(isServed).toBe(true);
 });
@@ -89,20 +89,20 @@ test("what must not wait makes the others wait longer", async () => {
 test("what comes too late narrows the limit once a burst, and what comes in time widens it again", async () => {
   const clock = new VirtualClock();
   const attemptLimit = createShares(clock).attemptLimit;
-  for (let each = 0; each < 64; each++) attemptLimit.enter();
+  for (let each = 0; each < 64; each++) attemptLimit.takeSlot();
   await clock.advance(200);
   for (let each = 0; each < 64; each++) {
     attemptLimit.narrow(0);
-    attemptLimit.leave(0);
+    attemptLimit.freeSlot(0);
   }
   const roomOf = (): number => {
     let room = 0;
-    for (; attemptLimit.hasRoom; room++) attemptLimit.enter();
+    for (; attemptLimit.hasRoom; room++) attemptLimit.takeSlot();
     return room;
   };
   expect(roomOf()).toBe(32);
   await clock.advance(10);
-  for (let each = 0; each < 32; each++) attemptLimit.leave(205);
+  for (let each = 0; each < 32; each++) attemptLimit.freeSlot(205);
   expect(roomOf()).toBe(64);
 });
 
@@ -116,8 +116,8 @@ async function crowd(each: number) {
   for (const locker of lockers) locker.countAt([{ server }]);
   const [{ attemptLimit: first }, { attemptLimit: second }] = lockers;
   for (let one = 0; one < each; one++) {
-    first.enter();
-    second.enter();
+    first.takeSlot();
+    second.takeSlot();
   }
   const [began, beganThere] = [here.now(), there.now()];
   await here.advance(200);
@@ -130,21 +130,21 @@ test("lockers with the same servers narrow their limit together, once for each b
   const { first, second, began, beganThere } = await crowd(40);
   second.narrow(beganThere); // The same burst.
   for (let one = 0; one < 40; one++) {
-    first.leave(began);
-    second.leave(beganThere);
+    first.freeSlot(began);
+    second.freeSlot(beganThere);
   }
   let room = 0;
-  for (; first.hasRoom && second.hasRoom; room++) (room % 2 === 0 ? first : second).enter();
+  for (; first.hasRoom && second.hasRoom; room++) (room % 2 === 0 ? first : second).takeSlot();
   expect(room).toBe(40);
 });
 
 test("a locker with one call does not wait for all calls of another one", async () => {
   const { first, second, began, beganThere } = await crowd(4);
   const served: string[] = [];
-  for (let one = 0; one < 100; one++) void first.entered().then(() => served.push("first"));
-  void second.entered().then(() => served.push("second"));
-  for (let one = 0; one < 4; one++) second.leave(beganThere);
-  for (let one = 0; one < 2; one++) first.leave(began);
+  for (let one = 0; one < 100; one++) void first.waitForSlot().then(() => served.push("first"));
+  void second.waitForSlot().then(() => served.push("second"));
+  for (let one = 0; one < 4; one++) second.freeSlot(beganThere);
+  for (let one = 0; one < 2; one++) first.freeSlot(began);
   await Promise.resolve();
   expect(served).toEqual(["first", "second"]);
 });
@@ -153,10 +153,10 @@ test("where no attempt ends for a second, a few more may begin: those under way 
   const clock = new VirtualClock();
   const limit = createShares(clock).attemptLimit;
   await clock.advance(10);
-  for (let one = 0; one < 8; one++) limit.enter();
+  for (let one = 0; one < 8; one++) limit.takeSlot();
   limit.narrow(clock.now() + 1);
   let served = 0;
-  for (let one = 0; one < 100; one++) void limit.entered().then(() => served++);
+  for (let one = 0; one < 100; one++) void limit.waitForSlot().then(() => served++);
   const servedAfter = async (ms: number) => {
     await clock.advance(ms);
     return served;
@@ -192,16 +192,16 @@ test("a node with a wrong clock costs nothing where the others extend a lock", a
 test("a locker that closes gives its places to the others, and its own calls wait for nobody", async () => {
   const { closing, first, second, began } = await crowd(4);
   const served: string[] = [];
-  void first.entered().then(() => served.push("first"));
-  void second.entered().then(() => served.push("second"));
+  void first.waitForSlot().then(() => served.push("first"));
+  void second.waitForSlot().then(() => served.push("second"));
   closing.abort();
   await Promise.resolve();
   expect(served.sort()).toEqual(["first"]);
-  second.leave(0);
+  second.freeSlot(0);
   await Promise.resolve();
   expect(served).toEqual(["first", "second"]);
-  for (let one = 0; one < 5; one++) first.leave(began);
-  expect(() => first.leave(began)).toThrow("bug:");
+  for (let one = 0; one < 5; one++) first.freeSlot(began);
+  expect(() => first.freeSlot(began)).toThrow("bug:");
 });
 
 test("a burst of attempts is asked in portions, all are granted, and every slot comes back", async () => {

@@ -322,7 +322,7 @@ test("a locker whose credentials change takes its places in the limit to its new
   const moves = link({}, madeFrom([options], { ...dialler }));
   const { countAt, attemptLimit } = createShares(clock);
   countAt([moves]);
-  attemptLimit.enter();
+  attemptLimit.takeSlot();
   const places = () => [stays, moves].map(({ server }) => server?.limit.attempt.underWay);
   expect(places()).toEqual([1, 1]);
   options.password = "new";

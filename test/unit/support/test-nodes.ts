@@ -79,7 +79,7 @@ export class TestNode implements LockNode {
 
   listen(): void {}
 
-  deafen(): void {}
+  stopListening(): void {}
 
   #later(run: () => void): void {
     this.#clock.at(this.#clock.now() + this.delayMs, run);

@@ -346,7 +346,7 @@ describe("the set of readers, and its tombstones (J3, J4)", () => {
     (order) => {
       const readers = new Readers(0);
       for (const holder of order) readers.keep(holder, 5);
-      expect(readers.living(5).map(({ holder }) => holder)).toEqual(["a", "b", "c"]);
+      expect(readers.unexpired(5).map(({ holder }) => holder)).toEqual(["a", "b", "c"]);
     },
   );
 
