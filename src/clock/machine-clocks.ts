@@ -1,6 +1,7 @@
 /** The machine's time with its timers, which are captured at load time so that fake timers cannot swallow them. */
 import * as nodeTimers from "node:timers";
 
+import type { Timer } from "./clock.ts";
 import { isFake, MachineTime, wallMs } from "./machine-time.ts";
 import type { Alarm, ClockSource } from "./system-clock.ts";
 
@@ -37,6 +38,20 @@ function alarm(delayMs: number, ring: () => void): Alarm {
 export async function pause(delayMs: number): Promise<void> {
   for (let leftMs = delayMs; leftMs > 0; leftMs -= TIMER_MS_MAX)
     await new Promise<void>((resolve) => setTimeout(resolve, Math.min(leftMs, TIMER_MS_MAX)));
+}
+
+/** Sleeps on the real timers, also while a test fakes them. */
+export function realPause(delayMs: number): Promise<void> {
+  return new Promise((resolve) => alarm(delayMs, resolve));
+}
+
+/** A timer that a test's fake timers control, and that does not keep the process alive. Only for locks on a mock. */
+export function fakeableTimer(delayMs: number, run: () => void): Timer {
+  if (delayMs > TIMER_MS_MAX) return { cancel: () => {} };
+  const { clearTimeout: clear } = globalThis;
+  const timeout: Partial<Pick<NodeJS.Timeout, "unref">> = setTimeout(run, delayMs);
+  timeout.unref?.();
+  return { cancel: () => clear(timeout as NodeJS.Timeout) };
 }
 
 /** A timer that does not keep the process alive. */

@@ -78,7 +78,7 @@ function serverOptionsOf(client: RedlockClient): ServerOptions {
 }
 
 /** The data of ioredis-mock lives in this process, like the locks of the memory mode. */
-function isMock(client: RedlockClient): boolean {
+export function isMock(client: RedlockClient): boolean {
   return foreignKind(client)?.kind === "an ioredis-mock client";
 }
 

@@ -8,7 +8,7 @@ import { fenceIn } from "../node/holder-parts.ts";
 import { isObject } from "../options/checks.ts";
 import type { ReleaseReport } from "../protocol/contract.ts";
 import { emitTo } from "./callbacks.ts";
-import type { Client } from "./clients.ts";
+import { type Client, isMock } from "./clients.ts";
 import { cancelEnd, endAfter } from "./early-ends.ts";
 import {
   asCount,
@@ -52,6 +52,7 @@ export class Operations {
   readonly #explicit: ExplicitSettings;
   /** The client of each node. */
   readonly #voters: readonly Client[];
+  readonly #isMock: boolean;
   readonly #patience: Patience;
   #hasQuit = false;
 
@@ -60,6 +61,7 @@ export class Operations {
     this.#shared = shared;
     this.#explicit = explicit;
     this.#voters = voters;
+    this.#isMock = voters.every(isMock);
     this.#patience = new Patience(voters, shared, !explicit.nodeTimeoutMs);
   }
 
@@ -232,7 +234,7 @@ export class Operations {
     const { terms } = controlOf(lease);
     if (!terms.call.autoExtend) terms.home.queue.leave(terms);
     const lock = this.#lockOf(lease, duration, call, failed);
-    endAfter(lease, duration);
+    endAfter(lease, duration, this.#isMock);
     return lock;
   }
 

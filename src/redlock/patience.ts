@@ -2,7 +2,7 @@
  * redlock waits for a reply as long as the connection lasts, and locks on a server that was just flushed. A locker times out, and
  * has to admit a flushed server first. So the facade repeats such a call when the servers are back, without counting that as a retry.
  */
-import { pause } from "../clock/machine-clocks.ts";
+import { realPause } from "../clock/machine-clocks.ts";
 import { monotonicMs } from "../clock/machine-time.ts";
 import { canVote, type NodeReport, QuorumUnreachableError } from "../errors.ts";
 import type { HeldLock, ReleaseReport } from "../protocol/contract.ts";
@@ -68,7 +68,7 @@ export class Patience {
   }
 
   async #recovers({ nodes }: QuorumUnreachableError, deadline: number): Promise<boolean> {
-    await pause(POLL_MS);
+    await realPause(POLL_MS);
     if (monotonicMs() >= deadline) return false;
     const mayBeSlow = nodes.some(({ reason }) => MAY_BE_SLOW.includes(reason));
     if (mayBeSlow && !(await this.#serversReply(deadline))) return false;
@@ -100,7 +100,7 @@ export class Patience {
   }
 
   async #until(isDone: () => boolean, deadline: number): Promise<void> {
-    while (!isDone() && !this.#hasEnded && monotonicMs() < deadline) await pause(POLL_MS);
+    while (!isDone() && !this.#hasEnded && monotonicMs() < deadline) await realPause(POLL_MS);
   }
 }
 

@@ -169,6 +169,43 @@ describe("after FLUSHALL, a single try gets the lock", () => {
   });
 });
 
+describe("under fake timers", () => {
+  function fakeTimers(): void {
+    // oxlint-disable-next-line no-restricted-properties -- They are the subject of these tests.
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] });
+    cleanUp(() => void vi.useRealTimers());
+  }
+
+  test("a call still waits for a flushed server", async () => {
+    const node = await server();
+    const client = await connected(node);
+    const redlock = new Redlock([client], ONCE);
+    await redlock.acquire(["a"], HOUR);
+    await client.flushall();
+    fakeTimers();
+    await (await redlock.acquire(["a"], HOUR)).release();
+    vi.useRealTimers();
+  });
+
+  test("a lock on ioredis-mock expires when they advance past its duration", async () => {
+    class RedisMock {
+      readonly options = {};
+      duplicate(): void {}
+    }
+    const redlock = new Redlock([new RedisMock()], ONCE);
+    cleanUp(() => redlock.quit());
+    fakeTimers();
+    const lock = await redlock.lock("faked", HOUR);
+    await vi.advanceTimersByTimeAsync(HOUR - 1);
+    await lock.extend(HOUR);
+    await vi.advanceTimersByTimeAsync(HOUR - 1);
+    expect(await failure(redlock.lock("faked", HOUR))).toBeInstanceOf(ExecutionError);
+    await vi.advanceTimersByTimeAsync(1);
+    expect((await failure(lock.unlock())).message).toContain("Unable to fully release");
+    await (await redlock.lock("faked", HOUR)).unlock();
+  });
+});
+
 describe("old clients exclude redlock", () => {
   test.each([1, 3])("ioredis 4, with a database and a key prefix, on %i servers", async (size) => {
     const { nodes } = await servers(size);
