@@ -5,7 +5,7 @@
 import { spawn } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { once } from "node:events";
-import { createWriteStream, mkdirSync } from "node:fs";
+import { createWriteStream, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 
@@ -27,6 +27,10 @@ const COMMANDS = [
   "soak",
 ];
 
+const FAILED = "FAILED";
+/** A check succeeds without a tool that it needs, such as Spin or Docker, but then prints this. */
+const NOT_RUN = /\bnot run[:,]/;
+
 const asked = process.argv.slice(2);
 const unknown = asked.find((name) => !COMMANDS.includes(name));
 if (unknown !== undefined) throw new RangeError(`there is no check ${unknown}, only ${COMMANDS.join(", ")}`);
@@ -39,19 +43,20 @@ const rows = [];
 for (const name of COMMANDS.filter((each) => asked.length === 0 || asked.includes(each))) {
   console.log(`\n== npm run ${name}\n`);
   const began = Date.now();
-  const isFine = await passes(name);
-  rows.push({ name, isFine, minutes: ((Date.now() - began) / 60_000).toFixed(1) });
+  const verdict = await run(name);
+  rows.push({ name, verdict, minutes: ((Date.now() - began) / 60_000).toFixed(1) });
 }
 
 console.log("");
-for (const { name, isFine, minutes } of rows)
-  console.log(`${name.padEnd(14)} ${isFine ? "passed" : "FAILED"} ${minutes.padStart(6)} min`);
+for (const { name, verdict, minutes } of rows)
+  console.log(`${name.padEnd(14)} ${minutes.padStart(6)} min  ${verdict}`);
 console.log(`HOLDFAST_SEED=${seed}; the output is in ${folder}`);
-process.exitCode = rows.every(({ isFine }) => isFine) ? 0 : 1;
+process.exitCode = rows.some(({ verdict }) => verdict === FAILED) ? 1 : 0;
 
 /** @param {string} name */
-async function passes(name) {
-  const log = createWriteStream(join(folder, `${name.replace(":", "-")}.log`));
+async function run(name) {
+  const file = join(folder, `${name.replace(":", "-")}.log`);
+  const log = createWriteStream(file);
   // The mutant runs keep the fixed seed, with which the tests are known to find each seeded bug.
   const env = { ...process.env, HOLDFAST_SEED: name.startsWith("mutants") ? "" : seed };
   const child = spawn("npm", ["run", "--silent", name], { env, stdio: ["ignore", "pipe", "pipe"] });
@@ -59,6 +64,7 @@ async function passes(name) {
   child.stderr.pipe(process.stderr);
   for (const stream of [child.stdout, child.stderr]) stream.pipe(log, { end: false });
   const [status] = await once(child, "close");
-  log.end();
-  return status === 0;
+  await once(log.end(), "close");
+  if (status !== 0) return FAILED;
+  return NOT_RUN.test(readFileSync(file, "utf8")) ? 'incomplete: search its log for "not run"' : "passed";
 }
