@@ -42,6 +42,7 @@ export function arrangeReference(app) {
         const group = groupOf(declaration);
         if (group !== undefined) addTag(declaration, "@group", group);
         listConstants(declaration);
+        if (group !== "Errors") removeImplicitConstructor(declaration);
       }
     }
   });
@@ -81,6 +82,17 @@ function groupOf({ kind, name }) {
   if (kind === ReflectionKind.Class && name.endsWith("Error")) return "Errors";
   if (kind !== ReflectionKind.Interface && kind !== ReflectionKind.TypeAlias) return undefined;
   return /(Options|Sources|Retry|Settings)$/.test(name) ? "Options" : "Types";
+}
+
+/**
+ * A class whose constructor is internal ships without one. typedoc would then offer `new Locker()`, which doesn't work.
+ *
+ * @param {DeclarationReflection} declaration
+ */
+function removeImplicitConstructor(declaration) {
+  const [constructor] = declaration.getChildrenByKind(ReflectionKind.Constructor);
+  if (constructor?.signatures?.every(({ comment, parameters = [] }) => !comment && parameters.length === 0))
+    declaration.project.removeReflection(constructor);
 }
 
 /**
