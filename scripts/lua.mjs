@@ -1,9 +1,11 @@
-// `npm run lua`: assembles src/node/scripts.ts from src/node/lua. With --check, it only verifies that the file is up to date.
+// `npm run lua`: formats src/node/lua with StyLua, and assembles src/node/scripts.ts from it. With --check, it changes nothing,
+// and fails if a file is unformatted or scripts.ts is out of date.
 //
-// `-- include FILE` inserts that file, names in capitals become their values from constants.ts, and comments are removed.
-// Unknown names are errors, since Redis forbids global variables in scripts.
+// `-- include FILE` inserts that file, names in capitals become their values from constants.ts, and comments and indentation
+// are removed. A file may use only the names that it declares or includes, so no variable is shared unseen.
 
-import { readFileSync, writeFileSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -30,19 +32,43 @@ const SCRIPTS = {
 const GLOBALS = new Set(
   "ARGV KEYS ipairs math pairs redis string table tonumber tostring type unpack".split(" "),
 );
-const LINE_LENGTH = 110;
+/** The only name that a file may use without declaring or including it: modules.lua gives it to the files that it includes. */
+const MODULE_LOADER = "load_module";
+
+const isCheck = process.argv.includes("--check");
+if (!format()) process.exit(1);
 
 const constants = await constantsOf(`${FOLDER}/constants`);
+for (const file of readdirSync(join(root, FOLDER))) if (file.endsWith(".lua")) checkNames(file);
 const scripts = Object.entries(SCRIPTS).map(([name, file]) => {
   const escaped = assembled(file).replaceAll(/[\\`]|\$\{/g, "\\$&");
   return `\n/** See lua/${file}. */\nexport const ${name}: string = \`\n${escaped}\`;\n`;
 });
 const text = `/** The scripts that run on a Redis node. \`npm run lua\` makes this file from those in lua/. */\n${scripts.join("")}`;
 
-if (!process.argv.includes("--check")) writeFileSync(join(root, TARGET), text);
+if (!isCheck) writeFileSync(join(root, TARGET), text);
 else if (readFileSync(join(root, TARGET), "utf8") !== text) {
   console.error(`${TARGET} is not what ${FOLDER} says: npm run lua`);
   process.exitCode = 1;
+}
+
+/** Runs StyLua, which reads stylua.toml and prints its own findings. Returns whether it succeeded. */
+function format() {
+  const stylua = fileURLToPath(import.meta.resolve("@johnnymorganz/stylua-bin/run.js"));
+  const flags = isCheck ? ["--check"] : [];
+  const { status } = spawnSync(process.execPath, [stylua, ...flags, FOLDER], { cwd: root, stdio: "inherit" });
+  if (status !== 0 && isCheck) console.error(`${FOLDER} is not formatted: npm run lua`);
+  return status === 0;
+}
+
+/**
+ * Throws if a file depends on a variable of the file that includes it.
+ *
+ * @param {string} file
+ */
+function checkNames(file) {
+  const unknown = read(withIncludes(file)).unknown.filter((name) => name !== MODULE_LOADER);
+  if (unknown.length > 0) throw new Error(`${FOLDER}/${file} does not declare ${unknown.join(", ")}`);
 }
 
 /** @param {string} module */
@@ -60,7 +86,8 @@ async function constantsOf(module) {
 /** @param {string} file */
 function assembled(file) {
   const source = withIncludes(file);
-  const { comments, constant, complaints } = read(source);
+  const { comments, constant, complaints, unknown } = read(source);
+  for (const name of unknown) complaints.push(`${name} is neither a local variable nor a constant`);
   if (complaints.length > 0) throw new Error([`${FOLDER}/${file}:`, ...complaints].join("\n  "));
   let written = "";
   let at = 0;
@@ -71,7 +98,7 @@ function assembled(file) {
     written += source.slice(at, from) + value;
     at = to;
   }
-  return packed(written + source.slice(at));
+  return withoutIndentation(written + source.slice(at));
 }
 
 /**
@@ -86,7 +113,7 @@ function withIncludes(file) {
 }
 
 /**
- * Locates comments, constants and errors.
+ * Locates comments, constants, unknown names and other errors.
  *
  * @param {string} source
  */
@@ -116,11 +143,13 @@ function read(source) {
   });
   /** @type {Map<Node, string | number>} */
   const values = new Map();
+  /** @type {Set<string>} */
+  const unknown = new Set();
   for (const node of nodes) {
     const value = valueOf(node, values);
     if (value !== undefined) values.set(node, value);
     else if (isGlobal(node) && !GLOBALS.has(node.name) && typeof constants[node.name] !== "object")
-      complaints.push(`${node.name} is neither a local variable nor a constant`);
+      unknown.add(node.name);
   }
   for (const place of divisionsOf(nodes)) complaints.push(`${place} is not an argument of math.floor`);
   const constant = [...values].map(([node, value]) => ({
@@ -129,6 +158,7 @@ function read(source) {
   }));
   return {
     complaints,
+    unknown: [...unknown],
     constant,
     comments: (chunk.comments ?? []).map((node) => ({ ...rangeOf(node), text: "" })),
   };
@@ -191,18 +221,8 @@ function rangeOf(node) {
   return { from, to };
 }
 
-/**
- * Joins short lines. Each function starts a new one, which keeps diffs small.
- *
- * @param {string} lua
- */
-function packed(lua) {
-  let text = "";
-  let line = "";
-  for (const next of lua.split("\n").filter((each) => each.trim() !== "")) {
-    const isNew = /^\S|^ *local function/.test(next) || line.length + next.trim().length >= LINE_LENGTH;
-    if (isNew && line !== "") text += `${line}\n`;
-    line = isNew ? next.trim() : `${line} ${next.trim()}`;
-  }
-  return `${text}${line}\n`;
+/** @param {string} lua */
+function withoutIndentation(lua) {
+  const lines = lua.split("\n").map((line) => line.trim());
+  return `${lines.filter((line) => line !== "").join("\n")}\n`;
 }

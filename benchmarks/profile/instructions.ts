@@ -109,7 +109,7 @@ async function countsOf(server: Awaited<ReturnType<typeof startCounted>>, size: 
   const { redis } = server;
   const script = hasFastPaths
     ? VOTE_SCRIPT
-    : VOTE_SCRIPT.replace("if is_admitted and now", "if false and now");
+    : VOTE_SCRIPT.replace("first_letter = string.byte(opcodes)", "first_letter = nil");
   if (!hasFastPaths && script === VOTE_SCRIPT) throw new Error("the fast path was not found in the script");
   const sha = String(await redis.script("LOAD", script));
   const marker = parseMarker(await redis.get(MARKER_KEY));

@@ -2,433 +2,1447 @@
 
 /** See lua/vote.lua. */
 export const VOTE_SCRIPT: string = `
-if not ARGV[3] then local values, proposal = redis.call('MGET', KEYS[1], KEYS[2], KEYS[3]), ARGV[2]
-if values[2] ~= ARGV[1] then return 0 end local fence = string.sub(values[3] or '', 1, 16)
-if fence ~= proposal and (tonumber(fence) or 0) < proposal + 0 then return 0 end redis.call('DEL', KEYS[2])
-if not values[1] then return 1 end
-local function wake(lock_key, queue, only_readers) local notified, dead = false, 0 while dead < 8 do
-if notified or only_readers then local since = redis.pcall('ZRANGE', queue, 0, 0, 'WITHSCORES')[2]
-if not since or since % 2 == 0 then return notified end end local head = redis.pcall('ZPOPMIN', queue)
-if not head[1] then return notified end
-local heard = redis.pcall('PUBLISH', 'holdfast:wake:' .. head[1], lock_key)
-if type(heard) ~= 'number' or heard == 0 then dead = dead + 1
-elseif head[2] % 2 == 0 then return true, head[1] else notified = true end end return notified end
-return wake(KEYS[2], KEYS[4]) and 2 or 1
+if not ARGV[3] then
+local lock_name = KEYS[2]
+local holder = ARGV[1]
+local proposal = ARGV[2]
+local values = redis.call('MGET', KEYS[1], lock_name, KEYS[3])
+local has_waiters = values[1]
+local lock = values[2]
+local record = values[3]
+if lock ~= holder then
+return 0
 end
+local fence_text = string.sub(record or '', 1, 16)
+if fence_text ~= proposal and (tonumber(fence_text) or 0) < proposal + 0 then
+return 0
+end
+redis.call('DEL', lock_name)
+if not has_waiters then
+return 1
+end
+local function wake(lock_name, queue_name, only_readers)
+local has_notified_reader = false
+local dead_count = 0
+while dead_count < 8 do
+if has_notified_reader or only_readers then
+local next_score = redis.pcall('ZRANGE', queue_name, 0, 0, 'WITHSCORES')[2]
+if not next_score or next_score % 2 == 0 then
+break
+end
+end
+local popped = redis.pcall('ZPOPMIN', queue_name)
+local waiter, score = popped[1], popped[2]
+if not waiter then
+break
+end
+local listener_count = redis.pcall('PUBLISH', 'holdfast:wake:' .. waiter, lock_name)
+if type(listener_count) ~= 'number' or listener_count == 0 then
+dead_count = dead_count + 1
+elseif score % 2 == 0 then
+return true, waiter
+else
+has_notified_reader = true
+end
+end
+return has_notified_reader
+end
+return wake(lock_name, KEYS[4]) and 2 or 1
+end
+local function read_time_us()
 local time = redis.call('TIME')
-local now = time[1] * 1000000 + time[2]
-local keys, args, try, match = KEYS, ARGV, redis.pcall, string.match
-local opcodes, window, proposal_max, now_ms = args[12], args[4], now + args[5], math.floor(now / 1000)
-local is_in_window = window == '0' or math.abs(args[10] - now) <= window + 0
-local values = redis.call('MGET', unpack(keys, 1, #opcodes + 2 < 4000 and #opcodes + 2 or 4000))
-for i = 4000 + 1, #opcodes + 2 do values[i] = redis.call('MGET', keys[i])[1] end
-local first, last, queues, field = 3, 1, #opcodes + 3, 12 + 1
-local is_admitted, floor, votes_from, is_ttl_noted, usual_end
-if opcodes == 'a2' or match(opcodes, '[aAeE]') then usual_end = string.format(' %.0f ', now_ms + args[6])
-if values[1] == args[1] and (now <= args[11] + 0
-or string.find(redis.call('INFO', 'replication'), string.sub(values[1], 3, 56), 1, true)) then
-is_admitted, floor, votes_from, is_ttl_noted = true, args[2] + 0, args[3] + 0, true end
+return time[1] * 1000000 + time[2]
 end
-if is_admitted and now >= votes_from and is_in_window then
-while not values[last + 2] and (opcodes == 'a2' or match(opcodes, '^a2.?(0?)', last) == '') do
-local i, v, proposal = last + 2, args[field], args[field + 1]
-local p, fence = proposal + 0, not values[i + 1] and 0 or tonumber(string.sub(values[i + 1], 1, 16))
-if not (fence and p > fence and p > floor and p <= proposal_max) then break end
-local record, done = proposal .. usual_end .. v, try('SET', keys[i], v, 'PX', args[7], 'NX')
-if not (done and done.ok) then break end
-done = try('SET', keys[i + 1], record, 'PX', args[8], values[i + 1] and 'XX' or 'NX')
-if not (done and done.ok) then redis.call('DEL', keys[i]) break end if i > #opcodes then return now end
-values[i], values[i + 1], last, field = v, record, i, field + 2 end local now_text
-while values[last + 2] == args[field] and match(opcodes, '^e1.?(0?)', last) == '' do
-now_text = now_text or string.format(' %.0f ', now_ms)
-local i, v, record = last + 2, args[field], values[last + 3] or '' local ends = string.sub(record, 17, 31)
-if string.sub(record, 32) ~= v or ends < now_text or ends > usual_end then break end
-if values[2] and try('ZCARD', keys[queues]) ~= 0 then break end
-if try('PEXPIRE', keys[i], args[7], 'GT') ~= 1 then break end
-record = string.sub(record, 1, 16) .. usual_end .. v try('SET', keys[i + 1], record, 'PX', args[8])
-if i > #opcodes then return now end values[i + 1], last, queues, field = record, i, queues + 1, field + 1 end
+local function read_values(count)
+if count <= 4000 then
+return redis.call('MGET', unpack(KEYS, 1, count))
 end
-if redis.replicate_commands then redis.replicate_commands() end
+local values = redis.call('MGET', unpack(KEYS, 1, 4000))
+for index = 4000 + 1, count do
+values[index] = redis.call('MGET', KEYS[index])[1]
+end
+return values
+end
+local function is_current_marker(marker, now_us)
+if marker ~= ARGV[1] then
+return false
+end
+if now_us <= ARGV[11] + 0 then
+return true
+end
+local replication_id = string.sub(marker, 3, 56)
+return string.find(redis.call('INFO', 'replication'), replication_id, 1, true) ~= nil
+end
+local now_us = read_time_us()
+local now_ms = math.floor(now_us / 1000)
+local window_us = ARGV[4]
+local is_in_window = window_us == '0' or math.abs(ARGV[10] - now_us) <= window_us + 0
+local proposal_max = now_us + ARGV[5]
+local opcodes = ARGV[12]
+local values = read_values(2 + #opcodes)
+local is_marker_known = string.find(opcodes, '[aAeE]') and is_current_marker(values[1], now_us)
+if redis.replicate_commands then
+redis.replicate_commands()
+end
+local first_letter = string.byte(opcodes)
+local may_grant = is_marker_known and now_us >= ARGV[3] + 0 and is_in_window
+local has_waiters = values[2]
+local granted_count = 0
+if first_letter == 97 and may_grant then
+local function fast_acquire(opcodes, values, now_ms, proposal_max)
+local granted_count = 0
+local floor, end_text
+for position = 1, #opcodes, 2 do
+local letter, digit, _, next_digit = string.byte(opcodes, position, position + 3)
+local is_plain = letter == 97 and digit == 48 + 2 and next_digit ~= 48
+local index = position + 2
+if not is_plain or values[index] then
+break
+end
+local holder = ARGV[12 + position]
+local proposal_text = ARGV[12 + position + 1]
+local proposal = proposal_text + 0
+local old_record = values[index + 1]
+local fence = not old_record and 0 or tonumber(string.sub(old_record, 1, 16))
+floor = floor or ARGV[2] + 0
+if not (fence and proposal > fence and proposal > floor and proposal <= proposal_max) then
+break
+end
+local result = redis.pcall('SET', KEYS[index], holder, 'PX', ARGV[7], 'NX')
+if not (result and result.ok) then
+break
+end
+end_text = end_text or string.format(' %.0f ', now_ms + ARGV[6])
+local record = proposal_text .. end_text .. holder
+local condition = old_record and 'XX' or 'NX'
+result = redis.pcall('SET', KEYS[index + 1], record, 'PX', ARGV[8], condition)
+if not (result and result.ok) then
+redis.call('DEL', KEYS[index])
+break
+end
+values[index] = holder
+values[index + 1] = record
+granted_count = granted_count + 1
+end
+return granted_count
+end
+granted_count = fast_acquire(opcodes, values, now_ms, proposal_max)
+elseif first_letter == 101 and may_grant then
+local function fast_extend(opcodes, values, now_ms)
+local has_waiters = values[2]
+local now_text = string.format(' %.0f ', now_ms)
+local end_text = string.format(' %.0f ', now_ms + ARGV[6])
+local granted_count = 0
+for position = 1, #opcodes, 2 do
+local letter, digit, _, next_digit = string.byte(opcodes, position, position + 3)
+if letter ~= 101 or digit ~= 48 + 1 or next_digit == 48 then
+break
+end
+local index = position + 2
+local holder = ARGV[12 + 1 + granted_count]
+local old_record = values[index + 1] or ''
+if values[index] ~= holder or string.sub(old_record, 31 + 1) ~= holder then
+break
+end
+local old_end_text = string.sub(old_record, 16 + 1, 31)
+if old_end_text < now_text or old_end_text > end_text then
+break
+end
+if has_waiters and redis.pcall('ZCARD', KEYS[#opcodes + 3 + granted_count]) ~= 0 then
+break
+end
+if redis.pcall('PEXPIRE', KEYS[index], ARGV[7], 'GT') ~= 1 then
+break
+end
+local record = string.sub(old_record, 1, 16) .. end_text .. holder
+redis.pcall('SET', KEYS[index + 1], record, 'PX', ARGV[8])
+values[index + 1] = record
+granted_count = granted_count + 1
+end
+return granted_count
+end
+granted_count = fast_extend(opcodes, values, now_ms)
+elseif first_letter == 114 and not has_waiters then
+local function fast_release(opcodes, values, proposal_max)
+local lock_names = {}
+for position = 1, math.min(#opcodes, 4000), 2 do
+local letter, digit, _, next_digit = string.byte(opcodes, position, position + 3)
+if letter ~= 114 or digit ~= 48 + 2 or next_digit == 48 then
+break
+end
+local index = position + 2
+local holder = ARGV[12 + position]
+local proposal_text = ARGV[12 + position + 1]
+if values[index] ~= holder then
+break
+end
+local fence_text = string.sub(values[index + 1] or '', 1, 16)
+if fence_text ~= proposal_text or proposal_text + 0 > proposal_max then
+break
+end
+values[index] = false
+lock_names[#lock_names + 1] = KEYS[index]
+end
+if #lock_names > 0 then
+redis.call('DEL', unpack(lock_names))
+end
+return #lock_names
+end
+granted_count = fast_release(opcodes, values, proposal_max)
+end
+local is_done = 2 * granted_count == #opcodes
+if is_done then
+return now_us
+end
+local load_module
+local function run_module(name)
+if name == 'store' then
+local function integer_text(number)
+return string.format('%.0f', number)
+end
+local function fence_of(key)
+if not key.record then
+return 0
+end
+local digits = string.match(key.record, '^%d+')
+if digits and (#digits == 16 or digits == key.record or string.find(key.record, '^%d+ %d+ ')) then
+return digits + 0
+end
+end
+local function holder_of(call, key)
+if not key.lock then
+return false
+end
+local fence_text, end_text, holder_position = string.match(key.record or '', '^(%d+) (%d+) ()')
+if not fence_text or string.sub(key.record, holder_position) ~= key.lock then
+return key.lock
+end
+local end_ms = end_text + 0
+return end_ms >= call.now_ms and key.lock, end_ms, fence_text
+end
+local usual_end_text
+local function times_for(call, ttl_ms)
+if not ttl_ms then
+usual_end_text = usual_end_text or integer_text(call.now_ms + ARGV[6])
+return usual_end_text, ARGV[7], ARGV[8]
+end
+local extra_ms = ttl_ms - ARGV[6]
+local lock_ttl = integer_text(ARGV[7] + extra_ms)
+local record_ttl = integer_text(ARGV[8] + extra_ms)
+return integer_text(call.now_ms + ttl_ms), lock_ttl, record_ttl
+end
 local freed = {}
+local function free_lock(key)
+key.lock = false
+freed[#freed + 1] = key.name
+end
 local function delete_freed()
-for i = 1, #freed, 4000 do redis.call('DEL', unpack(freed, i, math.min(#freed, i + 4000 - 1))) end freed = {}
+for first = 1, #freed, 4000 do
+redis.call('DEL', unpack(freed, first, math.min(#freed, first + 4000 - 1)))
 end
-local function whole(x) return string.format('%.0f', x) end
-local function set(i, text, ttl) if freed[1] then delete_freed() end local done
-if values[i] then done = try('SET', keys[i], text, 'PX', ttl)
-else done = try('SET', keys[i], text, 'PX', ttl, 'NX') end
-if not done then return 'the key ' .. keys[i] .. ' holds something else: delete it, or use another lock name or keyPrefix' end
-if done.err then return done.err end values[i] = text
+freed = {}
 end
-local function fence_of(i) local record = values[i + 1] if not record then return 0 end
-local digits = match(record, '^%d+')
-if digits and (#digits == 16 or digits == record or string.find(record, '^%d+ %d+ ')) then return digits + 0 end
+local function set(key, part, value, ttl)
+if freed[1] then
+delete_freed()
 end
-local function holder_of(i) local lock = values[i] if not lock then return false end
-local fence, ends, recorded = match(values[i + 1] or '', '^(%d+) (%d+) (.*)$')
-if recorded ~= lock then return lock end ends = ends + 0 return ends >= now_ms and lock, ends, fence
+local name = part == 'lock' and key.name or key.record_name
+local result
+if key[part] then
+result = redis.pcall('SET', name, value, 'PX', ttl)
+else
+result = redis.pcall('SET', name, value, 'PX', ttl, 'NX')
 end
-local shared, readers = {}, nil
-local loaded = {}
-local function use(name) if loaded[name] then return loaded[name] end local module if name == 97 then
-local existed, usual_ttl, usual_lock_ttl, usual_record_ttl = {}, ARGV[6], ARGV[7], ARGV[8]
-function module(v, proposal, waiter, since, ttl, leaves_others, from)
-if waiter then waiter, since, ttl = waiter ~= '' and waiter, since ~= '' and since, ttl ~= '' and ttl end
-local p, c, is_mine, is_repeat, held, holder = proposal + 0, floor, false, true, nil, nil
-for i = first, last, 2 do local fence, lock, ends = fence_of(i), false, nil
-if not fence then return 'E', 'the fence key ' .. keys[i + 1] .. ' holds something else: delete it, or use another lock name or keyPrefix' end
-local was_granted = fence == p if shared[i] then
-lock, fence, was_granted = readers.view(i, v, p, since or ARGV[10], waiter)
-if not fence then return 'E', 'the key of the readers of ' .. keys[i] .. ' holds something else: delete it, or use another lock name or keyPrefix' end
-elseif values[i] then lock, ends = holder_of(i) if not lock then fence = math.max(fence, ends * 1000) end end
-if fence > c then c = fence end is_repeat = is_repeat and was_granted and lock == v
-if lock == v then is_mine = true
-elseif lock and lock ~= from and lock ~= waiter and not held then held, holder = i, lock end end
-if is_repeat then return 'G' end if is_mine then return 'S', c end if held then
-local rank = waiter and use('queue').join(held, waiter, since, leaves_others) or -1
-local _, ends = holder_of(held) local remaining = ends and ends - now_ms or redis.call('PTTL', keys[held])
-return 'H', {math.floor((held - first) / 2), holder, remaining, c, rank} end if p <= c then return 'S', c end
-if not is_in_window or p > proposal_max then return 'C' end
-local ends, lock_ttl, record_ttl = usual_end, usual_lock_ttl, usual_record_ttl if ttl then
-ends = string.format(' %.0f ', now_ms + ttl)
-lock_ttl, record_ttl = whole(lock_ttl - usual_ttl + ttl), whole(record_ttl - usual_ttl + ttl) end
-local record, failure = proposal .. ends .. v, readers and readers.each(readers.open)
-for i = first, last, 2 do existed[i], existed[i + 1] = values[i], values[i + 1]
-if not values[i] then failure = failure or set(i, v, lock_ttl) end
-if not values[i + 1] then failure = failure or set(i + 1, record, record_ttl) end end
-for i = first, last, 2 do if not shared[i] then
-if existed[i + 1] then failure = failure or set(i + 1, record, record_ttl) end
-if existed[i] then failure = failure or set(i, v, lock_ttl) end end end
-failure = failure or readers and readers.each(readers.add, v, p, ttl or usual_ttl) if failure then
-for i = first, last, 2 do if not existed[i] and values[i] then values[i], freed[#freed + 1] = false, keys[i] end end
-return 'E', failure end if waiter and values[2] then use('queue').remove(waiter) end
-if ttl or not is_ttl_noted then use('marker').note_ttl(ttl or usual_ttl) end return 'G' end
-elseif name == 114 then function module(v, proposal, is_quiet)
-local tombstone, owes, notified = proposal + 0, false, false
-if tombstone > proposal_max then tombstone, owes = proposal_max, true end for i = first, last, 2 do
-local was_writer = values[i] == v if was_writer then values[i], freed[#freed + 1] = false, keys[i] end
-if (was_writer or shared[i] and readers.remove(i, v)) and values[2] and not is_quiet and not holder_of(i) then
-local is_heard, writer = use('queue').wake(i) notified = notified or is_heard
-if writer and not was_writer and string.sub(writer, -1) == '+' then set(i, writer, 100) end end end
-for i = first, last, 2 do
-local fence = string.sub(values[i + 1] or '', 1, 16) == proposal and tombstone or fence_of(i)
-if not fence then owes = true elseif fence < tombstone then
-local record, ttl, _, ends = whole(tombstone), ARGV[8] - ARGV[6], holder_of(i) if ends then
-record = record .. ' ' .. whole(ends) .. ' ' .. values[i]
-ttl = math.max(ttl + math.max(0, ends - now_ms), redis.call('PTTL', keys[i])) end
-if set(i + 1, record, whole(ttl)) then owes = true end end
-if shared[i] and not readers.note_released(i, v, tombstone) then owes = true end end
-if owes then return notified and 'P' or 'O' end return notified and 'W' or 'G' end elseif name == 101 then
-local usual_ttl, usual_lock_ttl, usual_record_ttl = ARGV[6] + 0, ARGV[7], ARGV[8] local has_gt = true
-local function keep(i, ttl) local moved = has_gt and try('PEXPIRE', keys[i], ttl, 'GT')
-if moved == 1 then return end local kept = redis.call('PTTL', keys[i]) local longer = kept > ttl + 0 and kept
-has_gt = moved == 0 if not has_gt then redis.call('PEXPIRE', keys[i], longer and whole(kept) or ttl) end
-return longer end local ends, fences = {}, {} function module(v, own_ttl) for i = first, last, 2 do
-local holder holder, ends[i - first + 1], fences[i - first + 1] = holder_of(i)
-if holder ~= v and not (shared[i] and readers.has(i, v)) then
-return 'X', {math.floor((i - first) / 2), holder} end end if not is_in_window then return 'C' end
-local ttl, lock_ttl = usual_ttl, usual_lock_ttl
-if own_ttl then ttl, lock_ttl = own_ttl + 0, whole(lock_ttl - usual_ttl + own_ttl) end
-for i = first, last, 2 do local old_end = ends[i - first + 1]
-local longer = keep(i, (old_end or shared[i]) and lock_ttl or whole(ttl))
-if shared[i] then readers.extend(i, v, ttl) elseif old_end then
-local new_end, record_ttl = usual_end, usual_record_ttl if own_ttl or longer or old_end > now_ms + ttl then
-local left = math.max(ttl, old_end - now_ms)
-new_end, record_ttl = string.format(' %.0f ', now_ms + left), whole(math.max(record_ttl - usual_ttl + left, longer or 0))
-end set(i + 1, fences[i - first + 1] .. new_end .. v, record_ttl) end end
-if own_ttl or not is_ttl_noted then use('marker').note_ttl(ttl) end
-local waiters = values[2] and use('queue').longest() or 0 if waiters == 0 then return 'G' end
-return 'N', waiters end elseif name == 115 then module = use('queue').stay
-elseif name == 108 then module = use('queue').leave elseif name == 'queue' then
-local function wake(lock_key, queue, only_readers) local notified, dead = false, 0 while dead < 8 do
-if notified or only_readers then local since = redis.pcall('ZRANGE', queue, 0, 0, 'WITHSCORES')[2]
-if not since or since % 2 == 0 then return notified end end local head = redis.pcall('ZPOPMIN', queue)
-if not head[1] then return notified end
-local heard = redis.pcall('PUBLISH', 'holdfast:wake:' .. head[1], lock_key)
-if type(heard) ~= 'number' or heard == 0 then dead = dead + 1
-elseif head[2] % 2 == 0 then return true, head[1] else notified = true end end return notified end
-local function queue_of(i) return keys[i == first and queues or queues + math.floor((i - first) / 2)] end
-local is_flagged = false
-local function renew(queue) try('PEXPIRE', queue, '60000')
-if not is_flagged then try('SET', keys[2], '1', 'PX', '60000') end is_flagged, values[2] = true, true end
-local function leave(i, waiter) local was_queued, lock = try('ZREM', queue_of(i), waiter) == 1, holder_of(i)
-if lock == waiter and try('DEL', keys[i]) == 1 then lock, values[i] = false, false end
-if lock == 'readers#shared' and was_queued then return wake(keys[i], queue_of(i), true) end
-return not lock and not was_queued and wake(keys[i], queue_of(i)) end module = {}
-function module.wake(i, only_readers) return wake(keys[i], queue_of(i), only_readers) end
-function module.remove(waiter) for i = first, last, 2 do try('ZREM', queue_of(i), waiter) end end
-function module.longest() local longest = 0
-for i = first, last, 2 do longest = math.max(longest, tonumber(try('ZCARD', queue_of(i))) or 0) end
-return longest end function module.join(held, waiter, since, leaves_others)
-local queue, rank = queue_of(held), nil
-local size, score = tonumber(try('ZCARD', queue)), whole(since - since % 2 + (shared[held] and 1 or 0))
-if size and size < 10000 and tonumber(try('ZADD', queue, score, waiter)) then renew(queue)
-rank = tonumber(try('ZRANK', queue, waiter)) end
-for i = first, last, 2 do if leaves_others == '1' and i ~= held then leave(i, waiter) end end return rank end
-function module.leave(waiter) local notified = false
-for i = first, last, 2 do notified = leave(i, waiter) or notified end return notified and 'W' or 'G' end
-function module.stay(waiter, since) local queue, lock, is_recorded = keys[queues], holder_of(first)
-if not lock or lock == waiter then return 'X', {0, lock} end
-local added = since and is_recorded and try('ZADD', queue, 'NX', since, waiter)
-local is_queued = added == 0 or added == 1 or tonumber(try('ZSCORE', queue, waiter))
-if added == 1 and (tonumber(try('ZCARD', queue)) or 0) > 10000 then
-is_queued = try('ZREM', queue, waiter) ~= 1 end if not is_queued then return 'X', {0, lock} end renew(queue)
-return 'G' end elseif name == 'readers' then local fence_ttl, linger = ARGV[8] - ARGV[6], ARGV[7] - ARGV[6]
-local function readers_of(i) return keys[queues + math.floor((last - first + 2 + i - first) / 2)] end
-local function score_of(i, name) return try('ZSCORE', readers_of(i), name) end
-local function stored_bound(i)
-local score = string.match(values[i + 1] or '', '^%d+ %d+ (.*)$') == 'readers#shared' and tonumber(score_of(i, ''))
-return score and -score end
-local function bound_of(i) local fence, bound, holder, ends = fence_of(i), stored_bound(i), holder_of(i)
-if bound then return math.min(bound, fence) end
-return ends and not holder and math.max(fence, ends * 1000) or fence end
-local function is_behind_writer(i, since, waiter) local queue = keys[queues + math.floor((i - first) / 2)]
-local waiting = values[2] and try('ZRANGE', queue, 0, 100 - 1, 'WITHSCORES') or {} for j = 1, #waiting, 2 do
-if waiting[j + 1] - since >= 0 then return false end if waiting[j + 1] % 2 == 0 and waiting[j] ~= waiter then
-local heard = try('PUBSUB', 'NUMSUB', 'holdfast:wake:' .. waiting[j])
-if heard.err or heard[2] ~= 0 then return true end end end end
-local function last_end(i) return (redis.call('ZRANGE', readers_of(i), -1, -1, 'WITHSCORES')[2] or -1) + 0 end
-local function write(i, fence) local left = last_end(i) - now_ms local lock_ttl = math.max(1, left + linger)
-local record_ttl = whole(math.max(lock_ttl, math.max(0, left) + fence_ttl))
-set(i, 'readers#shared', whole(lock_ttl))
-if fence then set(i + 1, whole(fence) .. ' ' .. whole(now_ms + left) .. ' readers#shared', record_ttl) end
-redis.call('PEXPIRE', readers_of(i), record_ttl) end module = {} function module.each(step, ...) local failure
-for i = first, last, 2 do failure = failure or shared[i] and step(i, ...) end return failure end
-function module.has(i, v) local ends = holder_of(i) == 'readers#shared' and tonumber(score_of(i, v))
-return ends and ends >= now_ms end function module.view(i, v, p, since, waiter)
-local score, lock = score_of(i, v), holder_of(i) if type(score) == 'table' then return nil end
-local bound = bound_of(i) if score and module.has(i, v) then return v, bound, true end
-if score and score + 0 < 0 then return v, math.max(bound, p), false end
-local is_open = lock == 'readers#shared' and score_of(i, '') and not is_behind_writer(i, since, waiter)
-return not is_open and lock, bound, false end function module.open(i)
-local key, bound, is_read = readers_of(i), stored_bound(i), values[i] == 'readers#shared'
-if is_read and bound then return end local score = whole(-math.max(1, bound or bound_of(i) or proposal_max))
-local done = try('ZADD', key, score, '') if type(done) == 'table' then return done.err end
-redis.call('PEXPIRE', key, whole(fence_ttl + linger)) redis.call('ZREMRANGEBYSCORE', key, '(' .. score, '(0')
-if not is_read then redis.call('ZREMRANGEBYSCORE', key, 0, '+inf') end end function module.add(i, v, p, ttl)
-local done = try('ZADD', readers_of(i), whole(now_ms + ttl), v)
-if type(done) == 'table' then return done.err end
-redis.call('ZREMRANGEBYSCORE', readers_of(i), 0, '(' .. whole(now_ms - linger))
-write(i, math.max(fence_of(i), p)) end function module.extend(i, v, ttl)
-local was_writer, _, ends = values[i] == v, holder_of(i)
-if was_writer then module.open(i) else ends = score_of(i, v) + 0 end
-redis.call('ZADD', readers_of(i), whole(math.max(now_ms + ttl, ends or 0)), v) write(i, fence_of(i))
-if was_writer and values[2] then use('queue').wake(i, true) end end function module.remove(i, v)
-local ends = values[i] == 'readers#shared' and tonumber(score_of(i, v))
-if not ends or ends < 0 then return false end redis.call('ZREM', readers_of(i), v)
-if last_end(i) < 0 then values[i], freed[#freed + 1] = false, keys[i] else write(i, fence_of(i)) end
-return true end function module.note_released(i, v, tombstone)
-local key, bound = readers_of(i), stored_bound(i)
-if not bound or tombstone <= bound or (score_of(i, v) or 0) + 0 < 0 then return true end
-if freed[1] then delete_freed() end
-if type(try('ZADD', key, whole(-tombstone), v)) == 'table' then return false end
-local function raise_bound(score) redis.call('ZREMRANGEBYSCORE', key, '(' .. score, '(0')
-redis.call('ZADD', key, score, '') end
-if bound < now - 2 * 10000000 then raise_bound(whole(-math.min(now - 10000000, fence_of(i)))) end
-if redis.call('ZCOUNT', key, '-inf', '(0') > 1000 + 1 then local middle = math.floor(1000 / 2)
-raise_bound(redis.call('ZRANGE', key, middle, middle, 'WITHSCORES')[2]) end return true end else
-local function history_of(server) local is_cluster = string.find(server, '_mode:cluster', 1, true)
-if not is_cluster and not string.find(server, '_mode:standalone', 1, true) then return '' end
-local stats, calls = redis.call('INFO', 'commandstats'), {}
-if not string.find(stats, 'cmdstat_info:', 1, true) then return '' end
-for i, name in ipairs(is_cluster and {'cluster|failover', 'cluster|replicate', 'cluster|reset'} or {'replicaof', 'slaveof', 'failover'}) do
-calls[i] = string.match(stats, 'cmdstat_' .. name .. ':calls=(%d+)') or '0' end
-calls[4] = string.match(stats, 'cmdstat_config|resetstat:(calls=%d+,usec=%d+)') or not is_cluster and string.match(stats, 'cmdstat_config:(calls=%d+,usec=%d+)') or '-'
-if is_cluster then local bus = redis.pcall('CLUSTER', 'INFO')
-if type(bus) ~= 'string' or not string.find(bus, 'cluster_stats_messages_sent:', 1, true) then return '' end
-calls[5] = string.match(bus, 'auth%-req_sent:(%d+)') or '0' end return table.concat(calls, '/') end
-local function is_same_incarnation(inc, history, server, replication, history_now)
-return string.sub(inc, 1, 40) == string.match(server, 'run_id:(%x+)')
-and string.find(replication, 'role:master', 1, true)
-and string.find(replication, 'master_replid2:0000000000000000000000000000000000000000', 1, true)
-and history_now ~= '' and history_now == history end
-local function fields_of(text) local fields = {}
-for field in string.gmatch((text or '') .. '|', '([^|]*)|') do fields[#fields + 1] = field end return fields
-end local replid, incarnation, history, since, declared, marker_floor, noted_ttl = string.match(
-values[1] or '', '^1|([^|]*)|([^|]*)|([^|]*)|(%d+)|([^|]*)|(%d+)|(%d+)|')
-local function write_field(field, text) local fields = fields_of(values[1]) fields[field] = text
-local marker = table.concat(fields, '|') if redis.pcall('SET', keys[1], marker).ok then values[1] = marker end
+if not result then
+return 'the key ' .. name .. ' holds something else: delete it, or use another lock name or keyPrefix'
+elseif result.err then
+return result.err
 end
-local function is_unchanged() local replication = redis.call('INFO', 'replication')
-if string.find(replication, replid, 1, true) then return true end local server = redis.call('INFO', 'server')
-if not is_same_incarnation(incarnation, history, server, replication, history_of(server)) then return false end
-write_field(2, string.match(replication, 'master_replid:%x+')) return true end module = {}
-function module.admission() local known, silence = ARGV[1], ARGV[9] + 0
-if incarnation ~= (string.match(known, '^[^|]*|[^|]*|([^|]*)') or known) then return false end
-if now > ARGV[11] + 0 and not is_unchanged() then return false end
-return true, marker_floor + 0, silence > 0 and declared ~= 'init' and since + silence or 0 end
-function module.note_ttl(ttl) ttl = math.min(ttl + 0, 86400000) if ttl <= noted_ttl + 0 then return end
-noted_ttl = ttl write_field(8, whole(ttl)) end end loaded[name] = module return module
+key[part] = value
 end
-local latest = {}
-for i = 3, last, 2 do latest[keys[i]] = i end
-local byte, count, statuses, reply = string.byte, math.floor(last / 2), '', nil
-while last < #opcodes do local op, field_count, key_count, status, detail = nil, 0, 0, nil, nil
-first, readers = last + 2, nil repeat local letter, digit, _, next_digit = byte(opcodes, last, last + 3)
-last = last + 2 op, field_count, key_count = letter, field_count + digit - 48, key_count + 1
-if letter < 97 then op, shared[last], readers = letter + 32, true, use('readers') end
-local earlier = latest[keys[last]]
-if earlier then values[last], values[last + 1] = values[earlier], values[earlier + 1] end
-latest[keys[last]] = last until next_digit ~= 48 if op == 97 or op == 101 then
-if is_admitted == nil then is_admitted, floor, votes_from = use('marker').admission() end
-if not is_admitted then status = 'U' elseif now < votes_from then status, detail = 'Q', votes_from end end
-if not status then local run = loaded[op] or use(op)
-if field_count > 2 then status, detail = run(unpack(args, field, field + field_count - 1))
-else status, detail = run(args[field], field_count == 2 and args[field + 1]) end end if status ~= 'G' then
-statuses, reply = statuses .. string.rep('G', count - #statuses) .. status, reply or {now, '', ''}
-reply[#reply + 1] = detail end count, field = count + 1, field + field_count
-if readers then queues = queues + 2 * key_count
-elseif op ~= 97 or field_count > 2 then queues = queues + key_count end
+return {
+integer_text = integer_text,
+fence_of = fence_of,
+holder_of = holder_of,
+times_for = times_for,
+free_lock = free_lock,
+delete_freed = delete_freed,
+set = set,
+}
+elseif name == 'acquire' then
+local store = load_module('store')
+local function examine_keys(call, keys, holder, proposal, waiter, since_us, from)
+local found = {
+largest_fence = call.admission.floor,
+holds_a_key = false,
+is_duplicate = true,
+held_position = nil,
+held_by = nil,
+held_until_ms = nil,
+has_shared_key = false,
+}
+for position = 1, #keys do
+local key = keys[position]
+local fence = store.fence_of(key)
+if not fence then
+return nil, 'the fence key ' .. key.record_name .. ' holds something else: delete it, or use another lock name or keyPrefix'
 end
-if freed[1] then delete_freed() end
-local new_marker = is_admitted and values[1] ~= args[1] and values[1]
-if not reply and not new_marker then return now end
-reply = reply or {now}
-reply[2], reply[3] = statuses .. string.rep('G', count - #statuses), new_marker or ''
+local key_holder, end_ms = store.holder_of(call, key)
+local was_granted = fence == proposal
+if key.is_shared then
+local readers = load_module('readers')
+key_holder, fence, was_granted = readers.view(call, key, holder, proposal, waiter, since_us)
+if not fence then
+return nil, 'the key of the readers of ' .. key.name .. ' holds something else: delete it, or use another lock name or keyPrefix'
+end
+found.has_shared_key = true
+elseif end_ms and not key_holder then
+fence = math.max(fence, end_ms * 1000)
+end
+if fence > found.largest_fence then
+found.largest_fence = fence
+end
+local is_own = key_holder == holder
+found.holds_a_key = found.holds_a_key or is_own
+found.is_duplicate = found.is_duplicate and is_own and was_granted
+local is_free = not key_holder or key_holder == from or key_holder == waiter
+if not is_free and not is_own and not found.held_position then
+found.held_position = position
+found.held_by = key_holder
+found.held_until_ms = end_ms
+end
+end
+return found
+end
+local function write_locks(call, keys, holder, proposal_text, ttl_ms)
+local end_text, lock_ttl, record_ttl = store.times_for(call, ttl_ms)
+local record = proposal_text .. ' ' .. end_text .. ' ' .. holder
+local failure
+for position = 1, #keys do
+local key = keys[position]
+key.is_new = not key.lock
+if key.is_new and not failure then
+failure = store.set(key, 'lock', holder, lock_ttl)
+end
+if not key.record and not failure then
+failure = store.set(key, 'record', record, record_ttl)
+end
+end
+for position = 1, #keys do
+local key = keys[position]
+if not key.is_shared and key.record ~= record and not failure then
+failure = store.set(key, 'record', record, record_ttl)
+end
+if not key.is_shared and not key.is_new and not failure then
+failure = store.set(key, 'lock', holder, lock_ttl)
+end
+end
+return failure
+end
+local function take_keys(call, keys, has_shared_key, holder, proposal_text, ttl_ms)
+local readers = has_shared_key and load_module('readers')
+local failure = readers and readers.open_all(call, keys)
+if failure then
+return failure
+end
+failure = write_locks(call, keys, holder, proposal_text, ttl_ms)
+if readers and not failure then
+failure = readers.add_to_all(call, keys, holder, proposal_text + 0, ttl_ms)
+end
+if failure then
+for _, key in ipairs(keys) do
+if key.is_new and key.lock then
+store.free_lock(key)
+end
+end
+end
+return failure
+end
+local function acquire(call, keys, holder, proposal_text, waiter, since_us, ttl_ms, leaves_others, from)
+local proposal = proposal_text + 0
+waiter = waiter ~= '' and waiter
+since_us = since_us ~= '' and since_us
+ttl_ms = ttl_ms ~= '' and ttl_ms
+local found, message = examine_keys(call, keys, holder, proposal, waiter, since_us, from)
+if not found then
+return 'E', message
+end
+if found.is_duplicate then
+return 'G'
+elseif found.holds_a_key then
+return 'S', found.largest_fence
+end
+if found.held_position then
+local key = keys[found.held_position]
+local rank = waiter and load_module('queue').join(call, keys, key, waiter, since_us, leaves_others)
+local end_ms = found.held_until_ms
+local remaining_ms = end_ms and end_ms - call.now_ms or redis.call('PTTL', key.name)
+return 'H',
+{ found.held_position - 1, found.held_by, remaining_ms, found.largest_fence, rank or -1 }
+end
+if proposal <= found.largest_fence then
+return 'S', found.largest_fence
+end
+if not call.is_in_window or proposal > call.proposal_max then
+return 'C'
+end
+local failure = take_keys(call, keys, found.has_shared_key, holder, proposal_text, ttl_ms)
+if failure then
+return 'E', failure
+end
+if waiter and call.has_waiters then
+load_module('queue').remove(keys, waiter)
+end
+if ttl_ms or not call.is_marker_known then
+load_module('marker').note_ttl(call, ttl_ms or ARGV[6])
+end
+return 'G'
+end
+return acquire
+elseif name == 'release' then
+local store = load_module('store')
+local function release_key(call, key, holder, is_quiet)
+local was_writer = key.lock == holder
+if was_writer then
+store.free_lock(key)
+elseif not (key.is_shared and load_module('readers').remove(call, key, holder)) then
+return false
+end
+if is_quiet or not call.has_waiters or store.holder_of(call, key) then
+return false
+end
+local is_notified, writer = load_module('queue').wake(key.name, key.queue_name)
+if writer and not was_writer and string.sub(writer, -1) == '+' then
+store.set(key, 'lock', writer, 100)
+end
+return is_notified
+end
+local function raise_fence(call, key, tombstone)
+local fence = store.fence_of(key)
+if not fence then
+return false
+elseif fence >= tombstone then
+return true
+end
+local record = store.integer_text(tombstone)
+local record_ttl_ms = ARGV[8] - ARGV[6]
+local _, end_ms = store.holder_of(call, key)
+if end_ms then
+local remaining_ms = math.max(0, end_ms - call.now_ms)
+record = record .. ' ' .. store.integer_text(end_ms) .. ' ' .. key.lock
+record_ttl_ms = math.max(record_ttl_ms + remaining_ms, redis.call('PTTL', key.name))
+end
+local failure = store.set(key, 'record', record, store.integer_text(record_ttl_ms))
+return not failure
+end
+local function release(call, keys, holder, proposal, is_quiet)
+local is_notified = false
+for position = 1, #keys do
+if release_key(call, keys[position], holder, is_quiet) then
+is_notified = true
+end
+end
+local tombstone = proposal + 0
+local is_owing = false
+if tombstone > call.proposal_max then
+tombstone = call.proposal_max
+is_owing = true
+end
+for position = 1, #keys do
+local key = keys[position]
+local has_tombstone = string.sub(key.record or '', 1, 16) == proposal
+if not has_tombstone and not raise_fence(call, key, tombstone) then
+is_owing = true
+end
+if key.is_shared and not load_module('readers').note_released(call, key, holder, tombstone) then
+is_owing = true
+end
+end
+if is_owing then
+return is_notified and 'P' or 'O'
+end
+return is_notified and 'W' or 'G'
+end
+return release
+elseif name == 'extend' then
+local store = load_module('store')
+local usual_ttl_ms = ARGV[6] + 0
+local has_gt_option = true
+local function prolong_expiry(key, ttl)
+local moved = has_gt_option and redis.pcall('PEXPIRE', key.name, ttl, 'GT')
+if moved == 1 then
+return nil
+end
+has_gt_option = moved == 0
+local present_ttl_ms = redis.call('PTTL', key.name)
+local is_longer = present_ttl_ms > ttl + 0
+if not has_gt_option then
+redis.call('PEXPIRE', key.name, is_longer and store.integer_text(present_ttl_ms) or ttl)
+end
+return is_longer and present_ttl_ms or nil
+end
+local function extend_key(call, key, holder, own_ttl_ms, old_end_ms, fence_text)
+local ttl_ms = own_ttl_ms and own_ttl_ms + 0 or usual_ttl_ms
+local end_text, lock_ttl, record_ttl = store.times_for(call, own_ttl_ms)
+if key.is_shared then
+prolong_expiry(key, lock_ttl)
+load_module('readers').extend(call, key, holder, ttl_ms)
+return
+end
+if not old_end_ms then
+prolong_expiry(key, store.integer_text(ttl_ms))
+return
+end
+local longer_ttl_ms = prolong_expiry(key, lock_ttl)
+if longer_ttl_ms or old_end_ms > call.now_ms + ttl_ms then
+local remaining_ms = math.max(ttl_ms, old_end_ms - call.now_ms)
+local fence_ttl_ms = ARGV[8] - usual_ttl_ms
+end_text = store.integer_text(call.now_ms + remaining_ms)
+record_ttl = store.integer_text(math.max(remaining_ms + fence_ttl_ms, longer_ttl_ms or 0))
+end
+store.set(key, 'record', fence_text .. ' ' .. end_text .. ' ' .. holder, record_ttl)
+end
+local function extend(call, keys, holder, own_ttl_ms)
+local ends = {}
+local fences = {}
+for position = 1, #keys do
+local key = keys[position]
+local key_holder, end_ms, fence_text = store.holder_of(call, key)
+if key_holder ~= holder and not (key.is_shared and load_module('readers').has(call, key, holder)) then
+return 'X', { position - 1, key_holder }
+end
+ends[position] = end_ms
+fences[position] = fence_text
+end
+if not call.is_in_window then
+return 'C'
+end
+for position = 1, #keys do
+extend_key(call, keys[position], holder, own_ttl_ms, ends[position], fences[position])
+end
+if own_ttl_ms or not call.is_marker_known then
+load_module('marker').note_ttl(call, own_ttl_ms or usual_ttl_ms)
+end
+local waiter_count = call.has_waiters and load_module('queue').longest(keys) or 0
+if waiter_count > 0 then
+return 'N', waiter_count
+end
+return 'G'
+end
+return extend
+elseif name == 'queue' then
+local store = load_module('store')
+local function wake(lock_name, queue_name, only_readers)
+local has_notified_reader = false
+local dead_count = 0
+while dead_count < 8 do
+if has_notified_reader or only_readers then
+local next_score = redis.pcall('ZRANGE', queue_name, 0, 0, 'WITHSCORES')[2]
+if not next_score or next_score % 2 == 0 then
+break
+end
+end
+local popped = redis.pcall('ZPOPMIN', queue_name)
+local waiter, score = popped[1], popped[2]
+if not waiter then
+break
+end
+local listener_count = redis.pcall('PUBLISH', 'holdfast:wake:' .. waiter, lock_name)
+if type(listener_count) ~= 'number' or listener_count == 0 then
+dead_count = dead_count + 1
+elseif score % 2 == 0 then
+return true, waiter
+else
+has_notified_reader = true
+end
+end
+return has_notified_reader
+end
+local is_flag_renewed = false
+local function renew(call, key)
+redis.pcall('PEXPIRE', key.queue_name, '60000')
+if not is_flag_renewed then
+redis.pcall('SET', KEYS[2], '1', 'PX', '60000')
+is_flag_renewed = true
+end
+call.has_waiters = true
+end
+local function leave_queue(call, key, waiter)
+local was_queued = redis.pcall('ZREM', key.queue_name, waiter) == 1
+local holder = store.holder_of(call, key)
+if holder == waiter and redis.pcall('DEL', key.name) == 1 then
+key.lock = false
+holder = false
+end
+if holder == 'readers#shared' and was_queued then
+return wake(key.name, key.queue_name, true)
+end
+if not holder and not was_queued then
+return wake(key.name, key.queue_name)
+end
+return false
+end
+local function join(call, keys, held_key, waiter, since_us, leaves_others)
+local queue_name = held_key.queue_name
+local score = store.integer_text(since_us - since_us % 2 + (held_key.is_shared and 1 or 0))
+local length = tonumber(redis.pcall('ZCARD', queue_name))
+local rank
+if length and length < 10000 and tonumber(redis.pcall('ZADD', queue_name, score, waiter)) then
+renew(call, held_key)
+rank = tonumber(redis.pcall('ZRANK', queue_name, waiter))
+end
+if leaves_others == '1' then
+for _, key in ipairs(keys) do
+if key ~= held_key then
+leave_queue(call, key, waiter)
+end
+end
+end
+return rank
+end
+local function remove(keys, waiter)
+for _, key in ipairs(keys) do
+redis.pcall('ZREM', key.queue_name, waiter)
+end
+end
+local function longest(keys)
+local length = 0
+for _, key in ipairs(keys) do
+length = math.max(length, tonumber(redis.pcall('ZCARD', key.queue_name)) or 0)
+end
+return length
+end
+local function leave(call, keys, waiter)
+local status = 'G'
+for position = 1, #keys do
+if leave_queue(call, keys[position], waiter) then
+status = 'W'
+end
+end
+return status
+end
+local function stay(call, key, waiter, score)
+local holder, end_ms = store.holder_of(call, key)
+if not holder or holder == waiter then
+return 'X', { 0, holder }
+end
+local added = score and end_ms and redis.pcall('ZADD', key.queue_name, 'NX', score, waiter)
+local is_queued = added == 0 or added == 1 or tonumber(redis.pcall('ZSCORE', key.queue_name, waiter))
+if added == 1 and (tonumber(redis.pcall('ZCARD', key.queue_name)) or 0) > 10000 then
+is_queued = redis.pcall('ZREM', key.queue_name, waiter) ~= 1
+end
+if not is_queued then
+return 'X', { 0, holder }
+end
+renew(call, key)
+return 'G'
+end
+return {
+wake = wake,
+join = join,
+remove = remove,
+longest = longest,
+leave = leave,
+stay = stay,
+}
+elseif name == 'readers' then
+local store = load_module('store')
+local integer_text = store.integer_text
+local fence_ttl_ms = ARGV[8] - ARGV[6]
+local linger_ms = ARGV[7] - ARGV[6]
+local function score_of(key, member)
+return redis.pcall('ZSCORE', key.readers_name, member)
+end
+local function last_end_of(key)
+local score = redis.call('ZRANGE', key.readers_name, -1, -1, 'WITHSCORES')[2]
+return (score or -1) + 0
+end
+local function stored_bound_of(key)
+if string.match(key.record or '', '^%d+ %d+ (.*)$') ~= 'readers#shared' then
+return nil
+end
+local score = tonumber(score_of(key, ''))
+return score and -score
+end
+local function bound_of(call, key)
+local fence = store.fence_of(key)
+local stored_bound = stored_bound_of(key)
+if stored_bound then
+return math.min(stored_bound, fence)
+end
+local holder, end_ms = store.holder_of(call, key)
+if end_ms and not holder then
+return math.max(fence, end_ms * 1000)
+end
+return fence
+end
+local function is_behind_writer(call, key, waiter, since_us)
+if not call.has_waiters then
+return false
+end
+since_us = since_us or ARGV[10]
+local entries = redis.pcall('ZRANGE', key.queue_name, 0, 100 - 1, 'WITHSCORES')
+for index = 1, #entries, 2 do
+local other_waiter, score = entries[index], entries[index + 1]
+if score - since_us >= 0 then
+return false
+end
+local is_writer = score % 2 == 0
+if is_writer and other_waiter ~= waiter then
+local subscribers = redis.pcall('PUBSUB', 'NUMSUB', 'holdfast:wake:' .. other_waiter)
+if subscribers.err or subscribers[2] ~= 0 then
+return true
+end
+end
+end
+return false
+end
+local function write_lock_and_record(call, key, fence)
+local end_ms = last_end_of(key)
+local remaining_ms = end_ms - call.now_ms
+local lock_ttl_ms = math.max(1, remaining_ms + linger_ms)
+local record_ttl = integer_text(math.max(lock_ttl_ms, math.max(0, remaining_ms) + fence_ttl_ms))
+store.set(key, 'lock', 'readers#shared', integer_text(lock_ttl_ms))
+if fence then
+store.set(key, 'record', integer_text(fence) .. ' ' .. integer_text(end_ms) .. ' readers#shared', record_ttl)
+end
+redis.call('PEXPIRE', key.readers_name, record_ttl)
+end
+local function has(call, key, holder)
+local end_ms = store.holder_of(call, key) == 'readers#shared' and tonumber(score_of(key, holder))
+return end_ms and end_ms >= call.now_ms
+end
+local function view(call, key, holder, proposal, waiter, since_us)
+local score = score_of(key, holder)
+if type(score) == 'table' then
+return nil
+end
+local bound = bound_of(call, key)
+if score and has(call, key, holder) then
+return holder, bound, true
+end
+if score and score + 0 < 0 then
+return holder, math.max(bound, proposal), false
+end
+local key_holder = store.holder_of(call, key)
+if key_holder == 'readers#shared' and score_of(key, '') and not is_behind_writer(call, key, waiter, since_us) then
+return false, bound, false
+end
+return key_holder, bound, false
+end
+local function open(call, key)
+local stored_bound = stored_bound_of(key)
+local has_readers = key.lock == 'readers#shared'
+if has_readers and stored_bound then
+return nil
+end
+local bound = stored_bound or bound_of(call, key) or call.proposal_max
+local score = integer_text(-math.max(1, bound))
+local result = redis.pcall('ZADD', key.readers_name, score, '')
+if type(result) == 'table' then
+return result.err
+end
+redis.call('PEXPIRE', key.readers_name, integer_text(fence_ttl_ms + linger_ms))
+redis.call('ZREMRANGEBYSCORE', key.readers_name, '(' .. score, '(0')
+if not has_readers then
+redis.call('ZREMRANGEBYSCORE', key.readers_name, 0, '+inf')
+end
+end
+local function open_all(call, keys)
+for _, key in ipairs(keys) do
+local failure = key.is_shared and open(call, key)
+if failure then
+return failure
+end
+end
+end
+local function add_to_all(call, keys, holder, proposal, ttl_ms)
+local end_text = integer_text(call.now_ms + (ttl_ms or ARGV[6]))
+for _, key in ipairs(keys) do
+if key.is_shared then
+local result = redis.pcall('ZADD', key.readers_name, end_text, holder)
+if type(result) == 'table' then
+return result.err
+end
+redis.call('ZREMRANGEBYSCORE', key.readers_name, 0, '(' .. integer_text(call.now_ms - linger_ms))
+write_lock_and_record(call, key, math.max(store.fence_of(key), proposal))
+end
+end
+end
+local function extend(call, key, holder, ttl_ms)
+local was_writer = key.lock == holder
+local old_end_ms
+if was_writer then
+local _, recorded_end_ms = store.holder_of(call, key)
+old_end_ms = recorded_end_ms or 0
+open(call, key)
+else
+old_end_ms = score_of(key, holder) + 0
+end
+redis.call('ZADD', key.readers_name, integer_text(math.max(call.now_ms + ttl_ms, old_end_ms)), holder)
+write_lock_and_record(call, key, store.fence_of(key))
+if was_writer and call.has_waiters then
+load_module('queue').wake(key.name, key.queue_name, true)
+end
+end
+local function remove(call, key, holder)
+local end_ms = key.lock == 'readers#shared' and tonumber(score_of(key, holder))
+if not end_ms or end_ms < 0 then
+return false
+end
+redis.call('ZREM', key.readers_name, holder)
+if last_end_of(key) < 0 then
+store.free_lock(key)
+else
+write_lock_and_record(call, key, store.fence_of(key))
+end
+return true
+end
+local function raise_bound(key, score)
+redis.call('ZREMRANGEBYSCORE', key.readers_name, '(' .. score, '(0')
+redis.call('ZADD', key.readers_name, score, '')
+end
+local function note_released(call, key, holder, tombstone)
+local bound = stored_bound_of(key)
+if not bound or tombstone <= bound or (score_of(key, holder) or 0) + 0 < 0 then
+return true
+end
+store.delete_freed()
+if type(redis.pcall('ZADD', key.readers_name, integer_text(-tombstone), holder)) == 'table' then
+return false
+end
+if bound < call.now_us - 2 * 10000000 then
+raise_bound(key, integer_text(-math.min(call.now_us - 10000000, store.fence_of(key))))
+end
+if redis.call('ZCOUNT', key.readers_name, '-inf', '(0') > 1000 + 1 then
+local middle = math.floor(1000 / 2)
+raise_bound(key, redis.call('ZRANGE', key.readers_name, middle, middle, 'WITHSCORES')[2])
+end
+return true
+end
+return {
+has = has,
+view = view,
+open_all = open_all,
+add_to_all = add_to_all,
+extend = extend,
+remove = remove,
+note_released = note_released,
+}
+elseif name == 'marker' then
+local store = load_module('store')
+local function split_marker(text)
+local fields = {}
+for field in string.gmatch((text or '') .. '|', '([^|]*)|') do
+fields[#fields + 1] = field
+end
+return fields
+end
+local function read_history(server_info)
+local is_cluster = string.find(server_info, '_mode:cluster', 1, true)
+if not is_cluster and not string.find(server_info, '_mode:standalone', 1, true) then
+return ''
+end
+local stats = redis.call('INFO', 'commandstats')
+if not string.find(stats, 'cmdstat_info:', 1, true) then
+return ''
+end
+local commands = { 'replicaof', 'slaveof', 'failover' }
+if is_cluster then
+commands = { 'cluster|failover', 'cluster|replicate', 'cluster|reset' }
+end
+local counts = {}
+for _, command in ipairs(commands) do
+counts[#counts + 1] = string.match(stats, 'cmdstat_' .. command .. ':calls=(%d+)') or '0'
+end
+local resets = string.match(stats, 'cmdstat_config|resetstat:(calls=%d+,usec=%d+)')
+if not resets and not is_cluster then
+resets = string.match(stats, 'cmdstat_config:(calls=%d+,usec=%d+)')
+end
+counts[#counts + 1] = resets or '-'
+if is_cluster then
+local cluster_info = redis.pcall('CLUSTER', 'INFO')
+if
+type(cluster_info) ~= 'string' or not string.find(cluster_info, 'cluster_stats_messages_sent:', 1, true)
+then
+return ''
+end
+counts[#counts + 1] = string.match(cluster_info, 'auth%-req_sent:(%d+)') or '0'
+end
+return table.concat(counts, '/')
+end
+local function has_stayed_primary(incarnation, old_history, server_info, replication_info, history)
+local is_same_process = string.sub(incarnation, 1, 40) == string.match(server_info, 'run_id:(%x+)')
+local is_primary = string.find(replication_info, 'role:master', 1, true)
+local was_promoted = not string.find(replication_info, 'master_replid2:0000000000000000000000000000000000000000', 1, true)
+return is_same_process and is_primary and not was_promoted and history ~= '' and history == old_history
+end
+local function parse_marker(text)
+local replication_id, incarnation, history, since_us, declared, floor, ttl_ms =
+string.match(text or '', '^1|([^|]*)|([^|]*)|([^|]*)|(%d+)|([^|]*)|(%d+)|(%d+)|')
+return {
+replication_id = replication_id,
+incarnation = incarnation,
+history = history,
+since_us = since_us,
+declared = declared,
+floor = floor,
+ttl_ms = ttl_ms,
+}
+end
+local marker
+local function write_field(call, position, value)
+local fields = split_marker(call.marker)
+fields[position] = value
+local text = table.concat(fields, '|')
+if redis.pcall('SET', KEYS[1], text).ok then
+call.marker = text
+end
+end
+local function is_continuing(call)
+local replication_info = redis.call('INFO', 'replication')
+if string.find(replication_info, marker.replication_id, 1, true) then
+return true
+end
+local server_info = redis.call('INFO', 'server')
+local history = read_history(server_info)
+if not has_stayed_primary(marker.incarnation, marker.history, server_info, replication_info, history) then
+return false
+end
+write_field(call, 2, string.match(replication_info, 'master_replid:%x+'))
+return true
+end
+local function read_admission(call)
+marker = marker or parse_marker(call.marker)
+local known_incarnation = string.match(ARGV[1], '^[^|]*|[^|]*|([^|]*)') or ARGV[1]
+if marker.incarnation ~= known_incarnation then
+return { is_admitted = false }
+end
+if call.now_us > ARGV[11] + 0 and not is_continuing(call) then
+return { is_admitted = false }
+end
+local quarantine_us = ARGV[9] + 0
+local has_quarantine = quarantine_us > 0 and marker.declared ~= 'init'
+return {
+is_admitted = true,
+votes_from_us = has_quarantine and marker.since_us + quarantine_us or 0,
+floor = marker.floor + 0,
+}
+end
+local function note_ttl(call, granted_ttl_ms)
+marker = marker or parse_marker(call.marker)
+local ttl_ms = math.min(granted_ttl_ms + 0, 86400000)
+if ttl_ms > marker.ttl_ms + 0 then
+marker.ttl_ms = ttl_ms
+write_field(call, 8, store.integer_text(ttl_ms))
+end
+end
+return { read_admission = read_admission, note_ttl = note_ttl }
+end
+end
+local modules = {}
+function load_module(name)
+if not modules[name] then
+modules[name] = run_module(name)
+end
+return modules[name]
+end
+local function each_request(opcodes, values)
+local keys_by_name = {}
+local next_opcode = 1
+local next_set = #opcodes + 3
+local next_field = 12 + 1
+return function()
+if next_opcode > #opcodes then
+return nil
+end
+local operation
+local keys = {}
+local field_count = 0
+local has_shared_key = false
+repeat
+local letter, digit, _, next_digit = string.byte(opcodes, next_opcode, next_opcode + 3)
+local index = next_opcode + 2
+local name = KEYS[index]
+local is_shared = letter < 97
+local key = keys_by_name[name]
+if key then
+key.is_shared = is_shared
+else
+key = {
+name = name,
+record_name = KEYS[index + 1],
+lock = values[index],
+record = values[index + 1],
+is_shared = is_shared,
+}
+keys_by_name[name] = key
+end
+keys[#keys + 1] = key
+operation = is_shared and letter + 32 or letter
+field_count = field_count + digit - 48
+has_shared_key = has_shared_key or is_shared
+next_opcode = next_opcode + 2
+until next_digit ~= 48
+if has_shared_key or operation ~= 97 or field_count > 2 then
+for position = 1, #keys do
+keys[position].queue_name = KEYS[next_set]
+next_set = next_set + 1
+end
+end
+if has_shared_key then
+for position = 1, #keys do
+keys[position].readers_name = KEYS[next_set]
+next_set = next_set + 1
+end
+end
+local first_field = next_field
+next_field = next_field + field_count
+return operation, keys, first_field, next_field - 1
+end
+end
+local call = {
+now_us = now_us,
+now_ms = now_ms,
+is_in_window = is_in_window,
+proposal_max = proposal_max,
+is_marker_known = is_marker_known,
+marker = values[1],
+has_waiters = has_waiters,
+admission = nil,
+}
+local function check_admission(call)
+if not call.admission and call.is_marker_known then
+call.admission = {
+is_admitted = true,
+votes_from_us = ARGV[3] + 0,
+floor = ARGV[2] + 0,
+}
+elseif not call.admission then
+call.admission = load_module('marker').read_admission(call)
+end
+if not call.admission.is_admitted then
+return 'U'
+end
+if call.now_us < call.admission.votes_from_us then
+return 'Q', call.admission.votes_from_us
+end
+end
+local function run_request(call, operation, keys, ...)
+if operation == 114 then
+return load_module('release')(call, keys, ...)
+elseif operation == 108 then
+return load_module('queue').leave(call, keys, ...)
+elseif operation == 115 then
+return load_module('queue').stay(call, keys[1], ...)
+end
+local refusal, detail = check_admission(call)
+if refusal then
+return refusal, detail
+elseif operation == 97 then
+return load_module('acquire')(call, keys, ...)
+elseif operation == 101 then
+return load_module('extend')(call, keys, ...)
+end
+end
+local reply = { now_us, '', '' }
+local statuses = ''
+local is_all_granted = true
+for operation, keys, first_field, last_field in each_request(opcodes, values) do
+local status, detail
+if #statuses < granted_count then
+status = 'G'
+else
+status, detail = run_request(call, operation, keys, unpack(ARGV, first_field, last_field))
+end
+statuses = statuses .. status
+if status ~= 'G' then
+is_all_granted = false
+reply[#reply + 1] = detail
+end
+end
+load_module('store').delete_freed()
+local is_admitted = is_marker_known or (call.admission and call.admission.is_admitted)
+local has_new_marker = is_admitted and call.marker ~= ARGV[1]
+if is_all_granted and not has_new_marker then
+return now_us
+end
+reply[2] = statuses
+reply[3] = has_new_marker and call.marker or ''
 return reply
 `;
 
 /** See lua/admit.lua. */
 export const ADMIT_SCRIPT: string = `
-local function history_of(server) local is_cluster = string.find(server, '_mode:cluster', 1, true)
-if not is_cluster and not string.find(server, '_mode:standalone', 1, true) then return '' end
-local stats, calls = redis.call('INFO', 'commandstats'), {}
-if not string.find(stats, 'cmdstat_info:', 1, true) then return '' end
-for i, name in ipairs(is_cluster and {'cluster|failover', 'cluster|replicate', 'cluster|reset'} or {'replicaof', 'slaveof', 'failover'}) do
-calls[i] = string.match(stats, 'cmdstat_' .. name .. ':calls=(%d+)') or '0' end
-calls[4] = string.match(stats, 'cmdstat_config|resetstat:(calls=%d+,usec=%d+)') or not is_cluster and string.match(stats, 'cmdstat_config:(calls=%d+,usec=%d+)') or '-'
-if is_cluster then local bus = redis.pcall('CLUSTER', 'INFO')
-if type(bus) ~= 'string' or not string.find(bus, 'cluster_stats_messages_sent:', 1, true) then return '' end
-calls[5] = string.match(bus, 'auth%-req_sent:(%d+)') or '0' end return table.concat(calls, '/')
-end
-local function is_same_incarnation(inc, history, server, replication, history_now)
-return string.sub(inc, 1, 40) == string.match(server, 'run_id:(%x+)')
-and string.find(replication, 'role:master', 1, true)
-and string.find(replication, 'master_replid2:0000000000000000000000000000000000000000', 1, true)
-and history_now ~= '' and history_now == history
-end
-local function fields_of(text) local fields = {}
-for field in string.gmatch((text or '') .. '|', '([^|]*)|') do fields[#fields + 1] = field end return fields
-end
+local function read_time_us()
 local time = redis.call('TIME')
-local now = time[1] * 1000000 + time[2]
-if redis.replicate_commands then redis.replicate_commands() end
-local inc, window, lead, declared, resets = ARGV[1], ARGV[2] + 0, now + ARGV[3], ARGV[5], ARGV[10] == '1'
-local skips_info, server, replication = ARGV[15] == '1', nil, nil
-if skips_info then server, replication = 'run_id:' .. string.sub(inc, 1, 40), 'role:master master_replid:' .. string.sub(inc, 42)
-else server, replication = redis.call('INFO', 'server'), redis.call('INFO', 'replication') end
-local replid = string.match(replication, 'master_replid:(%x+)')
-if (string.match(server, 'run_id:(%x+)') or '') .. ':' .. replid ~= inc or not string.find(replication, 'role:master', 1, true) then return {now, 'U'} end
-if window > 0 and math.abs(ARGV[4] - now) > window then return {now, 'C'} end
-local text = redis.call('MGET', KEYS[1])[1]
-local m = fields_of(text)
-if text and m[1] ~= '1' and string.find(text, '^%d+|master_replid:') then return {now, 'V', text} end
-local function number(field) return tonumber(m[field]) or 0 end
-local function whole(x) return string.format('%.0f', x) end
-local evicted = skips_info and ARGV[16] + 0 or tonumber(string.match(redis.call('INFO', 'stats'), 'evicted_keys:(%d+)')) or 0
-local history = ARGV[14] ~= '' and ARGV[14] or history_of(server)
-local since, floor, evicted_then = number(5), number(7), number(11)
-local is_same = #m == 14 and string.sub(m[3], 1, 40) == string.sub(inc, 1, 40)
-and (m[2] == 'master_replid:' .. replid or is_same_incarnation(m[3], m[4], server, replication, history))
-and since >= ARGV[6] + 0 and (ARGV[8] + 0 == 0 or now - number(12) <= ARGV[8] + 0)
-and (ARGV[9] == '1' or evicted <= evicted_then)
-if is_same then if now >= number(10) and number(8) + number(9) > 0 then m[10] = whole(now + number(8) * 1000)
-m[9], m[8] = m[8], '0' end if ARGV[7] + 0 > since then floor = math.max(floor, lead) end
-if resets then floor = math.min(floor, lead) end
-since = declared == 'init' and now or math.min(math.max(since, ARGV[7] + 0), now)
-if declared == 'init' then m[6] = declared end if ARGV[8] + 0 > 0 then m[12] = whole(now) end
-evicted = math.min(evicted, evicted_then)
-if ARGV[12] == m[3] then m[14] = whole(math.max(number(14), ARGV[13] + 0)) end
-else floor, since = resets and lead or math.max(floor, lead), now
-m = {'1', '', inc .. ':' .. whole(now), '', '', declared, '', whole(number(8)), whole(number(9)), whole(number(10)), '', whole(now), ARGV[11], ''}
+return time[1] * 1000000 + time[2]
 end
-m[2], m[4] = 'master_replid:' .. replid, history
-m[5], m[7], m[11] = whole(since), whole(floor), whole(evicted)
-text = table.concat(m, '|')
+local function integer_text(number)
+return string.format('%.0f', number)
+end
+local function split_marker(text)
+local fields = {}
+for field in string.gmatch((text or '') .. '|', '([^|]*)|') do
+fields[#fields + 1] = field
+end
+return fields
+end
+local function read_history(server_info)
+local is_cluster = string.find(server_info, '_mode:cluster', 1, true)
+if not is_cluster and not string.find(server_info, '_mode:standalone', 1, true) then
+return ''
+end
+local stats = redis.call('INFO', 'commandstats')
+if not string.find(stats, 'cmdstat_info:', 1, true) then
+return ''
+end
+local commands = { 'replicaof', 'slaveof', 'failover' }
+if is_cluster then
+commands = { 'cluster|failover', 'cluster|replicate', 'cluster|reset' }
+end
+local counts = {}
+for _, command in ipairs(commands) do
+counts[#counts + 1] = string.match(stats, 'cmdstat_' .. command .. ':calls=(%d+)') or '0'
+end
+local resets = string.match(stats, 'cmdstat_config|resetstat:(calls=%d+,usec=%d+)')
+if not resets and not is_cluster then
+resets = string.match(stats, 'cmdstat_config:(calls=%d+,usec=%d+)')
+end
+counts[#counts + 1] = resets or '-'
+if is_cluster then
+local cluster_info = redis.pcall('CLUSTER', 'INFO')
+if
+type(cluster_info) ~= 'string' or not string.find(cluster_info, 'cluster_stats_messages_sent:', 1, true)
+then
+return ''
+end
+counts[#counts + 1] = string.match(cluster_info, 'auth%-req_sent:(%d+)') or '0'
+end
+return table.concat(counts, '/')
+end
+local function has_stayed_primary(incarnation, old_history, server_info, replication_info, history)
+local is_same_process = string.sub(incarnation, 1, 40) == string.match(server_info, 'run_id:(%x+)')
+local is_primary = string.find(replication_info, 'role:master', 1, true)
+local was_promoted = not string.find(replication_info, 'master_replid2:0000000000000000000000000000000000000000', 1, true)
+return is_same_process and is_primary and not was_promoted and history ~= '' and history == old_history
+end
+local server_ids = ARGV[1]
+local run_id = string.sub(server_ids, 1, 40)
+local declared = ARGV[5]
+local stale_after_us = ARGV[8] + 0
+local resets_floor = ARGV[10] == '1'
+local skips_info = ARGV[15] == '1'
+local function number_at(marker, position)
+return tonumber(marker[position]) or 0
+end
+local function read_info()
+if skips_info then
+return 'run_id:' .. run_id, 'role:master master_replid:' .. string.sub(server_ids, 40 + 2)
+end
+return redis.call('INFO', 'server'), redis.call('INFO', 'replication')
+end
+local function read_evicted_keys()
+if skips_info then
+return ARGV[16] + 0
+end
+return tonumber(string.match(redis.call('INFO', 'stats'), 'evicted_keys:(%d+)')) or 0
+end
+local function is_continuing(marker, server, now_us)
+if #marker ~= 14 or string.sub(marker[3], 1, 40) ~= run_id then
+return false
+end
+if marker[2] ~= server.replication_id then
+local incarnation, old_history = marker[3], marker[4]
+if
+not has_stayed_primary(incarnation, old_history, server.info, server.replication_info, server.history)
+then
+return false
+end
+end
+if number_at(marker, 5) < ARGV[6] + 0 then
+return false
+end
+if stale_after_us ~= 0 and now_us - number_at(marker, 12) > stale_after_us then
+return false
+end
+return ARGV[9] == '1' or server.evicted_keys <= number_at(marker, 11)
+end
+local function age_ttls(marker, now_us)
+local ttl_ms = number_at(marker, 8)
+if now_us >= number_at(marker, 10) and ttl_ms + number_at(marker, 9) > 0 then
+marker[10] = integer_text(now_us + ttl_ms * 1000)
+marker[9] = marker[8]
+marker[8] = '0'
+end
+end
+local function renew_marker(marker, server, now_us)
+age_ttls(marker, now_us)
+local since_us = number_at(marker, 5)
+local floor = number_at(marker, 7)
+local proposal_max = now_us + ARGV[3]
+local young_since_us = ARGV[7] + 0
+if young_since_us > since_us then
+since_us = young_since_us
+floor = math.max(floor, proposal_max)
+end
+if resets_floor then
+floor = math.min(floor, proposal_max)
+end
+if declared == 'init' then
+since_us = now_us
+marker[6] = declared
+end
+marker[5] = integer_text(math.min(since_us, now_us))
+marker[7] = integer_text(floor)
+if stale_after_us > 0 then
+marker[12] = integer_text(now_us)
+end
+local evicted_keys = math.min(server.evicted_keys, number_at(marker, 11))
+marker[11] = integer_text(evicted_keys)
+if ARGV[12] == marker[3] then
+local forgot_ttl_ms = math.max(number_at(marker, 14), ARGV[13] + 0)
+marker[14] = integer_text(forgot_ttl_ms)
+end
+marker[2] = server.replication_id
+marker[4] = server.history
+end
+local function new_marker(old_marker, server, now_us)
+local floor = now_us + ARGV[3]
+if not resets_floor then
+floor = math.max(floor, number_at(old_marker, 7))
+end
+local now_text = integer_text(now_us)
+return {
+[1] = '1',
+[2] = server.replication_id,
+[3] = server_ids .. ':' .. now_text,
+[4] = server.history,
+[5] = now_text,
+[6] = declared,
+[7] = integer_text(floor),
+[8] = integer_text(number_at(old_marker, 8)),
+[9] = integer_text(number_at(old_marker, 9)),
+[10] = integer_text(number_at(old_marker, 10)),
+[11] = integer_text(server.evicted_keys),
+[12] = now_text,
+[13] = ARGV[11],
+[14] = '',
+}
+end
+local now_us = read_time_us()
+if redis.replicate_commands then
+redis.replicate_commands()
+end
+local server_info, replication_info = read_info()
+local replication_id = string.match(replication_info, 'master_replid:(%x+)')
+local reported_ids = (string.match(server_info, 'run_id:(%x+)') or '') .. ':' .. replication_id
+if reported_ids ~= server_ids or not string.find(replication_info, 'role:master', 1, true) then
+return { now_us, 'U' }
+end
+local window_us = ARGV[2] + 0
+if window_us > 0 and math.abs(ARGV[4] - now_us) > window_us then
+return { now_us, 'C' }
+end
+local old_text = redis.call('MGET', KEYS[1])[1]
+local marker = split_marker(old_text)
+local is_marker = old_text and string.find(old_text, '^%d+|master_replid:')
+if is_marker and marker[1] ~= '1' then
+return { now_us, 'V', old_text }
+end
+local server = {
+info = server_info,
+replication_info = replication_info,
+replication_id = 'master_replid:' .. replication_id,
+evicted_keys = read_evicted_keys(),
+history = ARGV[14] ~= '' and ARGV[14] or read_history(server_info),
+}
+if is_continuing(marker, server, now_us) then
+renew_marker(marker, server, now_us)
+else
+marker = new_marker(marker, server, now_us)
+end
+local text = table.concat(marker, '|')
 redis.call('SET', KEYS[1], text)
-return {now, 'A', text}
+return { now_us, 'A', text }
 `;
 
 /** See lua/mandate.lua. */
 export const MANDATE_SCRIPT: string = `
+local function read_time_us()
 local time = redis.call('TIME')
-local now = time[1] * 1000000 + time[2]
-if redis.replicate_commands then redis.replicate_commands() end
-local incarnation, epoch = ARGV[1], ARGV[2]
-local text = redis.call('MGET', KEYS[1])[1]
-local old_incarnation, old_epoch, since, is_first = string.match(text or '', '^([^|]*)|(%d+)|(%d+)|([01])$')
-if old_incarnation ~= incarnation then is_first = '1'
-elseif old_epoch ~= epoch then is_first = '0'
-elseif tonumber(since) <= now then return text
+return time[1] * 1000000 + time[2]
 end
-text = table.concat({ incarnation, epoch, string.format('%.0f', now), is_first }, '|')
-redis.call('SET', KEYS[1], text)
-return text
+local function integer_text(number)
+return string.format('%.0f', number)
+end
+local incarnation = ARGV[1]
+local epoch = ARGV[2]
+local now_us = read_time_us()
+if redis.replicate_commands then
+redis.replicate_commands()
+end
+local old_record = redis.call('MGET', KEYS[1])[1]
+local old_incarnation, old_epoch, since_us, is_first =
+string.match(old_record or '', '^([^|]*)|(%d+)|(%d+)|([01])$')
+if old_incarnation ~= incarnation then
+is_first = '1'
+elseif old_epoch ~= epoch then
+is_first = '0'
+elseif tonumber(since_us) <= now_us then
+return old_record
+end
+local record = table.concat({ incarnation, epoch, integer_text(now_us), is_first }, '|')
+redis.call('SET', KEYS[1], record)
+return record
 `;
 
 /** See lua/inspect.lua. */
 export const INSPECT_SCRIPT: string = `
+local function read_time_us()
 local time = redis.call('TIME')
-local now = time[1] * 1000000 + time[2]
-local reply = {now, redis.call('MGET', KEYS[1])[1]}
-for i = 2, #KEYS, 3 do local lock, readers, present = redis.call('GET', KEYS[i]), {}, 0
-if lock == 'readers#shared' then present = redis.pcall('ZCOUNT', KEYS[i + 2], string.format('%.0f', math.floor(now / 1000)), '+inf') end
-if type(present) == 'number' and present > 0 then readers = redis.pcall('ZRANGE', KEYS[i + 2], string.format('-%.0f', present), -1, 'WITHSCORES') end
-reply[#reply + 1] = {lock, redis.call('PTTL', KEYS[i]), redis.call('GET', KEYS[i + 1]), readers.err and {} or readers}
+return time[1] * 1000000 + time[2]
+end
+local function integer_text(number)
+return string.format('%.0f', number)
+end
+local function read_readers(readers_name, now_us)
+local count = redis.pcall('ZCOUNT', readers_name, integer_text(math.floor(now_us / 1000)), '+inf')
+if type(count) ~= 'number' or count == 0 then
+return {}
+end
+local readers = redis.pcall('ZRANGE', readers_name, integer_text(-count), -1, 'WITHSCORES')
+return readers.err and {} or readers
+end
+local now_us = read_time_us()
+local reply = { now_us, redis.call('MGET', KEYS[1])[1] }
+for index = 2, #KEYS, 3 do
+local lock = redis.call('GET', KEYS[index])
+local readers = lock == 'readers#shared' and read_readers(KEYS[index + 2], now_us) or {}
+local lock_ttl_ms = redis.call('PTTL', KEYS[index])
+local record = redis.call('GET', KEYS[index + 1])
+reply[#reply + 1] = { lock, lock_ttl_ms, record, readers }
 end
 return reply
 `;
 
 /** See lua/forget.lua. */
 export const FORGET_SCRIPT: string = `
-local function fields_of(text) local fields = {}
-for field in string.gmatch((text or '') .. '|', '([^|]*)|') do fields[#fields + 1] = field end return fields
-end
+local function read_time_us()
 local time = redis.call('TIME')
-local now = time[1] * 1000000 + time[2]
-if redis.replicate_commands then redis.replicate_commands() end
-local found = redis.call('MGET', unpack(KEYS))
-local marker = fields_of(found[1])
-if #marker ~= 14 or marker[1] ~= '1' then return 0 end
-local floor = marker[7] + 0
-local risen, has_risen, spent = math.max(floor, math.min(ARGV[1] + 0, now)), false, {}
-for i = 2, #KEYS, 2 do local fence, rest = string.match(found[i + 1] or '', '^(%d+)(.*)$')
-fence = (fence or 0) + 0
-if fence > 0 and not found[i] and fence <= risen and string.match(rest, '^ %d+ (.*)$') ~= 'readers#shared' then
-spent[#spent + 1] = KEYS[i + 1] if fence > floor then has_risen = true end end
+return time[1] * 1000000 + time[2]
 end
-if #spent == 0 then return 0 end
-local deleted = redis.call('DEL', unpack(spent))
-if has_risen then marker[7] = string.format('%.0f', risen)
+local function integer_text(number)
+return string.format('%.0f', number)
+end
+local function split_marker(text)
+local fields = {}
+for field in string.gmatch((text or '') .. '|', '([^|]*)|') do
+fields[#fields + 1] = field
+end
+return fields
+end
+local function forgettable_fence(lock, record)
+local fence_text, rest = string.match(record or '', '^(%d+)(.*)$')
+if lock or not fence_text then
+return nil
+end
+if string.match(rest, '^ %d+ (.*)$') == 'readers#shared' then
+return nil
+end
+return fence_text + 0
+end
+local now_us = read_time_us()
+if redis.replicate_commands then
+redis.replicate_commands()
+end
+local values = redis.call('MGET', unpack(KEYS))
+local marker = split_marker(values[1])
+if #marker ~= 14 or marker[1] ~= '1' then
+return 0
+end
+local old_floor = marker[7] + 0
+local new_floor = math.max(old_floor, math.min(ARGV[1] + 0, now_us))
+local record_names = {}
+local needs_new_floor = false
+for index = 2, #KEYS, 2 do
+local fence = forgettable_fence(values[index], values[index + 1])
+if fence and fence > 0 and fence <= new_floor then
+record_names[#record_names + 1] = KEYS[index + 1]
+needs_new_floor = needs_new_floor or fence > old_floor
+end
+end
+if #record_names == 0 then
+return 0
+end
+local deleted_count = redis.call('DEL', unpack(record_names))
+if needs_new_floor then
+marker[7] = integer_text(new_floor)
 redis.call('SET', KEYS[1], table.concat(marker, '|'))
 end
-return deleted
+return deleted_count
 `;
 
 /** See lua/spent.lua. */
 export const SPENT_SCRIPT: string = `
+local function read_time_us()
 local time = redis.call('TIME')
-local now = time[1] * 1000000 + time[2]
-if redis.replicate_commands then redis.replicate_commands() end
-local names, at = unpack(redis.call('ZPOPMIN', KEYS[1]))
-if ARGV[1] ~= '' then redis.call('ZADD', KEYS[1], string.format('%.0f', now), ARGV[1]) end
-local is_due = names and (at + ARGV[2] <= now or redis.call('ZCARD', KEYS[1]) >= 5000)
-if names and not is_due then redis.call('ZADD', KEYS[1], at, names) end
-redis.call('PEXPIRE', KEYS[1], 86400000)
-return is_due and {at, names} or {}
+return time[1] * 1000000 + time[2]
+end
+local function integer_text(number)
+return string.format('%.0f', number)
+end
+local list_name = KEYS[1]
+local new_entry = ARGV[1]
+local due_age_us = ARGV[2]
+local now_us = read_time_us()
+if redis.replicate_commands then
+redis.replicate_commands()
+end
+local oldest_entry, added_us = unpack(redis.call('ZPOPMIN', list_name))
+if new_entry ~= '' then
+redis.call('ZADD', list_name, integer_text(now_us), new_entry)
+end
+local reply = {}
+if oldest_entry then
+if added_us + due_age_us <= now_us or redis.call('ZCARD', list_name) >= 5000 then
+reply = { added_us, oldest_entry }
+else
+redis.call('ZADD', list_name, added_us, oldest_entry)
+end
+end
+redis.call('PEXPIRE', list_name, 86400000)
+return reply
 `;
 
 /** See lua/lower-fences.lua. */
 export const LOWER_FENCES_SCRIPT: string = `
+local function read_time_us()
 local time = redis.call('TIME')
-local now = time[1] * 1000000 + time[2]
-if redis.replicate_commands then redis.replicate_commands() end
-local most, lowered = now + ARGV[1], 0
-for i, text in ipairs(redis.call('MGET', unpack(KEYS))) do
-local fence, lock = string.match(text or '', '^(%d+)(.*)$')
-if fence and (lock == '' or string.find(lock, '^ %d+ ')) and fence + 0 > most then
-local ttl = redis.call('PTTL', KEYS[i]) redis.call('SET', KEYS[i], string.format('%.0f', most) .. lock)
-if ttl > 0 then redis.call('PEXPIRE', KEYS[i], string.format('%.0f', ttl)) end lowered = lowered + 1 end
+return time[1] * 1000000 + time[2]
 end
-return lowered
+local function integer_text(number)
+return string.format('%.0f', number)
+end
+local function replace_record(name, record)
+local ttl_ms = redis.call('PTTL', name)
+redis.call('SET', name, record)
+if ttl_ms > 0 then
+redis.call('PEXPIRE', name, integer_text(ttl_ms))
+end
+end
+local fence_max = read_time_us() + ARGV[1]
+if redis.replicate_commands then
+redis.replicate_commands()
+end
+local lowered_count = 0
+for index, record in ipairs(redis.call('MGET', unpack(KEYS))) do
+local fence_text, rest = string.match(record or '', '^(%d+)(.*)$')
+local is_record = fence_text and (rest == '' or string.find(rest, '^ %d+ '))
+if is_record and fence_text + 0 > fence_max then
+replace_record(KEYS[index], integer_text(fence_max) .. rest)
+lowered_count = lowered_count + 1
+end
+end
+return lowered_count
 `;

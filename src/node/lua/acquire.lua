@@ -1,60 +1,217 @@
--- ACQUIRE and EXCHANGE (N3 to N9, X1): grants all keys or none.
--- Returns  granted · held, {key, holder, remaining ms, fence, rank in the queue or -1} · stale, fence · clock · error, message
-local existed, usual_ttl, usual_lock_ttl, usual_record_ttl = {}, ARGV[CALL.ttlMs], ARGV[CALL.lockTtlMs], ARGV[CALL.recordTtlMs]
-function module(v, proposal, waiter, since, ttl, leaves_others, from)
-  if waiter then waiter, since, ttl = waiter ~= '' and waiter, since ~= '' and since, ttl ~= '' and ttl end
-  local p, c, is_mine, is_repeat, held, holder = proposal + 0, floor, false, true, nil, nil
-  for i = first, last, 2 do
-    local fence, lock, ends = fence_of(i), false, nil
-    if not fence then return STATUS.error, 'the fence key ' .. keys[i + 1] .. FOREIGN_VALUE end
-    local was_granted = fence == p
-    if shared[i] then
-      lock, fence, was_granted = readers.view(i, v, p, since or ARGV[CALL.tauUs], waiter)
-      if not fence then return STATUS.error, 'the key of the readers of ' .. keys[i] .. FOREIGN_VALUE end
-    elseif values[i] then
-      lock, ends = holder_of(i)
-      if not lock then fence = math.max(fence, ends * 1000) end
-    end
-    if fence > c then c = fence end -- N4
-    is_repeat = is_repeat and was_granted and lock == v
-    if lock == v then is_mine = true
-    elseif lock and lock ~= from and lock ~= waiter and not held then held, holder = i, lock end -- X1, J7
-  end
-  if is_repeat then return STATUS.granted end -- N5
-  if is_mine then return STATUS.stale, c end
-  if held then -- N6
-    local rank = waiter and use('queue').join(held, waiter, since, leaves_others) or -1
-    local _, ends = holder_of(held)
-    local remaining = ends and ends - now_ms or redis.call('PTTL', keys[held])
-    return STATUS.held, {math.floor((held - first) / 2), holder, remaining, c, rank}
-  end
-  if p <= c then return STATUS.stale, c end -- N7
-  if not is_in_window or p > proposal_max then return STATUS.clock end -- N8
+--[[
+  ACQUIRE grants all keys of a request or none, by rules N3 to N9. vote.lua has applied N1 and N2.
+  EXCHANGE is an ACQUIRE that names the previous holder (X1). Begin with the function `acquire`, at the end.
 
-  local ends, lock_ttl, record_ttl = usual_end, usual_lock_ttl, usual_record_ttl
-  if ttl then
-    ends = string.format(' %.0f ', now_ms + ttl)
-    lock_ttl, record_ttl = whole(lock_ttl - usual_ttl + ttl), whole(record_ttl - usual_ttl + ttl)
-  end
-  local record, failure = proposal .. ends .. v, readers and readers.each(readers.open)
-  -- N9. New keys first: only these can be of another type, and then no existing key has changed yet.
-  for i = first, last, 2 do
-    existed[i], existed[i + 1] = values[i], values[i + 1]
-    if not values[i] then failure = failure or set(i, v, lock_ttl) end
-    if not values[i + 1] then failure = failure or set(i + 1, record, record_ttl) end
-  end
-  for i = first, last, 2 do
-    if not shared[i] then
-      if existed[i + 1] then failure = failure or set(i + 1, record, record_ttl) end
-      if existed[i] then failure = failure or set(i, v, lock_ttl) end
+  Kernel: S1 to S3 hang on this file (docs/audit.md).
+
+  Fields, in order. All but the first two may be empty or missing.
+    holder         v: the lock's value, unique to the attempt
+    proposal       p: the fence that the client proposes, in µs
+    waiter         the name under which to queue if a key is held (Q1)
+    since_us       when the client began to wait
+    ttl_ms         the lock's ttl, if it isn't the usual one
+    leaves_others  '1': a waiter that joins one key's queue leaves those of the other keys
+    from           the holder that hands the lock over (X1)
+
+  Status, and its detail
+    granted
+    held     { position of the key from 0, its holder, remaining ms, largest fence, rank in the queue or -1 }
+    stale    the largest fence, which the next proposal must exceed
+    clock
+    error    a message
+
+  Takes  the modules store, readers, queue and marker
+  Gives  acquire
+]]
+
+local store = load_module('store')
+
+--[[
+  Gathers the facts for N4 to N7. It writes nothing.
+
+  Input   the call; the keys; the request's fields of these names
+  Output  a table of the facts; or nil and a message, if another program's data is in the way
+]]
+local function examine_keys(call, keys, holder, proposal, waiter, since_us, from)
+  local found = {
+    -- N4: c, the largest of the floor and the keys' fences.
+    largest_fence = call.admission.floor,
+    -- N5: whether any key has this holder already, and whether all were granted to this very request.
+    holds_a_key = false,
+    is_duplicate = true,
+    -- N6: the first key that has another holder; that holder; and its end, if the record has it.
+    held_position = nil,
+    held_by = nil,
+    held_until_ms = nil,
+    has_shared_key = false,
+  }
+
+  for position = 1, #keys do
+    local key = keys[position]
+    local fence = store.fence_of(key)
+    if not fence then
+      return nil, 'the fence key ' .. key.record_name .. FOREIGN_VALUE
+    end
+    local key_holder, end_ms = store.holder_of(call, key)
+    local was_granted = fence == proposal
+
+    if key.is_shared then
+      -- J1, J2: other readers are not in a reader's way, and a bound replaces the fence.
+      local readers = load_module('readers')
+      key_holder, fence, was_granted = readers.view(call, key, holder, proposal, waiter, since_us)
+      if not fence then
+        return nil, 'the key of the readers of ' .. key.name .. FOREIGN_VALUE
+      end
+      found.has_shared_key = true
+    elseif end_ms and not key_holder then
+      -- N4: the lock ended without a release, so its end counts as a fence.
+      fence = math.max(fence, end_ms * 1000)
+    end
+    if fence > found.largest_fence then
+      found.largest_fence = fence
+    end
+
+    local is_own = key_holder == holder
+    found.holds_a_key = found.holds_a_key or is_own
+    found.is_duplicate = found.is_duplicate and is_own and was_granted
+
+    -- A key also counts as free if it is handed over (X1), or reserved for this waiter (J7).
+    local is_free = not key_holder or key_holder == from or key_holder == waiter
+    if not is_free and not is_own and not found.held_position then
+      found.held_position = position
+      found.held_by = key_holder
+      found.held_until_ms = end_ms
     end
   end
-  failure = failure or readers and readers.each(readers.add, v, p, ttl or usual_ttl)
-  if failure then -- The fences stay, which is safe.
-    for i = first, last, 2 do if not existed[i] and values[i] then values[i], freed[#freed + 1] = false, keys[i] end end
+  return found
+end
+
+--[[
+  N9: writes the holder as the lock of each key, and the proposal as its fence.
+
+  Input   the call; the keys; the request's holder, proposal and ttl_ms
+  Output  an error message if a write failed. It writes nothing after that.
+]]
+local function write_locks(call, keys, holder, proposal_text, ttl_ms)
+  local end_text, lock_ttl, record_ttl = store.times_for(call, ttl_ms)
+  local record = proposal_text .. ' ' .. end_text .. ' ' .. holder
+  local failure
+
+  -- New Redis keys come first. Only they can be of another type, and then no existing one has changed yet.
+  for position = 1, #keys do
+    local key = keys[position]
+    key.is_new = not key.lock
+    if key.is_new and not failure then
+      failure = store.set(key, 'lock', holder, lock_ttl)
+    end
+    if not key.record and not failure then
+      failure = store.set(key, 'record', record, record_ttl)
+    end
+  end
+
+  -- Then the existing ones: the previous record, and a lock that has ended or is handed over.
+  -- Those of a shared key stand for all its readers, and are left to readers.lua.
+  for position = 1, #keys do
+    local key = keys[position]
+    if not key.is_shared and key.record ~= record and not failure then
+      failure = store.set(key, 'record', record, record_ttl)
+    end
+    if not key.is_shared and not key.is_new and not failure then
+      failure = store.set(key, 'lock', holder, lock_ttl)
+    end
+  end
+  return failure
+end
+
+--[[
+  N9: takes all keys or none.
+
+  Input   the call; the keys, and whether any is shared; the request's holder, proposal and ttl_ms
+  Output  an error message if a write failed
+]]
+local function take_keys(call, keys, has_shared_key, holder, proposal_text, ttl_ms)
+  local readers = has_shared_key and load_module('readers')
+  local failure = readers and readers.open_all(call, keys) -- J2
+  if failure then
+    return failure
+  end
+
+  failure = write_locks(call, keys, holder, proposal_text, ttl_ms)
+  if readers and not failure then
+    failure = readers.add_to_all(call, keys, holder, proposal_text + 0, ttl_ms) -- J1, J3
+  end
+
+  -- After a failure, the new locks are freed. The new fences stay, which is safe.
+  if failure then
+    for _, key in ipairs(keys) do
+      if key.is_new and key.lock then
+        store.free_lock(key)
+      end
+    end
+  end
+  return failure
+end
+
+--[[
+  Input   the call; the keys; the request's fields
+  Output  a status and its detail
+]]
+local function acquire(call, keys, holder, proposal_text, waiter, since_us, ttl_ms, leaves_others, from)
+  local proposal = proposal_text + 0
+  -- An empty field is the same as a missing one.
+  waiter = waiter ~= '' and waiter
+  since_us = since_us ~= '' and since_us
+  ttl_ms = ttl_ms ~= '' and ttl_ms
+
+  -- N4: the largest fence, and who holds the keys.
+  local found, message = examine_keys(call, keys, holder, proposal, waiter, since_us, from)
+  if not found then
+    return STATUS.error, message
+  end
+
+  -- N5: a duplicate is granted again. The same holder with another proposal is not.
+  if found.is_duplicate then
+    return STATUS.granted
+  elseif found.holds_a_key then
+    return STATUS.stale, found.largest_fence
+  end
+
+  -- N6: another holder has a key. Q1: a waiter joins that key's queue.
+  if found.held_position then
+    local key = keys[found.held_position]
+    local rank = waiter and load_module('queue').join(call, keys, key, waiter, since_us, leaves_others)
+    local end_ms = found.held_until_ms
+    local remaining_ms = end_ms and end_ms - call.now_ms or redis.call('PTTL', key.name)
+    return STATUS.held,
+      { found.held_position - 1, found.held_by, remaining_ms, found.largest_fence, rank or -1 }
+  end
+
+  -- N7: fences only grow.
+  if proposal <= found.largest_fence then
+    return STATUS.stale, found.largest_fence
+  end
+
+  -- N8: the request is on time, and its proposal is at most B ahead of the node's clock.
+  if not call.is_in_window or proposal > call.proposal_max then
+    return STATUS.clock
+  end
+
+  -- N9: the holder becomes the lock, and the proposal the fence.
+  local failure = take_keys(call, keys, found.has_shared_key, holder, proposal_text, ttl_ms)
+  if failure then
     return STATUS.error, failure
   end
-  if waiter and values[2] then use('queue').remove(waiter) end -- Q2
-  if ttl or not is_ttl_noted then use('marker').note_ttl(ttl or usual_ttl) end -- N3
+
+  -- Q2: the new holder waits no longer.
+  if waiter and call.has_waiters then
+    load_module('queue').remove(keys, waiter)
+  end
+
+  -- N3: the marker records the longest ttl granted. One that the client knows has the usual ttl already.
+  if ttl_ms or not call.is_marker_known then
+    load_module('marker').note_ttl(call, ttl_ms or ARGV[CALL.ttlMs])
+  end
   return STATUS.granted
 end
+
+return acquire

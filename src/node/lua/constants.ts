@@ -1,7 +1,12 @@
-/** The constants of the Lua files. `npm run lua` inlines their values. */
+/**
+ * The constants of the Lua files. `npm run lua` inlines their values.
+ *
+ * Kernel: S1 to S3 hang on this file, by which the scripts read their arguments and the stored data (docs/audit.md).
+ */
 import { noticeChannel } from "../key-names.ts";
 import { MARKER_FIELDS, MARKER_VERSION as VERSION, REPLICATION_ID_PREFIX } from "../marker-text.ts";
 import * as opcodes from "../wire/opcodes.ts";
+import { QUEUE_TTL_MS } from "../memory/wait-queue.ts";
 
 export { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
 export { REPLICATION_ID_PREFIX } from "../marker-text.ts";
@@ -21,13 +26,18 @@ export const OP: Numbers = Object.fromEntries(
   Object.entries(opcodes.LETTER).map(([op, letter]) => [op, letter.charCodeAt(0)]),
 );
 export const ZERO = 0x30;
+export const LOWER_CASE_A = 0x61;
 export const TO_LOWER_CASE = 0x20;
-export const PLAIN_ACQUIRE: string = opcodes.LETTER.acquire + opcodes.BID_FIELDS;
-export const PLAIN_EXTEND: string = `${opcodes.LETTER.extend}1`;
+/** A Lua pattern that finds an acquire or an extension. */
 export const LOCKING_OPS = "[aAeE]";
 
 /** A time in µs has 16 digits from 2001 to 2286. */
 export const FENCE_DIGITS = 16;
+/** The position in a record of the space after its end. A time in ms has 13 digits. */
+export const RECORD_END_TO: number = FENCE_DIGITS + 1 + 13 + 1;
+/** The length of a server's run id, and of its replication id. */
+export const ID_LENGTH = 40;
+export const QUEUE_TTL_TEXT: string = String(QUEUE_TTL_MS);
 /** N11: beyond this number of entries, of up to 200 keys each, the oldest are due early. */
 export const SPENT_MAX = 5_000;
 /** The most values passed to one command; Lua's limit is 8,000. Only holdfast/redlock has requests with more keys. */
@@ -37,8 +47,8 @@ export const NOTICE_CHANNEL: string = noticeChannel("");
 export const MARKER_VERSION: string = String(VERSION);
 /** The range of the replication id in the marker's text. */
 export const REPLID_FROM = 3;
-export const REPLID_TO: number = 2 + REPLICATION_ID_PREFIX.length + 40;
-export const NO_REPLID: string = "0".repeat(40);
+export const REPLID_TO: number = 2 + REPLICATION_ID_PREFIX.length + ID_LENGTH;
+export const NO_REPLID: string = "0".repeat(ID_LENGTH);
 
 function positionsOf(names: readonly string[]): Numbers {
   return { ...Object.fromEntries(names.map((name, index) => [name, index + 1])), count: names.length };

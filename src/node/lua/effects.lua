@@ -1,2 +1,13 @@
--- With `lua-replicate-commands no`, Redis 5 and 6 reject writes after TIME unless the script opts in.
-if redis.replicate_commands then redis.replicate_commands() end
+--[[
+  Lets the script write after TIME. With `lua-replicate-commands no`, Redis 5 and 6 reject such writes
+  unless the script opts in to the replication of its effects.
+
+  Kernel: S1 hangs on this file, since a replica must store what its primary stored (docs/audit.md).
+
+  Takes  nothing
+  Gives  nothing
+]]
+
+if redis.replicate_commands then
+  redis.replicate_commands()
+end

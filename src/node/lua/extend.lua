@@ -1,45 +1,122 @@
--- EXTEND (E1 to E3, J6): moves the end of all keys or none.
--- Returns  granted · awaited, number of waiters · missing, {key, holder} · clock
-local usual_ttl, usual_lock_ttl, usual_record_ttl = ARGV[CALL.ttlMs] + 0, ARGV[CALL.lockTtlMs], ARGV[CALL.recordTtlMs]
-local has_gt = true -- Since Redis 7.
--- E3. Returns the key's ttl if it was longer. Runs before the record is written, since PEXPIRE needs no memory.
-local function keep(i, ttl)
-  local moved = has_gt and try('PEXPIRE', keys[i], ttl, 'GT')
-  if moved == 1 then return end
-  local kept = redis.call('PTTL', keys[i])
-  local longer = kept > ttl + 0 and kept
-  has_gt = moved == 0
-  if not has_gt then redis.call('PEXPIRE', keys[i], longer and whole(kept) or ttl) end
-  return longer
-end
-local ends, fences = {}, {}
-function module(v, own_ttl)
-  for i = first, last, 2 do
-    local holder
-    holder, ends[i - first + 1], fences[i - first + 1] = holder_of(i)
-    if holder ~= v and not (shared[i] and readers.has(i, v)) then -- E1, E2
-      return STATUS.missing, {math.floor((i - first) / 2), holder}
-    end
+--[[
+  EXTEND moves the end of all keys of a request or none (E1 to E3). vote.lua has applied N1 and N2.
+  A writer that names its key as shared becomes a reader (J6).
+
+  Kernel: S1 hangs on this file (docs/audit.md).
+
+  Fields
+    holder      v: the lock's value
+    own_ttl_ms  the new ttl; missing if it is the usual one
+
+  Status, and its detail
+    granted
+    awaited  granted, with the length of the longest queue (Q7)
+    missing  { position of the key from 0, its holder or false }
+    clock
+
+  Takes  the modules store, readers, queue and marker
+  Gives  extend
+]]
+
+local store = load_module('store')
+
+local usual_ttl_ms = ARGV[CALL.ttlMs] + 0
+
+-- PEXPIRE has the option GT since Redis 7. The first failure turns it off for the rest of the call.
+local has_gt_option = true
+
+--[[
+  E3: moves the Redis expiry of a lock, but never to an earlier time.
+
+  Input   a key; the new expiry in ms, as text
+  Output  the present expiry in ms, if that is longer and stays
+]]
+local function prolong_expiry(key, ttl)
+  local moved = has_gt_option and redis.pcall('PEXPIRE', key.name, ttl, 'GT')
+  if moved == 1 then
+    return nil
   end
-  if not is_in_window then return STATUS.clock end
-  local ttl, lock_ttl = usual_ttl, usual_lock_ttl
-  if own_ttl then ttl, lock_ttl = own_ttl + 0, whole(lock_ttl - usual_ttl + own_ttl) end
-  for i = first, last, 2 do
-    local old_end = ends[i - first + 1]
-    -- N10: the lock of another library has no record, and ends by its expiry.
-    local longer = keep(i, (old_end or shared[i]) and lock_ttl or whole(ttl))
-    if shared[i] then readers.extend(i, v, ttl)
-    elseif old_end then
-      local new_end, record_ttl = usual_end, usual_record_ttl
-      if own_ttl or longer or old_end > now_ms + ttl then -- E3
-        local left = math.max(ttl, old_end - now_ms)
-        new_end, record_ttl = string.format(' %.0f ', now_ms + left), whole(math.max(record_ttl - usual_ttl + left, longer or 0))
-      end
-      set(i + 1, fences[i - first + 1] .. new_end .. v, record_ttl)
-    end
+  has_gt_option = moved == 0
+
+  local present_ttl_ms = redis.call('PTTL', key.name)
+  local is_longer = present_ttl_ms > ttl + 0
+  if not has_gt_option then
+    -- It writes even if nothing changes, so that at maxmemory the record's SET is not the first write.
+    redis.call('PEXPIRE', key.name, is_longer and store.integer_text(present_ttl_ms) or ttl)
   end
-  if own_ttl or not is_ttl_noted then use('marker').note_ttl(ttl) end -- N3
-  local waiters = values[2] and use('queue').longest() or 0 -- Q7
-  if waiters == 0 then return STATUS.granted end
-  return STATUS.awaited, waiters
+  return is_longer and present_ttl_ms or nil
 end
+
+--[[
+  Extends a key that the holder has. The expiry moves first, since PEXPIRE works at maxmemory.
+
+  Input   the call; the key; the request's fields; the lock's end and fence, if the record names it
+  Output  nothing
+]]
+local function extend_key(call, key, holder, own_ttl_ms, old_end_ms, fence_text)
+  local ttl_ms = own_ttl_ms and own_ttl_ms + 0 or usual_ttl_ms
+  local end_text, lock_ttl, record_ttl = store.times_for(call, own_ttl_ms)
+
+  if key.is_shared then
+    prolong_expiry(key, lock_ttl)
+    load_module('readers').extend(call, key, holder, ttl_ms)
+    return
+  end
+  if not old_end_ms then
+    -- N10: another library's lock has no record, and ends by its expiry.
+    prolong_expiry(key, store.integer_text(ttl_ms))
+    return
+  end
+
+  local longer_ttl_ms = prolong_expiry(key, lock_ttl)
+  if longer_ttl_ms or old_end_ms > call.now_ms + ttl_ms then
+    -- E3: a later end stays. N10: the record lives at least as long as the lock.
+    local remaining_ms = math.max(ttl_ms, old_end_ms - call.now_ms)
+    local fence_ttl_ms = ARGV[CALL.recordTtlMs] - usual_ttl_ms
+    end_text = store.integer_text(call.now_ms + remaining_ms)
+    record_ttl = store.integer_text(math.max(remaining_ms + fence_ttl_ms, longer_ttl_ms or 0))
+  end
+  store.set(key, 'record', fence_text .. ' ' .. end_text .. ' ' .. holder, record_ttl)
+end
+
+--[[
+  Input   the call; the keys; the request's fields
+  Output  a status and its detail
+]]
+local function extend(call, keys, holder, own_ttl_ms)
+  -- E1: the holder must still have every key. The reply tells the client which node lacks one (E2).
+  local ends = {}
+  local fences = {}
+  for position = 1, #keys do
+    local key = keys[position]
+    local key_holder, end_ms, fence_text = store.holder_of(call, key)
+    if key_holder ~= holder and not (key.is_shared and load_module('readers').has(call, key, holder)) then
+      return STATUS.missing, { position - 1, key_holder }
+    end
+    ends[position] = end_ms
+    fences[position] = fence_text
+  end
+
+  -- E1: the request must be on time.
+  if not call.is_in_window then
+    return STATUS.clock
+  end
+
+  for position = 1, #keys do
+    extend_key(call, keys[position], holder, own_ttl_ms, ends[position], fences[position])
+  end
+
+  -- N3: the marker records the longest ttl granted. One that the client knows has the usual ttl already.
+  if own_ttl_ms or not call.is_marker_known then
+    load_module('marker').note_ttl(call, own_ttl_ms or usual_ttl_ms)
+  end
+
+  -- Q7: the holder learns how many clients wait.
+  local waiter_count = call.has_waiters and load_module('queue').longest(keys) or 0
+  if waiter_count > 0 then
+    return STATUS.awaited, waiter_count
+  end
+  return STATUS.granted
+end
+
+return extend

@@ -1,15 +1,39 @@
--- INSPECT reads keys and writes nothing.
---
--- KEYS   marker; lock, fence and readers of every key
--- Reply  {now in µs, marker, for every key {lock, pttl, record, {reader, end, …}}}
+--[[
+  INSPECT reads keys, and writes nothing.
+
+  Kernel: S1 hangs on this file, by which a client verifies or adopts a lock (docs/audit.md).
+
+  KEYS   1   the marker
+         2…  three for each key: its lock, its record, and its readers
+  ARGV   none
+  Reply  { the node's time in µs, the marker, then for each key
+           { its lock, the lock's PTTL, its record, { reader, end in ms, … } } }
+]]
 
 -- include now.lua
-local reply = {now, redis.call('MGET', KEYS[1])[1]}
--- GET fails on a key of another type; MGET would report it as free.
-for i = 2, #KEYS, 3 do
-  local lock, readers, present = redis.call('GET', KEYS[i]), {}, 0
-  if lock == READERS then present = redis.pcall('ZCOUNT', KEYS[i + 2], string.format('%.0f', math.floor(now / 1000)), '+inf') end
-  if type(present) == 'number' and present > 0 then readers = redis.pcall('ZRANGE', KEYS[i + 2], string.format('-%.0f', present), -1, 'WITHSCORES') end
-  reply[#reply + 1] = {lock, redis.call('PTTL', KEYS[i]), redis.call('GET', KEYS[i + 1]), readers.err and {} or readers}
+-- include integer-text.lua
+
+--[[
+  Input   the Redis key of a set of readers (readers.lua); the node's time
+  Output  the readers that haven't ended, each followed by its end; none if the set is of another type
+]]
+local function read_readers(readers_name, now_us)
+  local count = redis.pcall('ZCOUNT', readers_name, integer_text(math.floor(now_us / 1000)), '+inf')
+  if type(count) ~= 'number' or count == 0 then
+    return {}
+  end
+  local readers = redis.pcall('ZRANGE', readers_name, integer_text(-count), -1, 'WITHSCORES')
+  return readers.err and {} or readers
+end
+
+local now_us = read_time_us()
+local reply = { now_us, redis.call('MGET', KEYS[1])[1] }
+for index = 2, #KEYS, 3 do
+  -- GET fails on a key of another type. MGET would report it as free.
+  local lock = redis.call('GET', KEYS[index])
+  local readers = lock == READERS and read_readers(KEYS[index + 2], now_us) or {}
+  local lock_ttl_ms = redis.call('PTTL', KEYS[index])
+  local record = redis.call('GET', KEYS[index + 1])
+  reply[#reply + 1] = { lock, lock_ttl_ms, record, readers }
 end
 return reply

@@ -1,16 +1,48 @@
--- Fast path: a call with one release, whose record is the tombstone already (R1, R2).
--- Saves 30 % of the server's work for an acquire and release (`npm run bench:profile -- --instructions`).
---
--- KEYS   waiting, lock, fence, queue
--- ARGV   holder, proposal
--- Reply  1: released · 2: released, and a waiter notified · 0: nothing changed, send a regular call
-if not ARGV[3] then
-  local values, proposal = redis.call('MGET', KEYS[1], KEYS[2], KEYS[3]), ARGV[2]
-  if values[2] ~= ARGV[1] then return 0 end
-  local fence = string.sub(values[3] or '', 1, FENCE_DIGITS)
-  if fence ~= proposal and (tonumber(fence) or 0) < proposal + 0 then return 0 end
-  redis.call('DEL', KEYS[2])
-  if not values[1] then return 1 end
-  -- include wake.lua
-  return wake(KEYS[2], KEYS[4]) and 2 or 1
+--[[
+  A fast path of VOTE: a call with a single release of one exclusive key, whose fence is its tombstone
+  already. It needs neither the time nor the marker, and takes 65% fewer of the server's instructions than
+  release.lua, which has the general rules (`npm run bench:profile -- --instructions`).
+
+  Kernel: S1 hangs on this file (docs/audit.md).
+
+  KEYS   1  the waiting flag
+         2  the lock
+         3  its record
+         4  its queue
+  ARGV   1  the holder
+         2  the proposal
+  Reply  1  released
+         2  released, and a waiter was notified
+         0  nothing has changed: the client must send a regular call
+
+  Takes  nothing
+  Gives  the script's reply
+]]
+
+local lock_name = KEYS[2]
+local holder = ARGV[1]
+local proposal = ARGV[2]
+
+local values = redis.call('MGET', KEYS[1], lock_name, KEYS[3])
+local has_waiters = values[1]
+local lock = values[2]
+local record = values[3]
+
+-- R1: only the holder's own lock is deleted.
+if lock ~= holder then
+  return 0
 end
+
+-- R2: the fence must be at least the proposal.
+local fence_text = string.sub(record or '', 1, FENCE_DIGITS)
+if fence_text ~= proposal and (tonumber(fence_text) or 0) < proposal + 0 then
+  return 0
+end
+
+redis.call('DEL', lock_name)
+if not has_waiters then
+  return 1
+end
+
+-- include wake.lua
+return wake(lock_name, KEYS[4]) and 2 or 1 -- Q3

@@ -1,19 +1,34 @@
--- LOWER_FENCES caps fences at now + B, and keeps the rest of each record (N10).
---
--- KEYS   fence keys
--- ARGV   B in µs
--- Reply  the number of fences lowered
+--[[
+  LOWER_FENCES caps fences at now + B, and keeps the rest of each record (N10). Only an operator's reset of
+  the fences runs it, which gives up S2 for these keys.
+
+  KEYS   1…  records
+  ARGV   1   B in µs
+  Reply  the number of fences lowered
+]]
 
 -- include now.lua
--- include effects.lua
-local most, lowered = now + ARGV[1], 0
-for i, text in ipairs(redis.call('MGET', unpack(KEYS))) do
-  local fence, lock = string.match(text or '', '^(%d+)(.*)$')
-  if fence and (lock == '' or string.find(lock, '^ %d+ ')) and fence + 0 > most then
-    local ttl = redis.call('PTTL', KEYS[i])
-    redis.call('SET', KEYS[i], string.format('%.0f', most) .. lock)
-    if ttl > 0 then redis.call('PEXPIRE', KEYS[i], string.format('%.0f', ttl)) end
-    lowered = lowered + 1
+-- include integer-text.lua
+
+-- Replaces a record, and keeps its expiry. SET has KEEPTTL only since Redis 6.
+local function replace_record(name, record)
+  local ttl_ms = redis.call('PTTL', name)
+  redis.call('SET', name, record)
+  if ttl_ms > 0 then
+    redis.call('PEXPIRE', name, integer_text(ttl_ms))
   end
 end
-return lowered
+
+local fence_max = read_time_us() + ARGV[1]
+-- include effects.lua
+
+local lowered_count = 0
+for index, record in ipairs(redis.call('MGET', unpack(KEYS))) do
+  local fence_text, rest = string.match(record or '', '^(%d+)(.*)$')
+  local is_record = fence_text and (rest == '' or string.find(rest, '^ %d+ '))
+  if is_record and fence_text + 0 > fence_max then
+    replace_record(KEYS[index], integer_text(fence_max) .. rest)
+    lowered_count = lowered_count + 1
+  end
+end
+return lowered_count

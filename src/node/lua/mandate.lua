@@ -1,24 +1,40 @@
--- MANDATE records since when a name has led to this incarnation (P5). mandate-record.ts has the same rules.
--- A client calls it only under a mandate that it obtained after it had read the incarnation.
---
--- KEYS   the record of the client's name for this node
--- ARGV   the incarnation; the Sentinels' epoch, or 0
--- Reply  the record: incarnation, epoch, start in µs, and 1 if the name has had no other epoch with this incarnation
+--[[
+  MANDATE records since when a name has led to this incarnation (P5). A client calls it only under a
+  mandate that it obtained after it had read the incarnation.
+
+  Kernel: S1 hangs on this file, from whose time a new primary's quarantine counts (docs/audit.md).
+  mandate-record.ts has the same rules.
+
+  KEYS   1  the record of the client's name for this node
+  ARGV   1  the incarnation
+         2  the Sentinels' epoch, or 0
+  Reply  the record, `<incarnation>|<epoch>|<start in µs>|<is first>`. The last field is 1 if the name has
+         had no other epoch with this incarnation, or else 0.
+]]
 
 -- include now.lua
+-- include integer-text.lua
+
+local incarnation = ARGV[1]
+local epoch = ARGV[2]
+
+local now_us = read_time_us()
 -- include effects.lua
-local incarnation, epoch = ARGV[1], ARGV[2]
-local text = redis.call('MGET', KEYS[1])[1]
-local old_incarnation, old_epoch, since, is_first = string.match(text or '', '^([^|]*)|(%d+)|(%d+)|([01])$')
+
+local old_record = redis.call('MGET', KEYS[1])[1]
+local old_incarnation, old_epoch, since_us, is_first =
+  string.match(old_record or '', '^([^|]*)|(%d+)|(%d+)|([01])$')
 
 if old_incarnation ~= incarnation then
   is_first = '1'
 elseif old_epoch ~= epoch then
+  -- Another primary may have been in use in between.
   is_first = '0'
-elseif tonumber(since) <= now then
-  return text
+elseif tonumber(since_us) <= now_us then
+  -- The record stands, unless the clock was set back to before its start.
+  return old_record
 end
 
-text = table.concat({ incarnation, epoch, string.format('%.0f', now), is_first }, '|')
-redis.call('SET', KEYS[1], text)
-return text
+local record = table.concat({ incarnation, epoch, integer_text(now_us), is_first }, '|')
+redis.call('SET', KEYS[1], record)
+return record

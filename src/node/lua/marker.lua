@@ -1,33 +1,105 @@
--- Reads and updates the marker during VOTE.
+--[[
+  Reads and updates the marker during VOTE, if the client's copy of it doesn't settle N1 to N3.
+
+  Kernel: S1 and S2 hang on this file, which notices a data loss and supplies the floor (docs/audit.md).
+
+  Takes  the module store
+  Gives  the table at the end
+]]
+
+local store = load_module('store')
+
+-- include fields.lua
 -- include incarnation.lua
-local replid, incarnation, history, since, declared, marker_floor, noted_ttl = string.match(
-  values[1] or '', '^' .. MARKER_VERSION .. '|([^|]*)|([^|]*)|([^|]*)|(%d+)|([^|]*)|(%d+)|(%d+)|')
-local function write_field(field, text)
-  local fields = fields_of(values[1])
-  fields[field] = text
-  local marker = table.concat(fields, '|')
-  if redis.pcall('SET', keys[1], marker).ok then values[1] = marker end
+
+--[[
+  Input   the marker's text, or false
+  Output  the fields that VOTE needs, as text; all nil if it is no marker of this version
+]]
+local function parse_marker(text)
+  local replication_id, incarnation, history, since_us, declared, floor, ttl_ms =
+    string.match(text or '', '^' .. MARKER_VERSION .. '|([^|]*)|([^|]*)|([^|]*)|(%d+)|([^|]*)|(%d+)|(%d+)|')
+  return {
+    replication_id = replication_id,
+    incarnation = incarnation,
+    history = history,
+    since_us = since_us,
+    declared = declared,
+    floor = floor,
+    ttl_ms = ttl_ms,
+  }
 end
-local function is_unchanged() -- G1
-  local replication = redis.call('INFO', 'replication')
-  if string.find(replication, replid, 1, true) then return true end
-  local server = redis.call('INFO', 'server')
-  if not is_same_incarnation(incarnation, history, server, replication, history_of(server)) then return false end
-  write_field(MARKER.replicationId, string.match(replication, REPLICATION_ID_PREFIX .. '%x+'))
+
+-- The node's marker, parsed on first use.
+local marker
+
+-- Replaces the field at one position of the marker, unless the server rejects the write.
+local function write_field(call, position, value)
+  local fields = split_marker(call.marker)
+  fields[position] = value
+  local text = table.concat(fields, '|')
+  if redis.pcall('SET', KEYS[1], text).ok then
+    call.marker = text
+  end
+end
+
+-- G1: returns whether the marker's incarnation continues. If only the replication id is new, it notes that.
+local function is_continuing(call)
+  local replication_info = redis.call('INFO', 'replication')
+  if string.find(replication_info, marker.replication_id, 1, true) then
+    return true
+  end
+  local server_info = redis.call('INFO', 'server')
+  local history = read_history(server_info)
+  if not has_stayed_primary(marker.incarnation, marker.history, server_info, replication_info, history) then
+    return false
+  end
+  write_field(call, MARKER.replicationId, string.match(replication_info, REPLICATION_ID_PREFIX .. '%x+'))
   return true
 end
-module = {}
--- Whether the client admitted this incarnation (N1), the floor (N4), and the end of the quarantine (N2).
-function module.admission()
-  local known, silence = ARGV[CALL.marker], ARGV[CALL.silenceUs] + 0
-  if incarnation ~= (string.match(known, '^[^|]*|[^|]*|([^|]*)') or known) then return false end
-  if now > ARGV[CALL.provenUntilUs] + 0 and not is_unchanged() then return false end -- G11
-  return true, marker_floor + 0, silence > 0 and declared ~= 'init' and since + silence or 0
+
+--[[
+  Input   the call
+  Output  is_admitted: whether the incarnation is the one that the client knows (N1). If so, also
+          votes_from_us: the end of its quarantine, or 0 (N2), and floor (N4).
+]]
+local function read_admission(call)
+  marker = marker or parse_marker(call.marker)
+
+  -- The client sent a whole marker, whose third field is the incarnation, or only that field.
+  local known_incarnation = string.match(ARGV[CALL.marker], '^[^|]*|[^|]*|([^|]*)') or ARGV[CALL.marker]
+  if marker.incarnation ~= known_incarnation then
+    return { is_admitted = false }
+  end
+  -- G11: the client allows a recent check to stand.
+  if call.now_us > ARGV[CALL.provenUntilUs] + 0 and not is_continuing(call) then
+    return { is_admitted = false }
+  end
+
+  -- N2: `init` has declared that no locks were outstanding.
+  local quarantine_us = ARGV[CALL.silenceUs] + 0
+  local has_quarantine = quarantine_us > 0 and marker.declared ~= 'init'
+  return {
+    is_admitted = true,
+    votes_from_us = has_quarantine and marker.since_us + quarantine_us or 0,
+    floor = marker.floor + 0,
+  }
 end
--- N3. Call it after writing the lock, so that maxmemory cannot reject it.
-function module.note_ttl(ttl)
-  ttl = math.min(ttl + 0, QUARANTINE_TTL_MS_MAX)
-  if ttl <= noted_ttl + 0 then return end
-  noted_ttl = ttl
-  write_field(MARKER.ttlMs, whole(ttl))
+
+--[[
+  N3: records a ttl that is longer than the marker's. Call it after writing the lock, so that maxmemory
+  can't reject it.
+
+  Input   the call; the ttl that was granted
+  Output  nothing
+]]
+local function note_ttl(call, granted_ttl_ms)
+  marker = marker or parse_marker(call.marker)
+  local ttl_ms = math.min(granted_ttl_ms + 0, QUARANTINE_TTL_MS_MAX)
+  if ttl_ms > marker.ttl_ms + 0 then
+    marker.ttl_ms = ttl_ms
+    write_field(call, MARKER.ttlMs, store.integer_text(ttl_ms))
+  end
 end
+
+return { read_admission = read_admission, note_ttl = note_ttl }

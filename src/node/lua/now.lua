@@ -1,2 +1,14 @@
-local time = redis.call('TIME')
-local now = time[1] * 1000000 + time[2]
+--[[
+  The scripts' only clock.
+
+  Kernel: S1 and S2 hang on this file (docs/audit.md).
+
+  Takes  nothing
+  Gives  read_time_us
+]]
+
+-- Returns the node's time in µs. A script reads it once.
+local function read_time_us()
+  local time = redis.call('TIME')
+  return time[1] * 1000000 + time[2]
+end

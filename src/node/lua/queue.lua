@@ -1,57 +1,148 @@
--- The waiters of a key (Q1 to Q7): a sorted set by arrival time, odd for readers and even for writers.
--- A queue is only a hint, so its commands use pcall: neither a foreign value nor a rejected write may fail a request.
+--[[
+  The waiters of a key (Q1 to Q7), and the requests LEAVE and STAY.
+
+  A queue is a sorted set. A waiter's score is the time in µs at which it began to wait, made odd for a
+  reader and even for a writer (J5). A queue is only a hint, so all its commands use pcall: neither another
+  program's value nor a rejected write may fail a request.
+
+  Kernel: S1 hangs on this file, which may delete a reservation but never a lock (docs/audit.md).
+
+  Takes  the module store
+  Gives  the table at the end
+]]
+
+local store = load_module('store')
+
 -- include wake.lua
-local function queue_of(i) return keys[i == first and queues or queues + math.floor((i - first) / 2)] end
-local is_flagged = false
-local function renew(queue)
-  try('PEXPIRE', queue, '' .. QUEUE_TTL_MS)
-  if not is_flagged then try('SET', keys[2], '1', 'PX', '' .. QUEUE_TTL_MS) end
-  is_flagged, values[2] = true, true
-end
--- Q4: a waiter that is no longer queued may have been notified, and passes that on. J5: a writer that leaves unblocks readers.
-local function leave(i, waiter)
-  local was_queued, lock = try('ZREM', queue_of(i), waiter) == 1, holder_of(i)
-  if lock == waiter and try('DEL', keys[i]) == 1 then lock, values[i] = false, false end -- J7
-  if lock == READERS and was_queued then return wake(keys[i], queue_of(i), true) end
-  return not lock and not was_queued and wake(keys[i], queue_of(i))
-end
-module = {}
-function module.wake(i, only_readers) return wake(keys[i], queue_of(i), only_readers) end
-function module.remove(waiter)
-  for i = first, last, 2 do try('ZREM', queue_of(i), waiter) end
-end
-function module.longest()
-  local longest = 0
-  for i = first, last, 2 do longest = math.max(longest, tonumber(try('ZCARD', queue_of(i))) or 0) end
-  return longest
-end
--- Q1. Returns the waiter's rank, or nil if it could not join.
-function module.join(held, waiter, since, leaves_others)
-  local queue, rank = queue_of(held), nil
-  local size, score = tonumber(try('ZCARD', queue)), whole(since - since % 2 + (shared[held] and 1 or 0))
-  if size and size < QUEUE_LENGTH_MAX and tonumber(try('ZADD', queue, score, waiter)) then
-    renew(queue)
-    rank = tonumber(try('ZRANK', queue, waiter))
+
+local is_flag_renewed = false
+
+-- Renews the expiry of a key's queue and, once in a call, the node's waiting flag.
+local function renew(call, key)
+  redis.pcall('PEXPIRE', key.queue_name, QUEUE_TTL_TEXT)
+  if not is_flag_renewed then
+    redis.pcall('SET', KEYS[2], '1', 'PX', QUEUE_TTL_TEXT)
+    is_flag_renewed = true
   end
-  for i = first, last, 2 do if leaves_others == '1' and i ~= held then leave(i, waiter) end end
+  call.has_waiters = true
+end
+
+--[[
+  Q4: takes a waiter out of one queue.
+
+  Input   the call; a key; the waiter
+  Output  whether another waiter was notified
+]]
+local function leave_queue(call, key, waiter)
+  local was_queued = redis.pcall('ZREM', key.queue_name, waiter) == 1
+  local holder = store.holder_of(call, key)
+
+  -- J7: the key was reserved for this waiter.
+  if holder == waiter and redis.pcall('DEL', key.name) == 1 then
+    key.lock = false
+    holder = false
+  end
+  -- J5: the waiter may have kept readers from joining.
+  if holder == READERS and was_queued then
+    return wake(key.name, key.queue_name, true)
+  end
+  -- Q4: a waiter that is no longer queued may have been notified, and passes that on.
+  if not holder and not was_queued then
+    return wake(key.name, key.queue_name)
+  end
+  return false
+end
+
+--[[
+  Q1: queues the waiter of a refused acquire.
+
+  Input   the call; the request's keys; the one that is held; the fields of acquire.lua with these names
+  Output  the waiter's rank from 0, or nil if it couldn't join
+]]
+local function join(call, keys, held_key, waiter, since_us, leaves_others)
+  local queue_name = held_key.queue_name
+  local score = store.integer_text(since_us - since_us % 2 + (held_key.is_shared and 1 or 0))
+  local length = tonumber(redis.pcall('ZCARD', queue_name))
+  local rank
+  if length and length < QUEUE_LENGTH_MAX and tonumber(redis.pcall('ZADD', queue_name, score, waiter)) then
+    renew(call, held_key)
+    rank = tonumber(redis.pcall('ZRANK', queue_name, waiter))
+  end
+
+  if leaves_others == '1' then
+    for _, key in ipairs(keys) do
+      if key ~= held_key then
+        leave_queue(call, key, waiter)
+      end
+    end
+  end
   return rank
 end
--- LEAVE (Q4). Returns  granted · notified
-function module.leave(waiter)
-  local notified = false
-  for i = first, last, 2 do notified = leave(i, waiter) or notified end
-  return notified and STATUS.notified or STATUS.granted
-end
--- STAY (Q5). Returns  granted, if the waiter is queued behind another holder · missing, {0, holder}
-function module.stay(waiter, since)
-  local queue, lock, is_recorded = keys[queues], holder_of(first)
-  if not lock or lock == waiter then return STATUS.missing, {0, lock} end
-  local added = since and is_recorded and try('ZADD', queue, 'NX', since, waiter)
-  local is_queued = added == 0 or added == 1 or tonumber(try('ZSCORE', queue, waiter))
-  if added == 1 and (tonumber(try('ZCARD', queue)) or 0) > QUEUE_LENGTH_MAX then
-    is_queued = try('ZREM', queue, waiter) ~= 1
+
+-- Q2: takes a waiter that has its lock out of the queues of the keys.
+local function remove(keys, waiter)
+  for _, key in ipairs(keys) do
+    redis.pcall('ZREM', key.queue_name, waiter)
   end
-  if not is_queued then return STATUS.missing, {0, lock} end
-  renew(queue)
+end
+
+-- Q7: returns the length of the longest queue of the keys.
+local function longest(keys)
+  local length = 0
+  for _, key in ipairs(keys) do
+    length = math.max(length, tonumber(redis.pcall('ZCARD', key.queue_name)) or 0)
+  end
+  return length
+end
+
+--[[
+  LEAVE (Q4).
+
+  Input   the call; the keys; the request's only field
+  Output  the status `notified` if another waiter was notified, or else `granted`
+]]
+local function leave(call, keys, waiter)
+  local status = STATUS.granted
+  for position = 1, #keys do
+    if leave_queue(call, keys[position], waiter) then
+      status = STATUS.notified
+    end
+  end
+  return status
+end
+
+--[[
+  STAY (Q5): renews a waiter's place. With a score, a waiter that has no place joins.
+
+  Input   the call; the request's only key; its fields
+  Output  the status `granted` if the waiter is queued behind another holder,
+          or else `missing` with the detail { 0, the holder or false }
+]]
+local function stay(call, key, waiter, score)
+  local holder, end_ms = store.holder_of(call, key)
+  if not holder or holder == waiter then
+    return STATUS.missing, { 0, holder }
+  end
+
+  -- A lock without a recorded end is another library's, whose release notifies no waiter.
+  local added = score and end_ms and redis.pcall('ZADD', key.queue_name, 'NX', score, waiter)
+  local is_queued = added == 0 or added == 1 or tonumber(redis.pcall('ZSCORE', key.queue_name, waiter))
+  if added == 1 and (tonumber(redis.pcall('ZCARD', key.queue_name)) or 0) > QUEUE_LENGTH_MAX then
+    is_queued = redis.pcall('ZREM', key.queue_name, waiter) ~= 1
+  end
+  if not is_queued then
+    return STATUS.missing, { 0, holder }
+  end
+
+  renew(call, key)
   return STATUS.granted
 end
+
+return {
+  wake = wake,
+  join = join,
+  remove = remove,
+  longest = longest,
+  leave = leave,
+  stay = stay,
+}

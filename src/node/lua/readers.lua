@@ -1,110 +1,289 @@
--- The readers of a key (J2 to J6): a sorted set. A reader's score is its end in ms, a released reader's is minus its
--- proposal, and the empty name's is minus the bound.
-local fence_ttl, linger = ARGV[CALL.recordTtlMs] - ARGV[CALL.ttlMs], ARGV[CALL.lockTtlMs] - ARGV[CALL.ttlMs]
-local function readers_of(i) return keys[queues + math.floor((last - first + 2 + i - first) / 2)] end
-local function score_of(i, name) return try('ZSCORE', readers_of(i), name) end
--- J2: the stored bound, which counts only while the record names the readers.
-local function stored_bound(i)
-  local score = string.match(values[i + 1] or '', '^%d+ %d+ (.*)$') == READERS and tonumber(score_of(i, ''))
+--[[
+  The readers of a shared key (J1 to J6). While they hold it, its lock is the constant READERS, and its
+  record has the largest fence and the latest end of all. Each is a member of the key's sorted set:
+
+    member             score
+    a reader           its end in ms (J3)
+    a released reader  minus its proposal: its tombstone (J4)
+    ''                 minus the bound, which a reader's proposal must exceed (J2)
+
+  Kernel: S1 to S3 hang on this file (docs/audit.md).
+
+  Takes  the modules store and queue
+  Gives  the table at the end
+]]
+
+local store = load_module('store')
+local integer_text = store.integer_text
+
+-- N10: how long Redis keeps a record, and a lock, after the lock's end.
+local fence_ttl_ms = ARGV[CALL.recordTtlMs] - ARGV[CALL.ttlMs]
+local linger_ms = ARGV[CALL.lockTtlMs] - ARGV[CALL.ttlMs]
+
+-- Returns a member's score as text; false if it is absent; an error table if the set is of another type.
+local function score_of(key, member)
+  return redis.pcall('ZSCORE', key.readers_name, member)
+end
+
+-- Returns the latest end of a key's readers in ms, or a negative number if no reader is left.
+local function last_end_of(key)
+  local score = redis.call('ZRANGE', key.readers_name, -1, -1, 'WITHSCORES')[2]
+  return (score or -1) + 0
+end
+
+-- J2: returns the bound in the set, if there is one. It counts only while the record names the readers.
+local function stored_bound_of(key)
+  if string.match(key.record or '', '^%d+ %d+ (.*)$') ~= READERS then
+    return nil
+  end
+  local score = tonumber(score_of(key, ''))
   return score and -score
 end
-local function bound_of(i)
-  local fence, bound, holder, ends = fence_of(i), stored_bound(i), holder_of(i)
-  if bound then return math.min(bound, fence) end
-  return ends and not holder and math.max(fence, ends * 1000) or fence -- N4
+
+-- J2: returns the fence that a reader's proposal must exceed; nil if the record is another program's.
+local function bound_of(call, key)
+  local fence = store.fence_of(key)
+  local stored_bound = stored_bound_of(key)
+  if stored_bound then
+    return math.min(stored_bound, fence)
+  end
+  local holder, end_ms = store.holder_of(call, key)
+  if end_ms and not holder then
+    -- N4: the lock ended without a release, so its end counts as a fence.
+    return math.max(fence, end_ms * 1000)
+  end
+  return fence
 end
-local function is_behind_writer(i, since, waiter) -- J5
-  local queue = keys[queues + math.floor((i - first) / 2)]
-  local waiting = values[2] and try('ZRANGE', queue, 0, WRITERS_SOUGHT - 1, 'WITHSCORES') or {}
-  for j = 1, #waiting, 2 do
-    if waiting[j + 1] - since >= 0 then return false end
-    if waiting[j + 1] % 2 == 0 and waiting[j] ~= waiter then
-      local heard = try('PUBSUB', 'NUMSUB', NOTICE_CHANNEL .. waiting[j])
-      if heard.err or heard[2] ~= 0 then return true end
+
+-- J5: returns whether a writer that still listens began to wait before the reader did.
+local function is_behind_writer(call, key, waiter, since_us)
+  if not call.has_waiters then
+    return false
+  end
+  -- A reader that hasn't waited yet arrives now.
+  since_us = since_us or ARGV[CALL.tauUs]
+  local entries = redis.pcall('ZRANGE', key.queue_name, 0, WRITERS_SOUGHT - 1, 'WITHSCORES')
+  for index = 1, #entries, 2 do
+    local other_waiter, score = entries[index], entries[index + 1]
+    if score - since_us >= 0 then
+      return false
+    end
+    local is_writer = score % 2 == 0
+    if is_writer and other_waiter ~= waiter then
+      local subscribers = redis.pcall('PUBSUB', 'NUMSUB', NOTICE_CHANNEL .. other_waiter)
+      if subscribers.err or subscribers[2] ~= 0 then
+        return true
+      end
+    end
+  end
+  return false
+end
+
+--[[
+  J1, J3: writes the lock and the record that stand for all readers. They end with the last one.
+
+  Input   the call; a key; its fence, or nil to leave another program's record alone
+  Output  nothing
+]]
+local function write_lock_and_record(call, key, fence)
+  local end_ms = last_end_of(key)
+  local remaining_ms = end_ms - call.now_ms
+  local lock_ttl_ms = math.max(1, remaining_ms + linger_ms)
+  -- The last end may be long past while the fence is recent.
+  local record_ttl = integer_text(math.max(lock_ttl_ms, math.max(0, remaining_ms) + fence_ttl_ms))
+
+  store.set(key, 'lock', READERS, integer_text(lock_ttl_ms))
+  if fence then
+    store.set(key, 'record', integer_text(fence) .. ' ' .. integer_text(end_ms) .. ' ' .. READERS, record_ttl)
+  end
+  redis.call('PEXPIRE', key.readers_name, record_ttl)
+end
+
+-- J3: returns whether the holder is a reader of the key, and hasn't ended.
+local function has(call, key, holder)
+  local end_ms = store.holder_of(call, key) == READERS and tonumber(score_of(key, holder))
+  return end_ms and end_ms >= call.now_ms
+end
+
+--[[
+  J1, J2: a shared key as a reader's acquire sees it.
+
+  Input   the call; a key; the fields of acquire.lua with these names
+  Output  the holder that is in its way, which is the reader itself if the node knows it, or false;
+          the bound, which stands for the fence; whether this request was granted before.
+          Nothing if the set is of another type.
+]]
+local function view(call, key, holder, proposal, waiter, since_us)
+  local score = score_of(key, holder)
+  if type(score) == 'table' then
+    return nil
+  end
+  local bound = bound_of(call, key)
+
+  -- N5: a duplicate.
+  if score and has(call, key, holder) then
+    return holder, bound, true
+  end
+  -- J4: the release came first.
+  if score and score + 0 < 0 then
+    return holder, math.max(bound, proposal), false
+  end
+  -- J1: a reader may join other readers, unless a writer waits (J5).
+  local key_holder = store.holder_of(call, key)
+  if key_holder == READERS and score_of(key, '') and not is_behind_writer(call, key, waiter, since_us) then
+    return false, bound, false
+  end
+  return key_holder, bound, false
+end
+
+--[[
+  J2, J3: prepares the set for a first reader. It stores the bound, and drops readers from before the last
+  writer.
+
+  Input   the call; a key
+  Output  an error message if the write failed
+]]
+local function open(call, key)
+  local stored_bound = stored_bound_of(key)
+  local has_readers = key.lock == READERS
+  if has_readers and stored_bound then
+    return nil
+  end
+
+  -- If another program overwrote the record, now + B covers every fence.
+  local bound = stored_bound or bound_of(call, key) or call.proposal_max
+  local score = integer_text(-math.max(1, bound))
+  -- ZADD comes first, so that maxmemory rejects the request.
+  local result = redis.pcall('ZADD', key.readers_name, score, '')
+  if type(result) == 'table' then
+    return result.err
+  end
+  redis.call('PEXPIRE', key.readers_name, integer_text(fence_ttl_ms + linger_ms))
+
+  -- The bound covers the tombstones below it.
+  redis.call('ZREMRANGEBYSCORE', key.readers_name, '(' .. score, '(0')
+  if not has_readers then
+    redis.call('ZREMRANGEBYSCORE', key.readers_name, 0, '+inf')
+  end
+end
+
+-- Opens each shared key of a request. Returns an error message, at the first write that fails.
+local function open_all(call, keys)
+  for _, key in ipairs(keys) do
+    local failure = key.is_shared and open(call, key)
+    if failure then
+      return failure
     end
   end
 end
--- Negative if no reader is left.
-local function last_end(i) return (redis.call('ZRANGE', readers_of(i), -1, -1, 'WITHSCORES')[2] or -1) + 0 end
--- J3: the record ends with the last reader. Without a fence, it holds foreign text and is left alone.
-local function write(i, fence)
-  local left = last_end(i) - now_ms
-  local lock_ttl = math.max(1, left + linger)
-  -- The last end may be long past while the fence is recent.
-  local record_ttl = whole(math.max(lock_ttl, math.max(0, left) + fence_ttl))
-  set(i, READERS, whole(lock_ttl))
-  if fence then set(i + 1, whole(fence) .. ' ' .. whole(now_ms + left) .. ' ' .. READERS, record_ttl) end
-  redis.call('PEXPIRE', readers_of(i), record_ttl)
+
+--[[
+  J2, J3: adds a reader to each shared key of a request, and raises the key's fence to its proposal.
+
+  Input   the call; the keys, which are open; the fields of acquire.lua with these names
+  Output  an error message, at the first write that fails
+]]
+local function add_to_all(call, keys, holder, proposal, ttl_ms)
+  local end_text = integer_text(call.now_ms + (ttl_ms or ARGV[CALL.ttlMs]))
+  for _, key in ipairs(keys) do
+    if key.is_shared then
+      local result = redis.pcall('ZADD', key.readers_name, end_text, holder)
+      if type(result) == 'table' then
+        return result.err
+      end
+      -- N10: a reader that has ended is kept as long as a lock would be.
+      redis.call('ZREMRANGEBYSCORE', key.readers_name, 0, '(' .. integer_text(call.now_ms - linger_ms))
+      write_lock_and_record(call, key, math.max(store.fence_of(key), proposal))
+    end
+  end
 end
-module = {}
--- Runs `step` for each shared key, up to the first error message.
-function module.each(step, ...)
-  local failure
-  for i = first, last, 2 do failure = failure or shared[i] and step(i, ...) end
-  return failure
+
+--[[
+  E3: moves a reader's end, but never to an earlier time. J6: a writer becomes the first reader.
+
+  Input   the call; a key that the holder has; the holder; the ttl
+  Output  nothing
+]]
+local function extend(call, key, holder, ttl_ms)
+  local was_writer = key.lock == holder
+  local old_end_ms
+  if was_writer then
+    local _, recorded_end_ms = store.holder_of(call, key)
+    old_end_ms = recorded_end_ms or 0
+    open(call, key)
+  else
+    old_end_ms = score_of(key, holder) + 0
+  end
+
+  redis.call('ZADD', key.readers_name, integer_text(math.max(call.now_ms + ttl_ms, old_end_ms)), holder)
+  write_lock_and_record(call, key, store.fence_of(key))
+  if was_writer and call.has_waiters then
+    load_module('queue').wake(key.name, key.queue_name, true)
+  end
 end
-function module.has(i, v)
-  local ends = holder_of(i) == READERS and tonumber(score_of(i, v))
-  return ends and ends >= now_ms
-end
--- Returns the holder that blocks the reader (v if it is known already), the bound, and whether it was granted before.
-function module.view(i, v, p, since, waiter)
-  local score, lock = score_of(i, v), holder_of(i)
-  if type(score) == 'table' then return nil end
-  local bound = bound_of(i)
-  if score and module.has(i, v) then return v, bound, true end
-  if score and score + 0 < 0 then return v, math.max(bound, p), false end -- J4
-  local is_open = lock == READERS and score_of(i, '') and not is_behind_writer(i, since, waiter)
-  return not is_open and lock, bound, false
-end
--- J3: sets the bound, and drops readers from before the last writer. ZADD comes first, so that maxmemory rejects the request.
-function module.open(i)
-  local key, bound, is_read = readers_of(i), stored_bound(i), values[i] == READERS
-  if is_read and bound then return end
-  -- If another program overwrote the record, now + B covers every fence.
-  local score = whole(-math.max(1, bound or bound_of(i) or proposal_max))
-  local done = try('ZADD', key, score, '')
-  if type(done) == 'table' then return done.err end
-  redis.call('PEXPIRE', key, whole(fence_ttl + linger))
-  redis.call('ZREMRANGEBYSCORE', key, '(' .. score, '(0')
-  if not is_read then redis.call('ZREMRANGEBYSCORE', key, 0, '+inf') end
-end
-function module.add(i, v, p, ttl)
-  local done = try('ZADD', readers_of(i), whole(now_ms + ttl), v)
-  if type(done) == 'table' then return done.err end
-  redis.call('ZREMRANGEBYSCORE', readers_of(i), 0, '(' .. whole(now_ms - linger))
-  write(i, math.max(fence_of(i), p))
-end
--- E3. A writer becomes the first reader (J6).
-function module.extend(i, v, ttl)
-  local was_writer, _, ends = values[i] == v, holder_of(i)
-  if was_writer then module.open(i) else ends = score_of(i, v) + 0 end
-  redis.call('ZADD', readers_of(i), whole(math.max(now_ms + ttl, ends or 0)), v)
-  write(i, fence_of(i))
-  if was_writer and values[2] then use('queue').wake(i, true) end
-end
--- J3: the last reader frees the key. Returns whether v was a reader.
-function module.remove(i, v)
-  local ends = values[i] == READERS and tonumber(score_of(i, v))
-  if not ends or ends < 0 then return false end
-  redis.call('ZREM', readers_of(i), v)
-  if last_end(i) < 0 then values[i], freed[#freed + 1] = false, keys[i] else write(i, fence_of(i)) end
+
+--[[
+  J3: removes a reader. The last one frees the key.
+
+  Input   the call; a key; the holder
+  Output  whether the holder was a reader
+]]
+local function remove(call, key, holder)
+  local end_ms = key.lock == READERS and tonumber(score_of(key, holder))
+  if not end_ms or end_ms < 0 then
+    return false
+  end
+  redis.call('ZREM', key.readers_name, holder)
+  if last_end_of(key) < 0 then
+    store.free_lock(key)
+  else
+    write_lock_and_record(call, key, store.fence_of(key))
+  end
   return true
 end
--- J4. Returns false if the server rejected the write.
-function module.note_released(i, v, tombstone)
-  local key, bound = readers_of(i), stored_bound(i)
-  if not bound or tombstone <= bound or (score_of(i, v) or 0) + 0 < 0 then return true end
-  if freed[1] then delete_freed() end
-  if type(try('ZADD', key, whole(-tombstone), v)) == 'table' then return false end
-  local function raise_bound(score)
-    redis.call('ZREMRANGEBYSCORE', key, '(' .. score, '(0')
-    redis.call('ZADD', key, score, '')
+
+-- J4: raises the bound, given as its score, and drops the tombstones that it then covers.
+local function raise_bound(key, score)
+  redis.call('ZREMRANGEBYSCORE', key.readers_name, '(' .. score, '(0')
+  redis.call('ZADD', key.readers_name, score, '')
+end
+
+--[[
+  J4: keeps a released reader's tombstone, so that its late acquire is refused.
+
+  Input   the call; a key; the holder; its tombstone
+  Output  false if the server rejected the write
+]]
+local function note_released(call, key, holder, tombstone)
+  local bound = stored_bound_of(key)
+  -- The key's fence or the bound refuses that acquire already, or the reader has its tombstone.
+  if not bound or tombstone <= bound or (score_of(key, holder) or 0) + 0 < 0 then
+    return true
   end
-  if bound < now - 2 * RELEASED_KEPT_US then raise_bound(whole(-math.min(now - RELEASED_KEPT_US, fence_of(i)))) end
-  if redis.call('ZCOUNT', key, '-inf', '(0') > RELEASED_MAX + 1 then
+
+  -- At maxmemory, a DEL lets the ZADD pass (R1).
+  store.delete_freed()
+  if type(redis.pcall('ZADD', key.readers_name, integer_text(-tombstone), holder)) == 'table' then
+    return false
+  end
+
+  -- Two limits keep the set small: the age of its tombstones, and their number.
+  if bound < call.now_us - 2 * RELEASED_KEPT_US then
+    raise_bound(key, integer_text(-math.min(call.now_us - RELEASED_KEPT_US, store.fence_of(key))))
+  end
+  if redis.call('ZCOUNT', key.readers_name, '-inf', '(0') > RELEASED_MAX + 1 then
     local middle = math.floor(RELEASED_MAX / 2)
-    raise_bound(redis.call('ZRANGE', key, middle, middle, 'WITHSCORES')[2])
+    raise_bound(key, redis.call('ZRANGE', key.readers_name, middle, middle, 'WITHSCORES')[2])
   end
   return true
 end
+
+return {
+  has = has,
+  view = view,
+  open_all = open_all,
+  add_to_all = add_to_all,
+  extend = extend,
+  remove = remove,
+  note_released = note_released,
+}

@@ -1,30 +1,116 @@
--- RELEASE (R1, R2): deletes the holder's locks, and raises the fences so that a late acquire is refused.
--- Returns  granted · notified · owing · owingNotified
-function module(v, proposal, is_quiet)
-  local tombstone, owes, notified = proposal + 0, false, false
-  if tombstone > proposal_max then tombstone, owes = proposal_max, true end
-  for i = first, last, 2 do -- R1
-    local was_writer = values[i] == v
-    if was_writer then values[i], freed[#freed + 1] = false, keys[i] end
-    if (was_writer or shared[i] and readers.remove(i, v)) and values[2] and not is_quiet and not holder_of(i) then
-      local is_heard, writer = use('queue').wake(i)
-      notified = notified or is_heard
-      if writer and not was_writer and string.sub(writer, -1) == KEEPABLE then set(i, writer, KEPT_FOR_WRITER_MS) end -- J7
-    end
+--[[
+  RELEASE deletes the holder's locks (R1), and raises the fences so that a late acquire of the same attempt
+  is refused (R2). It needs no admission.
+
+  Kernel: S1 to S3 hang on this file (docs/audit.md).
+
+  Fields
+    holder    v: the lock's value
+    proposal  p: the proposal of the attempt, in µs
+    is_quiet  present if no waiter is to be notified
+
+  Status
+    granted        released
+    notified       released, and a waiter was notified
+    owing          released, but the tombstone is incomplete: the client must repeat the request
+    owingNotified  both
+
+  Takes  the modules store, readers and queue
+  Gives  release
+]]
+
+local store = load_module('store')
+
+--[[
+  R1: frees a key if it is the holder's, and notifies the first waiter (Q3).
+
+  Input   the call; a key; the request's holder and is_quiet
+  Output  whether a waiter was notified
+]]
+local function release_key(call, key, holder, is_quiet)
+  local was_writer = key.lock == holder
+  if was_writer then
+    store.free_lock(key)
+  elseif not (key.is_shared and load_module('readers').remove(call, key, holder)) then
+    return false
   end
-  for i = first, last, 2 do -- R2
-    local fence = string.sub(values[i + 1] or '', 1, FENCE_DIGITS) == proposal and tombstone or fence_of(i)
-    if not fence then owes = true
-    elseif fence < tombstone then
-      local record, ttl, _, ends = whole(tombstone), ARGV[CALL.recordTtlMs] - ARGV[CALL.ttlMs], holder_of(i)
-      if ends then -- N10: the record keeps naming another holder's lock, and outlives it.
-        record = record .. ' ' .. whole(ends) .. ' ' .. values[i]
-        ttl = math.max(ttl + math.max(0, ends - now_ms), redis.call('PTTL', keys[i]))
-      end
-      if set(i + 1, record, whole(ttl)) then owes = true end
-    end
-    if shared[i] and not readers.note_released(i, v, tombstone) then owes = true end
+
+  -- After a reader, other readers may still hold the key.
+  if is_quiet or not call.has_waiters or store.holder_of(call, key) then
+    return false
   end
-  if owes then return notified and STATUS.owingNotified or STATUS.owing end
-  return notified and STATUS.notified or STATUS.granted
+  local is_notified, writer = load_module('queue').wake(key.name, key.queue_name)
+  if writer and not was_writer and string.sub(writer, -1) == KEEPABLE then
+    -- J7: the key is reserved for the writer, or new readers could keep overtaking it.
+    store.set(key, 'lock', writer, KEPT_FOR_WRITER_MS)
+  end
+  return is_notified
 end
+
+--[[
+  R2: raises a key's fence to the tombstone.
+
+  Input   the call; a key; the tombstone
+  Output  whether the fence is at least the tombstone now
+]]
+local function raise_fence(call, key, tombstone)
+  local fence = store.fence_of(key)
+  if not fence then
+    return false
+  elseif fence >= tombstone then
+    return true
+  end
+
+  local record = store.integer_text(tombstone)
+  local record_ttl_ms = ARGV[CALL.recordTtlMs] - ARGV[CALL.ttlMs]
+  local _, end_ms = store.holder_of(call, key)
+  if end_ms then
+    -- N10: the record keeps naming another holder's lock, and outlives it.
+    local remaining_ms = math.max(0, end_ms - call.now_ms)
+    record = record .. ' ' .. store.integer_text(end_ms) .. ' ' .. key.lock
+    record_ttl_ms = math.max(record_ttl_ms + remaining_ms, redis.call('PTTL', key.name))
+  end
+  local failure = store.set(key, 'record', record, store.integer_text(record_ttl_ms))
+  return not failure
+end
+
+--[[
+  Input   the call; the keys; the request's fields
+  Output  a status
+]]
+local function release(call, keys, holder, proposal, is_quiet)
+  -- R1 comes first for all keys, since a server at maxmemory can still delete.
+  local is_notified = false
+  for position = 1, #keys do
+    if release_key(call, keys[position], holder, is_quiet) then
+      is_notified = true
+    end
+  end
+
+  -- R2: the tombstone is at most B ahead, so that a client with a bad clock can't block the key.
+  local tombstone = proposal + 0
+  local is_owing = false
+  if tombstone > call.proposal_max then
+    tombstone = call.proposal_max
+    is_owing = true
+  end
+  for position = 1, #keys do
+    local key = keys[position]
+    -- Usually the fence is this proposal already. Comparing the text saves 8% of a release in a batch.
+    local has_tombstone = string.sub(key.record or '', 1, FENCE_DIGITS) == proposal
+    if not has_tombstone and not raise_fence(call, key, tombstone) then
+      is_owing = true
+    end
+    -- J4: the fence doesn't bound readers, so they have tombstones of their own.
+    if key.is_shared and not load_module('readers').note_released(call, key, holder, tombstone) then
+      is_owing = true
+    end
+  end
+
+  if is_owing then
+    return is_notified and STATUS.owingNotified or STATUS.owing
+  end
+  return is_notified and STATUS.notified or STATUS.granted
+end
+
+return release

@@ -1,93 +1,192 @@
--- VOTE runs a batch of independent requests with one TIME, one check of the incarnation and one MGET.
--- node-state.ts has the same rules; test/integration/scripts.test.ts compares the two.
---
--- KEYS   marker, waiting; lock and fence of every key; then, request by request, the queues and readers of its keys
--- ARGV   CALL, then the fields of every request (opcodes.ts)
--- Reply  now in µs if all were granted; else {now, one STATUS per request, the marker if it is new to the client, details…}
---
--- Two limits of Redis shape all scripts. At maxmemory it rejects a write only if it is the script's first.
--- And large numbers reach commands with an exponent (from 1e+8 on in Redis 7.2.0 to 7.2.4), so they pass through `whole`.
+--[[
+  VOTE runs a batch of independent requests (acquire, extend, release, leave, stay), and answers each.
 
--- include lone-release.lua
--- include now.lua
-local keys, args, try, match = KEYS, ARGV, redis.pcall, string.match
-local opcodes, window, proposal_max, now_ms = args[CALL.opcodes], args[CALL.windowUs], now + args[CALL.leadUs], math.floor(now / 1000)
-local is_in_window = window == '0' or math.abs(args[CALL.tauUs] - now) <= window + 0 -- N8
--- values[i] is the text under keys[i], or false. The record of the lock keys[i] is values[i + 1].
-local values = redis.call('MGET', unpack(keys, 1, #opcodes + 2 < UNPACK_MAX and #opcodes + 2 or UNPACK_MAX))
-for i = UNPACK_MAX + 1, #opcodes + 2 do values[i] = redis.call('MGET', keys[i])[1] end
--- The current request: its locks keys[first], keys[first + 2] … keys[last], its first queue and its first field.
-local first, last, queues, field = 3, 1, #opcodes + 3, CALL.count + 1
--- include admission.lua
--- include fast-path.lua
--- include effects.lua
--- include store.lua
+  Kernel: S1 to S3 hang on this file (docs/audit.md). Rules such as N1 are those of docs/algorithm.md.
+  node-state.ts has the same rules; test/integration/scripts.test.ts compares the two.
 
--- J1: the shared locks by index, and readers.lua if the current request has one.
-local shared, readers = {}, nil
--- Lua creates functions anew in every call, so a call loads only the files it needs.
-local loaded = {}
-local function use(name)
-  if loaded[name] then return loaded[name] end
-  local module
-  if name == OP.acquire then
-    -- include acquire.lua
-  elseif name == OP.release then
-    -- include release.lua
-  elseif name == OP.extend then
-    -- include extend.lua
-  elseif name == OP.stay then module = use('queue').stay
-  elseif name == OP.leave then module = use('queue').leave
-  elseif name == 'queue' then
-    -- include queue.lua
-  elseif name == 'readers' then
-    -- include readers.lua
-  else
-    -- include marker.lua
-  end
-  loaded[name] = module
-  return module
+  KEYS
+    1     the marker, which describes the node's incarnation: the time since its last data loss
+    2     the waiting flag, which exists while any key may have waiters
+    3…    two for each key of each request: its lock, and its record (store.lua)
+    then  request by request, the queues and the readers of its keys (requests.lua)
+
+  ARGV    `CALL.name` is the position of an argument. The build inlines all capitals from constants.ts.
+    1   marker         the client's copy of the marker, or only the name of the incarnation
+    2   floor          the floor in that copy: every new fence must exceed it (N4)
+    3   votesFromUs    the end of the quarantine by that copy, or 0 (N2)
+    4   windowUs       W: how far the client's time may be from the node's, or 0 for no limit (N8)
+    5   leadUs         B: how far a proposal may be ahead of the node's time (N8)
+    6   ttlMs          the usual ttl, for requests that name none
+    7   lockTtlMs      the Redis expiry of a lock with the usual ttl (N10)
+    8   recordTtlMs    the Redis expiry of its record (N10)
+    9   silenceUs      Z: the length of the quarantine (N2)
+    10  tauUs          τ: the client's estimate of the node's time (N8)
+    11  provenUntilUs  until this time, the incarnation needs no check by INFO (G11)
+    12  opcodes        the operation of each request, and its number of keys and fields (requests.lua)
+    13…                the fields of each request, such as holder and proposal
+
+  Reply
+    If all requests were granted and the client's marker is current: the node's time in µs. Otherwise
+    { the time, one STATUS letter per request, the marker if it is news or else '', details… },
+    with one detail for each request whose status has one.
+
+  To follow an acquire, read steps 1 and 3 here, then acquire.lua.
+
+  `-- include FILE` inserts that file. Arguments are strings, and `text + 0` converts one to a number.
+]]
+
+-- A call with only two arguments is a single release, in a short form of its own.
+if not ARGV[3] then
+  -- include lone-release.lua
 end
 
--- By lock key: its latest index in `values`, since an earlier request of the batch may have changed it.
-local latest = {}
-for i = 3, last, 2 do latest[keys[i]] = i end
-local byte, count, statuses, reply = string.byte, math.floor(last / 2), '', nil
-while last < #opcodes do
-  local op, field_count, key_count, status, detail = nil, 0, 0, nil, nil
-  first, readers = last + 2, nil
-  repeat
-    local letter, digit, _, next_digit = byte(opcodes, last, last + 3)
-    last = last + 2
-    op, field_count, key_count = letter, field_count + digit - ZERO, key_count + 1
-    if letter < OP.acquire then op, shared[last], readers = letter + TO_LOWER_CASE, true, use('readers') end
-    local earlier = latest[keys[last]]
-    if earlier then values[last], values[last + 1] = values[earlier], values[earlier + 1] end
-    latest[keys[last]] = last
-  until next_digit ~= ZERO
+-- Step 1: read the time and the keys.
 
-  if op == OP.acquire or op == OP.extend then
-    if is_admitted == nil then is_admitted, floor, votes_from = use('marker').admission() end
-    if not is_admitted then status = STATUS.unadmitted -- N1
-    elseif now < votes_from then status, detail = STATUS.quarantined, votes_from end -- N2
+-- include now.lua
+-- include values.lua
+-- include admission.lua
+
+local now_us = read_time_us()
+local now_ms = math.floor(now_us / 1000)
+
+-- N8: the two bounds on time.
+local window_us = ARGV[CALL.windowUs]
+local is_in_window = window_us == '0' or math.abs(ARGV[CALL.tauUs] - now_us) <= window_us + 0
+local proposal_max = now_us + ARGV[CALL.leadUs]
+
+-- The opcodes have two characters for each key.
+local opcodes = ARGV[CALL.opcodes]
+-- The marker, the waiting flag, and every lock and record: values[i] is stored under KEYS[i].
+local values = read_values(2 + #opcodes)
+
+-- N1 applies only to acquires and extensions. If the client's copy of the marker is current, so are the
+-- floor and the end of the quarantine that it sent.
+local is_marker_known = string.find(opcodes, LOCKING_OPS) and is_current_marker(values[1], now_us)
+
+-- include effects.lua
+
+-- Step 2: a fast path grants the plain requests at the start of the batch. Step 3 would do the same.
+
+local first_letter = string.byte(opcodes)
+local may_grant = is_marker_known and now_us >= ARGV[CALL.votesFromUs] + 0 and is_in_window -- N1, N2, N8
+local has_waiters = values[2]
+local granted_count = 0
+if first_letter == OP.acquire and may_grant then
+  -- include fast-acquire.lua
+  granted_count = fast_acquire(opcodes, values, now_ms, proposal_max)
+elseif first_letter == OP.extend and may_grant then
+  -- include fast-extend.lua
+  granted_count = fast_extend(opcodes, values, now_ms)
+elseif first_letter == OP.release and not has_waiters then
+  -- include fast-release.lua
+  granted_count = fast_release(opcodes, values, proposal_max)
+end
+local is_done = 2 * granted_count == #opcodes
+if is_done then
+  return now_us
+end
+
+-- Step 3: run the other requests, in order.
+
+-- include modules.lua
+-- include requests.lua
+
+-- What all requests of the batch share. The modules' functions take it as their first argument.
+local call = {
+  now_us = now_us,
+  now_ms = now_ms,
+  is_in_window = is_in_window,
+  proposal_max = proposal_max,
+  is_marker_known = is_marker_known,
+  -- The marker's text, or false. Only marker.lua changes it.
+  marker = values[1],
+  -- Whether any key may have waiters. Only queue.lua changes it.
+  has_waiters = has_waiters,
+  -- { is_admitted, votes_from_us, floor }, from the first acquire or extension on.
+  admission = nil,
+}
+
+--[[
+  Applies N1 and N2. The first time, it sets call.admission: from the client's copy of the marker if that
+  is current, or else from the node's.
+
+  Input   the call
+  Output  the status and detail of a refusal, or nothing if the node may vote
+]]
+local function check_admission(call)
+  if not call.admission and call.is_marker_known then
+    call.admission = {
+      is_admitted = true,
+      votes_from_us = ARGV[CALL.votesFromUs] + 0,
+      floor = ARGV[CALL.floor] + 0,
+    }
+  elseif not call.admission then
+    call.admission = load_module('marker').read_admission(call)
   end
-  if not status then
-    local run = loaded[op] or use(op)
-    if field_count > 2 then status, detail = run(unpack(args, field, field + field_count - 1))
-    else status, detail = run(args[field], field_count == 2 and args[field + 1]) end
+
+  -- N1: the incarnation must be the one that the client knows.
+  if not call.admission.is_admitted then
+    return STATUS.unadmitted
   end
+  -- N2: a young incarnation may have forgotten locks that are still held.
+  if call.now_us < call.admission.votes_from_us then
+    return STATUS.quarantined, call.admission.votes_from_us
+  end
+end
+
+--[[
+  Runs one request.
+
+  Input   the call; the request's operation and keys; then its fields
+  Output  its status, and a detail if that status has one
+]]
+local function run_request(call, operation, keys, ...)
+  if operation == OP.release then
+    return load_module('release')(call, keys, ...)
+  elseif operation == OP.leave then
+    return load_module('queue').leave(call, keys, ...)
+  elseif operation == OP.stay then
+    return load_module('queue').stay(call, keys[1], ...)
+  end
+
+  local refusal, detail = check_admission(call)
+  if refusal then
+    return refusal, detail
+  elseif operation == OP.acquire then
+    return load_module('acquire')(call, keys, ...)
+  elseif operation == OP.extend then
+    return load_module('extend')(call, keys, ...)
+  end
+end
+
+-- The details are appended to the reply. Step 4 fills in the statuses and the marker.
+local reply = { now_us, '', '' }
+local statuses = ''
+local is_all_granted = true
+for operation, keys, first_field, last_field in each_request(opcodes, values) do
+  local status, detail
+  if #statuses < granted_count then
+    status = STATUS.granted -- In step 2.
+  else
+    status, detail = run_request(call, operation, keys, unpack(ARGV, first_field, last_field))
+  end
+  statuses = statuses .. status
   if status ~= STATUS.granted then
-    statuses, reply = statuses .. string.rep(STATUS.granted, count - #statuses) .. status, reply or {now, '', ''}
+    is_all_granted = false
     reply[#reply + 1] = detail
   end
-  count, field = count + 1, field + field_count
-  if readers then queues = queues + 2 * key_count
-  elseif op ~= OP.acquire or field_count > BID_FIELDS then queues = queues + key_count end
 end
 
-if freed[1] then delete_freed() end
-local new_marker = is_admitted and values[1] ~= args[CALL.marker] and values[1]
-if not reply and not new_marker then return now end
-reply = reply or {now}
-reply[2], reply[3] = statuses .. string.rep(STATUS.granted, count - #statuses), new_marker or ''
+-- R1: the locks that the batch has freed share one DEL.
+load_module('store').delete_freed()
+
+-- Step 4: reply. A client whose copy of the marker is out of date gets the new one.
+
+local is_admitted = is_marker_known or (call.admission and call.admission.is_admitted)
+local has_new_marker = is_admitted and call.marker ~= ARGV[CALL.marker]
+if is_all_granted and not has_new_marker then
+  return now_us
+end
+reply[2] = statuses
+reply[3] = has_new_marker and call.marker or ''
 return reply

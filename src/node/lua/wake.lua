@@ -1,18 +1,44 @@
--- Q3: notifies the first waiter that still listens, or all readers at the front of the queue (J5).
--- Returns whether a waiter was notified, and its name if it is a writer.
-local function wake(lock_key, queue, only_readers)
-  local notified, dead = false, 0
-  while dead < DEAD_WAITERS_MAX do
-    if notified or only_readers then
-      local since = redis.pcall('ZRANGE', queue, 0, 0, 'WITHSCORES')[2]
-      if not since or since % 2 == 0 then return notified end
+--[[
+  Notifies the waiters of a key that has become free.
+
+  Kernel: S1 hangs on this file only in that it must leave locks alone (docs/audit.md).
+
+  Takes  nothing
+  Gives  wake
+]]
+
+--[[
+  Q3, J5: notifies the first waiter that still listens, or all readers at the front of the queue, and
+  removes them from it. A waiter's score is odd for a reader and even for a writer (queue.lua).
+
+  Input   the Redis keys of a lock and of its queue; whether to stop at a writer
+  Output  whether a waiter was notified; and its name, if it is a writer
+]]
+local function wake(lock_name, queue_name, only_readers)
+  local has_notified_reader = false
+  local dead_count = 0
+  while dead_count < DEAD_WAITERS_MAX do
+    if has_notified_reader or only_readers then
+      local next_score = redis.pcall('ZRANGE', queue_name, 0, 0, 'WITHSCORES')[2]
+      if not next_score or next_score % 2 == 0 then
+        break
+      end
     end
-    local head = redis.pcall('ZPOPMIN', queue)
-    if not head[1] then return notified end
-    local heard = redis.pcall('PUBLISH', NOTICE_CHANNEL .. head[1], lock_key)
-    if type(heard) ~= 'number' or heard == 0 then dead = dead + 1
-    elseif head[2] % 2 == 0 then return true, head[1]
-    else notified = true end
+
+    local popped = redis.pcall('ZPOPMIN', queue_name)
+    local waiter, score = popped[1], popped[2]
+    if not waiter then
+      break
+    end
+
+    local listener_count = redis.pcall('PUBLISH', NOTICE_CHANNEL .. waiter, lock_name)
+    if type(listener_count) ~= 'number' or listener_count == 0 then
+      dead_count = dead_count + 1
+    elseif score % 2 == 0 then
+      return true, waiter
+    else
+      has_notified_reader = true
+    end
   end
-  return notified
+  return has_notified_reader
 end

@@ -13,7 +13,7 @@ const TEXT = markerText(markerOf(`run:${REPLID}`, NOW_US, { floor: 7 }));
 test("opcodes are bytes", () => {
   expect(String.fromCharCode(...Object.values(lua.OP), lua.ZERO + 2)).toBe("aerls2");
   expect(String.fromCharCode("A".charCodeAt(0) + lua.TO_LOWER_CASE)).toBe("a");
-  expect([lua.PLAIN_ACQUIRE, lua.PLAIN_EXTEND]).toEqual(["a2", "e1"]);
+  expect(String.fromCharCode(lua.LOWER_CASE_A)).toBe("a");
 });
 
 test("positions count from 1", () => {
@@ -25,6 +25,7 @@ test("positions count from 1", () => {
 test("lengths and names are those of real values", () => {
   expect(lua.NO_REPLID).toHaveLength(REPLID.length);
   expect(String(NOW_US)).toHaveLength(lua.FENCE_DIGITS);
+  expect(`${NOW_US} ${NOW_US / 1_000} `).toHaveLength(lua.RECORD_END_TO);
   expect(lua.NOTICE_CHANNEL).toBe("holdfast:wake:");
 });
 

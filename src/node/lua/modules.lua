@@ -1,0 +1,43 @@
+--[[
+  Stands in for `require`, which Redis lacks. Each file included below is a Lua module: it loads what it
+  needs with load_module, and ends by returning a function or a table of functions.
+
+  Redis creates a script's functions anew in every call, so a module is loaded on first use. That saves
+  30% of the server's instructions for a refused acquire (`npm run bench:profile -- --instructions`).
+  A module's own variables last for one call.
+
+  Kernel: S1 to S3 hang on this file, which connects the rules (docs/audit.md).
+
+  Takes  nothing
+  Gives  load_module
+]]
+
+local load_module
+
+-- Runs the file of that name, and returns what it returns.
+local function run_module(name)
+  if name == 'store' then
+    -- include store.lua
+  elseif name == 'acquire' then
+    -- include acquire.lua
+  elseif name == 'release' then
+    -- include release.lua
+  elseif name == 'extend' then
+    -- include extend.lua
+  elseif name == 'queue' then
+    -- include queue.lua
+  elseif name == 'readers' then
+    -- include readers.lua
+  elseif name == 'marker' then
+    -- include marker.lua
+  end
+end
+
+local modules = {}
+
+function load_module(name)
+  if not modules[name] then
+    modules[name] = run_module(name)
+  end
+  return modules[name]
+end
