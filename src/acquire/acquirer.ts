@@ -33,7 +33,7 @@ export interface AcquirerContext {
   readonly releaseLimit: AttemptLimit;
   readonly noticeSources: readonly NoticeSource[];
   readonly quorum: number;
-  readonly fleet: Pick<Fleet, "isOut" | "ready">;
+  readonly fleet: Pick<Fleet, "isOut" | "ready" | "activity">;
   /** Waits while the nodes of the key replace connections that they have just lost. False if there was nothing to wait for. */
   readonly reconnected?: (nodeKey: string, signal: AbortSignal | undefined) => Promise<boolean>;
   /** Undefined in a cluster, where each node has its own time. */
@@ -151,6 +151,11 @@ export class Acquirer {
   /** Every lease that is neither lost nor released. */
   leases(): readonly Lease[] {
     return this.#held.flatMap(({ lease }) => lease ?? []);
+  }
+
+  /** Whether a call is in progress or a lease is held. */
+  get isBusy(): boolean {
+    return this.#parts.open.count > 0 || this.#held.some(({ lease }) => lease?.isHeld() === true);
   }
 
   ownsLease(lease: Lease): boolean {

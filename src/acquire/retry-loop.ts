@@ -68,14 +68,14 @@ export class RetryLoop implements AttemptOptions {
     this.retryAfter(denial);
   }
 
-  /** A call that may wait retries anyway. */
+  /** A call that may wait retries anyway. But after a quiet time, finding out about the connection may take longer than its wait. */
   #mayHaveMetDeadConnection({ why, isLasting }: Denial): boolean {
     const { attempts, call } = this.#acquisition;
     return (
       why === "unreachable" &&
       !isLasting &&
       attempts === 1 &&
-      isSingleTry(call) &&
+      (isSingleTry(call) || this.#followsQuietTime) &&
       this.#parts.reconnected !== undefined
     );
   }
@@ -84,7 +84,7 @@ export class RetryLoop implements AttemptOptions {
   async #askOnNewConnection(denial: Denial): Promise<void> {
     const { nodeKeys, signal } = this.#acquisition.call;
     const hasWaited = await this.#parts.reconnected?.(nodeKeys[0] ?? "", signal);
-    const isWorthIt = hasWaited === true || wasCutOff(denial);
+    const isWorthIt = hasWaited === true || wasCutOff(denial) || this.#followsQuietTime;
     if (isWorthIt && !this.#parts.closing.aborted) this.#ask();
     else this.#onDenial(denial);
   }
@@ -115,6 +115,11 @@ export class RetryLoop implements AttemptOptions {
 
   queuePlace(): QueuePlace | undefined {
     return this.#subscription?.join();
+  }
+
+  /** G13 */
+  get #followsQuietTime(): boolean {
+    return this.#parts.fleet.activity?.wasWakingAt(this.#acquisition.call.began) === true;
   }
 
   get #leftMs(): number {

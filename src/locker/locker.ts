@@ -369,7 +369,7 @@ export class Locker implements AsyncDisposable {
     await this.#parts.awake(this.#shards.ready(timeoutMs, signal));
   }
 
-  /** The last known state of each node. */
+  /** The last known state of each node. An idle locker checks its servers rarely; this call makes it check them again, for the next one. */
   nodes(): readonly FleetNodeState[] {
     return this.#shards.all.flatMap(({ fleet }) => fleet.state());
   }

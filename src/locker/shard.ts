@@ -43,6 +43,12 @@ export class Shard {
       reconnected: (nodeKey, signal) => this.#reconnected(nodeKey, signal),
     });
     this.failures = new Failures({ ...context, ...this.backend, enclosingLeases: leasesAround });
+    this.fleet.activity?.stayAwakeWhile(() => this.acquirer.isBusy);
+  }
+
+  /** Otherwise a call that cannot retry must await `opened`, which also ends a quiet time (G13). */
+  get isAwake(): boolean {
+    return this.isOpen && this.fleet.activity?.isQuiet !== true;
   }
 
   /** Waits for the first connections, even past a short deadline: no attempt is possible without them. */

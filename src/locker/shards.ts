@@ -157,7 +157,7 @@ export class Shards {
 
   async #whenOpen<T>(call: AcquireCall, shard: Shard, make: () => Promise<T>): Promise<T> {
     const { began, waitMs, signal } = call;
-    if (!shard.isOpen) await shard.opened(began + waitMs, signal);
+    if (!shard.isAwake) await shard.opened(began + waitMs, signal);
     const isClosing = this.#context.closing.aborted;
     if (!isClosing && signal?.aborted !== true) return make();
     const error: unknown = isClosing ? new LockerClosedError() : signal?.reason;

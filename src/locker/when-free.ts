@@ -72,7 +72,7 @@ export class FreeWaits {
     const { shards } = this.#parts;
     shards.throwIfClosed();
     const shard = shards.of([nodeKey]);
-    if (!shard.isOpen) await shard.opened(deadline, signal);
+    if (!shard.isAwake) await shard.opened(deadline, signal);
     const { state } = await this.#join(shard, nodeKey, deadline, signal);
     if (state?.isFree === true) return state;
     signal?.throwIfAborted();

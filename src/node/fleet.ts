@@ -12,8 +12,19 @@ export interface NoticeSource {
   ask(request: LeaveRequest | StayRequest, reply: (vote: Vote) => void): void;
 }
 
+/** G13: a fleet that is not in use becomes quiet, and wakes at its next use. */
+export interface FleetActivity {
+  readonly isQuiet: boolean;
+  /** `isBusy` tells of leases and calls, which may send nothing for a long time. */
+  stayAwakeWhile(isBusy: () => boolean): void;
+  /** Whether a call that began at this instant may have met outdated readings or a dropped connection. */
+  wasWakingAt(instant: Instant): boolean;
+}
+
 export interface Fleet {
   readonly nodes: readonly LockNode[];
+  /** Absent if the fleet sends nothing by itself. */
+  readonly activity?: FleetActivity;
   /** A mismatch between servers and options. */
   readonly warning?: string | undefined;
   /** A guarantee of Redis that these servers lack. */
