@@ -3,7 +3,7 @@ import { ConfigError } from "../errors.ts";
 import { messageOf } from "../text.ts";
 import type { ClientAdapter, Dialler, Session, SessionTerms } from "../redis/connection.ts";
 import { madeFrom } from "../redis/identity.ts";
-import { addressOf, profile, type ServerOptions } from "../redis/client-options.ts";
+import { addressOf, keptAlive, profile, type ServerOptions } from "../redis/client-options.ts";
 import { resolvableHost } from "../redis/name-lookups.ts";
 import { type Route, sentinelAccess } from "../redis/sentinel-options.ts";
 import { foundThrough, withServerName } from "../redis/server-name.ts";
@@ -70,6 +70,7 @@ function adapterTo(client: IovalkeyClient, address: object): ClientAdapter & Dia
     const tls = foundThrough(given.tls, given.host);
     const overrides = {
       ...profile(terms.connectTimeoutMs),
+      ...keptAlive(given),
       db,
       ...target,
       family,

@@ -2,6 +2,7 @@
 import type { Instant, Timer } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { ConfigError } from "../errors.ts";
+import { Activity } from "../fleet/activity.ts";
 import { remedyFor, withRemedy } from "../fleet/remedies.ts";
 import type { Fleet, FleetNodeState, NoticeSource } from "../node/fleet.ts";
 import type { LeaveRequest, LockNode, Vote } from "../node/lock-node.ts";
@@ -29,6 +30,7 @@ const CHANGE_MS_MAX = 1_000;
 const DECLARATION_TURNS = 3;
 
 export class Cluster implements Fleet, LockProtocol, NoticeSource {
+  readonly activity: Activity;
   readonly #context: ClusterContext;
   readonly #topology: Topology;
   /** Set while a call waits. */
@@ -44,10 +46,12 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
 
   constructor(seeds: readonly NodeInput[], context: Omit<ClusterContext, "keyPrefix" | "masterChanged">) {
     const [first = ""] = seeds;
-    const { terms, background } = context;
+    const { background } = context;
+    this.activity = new Activity(background);
+    const terms = { ...context.terms, activity: this.activity };
     const masterChanged = () => this.#admitUnused();
     this.#unused = new UnusedSlots(context, () => this.#metMasters());
-    this.#context = { ...context, keyPrefix: keyPrefixOf(first), masterChanged };
+    this.#context = { ...context, terms, keyPrefix: keyPrefixOf(first), masterChanged };
     this.#topology = new Topology(seeds, terms, background, () => this.#changed());
     this.#topology.open();
     this.#planCleaning();
@@ -59,7 +63,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
 
   attempt(request: AttemptRequest, options?: AttemptOptions): Promise<Grant | Denial> {
     const slot = this.slotOf(request.nodeKeys);
-    return slot.isOpen
+    return this.#isAwake(slot)
       ? slot.protocol.attempt(request, options)
       : this.#met(slot).then(() => slot.protocol.attempt(request, options));
   }
@@ -90,7 +94,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
 
   async home(nodeKey: string): Promise<Fleet> {
     const slot = this.slotOf([nodeKey]);
-    await this.#met(slot);
+    if (!this.#isAwake(slot)) await this.#met(slot);
     return slot.fleet;
   }
 
@@ -125,13 +129,17 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   }
 
   async opened(): Promise<void> {
+    await this.#wake();
     while (!this.#isClosed && this.misconfigured() === undefined && !this.#isDecided())
       await this.#nextChange();
     await Promise.all(this.#speakers.map((slot) => slot.opened()));
   }
 
   async ready(deadline: Instant, signal?: AbortSignal): Promise<boolean> {
-    const { clock } = this.#context;
+    const { clock, terms } = this.#context;
+    const waking = this.#wake()?.then(() => true);
+    const wakingMs = Math.max(deadline - clock.now(), terms.nodeTimeoutMs);
+    if (waking !== undefined && (await within(clock, wakingMs, waking, [signal])) !== true) return false;
     while (!this.#isClosed && this.#speakers.length === 0) {
       const fault = this.misconfigured();
       if (fault !== undefined) throw fault;
@@ -210,9 +218,20 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     return slot;
   }
 
+  /** G13: counts as a use. After a quiet time, settles when the map is current again. */
+  #wake(): Promise<unknown> | undefined {
+    this.activity.use();
+    return this.#topology.waking;
+  }
+
+  #isAwake(slot: Slot): boolean {
+    return slot.isOpen && !this.activity.isQuiet && this.#topology.waking === undefined;
+  }
+
   /** A new slot gets as much time for its admission as a new connection. */
   async #met(slot: Slot): Promise<void> {
     const { clock, terms } = this.#context;
+    await this.#wake();
     await within(clock, 2 * terms.times.connectTimeoutMs, slot.opened());
   }
 

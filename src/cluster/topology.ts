@@ -1,11 +1,14 @@
 /** Which master serves which slot. The map is read again after a lost connection, a refused request or an election. */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import { Latch } from "../clock/latch.ts";
+import { type Activity, QUIET_CHECK_MS } from "../fleet/activity.ts";
 import { messageOf } from "../text.ts";
 import type { ConnectionTimes, NodeInput } from "../redis/connection.ts";
 import { atAddress } from "../redis/other-address.ts";
 import { isOfService } from "../fleet/server-info.ts";
 import { Link } from "../redis/link.ts";
 import type { Servers } from "../redis/servers.ts";
+import { majorityOf } from "../redis/mandate.ts";
 import { ClusterMandate, type ClusterView, SETTLE_MS, viewIn } from "./mandate.ts";
 import { rangesIn, type SlotRange } from "./slot-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
@@ -25,6 +28,8 @@ export interface TopologyTerms {
   /** D1: how long an answer of the majority counts, in ms; 0 where the client has no guard. */
   readonly mandateMs: number;
   readonly driftFactor?: number;
+  /** Without one, the polls never become rare. */
+  readonly activity?: Activity;
 }
 
 export interface SlotUser {
@@ -61,6 +66,10 @@ export class Topology {
   #asksWithoutMandate = 0;
   #next: Timer | undefined;
   #nextAt: Instant = Infinity;
+  /** G13: whether the next poll is the rare one of a quiet locker. */
+  #isResting = false;
+  /** From the end of a quiet time until the map is known to be current. */
+  #waking: { readonly latch: Latch; readonly replied: Set<Member> } | undefined;
   #isClosed = false;
 
   constructor(seeds: readonly NodeInput[], terms: TopologyTerms, clock: Clock, changed: () => void) {
@@ -72,8 +81,14 @@ export class Topology {
   }
 
   open(): void {
+    this.#terms.activity?.onWake(() => this.#wake());
     this.#dialSeeds();
     this.#planAsk(ASK_IN_TROUBLE_MS);
+  }
+
+  /** G13: after a quiet time, settles when the map counts again, or has had as long as a new connection. */
+  get waking(): Promise<unknown> | undefined {
+    return this.#waking?.latch.settled;
   }
 
   /** The masters that serve slots; empty until the map was read. */
@@ -116,6 +131,7 @@ export class Topology {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#next?.cancel();
+    this.#waking?.latch.settle();
     await Promise.all(this.servers.map((link) => link.close()));
   }
 
@@ -164,18 +180,57 @@ export class Topology {
   }
 
   #askAll(): void {
+    const { activity } = this.#terms;
+    const isInTrouble = this.#isStale || this.masters.some(({ isReady }) => !isReady);
+    if (isInTrouble) activity?.use();
+    if (activity?.becomesQuiet() === true) return this.#rest();
     this.#asksWithoutMandate = this.mandate.isValid ? 0 : this.#asksWithoutMandate + 1;
     if (this.#asksWithoutMandate === ASKS_IN_VAIN) this.#notifyOfMandate();
     const ready = this.servers.filter(({ isReady }) => isReady);
     // The servers may all have new addresses: the user's names lead there.
     if (ready.length === 0) this.#dialSeeds();
     for (const link of ready) void this.#ask(link);
-    const isInTrouble = this.#isStale || this.masters.some(({ isReady }) => !isReady);
     const usualMs = Math.min(ASK_MS, this.#terms.mandateMs / ASKS_PER_MANDATE || ASK_MS);
     this.#planAsk(isInTrouble ? Math.min(ASK_IN_TROUBLE_MS, usualMs) : usualMs);
   }
 
+  /** The mandate lapses meanwhile, and no slot is told: none is in use. */
+  #rest(): void {
+    if (this.#isResting) for (const link of this.masters) void this.#ask(link);
+    this.#isResting = true;
+    this.#planAsk(QUIET_CHECK_MS);
+  }
+
+  #wake(): void {
+    if (!this.#isResting || this.#isClosed) return;
+    this.#isResting = false;
+    const { silenceMs, connectTimeoutMs } = this.#terms.times;
+    const waking = {
+      latch: new Latch(this.#clock, silenceMs + 2 * connectTimeoutMs),
+      replied: new Set<Member>(),
+    };
+    this.#waking = waking;
+    void waking.latch.settled.then(() => {
+      if (this.#waking === waking) this.#waking = undefined;
+    });
+    this.#askAll();
+  }
+
+  #endWakingIfCurrent(): void {
+    const waking = this.#waking;
+    if (waking === undefined || this.#isStale || this.#isReading || !this.mandate.isValid) return;
+    const { masters } = this;
+    if (masters.filter((link) => waking.replied.has(link)).length >= majorityOf(masters.length))
+      waking.latch.settle();
+  }
+
   async #ask(link: Member): Promise<void> {
+    await this.#askForView(link);
+    if (link.isReady) this.#waking?.replied.add(link);
+    this.#endWakingIfCurrent();
+  }
+
+  async #askForView(link: Member): Promise<void> {
     const askedAt = this.#clock.now();
     try {
       const view = viewIn(await link.call("CLUSTER", "INFO"), this.#terms.mandateMs > 0);
@@ -208,6 +263,8 @@ export class Topology {
   #heard(epoch: number): void {
     this.mandate.heard(epoch);
     this.#isStale ||= !this.mandate.isMapCurrent;
+    if (this.#isStale) this.#terms.activity?.use();
+    if (this.#isResting) return;
     const isOld = this.#clock.now() > this.mandate.mapCountsFrom + SETTLE_MS + OPEN_ELECTION_MS;
     if (this.#isStale || isOld) void this.#read();
     else this.#renewMandate();
@@ -299,6 +356,7 @@ export class Topology {
     const wasWithout = !this.mandate.isValid;
     this.mandate.renew();
     if (wasWithout && this.mandate.isValid) this.#notifyOfMandate();
+    this.#endWakingIfCurrent();
   }
 
   #notifyOfMandate(): void {

@@ -1,5 +1,6 @@
 /** When a fleet checks its nodes. The timers run on the clock of the process, so that all lockers ask in one turn and share the readings. */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import { type Activity, QUIET_CHECK_MS } from "./activity.ts";
 import type { FleetTerms } from "./fleet.ts";
 import type { RedisNode } from "./redis-node.ts";
 
@@ -16,6 +17,10 @@ export class Checkups {
   readonly #nodes: readonly RedisNode[];
   readonly #clock: Clock;
   readonly #admits: boolean;
+  readonly #activity: Activity;
+  readonly #stopListening: () => void;
+  /** G7: a node that no client contacts for `staleAfterMs` is quarantined. */
+  readonly #keepsContact: boolean;
   readonly #usualMs: number;
   readonly #nextBeat: () => Instant;
   /** Called at every check-up: a quarantine ends by itself. */
@@ -29,17 +34,23 @@ export class Checkups {
   #since: Instant;
   #looks = 0;
   #states: readonly string[] = [];
+  /** G13: whether the next full check is the rare one of a quiet locker. */
+  #isResting = false;
   #isClosed = false;
 
   constructor(
     nodes: readonly RedisNode[],
     { admits, staleAfterMs, times, servers, beatShift }: FleetTerms,
+    activity: Activity,
     looked: () => void,
   ) {
     this.#nodes = nodes;
     this.#clock = servers.clock(times.unref);
     this.#looked = looked;
     this.#admits = admits;
+    this.#activity = activity;
+    this.#stopListening = activity.onWake(() => this.#wake());
+    this.#keepsContact = admits && staleAfterMs > 0;
     this.#usualMs = staleAfterMs > 0 ? Math.min(FULL_CHECK_MS, staleAfterMs / 3) : FULL_CHECK_MS;
     this.#since = this.#clock.coarseNow();
     this.#nextBeat = () => servers.nextBeat(this.#usualMs, beatShift);
@@ -48,7 +59,10 @@ export class Checkups {
   }
 
   changed(states: readonly string[]): void {
+    const wasUnsettled = this.#isUnsettled();
     this.#states = states;
+    // G3: the end of a quarantine needs check-ups too.
+    if (wasUnsettled || this.#isUnsettled()) this.#activity.use();
     this.#since = this.#clock.coarseNow();
     this.#looks = 0;
     this.#plan();
@@ -56,6 +70,7 @@ export class Checkups {
 
   close(): void {
     this.#isClosed = true;
+    this.#stopListening();
     this.#timer?.cancel();
   }
 
@@ -75,6 +90,8 @@ export class Checkups {
   #run(): void {
     this.#timerAt = Infinity;
     const now = this.#clock.coarseNow();
+    if (this.#keepsContact || this.#isUnsettled()) this.#activity.use();
+    if (now >= this.#fullCheckAt && this.#activity.becomesQuiet()) return this.#rest(now);
     if (this.#isForAll) {
       this.#since = now;
       this.#looks++;
@@ -88,6 +105,26 @@ export class Checkups {
       });
     this.#looked();
     this.#plan();
+  }
+
+  #rest(now: Instant): void {
+    if (this.#isResting) for (const node of this.#nodes) node.checkQuietly();
+    this.#isResting = true;
+    this.#fullCheckAt = now + QUIET_CHECK_MS;
+    this.#plan();
+  }
+
+  #wake(): void {
+    if (!this.#isResting) return;
+    this.#isResting = false;
+    this.#fullCheckAt = this.#nextBeat();
+    for (const node of this.#nodes) node.wake();
+    this.#plan();
+  }
+
+  /** Whether a node's state can change only through check-ups. An unreachable node reports its return by itself. */
+  #isUnsettled(): boolean {
+    return this.#isAny("quarantined") || this.#isAny("unadmitted") || this.#isAny("excluded");
   }
 
   #pauseMs(): number {

@@ -1,6 +1,6 @@
 /** The nodes of one locker: their states, the events about them, and the waits until enough of them may vote. */
 import type { Clock, Instant } from "../clock/clock.ts";
-import { Latch } from "../clock/latch.ts";
+import { Latch, within } from "../clock/latch.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import { leadMs } from "../clock/validity.ts";
 import { ConfigError } from "../errors.ts";
@@ -10,6 +10,7 @@ import type { OwnKeys } from "../node/key-names.ts";
 import type { KeptTerms } from "../node/memory/stored-keys.ts";
 import type { Connection, ConnectionTimes } from "../redis/connection.ts";
 import type { Servers } from "../redis/servers.ts";
+import { Activity } from "./activity.ts";
 import { type AdmissionReport, admissionReport } from "./admission-report.ts";
 import { Admission, type AdmissionTerms } from "./admission.ts";
 import { Checkups } from "./checkups.ts";
@@ -25,6 +26,8 @@ export interface FleetTerms extends AdmissionTerms, KeptTerms, ReplicaTerms {
   readonly servers: Servers;
   /** Moves the check-ups by this fraction of their period, so that thousands of slots are not checked at once. */
   readonly beatShift?: number;
+  /** Shared by the slots of a cluster. Any other fleet has its own. */
+  readonly activity?: Activity;
   /** Differ for each slot of a cluster. */
   readonly ownKeys?: OwnKeys | undefined;
   /** N11: how long after its release the record of a key is forgotten; Infinity for `fenceTtlMs`. */
@@ -47,6 +50,7 @@ const RECONNECTION_MS = 50;
 export class RedisFleet implements Fleet {
   readonly nodes: readonly RedisNode[];
   readonly lists: ListWatch | undefined;
+  readonly activity: Activity;
   readonly #terms: FleetTerms;
   readonly #clock: Clock;
   readonly #events: Events;
@@ -69,6 +73,8 @@ export class RedisFleet implements Fleet {
     this.#terms = terms;
     this.#clock = clock;
     this.#events = events;
+    this.activity = terms.activity ?? new Activity(clock);
+    const used = () => this.activity.use();
     const nodeTerms = {
       ...terms,
       usualTtlMs: terms.ttlMs,
@@ -79,7 +85,8 @@ export class RedisFleet implements Fleet {
     const changed = () => this.#changed();
     const met = (node: RedisNode, server: ServerInfo) => this.#admission.met(node, server);
     this.nodes = connections.map(
-      (connection, index) => new RedisNode(connection, { ...nodeTerms, index }, clock, { met, changed }),
+      (connection, index) =>
+        new RedisNode(connection, { ...nodeTerms, index }, clock, { met, changed, used }),
     );
     const context = { nodes: this.nodes, terms, clock, nodeTime };
     this.lists = terms.lists && new ListWatch(this.nodes, connections, terms.lists, clock);
@@ -90,7 +97,7 @@ export class RedisFleet implements Fleet {
     const twin = names.find((name, index) => names.indexOf(name) !== index);
     if (twin !== undefined)
       throw new ConfigError(`nodes: ${twin} is named twice; a quorum needs independent servers`);
-    this.#checkups = new Checkups(this.nodes, terms, changed);
+    this.#checkups = new Checkups(this.nodes, terms, this.activity, changed);
     for (const node of this.nodes) node.open();
   }
 
@@ -110,6 +117,8 @@ export class RedisFleet implements Fleet {
   }
 
   async opened(): Promise<void> {
+    const waking = this.#wake();
+    if (waking !== undefined) await waking;
     while (!this.#closed && this.misconfigured() === undefined && !this.#isOpen()) await this.#nextChange();
     this.#openedAt ??= this.#clock.now();
     // Counted from the first opening only: later calls must not wait for a node that hangs.
@@ -117,6 +126,11 @@ export class RedisFleet implements Fleet {
   }
 
   async ready(deadline: Instant, signal?: AbortSignal): Promise<boolean> {
+    const waking = this.#wake()?.then(() => true);
+    // Even a call that may not wait gets one node timeout: old readings say nothing either way.
+    const wakingMs = Math.max(deadline - this.#clock.now(), this.#terms.nodeTimeoutMs);
+    if (waking !== undefined && (await within(this.#clock, wakingMs, waking, [signal])) !== true)
+      return false;
     for (;;) {
       const fault = this.misconfigured();
       if (fault !== undefined) throw fault;
@@ -129,6 +143,12 @@ export class RedisFleet implements Fleet {
       const quarantines = this.nodes.map((node) => this.#admission.quarantineLeftMs(node) || Infinity);
       await this.#nextChange(Math.min(leftMs, ...quarantines), signal);
     }
+  }
+
+  /** G13: counts as a use. After a quiet time, settles when a quorum has been read again, or cannot be. */
+  #wake(): Promise<void> | undefined {
+    this.activity.use();
+    return this.activity.wasWakingAt(this.#clock.coarseNow()) ? this.reconnection() : undefined;
   }
 
   /** Undefined unless a quorum depends on nodes that are reconnecting. Otherwise settles when it no longer does, for better or worse. */
@@ -150,17 +170,25 @@ export class RedisFleet implements Fleet {
   }
 
   get isOut(): boolean {
-    return this.state().filter(({ state }) => state === "admitted").length < this.#terms.quorum;
+    return this.#states().filter(({ state }) => state === "admitted").length < this.#terms.quorum;
   }
 
   async init(resetsFences = false): Promise<readonly FleetNodeState[]> {
+    const waking = this.#wake();
+    if (waking !== undefined) await waking;
     await this.#allDecided(2 * this.#terms.times.connectTimeoutMs);
     await this.#readClocks();
     await Promise.all(this.nodes.map((node) => this.#declare(node, resetsFences)));
     return this.state();
   }
 
+  /** Counts as a use, so that a caller that polls sees current states (G13). */
   state(): readonly FleetNodeState[] {
+    this.activity.use();
+    return this.#states();
+  }
+
+  #states(): readonly FleetNodeState[] {
     return this.nodes.map((node) => this.#stateOf(node));
   }
 
@@ -244,7 +272,7 @@ export class RedisFleet implements Fleet {
     if (this.#admission.learnWhetherUsed()) this.#admission.considerAll();
     for (const each of this.#waiting) each.settle();
     if (this.#terms.admits && !this.#closed) this.lists?.consider();
-    const states = this.state();
+    const states = this.#states();
     const changed = states.filter(({ state }, index) => this.#lastStates[index] !== state);
     for (const { node, state, detail } of changed)
       this.#events.emit(() => ({ type: "node", node, state, detail }));

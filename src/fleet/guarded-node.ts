@@ -1,5 +1,5 @@
 /** Calls the VOTE script under the restart guard. No other code turns a reply of Redis into a granted lock. */
-import type { Clock } from "../clock/clock.ts";
+import type { Clock, Instant } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import type { Answer } from "../node/wire/batch.ts";
 import { OWN_KEYS, type OwnKeys } from "../node/key-names.ts";
@@ -47,6 +47,15 @@ interface Sent {
   readonly mandated: ServerInfo | undefined;
 }
 
+/** How a call was sent while the last INFO was old (G14). */
+interface SentEarly extends Sent {
+  readonly askedAt: Instant;
+  readonly incarnation: string;
+}
+
+/** G14: a little more than the time between check-ups, so that a locker in use never waits for one. */
+const READING_MS = 6_000;
+
 /** G11: longer saves few INFO calls; it is also how long a promotion can go unnoticed. */
 const PROOF_MS = 100;
 
@@ -76,6 +85,8 @@ export abstract class GuardedNode {
   #votesForGood = false;
   /** P1, for the admitted incarnation. */
   #needsMandate = false;
+  /** When the last INFO was asked for. */
+  #readAt: Instant = -Infinity;
 
   constructor(transport: Transport, terms: VoteTerms, clock: Clock) {
     terms.configuration?.assertTerms(terms);
@@ -94,6 +105,8 @@ export abstract class GuardedNode {
   abstract readonly name: string;
   /** Reads the server's INFO and marker again. */
   abstract meet(): void;
+  /** Like `meet`, and resolves once that reading, or one that was in flight already, has been judged. */
+  protected abstract readAgain(): Promise<void>;
   abstract redial(reason: string): void;
   abstract admit(request: AdmitRequest): Promise<Admission | Faulted>;
   /** Runs the MANDATE script (P5). */
@@ -119,8 +132,19 @@ export abstract class GuardedNode {
     return this.#needsMandate;
   }
 
-  /** G10, P1: call with each new INFO, before the status changes. */
-  protected noteReplication(server: ServerInfo): void {
+  /** G14: whether a grant for a request of this instant must wait for a new INFO. */
+  protected isReadingOldAt(instant: Instant): boolean {
+    return instant > this.#readAt + READING_MS;
+  }
+
+  /** G14: grants wait for a new INFO, however recent the last one is. */
+  protected outdateReading(): void {
+    this.#readAt = -Infinity;
+  }
+
+  /** G10, G14, P1: call with each new INFO, before the status changes. */
+  protected noteReading(server: ServerInfo): void {
+    this.#readAt = server.askedAt;
     if (server.runId !== this.server?.runId) this.#replicas = new ReplicaWatch(this.#clock);
     this.#replicas.see(server.replicas ?? 0);
     this.mandate.meet(server);
@@ -180,20 +204,61 @@ export abstract class GuardedNode {
     const isProven = session === this.#proof.session && askedAt < this.#proof.until;
     const provenUntilUs = this.skipsInfo ? Number.MAX_SAFE_INTEGER : isProven ? this.#proof.untilUs : 0;
     const call = codec.voteCall(requests, head, nodeTime.estimateUs(askedAt), provenUntilUs, this.#callKeys);
+    const unconfirmed = isAllowed ? this.#unconfirmedIncarnation(requests, askedAt) : undefined;
+    if (unconfirmed !== undefined) this.meet();
     this.runVote(call, requests, answer, (reply, onVotes) => {
       const at = this.#clock.coarseNow();
       const found = decodeVotes(reply, requests, at - askedAt);
       if (found === undefined) return false;
       const { nowUs, votes, marker } = found;
-      this.watch.heard(askedAt, at);
+      if (unconfirmed === undefined) this.watch.heard(askedAt, at);
       nodeTime.observe(this.index, nowUs, askedAt, at);
       if (this.#terms.restartGuard === "trust" && nowUs > provenUntilUs && isProof(requests, votes))
         this.#proof = { session, until: at + PROOF_MS, untilUs: nowUs + PROOF_MS * 1_000 };
       const needsMandate = (marker !== undefined && this.#noteMarker(marker, session)) || neededMandate;
       onVotes?.(votes);
-      this.#answer(requests, votes, { session, mandated: needsMandate ? server : undefined }, answer);
+      const sent = { session, mandated: needsMandate ? server : undefined };
+      if (unconfirmed === undefined) this.#answer(requests, votes, sent, answer);
+      else
+        void this.#answerAfterReading(
+          requests,
+          votes,
+          { ...sent, askedAt, incarnation: unconfirmed },
+          answer,
+        );
       return true;
     });
+  }
+
+  /** G14: the admitted incarnation, if these requests need a new INFO to confirm it. */
+  #unconfirmedIncarnation(requests: Requests, askedAt: Instant): string | undefined {
+    const { status } = this;
+    const isOld = this.isReadingOldAt(askedAt) && requests.some(codec.mustOutlive);
+    return isOld && status.kind === "admitted" ? status.marker.incarnation : undefined;
+  }
+
+  /** G14: only INFO shows an eviction, a new eviction policy or a new replica. */
+  async #answerAfterReading(
+    requests: Requests,
+    votes: readonly Vote[],
+    sent: SentEarly,
+    answer: Answer,
+  ): Promise<void> {
+    const { session, askedAt } = sent;
+    if (this.isReadingOldAt(askedAt)) await this.readAgain();
+    // That reading may have been in flight since before a pause of this process.
+    if (this.isReadingOldAt(askedAt)) await this.readAgain();
+    if (!this.#isConfirmedByReading(sent)) return answer(withoutLocks(requests, votes, UNCONFIRMED));
+    // G6: not before now. A refusal from a later incarnation would make that one look as if it had replaced the known one just now.
+    this.watch.heard(askedAt, this.#clock.coarseNow());
+    const mandated = sent.mandated ?? (this.#needsMandate ? this.server : undefined);
+    this.#answer(requests, votes, { session, mandated }, answer);
+  }
+
+  #isConfirmedByReading({ session, askedAt, incarnation }: SentEarly): boolean {
+    const { status } = this;
+    if (session !== this.#transport.session || this.isReadingOldAt(askedAt)) return false;
+    return status.kind === "admitted" && status.marker.incarnation === incarnation && this.mayVote();
   }
 
   /** Takes the marker in a reply. True if it shows that the server needs a mandate (P1). */
@@ -220,9 +285,7 @@ export abstract class GuardedNode {
       mandated && this.#mandateFault(mandated.runId, session),
       this.#terms.waitReplicas > 0 ? this.#replicated(requests, votes, session) : votes,
     ]);
-    if (fault === undefined) return replicated;
-    const isAffected = requests.map(codec.mustOutlive);
-    return replicated.map((vote, index) => (isAffected[index] ? withoutGrant(vote, fault) : vote));
+    return fault === undefined ? replicated : withoutLocks(requests, replicated, fault);
   }
 
   /** The request left before now, so a mandate that covers now covers it. It may be asked for after the vote. */
@@ -273,6 +336,19 @@ export abstract class GuardedNode {
 }
 
 export type Decode = (reply: unknown, onVotes?: Answer) => boolean;
+
+const UNCONFIRMED: Faulted = {
+  kind: "faulted",
+  reason: "not-admitted",
+  detail: "granted, but the server has changed since it was last checked",
+  sent: true,
+};
+
+/** Replaces the grants of locks and extensions. A release counts anyway. */
+function withoutLocks(requests: Requests, votes: readonly Vote[], fault: Faulted): readonly Vote[] {
+  const isAffected = requests.map(codec.mustOutlive);
+  return votes.map((vote, index) => (isAffected[index] ? withoutGrant(vote, fault) : vote));
+}
 
 /** G11: the script checks the incarnation only for acquires and extensions. */
 function isProof(requests: Requests, votes: readonly Vote[]): boolean {

@@ -37,6 +37,7 @@ export class NodeMandate {
   #held: Held | undefined;
   #record: MandateRecord | undefined;
   #runId: string | undefined;
+  #replicationId: string | undefined;
   #hadReplicas = false;
   #hasBacklog = false;
   /** Redis frees the backlog an hour after the last replica has left, perhaps to become the primary. Only a later mandate rules that out. */
@@ -57,13 +58,17 @@ export class NodeMandate {
   }
 
   /** Call with every reading of the server. */
-  meet({ runId, replicas = 0, hasBacklog = false, wasReplica = false }: ServerInfo): void {
+  meet({ runId, replicationId, replicas = 0, hasBacklog = false, wasReplica = false }: ServerInfo): void {
     if (runId !== this.#runId) {
       // A promoted replica that has restarted shows no trace of its promotion.
       this.#isSuccessor ||= this.#hadReplicas;
       this.#hadReplicas = this.#hadBacklog = false;
       this.#runId = runId;
+    } else if (replicationId !== this.#replicationId) {
+      // A backlog may have come and gone while this client was quiet (G13).
+      this.#hadBacklog = true;
     }
+    this.#replicationId = replicationId;
     this.#hadReplicas ||= replicas > 0;
     this.#hasBacklog = hasBacklog;
     this.#hadBacklog ||= hasBacklog;

@@ -37,13 +37,15 @@ import {
 import type { ServerInfo } from "./node-status.ts";
 import { PendingReleases } from "./pending-releases.ts";
 import { faultOf, oddReply, remedyFor, unsent, withRemedy } from "./remedies.ts";
-import { readServerAgain, readServerInfo, weaknessOf } from "./server-info.ts";
+import { isUnchanged, readServerAgain, readServerInfo, weaknessOf } from "./server-info.ts";
 import { SpentRecords } from "./spent-records.ts";
 
 export interface RedisNodeEvents {
   /** Called with each new reading of the server. */
   met(node: RedisNode, server: ServerInfo): void;
   changed(node: RedisNode): void;
+  /** Called with each request. */
+  used(): void;
 }
 
 export type RedisNodeTerms = VoteTerms & Pick<FleetTerms, "forgetAfterMs" | "serverMode">;
@@ -75,6 +77,8 @@ export class RedisNode extends GuardedNode implements LockNode {
   readonly #waitingKey: Wire;
   /** The session on which INFO is being read. */
   #readingOn: number | undefined;
+  /** Settles when the latest reading of INFO has been judged. */
+  #reading: Promise<unknown> | undefined;
   #refusal: Refusal | undefined;
   #refusesInfo = false;
   #votesAwaitingMandate = 0;
@@ -158,14 +162,17 @@ export class RedisNode extends GuardedNode implements LockNode {
     return this.status.kind === "admitted" && this.#connection.server?.connection.health?.isSilent !== true;
   }
 
-  /** Whether it may well vote in a moment: its first new session, or the first reading after a pause, is under way. */
+  /** Whether it may well vote in a moment: its first new session, or the first reading after a pause or a quiet time, is under way. */
   get isReconnecting(): boolean {
     const { status } = this;
     const { server, session, isReady } = this.#connection;
     if (status.kind !== "admitted" && status.kind !== "unreachable") return false;
     if (server?.connection.isReconnecting === true) return true;
     const isBeingRead = isReady && this.#readingOn === session;
-    return isBeingRead && (status.kind === "unreachable" || this.#clock.now() > status.votesUntil);
+    const now = this.#clock.now();
+    return (
+      isBeingRead && (status.kind === "unreachable" || now > status.votesUntil || this.isReadingOldAt(now))
+    );
   }
 
   get isFlushed(): boolean {
@@ -218,6 +225,7 @@ export class RedisNode extends GuardedNode implements LockNode {
   }
 
   ask(request: Request, reply: (vote: Vote) => void): void {
+    this.#events.used();
     // A release needs no admission: it only removes what its sender wrote.
     if (!this.#connection.isReady || ("tauUs" in request && !this.#mayBeAsked())) {
       const vote = this.#whyUnsent();
@@ -253,7 +261,7 @@ export class RedisNode extends GuardedNode implements LockNode {
     if (this.status.kind !== "admitted") loadVote(this.#connection, first?.hasVote);
     // A reading from a replaced session may describe another server.
     const isPresent = (): boolean => this.#readingOn === session && this.#connection.session === session;
-    (first?.server ?? this.#readServer(this.#connection)).then(
+    this.#reading = (first?.server ?? this.#readServer(this.#connection)).then(
       (server) => isPresent() && this.#met(server),
       (error: unknown) => {
         if (!isPresent()) return;
@@ -262,6 +270,29 @@ export class RedisNode extends GuardedNode implements LockNode {
         const detail = `it refused the first queries: ${messageOf(error)}`;
         if (this.#connection.isReady) this.become({ kind: "excluded", detail, server: undefined });
       },
+    );
+  }
+
+  protected async readAgain(): Promise<void> {
+    this.meet();
+    await this.#reading;
+  }
+
+  /** Ends a quiet time, in which the server may have changed and the connection may have been dropped (G14). */
+  wake(): void {
+    this.outdateReading();
+    this.#connection.server?.connection.health?.endQuietTime();
+    this.meet();
+  }
+
+  /** G13: the rare check of a quiet locker. In a cluster, the topology makes it for all slots. */
+  checkQuietly(): void {
+    const { server } = this.status;
+    this.#spent.collect();
+    if (server === undefined || this.#terms.serverMode === "cluster") return;
+    isUnchanged(this.#connection, server).then(
+      (isSame) => isSame || this.meet(),
+      () => this.meet(), // Reports the cause.
     );
   }
 
@@ -392,7 +423,7 @@ export class RedisNode extends GuardedNode implements LockNode {
     const server = this.skipsInfo ? { ...met, evictedKeys: 0 } : met;
     this.#readingOn = undefined;
     if (this.server !== undefined && this.server.runId !== server.runId) this.#refusal = undefined;
-    this.noteReplication(server);
+    this.noteReading(server);
     this.#connection.server?.identify(server.runId);
     this.#events.met(this, server);
     if (this.#refusal?.probe !== undefined) this.#send([this.#refusal.probe], () => {});
@@ -402,7 +433,6 @@ export class RedisNode extends GuardedNode implements LockNode {
 
   /** Resolves to undefined on any failure. */
   #run(script: Script, call: Wire): Promise<unknown> {
-    if (!this.#connection.isReady) return Promise.resolve(undefined);
     return runScript(this.#connection, script, call).catch(() => undefined);
   }
 

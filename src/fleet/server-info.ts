@@ -2,6 +2,7 @@
 import type { Clock } from "../clock/clock.ts";
 import type { Query, Reader } from "../redis/connection.ts";
 import { replicasIn } from "../redis/replica-waits.ts";
+import { QUIET_CHECK_MS } from "./activity.ts";
 import { type MarkerReading, mayEvict, readMarker, type ServerInfo } from "./node-status.ts";
 import { otherVersionDetail } from "../node/marker-text.ts";
 
@@ -49,10 +50,28 @@ export async function readServerInfo(
   // The marker may be newer than a reused INFO, whose id ADMIT would refuse.
   if (maxAgeMs > 0 && moment.marker && moment.marker.replicationId !== identityIn(info).replicationId)
     return readServerInfo(connection, clock, markerKey, serverMode, 0);
-  return serverInfoOf(info, moment);
+  return { ...factsIn(info), ...moment };
 }
 
-function serverInfoOf(info: Fields, moment: MarkerReading): ServerInfo {
+/** Under a name of its own, so that only quiet lockers get an old reply. */
+const QUIET_INFO: Query<Fields> = { ...INFO, name: "INFO of a quiet locker" };
+/** The facts that can change on an open connection, and bear on a server's vote. */
+const CHANGING = [
+  "replicationId",
+  "role",
+  "replicas",
+  "evictedKeys",
+  "maxMemory",
+  "maxMemoryPolicy",
+] as const;
+
+/** G13: whether INFO still says what it did. The quiet lockers of a connection share one reply in each period. */
+export async function isUnchanged(connection: Reader, known: ServerInfo): Promise<boolean> {
+  const facts = factsIn(await connection.read(QUIET_INFO, 0.95 * QUIET_CHECK_MS));
+  return CHANGING.every((name) => facts[name] === known[name]);
+}
+
+function factsIn(info: Fields): Omit<ServerInfo, keyof MarkerReading> {
   return {
     ...identityIn(info),
     evictedKeys: Number(info.get("evicted_keys") ?? 0),
@@ -65,7 +84,6 @@ function serverInfoOf(info: Fields, moment: MarkerReading): ServerInfo {
     version: info.get("redis_version") ?? "",
     maxMemory: Number(info.get("maxmemory") ?? 0),
     maxMemoryPolicy: info.get("maxmemory_policy") ?? "noeviction",
-    ...moment,
   };
 }
 

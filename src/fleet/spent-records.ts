@@ -52,7 +52,8 @@ export class SpentRecords {
   collect(): void {
     const now = this.#clock.coarseNow();
     if (this.#keys.size > 0) this.#watchedUntil = now + this.#terms.forgetAfterMs + 2 * this.#periodMs;
-    if (now - this.#since >= this.#periodMs && now < this.#watchedUntil) void this.#tidy();
+    // The check-ups of a quiet locker are rare, so the last turn may come after `watchedUntil`.
+    if (now - this.#since >= this.#periodMs && this.#since < this.#watchedUntil) void this.#tidy();
   }
 
   async close(): Promise<void> {

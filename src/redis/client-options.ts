@@ -9,6 +9,14 @@ export function addressOf({ sentinels, name, path, host, port, db }: ServerOptio
   return db ? `${address}/${db}` : address;
 }
 
+/** G13: TCP's probes keep a quiet connection in a NAT's table. They are no commands. */
+const KEEP_ALIVE_MS = 30_000;
+
+/** With 0, the default of ioredis 5 and iovalkey, the first probe would come after two hours. */
+export function keptAlive({ keepAlive }: ServerOptions): RedisOptions {
+  return keepAlive === undefined || keepAlive === 0 ? { keepAlive: KEEP_ALIVE_MS } : {};
+}
+
 /** Turns off retries and queues: by default, ioredis resends a timed-out SET after a reconnect. TLS and passwords stay. */
 export function profile(connectTimeout: number): RedisOptions {
   return {

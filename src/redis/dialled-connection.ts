@@ -88,11 +88,11 @@ export class DialledConnection {
 
   /**
    * The session is over or in doubt, and nothing shows yet that the server is unwell: it was closed from the other side, or fell silent
-   * while this process was frozen, and no dial has failed since.
+   * during a quiet time or a freeze of this process, and no dial has failed since.
    */
   get isReconnecting(): boolean {
     const dial = this.#current;
-    return dial === undefined ? this.#isFirstRedial : dial.isBroken === true || dial.health.wasFrozen;
+    return dial === undefined ? this.#isFirstRedial : dial.isBroken === true || dial.health.mayBeDropped;
   }
 
   get health(): Health | undefined {
@@ -242,7 +242,7 @@ export class DialledConnection {
     if (dial.life.signal.aborted) return;
     end(dial, new ConnectionEndedError());
     if (this.#isClosed || dial === this.#former) return;
-    this.#isFirstRedial = dial === this.#current && (!dial.health.isDead || dial.health.wasFrozen);
+    this.#isFirstRedial = dial === this.#current && (!dial.health.isDead || dial.health.mayBeDropped);
     if (dial === this.#current) this.#current = undefined;
     else this.#next = undefined;
     this.#planDial(this.#failures + 1);

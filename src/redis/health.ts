@@ -6,7 +6,7 @@ import { assert } from "../assert.ts";
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { deadline } from "../clock/deadline.ts";
 
-/** Spans two check-ups, so even an idle server is measured in each period. */
+/** Spans two check-ups, so a server without locks is measured in each period. */
 const PERIOD_MS = 10_000;
 
 /** The requests and replies of one session, as counts and times. */
@@ -25,6 +25,8 @@ export class Health {
   /** A server that blocks in WAIT is not silent: its reply says more than a timeout. */
   #blocksUntil: Instant = -Infinity;
   #wasIdle = false;
+  /** From `endQuietTime` until the next reply. */
+  #followsQuietTime = false;
   #fastestMs = Infinity;
   #formerFastestMs = Infinity;
   #periodEnd: Instant = -Infinity;
@@ -47,10 +49,11 @@ export class Health {
     return this.#replies < this.#requests && this.quietForMs > this.#silenceMs / 4;
   }
 
-  /** A process that runs gets a reply in every period, or gives the session up. A NAT may have dropped so idle a connection silently. */
-  get wasFrozen(): boolean {
+  /** No reply has come since a quiet time, or since this process was frozen. A NAT may have dropped so idle a connection silently. */
+  get mayBeDropped(): boolean {
     const isAsking = this.isDead || this.#replies < this.#requests;
-    return isAsking && this.#clock.coarseNow() - this.#repliedAt > PERIOD_MS + this.#silenceMs;
+    const wasFrozen = this.#clock.coarseNow() - this.#repliedAt > PERIOD_MS + this.#silenceMs;
+    return isAsking && (this.#followsQuietTime || wasFrozen);
   }
 
   /** The minimum of the last two periods. A mean would include the times when the server hung. */
@@ -75,6 +78,11 @@ export class Health {
     this.replied();
   }
 
+  /** G13: a locker uses the session again. */
+  endQuietTime(): void {
+    this.#followsQuietTime = true;
+  }
+
   /** Call after `sent`. */
   mayBlock(ms: number): void {
     this.#blocksUntil = this.#clock.coarseNow() + ms;
@@ -86,6 +94,7 @@ export class Health {
     if (this.#wasIdle && now > this.#periodEnd) this.#startPeriod(now);
     if (this.#wasIdle) this.#fastestMs = Math.min(this.#fastestMs, now - this.#heardAt);
     this.#wasIdle = false;
+    this.#followsQuietTime = false;
     this.#heardAt = this.#repliedAt = now;
     while (this.#drains.length > 0 && this.#drains[0]?.requests === this.#replies)
       this.#drains.shift()?.done();

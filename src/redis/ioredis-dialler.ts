@@ -10,7 +10,7 @@ import { ConfigError } from "../errors.ts";
 import { argumentsOf, commandOf } from "../node/wire/commands.ts";
 import type { Wire } from "../node/wire/wire.ts";
 import { messageOf } from "../text.ts";
-import { addressOf, profile } from "./client-options.ts";
+import { addressOf, keptAlive, profile } from "./client-options.ts";
 import {
   type Answered,
   type ClientAdapter,
@@ -82,6 +82,7 @@ export class IoredisDialler implements Dialler {
       ...credentials,
       // No connect timeout: ioredis would count pauses of this process.
       ...profile(0),
+      ...keptAlive(given),
       ...RESP_2,
       db: this.#db,
       ...routed,

@@ -289,4 +289,32 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     find: "isOpen ? askedAt - SETTLE_MS : Infinity",
     replace: "Infinity",
   },
+  {
+    name: "a grant after a quiet time counts whatever the check finds",
+    rule: "G14",
+    file: "src/fleet/guarded-node.ts",
+    find: "if (!this.#isConfirmedByReading(sent)) return",
+    replace: "if (askedAt < -Infinity) return",
+  },
+  {
+    name: "a refusal after a quiet time counts as word from the old incarnation",
+    rule: "G14",
+    file: "src/fleet/guarded-node.ts",
+    find: "if (unconfirmed === undefined) this.watch.heard(askedAt, at);",
+    replace: "this.watch.heard(askedAt, at);",
+  },
+  {
+    name: "a locker with staleAfterMs becomes quiet",
+    rule: "G13",
+    file: "src/fleet/checkups.ts",
+    find: "this.#keepsContact = admits && staleAfterMs > 0;",
+    replace: "this.#keepsContact = false;",
+  },
+  {
+    name: "a failed login is ignored",
+    rule: "G12",
+    file: "src/redis/login.ts",
+    find: "Promise.all(repliesTo(login, send))",
+    replace: "Promise.allSettled(repliesTo(login, send))",
+  },
 ];

@@ -117,6 +117,9 @@ export const OUT_OF_REACH: Readonly<Record<string, Readonly<Record<string, strin
   "The short runs have no replica set; the simulated failovers do": Object.fromEntries(
     MANDATE_MUTANTS.map(({ name }) => [name, "unit/lab/sim/failovers"]),
   ),
+  "The short runs have no quiet time": {
+    "a grant after a quiet time counts whatever the check finds": "unit/fleet/checkups",
+  },
   "The simulated WAIT does not depend on what its session wrote": {
     "replicas are asked on a session that wrote nothing": "unit/fleet/redis-node",
   },
@@ -127,6 +130,9 @@ export const OUT_OF_REACH: Readonly<Record<string, Readonly<Record<string, strin
 
 /** They break other rules, but not S1 to S3. By reason. */
 export const HARMLESS: Readonly<Record<string, readonly string[]>> = {
+  "It only starts a needless quarantine": [
+    "a refusal after a quiet time counts as word from the old incarnation",
+  ],
   "Votes do not depend on the queue": [
     "no waiter is notified of a release",
     "a reader comes between the last one and the writer that was notified",

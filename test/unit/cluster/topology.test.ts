@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { SLOT_COUNT } from "../../../src/cluster/slots.ts";
 import { Topology } from "../../../src/cluster/topology.ts";
+import { Activity } from "../../../src/fleet/activity.ts";
 import type { ClientAdapter, SessionTerms } from "../../../src/redis/connection.ts";
 import { Servers } from "../../../src/redis/servers.ts";
 
@@ -13,6 +14,7 @@ class FakeCluster {
   readonly clock = new VirtualClock();
   /** Each server's view: the latest epoch, its own epoch, and the owner of the slots. */
   readonly views = new Map<string, { epoch: number; own: number; owner: string }>();
+  readonly questions: string[] = [];
   readonly silent = new Set<string>();
 
   constructor(...names: readonly string[]) {
@@ -21,6 +23,7 @@ class FakeCluster {
 
   /** The other masters get slots too, since only masters with slots count. */
   answer(name: string, [, question]: readonly string[]): unknown {
+    this.questions.push(`${name} ${question}`);
     const { epoch = 0, own = 0, owner = "" } = this.views.get(name) ?? {};
     if (question === "INFO")
       return `cluster_state:ok\ncluster_current_epoch:${epoch}\ncluster_my_epoch:${own}`;
@@ -45,10 +48,15 @@ class FakeCluster {
   }
 
   /** Seeded with the first server. */
-  async client(mandateMs: number): Promise<Topology> {
+  async client(mandateMs: number, activity?: Activity): Promise<Topology> {
     const times = { connectTimeoutMs: 500, silenceMs: 60_000 };
     const servers = new Servers(this.clock, () => 0);
-    const topology = new Topology([this.adapter("a")], { servers, times, mandateMs }, this.clock, () => {});
+    const topology = new Topology(
+      [this.adapter("a")],
+      { servers, times, mandateMs, ...(activity && { activity }) },
+      this.clock,
+      () => {},
+    );
     topology.open();
     await this.clock.advance(1_000);
     return topology;
@@ -116,3 +124,39 @@ test("D1: an election that is won long after its votes is seen", async () => {
   await servers.clock.advance(MANDATE_MS / 2);
   expect([ownerOf(topology), topology.mandate.isValid]).toEqual(["d:1", true]);
 });
+
+async function quietClient(mandateMs: number) {
+  const cluster = new FakeCluster("a", "b", "c");
+  const activity = new Activity(cluster.clock);
+  const topology = await cluster.client(mandateMs, activity);
+  await cluster.clock.advance(15_000);
+  cluster.questions.length = 0;
+  return { cluster, activity, topology };
+}
+
+test.each([0, MANDATE_MS])(
+  "G13: a quiet client asks each master every 285 s (mandate of %i ms)",
+  async (ms) => {
+    const { cluster } = await quietClient(ms);
+    await cluster.clock.advance(10 * 285_000);
+    expect(cluster.questions).toEqual(
+      Array.from({ length: 10 }, () => ["b INFO", "c INFO", "a INFO"]).flat(),
+    );
+  },
+);
+
+test.each([0, MANDATE_MS])(
+  "G13: calls wait for an election of the quiet time (mandate of %i ms)",
+  async (ms) => {
+    const { cluster, activity, topology } = await quietClient(ms);
+    cluster.silent.add("a");
+    for (const name of ["b", "c"])
+      cluster.views.set(name, { epoch: 4, own: name === "b" ? 4 : 3, owner: "b" });
+    expect(topology.mandate.isValid).toBe(ms === 0);
+    activity.use();
+    const seen = topology.waking?.then(() => [ownerOf(topology), topology.mandate.isValid]);
+    await cluster.clock.advance(1_000);
+    expect(topology.waking).toBeUndefined();
+    expect(await seen).toEqual(["b:1", true]);
+  },
+);

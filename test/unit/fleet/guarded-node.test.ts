@@ -1,5 +1,5 @@
 /** The guard holds even under a subclass that sends every request. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { type Decode, GuardedNode, type VoteTerms } from "../../../src/fleet/guarded-node.ts";
@@ -19,12 +19,14 @@ const BID = { keys: ["k"], holder: "o#1", proposal: 1, tauUs: 0, ttlMs: 1_000, w
 class BareNode extends GuardedNode {
   readonly name = "n1";
   readonly lackInfo = () => this.noteInfo(true);
+  readonly wake = () => this.outdateReading();
   reply: unknown = 1;
   sent: Record<string, string | undefined> = {};
   meet(): void {}
   redial(): void {}
   admit = () => Promise.resolve(failed("unused"));
   writeMandate = () => Promise.resolve(failed("unused"));
+  protected readAgain = () => Promise.resolve();
   protected renewMandate = () => Promise.resolve();
   protected onStatus(): void {}
   protected faultOf = () => failed("ended");
@@ -38,9 +40,13 @@ class BareNode extends GuardedNode {
   admitted(votesFrom = -Infinity, votesUntil = Infinity): this {
     const marker = { incarnation: "i" } as Marker;
     const server = { runId: "r", replicas: 2 } as ServerInfo;
-    this.noteReplication(server);
+    this.noteReading(server);
     this.become({ kind: "admitted", server, marker, silenceMs: 0, votesFrom, votesUntil });
     return this;
+  }
+
+  readAt(askedAt: number): void {
+    this.noteReading({ runId: "r", askedAt } as ServerInfo);
   }
 
   ask(...ops: ("acquire" | "extend" | "release")[]): Promise<readonly Vote[]> {
@@ -202,5 +208,110 @@ describe("what a node learns from a status or reply", () => {
   test("G1: infoInScripts: false applies from the first call", () => {
     const { fields } = new ScriptedNode({ infoInScripts: false }).send();
     expect(fields["provenUntilUs"]).toBe(String(Number.MAX_SAFE_INTEGER));
+  });
+});
+
+describe("G14: a grant for a request that was sent more than 6 s after the last INFO", () => {
+  const marker = markerOf("run:id", 0);
+
+  function sentAfter(ms: number) {
+    const clock = new VirtualClock(0);
+    const node = new ScriptedNode({}, clock);
+    node.read(infoOf({ marker }));
+    clock.skip(ms);
+    const heard = vi.spyOn(node.watch, "heard");
+    const { reply, votes } = node.send();
+    const voteAfter = async (...readings: (() => unknown)[]) => {
+      node.onReadAgain = () => readings.shift()?.();
+      reply(900);
+      return (await votes)[0];
+    };
+    const reads = (more: Partial<ServerInfo>) => () => node.read(infoOf({ marker, askedAt: ms, ...more }));
+    return { node, heard, voteAfter, reads };
+  }
+
+  const UNCOUNTED = { kind: "faulted", reason: "not-admitted", sent: true };
+
+  test("does not include one at 6 s", async () => {
+    const { node, heard, voteAfter } = sentAfter(6_000);
+    expect(await voteAfter()).toMatchObject({ kind: "granted" });
+    expect([node.calls, heard.mock.calls.length]).toEqual([[], 1]);
+  });
+
+  test("is asked for together with a new INFO, and counts if that agrees", async () => {
+    const { node, heard, voteAfter, reads } = sentAfter(6_001);
+    expect(node.calls).toEqual(["meet"]);
+    const readAgain = vi.fn<() => void>();
+    expect(await voteAfter(reads({}), readAgain)).toMatchObject({ kind: "granted" });
+    expect(heard).toHaveBeenCalledOnce();
+    expect(readAgain).not.toHaveBeenCalled();
+  });
+
+  test("includes any after a quiet time", async () => {
+    const { clock, node } = nodeOf();
+    node.admitted().readAt(clock.now());
+    node.wake();
+    expect(await node.ask("acquire")).toMatchObject([UNCOUNTED]);
+  });
+
+  test("waits for a second INFO if the first was as old", async () => {
+    const { voteAfter, reads } = sentAfter(6_001);
+    expect(await voteAfter(reads({ askedAt: 0 }), reads({}))).toMatchObject({ kind: "granted" });
+  });
+
+  test.each([
+    ["is old too", { askedAt: 0 }],
+    ["finds no marker", { marker: undefined }],
+    ["finds another incarnation", { marker: { ...marker, incarnation: "other" } }],
+  ])("does not count if the new INFO %s", async (_, reading) => {
+    const { heard, voteAfter, reads } = sentAfter(6_001);
+    expect(await voteAfter(reads(reading))).toMatchObject(UNCOUNTED);
+    expect(heard).not.toHaveBeenCalled();
+  });
+
+  test("does not count if the new INFO came from another session", async () => {
+    const { node, voteAfter, reads } = sentAfter(6_001);
+    node.transport.session++;
+    expect(await voteAfter(reads({}))).toMatchObject(UNCOUNTED);
+  });
+
+  test("does not count if the node is in quarantine again", async () => {
+    const { node, voteAfter, reads } = sentAfter(6_001);
+    const quarantines = () => {
+      reads({})();
+      const period = { silenceMs: 1, votesFrom: Infinity, votesUntil: Infinity };
+      node.become({ kind: "admitted", server: infoOf(), marker, ...period });
+    };
+    expect(await voteAfter(quarantines)).toMatchObject(UNCOUNTED);
+  });
+
+  test.each([
+    ["a replica", { replicas: 1 }, "faulted"],
+    [
+      "a new replication id, but no backlog",
+      { replicationId: "new", marker: { ...marker, replicationId: "new" } },
+      "faulted",
+    ],
+    ["no sign of a replica", {}, "granted"],
+  ])("P1: without a mandate, if the new INFO shows %s", async (_, reading, kind) => {
+    const clock = new VirtualClock(0);
+    const node = new ScriptedNode({ restartGuard: "strict" }, clock);
+    node.transport.authority = { kind: "address", confirm: () => Promise.resolve({ fault: "moved" }) };
+    const known = { marker, replicationId: marker.replicationId };
+    node.read(infoOf(known));
+    clock.skip(7_000);
+    node.onReadAgain = () => node.read(infoOf({ ...known, askedAt: 7_000, ...reading }));
+    const { reply, votes } = node.send();
+    reply(900);
+    expect(await votes).toMatchObject([{ kind }]);
+  });
+
+  test("does not include a release", async () => {
+    const { clock, node } = nodeOf();
+    node.admitted();
+    node.readAt(clock.now());
+    clock.skip(7_000);
+    expect(await node.ask("release")).toMatchObject([{ kind: "granted" }]);
+    expect(await node.ask("release", "extend")).toMatchObject([{ kind: "granted" }, UNCOUNTED]);
   });
 });

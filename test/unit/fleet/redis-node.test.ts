@@ -54,7 +54,7 @@ function nodeOver(
       ...(restartGuard && { restartGuard }),
     },
     new VirtualClock(),
-    { met: (_node, found) => met(found), changed: () => {} },
+    { met: (_node, found) => met(found), changed: () => {}, used: () => {} },
   );
 }
 
@@ -103,6 +103,7 @@ test.each([
   );
   const marker = { incarnation: "i" } as Marker;
   const met = { marker } as ServerInfo;
+  node["noteReading"]({ ...met, askedAt: Infinity });
   node.become({
     kind: "admitted",
     server: met,
@@ -174,6 +175,7 @@ test.each([
   const marker = { incarnation: "i" } as Marker;
   const server = { marker } as ServerInfo;
   const times = { silenceMs: 0, votesFrom: -Infinity, votesUntil: Infinity };
+  node["noteReading"]({ ...server, askedAt: Infinity });
   node.become({ kind: "admitted", server, marker, ...times });
   const request = { op: "acquire", keys: ["a"], holder: "o#1", proposal: 1, tauUs: 0, ttlMs: 1_000 } as const;
   for (session of [1, 1, 2]) await new Promise<Vote>((resolve) => node.ask({ ...request }, resolve));

@@ -1,6 +1,7 @@
 /** N11: what is left of locks whose keys nobody uses again. */
 import { expect, test } from "vitest";
 
+import { QUIET_CHECK_MS } from "../../../src/fleet/activity.ts";
 import { argumentsOf } from "../../../src/node/wire/commands.ts";
 import { decodeSnapshot } from "../../../src/node/wire/replies.ts";
 import { inspectCall } from "../../../src/node/wire/script-codec.ts";
@@ -28,7 +29,7 @@ test("a released lock has a record for a while, and then none; a held one keeps 
   await here.simulation.run(spent.release());
   await here.simulation.pass(TTL_MS);
   expect(fences(here, ["spent"])).toEqual(Array(3).fill(spent.fence));
-  await here.simulation.pass(10 * TTL_MS);
+  await here.simulation.pass(QUIET_CHECK_MS + 10 * TTL_MS);
   expect(fences(here, ["spent"])).toEqual([0, 0, 0]);
   expect(fences(here, ["held"])).toEqual(Array(3).fill(held.fence));
 });

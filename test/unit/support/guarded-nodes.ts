@@ -64,6 +64,13 @@ export class ScriptedNode extends GuardedNode {
     this.calls.push("meet");
   }
 
+  /** What the test does in place of a new reading. */
+  onReadAgain: () => unknown = () => this.noteReading({ ...infoOf(this.server), askedAt: Infinity });
+
+  protected async readAgain(): Promise<void> {
+    await this.onReadAgain();
+  }
+
   redial(): void {
     this.calls.push("redial");
   }
@@ -74,7 +81,7 @@ export class ScriptedNode extends GuardedNode {
 
   /** As after INFO. */
   read(server: ServerInfo): void {
-    this.noteReplication(server);
+    this.noteReading(server);
     const { marker } = server;
     if (marker === undefined) this.become({ kind: "unadmitted", server, detail: "" });
     else this.become({ kind: "admitted", server, marker, silenceMs: 0, votesFrom: 0, votesUntil: Infinity });

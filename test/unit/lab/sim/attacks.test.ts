@@ -635,7 +635,11 @@ describe("G3: the ttl that a node may have lost is noted in its marker", () => {
     for (const each of simulation.servers) {
       each.kill();
       each.start("nothing");
-      await simulation.pass(20_000);
+      // A simulated server dies without closing its connections, which a quiet client would not notice for minutes (G13).
+      for (let seconds = 0; seconds < 20; seconds += 5) {
+        a.locker.nodes();
+        await simulation.pass(5_000);
+      }
     }
     await simulation.run(a.locker.acquire("nightly", { ttlMs: HOUR_MS, autoExtend: false }));
     await simulation.pass(6_000);

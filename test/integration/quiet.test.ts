@@ -1,0 +1,90 @@
+/** Real servers are killed, flushed and failed over while a locker is quiet (G13, G14). The tests wait for that state side by side. */
+import { describe, type TestContext, test, vi } from "vitest";
+
+import { Activity } from "../../src/fleet/activity.ts";
+import { createLocker, type Locker, type LockerOptions } from "../../src/index.ts";
+import { slotOf } from "../../src/cluster/slots.ts";
+import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import { type ServerNode, startCluster, waitFor } from "../harness/index.ts";
+
+/** No request times out, no lease expires and no quarantine ends on a busy machine. */
+const PATIENT = { nodeTimeoutMs: 20_000, connectTimeoutMs: 20_000, ttlMs: 600_000 };
+
+function lockerFor({ onTestFinished }: TestContext, options: object): Locker {
+  const locker = createLocker({ ...PATIENT, ...options } as LockerOptions);
+  onTestFinished(() => locker.close({ withinMs: 0 }));
+  return locker;
+}
+
+/** A locker that has had a lock, and is quiet now. `states` lists its `node` events since then. */
+async function quietLocker(context: TestContext, options: object) {
+  const states: string[] = [];
+  const observer = (event: { type: string; state: string }) =>
+    event.type === "node" && states.push(event.state);
+  const spy = vi.spyOn(Activity.prototype, "stayAwakeWhile");
+  const locker = lockerFor(context, { ...options, observer });
+  const [activity] = spy.mock.contexts as Activity[];
+  spy.mockRestore();
+  await locker.init();
+  await locker.using("k", () => {});
+  await waitFor(() => activity?.isQuiet === true, { what: "the locker is quiet", pollMs: 100 });
+  states.length = 0;
+  return { locker, states };
+}
+
+async function oneServer({ onTestFinished }: TestContext) {
+  const cluster = await startCluster(1);
+  onTestFinished(() => cluster.stop());
+  const options = { mode: "single", nodes: cluster.urls, restartGuard: "strict" };
+  return { node: cluster.nodes[0] as ServerNode, options };
+}
+
+describe.concurrent("a quiet locker", () => {
+  test("reports a killed server without a call, and quarantines it when it returns empty", async (context) => {
+    const { node, options } = await oneServer(context);
+    const { locker, states } = await quietLocker(context, options);
+    await node.restartEmpty();
+    await waitFor(() => states.includes("quarantined"), { what: "the server is quarantined" });
+    context.expect(states[0]).toBe("unreachable");
+    context.expect((await locker.attempt("k")).outcome).toBe("unknown");
+  });
+
+  test("does not take a lock that a flush has deleted", async (context) => {
+    const { node, options } = await oneServer(context);
+    const { locker } = await quietLocker(context, options);
+    await lockerFor(context, options).acquire("k");
+    await node.cli("FLUSHALL");
+    context.expect((await locker.attempt("k")).outcome).toBe("unknown");
+  });
+
+  test("gives back a lock from a server that may evict by now", async (context) => {
+    const { node, options } = await oneServer(context);
+    const { locker } = await quietLocker(context, options);
+    await node.cli("CONFIG", "SET", "maxmemory", "100mb");
+    await node.cli("CONFIG", "SET", "maxmemory-policy", "allkeys-lru");
+    context.expect((await locker.attempt("k")).outcome).toBe("unknown");
+    await waitFor(async () => (await node.cli("EXISTS", "k")) === 0, { what: "the lock is released" });
+  });
+
+  test.for(["trust", "strict"])(
+    "gets a lock in a cluster with a single try under %s",
+    async (restartGuard, context) => {
+      const cluster = await startRedisCluster({ masters: 1, replicas: 0 });
+      context.onTestFinished(() => cluster.stop());
+      const { locker } = await quietLocker(context, { mode: "cluster", nodes: cluster.urls, restartGuard });
+      const attempts = await Promise.all(["k", "in a new slot"].map((key) => locker.attempt(key)));
+      context.expect(attempts.map(({ outcome }) => outcome)).toEqual(["acquired", "acquired"]);
+    },
+  );
+
+  test("follows a slot that has moved in a cluster", async (context) => {
+    const cluster = await startRedisCluster({ masters: 2, replicas: 0 });
+    context.onTestFinished(() => cluster.stop());
+    const { locker } = await quietLocker(context, { mode: "cluster", nodes: cluster.urls });
+    const owner = await cluster.ownerOf(slotOf("k"));
+    const other = cluster.nodes.find((node) => node !== owner) as ServerNode;
+    await cluster.moveSlot(slotOf("k"), other);
+    const { holder } = await locker.acquire("k", { waitMs: 0 });
+    context.expect(await other.cli("GET", "k")).toBe(holder);
+  });
+});
