@@ -10,7 +10,8 @@ import type { Faulted, Marker } from "../node/lock-node.ts";
 import { type Admission as AdmitReply, type AdmitRequest, isTurnDue } from "../node/memory/node-admission.ts";
 import * as rules from "./admission-rules.ts";
 import type { GuardedNode } from "./guarded-node.ts";
-import { incarnationOf, mayEvict, type ServerInfo } from "./node-status.ts";
+import { incarnationOf, type ServerInfo } from "./node-status.ts";
+import { objection } from "./server-info.ts";
 
 export interface AdmissionTerms extends rules.GuardTerms {
   readonly serverMode?: "standalone" | "cluster" | undefined;
@@ -226,7 +227,8 @@ export class Admission {
     const extraMs = node.mandate.extraQuarantineMs(marker);
     // P4: a declaration from before the failover says nothing about the locks of the other primary.
     const declared = extraMs > 0 ? undefined : marker.declared;
-    assert(server.role === "master" && (terms.allowEviction || !mayEvict(server)), "an unfit server votes");
+    assert(objection(server, terms, nodes.length === 1, true) === undefined, "an unfit server votes");
+    assert(node.mandate.hasMet(server.runId), "a server would vote although its replication is unknown");
     watch.accept(marker, server.nodeUs, server.askedAt, server.answeredAt);
     watch.note(marker, rules.outstandingTtlMs(marker, server.nodeUs), server.answeredAt);
     // G4: another client may have admitted it, and it is in use all the same.

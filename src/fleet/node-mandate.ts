@@ -75,6 +75,11 @@ export class NodeMandate {
     this.#isSuccessor ||= wasReplica;
   }
 
+  /** Whether `meet` was last called for this process. Otherwise `isNeeded` would not know of its replicas. */
+  hasMet(runId: string): boolean {
+    return this.#runId === runId;
+  }
+
   /**
    * P1: a server that has had no replica cannot be replaced by one. Its first replica changes its replication id, which the marker in
    * any later reply shows, even if this client has not read INFO since.

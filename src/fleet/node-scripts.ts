@@ -12,7 +12,8 @@ import {
   VOTE_SCRIPT,
 } from "../node/scripts.ts";
 import type { Wire } from "../node/wire/wire.ts";
-import type { Connection, Query, Script } from "../redis/connection.ts";
+import type { Connection, Script } from "../redis/connection.ts";
+import type { Query } from "../redis/reader.ts";
 
 function scriptOf(lua: string): Script {
   return { lua, sha: createHash("sha1").update(lua).digest("hex") };

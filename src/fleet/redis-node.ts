@@ -9,13 +9,8 @@ import { decodeAdmission, decodeSnapshot } from "../node/wire/replies.ts";
 import * as codec from "../node/wire/script-codec.ts";
 import { decodeSpent, forgetCall, probeOf, spentCall } from "../node/wire/upkeep-codec.ts";
 import { type Wire, wireOf } from "../node/wire/wire.ts";
-import {
-  type Connection,
-  type Reader,
-  type Script,
-  ConnectionEndedError,
-  isMendedByRedial,
-} from "../redis/connection.ts";
+import { type Connection, type Script, ConnectionEndedError, isMendedByRedial } from "../redis/connection.ts";
+import type { Reader } from "../redis/reader.ts";
 import type { Sender } from "../redis/request-queue.ts";
 import type { Server } from "../redis/server.ts";
 import { messageOf } from "../text.ts";

@@ -1,6 +1,6 @@
 /** Reads a server's identity and marker (G1), and decides whether it may vote (G2). */
 import type { Clock } from "../clock/clock.ts";
-import type { Query, Reader } from "../redis/connection.ts";
+import type { Query, Reader } from "../redis/reader.ts";
 import { replicasIn } from "../redis/replica-waits.ts";
 import { QUIET_CHECK_MS } from "./activity.ts";
 import { type MarkerReading, mayEvict, readMarker, type ServerInfo } from "./node-status.ts";

@@ -32,13 +32,14 @@ export class LockerConfiguration implements Configuration {
   /** What a fleet derives from the options. Other terms lack these values. */
   readonly #derived: Readonly<Record<string, unknown>>;
   readonly #shardOf: (nodeKeys: readonly string[]) => ShardSize | undefined;
-  /** Terms never change, so each object is compared once, and not for every lease. */
+  /** Terms and lists of voters never change, so each is checked once, and not for every lease. */
   readonly #checked = new WeakSet<object>();
   /** Calls of `Locker.init` that are running, and those among them that reset fences. */
   #inits = 0;
   #resets = 0;
 
-  constructor(options: Options) {
+  /** `databases`: given only by holdfast/redlock, where each database of a server may have a vote (G2). */
+  constructor(options: Options, databases?: readonly number[]) {
     const { mode } = options;
     const maxTtlMs = options.maxTtlMs ?? options.ttlMs ?? TTL_MS;
     const terms = safetyTermsOf(options as SafetyOptions, maxTtlMs);
@@ -47,6 +48,7 @@ export class LockerConfiguration implements Configuration {
     this.#derived = {
       leadMs: leadMs(terms.clockWindowMs),
       admits: !readOnly,
+      databases,
       serverMode: mode === "cluster" ? "cluster" : "standalone",
     };
     this.#shardOf = rendezvous(shardSizesOf(options));
@@ -65,6 +67,8 @@ export class LockerConfiguration implements Configuration {
     const shard = this.#shardOf(nodeKeys);
     assert(shard?.name === shardName, "a lease would come from another shard than that of its keys");
     assert(voters.length === shard.voters, "a lease would come from another number of nodes than was given");
+    if (this.#checked.has(voters)) return;
+    assert(new Set(voters).size === voters.length, "a node would vote twice");
     // P1: a read-only client asks for no mandate.
     assert(this.#required["readOnly"] === false, "a read-only locker would get a lease");
     const isMemoryMode = this.#required["mode"] === "memory";
@@ -72,6 +76,7 @@ export class LockerConfiguration implements Configuration {
       assert(fleetSize === shard.voters, "a node would assume another size of its fleet");
       assert(isMemory === isMemoryMode, "memory and servers would be confused");
     }
+    this.#checked.add(voters);
   }
 
   assertDeclaration({ declared, resetsFloor }: Declaring): void {

@@ -77,7 +77,10 @@ export interface LockerParts extends ShardContext {
 }
 
 export function partsOf(options: LockerOptions, environment: Environment, closing: AbortSignal): LockerParts {
-  const settings = { ...resolveOptions(options), configuration: new LockerConfiguration(options) };
+  const settings = {
+    ...resolveOptions(options),
+    configuration: new LockerConfiguration(options, environment.databases),
+  };
   const events = new Events(settings.observer, environment.debugging?.());
   const source = environment.clocks();
   const clock = new SystemClock(

@@ -4,6 +4,7 @@ import { setMaxListeners } from "node:events";
 
 import { type AcquireCall, checkKey, checkToken, NO_OPTIONS, nodeKeyOf } from "../acquire/call.ts";
 import type { AcquireFailure, Attempt } from "../acquire/failures.ts";
+import { assert } from "../assert.ts";
 import { Latch } from "../clock/latch.ts";
 import { Lease, ownLease } from "../lease/lease.ts";
 import type { LeaseToken } from "../lease/terms.ts";
@@ -188,7 +189,15 @@ export class Locker implements AsyncDisposable {
     const terms = { ...given, ttlMs: given.ttlMs ?? ttlMs, owner, shared };
     const call = this.#parts.kinds.attempt(keys, terms);
     const { nodeKeys, sharedKeys } = call;
-    return this.#shards.adopt(call, { nodeKeys, sharedKeys, holder, fence, largestProposal: proposal });
+    const lease = await this.#shards.adopt(call, {
+      nodeKeys,
+      sharedKeys,
+      holder,
+      fence,
+      largestProposal: proposal,
+    });
+    assert(lease.holder === holder && lease.fence === fence, "an adopted lease would differ from its token");
+    return ownLease(lease, call);
   }
 
   /**

@@ -3,6 +3,7 @@ import type { RedisOptions } from "ioredis";
 
 import type { Wire } from "../node/wire/wire.ts";
 import type { SharedAuthority } from "./mandate.ts";
+import type { Reader } from "./reader.ts";
 import type { AnnouncedAddress } from "./sentinel-views.ts";
 import type { Server } from "./server.ts";
 
@@ -179,17 +180,6 @@ export const NOT_CONNECTED_YET = "not connected yet";
 export interface Reading<T> {
   readonly name: string;
   readonly ask: (connection: Pick<Connection, "call" | "run">) => Promise<T>;
-}
-
-/** A reading that runs no script. */
-export interface Query<T> {
-  readonly name: string;
-  readonly ask: (connection: Pick<Connection, "call">) => Promise<T>;
-}
-
-/** A connection, or the greeting of a session that is not up yet. */
-export interface Reader {
-  read<T>(query: Query<T>, maxAgeMs?: number): Promise<T>;
 }
 
 /** A node's way to its server: a `Link`, or a hash slot, whose server can change. */

@@ -2,7 +2,8 @@
  * The first queries on a new session (G12). They are sent right behind the login, before the session is known to work, so they must
  * change nothing on the server. Their replies count only if the session then comes up with this greeting.
  */
-import type { Query, Reader, Session } from "./connection.ts";
+import type { Session } from "./connection.ts";
+import type { Query, Reader } from "./reader.ts";
 
 export class Greeting implements Reader {
   readonly #session: Session;

@@ -13,10 +13,10 @@ import {
   isAdapter,
   type NodeInput,
   NOT_CONNECTED_YET,
-  type Reader,
   type Reading,
   type Script,
 } from "./connection.ts";
+import type { Reader } from "./reader.ts";
 import { identityOf } from "./identity.ts";
 import { IoredisDialler } from "./ioredis-dialler.ts";
 import type { Confirmation, SharedAuthority } from "./mandate.ts";

@@ -124,14 +124,23 @@ describe("a server does not vote", () => {
     expect(node.status).toMatchObject({ kind: "excluded", detail: "it may evict" });
   });
 
-  test.each<Partial<ServerInfo>>([{ role: "slave" }, { maxMemory: 1, maxMemoryPolicy: "allkeys-lru" }])(
-    "as %j, even without one",
-    (info) => {
-      const { fleet, node } = single();
-      node.establish();
-      expect(() => fleet.meet(node, info)).toThrow("unfit server");
-    },
-  );
+  test.each<Partial<ServerInfo>>([
+    { role: "slave" },
+    { product: "Garnet" },
+    { lacks: ["run_id"] },
+    { maxMemory: 1, maxMemoryPolicy: "allkeys-lru" },
+  ])("as %j, even without one", (info) => {
+    const { fleet, node } = single();
+    node.establish();
+    expect(() => fleet.meet(node, info)).toThrow("unfit server");
+  });
+
+  test("if its replication was not passed to the mandate", () => {
+    const { fleet, node } = single();
+    node.establish();
+    node.mandate.meet = () => {};
+    expect(() => fleet.meet(node)).toThrow("replication is unknown");
+  });
 
   test("G2: at a second address", async () => {
     const { fleet, node } = afterLoss();

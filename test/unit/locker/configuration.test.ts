@@ -59,6 +59,7 @@ describe("terms", () => {
       lingerMs: 0,
       leadMs: 1_000,
       admits: false,
+      databases: [0, 1, 2],
       serverMode: "cluster",
     }),
   )("rejects %s changed to %j", (name, value) => {
@@ -95,6 +96,7 @@ describe("voters", () => {
     ["a part of the nodes", QUORUM, three.slice(1), "number of nodes"],
     ["a node that assumes it is alone", QUORUM, [...three.slice(1), { fleetSize: 1 }], "size of its fleet"],
     ["memory in place of a server", { mode: "single", nodes: ["a"] }, [{ isMemory: true }], "confused"],
+    ["one node listed three times", QUORUM, Array<object>(3).fill({ fleetSize: 3 }), "vote twice"],
     ["a read-only locker", { ...QUORUM, readOnly: true }, three, "read-only"],
   ] as const)("rejects %s", (_, options, voters, message) => {
     expect(() => new LockerConfiguration(options).assertVoters("", voters, ["k"])).toThrow(message);

@@ -79,7 +79,14 @@ export class AdmittingFleet {
   meet(node: Member, more: Partial<ServerInfo> = {}): void {
     const at = this.clock.now();
     const reading = { nodeUs: this.#nowUs(node), askedAt: at, answeredAt: at, marker: node.marker };
-    this.admission.met(node, infoOf({ ...node.facts, ...reading, ...more }));
+    const server = infoOf({
+      serverMode: this.terms.serverMode ?? "standalone",
+      ...node.facts,
+      ...reading,
+      ...more,
+    });
+    node.mandate.meet(server);
+    this.admission.met(node, server);
   }
 
   /** Reads these nodes, by default all, one after the other at this instant. */
