@@ -34,7 +34,8 @@ export function recordOf(result: ReportedScenario): ScenarioRecord {
   if (result.verdict === "not run")
     return { ...about, reasons: [result.reason], ...(result.isCut && { isCut: true }) };
   const { seed, startedAt, endedAt, figures, warning, measured } = result;
-  const worst = (result.worst ?? worstMomentOf(result))?.words;
+  // If the referee found no worst moment, that stands: only it knows which failures are timeouts.
+  const worst = (Object.hasOwn(result, "worst") ? result.worst : worstMomentOf(result))?.words;
   return {
     ...about,
     reasons: reasonsOf(result, worst),

@@ -1,6 +1,7 @@
 /** The referee on forged runs: what fails, in which words, and what a pause or a busy machine explains. */
 import { expect, test } from "vitest";
 
+import { recordOf } from "../../../../src/lab/chaos/record.ts";
 import type { HistoryEvent } from "../../../../src/lab/history/history.ts";
 import { forgedRun } from "./forged-run.ts";
 
@@ -48,6 +49,12 @@ test("a fence is compared only with those of other clients", () => {
     }).worst?.words;
   expect(worst("c1")).toBeUndefined();
   expect(worst("c2")).toContain("no larger fence");
+});
+
+test("a failed check does not blame the lock for the wait until a long TTL expired", () => {
+  const run = forgedRun({ claims: [["c1", 10, 110]], events: [fault(100, "kill a client", "c1")] });
+  const failures = ["the check failed"];
+  expect(recordOf({ ...run, verdict: "failed", hasFailedCheck: true, failures }).reasons).toEqual(failures);
 });
 
 test("a lock that stays after a death is reported with the nearest fault", () => {
