@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, type Server, type Socket } from "node:net";
 
 import type { Cluster } from "../servers/cluster.ts";
-import { freePort } from "../machine/ports.ts";
+import { freePort, releasePort } from "../machine/ports.ts";
 import { Link } from "./proxy-link.ts";
 import { harmlessRules, type Lane, type LaneRules } from "./proxy-lane.ts";
 
@@ -157,6 +157,7 @@ class FaultProxy implements AsyncDisposable {
     for (const link of this.#links) link.destroy();
     for (const socket of this.#blackholed) socket.destroy();
     await closed;
+    releasePort(this.port);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import type { Redis } from "ioredis";
 
 import { diesWithUs, hasEnded, kill, killWhenWeExit } from "../machine/mortality.ts";
+import { releasePort } from "../machine/ports.ts";
 import { makeScratch } from "../machine/scratch.ts";
 import { CLI_TIMEOUT_MS, connectedTo, type DumpedKey, dumpOf } from "./connected.ts";
 import { clockShimEnv, NodeClock } from "./node-clock.ts";
@@ -214,6 +215,7 @@ export class ServerNode {
     await this.kill();
     this.clock?.close();
     this.#removeFolder();
+    releasePort(this.port);
   }
 
   #arguments(): string[] {
