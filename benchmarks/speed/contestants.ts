@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 
 import { Redis } from "ioredis";
 
-import { quorumOf } from "../../src/protocol/tally.ts";
+import { quorumOf } from "../../src/node/quorum.ts";
 import { LIBRARIES, type LibraryName, openLibrary } from "../../src/lab/chaos/compare/libraries.ts";
 
 export const FLOORS = ["floor", "floor, pipelined"] as const;

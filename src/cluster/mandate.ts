@@ -3,7 +3,8 @@
  * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
 import type { Clock, Instant } from "../clock/clock.ts";
-import { majorityOf, Mandate } from "../redis/mandate.ts";
+import { quorumOf } from "../node/quorum.ts";
+import { Mandate } from "../redis/mandate.ts";
 
 /** A reply to CLUSTER INFO: the last election that the server knows of, and the one that gave it its own slots. */
 export type ClusterView = Readonly<{ epoch: number; ownEpoch: number; isOk: boolean }>;
@@ -76,7 +77,7 @@ export class ClusterMandate<Master extends Polled> {
   renew(): void {
     const views = this.#masters.flatMap((master) => master?.view ?? []);
     const asked = views.filter(({ epoch }) => epoch <= this.#mapEpoch).map(({ askedAt }) => askedAt);
-    const since = asked.sort((a, b) => b - a)[majorityOf(this.#masters.length) - 1];
+    const since = asked.sort((a, b) => b - a)[quorumOf(this.#masters.length) - 1];
     if (since !== undefined && this.isMapCurrent) this.#mandate.confirm(Math.min(since, this.mapCountsFrom));
   }
 }

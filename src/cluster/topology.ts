@@ -8,7 +8,7 @@ import { atAddress } from "../redis/other-address.ts";
 import { isOfService } from "../fleet/server-info.ts";
 import { Link } from "../redis/link.ts";
 import type { Servers } from "../redis/servers.ts";
-import { majorityOf } from "../redis/mandate.ts";
+import { quorumOf } from "../node/quorum.ts";
 import { ClusterMandate, type ClusterView, SETTLE_MS, viewIn } from "./mandate.ts";
 import { rangesIn, type SlotRange } from "./slot-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
@@ -220,7 +220,7 @@ export class Topology {
     const waking = this.#waking;
     if (waking === undefined || this.#isStale || this.#isReading || !this.mandate.isValid) return;
     const { masters } = this;
-    if (masters.filter((link) => waking.replied.has(link)).length >= majorityOf(masters.length))
+    if (masters.filter((link) => waking.replied.has(link)).length >= quorumOf(masters.length))
       waking.latch.settle();
   }
 

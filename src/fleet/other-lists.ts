@@ -4,7 +4,7 @@
  * list, and not whether they still run.
  */
 import type { Marker } from "../node/lock-node.ts";
-import { quorumOf } from "../protocol/tally.ts";
+import { quorumOf } from "../node/quorum.ts";
 import { counted, printable } from "../text.ts";
 import { outstandingTtlMs } from "./admission-rules.ts";
 import { idOf, type ListedNode, type ListEntry, type NodeList } from "./list-record.ts";

@@ -18,7 +18,7 @@ import { VotingProtocol } from "../protocol/lock-protocol.ts";
 import { Proposals } from "../protocol/proposals.ts";
 import type { Voters } from "../protocol/context.ts";
 import { Quorum } from "../quorum/quorum.ts";
-import { quorumOf } from "../protocol/tally.ts";
+import { quorumOf } from "../node/quorum.ts";
 import type { NodeInput } from "../redis/connection.ts";
 import { createShares } from "../redis/limit.ts";
 import { Link } from "../redis/link.ts";

@@ -7,7 +7,8 @@ import type { RefusalKind } from "./attempt.ts";
 import type { ClientContext } from "./context.ts";
 import type { Denial } from "./contract.ts";
 import { type Ballot, isHeldVote, outOfReachMs, reportsForAll, reportsOfTally, termsOf } from "./report.ts";
-import { quorumOf, type Tally } from "./tally.ts";
+import { quorumOf } from "../node/quorum.ts";
+import type { Tally } from "./tally.ts";
 
 const NO_KEYS: readonly string[] = [];
 

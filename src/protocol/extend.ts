@@ -5,7 +5,8 @@ import { ttlForValidityMs, validityMs } from "../clock/validity.ts";
 import type { ExtendRequest, Request } from "../node/lock-node.ts";
 import type { Poll } from "./context.ts";
 import type { VotedLock } from "./held-lock.ts";
-import { quorumOf, Tally } from "./tally.ts";
+import { quorumOf } from "../node/quorum.ts";
+import { Tally } from "./tally.ts";
 
 /** `unknown`: too few nodes replied, and the old validity stands. `tally` is absent if no node was asked. */
 export type Renewal = { readonly tally?: Tally } & (

@@ -4,11 +4,7 @@ import type { Instant } from "../clock/clock.ts";
 import { agreeing } from "../clock/validity.ts";
 import { notAsked } from "../node/faults.ts";
 import type { Faulted, LockNode, Request, Vote } from "../node/lock-node.ts";
-
-/** ⌊N/2⌋+1: any two quorums share a node. */
-export function quorumOf(nodes: number): number {
-  return Math.floor(nodes / 2) + 1;
-}
+import { quorumOf } from "../node/quorum.ts";
 
 interface TallyContext {
   readonly voters: { readonly nodes: readonly LockNode[] };

@@ -1,7 +1,7 @@
 /** Reads whether the nodes have a lock. Writes nothing. */
 import { isHeldBy } from "../node/memory/readers.ts";
 import type { VotedLock } from "./held-lock.ts";
-import { quorumOf } from "./tally.ts";
+import { quorumOf } from "../node/quorum.ts";
 
 /** `held` and `lost` are the replies of a quorum. */
 export type Finding = "held" | "lost" | "unknown";

@@ -9,7 +9,8 @@ import type { LockNode, Vote } from "../node/lock-node.ts";
 import type { Poll, Voters } from "../protocol/context.ts";
 import { Round } from "../protocol/round.ts";
 import { NodePatience, type RoundTrips } from "../protocol/silence.ts";
-import { quorumOf, type Tally } from "../protocol/tally.ts";
+import { quorumOf } from "../node/quorum.ts";
+import type { Tally } from "../protocol/tally.ts";
 
 export class Quorum implements Voters {
   readonly nodes: readonly LockNode[];

@@ -28,11 +28,6 @@ export class Mandate {
   }
 }
 
-/** Any two such groups of `size` have a member in common. */
-export function majorityOf(size: number): number {
-  return Math.floor(size / 2) + 1;
-}
-
 /** `epoch` grows with every failover that Sentinels carry out. An address has none, and reports 0. */
 export type Confirmation = { readonly epoch: number } | { readonly fault: string };
 

@@ -2,7 +2,7 @@
  * What Sentinels reply, and when their replies confirm a primary (P2).
  * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
-import { majorityOf } from "./mandate.ts";
+import { quorumOf } from "../node/quorum.ts";
 
 /** A server as the Sentinels announce it, before `natMap`. */
 export interface AnnouncedAddress {
@@ -81,5 +81,5 @@ export function countConfirming(views: readonly SentinelView[], primary: Primary
 }
 
 export function isMajority(count: number, setSize: number): boolean {
-  return count >= majorityOf(setSize);
+  return count >= quorumOf(setSize);
 }

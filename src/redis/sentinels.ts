@@ -14,7 +14,8 @@ import type {
   SessionTerms,
 } from "./connection.ts";
 import { DialledConnection } from "./dialled-connection.ts";
-import { type Authority, type Confirmation, majorityOf } from "./mandate.ts";
+import { quorumOf } from "../node/quorum.ts";
+import type { Authority, Confirmation } from "./mandate.ts";
 import { SentinelPeer } from "./sentinel-peer.ts";
 import {
   type AnnouncedAddress,
@@ -93,7 +94,7 @@ export class Sentinels implements Authority {
     }
     if (isConfirmed()) return { epoch: primary.epoch };
     const size = this.#setSize();
-    const tally = `${count()} of ${size} Sentinels name ${nameOf(primary)} as the primary, and ${majorityOf(size)} must`;
+    const tally = `${count()} of ${size} Sentinels name ${nameOf(primary)} as the primary, and ${quorumOf(size)} must`;
     return { fault: [tally, ...this.#faultsSince(poll)].join("; ") };
   }
 

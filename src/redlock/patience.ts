@@ -6,7 +6,7 @@ import { realPause } from "../clock/machine-clocks.ts";
 import { monotonicMs } from "../clock/machine-time.ts";
 import { canVote, type NodeReport, QuorumUnreachableError } from "../errors.ts";
 import type { HeldLock, ReleaseReport } from "../protocol/contract.ts";
-import { quorumOf } from "../protocol/tally.ts";
+import { quorumOf } from "../node/quorum.ts";
 import { type RedlockClient, statusOf } from "./clients.ts";
 import type { SharedLocker } from "./shared-locker.ts";
 

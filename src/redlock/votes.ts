@@ -3,7 +3,7 @@ import { inspect } from "node:util";
 
 import { AcquireTimeoutError, LockerClosedError, type NodeReport } from "../errors.ts";
 import type { ReleaseReport } from "../protocol/contract.ts";
-import { quorumOf } from "../protocol/tally.ts";
+import { quorumOf } from "../node/quorum.ts";
 import type { Client } from "./clients.ts";
 import { type ExecutionStats, ResourceLockedError } from "./errors.ts";
 

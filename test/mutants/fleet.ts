@@ -279,7 +279,7 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     name: "the answers of a minority of the masters are a mandate",
     rule: "D1",
     file: "src/cluster/mandate.ts",
-    find: "majorityOf(this.#masters.length) - 1",
+    find: "quorumOf(this.#masters.length) - 1",
     replace: "0",
   },
   {

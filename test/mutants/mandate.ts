@@ -34,7 +34,7 @@ export const MANDATE_MUTANTS: readonly Mutant[] = [
     name: "one Sentinel is a majority",
     rule: "P2",
     file: "src/redis/sentinel-views.ts",
-    find: "return count >= majorityOf(setSize);",
+    find: "return count >= quorumOf(setSize);",
     replace: "return count >= Math.min(1, setSize);",
   },
   {

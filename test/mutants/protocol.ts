@@ -294,9 +294,9 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: "half of the nodes are a quorum",
     rule: "C3",
-    file: "src/protocol/tally.ts",
-    find: "return Math.floor(nodes / 2) + 1;",
-    replace: "return Math.max(1, Math.ceil(nodes / 2));",
+    file: "src/node/quorum.ts",
+    find: "return Math.floor(size / 2) + 1;",
+    replace: "return Math.max(1, Math.ceil(size / 2));",
   },
   {
     name: "with an even number of nodes a tie is not lost",

@@ -5,7 +5,7 @@
 import type { FleetNodeState } from "../../index.ts";
 import { fenceIn, noteIn, ownerIn } from "../../node/holder-parts.ts";
 import { slotIn } from "../../node/slot-names.ts";
-import { quorumOf } from "../../protocol/tally.ts";
+import { quorumOf } from "../../node/quorum.ts";
 import type { NodeHealth } from "./verdict.ts";
 
 /** The state of one key on one node. */

@@ -1,6 +1,6 @@
 /** Decides from the test locks (trial.ts) whether a lock can be acquired now. Pure. Used by `doctor`, `top`, `serve` and its metrics. */
 import type { FleetNodeState } from "../../index.ts";
-import { quorumOf } from "../../protocol/tally.ts";
+import { quorumOf } from "../../node/quorum.ts";
 
 /** `votes`: whether the node would grant a free lock now, or undefined if none was tried. `detail` explains a refusal. */
 export interface NodeHealth extends FleetNodeState {

@@ -1,7 +1,7 @@
 /** Draws a run's fleet, workload and faults from its seed. Swarm testing: each run enables only some faults, because they mask each other. */
 import { DRIFT_FACTOR, leadMs, quarantineMs, type ValidityRules, validityMs } from "../../clock/validity.ts";
 import type { LockerOptions } from "../../options/options.ts";
-import { quorumOf } from "../../protocol/tally.ts";
+import { quorumOf } from "../../node/quorum.ts";
 import type { Property } from "../history/checkers.ts";
 import type { HistoryEvent } from "../history/history.ts";
 import type { Weather } from "./network.ts";

@@ -4,7 +4,7 @@ import type { HoldfastEvent } from "../../events.ts";
 import type { Lease } from "../../lease/lease.ts";
 import type { Vote } from "../../node/lock-node.ts";
 import { slotIn } from "../../node/slot-names.ts";
-import { quorumOf } from "../../protocol/tally.ts";
+import { quorumOf } from "../../node/quorum.ts";
 import type { HistoryEvent, Operation } from "../history/history.ts";
 import { type Plan, shardsOf, silenceMs } from "./plan.ts";
 import type { Execution } from "./server.ts";

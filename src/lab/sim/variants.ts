@@ -1,5 +1,5 @@
 /** The variants of `--with`, which modify a plan. Each has its own random stream, so adding one changes no other run. */
-import { quorumOf } from "../../protocol/tally.ts";
+import { quorumOf } from "../../node/quorum.ts";
 import { type Fault, FENCES, DATA_LOSSES, type Plan, RIGHT_CLOCKS, withoutClockFaults } from "./plan.ts";
 import { NO_NOTICE_FAULTS } from "./channels.ts";
 import { CALM } from "./network.ts";

@@ -7,7 +7,7 @@ import type { Inspection } from "../../node/inspection.ts";
 import { watchTerms } from "../../options/call-options.ts";
 import type { WatchOptions } from "../../options/options.ts";
 import { reportsOfStates } from "../../protocol/report.ts";
-import { quorumOf } from "../../protocol/tally.ts";
+import { quorumOf } from "../../node/quorum.ts";
 import { shown } from "../../text.ts";
 import type { LockerParts } from "../environment.ts";
 

@@ -2,7 +2,8 @@
 import { describe, expect, test } from "vitest";
 
 import type { LockNode, Vote } from "../../../src/node/lock-node.ts";
-import { quorumOf, Tally } from "../../../src/protocol/tally.ts";
+import { quorumOf } from "../../../src/node/quorum.ts";
+import { Tally } from "../../../src/protocol/tally.ts";
 import { canDecideWithoutTheSilent, isContention } from "../../../src/quorum/quorum.ts";
 import { ScriptedNodes, TIMEOUT } from "../support/scripted-nodes.ts";
 import { voteOf } from "../support/votes.ts";

@@ -5,7 +5,7 @@ import { Admission, type AdmissionListener, type AdmissionTerms } from "../../..
 import type { ServerInfo } from "../../../src/fleet/node-status.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";
 import { admit, type AdmitRequest, type ServerFacts } from "../../../src/node/memory/node-admission.ts";
-import { quorumOf } from "../../../src/protocol/tally.ts";
+import { quorumOf } from "../../../src/node/quorum.ts";
 import { serverOf } from "./admission.ts";
 import { infoOf, ScriptedNode } from "./guarded-nodes.ts";
 import { markerOf } from "./markers.ts";

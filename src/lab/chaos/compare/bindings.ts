@@ -1,6 +1,6 @@
 /** Each library behind the same three calls, with the settings of its README. The types are local: the libraries are not dependencies. */
 import type { Locker } from "../../../locker/locker.ts";
-import { quorumOf } from "../../../protocol/tally.ts";
+import { quorumOf } from "../../../node/quorum.ts";
 
 export interface Held {
   /** Undefined if the library does not say. */

@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 import type { HistoryEvent } from "../../history/history.ts";
 import { messageOf } from "../../../text.ts";
-import { quorumOf } from "../../../protocol/tally.ts";
+import { quorumOf } from "../../../node/quorum.ts";
 import type { ClientTerms, NodeSighting } from "../client/terms.ts";
 import { makeScratch } from "../machine/scratch.ts";
 import { builtScript, type ClientProcess, spawnClient } from "../machine/processes.ts";

@@ -1,7 +1,7 @@
 /** Three real Sentinels that monitor one primary and its replicas. */
 import { randomUUID } from "node:crypto";
 
-import { quorumOf } from "../../../protocol/tally.ts";
+import { quorumOf } from "../../../node/quorum.ts";
 import { waitFor } from "../machine/wait-for.ts";
 import { type Cluster, startCluster } from "./cluster.ts";
 import type { ServerNode } from "./server-node.ts";

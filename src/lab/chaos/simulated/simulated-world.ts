@@ -1,5 +1,5 @@
 /** Runs scenarios on simulated servers and a virtual clock. Unsupported faults, such as memory limits, are not run. */
-import { quorumOf } from "../../../protocol/tally.ts";
+import { quorumOf } from "../../../node/quorum.ts";
 import { Prng } from "../../sim/prng.ts";
 import type { SimServer } from "../../sim/server.ts";
 import { type Client, Simulation } from "../../sim/simulation.ts";

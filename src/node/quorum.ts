@@ -1,0 +1,9 @@
+/**
+ * The size of a majority: of a locker's nodes, of the Sentinels, or of the primaries of a cluster.
+ * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ */
+
+/** ⌊N/2⌋+1: any two quorums share a member. */
+export function quorumOf(size: number): number {
+  return Math.floor(size / 2) + 1;
+}
