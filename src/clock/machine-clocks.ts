@@ -55,7 +55,7 @@ export function fakeableTimer(delayMs: number, run: () => void): Timer {
 }
 
 /** A timer that does not keep the process alive. */
-export function unlessIdle(delayMs: number, run: () => void): void {
+export function unrefTimeout(delayMs: number, run: () => void): void {
   alarm(delayMs, run).hold(false);
 }
 

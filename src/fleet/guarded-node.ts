@@ -233,7 +233,7 @@ export abstract class GuardedNode {
   /** G14: the admitted incarnation, if these requests need a new INFO to confirm it. */
   #unconfirmedIncarnation(requests: Requests, askedAt: Instant): string | undefined {
     const { status } = this;
-    const isOld = this.isReadingOldAt(askedAt) && requests.some(codec.mustOutlive);
+    const isOld = this.isReadingOldAt(askedAt) && requests.some(codec.acquiresOrExtends);
     return isOld && status.kind === "admitted" ? status.marker.incarnation : undefined;
   }
 
@@ -271,7 +271,7 @@ export abstract class GuardedNode {
 
   #answer(requests: Requests, votes: readonly Vote[], sent: Sent, answer: Answer): void {
     const isFinal = sent.mandated === undefined && this.#terms.waitReplicas === 0;
-    if (isFinal || !requests.some(codec.mustOutlive)) answer(votes);
+    if (isFinal || !requests.some(codec.acquiresOrExtends)) answer(votes);
     else void this.#confirmed(requests, votes, sent).then(answer);
   }
 
@@ -316,7 +316,7 @@ export abstract class GuardedNode {
   async #replicated(requests: Requests, votes: readonly Vote[], session: number): Promise<readonly Vote[]> {
     const fault = await this.replicaFault(session, requests.some(codec.acquires));
     // G10: extensions still count after a replica has left.
-    const affected = requests.map(fault === REPLICA_LEFT ? codec.acquires : codec.mustOutlive);
+    const affected = requests.map(fault === REPLICA_LEFT ? codec.acquires : codec.acquiresOrExtends);
     return votes.map((vote, index) => (fault && affected[index] ? withoutGrant(vote, fault) : vote));
   }
 
@@ -346,7 +346,7 @@ const UNCONFIRMED: Faulted = {
 
 /** Replaces the grants of locks and extensions. A release counts anyway. */
 function withoutLocks(requests: Requests, votes: readonly Vote[], fault: Faulted): readonly Vote[] {
-  const isAffected = requests.map(codec.mustOutlive);
+  const isAffected = requests.map(codec.acquiresOrExtends);
   return votes.map((vote, index) => (isAffected[index] ? withoutGrant(vote, fault) : vote));
 }
 
@@ -354,5 +354,5 @@ function withoutLocks(requests: Requests, votes: readonly Vote[], fault: Faulted
 function isProof(requests: Requests, votes: readonly Vote[]): boolean {
   const passed = (vote?: Vote) =>
     vote?.kind === "granted" || (vote?.kind === "refused" && vote.reason !== "unadmitted");
-  return requests.some((request, index) => codec.mustOutlive(request) && passed(votes[index]));
+  return requests.some((request, index) => codec.acquiresOrExtends(request) && passed(votes[index]));
 }

@@ -492,7 +492,7 @@ export class RedisNode extends GuardedNode implements LockNode {
   #onVotes(requests: Requests, votes: readonly Vote[], session: number): void {
     // A server that refused a lock must grant or deny one: a release proves less.
     const isVote = (request: codec.EncodedRequest, index: number) =>
-      codec.mustOutlive(request) && votes[index]?.kind !== "faulted";
+      codec.acquiresOrExtends(request) && votes[index]?.kind !== "faulted";
     if (this.#refusal !== undefined && (this.#refusal.probe !== undefined || requests.some(isVote))) {
       this.#refusal = undefined;
       this.#events.changed(this);

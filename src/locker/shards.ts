@@ -71,7 +71,7 @@ export class Shards {
     return this.of(call.nodeKeys).failures.error(failure, call);
   }
 
-  haveMade(lease: Lease): boolean {
+  ownsLease(lease: Lease): boolean {
     return this.all.some(({ acquirer }) => acquirer.ownsLease(lease));
   }
 

@@ -141,14 +141,14 @@ export function outerLeaseOf(
 }
 
 function scopeOf(lease: Lease, shards: Shards): Scope {
-  if (!(lease instanceof Lease && shards.haveMade(lease)))
+  if (!(lease instanceof Lease && shards.ownsLease(lease)))
     throw new ConfigError(`within must be a lease of this locker, got ${shown(lease)}`);
   return { nodeKeys: controlOf(lease).lock.nodeKeys, lease, outer: undefined };
 }
 
 /** This locker's enclosing `using` calls, innermost first. */
 export function scopesOf(shards: Shards): readonly Scope[] {
-  return enclosingScopes().filter(({ lease }) => lease !== undefined && shards.haveMade(lease));
+  return enclosingScopes().filter(({ lease }) => lease !== undefined && shards.ownsLease(lease));
 }
 
 /** The enclosing leases of all lockers. For messages only. */

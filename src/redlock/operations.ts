@@ -1,5 +1,5 @@
 /** Acquires, extends and releases through a locker, with redlock's results and errors. */
-import { pause, unlessIdle } from "../clock/machine-clocks.ts";
+import { pause, unrefTimeout } from "../clock/machine-clocks.ts";
 import { systemEntropy, wallMs } from "../clock/machine-time.ts";
 import { LeaseLostError, LockerClosedError, OptionRangeError, QuorumUnreachableError } from "../errors.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
@@ -271,6 +271,6 @@ export class Operations {
 /** Like redlock, waits until the servers have undone a failed acquire: they reply to a read only after that. */
 async function untilUndone(locker: Locker | undefined, [key = ""]: readonly string[]): Promise<void> {
   if (locker === undefined) return;
-  const timeout = new Promise<void>((resolve) => unlessIdle(UNDO_WAIT_MS, resolve));
+  const timeout = new Promise<void>((resolve) => unrefTimeout(UNDO_WAIT_MS, resolve));
   await Promise.race([locker.inspect(key).catch(() => {}), timeout]);
 }

@@ -9,7 +9,7 @@
  * otherwise the locker would reconnect forever and keep the process alive.
  */
 import { outside } from "../callbacks.ts";
-import { unlessIdle } from "../clock/machine-clocks.ts";
+import { unrefTimeout } from "../clock/machine-clocks.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
 import { LockerClosedError } from "../errors.ts";
 import { machine } from "../locker/environment.ts";
@@ -145,7 +145,7 @@ export class SharedLocker {
       if (this.#haveClientsEnded()) this.#onClientEnd();
       else if (this.#clients.some(({ status }) => status === "reconnecting")) this.#pollClients();
     };
-    outside(() => unlessIdle(POLL_MS, poll));
+    outside(() => unrefTimeout(POLL_MS, poll));
   }
 
   #onClientEnd(): void {

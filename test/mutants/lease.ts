@@ -118,7 +118,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     name: "the lease of another locker is re-entered",
     rule: "re-entry",
     file: "src/locker/using.ts",
-    find: "lease !== undefined && shards.haveMade(lease)",
+    find: "lease !== undefined && shards.ownsLease(lease)",
     replace: "lease !== undefined",
   },
   {

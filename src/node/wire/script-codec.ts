@@ -33,8 +33,7 @@ export class EncodedRequest {
   fieldCount = 0;
 }
 
-/** Whether the request acquires or extends a lock. */
-export function mustOutlive({ letter }: EncodedRequest): boolean {
+export function acquiresOrExtends({ letter }: EncodedRequest): boolean {
   return letter === LETTER.acquire || letter.startsWith(LETTER.extend);
 }
 
