@@ -1,3 +1,8 @@
+/**
+ * Assertions.
+ * Kernel: S1 to S3 hang on this file, since the kernel checks its input with it (docs/audit.md).
+ */
+
 /** Stays on in production: a broken invariant must end in an error, not in a wrong lock. Pass a constant, which costs nothing to build. */
 export function assert(condition: boolean, what: string): asserts condition {
   if (!condition) throw new Error(`bug: ${what}`);

@@ -1,4 +1,7 @@
-/** Time and randomness as parameters, so that the same code runs on the machine and in a simulation. */
+/**
+ * Time and randomness as parameters, so that the same code runs on the machine and in a simulation.
+ * Kernel: S1 hangs on this file, which says what a clock must measure (docs/audit.md).
+ */
 
 /** Fractional ms on a client's elapsed clock. Only differences are meaningful. */
 export type Instant = number;

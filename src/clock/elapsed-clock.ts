@@ -1,6 +1,7 @@
 /**
  * K6: the clock by which leases end. The monotonic clock stops during a suspend, and the wall clock may step. So this one follows the
  * monotonic clock and adds every forward jump of the wall or boot clock. It is never behind any of them; at worst, leases end early.
+ * Kernel: S1 hangs on this file (docs/audit.md).
  */
 import { assert } from "../assert.ts";
 import type { TimeSource, Instant, Paced } from "./clock.ts";

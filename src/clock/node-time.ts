@@ -1,6 +1,7 @@
 /**
  * C2: estimates the nodes' clocks. A node reads its clock between request and reply, which bounds its offset. The narrowest bound is kept
  * until a new one contradicts it, which means a clock step. The estimate is the median, so a minority of wrong clocks cannot move it.
+ * Kernel: S1 hangs on this file, by which the restart guard compares clocks (docs/audit.md).
  */
 import type { Instant } from "./clock.ts";
 import type { ClockAdvance, Offset, RateWatch } from "./rate-watch.ts";

@@ -1,3 +1,7 @@
+/**
+ * Measures the client's clock against the nodes' clocks (K6).
+ * Kernel: S1 hangs on this file (docs/audit.md).
+ */
 import type { Instant, Paced } from "./clock.ts";
 
 /** Bounds on node time minus client time, in µs. */

@@ -1,3 +1,7 @@
+/**
+ * Whether timers keep the process alive.
+ * Kernel: S1 hangs on this file, whose clock times quarantines and mandates (docs/audit.md).
+ */
 import type { Clock } from "./clock.ts";
 
 /** The same clock and timer queue, with `unref` set on every timer: for check-ups, reconnects and other background work. */

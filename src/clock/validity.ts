@@ -1,4 +1,7 @@
-/** How long a lock can be trusted, given its ttl, clock drift and the clock window (C4, K2, K3). */
+/**
+ * How long a lock can be trusted, given its ttl, clock drift and the clock window (C4, K2, K3).
+ * Kernel: S1 hangs on this file, by which a lease ends before its lock (docs/audit.md).
+ */
 
 export interface ValidityRules {
   /** ρ: how much slower than the nodes' clocks the client's may run, as a fraction. */

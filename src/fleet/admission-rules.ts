@@ -1,4 +1,7 @@
-/** The restart guard's pure decisions (N2, G1–G8): whether a marker still describes its server, and how long a quarantine lasts. */
+/**
+ * The restart guard's pure decisions (N2, G1–G8): whether a marker still describes its server, and how long a quarantine lasts.
+ * Kernel: S1 and S2 hang on this file (docs/audit.md).
+ */
 import type { Instant } from "../clock/clock.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs, type ValidityRules } from "../clock/validity.ts";
 import type { Configured } from "../node/configuration.ts";

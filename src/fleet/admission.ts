@@ -1,6 +1,7 @@
 /**
  * The restart guard (G1–G8): which servers may vote, and from when. A new incarnation gets a marker with its start time, and
  * stays in quarantine until every lock that it may have forgotten has expired. The script checks the marker again with every vote.
+ * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
 import { assert } from "../assert.ts";
 import type { Clock } from "../clock/clock.ts";

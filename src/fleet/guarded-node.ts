@@ -1,4 +1,7 @@
-/** Calls the VOTE script under the restart guard. No other code turns a reply of Redis into a granted lock. */
+/**
+ * Calls the VOTE script under the restart guard. No other code turns a reply of Redis into a granted lock.
+ * Kernel: S1 and S2 hang on this file (docs/audit.md).
+ */
 import type { Clock, Instant } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import type { Answer } from "../node/wire/batch.ts";

@@ -1,6 +1,7 @@
 /**
  * What this client has itself seen of the incarnations at one address (G3, G6, G8). A marker alone can overstate an
  * incarnation's age: the node's clock may jump, and the address may have led to another server in between.
+ * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
 import type { Instant } from "../clock/clock.ts";
 import type { Marker } from "../node/lock-node.ts";

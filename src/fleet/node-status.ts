@@ -1,4 +1,7 @@
-/** What a client has read from a server, and what it concluded. */
+/**
+ * What a client has read from a server, and what it concluded.
+ * Kernel: S1 and S2 hang on this file (docs/audit.md).
+ */
 import type { Clock, Instant } from "../clock/clock.ts";
 import type { Marker } from "../node/lock-node.ts";
 import { otherVersionOf, parseMarker } from "../node/marker-text.ts";

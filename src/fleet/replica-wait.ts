@@ -1,4 +1,7 @@
-/** G10: a grant counts only once `waitReplicas` replicas have it. A release may be lost in a failover: the lock then expires. */
+/**
+ * G10: a grant counts only once `waitReplicas` replicas have it. A release may be lost in a failover: the lock then expires.
+ * Kernel: S1 and S2 hang on this file (docs/audit.md).
+ */
 import type { Clock, Instant } from "../clock/clock.ts";
 import type { Faulted, Vote } from "../node/lock-node.ts";
 import type { WaitRequest, WaitResult } from "../redis/replica-waits.ts";

@@ -1,4 +1,7 @@
-/** Reads a server's identity and marker (G1), and decides whether it may vote (G2). */
+/**
+ * Reads a server's identity and marker (G1), and decides whether it may vote (G2).
+ * Kernel: S1 and S2 hang on this file (docs/audit.md).
+ */
 import type { Clock } from "../clock/clock.ts";
 import type { Query, Reader } from "../redis/reader.ts";
 import { replicasIn } from "../redis/replica-waits.ts";

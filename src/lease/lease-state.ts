@@ -1,6 +1,7 @@
 /**
  * Whether a lease is valid. It reads the clock each time it is asked (K1), aborts the signal by a local timer
  * before the validity ends (K2), and never revives a lease that is lost or released.
+ * Kernel: S1 hangs on this file, which decides `isHeld()` (docs/audit.md).
  */
 import { assert } from "../assert.ts";
 import type { Clock, Instant, Timer } from "../clock/clock.ts";

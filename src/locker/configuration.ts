@@ -1,7 +1,7 @@
 /**
  * Reads the user's options a second time, independently of the code that validates them and builds the locker. The kernel compares what it
  * is given with this reading, so a setting that was lost or changed on the way ends in an error.
- * Kernel (docs/audit.md): S1 to S3 need every part of the kernel to run with the options that the user gave.
+ * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
 import { assert } from "../assert.ts";
 import { leadMs } from "../clock/validity.ts";

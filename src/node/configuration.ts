@@ -1,6 +1,6 @@
 /**
  * How the kernel checks the settings that other code passes to it. Types only; locker/configuration.ts has the checks.
- * Kernel (docs/audit.md): S1 to S3 need every part of the kernel to run with the options that the user gave.
+ * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
 
 /** The kernel's own reading of a locker's options. Every method throws if its assertion fails. */

@@ -1,3 +1,7 @@
+/**
+ * Votes that mean "unknown".
+ * Kernel: S1 hangs on this file, since a request that was sent may have been executed (docs/audit.md).
+ */
 import type { Faulted } from "./lock-node.ts";
 
 export function notAsked(reason: "excluded" | "backlog", detail: string): Faulted {

@@ -1,6 +1,7 @@
 /**
  * The keys on a server. A lock has the name its user chose, so that other Redlock clients contend for the same key; the names of all other keys
  * are reserved. The fence, queue and readers of a lock share its hash tag, and so its cluster slot.
+ * Kernel: S1 to S3 hang on this file, by which all clients use the same keys (docs/audit.md).
  */
 
 export const MARKER_KEY = "holdfast:node";

@@ -1,4 +1,7 @@
-/** The stored format of the marker, `holdfast:node`. */
+/**
+ * The stored format of the marker, `holdfast:node`.
+ * Kernel: S1 and S2 hang on this file (docs/audit.md).
+ */
 import { QUARANTINE_TTL_MS_MAX } from "../clock/validity.ts";
 import type { Declaration, Marker } from "./lock-node.ts";
 import { quarantineEndUs } from "./memory/node-admission.ts";

@@ -1,4 +1,7 @@
-/** The options that S1 to S3 depend on, with their defaults. settings.ts only rejects values; it never changes one. */
+/**
+ * The options that S1 to S3 depend on, with their defaults. settings.ts only rejects values; it never changes one.
+ * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ */
 import { DRIFT_FACTOR, QUARANTINE_TTL_MS_MAX } from "../clock/validity.ts";
 import type { GuardTerms } from "../fleet/admission-rules.ts";
 import type { KeptTerms } from "../node/memory/stored-keys.ts";

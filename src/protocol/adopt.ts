@@ -1,6 +1,7 @@
 /**
  * Takes over a lock that another process detached (H1). That process sends no more top-ups, so a quorum that
  * has the lock now has had it all along.
+ * Kernel: S1 hangs on this file (docs/audit.md).
  */
 import { validityMs } from "../clock/validity.ts";
 import type { KernelContext } from "./context.ts";

@@ -1,4 +1,7 @@
-/** The algorithm: one attempt to acquire a lock, in every mode (rules C1–C6 of docs/algorithm.md). */
+/**
+ * The algorithm: one attempt to acquire a lock, in every mode (rules C1–C6 of docs/algorithm.md).
+ * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ */
 import { validityMs } from "../clock/validity.ts";
 import { holderOf } from "../node/holder.ts";
 import type { AcquireRequest, SharedKeys, Waiter } from "../node/lock-node.ts";

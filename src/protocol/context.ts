@@ -1,4 +1,7 @@
-/** Everything that the kernel takes from outside. Types only. */
+/**
+ * Everything that the kernel takes from outside. Types only.
+ * Kernel: S1 hangs on this file, which limits what other code can do to a vote (docs/audit.md).
+ */
 import type { Clock, Entropy, Instant } from "../clock/clock.ts";
 import type { ValidityRules } from "../clock/validity.ts";
 import type { Configured } from "../node/configuration.ts";

@@ -1,4 +1,7 @@
-/** For thousands of leases: one request extends many locks (K3), at a tenth of the client's cost per lock. */
+/**
+ * For thousands of leases: one request extends many locks (K3), at a tenth of the client's cost per lock.
+ * Kernel: S1 hangs on this file (docs/audit.md).
+ */
 import { assert } from "../assert.ts";
 import { validityMs } from "../clock/validity.ts";
 import { extendRequest, extensionPoll, renew, renewLate } from "./extend.ts";

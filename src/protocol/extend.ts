@@ -1,4 +1,7 @@
-/** Extends one lock (E2, K3, K4). No other file prolongs a validity. */
+/**
+ * Extends one lock (E2, K3, K4). No other file prolongs a validity.
+ * Kernel: S1 hangs on this file (docs/audit.md).
+ */
 import { assert } from "../assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import { ttlForValidityMs, validityMs } from "../clock/validity.ts";

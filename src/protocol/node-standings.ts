@@ -1,4 +1,7 @@
-/** Where one lock stands on each node: which count in an extension (E2), need a top-up (K4) or a release (C5). */
+/**
+ * Where one lock stands on each node: which count in an extension (E2), need a top-up (K4) or a release (C5).
+ * Kernel: S1 hangs on this file, which notices an interrupted lock (docs/audit.md).
+ */
 import { assert } from "../assert.ts";
 import type { Vote } from "../node/lock-node.ts";
 

@@ -1,4 +1,7 @@
-/** Sends one request to the nodes and counts their votes (C3, C4). Each server votes at most once. */
+/**
+ * Sends one request to the nodes and counts their votes (C3, C4). Each server votes at most once.
+ * Kernel: S1 to S3 hang on this file, which decides whether a quorum has granted (docs/audit.md).
+ */
 import { assert } from "../assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import { agreeing } from "../clock/validity.ts";

@@ -1,4 +1,7 @@
-/** Reads whether the nodes have a lock. Writes nothing. */
+/**
+ * Reads whether the nodes have a lock. Writes nothing.
+ * Kernel: S1 hangs on this file, since an adoption relies on its replies (docs/audit.md).
+ */
 import { isHeldBy } from "../node/memory/readers.ts";
 import type { VotedLock } from "./held-lock.ts";
 import { quorumOf } from "../node/quorum.ts";

@@ -1,4 +1,7 @@
-/** N10: a lock ends by the record in its fence key, not by Redis's expiry, which a brief clock jump would make permanent. */
+/**
+ * N10: a lock ends by the record in its fence key, not by Redis's expiry, which a brief clock jump would make permanent.
+ * Kernel: S1 to S3 hang on this file in memory mode, and when a client reads a lock (docs/audit.md).
+ */
 
 export interface LockRecord {
   /** The largest proposal accepted for the key. */

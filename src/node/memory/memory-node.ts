@@ -1,4 +1,7 @@
-/** The node of memory mode: node-state.ts on the clock of this process. */
+/**
+ * The node of memory mode: node-state.ts on the clock of this process.
+ * Kernel: S1 to S3 hang on this file in memory mode (docs/audit.md).
+ */
 import { nextMicrotask } from "../../clock/clock.ts";
 import { leadMs } from "../../clock/validity.ts";
 import type { Faulted, LockNode, NodeSnapshot, Request, Vote } from "../lock-node.ts";

@@ -1,4 +1,7 @@
-/** Whether a node's incarnation continues or a new one begins (A1, A2, G1 to G8, N3). lua/admit.lua has the same rules. */
+/**
+ * Whether a node's incarnation continues or a new one begins (A1, A2, G1 to G8, N3). lua/admit.lua has the same rules.
+ * Kernel: S1 and S2 hang on this file, which also computes the end of a quarantine for Redis (docs/audit.md).
+ */
 import type { Declaration, Marker } from "../lock-node.ts";
 
 /** What a server reports in INFO. */

@@ -1,4 +1,7 @@
-/** The readers of a shared key, each with its own end (J1 to J6). lua/readers.lua has the same rules. */
+/**
+ * The readers of a shared key, each with its own end (J1 to J6). lua/readers.lua has the same rules.
+ * Kernel: S1 to S3 hang on this file in memory mode (docs/audit.md).
+ */
 import type { SharedKeys } from "../lock-node.ts";
 
 /** J1: the lock's value while readers hold it, which excludes all other clients. No holder value has this form. */

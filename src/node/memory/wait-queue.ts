@@ -1,4 +1,7 @@
-/** The waiters of a key (Q1 to Q5). They affect only fairness. lua/queue.lua has the same rules. */
+/**
+ * The waiters of a key (Q1 to Q5). They affect only fairness. lua/queue.lua has the same rules.
+ * Kernel: S1 hangs on this file only in that it must leave locks alone (docs/audit.md).
+ */
 import type { Waiter } from "../lock-node.ts";
 
 /** A queue expires unless a waiter joins or renews it within this time (Q5). */

@@ -1,4 +1,7 @@
-/** Turns encoded arguments into what a socket or a client library takes. */
+/**
+ * Turns encoded arguments into what a socket or a client library takes.
+ * Kernel: S1 and S2 hang on this file, since it must leave every argument unchanged (docs/audit.md).
+ */
 import { type Wire, wireOf } from "./wire.ts";
 
 export function commandOf(args: readonly string[]): string {

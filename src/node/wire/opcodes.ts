@@ -1,4 +1,7 @@
-/** The argument order, opcodes and statuses of the scripts, shared by the encoder, the Lua and the simulation. */
+/**
+ * The argument order, opcodes and statuses of the scripts, shared by the encoder, the Lua and the simulation.
+ * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ */
 
 export type Fields = Readonly<Record<string, "text" | "number" | "flag">>;
 

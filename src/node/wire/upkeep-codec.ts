@@ -1,4 +1,7 @@
-/** Calls that touch no lock or fence: probes, and the queue of released keys. */
+/**
+ * Calls that grant nothing: probes, the queue of released keys, and the deletion of their records (N11).
+ * Kernel: S1 and S2 hang on this file, which names the records that FORGET may delete (docs/audit.md).
+ */
 import { argumentsOf } from "./commands.ts";
 import { fenceKey, MARKER_KEY } from "../key-names.ts";
 import type { ForgetRequest } from "../memory/node-state.ts";

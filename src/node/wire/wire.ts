@@ -1,4 +1,7 @@
-/** Arguments as RESP text. A request to five nodes is encoded once, and a batch is the concatenation of its requests. */
+/**
+ * Arguments as RESP text. A request to five nodes is encoded once, and a batch is the concatenation of its requests.
+ * Kernel: S1 to S3 hang on this file (docs/audit.md).
+ */
 import { digitsOf } from "../holder.ts";
 
 export interface Wire {
