@@ -1,4 +1,4 @@
-/** Times the first lock and `using` through proxies that put the servers at a distance. */
+/** Counts the round trips of the first lock, and times it and `using`, through proxies that put the servers at a distance. */
 import { createLocker } from "../../src/index.ts";
 import type { LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
 import { proxied } from "../../src/lab/chaos/network/proxy.ts";
@@ -7,6 +7,7 @@ import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.
 import { isOurs, librariesFor } from "../speed/contestants.ts";
 import { leftOut } from "../speed/overview.ts";
 import { startWorkers } from "../workers.ts";
+import { startCountingProxy } from "./counting-proxy.ts";
 import type { methods } from "./worker.ts";
 
 export type Step = "first lock" | "first lock, no handshake" | "using" | "using, release unawaited";
@@ -19,8 +20,17 @@ export interface Timing {
   readonly ms: number;
 }
 
+export interface Count extends Pick<Timing, "step" | "nodes" | "name"> {
+  readonly roundTrips: number;
+}
+
+export interface Latencies {
+  readonly counts: readonly Count[];
+  readonly timings: readonly Timing[];
+}
+
 export const NODES = [1, 3] as const;
-/** At 50 ms, CPU time hardly matters, so the time counts round trips. 1 ms is a typical data center. */
+/** 50 ms is another region, and 1 ms a typical data center. */
 export const DISTANCES = [
   { roundTripMs: 50, calls: 3 },
   { roundTripMs: 1, calls: 100 },
@@ -28,15 +38,36 @@ export const DISTANCES = [
 
 type Distance = (typeof DISTANCES)[number];
 
-/** One timing for each round, in which all libraries take turns. */
-export async function timings(rounds: number): Promise<Timing[]> {
-  const all: Timing[] = [];
+/** Has one timing for each round, in which all libraries take turns. */
+export async function latencies(rounds: number): Promise<Latencies> {
+  const counts: Count[] = [];
+  const timings: Timing[] = [];
   for (const nodes of NODES) {
     await using cluster = await startCluster(nodes);
     await warmUp(cluster).catch(leftOut);
-    for (const distance of DISTANCES) all.push(...(await timingsAt(distance, cluster, rounds)));
+    for (const name of librariesFor(nodes))
+      for (const step of firstLockSteps(name))
+        await countRoundTrips(name, step, cluster).then((count) => counts.push(count), leftOut);
+    for (const distance of DISTANCES) timings.push(...(await timingsAt(distance, cluster, rounds)));
   }
-  return all;
+  return { counts, timings };
+}
+
+function firstLockSteps(name: LibraryName): Step[] {
+  return isOurs(name) ? ["first lock"] : ["first lock", "first lock, no handshake"];
+}
+
+async function countRoundTrips(name: LibraryName, step: Step, { nodes }: Cluster): Promise<Count> {
+  const proxies = await Promise.all(nodes.map((node) => startCountingProxy(node)));
+  try {
+    const urls = proxies.map(({ url }) => url);
+    await using workers = startWorkers<typeof methods>("round-trips", [name], urls);
+    await workers[0]!.call("holdFirstLock", step === "first lock, no handshake");
+    const roundTrips = Math.max(...proxies.map((proxy) => proxy.roundTrips()));
+    return { step, nodes: nodes.length, name, roundTrips };
+  } finally {
+    for (const proxy of proxies) proxy.close();
+  }
 }
 
 /** As in production, the servers have been initialized and have every library's scripts. */

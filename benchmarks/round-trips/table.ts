@@ -4,7 +4,7 @@ import { grouped } from "../output.ts";
 import { isOurs, type Name, PEERS } from "../speed/contestants.ts";
 import { PEER_HEADINGS, ratioText, tableLine } from "../speed/summary.ts";
 import type { IdleCommands } from "./idle.ts";
-import { DISTANCES, NODES, type Step, type Timing } from "./latency.ts";
+import { type Count, DISTANCES, type Latencies, NODES, type Step, type Timing } from "./latency.ts";
 
 export const ROUND_TRIPS_LEGEND = `Each library's own figure; lower is better. The ratio after holdfast's is the
 best other library's figure divided by it: above 1, holdfast is better.
@@ -19,30 +19,53 @@ interface Value {
   readonly value: number;
 }
 
-/** `ours` is the step to compare with, where only the other libraries have this one. */
-const LINES: readonly { step: Step; ours?: Step; label: (nodes: string) => string }[] = [
+interface Line {
+  readonly step: Step;
+  /** holdfast's step, where only the other libraries have this one. */
+  readonly ours?: Step;
+  readonly label: (nodes: string) => string;
+}
+
+const FIRST_LOCK_LINES: readonly Line[] = [
   { step: "first lock", label: (nodes) => `first lock, ${nodes}` },
   { step: "first lock, no handshake", ours: "first lock", label: () => " others no handshake" },
+];
+const USING_LINES: readonly Line[] = [
   { step: "using", label: (nodes) => `using, ${nodes}` },
   { step: "using, release unawaited", label: () => " release unawaited" },
 ];
 
-export function roundTripsTable(timings: readonly Timing[], idle: readonly IdleCommands[]): string {
-  const blocks = DISTANCES.map(({ roundTripMs }) => distanceBlock(timings, roundTripMs));
-  return [...PEER_HEADINGS, ...blocks.flat(), ...idleBlock(idle)].join("\n");
+export function roundTripsTable({ counts, timings }: Latencies, idle: readonly IdleCommands[]): string {
+  const timed = DISTANCES.flatMap(({ roundTripMs }) => timedBlock(timings, roundTripMs));
+  return [...PEER_HEADINGS, ...countedBlock(counts), ...timed, ...idleBlock(idle)].join("\n");
 }
 
-function distanceBlock(timings: readonly Timing[], roundTripMs: number): string[] {
-  const lines = NODES.flatMap((nodes) => {
-    const here = timings.filter((each) => each.roundTripMs === roundTripMs && each.nodes === nodes);
-    return LINES.map(({ step, ours = step, label }) => {
-      const values = here
-        .filter((each) => each.step === (isOurs(each.name) ? ours : step))
-        .map(({ name, ms }) => ({ name, value: ms / roundTripMs }));
-      return lineOf(label(counted(nodes, "node")), values, (value) => value.toFixed(1));
-    });
-  });
-  return [`Round trips of ${roundTripMs} ms`, ...lines];
+function countedBlock(counts: readonly Count[]): string[] {
+  const values = counts.map((count) => ({ ...count, value: count.roundTrips }));
+  return ["Round trips, counted", ...linesOf(FIRST_LOCK_LINES, values, grouped)];
+}
+
+function timedBlock(timings: readonly Timing[], roundTripMs: number): string[] {
+  const values = timings
+    .filter((timing) => timing.roundTripMs === roundTripMs)
+    .map((timing) => ({ ...timing, value: timing.ms / roundTripMs }));
+  const lines = linesOf([...FIRST_LOCK_LINES, ...USING_LINES], values, (value) => value.toFixed(1));
+  return [`Time, in round trips of ${roundTripMs} ms`, ...lines];
+}
+
+function linesOf(
+  lines: readonly Line[],
+  values: readonly (Value & Pick<Timing, "step" | "nodes">)[],
+  shown: (value: number) => string,
+): string[] {
+  return NODES.flatMap((nodes) =>
+    lines.map(({ step, ours = step, label }) => {
+      const here = values.filter(
+        (each) => each.nodes === nodes && each.step === (isOurs(each.name) ? ours : step),
+      );
+      return lineOf(label(counted(nodes, "node")), here, shown);
+    }),
+  );
 }
 
 function idleBlock(idle: readonly IdleCommands[]): string[] {

@@ -10,7 +10,7 @@ import { median } from "../output.ts";
 import { serve } from "../workers.ts";
 
 /** Runs `work` under a lock that the library extends, if it can. */
-type Using = (key: string, awaitRelease: boolean, work: () => void) => Promise<void>;
+type Using = (key: string, awaitRelease: boolean, work: () => unknown) => Promise<unknown>;
 
 const TTL_MS = 10_000;
 /** Without these, ioredis waits for CLIENT SETINFO and for INFO before it sends a command. */
@@ -31,10 +31,14 @@ function openPeer(bind: Binding, skipsHandshake: boolean): Using {
   const acquire = bind(peer, clients);
   return async (key, awaitRelease, work) => {
     const held = await acquire({ key, ttlMs: TTL_MS, automatic: can.includes("keep") });
-    work();
+    await work();
     const released = held.release();
     if (awaitRelease) await released;
   };
+}
+
+function open(skipsHandshake: boolean): Using {
+  return typeof binding === "string" ? openOurs(binding) : openPeer(binding, skipsHandshake);
 }
 
 let using: Using | undefined;
@@ -46,9 +50,17 @@ export const methods = serve({
   async firstLock(skipsHandshake: boolean): Promise<number> {
     const began = performance.now();
     let lockedAt = NaN;
-    using = typeof binding === "string" ? openOurs(binding) : openPeer(binding, skipsHandshake);
+    using = open(skipsHandshake);
     await using(newKey(), true, () => (lockedAt = performance.now()));
     return lockedAt - began;
+  },
+
+  /** Like `firstLock`, but keeps the lock, so that no release follows. */
+  holdFirstLock(skipsHandshake: boolean): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const workForever = () => new Promise(() => resolve());
+      open(skipsHandshake)(newKey(), true, workForever).catch(reject);
+    });
   },
 
   /** After `firstLock`: the median ms of consecutive calls with empty work, each on a new key. */

@@ -6,7 +6,7 @@ import { watchOwnStalls } from "../../src/lab/chaos/machine/stalls.ts";
 import { lengthOf, type Span } from "../../src/lab/history/spans.ts";
 import { columns, environmentWith, rounded, save } from "../output.ts";
 import { whileIdle } from "../round-trips/idle.ts";
-import { timings } from "../round-trips/latency.ts";
+import { latencies } from "../round-trips/latency.ts";
 import { ROUND_TRIPS_LEGEND, roundTripsTable } from "../round-trips/table.ts";
 import { chosen, flagsOf, usage, wholeNumbers } from "../usage.ts";
 import type { Report } from "./measure.ts";
@@ -83,9 +83,9 @@ async function compareWhileIdle() {
   const { result, idle } = await whileIdle(async () => {
     const rows = values["round-trips"] ? [] : await compare();
     process.stderr.write("measuring round trips\n");
-    return { rows, timings: await timings(values.quick ? QUICK_ROUNDS : ROUNDS) };
+    return { rows, ...(await latencies(values.quick ? QUICK_ROUNDS : ROUNDS)) };
   });
-  console.log(`\n${roundTripsTable(result.timings, idle)}\n\n${ROUND_TRIPS_LEGEND}`);
+  console.log(`\n${roundTripsTable(result, idle)}\n\n${ROUND_TRIPS_LEGEND}`);
   return { ...result, idle };
 }
 

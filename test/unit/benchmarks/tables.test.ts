@@ -72,13 +72,17 @@ test("the table of round trips shows each library's best round, divided by the r
     ...timingsOf("first lock", librariesFor(1), 100),
     ...timingsOf("first lock, no handshake", [...PEERS], 50),
   ];
+  const counts = librariesFor(3).map(
+    (name, index) => ({ step: "first lock", nodes: 3, name, roundTrips: 2 + index }) as const,
+  );
   const idle = librariesFor(1).map((name, index) => {
     const counted = index === 0 ? 12 : 0;
     return { name, counted, watchedMs: 240_000, perMonth: 100_000 * counted };
   });
 
-  const table = roundTripsTable(timings, idle);
+  const table = roundTripsTable({ counts, timings }, idle);
 
+  expect(table).toMatch(/\nfirst lock, 3 nodes +2 +1\.50 +3 +4 +5 +6 +7\n/);
   expect(table).toMatch(/50 ms\nfirst lock, 1 node +2\.0 +1\.50 +3\.0 +4\.0 +5\.0 +6\.0 +7\.0\n/);
   expect(table).toMatch(/\n others no handshake +2\.0 +0\.50 +1\.0 +2\.0 +3\.0 +4\.0 +5\.0\n/);
   expect(table).toMatch(/ 1 ms\nfirst lock, 1 node(?: +–){7}\n/);
