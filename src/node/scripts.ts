@@ -272,20 +272,15 @@ set = set,
 elseif name == 'acquire' then
 local store = load_module('store')
 local function examine_keys(call, keys, holder, proposal, waiter, since_us, from)
-local found = {
-largest_fence = call.admission.floor,
-holds_a_key = false,
-is_duplicate = true,
-held_position = nil,
-held_by = nil,
-held_until_ms = nil,
-has_shared_key = false,
-}
+local largest_fence = call.admission.floor
+local holds_a_key = false
+local is_duplicate = true
+local held
 for position = 1, #keys do
 local key = keys[position]
 local fence = store.fence_of(key)
 if not fence then
-return nil, 'the fence key ' .. key.record_name .. ' holds something else: delete it, or use another lock name or keyPrefix'
+return 'the fence key ' .. key.record_name .. ' holds something else: delete it, or use another lock name or keyPrefix'
 end
 local key_holder, end_ms = store.holder_of(call, key)
 local was_granted = fence == proposal
@@ -293,26 +288,23 @@ if key.is_shared then
 local readers = load_module('readers')
 key_holder, fence, was_granted = readers.view(call, key, holder, proposal, waiter, since_us)
 if not fence then
-return nil, 'the key of the readers of ' .. key.name .. ' holds something else: delete it, or use another lock name or keyPrefix'
+return 'the key of the readers of ' .. key.name .. ' holds something else: delete it, or use another lock name or keyPrefix'
 end
-found.has_shared_key = true
 elseif end_ms and not key_holder then
 fence = math.max(fence, end_ms * 1000)
 end
-if fence > found.largest_fence then
-found.largest_fence = fence
+if fence > largest_fence then
+largest_fence = fence
 end
 local is_own = key_holder == holder
-found.holds_a_key = found.holds_a_key or is_own
-found.is_duplicate = found.is_duplicate and is_own and was_granted
+holds_a_key = holds_a_key or is_own
+is_duplicate = is_duplicate and is_own and was_granted
 local is_free = not key_holder or key_holder == from or key_holder == waiter
-if not is_free and not is_own and not found.held_position then
-found.held_position = position
-found.held_by = key_holder
-found.held_until_ms = end_ms
+if not is_free and not is_own and not held then
+held = { position = position, holder = key_holder, end_ms = end_ms }
 end
 end
-return found
+return nil, largest_fence, holds_a_key, is_duplicate, held
 end
 local function write_locks(call, keys, holder, proposal_text, ttl_ms)
 local end_text, lock_ttl, record_ttl = store.times_for(call, ttl_ms)
@@ -339,8 +331,13 @@ end
 end
 return failure
 end
-local function take_keys(call, keys, has_shared_key, holder, proposal_text, ttl_ms)
-local readers = has_shared_key and load_module('readers')
+local function take_keys(call, keys, holder, proposal_text, ttl_ms)
+local readers
+for position = 1, #keys do
+if keys[position].is_shared then
+readers = load_module('readers')
+end
+end
 local failure = readers and readers.open_all(call, keys)
 if failure then
 return failure
@@ -363,30 +360,29 @@ local proposal = proposal_text + 0
 waiter = waiter ~= '' and waiter
 since_us = since_us ~= '' and since_us
 ttl_ms = ttl_ms ~= '' and ttl_ms
-local found, message = examine_keys(call, keys, holder, proposal, waiter, since_us, from)
-if not found then
+local message, largest_fence, holds_a_key, is_duplicate, held =
+examine_keys(call, keys, holder, proposal, waiter, since_us, from)
+if message then
 return 'E', message
 end
-if found.is_duplicate then
+if is_duplicate then
 return 'G'
-elseif found.holds_a_key then
-return 'S', found.largest_fence
+elseif holds_a_key then
+return 'S', largest_fence
 end
-if found.held_position then
-local key = keys[found.held_position]
+if held then
+local key = keys[held.position]
 local rank = waiter and load_module('queue').join(call, keys, key, waiter, since_us, leaves_others)
-local end_ms = found.held_until_ms
-local remaining_ms = end_ms and end_ms - call.now_ms or redis.call('PTTL', key.name)
-return 'H',
-{ found.held_position - 1, found.held_by, remaining_ms, found.largest_fence, rank or -1 }
+local remaining_ms = held.end_ms and held.end_ms - call.now_ms or redis.call('PTTL', key.name)
+return 'H', { held.position - 1, held.holder, remaining_ms, largest_fence, rank or -1 }
 end
-if proposal <= found.largest_fence then
-return 'S', found.largest_fence
+if proposal <= largest_fence then
+return 'S', largest_fence
 end
 if not call.is_in_window or proposal > call.proposal_max then
 return 'C'
 end
-local failure = take_keys(call, keys, found.has_shared_key, holder, proposal_text, ttl_ms)
+local failure = take_keys(call, keys, holder, proposal_text, ttl_ms)
 if failure then
 return 'E', failure
 end

@@ -30,27 +30,23 @@ local store = load_module('store')
   Gathers the facts for N4 to N7. It writes nothing.
 
   Input   the call; the keys; the request's fields of these names
-  Output  a table of the facts; or nil and a message, if another program's data is in the way
+  Output  message        an error, if another program's data is in the way. Otherwise nil, and:
+          largest_fence  c, the largest of the floor and the keys' fences (N4)
+          holds_a_key    whether any key has this holder already (N5)
+          is_duplicate   whether all keys were granted to this very request (N5)
+          held           { position, holder, end_ms } of the first key that has another holder, if any (N6)
 ]]
 local function examine_keys(call, keys, holder, proposal, waiter, since_us, from)
-  local found = {
-    -- N4: c, the largest of the floor and the keys' fences.
-    largest_fence = call.admission.floor,
-    -- N5: whether any key has this holder already, and whether all were granted to this very request.
-    holds_a_key = false,
-    is_duplicate = true,
-    -- N6: the first key that has another holder; that holder; and its end, if the record has it.
-    held_position = nil,
-    held_by = nil,
-    held_until_ms = nil,
-    has_shared_key = false,
-  }
+  local largest_fence = call.admission.floor
+  local holds_a_key = false
+  local is_duplicate = true
+  local held
 
   for position = 1, #keys do
     local key = keys[position]
     local fence = store.fence_of(key)
     if not fence then
-      return nil, 'the fence key ' .. key.record_name .. FOREIGN_VALUE
+      return 'the fence key ' .. key.record_name .. FOREIGN_VALUE
     end
     local key_holder, end_ms = store.holder_of(call, key)
     local was_granted = fence == proposal
@@ -60,30 +56,27 @@ local function examine_keys(call, keys, holder, proposal, waiter, since_us, from
       local readers = load_module('readers')
       key_holder, fence, was_granted = readers.view(call, key, holder, proposal, waiter, since_us)
       if not fence then
-        return nil, 'the key of the readers of ' .. key.name .. FOREIGN_VALUE
+        return 'the key of the readers of ' .. key.name .. FOREIGN_VALUE
       end
-      found.has_shared_key = true
     elseif end_ms and not key_holder then
       -- N4: the lock ended without a release, so its end counts as a fence.
       fence = math.max(fence, end_ms * 1000)
     end
-    if fence > found.largest_fence then
-      found.largest_fence = fence
+    if fence > largest_fence then
+      largest_fence = fence
     end
 
     local is_own = key_holder == holder
-    found.holds_a_key = found.holds_a_key or is_own
-    found.is_duplicate = found.is_duplicate and is_own and was_granted
+    holds_a_key = holds_a_key or is_own
+    is_duplicate = is_duplicate and is_own and was_granted
 
     -- A key also counts as free if it is handed over (X1), or reserved for this waiter (J7).
     local is_free = not key_holder or key_holder == from or key_holder == waiter
-    if not is_free and not is_own and not found.held_position then
-      found.held_position = position
-      found.held_by = key_holder
-      found.held_until_ms = end_ms
+    if not is_free and not is_own and not held then
+      held = { position = position, holder = key_holder, end_ms = end_ms }
     end
   end
-  return found
+  return nil, largest_fence, holds_a_key, is_duplicate, held
 end
 
 --[[
@@ -126,11 +119,17 @@ end
 --[[
   N9: takes all keys or none.
 
-  Input   the call; the keys, and whether any is shared; the request's holder, proposal and ttl_ms
+  Input   the call; the keys; the request's holder, proposal and ttl_ms
   Output  an error message if a write failed
 ]]
-local function take_keys(call, keys, has_shared_key, holder, proposal_text, ttl_ms)
-  local readers = has_shared_key and load_module('readers')
+local function take_keys(call, keys, holder, proposal_text, ttl_ms)
+  local readers
+  for position = 1, #keys do
+    if keys[position].is_shared then
+      readers = load_module('readers')
+    end
+  end
+
   local failure = readers and readers.open_all(call, keys) -- J2
   if failure then
     return failure
@@ -164,31 +163,30 @@ local function acquire(call, keys, holder, proposal_text, waiter, since_us, ttl_
   ttl_ms = ttl_ms ~= '' and ttl_ms
 
   -- N4: the largest fence, and who holds the keys.
-  local found, message = examine_keys(call, keys, holder, proposal, waiter, since_us, from)
-  if not found then
+  local message, largest_fence, holds_a_key, is_duplicate, held =
+    examine_keys(call, keys, holder, proposal, waiter, since_us, from)
+  if message then
     return STATUS.error, message
   end
 
   -- N5: a duplicate is granted again. The same holder with another proposal is not.
-  if found.is_duplicate then
+  if is_duplicate then
     return STATUS.granted
-  elseif found.holds_a_key then
-    return STATUS.stale, found.largest_fence
+  elseif holds_a_key then
+    return STATUS.stale, largest_fence
   end
 
   -- N6: another holder has a key. Q1: a waiter joins that key's queue.
-  if found.held_position then
-    local key = keys[found.held_position]
+  if held then
+    local key = keys[held.position]
     local rank = waiter and load_module('queue').join(call, keys, key, waiter, since_us, leaves_others)
-    local end_ms = found.held_until_ms
-    local remaining_ms = end_ms and end_ms - call.now_ms or redis.call('PTTL', key.name)
-    return STATUS.held,
-      { found.held_position - 1, found.held_by, remaining_ms, found.largest_fence, rank or -1 }
+    local remaining_ms = held.end_ms and held.end_ms - call.now_ms or redis.call('PTTL', key.name)
+    return STATUS.held, { held.position - 1, held.holder, remaining_ms, largest_fence, rank or -1 }
   end
 
   -- N7: fences only grow.
-  if proposal <= found.largest_fence then
-    return STATUS.stale, found.largest_fence
+  if proposal <= largest_fence then
+    return STATUS.stale, largest_fence
   end
 
   -- N8: the request is on time, and its proposal is at most B ahead of the node's clock.
@@ -197,7 +195,7 @@ local function acquire(call, keys, holder, proposal_text, waiter, since_us, ttl_
   end
 
   -- N9: the holder becomes the lock, and the proposal the fence.
-  local failure = take_keys(call, keys, found.has_shared_key, holder, proposal_text, ttl_ms)
+  local failure = take_keys(call, keys, holder, proposal_text, ttl_ms)
   if failure then
     return STATUS.error, failure
   end
