@@ -22,7 +22,7 @@ export class Health {
   /** The last reply, or the first request after an idle time. */
   #heardAt: Instant = 0;
   #repliedAt: Instant = Infinity;
-  /** A server that blocks in WAIT is not silent: its reply says more than a timeout. */
+  /** Time blocked in WAIT does not count as silence. */
   #blocksUntil: Instant = -Infinity;
   #wasIdle = false;
   /** From `endQuietTime` until the next reply. */
@@ -62,7 +62,9 @@ export class Health {
   }
 
   sent(): void {
-    if (this.#requests++ === this.#replies) {
+    const isFirstOpen = this.#requests === this.#replies;
+    this.#requests++;
+    if (isFirstOpen) {
       this.#heardAt = this.#clock.coarseNow();
       this.#blocksUntil = -Infinity;
       this.#wasIdle = true;
@@ -89,7 +91,8 @@ export class Health {
   }
 
   replied(): void {
-    assert(this.#replies++ < this.#requests, "more replies than requests on one session");
+    assert(this.#replies < this.#requests, "more replies than requests on one session");
+    this.#replies++;
     const now = this.#clock.coarseNow();
     if (this.#wasIdle && now > this.#periodEnd) this.#startPeriod(now);
     if (this.#wasIdle) this.#fastestMs = Math.min(this.#fastestMs, now - this.#heardAt);

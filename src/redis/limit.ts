@@ -48,6 +48,10 @@ class Window {
     return ageMs < this.clock.coarseNow() - this.narrowedAt;
   }
 
+  widen(): void {
+    this.size = this.size < MAX ? this.size + 1 : Infinity;
+  }
+
   /** An admitted share moves to the end of the set, so the loop meets it again. */
   serve(): void {
     for (const share of this.waiting) {
@@ -151,12 +155,12 @@ class Share {
   }
 
   freeSlot(began: Instant): void {
-    assert(this.#underWay-- > 0, "an attempt left that had not entered");
+    assert(this.#underWay > 0, "an attempt left that had not entered");
+    this.#underWay--;
     for (const window of this.#windows) {
       window.underWay--;
       window.ended++;
-      if (window.size < Infinity && window.counts(this.#clock.coarseNow() - began) && ++window.size > MAX)
-        window.size = Infinity;
+      if (window.size < Infinity && window.counts(this.#clock.coarseNow() - began)) window.widen();
     }
     for (const window of this.#allWindows) if (window.waiting.size > 0) window.serve();
   }

@@ -43,10 +43,14 @@ export class RequestQueue {
       batch !== undefined &&
       (batch.locks + request.letter.length > LOCKS_PER_CALL_MAX ||
         batch.keys + request.keyCount > KEYS_PER_CALL_MAX);
-    if (batch === undefined || isFull) sender.batches.push((batch = new Batch()));
+    if (batch === undefined || isFull) {
+      batch = new Batch();
+      sender.batches.push(batch);
+    }
     batch.add(request, reply);
     this.#senders.add(sender);
-    const isEarly = ++sender.unwritten >= Math.max(EARLY_CALL_MIN, this.#written) && sender.isOnly;
+    sender.unwritten++;
+    const isEarly = sender.unwritten >= Math.max(EARLY_CALL_MIN, this.#written) && sender.isOnly;
     if (isEarly && this.#written < WRITTEN_MAX) this.#sendCall(sender);
     this.#planFlush();
   }
