@@ -7,7 +7,7 @@ import { syncResult } from "../callbacks.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import { patiently } from "../clock/patiently.ts";
 import { ConfigError } from "../errors.ts";
-import { argumentsOf, commandOf } from "../node/wire/commands.ts";
+import { argumentsOf, commandOf, evalshaOf } from "../node/wire/commands.ts";
 import type { Wire } from "../node/wire/wire.ts";
 import { messageOf } from "../text.ts";
 import { addressOf, keptAlive, profile } from "./client-options.ts";
@@ -159,14 +159,16 @@ class IoredisSession implements Session {
   }
 
   /** Takes the socket over once the client has no open command. */
-  #takeSocket(): DirectSocket | undefined {
+  #directSocket(): DirectSocket | undefined {
+    if (this.#direct !== undefined) return this.#direct;
     const socket = socketOf(this.#redis);
     const isFree = this.#hasHadReply && this.#openCommands + this.#channels.size === 0;
-    return isFree && socket instanceof Socket ? new DirectSocket(socket) : undefined;
+    if (isFree && socket instanceof Socket) this.#direct = new DirectSocket(socket);
+    return this.#direct;
   }
 
   async #write([command = "", ...args]: readonly string[]): Promise<unknown> {
-    const direct = (this.#direct ??= this.#takeSocket());
+    const direct = this.#directSocket();
     if (direct !== undefined)
       return new Promise((resolve, reject) =>
         direct.send(commandOf([command, ...args]), resolve, reject, true),
@@ -194,20 +196,14 @@ class IoredisSession implements Session {
   }
 
   sendScript(sha: string, call: Wire, answered: Answered, failed: Failed, mayWait: boolean): void {
-    const direct = (this.#direct ??= this.#takeSocket());
-    if (direct === undefined)
-      return void this.send(["EVALSHA", sha, ...argumentsOf(call)]).then(answered, failed);
-    direct.send(
-      `*${call.count + 2}\r\n$7\r\nEVALSHA\r\n$40\r\n${sha}\r\n${call.text}`,
-      answered,
-      failed,
-      mayWait,
-    );
+    const direct = this.#directSocket();
+    if (direct === undefined) this.send(["EVALSHA", sha, ...argumentsOf(call)]).then(answered, failed);
+    else direct.send(evalshaOf(sha, call), answered, failed, mayWait);
   }
 
   async subscribe(channel: string, heard: (message: string) => void): Promise<void> {
-    this.#direct ??= this.#takeSocket();
-    if (this.#direct !== undefined) this.#direct.notified = this.#notified;
+    const direct = this.#directSocket();
+    if (direct !== undefined) direct.notified = this.#notified;
     this.#channels.set(channel, heard);
     await this.send(["subscribe", channel]); // ioredis recognizes it only in lower case.
   }

@@ -2,11 +2,18 @@
  * Turns encoded arguments into what a socket or a client library takes.
  * Kernel: S1 and S2 hang on this file, since it must leave every argument unchanged (docs/audit.md).
  */
-import { type Wire, wireOf } from "./wire.ts";
+import { sized, type Wire, wireOf } from "./wire.ts";
 
 export function commandOf(args: readonly string[]): string {
   return `*${args.length}\r\n${wireOf(args).text}`;
 }
+
+/** `call` is encoded already: the number of keys, the keys and the arguments. */
+export function evalshaOf(sha: string, call: Wire): string {
+  return `*${call.count + 2}\r\n${EVALSHA}${sized(sha, sha.length)}${call.text}`;
+}
+
+const EVALSHA = wireOf(["EVALSHA"]).text;
 
 /** The inverse of `wireOf`, for clients that do their own encoding. */
 export function argumentsOf({ text }: Wire): string[] {
