@@ -6,6 +6,7 @@ import { patiently } from "../clock/patiently.ts";
 import { messageOf } from "../text.ts";
 import { type ConnectionTimes, type Dialler, SESSION_DONE } from "./connection.ts";
 import type { Authority, Confirmation } from "./mandate.ts";
+import { runIdIn } from "./run-id.ts";
 
 const MOVED = "its address leads to another server now";
 
@@ -59,7 +60,7 @@ export class AddressProbe implements Authority {
       const terms = { ended, signal: life.signal, connectTimeoutMs, unref, beginsWithQueries: true };
       const session = await this.#dialler.open(terms);
       const info = await session.send(["INFO", "server"]);
-      finish({ runId: /^run_id:(\w+)/m.exec(String(info))?.[1] });
+      finish({ runId: runIdIn(info) });
     };
     ask().catch((error: unknown) => ended(messageOf(error)));
     await latch.settled;

@@ -2,6 +2,7 @@
 import { messageOf } from "../text.ts";
 import type { ConnectionEvents } from "./connection.ts";
 import type { DialledConnection } from "./dialled-connection.ts";
+import { runIdIn } from "./run-id.ts";
 import {
   type AnnouncedAddress,
   fieldsIn,
@@ -140,7 +141,7 @@ export class SentinelPeer {
     const id = await this.#questions.call("SENTINEL", "MYID").catch(() => undefined);
     if (typeof id === "string") return id;
     const info = await this.#questions.call("INFO", "server").catch(() => "");
-    return /^run_id:(\w+)/m.exec(String(info))?.[1];
+    return runIdIn(info);
   }
 
   #listen(): DialledConnection {
