@@ -131,7 +131,7 @@ export abstract class GuardedNode {
     this.onStatus();
   }
 
-  protected get needsMandate(): boolean {
+  get needsMandate(): boolean {
     return this.#needsMandate;
   }
 
@@ -155,7 +155,7 @@ export abstract class GuardedNode {
   }
 
   /** Whether a request that leaves now needs no new mandate. */
-  protected hasMandate(): boolean {
+  hasMandate(): boolean {
     return this.mandate.covers(this.server?.runId ?? "", this.#transport.session, this.#clock.now());
   }
 

@@ -76,7 +76,6 @@ export class RedisNode extends GuardedNode implements LockNode {
   #reading: Promise<unknown> | undefined;
   #refusal: Refusal | undefined;
   #refusesInfo = false;
-  #votesAwaitingMandate = 0;
 
   constructor(connection: Connection, terms: RedisNodeTerms, clock: Clock, events: RedisNodeEvents) {
     super(connection, terms, clock);
@@ -86,7 +85,7 @@ export class RedisNode extends GuardedNode implements LockNode {
     this.#terms = terms;
     this.#events = events;
     this.#renewal =
-      connection.authority && new MandateRenewal(connection.authority, () => this.#askAuthority());
+      connection.authority && new MandateRenewal(this, connection.authority, this.#reportChange);
     this.#markerKey = ownKeys.marker;
     this.#waitingKey = wireOf([ownKeys.waiting]);
     this.#sender = { batches: [], unwritten: 0, isOnly: terms.fleetSize === 1, send: this.#send.bind(this) };
@@ -127,10 +126,7 @@ export class RedisNode extends GuardedNode implements LockNode {
 
   /** Why the votes of an admitted server do not count (P1). */
   get mandateFault(): string | undefined {
-    const { fault } = this.mandate;
-    return fault !== undefined && this.needsMandate && !this.hasMandate()
-      ? `no mandate: ${fault}`
-      : undefined;
+    return this.#renewal?.fault;
   }
 
   /** Why the server can grant no lock under `waitReplicas` (G10). */
@@ -181,7 +177,7 @@ export class RedisNode extends GuardedNode implements LockNode {
 
   /** A node whose votes wait for their mandate is busy, not silent. */
   get heardAt(): Instant {
-    if (this.#votesAwaitingMandate > 0) return this.#clock.coarseNow();
+    if (this.#renewal?.hasWaitingVotes === true) return this.#clock.coarseNow();
     return this.#clock.coarseNow() - (this.#connection.server?.connection.health?.quietForMs ?? Infinity);
   }
 
@@ -226,7 +222,7 @@ export class RedisNode extends GuardedNode implements LockNode {
       const vote = this.#whyUnsent();
       return nextMicrotask(() => reply(vote));
     }
-    if ("tauUs" in request) this.#keepMandate();
+    if ("tauUs" in request) this.#renewal?.noteRequest();
     if (request.op === "release") this.#spent.note(request);
     this.#connection.server?.queue.put(this.#sender, this.encode(request), reply);
   }
@@ -353,9 +349,7 @@ export class RedisNode extends GuardedNode implements LockNode {
   }
 
   protected async renewMandate(): Promise<void> {
-    this.#votesAwaitingMandate++;
-    await this.#renewal?.ask();
-    this.#votesAwaitingMandate--;
+    await this.#renewal?.askForVote();
   }
 
   #mayBeAsked(): boolean {
@@ -374,25 +368,6 @@ export class RedisNode extends GuardedNode implements LockNode {
   }
 
   readonly #reportChange = (): void => this.#events.changed(this);
-
-  /** A missing mandate is asked for beside the request. Under `trust`, the same questions find a failover whose announcement was lost. */
-  #keepMandate(): void {
-    if (!this.needsMandate && this.#connection.authority?.kind !== "sentinel") return;
-    this.#renewal?.used();
-    if (this.needsMandate && !this.hasMandate()) void this.#renewal?.ask();
-  }
-
-  /** False while the node lacks a mandate that it needs. */
-  async #askAuthority(): Promise<boolean> {
-    if (this.status.kind !== "admitted") return true;
-    const wasLacking = this.mandateFault !== undefined;
-    await this.mandate.renew(this.status.server.runId);
-    const { status } = this;
-    if (status.kind !== "admitted") return true;
-    if (this.mandate.lacksRecord(status.marker)) this.meet();
-    if (wasLacking || this.mandateFault !== undefined) this.#events.changed(this);
-    return this.mandate.fault === undefined || !this.needsMandate;
-  }
 
   /** For `doctor`: tries to write and replicate `key`. */
   async writeFault(key: string, ttlMs: number): Promise<Faulted | undefined> {
