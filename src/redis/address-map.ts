@@ -1,11 +1,9 @@
 /** Translates an address that a cluster or a Sentinel announces into one that this client can reach. */
 import { callGuarded, warn } from "../callbacks.ts";
 import { messageOf } from "../text.ts";
+import type { Address } from "./sentinel-views.ts";
 
-export interface Address {
-  readonly host: string;
-  readonly port: number;
-}
+export type { Address };
 
 /** `map`: the option of a client that translates addresses, an object by address or a function. */
 export function mapped(named: Address, map: unknown, option: string): Address {

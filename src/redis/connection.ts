@@ -4,7 +4,7 @@ import type { RedisOptions } from "ioredis";
 import type { Wire } from "../node/wire/wire.ts";
 import type { SharedAuthority } from "./mandate.ts";
 import type { Reader } from "./reader.ts";
-import type { AnnouncedAddress } from "./sentinel-views.ts";
+import type { Address } from "./sentinel-views.ts";
 import type { Server } from "./server.ts";
 
 /**
@@ -116,11 +116,11 @@ export interface Dialler extends Omit<ClientAdapter, "at"> {
 export interface SentinelAccess {
   readonly primaryName: string;
   /** As they are now. `discovers`: whether to ask the other Sentinels that the listed ones know. */
-  settings(): { readonly listed: readonly AnnouncedAddress[]; readonly discovers: boolean };
+  settings(): { readonly listed: readonly Address[]; readonly discovers: boolean };
   /** Applies the user's map from announced addresses to reachable ones. */
-  translated(address: AnnouncedAddress): AnnouncedAddress;
+  translated(address: Address): Address;
   /** Sentinels and servers have their own credentials and TLS settings. */
-  open(role: "sentinel" | "primary", address: AnnouncedAddress, terms: DialTerms): Promise<Session>;
+  open(role: "sentinel" | "primary", address: Address, terms: DialTerms): Promise<Session>;
 }
 
 export interface Session extends ClientSession {

@@ -2,7 +2,7 @@
 import { mapped } from "./address-map.ts";
 import type { ServerOptions } from "./client-options.ts";
 import type { SentinelAccess, Session, SessionTerms } from "./connection.ts";
-import type { AnnouncedAddress } from "./sentinel-views.ts";
+import type { Address } from "./sentinel-views.ts";
 import { foundThrough } from "./server-name.ts";
 
 export const SENTINEL_PORT = 26_379;
@@ -37,13 +37,13 @@ function hostsOf({ sentinels }: ServerOptions): (string | undefined)[] {
   return (sentinels ?? []).map(({ host }) => host);
 }
 
-function toSentinel(address: AnnouncedAddress, given: ServerOptions): ServerOptions {
+function toSentinel(address: Address, given: ServerOptions): ServerOptions {
   const { sentinelUsername: username, sentinelPassword: password, sentinelTLS } = given;
   const tls = foundThrough(sentinelTLS, ...hostsOf(given));
   return { ...address, sentinels: undefined, path: undefined, db: 0, username, password, tls };
 }
 
-function toPrimary(address: AnnouncedAddress, given: ServerOptions): ServerOptions {
+function toPrimary(address: Address, given: ServerOptions): ServerOptions {
   const tls =
     given.enableTLSForSentinelMode === true ? foundThrough(given.tls, ...hostsOf(given)) : undefined;
   return { ...address, sentinels: undefined, path: undefined, tls };

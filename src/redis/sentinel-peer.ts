@@ -3,19 +3,13 @@ import { messageOf } from "../text.ts";
 import type { ConnectionEvents } from "./connection.ts";
 import type { DialledConnection } from "./dialled-connection.ts";
 import { runIdIn } from "./run-id.ts";
-import {
-  type AnnouncedAddress,
-  fieldsIn,
-  isSamePrimary,
-  type SentinelView,
-  viewIn,
-} from "./sentinel-views.ts";
+import { type Address, fieldsIn, isSamePrimary, type SentinelView, viewIn } from "./sentinel-views.ts";
 
 /** The leader of a failover names the new primary from `+promoted-slave` on, which can be seconds before its `+switch-master`. */
 const ANNOUNCEMENTS = ["+promoted-slave", "+switch-master"];
 
 /** A Sentinel that another one knows. */
-export interface OtherSentinel extends AnnouncedAddress {
+export interface OtherSentinel extends Address {
   readonly id: string | undefined;
   readonly isConnected: boolean;
 }

@@ -4,13 +4,13 @@
  */
 import { quorumOf } from "../node/quorum.ts";
 
-/** A server as the Sentinels announce it, before `natMap`. */
-export interface AnnouncedAddress {
+export interface Address {
   readonly host: string;
   readonly port: number;
 }
 
-export interface Primary extends AnnouncedAddress {
+/** As the Sentinels announce it, before `natMap`. */
+export interface Primary extends Address {
   /** Sentinel's `config-epoch`. */
   readonly epoch: number;
 }

@@ -18,7 +18,7 @@ import { quorumOf } from "../node/quorum.ts";
 import type { Authority, Confirmation } from "./mandate.ts";
 import { SentinelPeer } from "./sentinel-peer.ts";
 import {
-  type AnnouncedAddress,
+  type Address,
   countConfirming,
   countSentinels,
   isMajority,
@@ -192,7 +192,7 @@ export class Sentinels implements Authority {
     }
   }
 
-  #peerAt(address: AnnouncedAddress): SentinelPeer {
+  #peerAt(address: Address): SentinelPeer {
     const name = nameOf(address);
     const known = this.#peers.get(name);
     if (known !== undefined) return known;
@@ -234,6 +234,6 @@ function primaryToUse(
   return isBehind && !isMajority(best.count, setSize) ? present : best.primary;
 }
 
-function nameOf({ host, port }: AnnouncedAddress): string {
+function nameOf({ host, port }: Address): string {
   return `${host}:${port}`;
 }
