@@ -37,7 +37,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   #listenAt: ((link: Member) => void) | undefined;
   readonly #slots = new Map<number, Slot>();
   /** One slot of each master, which reports that master's state. */
-  #speakers: readonly Slot[] = [];
+  #reporters: readonly Slot[] = [];
   /** Aborts at the next change. */
   #change = new AbortController();
   readonly #unused: UnusedSlots;
@@ -58,19 +58,19 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   }
 
   get nodes(): readonly LockNode[] {
-    return this.#speakers;
+    return this.#reporters;
   }
 
   attempt(request: AttemptRequest, options?: AttemptOptions): Promise<Grant | Denial> {
     const slot = this.slotOf(request.nodeKeys);
     return this.#isAwake(slot)
       ? slot.protocol.attempt(request, options)
-      : this.#met(slot).then(() => slot.protocol.attempt(request, options));
+      : this.#slotOpened(slot).then(() => slot.protocol.attempt(request, options));
   }
 
   async adopt(lock: DetachedLock, ttlMs: number, minValidityMs: number): Promise<Adoption> {
     const slot = this.slotOf(lock.nodeKeys);
-    await this.#met(slot);
+    await this.#slotOpened(slot);
     return slot.protocol.adopt(lock, ttlMs, minValidityMs);
   }
 
@@ -79,22 +79,22 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   }
 
   protocolThrough(node: LockNode): LockProtocol {
-    return this.#speaker(node).protocol;
+    return this.#reporter(node).protocol;
   }
 
   tagFor(node: LockNode): string {
-    return `{${tagOf(this.#speaker(node).number)}}`;
+    return `{${tagOf(this.#reporter(node).number)}}`;
   }
 
-  #speaker(node: LockNode): Slot {
-    const speaker = this.#speakers.find((slot) => slot === node);
-    if (speaker === undefined) throw new Error("bug: a node of another cluster");
-    return speaker;
+  #reporter(node: LockNode): Slot {
+    const reporter = this.#reporters.find((slot) => slot === node);
+    if (reporter === undefined) throw new Error("bug: a node of another cluster");
+    return reporter;
   }
 
   async home(nodeKey: string): Promise<Fleet> {
     const slot = this.slotOf([nodeKey]);
-    if (!this.#isAwake(slot)) await this.#met(slot);
+    if (!this.#isAwake(slot)) await this.#slotOpened(slot);
     return slot.fleet;
   }
 
@@ -125,14 +125,14 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   }
 
   get weakness(): string | undefined {
-    return this.#speakers.map(({ fleet }) => fleet.weakness).find((each) => each !== undefined);
+    return this.#reporters.map(({ fleet }) => fleet.weakness).find((each) => each !== undefined);
   }
 
   async opened(): Promise<void> {
     await this.#wake();
     while (!this.#isClosed && this.misconfigured() === undefined && !this.#isDecided())
       await this.#nextChange();
-    await Promise.all(this.#speakers.map((slot) => slot.opened()));
+    await Promise.all(this.#reporters.map((slot) => slot.opened()));
   }
 
   async ready(deadline: Instant, signal?: AbortSignal): Promise<boolean> {
@@ -140,20 +140,20 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     const waking = this.#wake()?.then(() => true);
     const wakingMs = Math.max(deadline - clock.now(), terms.nodeTimeoutMs);
     if (waking !== undefined && (await within(clock, wakingMs, waking, [signal])) !== true) return false;
-    while (!this.#isClosed && this.#speakers.length === 0) {
+    while (!this.#isClosed && this.#reporters.length === 0) {
       const fault = this.misconfigured();
       if (fault !== undefined) throw fault;
-      if (clock.now() >= deadline || signal?.aborted === true || this.#isOutOfReach()) return false;
+      if (clock.now() >= deadline || signal?.aborted === true || this.#needsOperator()) return false;
       await this.#nextChange(deadline - clock.now(), signal);
     }
-    const ready = await Promise.all(this.#speakers.map(({ fleet }) => fleet.ready(deadline, signal)));
+    const ready = await Promise.all(this.#reporters.map(({ fleet }) => fleet.ready(deadline, signal)));
     return ready.every(Boolean);
   }
 
   async init(resetsFences = false): Promise<readonly FleetNodeState[]> {
     const { clock, terms } = this.#context;
     await within(clock, 2 * terms.times.connectTimeoutMs, this.opened());
-    await Promise.all(this.#speakers.map(({ fleet }) => fleet.init(resetsFences)));
+    await Promise.all(this.#reporters.map(({ fleet }) => fleet.init(resetsFences)));
     await this.#declareAll(resetsFences);
     return this.state();
   }
@@ -171,7 +171,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   }
 
   #metMasters(): MetMaster[] {
-    return this.#speakers.flatMap(({ number, server }) => {
+    return this.#reporters.flatMap(({ number, server }) => {
       const link = this.#topology.ownerOf(number);
       if (server === undefined || link === undefined) return [];
       return [{ connection: link, server, slots: this.#topology.slotsOf(link) }];
@@ -181,11 +181,11 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   /** D3: with a guard, the quarantines of all slots of a server begin together. */
   #admitUnused(): void {
     const { restartGuard, admits } = this.#context.terms;
-    if (restartGuard !== "trust" && admits && !this.#isClosed) this.#unused.look();
+    if (restartGuard !== "trust" && admits && !this.#isClosed) this.#unused.startWalks();
   }
 
   state(): readonly FleetNodeState[] {
-    if (this.#speakers.length > 0) return this.#speakers.flatMap(({ fleet }) => fleet.state());
+    if (this.#reporters.length > 0) return this.#reporters.flatMap(({ fleet }) => fleet.state());
     return this.#topology.servers.map((link) => stateOf(link));
   }
 
@@ -229,39 +229,39 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   }
 
   /** A new slot gets as much time for its admission as a new connection. */
-  async #met(slot: Slot): Promise<void> {
+  async #slotOpened(slot: Slot): Promise<void> {
     const { clock, terms } = this.#context;
     await this.#wake();
     await within(clock, 2 * terms.times.connectTimeoutMs, slot.opened());
   }
 
   #isDecided(): boolean {
-    return this.#speakers.length > 0 || this.state().every(({ state }) => state !== "connecting");
+    return this.#reporters.length > 0 || this.state().every(({ state }) => state !== "connecting");
   }
 
   /** Only an operator can help. */
-  #isOutOfReach(): boolean {
+  #needsOperator(): boolean {
     return this.#topology.servers.every((link) => stateOf(link).state === "excluded");
   }
 
   #changed(): void {
-    if (!this.#isClosed) this.#chooseSpeakers();
+    if (!this.#isClosed) this.#chooseReporters();
     this.#admitUnused();
     for (const link of this.#topology.masters) this.#listenAt?.(link);
-    this.#context.countAt(this.#topology.masters);
+    this.#context.attachTo(this.#topology.masters);
     this.#change.abort("changed");
     this.#change = new AbortController();
   }
 
-  #chooseSpeakers(): void {
-    const former = this.#speakers;
-    this.#speakers = this.#topology.masters.flatMap((link) => {
+  #chooseReporters(): void {
+    const former = this.#reporters;
+    this.#reporters = this.#topology.masters.flatMap((link) => {
       const known = former.find(({ number }) => this.#topology.ownerOf(number) === link);
       const [number = known?.number] = known === undefined ? this.#topology.slotsOf(link) : [];
       return number === undefined ? [] : [this.#slot(number)];
     });
-    for (const slot of former) slot.events.speaks = false;
-    for (const slot of this.#speakers) slot.events.speaks = true;
+    for (const slot of former) slot.events.reportsServer = false;
+    for (const slot of this.#reporters) slot.events.reportsServer = true;
   }
 
   async #nextChange(withinMs: number = CHANGE_MS_MAX, signal?: AbortSignal): Promise<void> {
@@ -272,7 +272,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     const { background } = this.#context;
     this.#cleaning = background.at(background.coarseNow() + IDLE_MS, () => {
       for (const [number, slot] of this.#slots) {
-        if (!slot.isIdle(IDLE_MS) || this.#speakers.includes(slot)) continue;
+        if (!slot.isIdle(IDLE_MS) || this.#reporters.includes(slot)) continue;
         this.#slots.delete(number);
         void slot.close();
       }

@@ -41,7 +41,7 @@ export class UnusedSlots {
   readonly #context: Pick<ClusterContext, "terms" | "background" | "entropy">;
   readonly #masters: () => readonly MetMaster[];
   /** By slot: the incarnation for which it was checked. */
-  readonly #lookedAfter: (string | undefined)[] = [];
+  readonly #checkedFor: (string | undefined)[] = [];
   readonly #walks = new Map<string, Walk>();
   #isClosed = false;
 
@@ -53,13 +53,13 @@ export class UnusedSlots {
     this.#masters = masters;
   }
 
-  look(): void {
+  startWalks(): void {
     for (const master of this.#masters()) {
       const key = walkKeyOf(master);
-      if (this.#walks.has(key) || this.#left(master).length === 0) continue;
+      if (this.#walks.has(key) || this.#unchecked(master).length === 0) continue;
       const walk: Walk = { key, pauseMs: 0, next: undefined };
       this.#walks.set(key, walk);
-      void this.#goOn(walk);
+      void this.#continueWalk(walk);
     }
   }
 
@@ -68,36 +68,36 @@ export class UnusedSlots {
     for (const { next } of this.#walks.values()) next?.cancel();
   }
 
-  #left(master: MetMaster): number[] {
+  #unchecked(master: MetMaster): number[] {
     const key = walkKeyOf(master);
-    return master.slots.filter((slot) => this.#lookedAfter[slot] !== key);
+    return master.slots.filter((slot) => this.#checkedFor[slot] !== key);
   }
 
-  async #goOn(walk: Walk): Promise<void> {
+  async #continueWalk(walk: Walk): Promise<void> {
     const master = this.#masters().find((each) => walkKeyOf(each) === walk.key);
-    const left = master === undefined ? [] : this.#left(master);
+    const left = master === undefined ? [] : this.#unchecked(master);
     if (master === undefined || left.length === 0 || !master.connection.isReady || this.#isClosed) {
       this.#walks.delete(walk.key);
       return;
     }
     const { terms, background } = this.#context;
-    const turn = this.#someOf(left);
+    const turn = this.#sample(left);
     const admit = admitting(master, terms);
     let admitted = 0;
-    const refused = await inTurns(turn, master, async (slot, marker) => {
+    const refused = await admitInBatches(turn, master, async (slot, marker) => {
       if (isPresent(master, marker)) return;
       await admit(slot, marker);
       admitted++;
     });
-    for (const slot of turn) if (!refused.includes(slot)) this.#lookedAfter[slot] = walk.key;
+    for (const slot of turn) if (!refused.includes(slot)) this.#checkedFor[slot] = walk.key;
     // Where the server refuses everything, the next change or the next cleaning begins another walk.
     if (this.#isClosed || refused.length === turn.length) return void this.#walks.delete(walk.key);
     walk.pauseMs = admitted > 0 ? 0 : Math.min(Math.max(PAUSE_MS, 2 * walk.pauseMs), PAUSE_MS_MAX);
-    walk.next = background.at(background.coarseNow() + walk.pauseMs, () => void this.#goOn(walk));
+    walk.next = background.at(background.coarseNow() + walk.pauseMs, () => void this.#continueWalk(walk));
   }
 
   /** A random sample, which also shows how far the other clients have got. */
-  #someOf(slots: number[]): readonly number[] {
+  #sample(slots: number[]): readonly number[] {
     for (let place = 0; place < Math.min(SLOTS_AT_ONCE, slots.length); place++) {
       const other = place + Math.floor(this.#context.entropy.random() * (slots.length - place));
       [slots[place], slots[other]] = [slots[other] ?? 0, slots[place] ?? 0];
@@ -113,11 +113,11 @@ function walkKeyOf({ server }: MetMaster): string {
 
 /** G4: declares all slots of a master new. Returns those that it refused. */
 export function declareSlots(master: MetMaster, terms: GuardTerms, resetsFloor: boolean): Promise<number[]> {
-  return inTurns(master.slots, master, admitting(master, terms, { declared: "init", resetsFloor }));
+  return admitInBatches(master.slots, master, admitting(master, terms, { declared: "init", resetsFloor }));
 }
 
 /** Returns the slots for which `admit` failed. */
-async function inTurns(
+async function admitInBatches(
   slots: readonly number[],
   { connection }: MetMaster,
   admit: (slot: number, marker: Marker | undefined) => Promise<unknown>,

@@ -27,7 +27,7 @@ export interface ClusterContext extends Omit<ProtocolContext, "voters" | "rules"
   readonly createNodeTime: () => NodeTime;
   /** The prefix of the user's client. */
   readonly keyPrefix: string;
-  readonly countAt: (masters: readonly Member[]) => void;
+  readonly attachTo: (masters: readonly Member[]) => void;
   readonly masterChanged: () => void;
 }
 
@@ -159,7 +159,7 @@ const OF_A_SERVER: ReadonlySet<HoldfastEvent["type"]> = new Set(["node", "node-c
 
 /** All slots of a master would report the same node events, so only one does. */
 class SlotEvents extends Events {
-  speaks = false;
+  reportsServer = false;
   readonly #events: Events;
   readonly #nodeChanged: () => void;
 
@@ -175,7 +175,7 @@ class SlotEvents extends Events {
 
   override emit(make: () => HoldfastEvent): void {
     const event = make();
-    if (this.speaks && event.type === "node") this.#nodeChanged();
-    if (this.speaks || !OF_A_SERVER.has(event.type)) this.#events.emit(() => event);
+    if (this.reportsServer && event.type === "node") this.#nodeChanged();
+    if (this.reportsServer || !OF_A_SERVER.has(event.type)) this.#events.emit(() => event);
   }
 }

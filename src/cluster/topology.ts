@@ -37,19 +37,19 @@ export interface SlotUser {
   servedBy(link: Member | undefined): void;
   up(): void;
   down(detail: string): void;
-  /** D1: the mandate has begun, or has been missing for `ASKS_IN_VAIN` polls. */
+  /** D1: the mandate has begun, or has been missing for `POLLS_WITHOUT_MANDATE_MAX` polls. */
   mandateChanged(): void;
 }
 
 /** How often CLUSTER INFO is polled. */
-const ASK_MS = 5_000;
-const ASK_IN_TROUBLE_MS = 200;
+const POLL_MS = 5_000;
+const POLL_IN_TROUBLE_MS = 200;
 /** With a guard, an answer must come several times in `mandateMs`. */
-const ASKS_PER_MANDATE = 4;
+const POLLS_PER_MANDATE = 4;
 /** D1: how often the map is read while an election is undecided. */
 const OPEN_ELECTION_MS = 250;
 /** Polls without a mandate until the nodes are reported down. Not a time: a paused process regains its mandate with the first replies. */
-const ASKS_IN_VAIN = 8;
+const POLLS_WITHOUT_MANDATE_MAX = 8;
 
 export class Topology {
   readonly mandate: ClusterMandate<Member>;
@@ -63,7 +63,7 @@ export class Topology {
   #slotsByOwner: ReadonlyMap<Member, readonly number[]> = new Map();
   #isStale = true;
   #isReading = false;
-  #asksWithoutMandate = 0;
+  #pollsWithoutMandate = 0;
   #next: Timer | undefined;
   #nextAt: Instant = Infinity;
   /** G13: whether the next poll is the rare one of a quiet locker. */
@@ -83,7 +83,7 @@ export class Topology {
   open(): void {
     this.#terms.activity?.onWake(() => this.#wake());
     this.#dialSeeds();
-    this.#planAsk(ASK_IN_TROUBLE_MS);
+    this.#planPoll(POLL_IN_TROUBLE_MS);
   }
 
   /** G13: after a quiet time, settles when the map counts again, or has had as long as a new connection. */
@@ -111,7 +111,7 @@ export class Topology {
 
   /** The mandate has been missing for too long to wait for it. */
   get lacksMandate(): boolean {
-    return this.#asksWithoutMandate >= ASKS_IN_VAIN && !this.mandate.isValid;
+    return this.#pollsWithoutMandate >= POLLS_WITHOUT_MANDATE_MAX && !this.mandate.isValid;
   }
 
   attach(user: SlotUser): void {
@@ -125,7 +125,7 @@ export class Topology {
 
   noteMove(): void {
     this.#isStale = true;
-    this.#planAsk(0);
+    this.#planPoll(0);
   }
 
   async close(): Promise<void> {
@@ -160,7 +160,7 @@ export class Topology {
   #down(link: Member, detail: string): void {
     link.view = undefined;
     this.#notify(link, (user) => user.down(detail));
-    this.#planAsk(0);
+    this.#planPoll(0);
     this.#changed();
   }
 
@@ -168,37 +168,37 @@ export class Topology {
     for (const user of this.#users.values()) if (this.mandate.owners[user.slot] === link) notify(user);
   }
 
-  #planAsk(withinMs: number): void {
+  #planPoll(withinMs: number): void {
     const at = this.#clock.coarseNow() + withinMs;
     if (this.#isClosed || at >= this.#nextAt) return;
     this.#next?.cancel();
     this.#nextAt = at;
     this.#next = this.#clock.at(at, () => {
       this.#nextAt = Infinity;
-      this.#askAll();
+      this.#poll();
     });
   }
 
-  #askAll(): void {
+  #poll(): void {
     const { activity } = this.#terms;
     const isInTrouble = this.#isStale || this.masters.some(({ isReady }) => !isReady);
     if (isInTrouble) activity?.use();
     if (activity?.becomesQuiet() === true) return this.#rest();
-    this.#asksWithoutMandate = this.mandate.isValid ? 0 : this.#asksWithoutMandate + 1;
-    if (this.#asksWithoutMandate === ASKS_IN_VAIN) this.#notifyOfMandate();
+    this.#pollsWithoutMandate = this.mandate.isValid ? 0 : this.#pollsWithoutMandate + 1;
+    if (this.#pollsWithoutMandate === POLLS_WITHOUT_MANDATE_MAX) this.#notifyOfMandate();
     const ready = this.servers.filter(({ isReady }) => isReady);
     // The servers may all have new addresses: the user's names lead there.
     if (ready.length === 0) this.#dialSeeds();
     for (const link of ready) void this.#ask(link);
-    const usualMs = Math.min(ASK_MS, this.#terms.mandateMs / ASKS_PER_MANDATE || ASK_MS);
-    this.#planAsk(isInTrouble ? Math.min(ASK_IN_TROUBLE_MS, usualMs) : usualMs);
+    const usualMs = Math.min(POLL_MS, this.#terms.mandateMs / POLLS_PER_MANDATE || POLL_MS);
+    this.#planPoll(isInTrouble ? Math.min(POLL_IN_TROUBLE_MS, usualMs) : usualMs);
   }
 
   /** The mandate lapses meanwhile, and no slot is told: none is in use. */
   #rest(): void {
     if (this.#isResting) for (const link of this.masters) void this.#ask(link);
     this.#isResting = true;
-    this.#planAsk(QUIET_CHECK_MS);
+    this.#planPoll(QUIET_CHECK_MS);
   }
 
   #wake(): void {
@@ -213,7 +213,7 @@ export class Topology {
     void waking.latch.settled.then(() => {
       if (this.#waking === waking) this.#waking = undefined;
     });
-    this.#askAll();
+    this.#poll();
   }
 
   #endWakingIfCurrent(): void {
@@ -237,43 +237,43 @@ export class Topology {
       if (view === undefined || this.#isClosed) return;
       link.refusal = undefined;
       link.view = { ...view, askedAt };
-      this.#heard(view.epoch);
+      this.#onEpoch(view.epoch);
     } catch (error) {
-      const isWhole = await this.#isWhole(link);
+      const hidesShards = await this.#hidesShards(link);
       if (!link.isReady || this.#isClosed) return;
-      if (isWhole) return this.#takeWhole(link);
+      if (hidesShards) return this.#assignAllSlots(link);
       link.refusal = messageOf(error);
       this.#changed();
     }
   }
 
   /** A service that hides its shards behind one address refuses CLUSTER. It reports no elections, so no guard can use it (D1). */
-  async #isWhole(link: Member): Promise<boolean> {
+  async #hidesShards(link: Member): Promise<boolean> {
     if (this.#terms.mandateMs > 0) return false;
     return link.call("INFO").then(isOfService, () => false);
   }
 
-  #takeWhole(link: Member): void {
+  #assignAllSlots(link: Member): void {
     this.#isStale = false;
     if (this.masters.length > 0) return;
     const [, port] = /:(\d+)$/.exec(link.name) ?? [];
-    this.#tryToTake([{ first: 0, last: SLOT_COUNT - 1, host: hostOf(link), port: Number(port) }], link);
+    this.#tryToApplyMap([{ first: 0, last: SLOT_COUNT - 1, host: hostOf(link), port: Number(port) }], link);
   }
 
-  #heard(epoch: number): void {
+  #onEpoch(epoch: number): void {
     this.mandate.heard(epoch);
     this.#isStale ||= !this.mandate.isMapCurrent;
     if (this.#isStale) this.#terms.activity?.use();
     if (this.#isResting) return;
     const isOld = this.#clock.now() > this.mandate.mapCountsFrom + SETTLE_MS + OPEN_ELECTION_MS;
-    if (this.#isStale || isOld) void this.#read();
+    if (this.#isStale || isOld) void this.#readMap();
     else this.#renewMandate();
   }
 
   /** Reads the map from the server that knows of the latest election, best from its winner. */
-  async #read(): Promise<void> {
+  async #readMap(): Promise<void> {
     if (this.#isReading) return;
-    const link = this.#bestSource();
+    const link = this.#bestMapSource();
     if (link === undefined) return;
     this.#isReading = true;
     this.#isStale = false;
@@ -282,13 +282,13 @@ export class Topology {
     this.#isReading = false;
     if (this.#isClosed) return;
     const ranges = rangesIn(answer, hostOf(link));
-    if (ranges.length > 0) this.#tryToTake(ranges, link, setMap);
+    if (ranges.length > 0) this.#tryToApplyMap(ranges, link, setMap);
     if (ranges.length === 0 || !this.mandate.isMapCurrent) this.#isStale = true;
-    if (this.#isStale) this.#planAsk(ASK_IN_TROUBLE_MS);
+    if (this.#isStale) this.#planPoll(POLL_IN_TROUBLE_MS);
     else this.#renewMandate();
   }
 
-  #bestSource(): Member | undefined {
+  #bestMapSource(): Member | undefined {
     const merit = ({ view }: Member) =>
       view === undefined || view.epoch < this.mandate.epoch
         ? 0
@@ -300,9 +300,13 @@ export class Topology {
   }
 
   /** Creating a client runs the user's code, which may throw. */
-  #tryToTake(ranges: readonly SlotRange[], source: Member, setMap = this.mandate.expectMap(source)): void {
+  #tryToApplyMap(
+    ranges: readonly SlotRange[],
+    source: Member,
+    setMap = this.mandate.expectMap(source),
+  ): void {
     try {
-      this.#take(ranges, source, setMap);
+      this.#applyMap(ranges, source, setMap);
       source.mapFault = undefined;
     } catch (error) {
       source.mapFault = `its cluster names a server for which no client can be created: ${messageOf(error)}`;
@@ -311,7 +315,7 @@ export class Topology {
     }
   }
 
-  #take(
+  #applyMap(
     ranges: readonly SlotRange[],
     source: Member,
     setMap: (owners: (Member | undefined)[]) => void,

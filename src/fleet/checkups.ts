@@ -24,7 +24,7 @@ export class Checkups {
   readonly #usualMs: number;
   readonly #nextBeat: () => Instant;
   /** Called at every check-up: a quarantine ends by itself. */
-  readonly #looked: () => void;
+  readonly #afterCheck: () => void;
   #timer: Timer | undefined;
   #timerAt: Instant = Infinity;
   /** Whether the next check-up is for all nodes, or only for those in quarantine. */
@@ -32,7 +32,7 @@ export class Checkups {
   #fullCheckAt: Instant;
   /** The last check of all nodes, or the last change of state. */
   #since: Instant;
-  #looks = 0;
+  #checksSinceChange = 0;
   #states: readonly string[] = [];
   /** G13: whether the next full check is the rare one of a quiet locker. */
   #isResting = false;
@@ -42,11 +42,11 @@ export class Checkups {
     nodes: readonly RedisNode[],
     { admits, staleAfterMs, times, servers, beatShift }: FleetTerms,
     activity: Activity,
-    looked: () => void,
+    afterCheck: () => void,
   ) {
     this.#nodes = nodes;
     this.#clock = servers.clock(times.unref);
-    this.#looked = looked;
+    this.#afterCheck = afterCheck;
     this.#admits = admits;
     this.#activity = activity;
     this.#stopListening = activity.onWake(() => this.#wake());
@@ -64,7 +64,7 @@ export class Checkups {
     // G3: the end of a quarantine needs check-ups too.
     if (wasUnsettled || this.#isUnsettled()) this.#activity.use();
     this.#since = this.#clock.coarseNow();
-    this.#looks = 0;
+    this.#checksSinceChange = 0;
     this.#plan();
   }
 
@@ -94,16 +94,16 @@ export class Checkups {
     if (now >= this.#fullCheckAt && this.#activity.becomesQuiet()) return this.#rest(now);
     if (this.#isForAll) {
       this.#since = now;
-      this.#looks++;
+      this.#checksSinceChange++;
     }
     if (now >= this.#fullCheckAt) {
       this.#fullCheckAt = this.#nextBeat();
       for (const node of this.#nodes) node.meet();
     } else
       this.#nodes.forEach((node, index) => {
-        if (this.#isForAll || this.#states[index] === "quarantined") node.look();
+        if (this.#isForAll || this.#states[index] === "quarantined") node.checkMarker();
       });
-    this.#looked();
+    this.#afterCheck();
     this.#plan();
   }
 
@@ -129,7 +129,10 @@ export class Checkups {
 
   #pauseMs(): number {
     if (!this.#isAny("quarantined") && !this.#isAny("unadmitted")) return Infinity;
-    const pauseMs = Math.max(WAITING_MS_MIN * 2 ** this.#looks, WAITING_FACTOR * this.#quickestMs());
+    const pauseMs = Math.max(
+      WAITING_MS_MIN * 2 ** this.#checksSinceChange,
+      WAITING_FACTOR * this.#fastestReadingMs(),
+    );
     return Math.min(this.#usualMs, pauseMs);
   }
 
@@ -138,7 +141,7 @@ export class Checkups {
   }
 
   /** A busy process is late for every node, so the fastest one measures it. */
-  #quickestMs(): number {
+  #fastestReadingMs(): number {
     const servers = this.#nodes.flatMap(({ status }) => status.server ?? []);
     return Math.min(Infinity, ...servers.map(({ askedAt, answeredAt }) => answeredAt - askedAt));
   }

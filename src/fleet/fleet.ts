@@ -139,7 +139,7 @@ export class RedisFleet implements Fleet {
         return true;
       }
       const leftMs = deadline - this.#clock.now();
-      if (leftMs <= 0 || signal?.aborted === true || this.#isOutOfReach()) return false;
+      if (leftMs <= 0 || signal?.aborted === true || this.#needsOperator()) return false;
       const quarantines = this.nodes.map((node) => this.#admission.quarantineLeftMs(node) || Infinity);
       await this.#nextChange(Math.min(leftMs, ...quarantines), signal);
     }
@@ -228,11 +228,11 @@ export class RedisFleet implements Fleet {
   #isOpen(): boolean {
     const admitted = this.nodes.filter(({ status }) => status.kind === "admitted").length;
     const isDecided = admitted >= this.#terms.quorum || !this.nodes.some((node) => this.#isUndecided(node));
-    return isDecided || this.#isOutOfReach();
+    return isDecided || this.#needsOperator();
   }
 
   /** No quorum is possible until an operator steps in. */
-  #isOutOfReach(): boolean {
+  #needsOperator(): boolean {
     const { length } = this.nodes.filter((node) => node.isLastinglyOut);
     return length > this.nodes.length - this.#terms.quorum;
   }

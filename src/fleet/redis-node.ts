@@ -199,14 +199,14 @@ export class RedisNode extends GuardedNode implements LockNode {
   async close(): Promise<void> {
     this.#renewal?.close();
     const { server } = this.#connection;
-    this.#pendingReleases.close((request) => server && this.#leaveTo(server, request));
+    this.#pendingReleases.close((request) => server && this.#handReleaseTo(server, request));
     await this.#spent.close();
     this.#connection.server?.queue.drain(this.#sender);
     await this.#connection.close();
   }
 
   /** K7. The call names no incarnation and no time, so it could grant nothing; a release needs neither. */
-  #leaveTo(server: Server, request: ReleaseRequest): void {
+  #handReleaseTo(server: Server, request: ReleaseRequest): void {
     if (server.users.size === 0) return;
     const { usualTtlMs, ownKeys = OWN_KEYS } = this.#terms;
     const unknown = { marker: "", floor: 0, votesFromUs: 0 };
@@ -292,7 +292,7 @@ export class RedisNode extends GuardedNode implements LockNode {
   }
 
   /** Reads only time and marker, and INFO if the marker has changed. */
-  look(): void {
+  checkMarker(): void {
     const { status } = this;
     if (status.kind !== "admitted" && status.kind !== "unadmitted") return this.meet();
     // A slot's admission may have failed on a reused INFO.

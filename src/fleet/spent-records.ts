@@ -33,7 +33,7 @@ export class SpentRecords {
   #since: Instant = -Infinity;
   /** Until then the queue may have keys that this client put there. */
   #watchedUntil: Instant = -Infinity;
-  #isTidying = false;
+  #isFlushing = false;
 
   constructor(clock: Clock, terms: SpentTerms) {
     this.#clock = clock;
@@ -45,7 +45,7 @@ export class SpentRecords {
   note({ keys, shared }: ReleaseRequest): void {
     if (shared !== undefined || this.#terms.forgetAfterMs === Infinity) return;
     for (const key of keys) this.#keys.add(key);
-    if (this.#keys.size >= KEYS_MAX) void this.#tidy();
+    if (this.#keys.size >= KEYS_MAX) void this.#flush();
   }
 
   /** Called at each check-up. */
@@ -53,16 +53,16 @@ export class SpentRecords {
     const now = this.#clock.coarseNow();
     if (this.#keys.size > 0) this.#watchedUntil = now + this.#terms.forgetAfterMs + 2 * this.#periodMs;
     // The check-ups of a quiet locker are rare, so the last turn may come after `watchedUntil`.
-    if (now - this.#since >= this.#periodMs && this.#since < this.#watchedUntil) void this.#tidy();
+    if (now - this.#since >= this.#periodMs && this.#since < this.#watchedUntil) void this.#flush();
   }
 
   async close(): Promise<void> {
-    if (this.#keys.size > 0) await within(this.#clock, CLOSE_MS_MAX, this.#tidy());
+    if (this.#keys.size > 0) await within(this.#clock, CLOSE_MS_MAX, this.#flush());
   }
 
-  async #tidy(): Promise<void> {
-    if (this.#isTidying) return;
-    this.#isTidying = true;
+  async #flush(): Promise<void> {
+    if (this.#isFlushing) return;
+    this.#isFlushing = true;
     this.#since = this.#clock.coarseNow();
     const keys = [...this.#keys];
     this.#keys.clear();
@@ -73,6 +73,6 @@ export class SpentRecords {
         await this.#terms.forget({ keys: spent.keys, floor: spent.atUs + this.#periodMs * 1_000 });
       else if (keys.length === 0) break;
     }
-    this.#isTidying = false;
+    this.#isFlushing = false;
   }
 }

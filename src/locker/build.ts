@@ -63,8 +63,8 @@ function createVotingBackend({ name: shardName, nodes }: ShardSettings, context:
   const slower = (ms: number, { isHealthy }: LockNode, index: number) =>
     isHealthy ? Math.max(ms, roundTripMs(index) ?? 0) : Infinity;
   const slowestMs = () => fleet.nodes.reduce(slower, 0);
-  const { countAt, ...limits } = createShares(clock, context.closing, slowestMs);
-  countAt(links);
+  const { attachTo, ...limits } = createShares(clock, context.closing, slowestMs);
+  attachTo(links);
   const protocolOf = (voters: Voters): LockProtocol =>
     new VotingProtocol({ voters, shardName, rules, clock, entropy, nodeTime, proposals, ...limits });
   const [only] = fleet.nodes;

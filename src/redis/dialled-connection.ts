@@ -28,7 +28,7 @@ const LOADING_MS = 100;
 const REDIAL_STEP_MS = 50;
 const REDIAL_MS_MAX = 1_000;
 /** The backoff starts over after 5 s without a failure. Must exceed the longest backoff. */
-const QUIET_MS = 5_000;
+const BACKOFF_RESET_MS = 5_000;
 
 /** How the client libraries say that the other side ended a connection. */
 const HUNG_UP = /^(the connection was closed|Socket closed unexpectedly|(read|write) (ECONNRESET|EPIPE))$/;
@@ -68,7 +68,7 @@ export class DialledConnection {
   #failedAt: Instant = -Infinity;
   #isClosed = false;
   #isFirstRedial = false;
-  #mayNotName = false;
+  #isNamingRefused = false;
 
   constructor(
     dialler: Dialler,
@@ -230,11 +230,12 @@ export class DialledConnection {
   /** Locks need no name, so a user without the right to CLIENT SETNAME tries only once. */
   async #setName({ session }: Dial): Promise<void> {
     const { clientName } = this.#times;
-    if (clientName === undefined || this.#dialler.connectionName !== undefined || this.#mayNotName) return;
+    if (clientName === undefined || this.#dialler.connectionName !== undefined || this.#isNamingRefused)
+      return;
     try {
       await session?.send(["CLIENT", "SETNAME", clientName]);
     } catch (error) {
-      this.#mayNotName = /^(NOPERM|ERR)\b/.test(messageOf(error));
+      this.#isNamingRefused = /^(NOPERM|ERR)\b/.test(messageOf(error));
     }
   }
 
@@ -253,7 +254,7 @@ export class DialledConnection {
   #planDial(failures: number): void {
     if (this.#isClosed || this.#next !== undefined || this.#backoff !== undefined) return;
     const now = this.#clock.coarseNow();
-    this.#failures = now - this.#failedAt > QUIET_MS ? 1 : Math.max(1, failures);
+    this.#failures = now - this.#failedAt > BACKOFF_RESET_MS ? 1 : Math.max(1, failures);
     this.#failedAt = now;
     const longestMs = Math.min(this.#failures * REDIAL_STEP_MS, REDIAL_MS_MAX);
     this.#backoff = this.#clock.at(now + longestMs * (1 - this.#times.chance() / 2), () => this.open());

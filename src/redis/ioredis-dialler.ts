@@ -57,7 +57,7 @@ export class IoredisDialler implements Dialler {
     const input = typeof given === "string" ? optionsIn(given) : given;
     this.#input = input;
     this.#clock = clock;
-    const { options } = real(createClient(input, { ...profile(0), ...RESP_2 }));
+    const { options } = unlessMocked(createClient(input, { ...profile(0), ...RESP_2 }));
     this.#db = options.db;
     this.name = addressOf(options);
     this.keyPrefix = keyPrefixOf(input);
@@ -89,14 +89,14 @@ export class IoredisDialler implements Dialler {
       ...withServerName({ ...given, ...routed }),
     } as OurOptions);
     const login = terms.beginsWithQueries === true ? takeLogin(redis) : {};
-    const over = (): void => cut(redis, signal.reason);
-    signal.addEventListener("abort", over, { once: true });
+    const destroy = (): void => destroySocket(redis, signal.reason);
+    signal.addEventListener("abort", destroy, { once: true });
     const session = new IoredisSession(redis, terms);
     const patience = patiently(this.#clock, connectTimeoutMs, () => terms.ended("connect ETIMEDOUT"));
     // A Connector may deliver its socket after the session was given up.
     redis.on("connect", () => {
       patience.cancel();
-      if (signal.aborted) over();
+      if (signal.aborted) destroy();
     });
     await redis.connect().finally(() => patience.cancel());
     const socket = socketOf(redis);
@@ -114,7 +114,7 @@ export class IoredisDialler implements Dialler {
     if (credentials === undefined) return {};
     const at = this.#clock.coarseNow();
     if (this.#asked === undefined || at - this.#asked.at > CREDENTIALS_MS)
-      this.#asked = { at, answer: given(credentials) };
+      this.#asked = { at, answer: checkedCredentials(credentials) };
     const { answer } = this.#asked;
     try {
       return await answer;
@@ -177,7 +177,7 @@ class IoredisSession implements Session {
     try {
       return await this.#redis.call(command, ...args);
     } catch (error) {
-      throw await this.#meaningOf(error);
+      throw await this.#translatedError(error);
     } finally {
       this.#openCommands--;
       this.#hasHadReply = true;
@@ -185,7 +185,7 @@ class IoredisSession implements Session {
   }
 
   /** Goes by the connection's state, since minifiers rename ioredis's error classes. */
-  async #meaningOf(error: unknown): Promise<unknown> {
+  async #translatedError(error: unknown): Promise<unknown> {
     if (messageOf(error).startsWith("NOAUTH")) {
       // ioredis 5 reports a wrong password only after the next command was refused with NOAUTH.
       await this.#redis.call("PING").catch(() => {});
@@ -222,7 +222,7 @@ function takeLogin({ options }: Redis): Login {
 }
 
 /** Resets a failed socket before `disconnect`: after a plain close, the kernel would deliver unsent requests when a partition heals. */
-function cut(redis: Redis, cause: unknown): void {
+function destroySocket(redis: Redis, cause: unknown): void {
   const stream = socketOf(redis);
   try {
     // Resetting a socket that is shutting down leaks it, and the process never exits.
@@ -244,21 +244,21 @@ type OurOptions = RedisOptions & { replyMapping: "legacy" };
 const RESP_2 = { protocol: 2, replyMapping: "legacy", disableClientInfo: true } as const;
 
 /** Refuses a mocked ioredis, which would exclude no other process. */
-function real(client: Redis): Redis {
+function unlessMocked(client: Redis): Redis {
   const isMock =
     /RedisMock/.test(client.constructor.name) || (client as Partial<Redis>).options === undefined;
-  if (isMock) throw mocked();
+  if (isMock) throw mockError();
   return client;
 }
 
 export function clientClass(): typeof Redis {
   // Before 5.3, the class is only the default export.
   const found = ioredis().Redis ?? ioredis().default;
-  if (typeof found !== "function") throw mocked();
+  if (typeof found !== "function") throw mockError();
   return found;
 }
 
-function mocked(): ConfigError {
+function mockError(): ConfigError {
   return new ConfigError(
     'ioredis is replaced by a mock here, and no server is behind it: for tests there are mode: "memory" and createTestLocker() of holdfast/testing',
   );
@@ -275,7 +275,9 @@ function createClient(input: Exclude<IoredisInput, string>, ours: OurOptions): R
 }
 
 /** Errors never show the values, which are secrets. */
-async function given(credentials: NonNullable<RedisNodeOptions["credentials"]>): Promise<NodeCredentials> {
+async function checkedCredentials(
+  credentials: NonNullable<RedisNodeOptions["credentials"]>,
+): Promise<NodeCredentials> {
   const found: unknown = await credentials();
   if (typeof found !== "object" || found === null)
     throw new TypeError(`credentials must return an object, got ${found === null ? "null" : typeof found}`);
@@ -299,7 +301,8 @@ export function optionsIn(url: string): RedisOptions {
     if ("fault" in parsed) throw new ConfigError(`a Sentinel URL is invalid: ${parsed.fault}`);
     return parsed;
   }
-  return real(Reflect.construct(clientClass(), [{ lazyConnect: true }, escapedUrl(url)]) as Redis).options;
+  return unlessMocked(Reflect.construct(clientClass(), [{ lazyConnect: true }, escapedUrl(url)]) as Redis)
+    .options;
 }
 
 /** The input's options as they are now: users may change them. */

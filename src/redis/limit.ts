@@ -43,8 +43,8 @@ class Window {
     this.clock = clock;
   }
 
-  /** An operation that began before the last narrowing belongs to the burst that caused it. */
-  counts(ageMs: number): boolean {
+  /** Whether an operation of this age began after the last narrowing. An older one belongs to the burst that caused it. */
+  beganSinceNarrowing(ageMs: number): boolean {
     return ageMs < this.clock.coarseNow() - this.narrowedAt;
   }
 
@@ -52,7 +52,7 @@ class Window {
     this.size = this.size < MAX ? this.size + 1 : Infinity;
   }
 
-  /** An admitted share moves to the end of the set, so the loop meets it again. */
+  /** Lets waiting lockers take turns. One with more operations moves to the end of the set, so the loop reaches it again. */
   serve(): void {
     for (const share of this.waiting) {
       if (this.underWay >= this.size) return;
@@ -70,8 +70,8 @@ export function createLimit(clock: Clock): Limit {
 
 /** One locker's part of the limits of its servers. */
 export interface Shares extends Record<`${Kind}Limit`, Share> {
-  /** Names the locker's servers, and follows a link that moves to another. Without any, it counts alone. */
-  readonly countAt: (links: readonly { server: { limit: Limit } | undefined; moved?: () => void }[]) => void;
+  /** Uses the limits of these links' servers, and follows a link that moves to another. Without servers, uses a private limit. */
+  readonly attachTo: (links: readonly { server: { limit: Limit } | undefined; moved?: () => void }[]) => void;
 }
 
 /** `roundTripMs`: of the slowest server. A `closing` locker returns its places, since the timers that end its operations will stop. */
@@ -83,17 +83,17 @@ export function createShares(
   const extensionLimit = new Share("extension", clock, [], () => 0);
   const releaseLimit = new Share("release", clock, [extensionLimit], () => 0);
   const attemptLimit = new Share("attempt", clock, [extensionLimit, releaseLimit], roundTripMs);
-  let recount: () => void; // With the latest links: a former master of a cluster may move too.
-  const countAt: Shares["countAt"] = (links) => {
+  let reattach: () => void; // With the latest links: a former master of a cluster may move too.
+  const attachTo: Shares["attachTo"] = (links) => {
     const limits = closing?.aborted === true ? [] : links.flatMap(({ server }) => server?.limit ?? []);
     if (limits.length === 0) limits.push(createLimit(clock));
     for (const share of [extensionLimit, releaseLimit, attemptLimit]) share.moveTo(limits);
-    recount = () => countAt(links);
-    for (const link of links) link.moved = () => recount();
+    reattach = () => attachTo(links);
+    for (const link of links) link.moved = () => reattach();
   };
-  countAt([]);
-  closing?.addEventListener("abort", () => countAt([]), { once: true });
-  return { extensionLimit, releaseLimit, attemptLimit, countAt };
+  attachTo([]);
+  closing?.addEventListener("abort", () => attachTo([]), { once: true });
+  return { extensionLimit, releaseLimit, attemptLimit, attachTo };
 }
 
 /** One locker's operations of one kind. Each takes a place at all servers of the locker. */
@@ -160,16 +160,17 @@ class Share {
     for (const window of this.#windows) {
       window.underWay--;
       window.ended++;
-      if (window.size < Infinity && window.counts(this.#clock.coarseNow() - began)) window.widen();
+      if (window.size < Infinity && window.beganSinceNarrowing(this.#clock.coarseNow() - began))
+        window.widen();
     }
     for (const window of this.#allWindows) if (window.waiting.size > 0) window.serve();
   }
 
-  /** Spares the servers that answered in time. A lone vote, as in a cluster, stands for all. */
+  /** Narrows the windows of the servers that were `late`. Narrows all unless `late` has one entry per server, as it has not in a cluster. */
   narrow(began: Instant, late: readonly boolean[] = []): void {
     for (const [index, window] of this.#windows.entries()) {
       const isSpared = this.#windows.length === late.length && late[index] === false;
-      if (isSpared || !window.counts(this.#clock.coarseNow() - began)) continue;
+      if (isSpared || !window.beganSinceNarrowing(this.#clock.coarseNow() - began)) continue;
       window.narrowedAt = window.clock.coarseNow();
       window.size = Math.min(window.size, Math.max(KINDS[this.#kind].min, Math.floor(window.underWay / 2)));
     }

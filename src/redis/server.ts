@@ -60,11 +60,11 @@ export class Server {
     const toPrimary = sentinels ? through(sentinels, dialler) : dialler;
     const connect = (events: DialEvents) =>
       new DialledConnection(toPrimary, { ...times, chance }, clock, events);
-    const dials = () => void this.#regroup();
+    const dials = () => void this.#moveChangedUsers();
     this.notices = new Notices((events) => connect({ ...events, dials }), dialler.sharesChannels === true);
     let dialled = "";
     this.connection = connect({
-      dials: () => (dialled = this.#regroup()),
+      dials: () => (dialled = this.#moveChangedUsers()),
       greet: (greeting) => {
         for (const user of this.users) user.greet?.(greeting);
       },
@@ -72,7 +72,7 @@ export class Server {
         this.#readings.clear();
         this.#probing.clear();
         this.leftReleases.send();
-        if (this.#regroup() === dialled) this.#identity = dialled;
+        if (this.#moveChangedUsers() === dialled) this.#identity = dialled;
         for (const user of Array.from(this.users)) user.up(greeting);
       },
       down: (detail) => {
@@ -112,7 +112,7 @@ export class Server {
   }
 
   /** Sends away the users whose options differ from those that a dial reads now, and returns the identity of these. */
-  #regroup(): string {
+  #moveChangedUsers(): string {
     const dialled = this.#dialledIdentity();
     if (dialled !== this.#identity) this.#identity = undefined;
     for (const user of this.users)

@@ -215,6 +215,6 @@ test.each([
   const call = (command: string) => new Promise(() => asked.push(command));
   const node = nodeOver({ call }, 0, undefined, "strict", mode);
   node.become({ kind: "unadmitted", server: {} as ServerInfo, detail: "its id has changed" });
-  node.look();
+  node.checkMarker();
   expect(asked.includes("INFO")).toBe(readsInfo);
 });

@@ -64,7 +64,7 @@ test("another locker's extensions hold attempts back only if the server is overl
   const clock = new VirtualClock();
   const server = { limit: createLimit(clock) };
   const [holder, other] = [createShares(clock), createShares(clock)];
-  for (const each of [holder, other]) each.countAt([{ server }]);
+  for (const each of [holder, other]) each.attachTo([{ server }]);
   while (holder.extensionLimit.hasRoom) holder.extensionLimit.takeSlot();
   void holder.extensionLimit.waitForSlot();
   expect(other.attemptLimit.hasRoom).toBe(true);
@@ -113,7 +113,7 @@ async function crowd(each: number) {
   const server = { limit: createLimit(here) };
   const closing = new AbortController();
   const lockers = [createShares(here, closing.signal), createShares(there)] as const;
-  for (const locker of lockers) locker.countAt([{ server }]);
+  for (const locker of lockers) locker.attachTo([{ server }]);
   const [{ attemptLimit: first }, { attemptLimit: second }] = lockers;
   for (let one = 0; one < each; one++) {
     first.takeSlot();

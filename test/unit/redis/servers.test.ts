@@ -320,8 +320,8 @@ test("a locker whose credentials change takes its places in the limit to its new
   const options = { password: "old" };
   const stays = link({}, madeFrom([{ ...options }], { ...dialler }));
   const moves = link({}, madeFrom([options], { ...dialler }));
-  const { countAt, attemptLimit } = createShares(clock);
-  countAt([moves]);
+  const { attachTo, attemptLimit } = createShares(clock);
+  attachTo([moves]);
   attemptLimit.takeSlot();
   const places = () => [stays, moves].map(({ server }) => server?.limit.attempt.underWay);
   expect(places()).toEqual([1, 1]);
