@@ -153,9 +153,10 @@ export class Acquirer {
     return this.#held.flatMap(({ lease }) => lease ?? []);
   }
 
-  /** Whether a call is in progress or a lease is held. */
+  /** Whether a call is in progress, a lease is held, or a kept lock still needs extensions. */
   get isBusy(): boolean {
-    return this.#parts.open.count > 0 || this.#held.some(({ lease }) => lease?.isHeld() === true);
+    if (this.#parts.open.count > 0 || this.#kept.extending.count > 0) return true;
+    return this.#held.some(({ lease }) => lease?.isHeld() === true);
   }
 
   ownsLease(lease: Lease): boolean {
