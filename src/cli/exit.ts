@@ -16,7 +16,7 @@ export const EXIT = {
   interrupted: 130,
 } as const;
 
-export function exitCodeOf(error: unknown): number {
+export function exitCodeFor(error: unknown): number {
   if (error instanceof UsageError) return EXIT.usage;
   switch ((error as { code?: unknown } | undefined)?.code) {
     case "CONFIG_INVALID":
@@ -37,6 +37,6 @@ export function exitCodeOf(error: unknown): number {
 }
 
 /** Quotes an argument for a message. Hides credentials, since a misplaced URL would leak its password into logs. */
-export function argument(text: string | undefined): string {
+export function quoteArgument(text: string | undefined): string {
   return shown(text?.replace(/^[^/]*:.*@/s, "***@"));
 }

@@ -5,9 +5,9 @@ import { leastFenceTtlMs } from "../options/safety-terms.ts";
 import { resolveOptions } from "../options/settings.ts";
 import { addressesIn } from "../redis/redis-url.ts";
 import { variable, type Variables } from "../variables.ts";
-import { argument, UsageError } from "./exit.ts";
+import { quoteArgument, UsageError } from "./exit.ts";
 
-export { parsedFlags as parsed } from "../lab/usage.ts";
+export { parsedFlags } from "../lab/usage.ts";
 
 export const NODE_FLAGS = {
   nodes: { type: "string" },
@@ -25,7 +25,9 @@ export interface NodeFlags {
 }
 
 /** Splits the arguments at `--` into flags and the user's command. */
-export function atCommand(args: readonly string[]): [flags: readonly string[], command: readonly string[]] {
+export function splitAtCommand(
+  args: readonly string[],
+): [flags: readonly string[], command: readonly string[]] {
   const end = args.indexOf("--");
   return end < 0 ? [args, []] : [args.slice(0, end), args.slice(end + 1)];
 }
@@ -36,20 +38,20 @@ export function isGiven(flag: string, args: readonly string[]): boolean {
 }
 
 /** Throws unless there is a command after `--` and no stray argument before it. */
-export function wholeCommand(
+export function requireCommand(
   positionals: readonly string[],
   [program, ...programArgs]: readonly string[],
 ): readonly [program: string, ...programArgs: string[]] {
-  if (positionals.length > 0) throw new UsageError(`unexpected ${argument(positionals[0])} before --`);
+  if (positionals.length > 0) throw new UsageError(`unexpected ${quoteArgument(positionals[0])} before --`);
   if (program === undefined) throw new UsageError("no command: give it after --");
   if (program === "") throw new UsageError("no command: the word after -- is empty");
   return [program, ...programArgs];
 }
 
-export function oneKey(positionals: readonly string[]): string {
+export function requireOneKey(positionals: readonly string[]): string {
   const [key, ...rest] = positionals;
   if (key === undefined) throw new UsageError("no key: give the lock's key as an argument");
-  if (rest.length > 0) throw new UsageError(`one key at a time; unexpected ${argument(rest[0])}`);
+  if (rest.length > 0) throw new UsageError(`one key at a time; unexpected ${quoteArgument(rest[0])}`);
   return key;
 }
 
@@ -61,15 +63,18 @@ export function lockerOptions({ nodes, mode, ttl, config }: NodeFlags): LockerOp
     env["HOLDFAST_SHARDS"] = "";
   }
   if (mode !== undefined) env["HOLDFAST_MODE"] = mode;
-  const ttlMs = ttl === undefined ? undefined : duration("--ttl", ttl);
-  const sources = { file: config, env: completed(env, nodes !== undefined, config !== undefined) };
-  const options = ttlMs === undefined ? loadConfig(sources) : loadedWithTtl(sources, ttlMs);
+  const ttlMs = ttl === undefined ? undefined : parseDuration("--ttl", ttl);
+  const sources = { file: config, env: withInferredMode(env, nodes !== undefined, config !== undefined) };
+  const options = ttlMs === undefined ? loadConfig(sources) : loadConfigWithTtl(sources, ttlMs);
   // An application's `unref` would let the command exit before its work is done.
   return options.unref === true ? { ...options, unref: false } : options;
 }
 
 /** --ttl may ask for more than the configured limits allow, and raises them for this process. */
-function loadedWithTtl(sources: { file: string | undefined; env: Variables }, ttlMs: number): LockerOptions {
+function loadConfigWithTtl(
+  sources: { file: string | undefined; env: Variables },
+  ttlMs: number,
+): LockerOptions {
   let configured: LockerOptions;
   try {
     configured = loadConfig(sources);
@@ -77,24 +82,24 @@ function loadedWithTtl(sources: { file: string | undefined; env: Variables }, tt
     // The other options may be valid only with this ttl.
     return loadConfig({ ...sources, env: { ...sources.env, HOLDFAST_TTL_MS: String(ttlMs) } });
   }
-  const least = { maxTtlMs: ttlMs, quarantineTtlMs: ttlMs, fenceTtlMs: leastFenceTtlMs(ttlMs) };
+  const minimums = { maxTtlMs: ttlMs, quarantineTtlMs: ttlMs, fenceTtlMs: leastFenceTtlMs(ttlMs) };
   const given: Partial<Record<string, unknown>> = { ...configured };
-  const raised = Object.entries(least).filter(([name, ms]) => Number(given[name]) < ms);
+  const raised = Object.entries(minimums).filter(([name, ms]) => Number(given[name]) < ms);
   const options = { ...configured, ...Object.fromEntries(raised), ttlMs };
   resolveOptions(options);
   return options;
 }
 
 /** Infers the mode from the number of nodes if none is given. */
-function completed(env: Variables, hasNodes: boolean, hasFlag: boolean): Variables {
-  const hasFile = hasFlag || variable("HOLDFAST_CONFIG", env) !== undefined;
-  const known = variable("HOLDFAST_NODES", env);
-  if (known === undefined && variable("HOLDFAST_SHARDS", env) === undefined && !hasFile)
+function withInferredMode(env: Variables, hasNodesFlag: boolean, hasConfigFlag: boolean): Variables {
+  const hasFile = hasConfigFlag || variable("HOLDFAST_CONFIG", env) !== undefined;
+  const nodeList = variable("HOLDFAST_NODES", env);
+  if (nodeList === undefined && variable("HOLDFAST_SHARDS", env) === undefined && !hasFile)
     throw new UsageError("no nodes: give --nodes redis://host:6379,..., HOLDFAST_NODES or a --config file");
   // The mode in a config file does not apply to the nodes of --nodes.
-  const mayGuess = variable("HOLDFAST_MODE", env) === undefined && (hasNodes || !hasFile);
-  if (known === undefined || !mayGuess) return env;
-  return { ...env, HOLDFAST_MODE: addressesIn(known).length > 1 ? "quorum" : "single" };
+  const mayGuess = variable("HOLDFAST_MODE", env) === undefined && (hasNodesFlag || !hasFile);
+  if (nodeList === undefined || !mayGuess) return env;
+  return { ...env, HOLDFAST_MODE: addressesIn(nodeList).length > 1 ? "quorum" : "single" };
 }
 
 export async function withLocker<T>(
@@ -107,17 +112,17 @@ export async function withLocker<T>(
   return await work(locker, options);
 }
 
-/** Parses `500ms`, `30s`, `5m`, `1.5h`, `0` and the output of `span` into ms. A bare number is ambiguous, and rejected. */
-export function duration(flag: string, text: string): number {
+/** Parses `500ms`, `30s`, `5m`, `1.5h`, `0` and the output of `formatDuration` into ms. A bare number is ambiguous, and rejected. */
+export function parseDuration(flag: string, text: string): number {
   const [, number, unit] = /^(\d+(?:\.\d+)?) ?(ms|s|m|min|h)$/.exec(text) ?? [];
   if (text === "0") return 0;
   if (number === undefined || unit === undefined)
-    throw new UsageError(`${flag} must be a duration such as 500ms, 30s or 5m, got ${argument(text)}`);
+    throw new UsageError(`${flag} must be a duration such as 500ms, 30s or 5m, got ${quoteArgument(text)}`);
   return Number(number) * (UNITS[unit] ?? 1);
 }
 
 /** Formats a duration: 2.7 s rather than 2707 ms. */
-export function span(ms: number): string {
+export function formatDuration(ms: number): string {
   if (ms === Infinity) return "ever";
   if (ms < 1_000) return `${Math.round(ms)} ms`;
   if (ms < 60_000) return `${(ms / 1_000).toFixed(1)} s`;

@@ -2,7 +2,7 @@
 import { handleBrokenPipes } from "./output/broken-pipe.ts";
 import type { Command } from "./command.ts";
 import { messageOf, printable } from "../text.ts";
-import { argument, EXIT, exitCodeOf, UsageError } from "./exit.ts";
+import { quoteArgument, EXIT, exitCodeFor, UsageError } from "./exit.ts";
 import { terminal } from "./output/terminal.ts";
 
 /** Commands load on demand to keep startup fast. */
@@ -100,7 +100,7 @@ export async function holdfast([name, ...args]: readonly string[], { version }: 
   handleBrokenPipes();
   const out = terminal();
   if (name === undefined || ["help", "--help", "-h"].includes(name)) {
-    out.line(await helpOn(args[0], version));
+    out.line(await helpText(args[0], version));
     return name === undefined ? EXIT.usage : EXIT.ok;
   }
   if (name === "--version" || name === "-v") {
@@ -109,7 +109,7 @@ export async function holdfast([name, ...args]: readonly string[], { version }: 
   }
   const entry = COMMANDS.find((each) => each.name === name);
   if (entry === undefined) {
-    out.error(`holdfast: unknown command ${argument(name)}\nTry holdfast --help.`);
+    out.error(`holdfast: unknown command ${quoteArgument(name)}\nTry holdfast --help.`);
     return EXIT.usage;
   }
   const command = await entry.load();
@@ -125,16 +125,16 @@ export async function holdfast([name, ...args]: readonly string[], { version }: 
     // Keep the line breaks, but escape control characters: other libraries' errors may contain any.
     const lines = messageOf(error).split("\n").map(printable);
     out.error(`holdfast ${name}: ${lines.join("\n")}${hint}`);
-    return exitCodeOf(error);
+    return exitCodeFor(error);
   }
 }
 
-async function helpOn(about: string | undefined, version: string): Promise<string> {
-  const entry = COMMANDS.find(({ name }) => name === about);
-  return entry === undefined ? manual(version) : (await entry.load()).help;
+async function helpText(commandName: string | undefined, version: string): Promise<string> {
+  const entry = COMMANDS.find(({ name }) => name === commandName);
+  return entry === undefined ? mainHelp(version) : (await entry.load()).help;
 }
 
-function manual(version: string): string {
+function mainHelp(version: string): string {
   const width = Math.max(...COMMANDS.map(({ name }) => name.length));
   return `holdfast ${version}: distributed locks on Redis and Valkey
 

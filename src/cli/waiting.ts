@@ -1,7 +1,7 @@
 /** Reports what a command is waiting for, so that it does not seem to hang. */
 import type { FleetNodeState, Inspection, Locker } from "../index.ts";
-import { span } from "./flags.ts";
-import { lifetime } from "./commands/inspect/inspect.ts";
+import { formatDuration } from "./flags.ts";
+import { formatRemaining } from "./commands/inspect/inspect.ts";
 import { printable } from "./output/layout.ts";
 import type { Terminal } from "./output/terminal.ts";
 
@@ -25,18 +25,18 @@ export async function reportingWait<T>(work: Promise<T>, wait: Wait): Promise<T>
   const progress = wait.out.progress();
   let timer: NodeJS.Timeout | undefined;
   let isDone = false;
-  const look = async (): Promise<void> => {
-    const seen = await within(
+  const report = async (): Promise<void> => {
+    const inspections = await resolvedWithin(
       INSPECT_TIMEOUT_MS,
       wait.keys.map((key) => wait.locker.inspect(key)),
     );
     // The inspection may show our own new lock: let `work` settle first.
     await new Promise(setImmediate);
     if (isDone) return;
-    progress.update(`holdfast: ${textOf(wait, seen, performance.now() - began)}`);
-    timer = setTimeout(() => void look(), REPORT_EVERY_MS);
+    progress.update(`holdfast: ${describeWait(wait, inspections, performance.now() - began)}`);
+    timer = setTimeout(() => void report(), REPORT_EVERY_MS);
   };
-  timer = setTimeout(() => void look(), QUIET_MS);
+  timer = setTimeout(() => void report(), QUIET_MS);
   try {
     return await work;
   } finally {
@@ -47,38 +47,45 @@ export async function reportingWait<T>(work: Promise<T>, wait: Wait): Promise<T>
 }
 
 /** The values of the promises that resolve within `ms`. */
-async function within<T>(ms: number, asked: readonly Promise<T>[]): Promise<readonly T[]> {
+async function resolvedWithin<T>(ms: number, promises: readonly Promise<T>[]): Promise<readonly T[]> {
   const answers: T[] = [];
-  const all = asked.map((each) => each.then((answer) => void answers.push(answer)).catch(() => {}));
+  const all = promises.map((each) => each.then((answer) => void answers.push(answer)).catch(() => {}));
   let timer: NodeJS.Timeout | undefined;
   await Promise.race([Promise.all(all), new Promise((resolve) => (timer = setTimeout(resolve, ms)))]);
   clearTimeout(timer);
   return answers;
 }
 
-function textOf({ locker, keys, waitMs }: Wait, seen: readonly Inspection[], waitedMs: number): string {
-  const time = waitMs === undefined ? span(waitedMs) : `${span(waitedMs)} of ${span(waitMs)}`;
-  return `waits for ${keys.map(printable).join(", ")} (${time}): ${reasonOf(seen, locker.nodes())}`;
+function describeWait(
+  { locker, keys, waitMs }: Wait,
+  inspections: readonly Inspection[],
+  waitedMs: number,
+): string {
+  const time =
+    waitMs === undefined
+      ? formatDuration(waitedMs)
+      : `${formatDuration(waitedMs)} of ${formatDuration(waitMs)}`;
+  return `waits for ${keys.map(printable).join(", ")} (${time}): ${waitReason(inspections, locker.nodes())}`;
 }
 
-function reasonOf(seen: readonly Inspection[], states: readonly FleetNodeState[]): string {
-  const held = seen.find(({ state }) => state === "held");
+function waitReason(inspections: readonly Inspection[], states: readonly FleetNodeState[]): string {
+  const held = inspections.find(({ state }) => state === "held");
   if (held !== undefined) {
     const { key, holder = "", remainingMs } = held;
-    const which = seen.length > 1 ? `${printable(key)} is ` : "";
-    return `${which}held by ${printable(holder)} for ${lifetime(remainingMs)}`;
+    const which = inspections.length > 1 ? `${printable(key)} is ` : "";
+    return `${which}held by ${printable(holder)} for ${formatRemaining(remainingMs)}`;
   }
-  return votersOf(states) ?? "contended";
+  return describeNonVoters(states) ?? "contended";
 }
 
 /** Names the nodes that cannot vote, with reasons; undefined if all can. */
-export function votersOf(states: readonly FleetNodeState[]): string | undefined {
-  const silent = states.filter(({ state }) => state !== "admitted");
-  if (silent.length === 0) return undefined;
-  const able = states.length - silent.length;
-  const why = silent.map(({ node, state, detail }) => {
+export function describeNonVoters(states: readonly FleetNodeState[]): string | undefined {
+  const nonVoters = states.filter(({ state }) => state !== "admitted");
+  if (nonVoters.length === 0) return undefined;
+  const voters = states.length - nonVoters.length;
+  const why = nonVoters.map(({ node, state, detail }) => {
     const reason = state === "quarantined" ? `in quarantine, ${detail}` : detail;
     return printable(`${node} ${reason}`);
   });
-  return `${able} of ${states.length} nodes may vote; ${why.join("; ")}`;
+  return `${voters} of ${states.length} nodes may vote; ${why.join("; ")}`;
 }

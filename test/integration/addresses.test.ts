@@ -10,7 +10,7 @@ import { createClient } from "redis";
 import { createClient as createClient6 } from "redis6";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { clientOf } from "../../src/cli/fleet/node-client.ts";
+import { createDirectClient } from "../../src/cli/fleet/node-client.ts";
 import { iovalkey } from "../../src/clients/iovalkey.ts";
 import { nodeRedis, type NodeRedisClient, nodeRedisSentinel } from "../../src/clients/node-redis.ts";
 import { remedyFor } from "../../src/fleet/remedies.ts";
@@ -161,7 +161,7 @@ describe("TLS behind a Sentinel that announces an address", () => {
   test("a reader of the command line retries until a Sentinel replies", async () => {
     const [first, second] = [await tlsProxy(sentinel.port), await tlsProxy(server.port)];
     const given = options(1, { [`127.0.0.1:${server.port}`]: { host: "127.0.0.1", port: second.port } });
-    const client = clientOf(given, { sentinelRetryStrategy: () => 10, commandTimeout: 60_000 });
+    const client = createDirectClient(given, { sentinelRetryStrategy: () => 10, commandTimeout: 60_000 });
     cleanUp(() => client.disconnect());
     const reply = client.ping();
     expect(String(await once(client, "error"))).toContain("All sentinels are unreachable");
@@ -173,7 +173,10 @@ describe("TLS behind a Sentinel that announces an address", () => {
     const host = "127.0.0.2";
     const [first, second] = [await tlsProxy(sentinel.port), await tlsProxy(server.port, host)];
     const given = options(first.port, { [`127.0.0.1:${server.port}`]: { host, port: second.port } });
-    const client = clientOf({ ...given, sentinels: [{ host: "127.0.0.1", port: 1 }, ...given.sentinels] });
+    const client = createDirectClient({
+      ...given,
+      sentinels: [{ host: "127.0.0.1", port: 1 }, ...given.sentinels],
+    });
     cleanUp(() => client.disconnect());
     expect(await client.info("server")).toContain(`tcp_port:${server.port}`);
     expect([...first.names, ...second.names]).toEqual(["localhost", "localhost"]);
@@ -182,7 +185,7 @@ describe("TLS behind a Sentinel that announces an address", () => {
 
 test("the command line sends the host name", async () => {
   const { port, names } = await tlsProxy(server.port);
-  const client = clientOf({ host: "localhost", port, tls });
+  const client = createDirectClient({ host: "localhost", port, tls });
   cleanUp(() => client.disconnect());
   await client.ping();
   expect([...names]).toEqual(["localhost"]);
@@ -194,9 +197,9 @@ test.each(["rediss", "valkeys"])(
     const url = `${scheme}://user:p#w@locks.invalid:7000/2`;
     const expected = { username: "user", password: "p#w", db: 2, tls: { servername: "locks.invalid" } };
     expect(optionsIn(url).tls).toBeTruthy();
-    expect(clientOf(url).options).toMatchObject({ ...expected, host: "locks.invalid", port: 7000 });
+    expect(createDirectClient(url).options).toMatchObject({ ...expected, host: "locks.invalid", port: 7000 });
     const other = atAddress(url, { host: "127.0.0.2", port: 7001 });
-    expect(clientOf(other).options).toMatchObject({ ...expected, host: "127.0.0.2", port: 7001 });
+    expect(createDirectClient(other).options).toMatchObject({ ...expected, host: "127.0.0.2", port: 7001 });
   },
 );
 

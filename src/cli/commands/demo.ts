@@ -3,8 +3,8 @@ import { findRedisServer } from "../../lab/chaos/servers/redis-binary.ts";
 import { demo } from "../../lab/demo/demo.ts";
 import { messageOf } from "../../text.ts";
 import type { Command } from "../command.ts";
-import { argument, EXIT, UsageError } from "../exit.ts";
-import { parsed } from "../flags.ts";
+import { quoteArgument, EXIT, UsageError } from "../exit.ts";
+import { parsedFlags } from "../flags.ts";
 
 const HELP = `usage: holdfast demo
 
@@ -20,8 +20,8 @@ exit codes: 0 every promise held; ${EXIT.failed} one was broken; ${EXIT.unreacha
 export const demoCommand: Command = {
   help: HELP,
   run: async (args, out) => {
-    const { positionals } = parsed(args, {});
-    if (positionals.length > 0) throw new UsageError(`unexpected ${argument(positionals[0])}`);
+    const { positionals } = parsedFlags(args, {});
+    if (positionals.length > 0) throw new UsageError(`unexpected ${quoteArgument(positionals[0])}`);
     try {
       findRedisServer();
     } catch (error) {

@@ -5,8 +5,8 @@ import type { Lease } from "../../index.ts";
 import { whenStopped } from "../../lab/usage.ts";
 import type { Command } from "../command.ts";
 import { messageOf, printableJson } from "../../text.ts";
-import { argument, EXIT, UsageError } from "../exit.ts";
-import { duration, NODE_FLAGS, parsed, withLocker } from "../flags.ts";
+import { quoteArgument, EXIT, UsageError } from "../exit.ts";
+import { parseDuration, NODE_FLAGS, parsedFlags, withLocker } from "../flags.ts";
 import { printable } from "../output/layout.ts";
 import type { Terminal } from "../output/terminal.ts";
 import { reportingWait } from "../waiting.ts";
@@ -44,7 +44,7 @@ export const holdCommand: Command = {
 };
 
 async function run(args: readonly string[], out: Terminal): Promise<number> {
-  const { values, positionals: keys } = parsed(args, {
+  const { values, positionals: keys } = parsedFlags(args, {
     ...NODE_FLAGS,
     shared: { type: "boolean", default: false },
     wait: { type: "string", default: "0" },
@@ -53,9 +53,9 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     quiet: { type: "boolean", default: false },
   });
   if (keys.length === 0) throw new UsageError("no key: give the lock's key as an argument");
-  const waitMs = duration("--wait", values.wait);
-  const maxMs = values.max === undefined ? undefined : duration("--max", values.max);
-  if (maxMs === 0) throw new UsageError(`--max must be above 0, got ${argument(values.max)}`);
+  const waitMs = parseDuration("--wait", values.wait);
+  const maxMs = values.max === undefined ? undefined : parseDuration("--max", values.max);
+  if (maxMs === 0) throw new UsageError(`--max must be above 0, got ${quoteArgument(values.max)}`);
   const remark = (text: string) => (values.quiet ? undefined : out.error(`holdfast: ${text}`));
   const stop = new StopRequest();
   try {
@@ -68,7 +68,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       const { key, fence, holder } = lease;
       out.line(values.json ? printableJson({ key, keys, fence, holder }) : String(fence));
       remark(`holds ${keys.map(printable).join(", ")} with fence ${fence}`);
-      await endOf(lease, stop.signal, maxMs);
+      await waitForEnd(lease, stop.signal, maxMs);
       return release(lease, values.json ? (text) => out.line(text) : undefined, remark);
     });
   } catch (error) {
@@ -81,7 +81,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
 }
 
 /** Resolves when the lock is lost, a stop is requested, or `maxMs` has passed. */
-function endOf(lease: Lease, stop: AbortSignal, maxMs: number | undefined): Promise<void> {
+function waitForEnd(lease: Lease, stop: AbortSignal, maxMs: number | undefined): Promise<void> {
   return new Promise((resolve) => {
     let timer: NodeJS.Timeout | undefined;
     const end = (): void => {

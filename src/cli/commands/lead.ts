@@ -6,16 +6,16 @@ import { codeOfSignal } from "../../lab/usage.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";
 import {
-  atCommand,
-  duration,
+  splitAtCommand,
+  parseDuration,
   isGiven,
   lockerOptions,
   NODE_FLAGS,
-  parsed,
-  wholeCommand,
+  parsedFlags,
+  requireCommand,
   withLocker,
 } from "../flags.ts";
-import { graceTerms } from "../job/grace.ts";
+import { planGrace } from "../job/grace.ts";
 import { Job, type JobEnd } from "../job/job.ts";
 import { printable } from "../output/layout.ts";
 import { isQuit, Signals } from "../job/signals.ts";
@@ -58,8 +58,8 @@ export const leadCommand: Command = {
 };
 
 async function run(args: readonly string[], out: Terminal): Promise<number> {
-  const [flags, command] = atCommand(args);
-  const { values, positionals } = parsed(flags, {
+  const [flags, command] = splitAtCommand(args);
+  const { values, positionals } = parsedFlags(flags, {
     ...NODE_FLAGS,
     key: { type: "string", multiple: true },
     value: { type: "string" },
@@ -70,9 +70,9 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const [key, ...others] = values.key ?? [];
   if (key === undefined) throw new UsageError("no key: give --key KEY");
   if (others.length > 0) throw new UsageError("an election has one key: give --key once");
-  const [program, ...programArgs] = wholeCommand(positionals, command);
-  const grace = { graceMs: duration("--grace", values.grace), isAsked: isGiven("--grace", flags) };
-  const { graceMs, ttlMs, notice } = graceTerms(lockerOptions(values), grace);
+  const [program, ...programArgs] = requireCommand(positionals, command);
+  const grace = { graceMs: parseDuration("--grace", values.grace), isExplicit: isGiven("--grace", flags) };
+  const { graceMs, ttlMs, notice } = planGrace(lockerOptions(values), grace);
   const remark = (text: string) => (values.quiet ? undefined : out.error(`holdfast: ${text}`));
   if (notice !== undefined) remark(notice);
 
@@ -85,7 +85,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     const signals = new Signals(interrupt);
     const { signal } = interrupted;
     const terms = { ttlMs, graceMs, remark, signals, onSignal, interrupted: signal };
-    const serve = async ({ lease, term }: Term): Promise<JobEnd> => {
+    const runAsLeader = async ({ lease, term }: Term): Promise<JobEnd> => {
       const end = await new Job(lease, terms).run(program, programArgs, { HOLDFAST_TERM: String(term) });
       signals.handler = interrupt;
       return end;
@@ -93,7 +93,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     try {
       remark(`is a candidate for ${printable(key)}`);
       for (;;) {
-        const end = await locker.lead(key, serve, { value, ttlMs, signal });
+        const end = await locker.lead(key, runAsLeader, { value, ttlMs, signal });
         if (end?.isLost === false) return end.code;
         if (signal.aborted) return codeOfSignal(signal.reason as NodeJS.Signals);
         // This leader could not extend its lock. Give a candidate with a better connection a head start.

@@ -2,22 +2,22 @@
 import { slotIn } from "../../node/slot-names.ts";
 import { counted, printableJson } from "../../text.ts";
 import type { Command } from "../command.ts";
-import { argument, EXIT, UsageError } from "../exit.ts";
-import { NODE_FLAGS, parsed, withLocker } from "../flags.ts";
+import { quoteArgument, EXIT, UsageError } from "../exit.ts";
+import { NODE_FLAGS, parsedFlags, withLocker } from "../flags.ts";
 import { FleetReader } from "../fleet/fleet-reader.ts";
 import {
   type FleetView,
-  isWanted,
+  matchesFilter,
   type LockFilter,
   type Order,
   ORDERS,
-  plainFleet,
-  sorted,
+  fleetToJson,
+  sortLocks,
 } from "../fleet/fleet-view.ts";
-import { shortened, tableLines } from "../output/layout.ts";
+import { truncate, tableLines } from "../output/layout.ts";
 import {
   scanWarnings,
-  bySemaphore,
+  groupBySemaphore,
   lockCells,
   lockColumns,
   lockRemarks,
@@ -51,20 +51,21 @@ export const FILTER_FLAGS = { prefix: { type: "string" }, owner: { type: "string
 export const listCommand: Command = {
   help: HELP,
   run: async (args, out) => {
-    const { values, positionals } = parsed(args, {
+    const { values, positionals } = parsedFlags(args, {
       ...NODE_FLAGS,
       ...FILTER_FLAGS,
       sort: { type: "string", default: "age" },
     });
     if (positionals.length > 0)
-      throw new UsageError(`unexpected ${argument(positionals[0])}; one key is for inspect`);
-    const order = orderOf(values.sort);
+      throw new UsageError(`unexpected ${quoteArgument(positionals[0])}; one key is for inspect`);
+    const order = parseOrder(values.sort);
     return withLocker(
       values,
       async (locker, options) => {
-        await using reader = await FleetReader.of(locker, options);
-        const view = wanted(await seen(reader, out), values);
-        if (values.json) out.line(printableJson(plainFleet({ ...view, locks: sorted(view.locks, order) })));
+        await using reader = await FleetReader.create(locker, options);
+        const view = filterLocks(await scanFleet(reader, out), values);
+        if (values.json)
+          out.line(printableJson(fleetToJson({ ...view, locks: sortLocks(view.locks, order) })));
         else print(view, order, out);
         return view.isComplete ? EXIT.ok : EXIT.unreachable;
       },
@@ -74,8 +75,8 @@ export const listCommand: Command = {
 };
 
 /** Scans the fleet once, with progress on stderr if that is a terminal. */
-export async function seen(reader: FleetReader, out: Terminal): Promise<FleetView> {
-  const meter = new Meter(out);
+export async function scanFleet(reader: FleetReader, out: Terminal): Promise<FleetView> {
+  const meter = new ScanMeter(out);
   try {
     await reader.opened();
     return await reader.view({ progress: (progress) => meter.show(progress) });
@@ -84,14 +85,14 @@ export async function seen(reader: FleetReader, out: Terminal): Promise<FleetVie
   }
 }
 
-export function wanted(view: FleetView, filter: LockFilter): FleetView {
-  return { ...view, locks: view.locks.filter((lock) => isWanted(lock, filter)) };
+export function filterLocks(view: FleetView, filter: LockFilter): FleetView {
+  return { ...view, locks: view.locks.filter((lock) => matchesFilter(lock, filter)) };
 }
 
-function orderOf(text: string): Order {
+function parseOrder(text: string): Order {
   const order = ORDERS.find((each) => each === text);
   if (order === undefined)
-    throw new UsageError(`--sort must be one of ${ORDERS.join(", ")}, got ${argument(text)}`);
+    throw new UsageError(`--sort must be one of ${ORDERS.join(", ")}, got ${quoteArgument(text)}`);
   return order;
 }
 
@@ -107,15 +108,15 @@ function print(view: FleetView, order: Order, out: Terminal): void {
   out.line(
     paint.dim(`${length === 0 ? "no locks" : length === 1 ? "1 lock" : `${length} locks`} on ${where}`),
   );
-  const unseen = scanWarnings(view);
-  for (const line of unseen) out.error(view.isComplete ? line : paint.bad(line));
+  const warnings = scanWarnings(view);
+  for (const line of warnings) out.error(view.isComplete ? line : paint.bad(line));
 }
 
 /** Truncates to the width of the terminal, if there is one. */
 export function lockTable({ locks }: Pick<FleetView, "locks">, order: Order, out: Terminal): string[] {
   if (locks.length === 0) return [];
   const { paint, columns: width } = out;
-  const shown = bySemaphore(sorted(locks, order)).map((group) => {
+  const shown = groupBySemaphore(sortLocks(locks, order)).map((group) => {
     const [lock] = group;
     const isLock = lock !== undefined && slotIn(lock.key) === undefined;
     return isLock
@@ -129,7 +130,7 @@ export function lockTable({ locks }: Pick<FleetView, "locks">, order: Order, out
     ...shown.flatMap(({ remarks }, index) => [
       rows[index] ?? "",
       ...remarks.map(({ text, isBad }) => {
-        const line = shortened(`  ${text}`, width);
+        const line = truncate(`  ${text}`, width);
         return isBad ? paint.bad(line) : paint.dim(line);
       }),
     ]),
@@ -137,10 +138,10 @@ export function lockTable({ locks }: Pick<FleetView, "locks">, order: Order, out
 }
 
 /** A faster scan shows no progress. */
-const QUICK_MS = 300;
+const PROGRESS_DELAY_MS = 300;
 const REDRAW_MS = 100;
 
-class Meter {
+class ScanMeter {
   readonly #line: ReturnType<Terminal["progress"]>;
   readonly #began = performance.now();
   readonly #nodes = new Map<string, Progress>();
@@ -153,14 +154,14 @@ class Meter {
   show(progress: Progress): void {
     this.#nodes.set(progress.node, progress);
     const now = performance.now();
-    if (process.stderr.isTTY !== true || now - this.#began < QUICK_MS) return;
+    if (process.stderr.isTTY !== true || now - this.#began < PROGRESS_DELAY_MS) return;
     if (now - this.#drawnAt < REDRAW_MS) return;
     this.#drawnAt = now;
     const all = [...this.#nodes.values()];
     const scanned = all.reduce((sum, each) => sum + each.scanned, 0);
-    const of = all.reduce((sum, each) => sum + (each.of ?? each.scanned), 0);
-    const share = of === 0 ? 100 : Math.floor((100 * scanned) / of);
-    this.#line.update(`scanning ${of} keys on ${all.length} nodes: ${share} %, ${progress.found} locks`);
+    const total = all.reduce((sum, each) => sum + (each.total ?? each.scanned), 0);
+    const share = total === 0 ? 100 : Math.floor((100 * scanned) / total);
+    this.#line.update(`scanning ${total} keys on ${all.length} nodes: ${share} %, ${progress.found} locks`);
   }
 
   close(): void {

@@ -3,14 +3,14 @@ import type { Locker } from "../../index.ts";
 import { printableJson } from "../../text.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";
-import { NODE_FLAGS, oneKey, parsed, withLocker } from "../flags.ts";
+import { NODE_FLAGS, requireOneKey, parsedFlags, withLocker } from "../flags.ts";
 import { FleetReader } from "../fleet/fleet-reader.ts";
-import { type FleetView, type LockView, plainLock, readersOf, sorted } from "../fleet/fleet-view.ts";
-import { lifetime, whyUnknown } from "./inspect/inspect.ts";
+import { type FleetView, type LockView, lockToJson, readersOwnedBy, sortLocks } from "../fleet/fleet-view.ts";
+import { formatRemaining, whyUnknown } from "./inspect/inspect.ts";
 import { printable } from "../output/layout.ts";
-import { FILTER_FLAGS, lockTable, seen, wanted } from "./list.ts";
-import { scanWarnings, ownerOf } from "../output/lock-rows.ts";
-import { holdersOf, forceRelease, type ShownLock } from "../fleet/force-release.ts";
+import { FILTER_FLAGS, lockTable, scanFleet, filterLocks } from "./list.ts";
+import { scanWarnings, describeOwner } from "../output/lock-rows.ts";
+import { describeHolders, forceRelease, type ShownLock } from "../fleet/force-release.ts";
 import type { Terminal } from "../output/terminal.ts";
 
 const HELP = `usage: holdfast release KEY --force [--yes] [--dry-run] [--json] [--nodes ...]
@@ -38,7 +38,7 @@ ${EXIT.unreachable} too few nodes answered, and nothing was released`;
 export const releaseCommand: Command = {
   help: HELP,
   run: async (args, out) => {
-    const { values, positionals } = parsed(args, {
+    const { values, positionals } = parsedFlags(args, {
       ...NODE_FLAGS,
       ...FILTER_FLAGS,
       force: { type: "boolean", default: false },
@@ -47,29 +47,34 @@ export const releaseCommand: Command = {
     });
     const { prefix, owner } = values;
     if (prefix === "" || owner === "") throw new UsageError("--prefix and --owner must not be empty");
-    const isOne = prefix === undefined && owner === undefined;
-    const key = isOne ? oneKey(positionals) : undefined;
-    if (!isOne && positionals.length > 0)
+    const isSingleKey = prefix === undefined && owner === undefined;
+    const key = isSingleKey ? requireOneKey(positionals) : undefined;
+    if (!isSingleKey && positionals.length > 0)
       throw new UsageError("give a KEY, or --prefix and --owner, but not both");
-    const isDry = values["dry-run"];
-    if (!values.force && !isDry)
+    const isDryRun = values["dry-run"];
+    if (!values.force && !isDryRun)
       throw new UsageError("release takes locks from their holders: give --force to confirm, or --dry-run");
-    const terms: Terms = { ...values, prefix, owner, isDry, out };
+    const releaseOptions: ReleaseOptions = { ...values, prefix, owner, isDryRun, out };
     const work = async (locker: Locker, { ttlMs = 10_000, ...options }: Parameters<Work>[1]) => {
-      if (key !== undefined) return releaseOne(key, locker, ttlMs, terms);
-      await using reader = await FleetReader.of(locker, options);
-      return await releaseMany(wanted(await seen(reader, out), { prefix, owner }), locker, ttlMs, terms);
+      if (key !== undefined) return releaseOne(key, locker, ttlMs, releaseOptions);
+      await using reader = await FleetReader.create(locker, options);
+      return await releaseMany(
+        filterLocks(await scanFleet(reader, out), { prefix, owner }),
+        locker,
+        ttlMs,
+        releaseOptions,
+      );
     };
-    return withLocker(values, work, isDry ? { readOnly: true } : {});
+    return withLocker(values, work, isDryRun ? { readOnly: true } : {});
   },
 };
 
 type Work = Parameters<typeof withLocker>[1];
 
-interface Terms {
+interface ReleaseOptions {
   readonly prefix: string | undefined;
   readonly owner: string | undefined;
-  readonly isDry: boolean;
+  readonly isDryRun: boolean;
   readonly yes: boolean;
   readonly json: boolean;
   readonly out: Terminal;
@@ -79,7 +84,7 @@ async function releaseOne(
   key: string,
   locker: Locker,
   ttlMs: number,
-  { isDry, yes, json, out }: Terms,
+  { isDryRun, yes, json, out }: ReleaseOptions,
 ): Promise<number> {
   const inspection = await locker.inspect(key);
   const { state, holder, remainingMs, largestFence } = inspection;
@@ -87,7 +92,7 @@ async function releaseOne(
   const print = (outcome: string, by: string | undefined) =>
     out.line(
       json
-        ? printableJson({ key, outcome, holder: by ?? null, ...(isDry ? { dryRun: true } : {}) })
+        ? printableJson({ key, outcome, holder: by ?? null, ...(isDryRun ? { dryRun: true } : {}) })
         : `${printable(key)}: ${outcome}`,
     );
   if (state === "unknown") {
@@ -99,8 +104,8 @@ async function releaseOne(
     return EXIT.ok;
   }
   const endsAtMs = performance.now() + remainingMs;
-  const what = `held by ${holdersOf(holder, readers)} for ${lifetime(remainingMs)}`;
-  if (isDry) {
+  const what = `held by ${describeHolders(holder, readers)} for ${formatRemaining(remainingMs)}`;
+  if (isDryRun) {
     print(json ? "would be released" : `would be released, ${what}`, holder);
     return EXIT.ok;
   }
@@ -118,20 +123,20 @@ async function releaseMany(
   view: FleetView,
   locker: Locker,
   ttlMs: number,
-  { owner, isDry, yes, json, out }: Terms,
+  { owner, isDryRun, yes, json, out }: ReleaseOptions,
 ): Promise<number> {
   if (!view.isComplete) {
     for (const line of scanWarnings(view)) out.error(line);
     out.error("Nothing was released. Try again when a majority of the nodes answers.");
     return EXIT.unreachable;
   }
-  const locks = sorted(view.locks, "key");
+  const locks = sortLocks(view.locks, "key");
   const shownAtMs = performance.now();
   if (!json) for (const line of lockTable(view, "key", out)) out.line(line);
   const count = `${locks.length} ${locks.length === 1 ? "lock" : "locks"}`;
-  if (isDry || locks.length === 0) {
-    const words = locks.length === 0 ? "no such lock: nothing to release" : `${count} would be released`;
-    out.line(json ? printableJson({ dryRun: isDry, locks: locks.map(plainLock) }) : words);
+  if (isDryRun || locks.length === 0) {
+    const summary = locks.length === 0 ? "no such lock: nothing to release" : `${count} would be released`;
+    out.line(json ? printableJson({ dryRun: isDryRun, locks: locks.map(lockToJson) }) : summary);
     return EXIT.ok;
   }
   if (!(await isConfirmed(`Release ${locks.length === 1 ? "this lock" : `these ${count}`}?`, yes, out))) {
@@ -142,8 +147,11 @@ async function releaseMany(
 }
 
 /** With --owner, only that owner's readers of a shared lock are released. */
-function sharersOf({ readers }: LockView, owner: string | undefined): Pick<ShownLock, "readers" | "staying"> {
-  const own = owner === undefined ? readers : readersOf({ readers }, owner);
+function selectReaders(
+  { readers }: LockView,
+  owner: string | undefined,
+): Pick<ShownLock, "readers" | "staying"> {
+  const own = owner === undefined ? readers : readersOwnedBy({ readers }, owner);
   // The pattern matched the placeholder value, which stands for all readers.
   if (own.length === 0) return { readers };
   return { readers: own, staying: readers.filter((reader) => !own.includes(reader)) };
@@ -159,7 +167,7 @@ async function releaseAll(
     owner,
     json,
     out,
-  }: Pick<Terms, "json" | "out" | "owner"> & { readonly ttlMs: number; readonly shownAtMs: number },
+  }: Pick<ReleaseOptions, "json" | "out" | "owner"> & { readonly ttlMs: number; readonly shownAtMs: number },
 ): Promise<number> {
   const results: { key: string; outcome: string; holder: string }[] = [];
   let failed = 0;
@@ -167,13 +175,13 @@ async function releaseAll(
     const { key, holder } = lock;
     const { outcome, isDone } = await forceRelease(locker, {
       ...lock,
-      ...sharersOf(lock, owner),
+      ...selectReaders(lock, owner),
       ttlMs,
       endsAtMs: shownAtMs + lock.remainingMs,
     });
     if (!isDone) failed++;
     results.push({ key, outcome, holder });
-    if (!json) out.line(`${printable(key)}: ${outcome} (${ownerOf(lock)})`);
+    if (!json) out.line(`${printable(key)}: ${outcome} (${describeOwner(lock)})`);
   }
   if (json) out.line(printableJson({ locks: results }));
   else out.line(`${locks.length - failed} of ${locks.length} released`);

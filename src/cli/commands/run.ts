@@ -6,16 +6,16 @@ import { codeOfSignal } from "../../lab/usage.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";
 import {
-  atCommand,
-  duration,
+  splitAtCommand,
+  parseDuration,
   isGiven,
   lockerOptions,
   NODE_FLAGS,
-  parsed,
-  wholeCommand,
+  parsedFlags,
+  requireCommand,
   withLocker,
 } from "../flags.ts";
-import { graceTerms } from "../job/grace.ts";
+import { planGrace } from "../job/grace.ts";
 import { Job } from "../job/job.ts";
 import { isQuit, Signals } from "../job/signals.ts";
 import type { Terminal } from "../output/terminal.ts";
@@ -79,8 +79,8 @@ export const runCommand: Command = {
 };
 
 async function run(args: readonly string[], out: Terminal): Promise<number> {
-  const [flags, command] = atCommand(args);
-  const { values, positionals } = parsed(flags, {
+  const [flags, command] = splitAtCommand(args);
+  const { values, positionals } = parsedFlags(flags, {
     ...NODE_FLAGS,
     key: { type: "string", multiple: true },
     shared: { type: "boolean", default: false },
@@ -92,12 +92,12 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     quiet: { type: "boolean", default: false },
   });
   if (values.key === undefined) throw new UsageError("no key: give --key KEY");
-  const [program, ...programArgs] = wholeCommand(positionals, command);
-  const waitMs = duration("--wait", values.wait);
-  const maxMs = values.max === undefined ? undefined : duration("--max", values.max);
-  const leastMs = duration("--hold-at-least", values["hold-at-least"]);
-  const grace = { graceMs: duration("--grace", values.grace), isAsked: isGiven("--grace", flags) };
-  const { graceMs, ttlMs, notice } = graceTerms(lockerOptions(values), grace, TTL_MS);
+  const [program, ...programArgs] = requireCommand(positionals, command);
+  const waitMs = parseDuration("--wait", values.wait);
+  const maxMs = values.max === undefined ? undefined : parseDuration("--max", values.max);
+  const holdAtLeastMs = parseDuration("--hold-at-least", values["hold-at-least"]);
+  const grace = { graceMs: parseDuration("--grace", values.grace), isExplicit: isGiven("--grace", flags) };
+  const { graceMs, ttlMs, notice } = planGrace(lockerOptions(values), grace, TTL_MS);
   const remark = (text: string) => (values.quiet ? undefined : out.error(`holdfast: ${text}`));
   if (notice !== undefined) remark(notice);
 
@@ -117,7 +117,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       const acquiring = locker.acquire(keys, options);
       const wait = { locker, keys, waitMs, out };
       await using lease = await (values.quiet ? acquiring : reportingWait(acquiring, wait));
-      const until = performance.now() + leastMs;
+      const until = performance.now() + holdAtLeastMs;
       // A request to stop also cancels the wait of --hold-at-least.
       const onSignal = (signal: NodeJS.Signals): void => {
         if (isQuit(signal)) interrupted.abort(signal);
@@ -125,7 +125,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       const terms = { ttlMs, graceMs, maxMs, remark, signals, onSignal, interrupted: interrupted.signal };
       const { code } = await new Job(lease, terms).run(program, programArgs);
       signals.handler = (signal) => interrupted.abort(signal);
-      await keep(lease, until, interrupted.signal);
+      await holdUntil(lease, until, interrupted.signal);
       return code;
     } catch (error) {
       if (interrupted.signal.aborted) return codeOfSignal(interrupted.signal.reason as NodeJS.Signals);
@@ -138,7 +138,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
 }
 
 /** --hold-at-least: waits until the ttl covers the remaining time, then leaves the lock to expire. */
-async function keep(lease: Lease, until: number, interrupted: AbortSignal): Promise<void> {
+async function holdUntil(lease: Lease, until: number, interrupted: AbortSignal): Promise<void> {
   const leftMs = () => until - performance.now();
   const signal = AbortSignal.any([lease.signal, interrupted]);
   while (lease.isHeld() && !signal.aborted && leftMs() > lease.remainingMs())

@@ -6,8 +6,15 @@ import { printableJson } from "../../text.ts";
 import { whenStopped } from "../../lab/usage.ts";
 import type { Command } from "../command.ts";
 import { EXIT } from "../exit.ts";
-import { duration, NODE_FLAGS, oneKey, parsed, span, withLocker } from "../flags.ts";
-import { described, lifetime, plain, whyUnknown } from "./inspect/inspect.ts";
+import {
+  parseDuration,
+  NODE_FLAGS,
+  requireOneKey,
+  parsedFlags,
+  formatDuration,
+  withLocker,
+} from "../flags.ts";
+import { renderInspection, formatRemaining, inspectionToJson, whyUnknown } from "./inspect/inspect.ts";
 import { printable } from "../output/layout.ts";
 import type { Screen, Terminal } from "../output/terminal.ts";
 
@@ -25,82 +32,86 @@ exit code: ${EXIT.interrupted}, since you end it with Ctrl-C`;
 export const watchCommand: Command = {
   help: HELP,
   run: async (args, out) => {
-    const { values, positionals } = parsed(args, { ...NODE_FLAGS, every: { type: "string", default: "1s" } });
-    const key = oneKey(positionals);
-    const everyMs = Math.max(20, duration("--every", values.every));
+    const { values, positionals } = parsedFlags(args, {
+      ...NODE_FLAGS,
+      every: { type: "string", default: "1s" },
+    });
+    const key = requireOneKey(positionals);
+    const everyMs = Math.max(20, parseDuration("--every", values.every));
     const interrupted = new AbortController();
     whenStopped(() => interrupted.abort());
-    const look = async (locker: Locker) => {
-      const shown = out.isTerminal && !values.json ? onScreen(key, out) : asLines(values.json, out);
+    const watch = async (locker: Locker) => {
+      const display =
+        out.isTerminal && !values.json ? screenDisplay(key, out) : lineDisplay(values.json, out);
       try {
-        await looking(() => locker.inspect(key), everyMs, interrupted.signal, shown.show);
+        await poll(() => locker.inspect(key), everyMs, interrupted.signal, display.show);
       } finally {
-        shown.close();
+        display.close();
       }
       return EXIT.interrupted;
     };
-    return withLocker(values, look, { readOnly: true });
+    return withLocker(values, watch, { readOnly: true });
   },
 };
 
 /** Polls until the signal aborts, without waiting for an inspection in flight. */
-async function looking(
+async function poll(
   inspect: () => Promise<Inspection>,
   everyMs: number,
   signal: AbortSignal,
-  show: (seen: Inspection) => void,
+  show: (inspection: Inspection) => void,
 ): Promise<void> {
   const ended = new Promise<undefined>((resolve) => {
     signal.addEventListener("abort", () => resolve(undefined), { once: true });
     if (signal.aborted) resolve(undefined);
   });
   for (;;) {
-    const look = inspect();
+    const watch = inspect();
     // An abandoned inspection rejects when the locker closes.
-    look.catch(() => {});
-    const seen = await Promise.race([look, ended]);
-    if (seen === undefined) return;
-    show(seen);
+    watch.catch(() => {});
+    const inspection = await Promise.race([watch, ended]);
+    if (inspection === undefined) return;
+    show(inspection);
     await sleep(everyMs, undefined, { signal }).catch(() => {});
   }
 }
 
-interface Shown {
-  readonly show: (seen: Inspection) => void;
+interface Display {
+  readonly show: (inspection: Inspection) => void;
   readonly close: () => void;
 }
 
-function onScreen(key: string, out: Terminal): Shown {
+function screenDisplay(key: string, out: Terminal): Display {
   const screen: Screen = out.screen();
   screen.show(() => `${printable(key)}  ${out.paint.dim("asking the nodes")}`);
   return {
-    show: (seen) => screen.show(({ columns }) => described(seen, out, columns)),
+    show: (inspection) => screen.show(({ columns }) => renderInspection(inspection, out, columns)),
     close: () => screen.close(),
   };
 }
 
-function asLines(json: boolean, out: Terminal): Shown {
+function lineDisplay(json: boolean, out: Terminal): Display {
   let last: Inspection | undefined;
   return {
-    show: (seen) => {
-      const what = changeOf(seen, last);
-      last = seen;
-      if (what === undefined) return;
+    show: (inspection) => {
+      const change = describeChange(inspection, last);
+      last = inspection;
+      if (change === undefined) return;
       const time = new Date().toISOString();
-      out.line(json ? printableJson({ time, ...plain(seen) }) : `${time}  ${what}`);
+      out.line(json ? printableJson({ time, ...inspectionToJson(inspection) }) : `${time}  ${change}`);
     },
     close: () => {},
   };
 }
 
-function changeOf(seen: Inspection, last: Inspection | undefined): string | undefined {
-  const { state, holder = "", remainingMs, fence } = seen;
-  if (last !== undefined && last.state === state && last.holder === seen.holder) {
+function describeChange(inspection: Inspection, last: Inspection | undefined): string | undefined {
+  const { state, holder = "", remainingMs, fence } = inspection;
+  if (last !== undefined && last.state === state && last.holder === inspection.holder) {
     const isExtended = state === "held" && remainingMs > last.remainingMs;
-    return isExtended ? `extended, for ${span(remainingMs)} more` : undefined;
+    return isExtended ? `extended, for ${formatDuration(remainingMs)} more` : undefined;
   }
-  if (state === "unknown") return `unknown: ${whyUnknown(seen)}`;
+  if (state === "unknown") return `unknown: ${whyUnknown(inspection)}`;
   if (state === "free") return last?.state === "held" ? "released or expired" : "free";
   const fenced = fence === undefined ? "" : `, fence ${fence}`;
-  return `held by ${printable(holder)} for ${lifetime(remainingMs)}${fenced}`;
+  return `held by ${printable(holder)} for ${formatRemaining(remainingMs)}${fenced}`;
 }

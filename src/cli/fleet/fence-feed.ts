@@ -7,7 +7,7 @@ import type { Redis } from "ioredis";
 
 import type { NodeInput } from "../../index.ts";
 import { FENCE_SUFFIX, fenceKey } from "../../node/key-names.ts";
-import { clientOf } from "./node-client.ts";
+import { createDirectClient } from "./node-client.ts";
 
 const CHANNEL = "__redis__:invalidate";
 /** Upper bound of tracked prefixes. The server compares each written key with all of them. */
@@ -16,7 +16,7 @@ const PREFIXES_MAX = 32;
 const UNREAD_MAX = 20_000;
 
 /** Redis rejects overlapping prefixes. Cutting each name after its first brace rules them out. */
-function prefixOf(fence: string): string {
+function trackingPrefix(fence: string): string {
   return fence.slice(0, fence.indexOf("{") + 1);
 }
 
@@ -24,8 +24,8 @@ export class FenceFeed {
   /** Owns the tracking: if this connection closes, the feed ends. */
   readonly #tracker: Redis;
   readonly #subscriber: Redis;
-  readonly #prefixes = new Set([fenceKey("a"), fenceKey("{a}")].map(prefixOf));
-  #id = "";
+  readonly #prefixes = new Set([fenceKey("a"), fenceKey("{a}")].map(trackingPrefix));
+  #subscriberId = "";
   readonly #end = (): void => this.close();
   #written = new Set<string>();
   #isOpen = false;
@@ -38,7 +38,7 @@ export class FenceFeed {
   /** Rejects if the server is unreachable or refuses tracking. */
   static async open(input: NodeInput, tracker: Redis): Promise<FenceFeed> {
     // RESP3 would deliver the names as push messages, which some ioredis versions drop.
-    const feed = new FenceFeed(tracker, clientOf(input, { protocol: 2 }));
+    const feed = new FenceFeed(tracker, createDirectClient(input, { protocol: 2 }));
     try {
       await feed.#open();
       return feed;
@@ -57,7 +57,7 @@ export class FenceFeed {
     this.#tracker.on("close", this.#end);
     this.#subscriber.on("messageBuffer", (_: unknown, names: unknown) => this.#onInvalidate(names));
     await this.#subscriber.connect();
-    this.#id = String(await this.#subscriber.client("ID"));
+    this.#subscriberId = String(await this.#subscriber.client("ID"));
     await this.#subscriber.subscribe(CHANNEL);
     // Redis would reject the prefixes that an earlier feed registered on this connection.
     await this.#tracker.call("CLIENT", "TRACKING", "OFF");
@@ -67,7 +67,7 @@ export class FenceFeed {
 
   async #track(prefixes: readonly string[]): Promise<void> {
     const args = prefixes.flatMap((prefix) => ["PREFIX", prefix]);
-    await this.#tracker.call("CLIENT", "TRACKING", "ON", "REDIRECT", this.#id, "BCAST", ...args);
+    await this.#tracker.call("CLIENT", "TRACKING", "ON", "REDIRECT", this.#subscriberId, "BCAST", ...args);
   }
 
   /** `names` is null after a flush or a full resync. Keys loaded by a resync are not reported. */
@@ -83,7 +83,7 @@ export class FenceFeed {
   /** Whether all these keys were already tracked. Starts tracking those that were not. */
   coversAll(keys: readonly string[]): boolean {
     return (
-      [...new Set(keys.map((key) => prefixOf(fenceKey(key))))].filter((each) => !this.#covers(each))
+      [...new Set(keys.map((key) => trackingPrefix(fenceKey(key))))].filter((each) => !this.#covers(each))
         .length === 0
     );
   }

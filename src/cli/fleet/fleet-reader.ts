@@ -16,9 +16,9 @@ import {
   type LockView,
   lockView,
   type NodeView,
-  skewsOf,
+  clockSkews,
 } from "./fleet-view.ts";
-import { mastersOf } from "./masters.ts";
+import { discoverMasters } from "./masters.ts";
 import { TIMEOUT_MS } from "./node-client.ts";
 import { NodeReader, type ScanOptions } from "./node-reader.ts";
 import type { NodeHealth } from "./verdict.ts";
@@ -56,11 +56,11 @@ export class FleetReader implements AsyncDisposable {
   }
 
   /** In a cluster, each master is a shard. */
-  static async of(source: HealthSource, options: LockerOptions): Promise<FleetReader> {
+  static async create(source: HealthSource, options: LockerOptions): Promise<FleetReader> {
     if (options.mode === "memory")
       throw new UsageError("memory mode has no nodes to read: give --nodes and --mode");
     if (options.mode === "cluster")
-      return new FleetReader(source, options, await mastersOf(seedsOf(options.nodes)));
+      return new FleetReader(source, options, await discoverMasters(seedsOf(options.nodes)));
     return new FleetReader(source, options, options.shards ?? { "": options.nodes });
   }
 
@@ -68,18 +68,18 @@ export class FleetReader implements AsyncDisposable {
   async opened(): Promise<void> {
     await Promise.all(this.#nodeReaders().map((node) => node.opened()));
     const until = performance.now() + TIMEOUT_MS;
-    const isDeciding = () => this.#source.nodes().some(({ state }) => state === "connecting");
-    while (isDeciding() && performance.now() < until) await sleep(10);
+    const isConnecting = () => this.#source.nodes().some(({ state }) => state === "connecting");
+    while (isConnecting() && performance.now() < until) await sleep(10);
   }
 
-  async view(pass: ScanOptions = {}): Promise<FleetView> {
-    await this.find(pass);
+  async view(options: ScanOptions = {}): Promise<FleetView> {
+    await this.scan(options);
     return this.poll();
   }
 
   /** Scans all nodes for locks. `poll` includes each lock as soon as it is found. */
-  async find(pass: ScanOptions = {}): Promise<void> {
-    await Promise.all(this.#shards.map((shard) => shard.find(pass)));
+  async scan(options: ScanOptions = {}): Promise<void> {
+    await Promise.all(this.#shards.map((shard) => shard.scan(options)));
   }
 
   /** The pause before the next scan. It shrinks if a node's feed closes. */
@@ -94,23 +94,23 @@ export class FleetReader implements AsyncDisposable {
   async poll(timeoutMs: number = TIMEOUT_MS): Promise<FleetView> {
     await Promise.all(this.#nodeReaders().map((node) => node.readTimeWithin(timeoutMs)));
     // Read first: a scan that ends during this call finds locks that this view lacks.
-    const wasSearched = isComplete(this.#nodes());
-    const locks = await Promise.all(this.#shards.map((shard) => shard.poll(this.#healthOf(shard))));
+    const wasScanned = isComplete(this.#nodes());
+    const locks = await Promise.all(this.#shards.map((shard) => shard.poll(this.#nodeHealths(shard))));
     const nodes = this.#nodes();
-    return { atMs: Date.now(), nodes, locks: locks.flat(), isComplete: wasSearched && isComplete(nodes) };
+    return { atMs: Date.now(), nodes, locks: locks.flat(), isComplete: wasScanned && isComplete(nodes) };
   }
 
   /** The state of one key on each node of its shard. */
-  async readings(key: string, shard: string = ""): Promise<readonly (KeyReading | undefined)[]> {
+  async readKey(key: string, shard: string = ""): Promise<readonly (KeyReading | undefined)[]> {
     // In a cluster, all masters are asked, and only the slot's owner replies.
-    const homes = this.#shards.filter(({ name }) => this.#isCluster || name === shard);
-    const seen = homes.map((home) =>
-      home.nodes.map(async (node) => {
+    const shards = this.#shards.filter(({ name }) => this.#isCluster || name === shard);
+    const replies = shards.map((shardReader) =>
+      shardReader.nodes.map(async (node) => {
         await node.readTime();
-        return (await node.readings([home.nodeKey(key)]))?.[0];
+        return (await node.readKeys([shardReader.nodeKey(key)]))?.[0];
       }),
     );
-    return Promise.all(seen.flat());
+    return Promise.all(replies.flat());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -124,15 +124,15 @@ export class FleetReader implements AsyncDisposable {
 
   #nodes(): NodeView[] {
     return this.#shards.flatMap((shard) => {
-      const skews = skewsOf(shard.nodes.map(({ offsetMs }) => offsetMs));
-      return this.#healthOf(shard).flatMap(
+      const skews = clockSkews(shard.nodes.map(({ offsetMs }) => offsetMs));
+      return this.#nodeHealths(shard).flatMap(
         (health, index) => shard.nodes[index]?.view(shard.name, health, skews[index]) ?? [],
       );
     });
   }
 
   /** Matches states to nodes by position, or by name in a cluster. */
-  #healthOf(shard: ShardReader): NodeHealth[] {
+  #nodeHealths(shard: ShardReader): NodeHealth[] {
     const first = this.#nodeReaders().findIndex((node) => node === shard.nodes[0]);
     const states = this.#source.nodes();
     return shard.nodes.map(({ name }, index) => {
@@ -173,9 +173,9 @@ class ShardReader {
     return this.nodes.filter((node, index) => !test(node, index)).length < quorumOf(this.nodes.length);
   }
 
-  async find(pass: ScanOptions): Promise<void> {
+  async scan(options: ScanOptions): Promise<void> {
     const [found, known] = [new Set<string>(), this.#known];
-    const finds = {
+    const sink = {
       get size() {
         return found.size;
       },
@@ -184,7 +184,7 @@ class ShardReader {
         known.add(key);
       },
     };
-    await Promise.all(this.nodes.map((node) => node.find(this.#prefix, finds, pass)));
+    await Promise.all(this.nodes.map((node) => node.scan(this.#prefix, sink, options)));
     // Do not prune while the feed runs: it adds keys that the scan has already passed.
     if (this.hasFullFeed || !this.#inEveryQuorum(({ isScanned }) => isScanned)) return;
     for (const key of known) if (!found.has(key)) known.delete(key);
@@ -197,9 +197,9 @@ class ShardReader {
     for (let start = 0; start < keys.length; start += BATCH_KEYS) {
       const batch = keys.slice(start, start + BATCH_KEYS);
       const nodeKeys = batch.map((key) => this.nodeKey(key));
-      const seen = await Promise.all(this.nodes.map((node) => node.readings(nodeKeys)));
+      const replies = await Promise.all(this.nodes.map((node) => node.readKeys(nodeKeys)));
       batch.forEach((key, index) => {
-        const readings = seen.map((each) => each?.[index]);
+        const readings = replies.map((each) => each?.[index]);
         const lock = lockView(key, this.name, healths, readings);
         if (lock !== undefined) locks.push(lock);
         // The key is free, and the feed will report its next acquire.

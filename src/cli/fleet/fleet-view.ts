@@ -32,7 +32,7 @@ export interface KeyReading {
 type LockState = (typeof LOCK_STATES)[number];
 export const LOCK_STATES = ["held", "minority", "unknown"] as const;
 
-export interface Waiting {
+export interface Waiter {
   readonly waiter: string;
   /** The owner in the waiter's id, if it has one. */
   readonly owner: string | undefined;
@@ -74,7 +74,7 @@ export interface LockView {
   readonly largestFence: number;
   readonly waiting: number;
   /** The head of the queue, longest wait first. */
-  readonly waiters: readonly Waiting[];
+  readonly waiters: readonly Waiter[];
   readonly nodes: readonly LockOnNode[];
 }
 
@@ -106,11 +106,11 @@ export function lockView(
   healths: readonly State[],
   readings: readonly (KeyReading | undefined)[],
 ): LockView | undefined {
-  const holder = mostNamed(readings.map((seen) => seen?.holder));
+  const holder = mostCommonHolder(readings.map((reading) => reading?.holder));
   if (holder === undefined) return undefined;
-  const own = readings.filter((seen) => seen?.holder === holder) as KeyReading[];
+  const own = readings.filter((reading) => reading?.holder === holder) as KeyReading[];
   const quorum = quorumOf(healths.length);
-  const undecided = healths.filter((health, index) => mayHave(health, readings[index])).length;
+  const undecided = healths.filter((health, index) => mayHoldLock(health, readings[index])).length;
   const state = own.length >= quorum ? "held" : own.length + undecided >= quorum ? "unknown" : "minority";
   const remaining = own.map(({ remainingMs }) => remainingMs).sort((a, b) => b - a);
   return {
@@ -121,10 +121,10 @@ export function lockView(
     owner: ownerIn(holder),
     note: noteIn(holder),
     readers: [...new Set(own.flatMap(({ readers = [] }) => readers))],
-    ...leaseOf(holder, own),
+    ...fenceAndAge(holder, own),
     remainingMs: remaining[state === "held" ? quorum - 1 : 0] ?? 0,
-    largestFence: Math.max(0, ...readings.map((seen) => seen?.fence ?? 0)),
-    ...waitingIn(readings),
+    largestFence: Math.max(0, ...readings.map((reading) => reading?.fence ?? 0)),
+    ...mergeQueues(readings),
     nodes: healths.map((health, index) => onNode(health, readings[index])),
   };
 }
@@ -132,11 +132,11 @@ export function lockView(
 type State = Pick<FleetNodeState, "node" | "state">;
 
 /** A node that did not reply, or lost its data, may have granted the lock. */
-function mayHave({ state }: State, seen: KeyReading | undefined): boolean {
-  return seen === undefined || (seen.holder === undefined && state !== "admitted");
+function mayHoldLock({ state }: State, reading: KeyReading | undefined): boolean {
+  return reading === undefined || (reading.holder === undefined && state !== "admitted");
 }
 
-function mostNamed(holders: readonly (string | undefined)[]): string | undefined {
+function mostCommonHolder(holders: readonly (string | undefined)[]): string | undefined {
   const counts = new Map<string, number>();
   for (const holder of holders) if (holder !== undefined) counts.set(holder, (counts.get(holder) ?? 0) + 1);
   return [...counts].sort(([, a], [, b]) => b - a)[0]?.[0];
@@ -146,23 +146,23 @@ function mostNamed(holders: readonly (string | undefined)[]): string | undefined
 const AHEAD_US_MAX = 2_000_000;
 
 /** A fence is the node time of its attempt, which gives the age of the lease. */
-function leaseOf(holder: string, own: readonly KeyReading[]): Pick<LockView, "ageMs" | "fence"> {
+function fenceAndAge(holder: string, own: readonly KeyReading[]): Pick<LockView, "ageMs" | "fence"> {
   const fence = fenceIn(holder);
-  const nowUs = lowerMedianOf(own.map((seen) => seen.nowUs));
+  const nowUs = lowerMedian(own.map((reading) => reading.nowUs));
   if (fence === undefined || nowUs === undefined) return { fence, ageMs: undefined };
   const ageUs = nowUs - fence;
   return { fence, ageMs: ageUs < -AHEAD_US_MAX ? undefined : Math.max(0, ageUs / 1_000) };
 }
 
 /** Takes the lower of two middle values, so the result is always an observed one. */
-export function lowerMedianOf(values: readonly number[]): number | undefined {
+export function lowerMedian(values: readonly number[]): number | undefined {
   return [...values].sort((a, b) => a - b)[Math.floor((values.length - 1) / 2)];
 }
 
 /** A waiter is queued on every node that denied it. Its wait is the longest of these. */
-export function waitingIn(readings: readonly (KeyReading | undefined)[]): WaitQueue {
+export function mergeQueues(readings: readonly (KeyReading | undefined)[]): WaitQueue {
   const waited = new Map<string, number>();
-  for (const { queue, nowUs } of readings.filter((seen) => seen !== undefined))
+  for (const { queue, nowUs } of readings.filter((reading) => reading !== undefined))
     for (const [id, sinceUs] of queue)
       waited.set(id, Math.max(waited.get(id) ?? 0, (nowUs - sinceUs) / 1_000, 0));
   const waiters = [...waited]
@@ -170,23 +170,23 @@ export function waitingIn(readings: readonly (KeyReading | undefined)[]): WaitQu
     .sort((a, b) => b.waitedMs - a.waitedMs);
   return {
     waiters,
-    waiting: Math.max(waiters.length, ...readings.map((seen) => seen?.waiting ?? 0)),
+    waiting: Math.max(waiters.length, ...readings.map((reading) => reading?.waiting ?? 0)),
   };
 }
 
-function onNode({ node, state }: State, seen: KeyReading | undefined): LockOnNode {
+function onNode({ node, state }: State, reading: KeyReading | undefined): LockOnNode {
   return {
     node,
-    answered: seen !== undefined,
-    mayHaveForgotten: seen !== undefined && seen.holder === undefined && state !== "admitted",
-    holder: seen?.holder,
-    remainingMs: seen?.remainingMs ?? 0,
-    fence: seen?.fence ?? 0,
+    answered: reading !== undefined,
+    mayHaveForgotten: reading !== undefined && reading.holder === undefined && state !== "admitted",
+    holder: reading?.holder,
+    remainingMs: reading?.remainingMs ?? 0,
+    fence: reading?.fence ?? 0,
   };
 }
 
 /** Nodes that disagree about the holder, except those that are silent or lost their data. */
-export function dissentersOf({ nodes, holder }: LockView): readonly LockOnNode[] {
+export function disagreeingNodes({ nodes, holder }: LockView): readonly LockOnNode[] {
   return nodes.filter((node) => node.answered && !node.mayHaveForgotten && node.holder !== holder);
 }
 
@@ -199,8 +199,8 @@ export function isComplete(nodes: readonly Pick<NodeView, "isScanned" | "shard">
 }
 
 /** Each clock's offset from the median; undefined for unknown clocks. */
-export function skewsOf(offsetsMs: readonly (number | undefined)[]): (number | undefined)[] {
-  const median = lowerMedianOf(offsetsMs.filter((each) => each !== undefined)) ?? 0;
+export function clockSkews(offsetsMs: readonly (number | undefined)[]): (number | undefined)[] {
+  const median = lowerMedian(offsetsMs.filter((each) => each !== undefined)) ?? 0;
   return offsetsMs.map((each) => (each === undefined ? undefined : each - median));
 }
 
@@ -210,15 +210,15 @@ export interface LockFilter {
   readonly owner?: string | undefined;
 }
 
-export function isWanted(lock: LockView, { prefix, owner }: LockFilter): boolean {
+export function matchesFilter(lock: LockView, { prefix, owner }: LockFilter): boolean {
   const name = slotIn(lock.key)?.key ?? lock.key;
   if (prefix !== undefined && !name.startsWith(prefix)) return false;
-  if (owner === undefined || matches(owner, lock.owner ?? lock.holder)) return true;
-  return readersOf(lock, owner).length > 0;
+  if (owner === undefined || matchesGlob(owner, lock.owner ?? lock.holder)) return true;
+  return readersOwnedBy(lock, owner).length > 0;
 }
 
-export function readersOf({ readers }: Pick<LockView, "readers">, owner: string): readonly string[] {
-  return readers.filter((reader) => matches(owner, ownerIn(reader) ?? reader));
+export function readersOwnedBy({ readers }: Pick<LockView, "readers">, owner: string): readonly string[] {
+  return readers.filter((reader) => matchesGlob(owner, ownerIn(reader) ?? reader));
 }
 
 /** Case-insensitive search in the shard, the key and the holders. */
@@ -231,7 +231,7 @@ export function isSearching({ nodes }: Pick<FleetView, "nodes">): boolean {
   return nodes.some(({ answered, isScanned }) => answered && !isScanned);
 }
 
-function matches(pattern: string, text: string): boolean {
+function matchesGlob(pattern: string, text: string): boolean {
   const parts = pattern.split("*").map((part) => part.replace(/[.*+?^${}()|[\]\\]/g, "\\$&"));
   return new RegExp(`^${parts.join(".*")}$`, "s").test(text);
 }
@@ -240,11 +240,11 @@ export const ORDERS = ["age", "left", "key", "owner", "waiting"] as const;
 export type Order = (typeof ORDERS)[number];
 
 /** Ties are broken by key. By age, the oldest come first and unknown ages last. */
-export function sorted(locks: readonly LockView[], order: Order): LockView[] {
-  return [...locks].sort((a, b) => difference(a, b, order) || compared(a.key, b.key));
+export function sortLocks(locks: readonly LockView[], order: Order): LockView[] {
+  return [...locks].sort((a, b) => compareBy(a, b, order) || compareText(a.key, b.key));
 }
 
-function difference(a: LockView, b: LockView, order: Order): number {
+function compareBy(a: LockView, b: LockView, order: Order): number {
   switch (order) {
     case "age":
       return (b.ageMs ?? -1) - (a.ageMs ?? -1);
@@ -253,18 +253,18 @@ function difference(a: LockView, b: LockView, order: Order): number {
     case "waiting":
       return b.waiting - a.waiting;
     case "owner":
-      return compared(a.owner ?? a.holder, b.owner ?? b.holder);
+      return compareText(a.owner ?? a.holder, b.owner ?? b.holder);
     case "key":
       return 0;
   }
 }
 
-function compared(a: string, b: string): number {
+function compareText(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
 /** The JSON form: unknown values are null rather than absent. */
-export function plainLock(lock: LockView): object {
+export function lockToJson(lock: LockView): object {
   return {
     ...lock,
     shard: lock.shard === "" ? null : lock.shard,
@@ -274,7 +274,7 @@ export function plainLock(lock: LockView): object {
     fence: lock.fence ?? null,
     // JSON has no Infinity for a key without a ttl.
     remainingMs: Number.isFinite(lock.remainingMs) ? lock.remainingMs : null,
-    waiters: lock.waiters.map(plainWaiter),
+    waiters: lock.waiters.map(waiterToJson),
     nodes: lock.nodes.map((node) => ({
       ...node,
       holder: node.holder ?? null,
@@ -283,11 +283,11 @@ export function plainLock(lock: LockView): object {
   };
 }
 
-export function plainWaiter(waiting: Waiting): object {
+export function waiterToJson(waiting: Waiter): object {
   return { ...waiting, owner: waiting.owner ?? null };
 }
 
-function plainNode(node: NodeView): object {
+function nodeToJson(node: NodeView): object {
   return {
     ...node,
     shard: node.shard === "" ? null : node.shard,
@@ -297,11 +297,11 @@ function plainNode(node: NodeView): object {
   };
 }
 
-export function plainFleet({ atMs, nodes, locks, isComplete: complete }: FleetView): object {
+export function fleetToJson({ atMs, nodes, locks, isComplete: complete }: FleetView): object {
   return {
     time: new Date(atMs).toISOString(),
     complete,
-    nodes: nodes.map(plainNode),
-    locks: locks.map(plainLock),
+    nodes: nodes.map(nodeToJson),
+    locks: locks.map(lockToJson),
   };
 }

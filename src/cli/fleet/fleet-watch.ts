@@ -16,22 +16,22 @@ const FIRST_VIEW_MS = 200;
 export class FleetWatch {
   readonly #reader: FleetReader;
   readonly #everyMs: number;
-  readonly #seen: (view: FleetView) => void;
-  readonly #end = new AbortController();
+  readonly #onView: (view: FleetView) => void;
+  readonly #stopped = new AbortController();
   #wake = new AbortController();
 
-  constructor(reader: FleetReader, everyMs: number, seen: (view: FleetView) => void) {
+  constructor(reader: FleetReader, everyMs: number, onView: (view: FleetView) => void) {
     this.#reader = reader;
     this.#everyMs = everyMs;
-    this.#seen = seen;
+    this.#onView = onView;
   }
 
   /** Runs until `stop`. Rejects only on a bug in the reader. */
   async run(): Promise<void> {
     await this.#reader.opened();
-    const search = this.#scan();
-    await Promise.race([search, this.#pause(FIRST_VIEW_MS, this.#end.signal)]);
-    await Promise.all([search.then((tookMs) => this.#scanLoop(tookMs)), this.#pollLoop()]);
+    const firstScan = this.#scan();
+    await Promise.race([firstScan, this.#pause(FIRST_VIEW_MS, this.#stopped.signal)]);
+    await Promise.all([firstScan.then((tookMs) => this.#scanLoop(tookMs)), this.#pollLoop()]);
   }
 
   refresh(): void {
@@ -39,7 +39,7 @@ export class FleetWatch {
   }
 
   stop(): void {
-    this.#end.abort();
+    this.#stopped.abort();
     this.#wake.abort();
   }
 
@@ -47,7 +47,7 @@ export class FleetWatch {
     // Show the result of the first scan without waiting for the next poll.
     this.refresh();
     let [tookMs, ended] = [firstTookMs, performance.now()];
-    while (await this.#pause(this.#everyMs, this.#end.signal)) {
+    while (await this.#pause(this.#everyMs, this.#stopped.signal)) {
       // Checked at every poll, since the pause shrinks if a feed closes.
       if (performance.now() - ended < this.#reader.pauseMs(tookMs)) continue;
       tookMs = await this.#scan();
@@ -58,7 +58,7 @@ export class FleetWatch {
   /** Resolves to the duration of the scan in ms. */
   async #scan(): Promise<number> {
     const began = performance.now();
-    await this.#reader.find({ signal: this.#end.signal, follows: true });
+    await this.#reader.scan({ signal: this.#stopped.signal, opensFeed: true });
     return performance.now() - began;
   }
 
@@ -66,15 +66,15 @@ export class FleetWatch {
     do {
       this.#wake = new AbortController();
       const view = await this.#reader.poll(TIMEOUT_MS);
-      if (this.#end.signal.aborted) return;
-      this.#seen(view);
+      if (this.#stopped.signal.aborted) return;
+      this.#onView(view);
       await this.#pause(this.#everyMs, this.#wake.signal);
-    } while (!this.#end.signal.aborted);
+    } while (!this.#stopped.signal.aborted);
   }
 
   /** Resolves to false after `stop`. */
   async #pause(ms: number, signal: AbortSignal): Promise<boolean> {
     await sleep(ms, undefined, { signal }).catch(() => {});
-    return !this.#end.signal.aborted;
+    return !this.#stopped.signal.aborted;
   }
 }

@@ -34,14 +34,14 @@ const GONE: ReleaseResult = {
 };
 
 /** Names the readers of a shared lock, or else the holder. */
-export function holdersOf(holder: string, readers: readonly string[]): string {
+export function describeHolders(holder: string, readers: readonly string[]): string {
   return (readers.length > 0 ? readers : [holder]).map(printable).join(" and ");
 }
 
 export async function forceRelease(locker: Locker, lock: ShownLock): Promise<ReleaseResult> {
   try {
     if (lock.holder === READERS) return await releaseReaders(locker, lock);
-    if (!(await isTheSame(locker, lock)))
+    if (!(await isSameAcquisition(locker, lock)))
       return { outcome: "left as it is: it may have been extended or taken anew meanwhile", isDone: false };
     return await releaseHolder(locker, lock.holder, lock);
   } catch (error) {
@@ -51,13 +51,13 @@ export async function forceRelease(locker: Locker, lock: ShownLock): Promise<Rel
 
 /** The key has only a placeholder, so each reader is released by its own holder value. */
 async function releaseReaders(locker: Locker, lock: ShownLock): Promise<ReleaseResult> {
-  const ends: ReleaseResult[] = [];
-  for (const reader of lock.readers ?? []) ends.push(await releaseHolder(locker, reader, lock));
+  const results: ReleaseResult[] = [];
+  for (const reader of lock.readers ?? []) results.push(await releaseHolder(locker, reader, lock));
   const { readers } = await locker.inspect(lock.key);
   const later = readers.filter(({ holder }) => lock.staying?.includes(holder) !== true).length;
-  const failed = ends.find(({ isDone }) => !isDone);
+  const failed = results.find(({ isDone }) => !isDone);
   if (failed !== undefined) return failed;
-  const outcome = ends.some((end) => end !== GONE) ? "released" : GONE.outcome;
+  const outcome = results.some((result) => result !== GONE) ? "released" : GONE.outcome;
   const newcomers = later === 1 ? "1 reader came later, and stays" : `${later} readers came later, and stay`;
   return { outcome: later === 0 ? outcome : `${outcome}; ${newcomers}`, isDone: true };
 }
@@ -82,12 +82,14 @@ async function releaseHolder(
 }
 
 /** Tolerance for comparing two ttl readings taken on different clocks. */
-const READING_MS = 250;
+const TTL_TOLERANCE_MS = 250;
 
 /** Other libraries may reuse one value for every lock, so only a later expiry reveals a new holder. */
-async function isTheSame(locker: Locker, { key, holder, endsAtMs }: ShownLock): Promise<boolean> {
+async function isSameAcquisition(locker: Locker, { key, holder, endsAtMs }: ShownLock): Promise<boolean> {
   if (endsAtMs === undefined || fenceIn(holder) !== undefined) return true;
-  const seen = await locker.inspect(key);
-  if (seen.state === "unknown") return false;
-  return seen.holder !== holder || performance.now() + seen.remainingMs <= endsAtMs + READING_MS;
+  const inspection = await locker.inspect(key);
+  if (inspection.state === "unknown") return false;
+  return (
+    inspection.holder !== holder || performance.now() + inspection.remainingMs <= endsAtMs + TTL_TOLERANCE_MS
+  );
 }

@@ -2,19 +2,19 @@
 import type { NodeInput } from "../../index.ts";
 import { rangesIn } from "../../cluster/slot-map.ts";
 import { atAddress } from "../../redis/other-address.ts";
-import { clientOf, nameOf } from "./node-client.ts";
+import { createDirectClient, nodeName } from "./node-client.ts";
 
 /** Asks the first seed that replies. If none does, returns the seeds, so that the caller reports their errors. */
-export async function mastersOf(seeds: readonly NodeInput[]): Promise<Record<string, NodeInput[]>> {
+export async function discoverMasters(seeds: readonly NodeInput[]): Promise<Record<string, NodeInput[]>> {
   for (const seed of seeds) {
-    const masters = await mastersBy(seed);
-    if (masters.length > 0) return named(masters);
+    const masters = await askSeed(seed);
+    if (masters.length > 0) return byName(masters);
   }
-  return named(seeds);
+  return byName(seeds);
 }
 
-async function mastersBy(seed: NodeInput): Promise<NodeInput[]> {
-  const client = clientOf(seed);
+async function askSeed(seed: NodeInput): Promise<NodeInput[]> {
+  const client = createDirectClient(seed);
   client.on("error", () => {});
   try {
     await client.connect();
@@ -28,6 +28,6 @@ async function mastersBy(seed: NodeInput): Promise<NodeInput[]> {
   }
 }
 
-function named(nodes: readonly NodeInput[]): Record<string, NodeInput[]> {
-  return Object.fromEntries(nodes.map((node) => [nameOf(clientOf(node)), [node]]));
+function byName(nodes: readonly NodeInput[]): Record<string, NodeInput[]> {
+  return Object.fromEntries(nodes.map((node) => [nodeName(createDirectClient(node)), [node]]));
 }

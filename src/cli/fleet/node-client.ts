@@ -11,8 +11,8 @@ import { TlsSentinelConnector, usesTlsWithSentinels } from "./tls-sentinel-conne
 /** A node that takes longer for one command counts as unreachable. */
 export const TIMEOUT_MS = 2_000;
 
-/** The client connects on demand, and does not reconnect unless `more` says so. */
-export function clientOf(input: NodeInput, more: RedisOptions = {}): Redis {
+/** The client connects on demand, and does not reconnect unless `overrides` says so. */
+export function createDirectClient(input: NodeInput, overrides: RedisOptions = {}): Redis {
   const profile = {
     lazyConnect: true,
     connectTimeout: TIMEOUT_MS,
@@ -25,22 +25,22 @@ export function clientOf(input: NodeInput, more: RedisOptions = {}): Redis {
     // Callers add the prefix: the marker has none, and fence and queue keys have it inside their hash tag.
     keyPrefix: "",
     himportFieldsets: undefined,
-    ...more,
+    ...overrides,
   } satisfies RedisOptions;
-  if (typeof input === "string") return clientOf(optionsIn(input), more);
+  if (typeof input === "string") return createDirectClient(optionsIn(input), overrides);
   const given: RedisOptions = isClient(input) ? input.options : input;
-  const ours = { ...profile, ...serverNaming(given) };
+  const ours = { ...profile, ...tlsServerNameOptions(given) };
   return isClient(input) ? (input.duplicate(ours) as Redis) : new Redis({ ...input, ...ours } as object);
 }
 
 /** The options that send the TLS server name. */
-function serverNaming(given: RedisOptions): ServerOptions {
+function tlsServerNameOptions(given: RedisOptions): ServerOptions {
   if (usesTlsWithSentinels(given)) return { Connector: TlsSentinelConnector };
   return given.sentinels ? {} : withServerName(given);
 }
 
 /** The node's address without credentials, or `sentinel:NAME`. */
-export function nameOf({ options }: Redis): string {
+export function nodeName({ options }: Redis): string {
   return addressOf({ ...options, db: 0 });
 }
 
@@ -49,7 +49,7 @@ export function isTimeout(error: unknown): boolean {
 }
 
 /** An ioredis error as text, without the password of any URL that it quotes. */
-export function reasonOf(error: unknown): string {
+export function describeError(error: unknown): string {
   if (isTimeout(error)) return `no answer within ${TIMEOUT_MS} ms`;
   return messageOf(error).replaceAll(/:\/\/[^@\s]*@/g, "://***@");
 }

@@ -11,7 +11,7 @@ import { READERS } from "../../node/memory/readers.ts";
 import { keyPrefixOf } from "../../redis/ioredis-dialler.ts";
 import { FenceFeed } from "./fence-feed.ts";
 import type { KeyReading, NodeView } from "./fleet-view.ts";
-import { clientOf, isTimeout, nameOf, TIMEOUT_MS, reasonOf } from "./node-client.ts";
+import { createDirectClient, isTimeout, nodeName, TIMEOUT_MS, describeError } from "./node-client.ts";
 import { type NodeHealth, bestReason } from "./verdict.ts";
 
 /** COUNT of one SCAN: about 0.1 ms of server time. */
@@ -20,7 +20,7 @@ const PAGE_KEYS = 500;
 const QUEUE_READ_MAX = 100;
 const RECONNECT_MS = 500;
 /** Reconnects forever. Commands fail at once while the node is down. */
-const PERSISTENT: RedisOptions = {
+const RECONNECTING: RedisOptions = {
   enableOfflineQueue: false,
   enableReadyCheck: false,
   protocol: 2,
@@ -32,7 +32,7 @@ export interface Progress {
   readonly node: string;
   readonly scanned: number;
   /** DBSIZE; undefined if the server refuses it. */
-  readonly of: number | undefined;
+  readonly total: number | undefined;
   /** Locks found so far on all nodes. */
   readonly found: number;
 }
@@ -41,7 +41,7 @@ export interface ScanOptions {
   readonly signal?: AbortSignal;
   readonly progress?: (progress: Progress) => void;
   /** Also opens the fence feed, which reports later locks. */
-  readonly follows?: boolean;
+  readonly opensFeed?: boolean;
 }
 
 /** Collects keys as they are found. */
@@ -72,7 +72,7 @@ export class NodeReader {
   #feed: FenceFeed | undefined;
   #refusesFeed = false;
   /** The feed, if it was open throughout a scan: together they miss no lock. */
-  #wholeFeed: FenceFeed | undefined;
+  #completeFeed: FenceFeed | undefined;
   #timeRequest: Promise<void> | undefined;
   #latencyMs: number | undefined;
   /** The node's clock minus ours. */
@@ -81,11 +81,11 @@ export class NodeReader {
 
   constructor(input: NodeInput, isCluster: boolean) {
     this.#input = input;
-    this.#client = clientOf(input, PERSISTENT);
+    this.#client = createDirectClient(input, RECONNECTING);
     this.#isCluster = isCluster;
     this.#prefix = keyPrefixOf(input);
-    this.name = nameOf(this.#client);
-    this.#client.on("error", (error: Error) => (this.#lastError = reasonOf(error)));
+    this.name = nodeName(this.#client);
+    this.#client.on("error", (error: Error) => (this.#lastError = describeError(error)));
   }
 
   /** Resolves once the connection is ready, has failed or has timed out. */
@@ -105,16 +105,16 @@ export class NodeReader {
 
   /** Measures latency and clock offset with TIME. */
   async readTime(): Promise<void> {
-    const asked = performance.now();
+    const sentAt = performance.now();
     const answer = await this.#request(() => this.#client.time());
     if (answer === undefined) {
       [this.#latencyMs, this.offsetMs] = [undefined, undefined];
       return;
     }
     const answered = performance.now();
-    this.#latencyMs = answered - asked;
+    this.#latencyMs = answered - sentAt;
     this.#nowUs = Number(answer[0]) * 1_000_000 + Number(answer[1]);
-    this.offsetMs = this.#nowUs / 1_000 - (performance.timeOrigin + (asked + answered) / 2);
+    this.offsetMs = this.#nowUs / 1_000 - (performance.timeOrigin + (sentAt + answered) / 2);
   }
 
   /** After `ms` the node counts as silent. The request stays pending, and the next call reuses it. */
@@ -139,17 +139,17 @@ export class NodeReader {
 
   /** Whether the feed reports every lock acquired since the last scan. */
   get hasFullFeed(): boolean {
-    return this.#wholeFeed?.isOpen === true;
+    return this.#completeFeed?.isOpen === true;
   }
 
   /** Scans the node, and adds the keys of its locks without the prefix. */
-  async find(prefix: string, found: KeySink, pass: ScanOptions): Promise<void> {
+  async scan(prefix: string, found: KeySink, options: ScanOptions): Promise<void> {
     await this.readTime();
-    if (this.#trouble === undefined && pass.follows === true) await this.#follow();
-    this.isScanned = this.#trouble === undefined && (await this.#scanned(prefix, found, pass));
+    if (this.#trouble === undefined && options.opensFeed === true) await this.#openFeed();
+    this.isScanned = this.#trouble === undefined && (await this.#scanPages(prefix, found, options));
   }
 
-  async #follow(): Promise<void> {
+  async #openFeed(): Promise<void> {
     if (this.#feed?.isOpen === true || this.#refusesFeed) return;
     try {
       this.#feed = await FenceFeed.open(this.#input, this.#client);
@@ -165,8 +165,8 @@ export class NodeReader {
     if (this.#trouble !== undefined || feed?.isOpen !== true) return;
     const fences = feed.drain();
     for (let start = 0; start < fences.length; start += PAGE_KEYS) {
-      const keys = this.#keysOf(fences.slice(start, start + PAGE_KEYS), this.#prefix + prefix);
-      const locked = await this.#locked(keys, this.#prefix + prefix);
+      const keys = this.#lockKeysForFences(fences.slice(start, start + PAGE_KEYS), this.#prefix + prefix);
+      const locked = await this.#heldKeys(keys, this.#prefix + prefix);
       // The feed will not repeat these keys. Closing it forces a scan.
       if (locked === undefined) return feed.close();
       for (const key of locked) found.add(key);
@@ -174,46 +174,49 @@ export class NodeReader {
   }
 
   /** Pauses after each page for the time the page took, so the scan runs at most half of the time. */
-  async #scanned(prefix: string, found: KeySink, { signal, progress }: ScanOptions): Promise<boolean> {
-    const report = await this.#meter(found, progress);
+  async #scanPages(prefix: string, found: KeySink, { signal, progress }: ScanOptions): Promise<boolean> {
+    const report = await this.#progressReporter(found, progress);
     const feed = this.#feed;
-    let [cursor, pages, isWhole] = ["0", 0, true];
+    let [cursor, pages, isFeedComplete] = ["0", 0, true];
     do {
       const began = performance.now();
-      const page = await this.#page(cursor, this.#prefix + prefix);
+      const page = await this.#scanPage(cursor, this.#prefix + prefix);
       if (page === undefined || signal?.aborted === true) return false;
       cursor = page.next;
       for (const key of page.locked) found.add(key);
-      isWhole = feed?.coversAll(page.keys) === true && isWhole;
+      isFeedComplete = feed?.coversAll(page.keys) === true && isFeedComplete;
       report(++pages);
       await sleep(performance.now() - began);
     } while (cursor !== "0");
     this.pages = pages;
-    this.#wholeFeed = isWhole ? feed : undefined;
+    this.#completeFeed = isFeedComplete ? feed : undefined;
     return true;
   }
 
-  async #meter(found: KeySink, progress: ScanOptions["progress"]): Promise<(pages: number) => void> {
+  async #progressReporter(
+    found: KeySink,
+    progress: ScanOptions["progress"],
+  ): Promise<(pages: number) => void> {
     if (progress === undefined) return () => {};
-    const of = await this.#client.dbsize().catch(() => undefined);
+    const total = await this.#client.dbsize().catch(() => undefined);
     return (pages) => {
-      const scanned = Math.min(pages * PAGE_KEYS, of ?? Infinity);
-      progress({ node: this.name, scanned, of, found: found.size });
+      const scanned = Math.min(pages * PAGE_KEYS, total ?? Infinity);
+      progress({ node: this.name, scanned, total, found: found.size });
     };
   }
 
   /** `keys` has every key with a fence on the page; `locked` has the held ones, without the prefix. */
-  async #page(cursor: string, prefix: string): Promise<Page | undefined> {
+  async #scanPage(cursor: string, prefix: string): Promise<Page | undefined> {
     const page = await this.#request(() =>
       this.#client.scan(cursor, "MATCH", FENCE_KEY_PATTERN, "COUNT", PAGE_KEYS),
     );
     if (page === undefined) return undefined;
-    const keys = this.#keysOf(page[1], prefix);
-    const locked = await this.#locked(keys, prefix);
+    const keys = this.#lockKeysForFences(page[1], prefix);
+    const locked = await this.#heldKeys(keys, prefix);
     return locked === undefined ? undefined : { next: page[0], keys, locked };
   }
 
-  #keysOf(fences: readonly string[], prefix: string): string[] {
+  #lockKeysForFences(fences: readonly string[], prefix: string): string[] {
     return fences.flatMap((fence) => {
       const key = lockOfFence(fence);
       const isWanted = key?.startsWith(prefix) === true && !key.startsWith(this.#prefix + PROBE_PREFIX);
@@ -222,9 +225,9 @@ export class NodeReader {
   }
 
   /** Keeps only held keys: a fence can outlive its lock by a day (N10). */
-  async #locked(keys: readonly string[], prefix: string): Promise<string[] | undefined> {
+  async #heldKeys(keys: readonly string[], prefix: string): Promise<string[] | undefined> {
     if (keys.length === 0) return [];
-    const values = await this.#request(() => this.#values([...keys, ...keys.map(fenceKey)]));
+    const values = await this.#request(() => this.#mget([...keys, ...keys.map(fenceKey)]));
     return values?.slice(0, keys.length).flatMap((value, index) => {
       const { holder } = keySnapshotOf(value, 0, values[keys.length + index], this.#nowUs);
       return holder === undefined ? [] : [(keys[index] ?? "").slice(prefix.length)];
@@ -232,46 +235,48 @@ export class NodeReader {
   }
 
   /** Undefined if the node does not reply. */
-  async readings(keys: readonly string[]): Promise<KeyReading[] | undefined> {
+  async readKeys(keys: readonly string[]): Promise<KeyReading[] | undefined> {
     // The last command failed: do not wait for a second timeout.
     if (this.#trouble !== undefined || keys.length === 0) return undefined;
     const names = keys.map((key) => this.#prefix + key);
-    const answers = await this.#request(() => this.#answersOf(names));
+    const answers = await this.#request(() => this.#queryKeys(names));
     if (answers === undefined) return undefined;
     const [holders, fences, ...rest] = answers;
-    const seen = names.map((_, index) =>
-      readingOf(
+    const readings = names.map((_, index) =>
+      parseReading(
         this.#nowUs,
         (holders as unknown[])[index],
         (fences as unknown[])[index],
         rest.slice(3 * index, 3 * index + 3),
       ),
     );
-    return this.#withReaders(names, seen);
+    return this.#withReaders(names, readings);
   }
 
   /** J3: a shared key has one placeholder value, and its readers are in a sorted set. */
-  async #withReaders(names: readonly string[], seen: readonly KeyReading[]): Promise<KeyReading[]> {
+  async #withReaders(names: readonly string[], readings: readonly KeyReading[]): Promise<KeyReading[]> {
     const nowMs = Math.floor(this.#nowUs / 1_000);
     return Promise.all(
-      seen.map(async (each, index) => {
+      readings.map(async (each, index) => {
         if (each.holder !== READERS) return each;
         const key = readersKey(names[index] ?? "");
         // Filtered here: BYSCORE needs Redis 6.2, and the documented ACL has no ZRANGEBYSCORE.
-        const members = scored(await this.#request(() => this.#client.zrange(key, 0, "-1", "WITHSCORES")));
+        const members = parseScores(
+          await this.#request(() => this.#client.zrange(key, 0, "-1", "WITHSCORES")),
+        );
         return { ...each, readers: members.filter(([, endMs]) => endMs >= nowMs).map(([id]) => id) };
       }),
     );
   }
 
   /** MGET, unlike GET, treats a key of another type as absent. In a cluster it cannot span slots. */
-  async #values(names: readonly string[]): Promise<(string | null)[]> {
+  async #mget(names: readonly string[]): Promise<(string | null)[]> {
     if (!this.#isCluster) return this.#client.mget([...names]);
     return (await Promise.all(names.map((name) => this.#client.mget(name)))).flat();
   }
 
   /** Holders, fences, then PTTL, ZCARD and ZRANGE per key. A refused command yields undefined. */
-  async #answersOf(names: readonly string[]): Promise<unknown[]> {
+  async #queryKeys(names: readonly string[]): Promise<unknown[]> {
     const batch = this.#client.pipeline();
     for (const name of names) {
       const queue = queueKey(name);
@@ -281,8 +286,8 @@ export class NodeReader {
         .zrange(queue, 0, `${QUEUE_READ_MAX - 1}`, "WITHSCORES");
     }
     const [holders, fences, replies] = await Promise.all([
-      this.#values(names),
-      this.#values(names.map(fenceKey)),
+      this.#mget(names),
+      this.#mget(names.map(fenceKey)),
       batch.exec(),
     ]);
     return [holders, fences, ...(replies ?? []).map(([error, value]) => (error ? undefined : value))];
@@ -296,14 +301,14 @@ export class NodeReader {
       return answer;
     } catch (error) {
       const wasSent = this.#client.status === "ready" || isTimeout(error);
-      this.#trouble = wasSent ? reasonOf(error) : this.#lastError || "connect timed out";
+      this.#trouble = wasSent ? describeError(error) : this.#lastError || "connect timed out";
       return undefined;
     }
   }
 }
 
 /** The array has the replies to PTTL, ZCARD and ZRANGE. */
-function readingOf(
+function parseReading(
   nowUs: number,
   holder: unknown,
   fence: unknown,
@@ -313,12 +318,12 @@ function readingOf(
     nowUs,
     ...keySnapshotOf(holder, pttl, fence, nowUs),
     waiting: typeof length === "number" ? length : 0,
-    queue: scored(queue),
+    queue: parseScores(queue),
   };
 }
 
 /** Pairs the members and scores of a WITHSCORES reply. */
-function scored(reply: unknown): (readonly [member: string, score: number])[] {
+function parseScores(reply: unknown): (readonly [member: string, score: number])[] {
   const flat = Array.isArray(reply) ? (reply as string[]) : [];
   return flat.flatMap((member, index) =>
     index % 2 === 0 ? [[member, Number(flat[index + 1])] as const] : [],

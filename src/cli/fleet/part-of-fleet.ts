@@ -4,7 +4,7 @@ import { listTermsOf } from "../../fleet/list-watch.ts";
 import { describedList, nextEntry, type OwnList, widerLists } from "../../fleet/other-lists.ts";
 import type { LockerOptions, NodeInput } from "../../index.ts";
 import { resolveOptions, type Settings } from "../../options/settings.ts";
-import { clientOf } from "./node-client.ts";
+import { createDirectClient } from "./node-client.ts";
 import { readServer, type ServerReport } from "./server-report.ts";
 
 export interface MissingNodes {
@@ -15,7 +15,7 @@ export interface MissingNodes {
 
 /** One finding for each node that was used with nodes that the options lack. */
 export async function missingNodes(options: LockerOptions): Promise<readonly MissingNodes[]> {
-  return (await listsOf(resolveOptions(options))).flatMap(({ own }) => {
+  return (await readLists(resolveOptions(options))).flatMap(({ own }) => {
     const { length } = own.nodes;
     return widerLists(own).map((other) => ({
       text: describedList(other, length),
@@ -27,12 +27,12 @@ export async function missingNodes(options: LockerOptions): Promise<readonly Mis
 /** Records that no other list is in use, which ends the warnings about earlier ones. A node that refuses keeps warning. */
 export async function confirmNodes(options: LockerOptions): Promise<void> {
   const settings = resolveOptions(options);
-  const writes = (await listsOf(settings)).flatMap(({ nodes, own }) =>
+  const writes = (await readLists(settings)).flatMap(({ nodes, own }) =>
     nodes.map(async (input, index) => {
       const sighting = own.nodes[index]?.sighting;
       if (sighting === undefined) return;
       const entry = { ...nextEntry(own, sighting, settings.maxTtlMs), confirmedUs: sighting.nowUs };
-      const client = clientOf(input).on("error", () => {});
+      const client = createDirectClient(input).on("error", () => {});
       await writeEntry(client, entry).catch(() => {});
       client.disconnect();
     }),
@@ -41,7 +41,7 @@ export async function confirmNodes(options: LockerOptions): Promise<void> {
 }
 
 /** `servers` has a report for each of `nodes`, which is the list of one shard. */
-export function ownListOf(
+export function buildOwnList(
   nodes: readonly NodeInput[],
   servers: readonly ServerReport[],
   settings: Settings,
@@ -51,12 +51,12 @@ export function ownListOf(
 }
 
 /** Empty in a cluster, whose nodes are discovered. */
-function listsOf(settings: Settings): Promise<{ nodes: readonly NodeInput[]; own: OwnList }[]> {
+function readLists(settings: Settings): Promise<{ nodes: readonly NodeInput[]; own: OwnList }[]> {
   const shards = settings.mode === "cluster" || settings.mode === "memory" ? [] : settings.shards;
   return Promise.all(
     shards.map(async ({ nodes }) => ({
       nodes,
-      own: ownListOf(nodes, await Promise.all(nodes.map(readServer)), settings),
+      own: buildOwnList(nodes, await Promise.all(nodes.map(readServer)), settings),
     })),
   );
 }

@@ -2,14 +2,14 @@
 import type { NodeInput } from "../../index.ts";
 import { lacksRight } from "../../redis/connection.ts";
 import { messageOf } from "../../text.ts";
-import { clientOf } from "./node-client.ts";
+import { createDirectClient } from "./node-client.ts";
 
 /**
  * True if the server denies both SET and DEL. A user that may do one of them is a client that lacks a right, which a test lock should
  * report. Undefined if the server does not tell. `key` does not exist, so nothing changes.
  */
 export async function isReadOnlyUser(input: NodeInput, key: string): Promise<boolean | undefined> {
-  const client = clientOf(input, { enableReadyCheck: false }).on("error", () => {});
+  const client = createDirectClient(input, { enableReadyCheck: false }).on("error", () => {});
   try {
     await client.connect();
     return (await isDenied(client.set(key, "", "XX"))) && (await isDenied(client.del(key)));

@@ -8,7 +8,7 @@ import { MARKER_KEY } from "../../node/key-names.ts";
 import type { Marker } from "../../node/lock-node.ts";
 import { parseMarker } from "../../node/marker-text.ts";
 import { addressOf } from "../../redis/client-options.ts";
-import { clientOf, nameOf, reasonOf } from "./node-client.ts";
+import { createDirectClient, nodeName, describeError } from "./node-client.ts";
 
 export interface ServerReport {
   /** Address without credentials. */
@@ -29,56 +29,56 @@ export interface ServerReport {
 }
 
 export async function readServer(input: NodeInput): Promise<ServerReport> {
-  const client = clientOf(input);
+  const client = createDirectClient(input);
   const name = addressOf(client.options);
   const unread = { offsetMs: 0, uncertaintyMs: 0, marker: undefined, listed: { name } };
   let lastError = "";
-  client.on("error", (error: Error) => (lastError = reasonOf(error)));
+  client.on("error", (error: Error) => (lastError = describeError(error)));
   try {
     await client.connect();
-    const [place, info] = [placeOf(client), parsedInfo(await client.info())];
+    const [location, info] = [locateServer(client), parseInfo(await client.info())];
     // A Sentinel has neither TIME nor keys.
-    if (modeIn(info) === "sentinel") return { ...place, trouble: undefined, info, ...unread };
-    const asked = performance.now();
+    if (serverMode(info) === "sentinel") return { ...location, trouble: undefined, info, ...unread };
+    const sentAt = performance.now();
     const [seconds, micros] = await client.time();
-    const answered = performance.now();
-    const halfway = performance.timeOrigin + (asked + answered) / 2;
+    const answeredAt = performance.now();
+    const halfway = performance.timeOrigin + (sentAt + answeredAt) / 2;
     const [text] = await client.mget(MARKER_KEY).catch((): (string | null)[] => []);
     const entries = await readEntries(client).catch(() => []);
     const [marker, nowUs] = [parseMarker(text), Number(seconds) * 1_000_000 + Number(micros)];
     const offsetMs = nowUs / 1_000 - halfway;
     return {
-      ...place,
+      ...location,
       trouble: undefined,
       info,
       offsetMs,
-      uncertaintyMs: (answered - asked) / 2,
+      uncertaintyMs: (answeredAt - sentAt) / 2,
       marker,
       listed: { name, runId: info.get("run_id"), sighting: { nowUs, marker, entries } },
     };
   } catch (error) {
-    const trouble = lastError || reasonOf(error);
-    return { ...placeOf(client), trouble, info: new Map(), ...unread };
+    const trouble = lastError || describeError(error);
+    return { ...locateServer(client), trouble, info: new Map(), ...unread };
   } finally {
     client.disconnect();
   }
 }
 
-export function modeIn(info: ServerReport["info"]): string {
+export function serverMode(info: ServerReport["info"]): string {
   return info.get("redis_mode") ?? info.get("server_mode") ?? "standalone";
 }
 
 /** Behind Sentinels, only a connection shows the address of the primary. */
-function placeOf(client: Redis): Pick<ServerReport, "node" | "host" | "sentinel"> {
+function locateServer(client: Redis): Pick<ServerReport, "node" | "host" | "sentinel"> {
   const { host = "localhost", path, sentinels } = client.options;
-  const name = nameOf(client);
+  const name = nodeName(client);
   if (!sentinels) return { node: name, host: path ?? host };
   const { remoteAddress, remotePort } = client.status === "ready" ? client.stream : {};
   if (remoteAddress === undefined) return { node: name, host: name, sentinel: name };
   return { node: `${remoteAddress}:${remotePort}`, host: remoteAddress, sentinel: name };
 }
 
-function parsedInfo(text: string): Map<string, string> {
+function parseInfo(text: string): Map<string, string> {
   const lines = text.split(/\r?\n/).filter((line) => line.includes(":"));
   return new Map(lines.map((line) => [line.slice(0, line.indexOf(":")), line.slice(line.indexOf(":") + 1)]));
 }

@@ -34,7 +34,7 @@ export class TlsSentinelConnector extends AbstractConnector {
     this.connecting = true;
     const address = await this.#awaitPrimary(emit);
     const { enableTLSForSentinelMode, tls: given } = this.#options;
-    const tls = enableTLSForSentinelMode === true ? this.#named(given, address.host) : undefined;
+    const tls = enableTLSForSentinelMode === true ? this.#tlsOptionsFor(given, address.host) : undefined;
     if (!this.connecting) throw new Error("Connection is closed.");
     this.stream = tls ? connectTls({ ...address, ...tls }) : createConnection(address);
     return this.stream.once("error", (error: Error) => (this.firstError = error));
@@ -59,7 +59,7 @@ export class TlsSentinelConnector extends AbstractConnector {
     for (const { host = "localhost", port = SENTINEL_PORT } of this.#options.sentinels ?? []) {
       if (!this.connecting) break;
       try {
-        return mapped(await this.#ask({ host, port }), this.#options.natMap, "natMap");
+        return mapped(await this.#askSentinel({ host, port }), this.#options.natMap, "natMap");
       } catch (error) {
         faults.push(`Sentinel ${host}:${port}: ${messageOf(error)}`);
       }
@@ -67,13 +67,13 @@ export class TlsSentinelConnector extends AbstractConnector {
     throw new Error(`All sentinels are unreachable: ${faults.join("; ")}`);
   }
 
-  async #ask(address: Address): Promise<Address> {
+  async #askSentinel(address: Address): Promise<Address> {
     const { name = "", sentinelUsername, sentinelPassword, sentinelTLS } = this.#options;
     const sentinel = new Redis({
       ...address,
       username: sentinelUsername,
       password: sentinelPassword,
-      tls: this.#named(sentinelTLS, address.host),
+      tls: this.#tlsOptionsFor(sentinelTLS, address.host),
       connectTimeout: this.#options.connectTimeout,
       commandTimeout: this.#options.sentinelCommandTimeout,
       enableReadyCheck: false,
@@ -95,7 +95,7 @@ export class TlsSentinelConnector extends AbstractConnector {
     }
   }
 
-  #named(tls: RedisOptions["tls"], host: string): RedisOptions["tls"] {
+  #tlsOptionsFor(tls: RedisOptions["tls"], host: string): RedisOptions["tls"] {
     const hosts = (this.#options.sentinels ?? []).map((sentinel) => sentinel.host);
     return withServerName({ host, tls: foundThrough(tls, ...hosts) }).tls;
   }

@@ -27,7 +27,7 @@ import type { AttemptRequest } from "../../protocol/contract.ts";
 import type { NodeInput } from "../../redis/connection.ts";
 import { messageOf } from "../../text.ts";
 import { FleetReader } from "./fleet-reader.ts";
-import { clientOf, nameOf } from "./node-client.ts";
+import { createDirectClient, nodeName } from "./node-client.ts";
 import { isReadOnlyUser } from "./read-only-user.ts";
 import type { NodeHealth } from "./verdict.ts";
 
@@ -69,16 +69,16 @@ export async function tryNodes(
   const subscribers = shard.nodes.map((input) => new Subscription(input, machine.entropy.unique()));
   try {
     await Promise.all([trials.opened(), ...subscribers.map((each) => settings.notify && each.open())]);
-    await trials.round(({ name }, place) =>
-      isCluster ? subscribers.find(({ node }) => node === name) : subscribers[place],
+    await trials.round(({ name }, index) =>
+      isCluster ? subscribers.find(({ node }) => node === name) : subscribers[index],
     );
     const found = trials.nodes();
     const notices = await Promise.all(
       subscribers.map((each) => (settings.notify ? each.notice() : Promise.resolve(SWITCHED_OFF))),
     );
-    return subscribers.map(({ node: name }, place) => {
-      const health = isCluster ? found.find(({ node }) => node === name) : found[place];
-      return { ...(health ?? { ...NOT_A_MASTER, node: name }), notice: notices[place] ?? UNTRIED };
+    return subscribers.map(({ node: name }, index) => {
+      const health = isCluster ? found.find(({ node }) => node === name) : found[index];
+      return { ...(health ?? { ...NOT_A_MASTER, node: name }), notice: notices[index] ?? UNTRIED };
     });
   } finally {
     for (const each of subscribers) each.close();
@@ -97,7 +97,7 @@ export async function withTrials<T>(
   work: (reader: FleetReader) => Promise<T>,
 ): Promise<T> {
   await using trials = new Trials(resolveOptions(options));
-  await using reader = await FleetReader.of(trials, options);
+  await using reader = await FleetReader.create(trials, options);
   void trials.repeat();
   return await work(reader);
 }
@@ -114,14 +114,16 @@ class Trials implements AsyncDisposable {
     () => {},
   );
   /** Each node's last result, and its state at that time. Undefined before the first round. */
-  #last: ReadonlyMap<LockNode | undefined, { readonly was: string; readonly found: NodeHealth }> | undefined;
+  #last:
+    | ReadonlyMap<LockNode | undefined, { readonly stateThen: string; readonly health: NodeHealth }>
+    | undefined;
 
   /** Whether the user of each address is read-only, once its server has told. */
   readonly #isReadOnly = new Map<NodeInput, boolean>();
 
   constructor(settings: Settings, keyPrefix?: string) {
-    const traces = { fenceTtlMs: FENCE_TTL_MS, hasFenceTtl: true, lingerMs: 0 };
-    this.#settings = { ...settings, ...traces, readOnly: true, owner: "doctor" };
+    const shortLived = { fenceTtlMs: FENCE_TTL_MS, hasFenceTtl: true, lingerMs: 0 };
+    this.#settings = { ...settings, ...shortLived, readOnly: true, owner: "doctor" };
     // With a hash tag, the fence and queue keys share the prefix, which the ACL pattern `~holdfast:*` allows.
     this.#keyPrefix = keyPrefix ?? PROBE_PREFIX + (settings.mode === "cluster" ? "" : "{0}");
     const context = {
@@ -147,11 +149,12 @@ class Trials implements AsyncDisposable {
   /** The result of the last round, unless a node has failed since. Only the next round can prove a recovery. */
   nodes(): readonly NodeHealth[] {
     return this.#shards.flatMap(({ fleet }) =>
-      fleet.state().map((now, place) => {
+      fleet.state().map((now, index) => {
         if (this.#last === undefined) return { ...now, state: "connecting", votes: false };
-        const last = this.#last.get(fleet.nodes[place]);
-        const isCurrent = last?.was === now.state || now.state === "admitted" || now.state === "unadmitted";
-        return last !== undefined && isCurrent ? last.found : { ...now, votes: false };
+        const last = this.#last.get(fleet.nodes[index]);
+        const isCurrent =
+          last?.stateThen === now.state || now.state === "admitted" || now.state === "unadmitted";
+        return last !== undefined && isCurrent ? last.health : { ...now, votes: false };
       }),
     );
   }
@@ -168,7 +171,7 @@ class Trials implements AsyncDisposable {
     const { signal } = this.#closing;
     await this.opened();
     while (!signal.aborted) {
-      await this.#learnRights();
+      await this.#detectReadOnlyUsers();
       await this.round();
       const dueAt = performance.now() + ROUND_PAUSE_MS;
       do await sleep(ROUND_PAUSE_MIN_MS, undefined, { signal }).catch(() => {});
@@ -177,12 +180,14 @@ class Trials implements AsyncDisposable {
   }
 
   /** Before the first test lock: one that is denied would mark the node as excluded, and reset its connection. */
-  async #learnRights(): Promise<void> {
+  async #detectReadOnlyUsers(): Promise<void> {
     const key = this.#settings.keyPrefix + this.#keyPrefix + machine.entropy.unique();
     const asked = this.#shards.flatMap((shard) =>
-      shard.fleet.state().flatMap(({ state }, place) => {
+      shard.fleet.state().flatMap(({ state }, index) => {
         const isSilent = state === "connecting" || state === "unreachable";
-        return isSilent || this.#readsOnly(shard, place) !== undefined ? [] : this.#inputsOf(shard, place);
+        return isSilent || this.#hasReadOnlyUser(shard, index) !== undefined
+          ? []
+          : this.#addressesFor(shard, index);
       }),
     );
     const answers = [...new Set(asked)].map(async (input) => {
@@ -192,68 +197,69 @@ class Trials implements AsyncDisposable {
     await Promise.all(answers);
   }
 
-  #readsOnly(shard: Shard, place: number): boolean | undefined {
-    const answers = this.#inputsOf(shard, place).map((input) => this.#isReadOnly.get(input));
+  #hasReadOnlyUser(shard: Shard, index: number): boolean | undefined {
+    const answers = this.#addressesFor(shard, index).map((input) => this.#isReadOnly.get(input));
     return answers.find((answer) => answer !== undefined);
   }
 
   /** The masters of a cluster have the user of its seeds. */
-  #inputsOf({ name }: Shard, place: number): readonly NodeInput[] {
+  #addressesFor({ name }: Shard, index: number): readonly NodeInput[] {
     const { nodes = [] } = this.#settings.shards.find((shard) => shard.name === name) ?? {};
-    return this.#settings.mode === "cluster" ? nodes : nodes.slice(place, place + 1);
+    return this.#settings.mode === "cluster" ? nodes : nodes.slice(index, index + 1);
   }
 
   #hasChanged(): boolean {
     return this.#shards.some(({ fleet }) =>
-      fleet.state().some(({ state }, place) => this.#last?.get(fleet.nodes[place])?.was !== state),
+      fleet.state().some(({ state }, index) => this.#last?.get(fleet.nodes[index])?.stateThen !== state),
     );
   }
 
   /** Tries all nodes in parallel, so that the timeouts of dead nodes do not add up. */
-  async round(subscriberAt?: (node: LockNode, place: number) => Subscription | undefined): Promise<void> {
+  async round(subscriberAt?: (node: LockNode, index: number) => Subscription | undefined): Promise<void> {
     const rounds = this.#shards.map(async (shard) => {
       const { nodes } = shard.fleet;
       const states = shard.fleet.state();
-      const tried = nodes.map((node, place) => {
-        const state = states[place] ?? { node: node.name, ...NOT_A_MASTER };
-        return this.#try(shard, { place, node, state, subscriber: subscriberAt?.(node, place) });
+      const tried = nodes.map((node, index) => {
+        const state = states[index] ?? { node: node.name, ...NOT_A_MASTER };
+        return this.#tryNode(shard, { index, node, state, subscriber: subscriberAt?.(node, index) });
       });
-      const [found, conflict] = await Promise.all([Promise.all(tried), conflictIn(shard)]);
-      return found.map((each, place) => {
-        const fault = each.votes ? this.#clockFault(shard, place) : undefined;
-        const weakness = redisNodeOf(nodes[place])?.weakness;
+      const [found, conflict] = await Promise.all([Promise.all(tried), findListConflict(shard)]);
+      return found.map((each, index) => {
+        const fault = each.votes ? this.#clockFault(shard, index) : undefined;
+        const weakness = asRedisNode(nodes[index])?.weakness;
         const warning =
           conflict?.node === each.node
             ? `${describedList(conflict, nodes.length)}: if both lists are in use for one key, it can have two holders`
             : undefined;
-        const health = fault === undefined ? { ...each, warning, weakness } : refusing(each, fault);
-        return [nodes[place], { was: states[place]?.state ?? "", found: health }] as const;
+        const health = fault === undefined ? { ...each, warning, weakness } : excludedHealth(each, fault);
+        return [nodes[index], { stateThen: states[index]?.state ?? "", health }] as const;
       });
     });
     this.#last = new Map((await Promise.all(rounds)).flat());
   }
 
-  async #try(shard: Shard, tried: Tried): Promise<NodeHealth> {
+  async #tryNode(shard: Shard, tried: Target): Promise<NodeHealth> {
     const { node, state } = tried;
     const { backend } = shard;
-    if (this.#readsOnly(shard, tried.place) === true) {
+    if (this.#hasReadOnlyUser(shard, tried.index) === true) {
       const votes =
         state.state === "unadmitted" ? this.#votesOnceAdmitted(shard) : state.state === "admitted";
       return { ...state, votes, isUntested: true };
     }
     const key = this.#keyPrefix + backend.tagFor(node) + machine.entropy.unique();
     // An admitted server that refused a request stays `excluded` until one succeeds, so try it too.
-    if (node.identity !== undefined && state.state !== "quarantined") return this.#vote(shard, tried, key);
+    if (node.identity !== undefined && state.state !== "quarantined")
+      return this.#takeTestLock(shard, tried, key);
     if (state.state !== "unadmitted" && state.state !== "quarantined") return { ...state, votes: false };
     // A server that has paused writes would block the round.
     const late = sleep(TIMEOUT_MS, `no answer within ${TIMEOUT_MS} ms`, { ref: false });
-    const fault = await Promise.race([this.#obstacle(shard, tried, key), late]);
-    if (fault !== undefined) return refusing(state, fault);
+    const fault = await Promise.race([this.#admissionFault(shard, tried, key), late]);
+    if (fault !== undefined) return excludedHealth(state, fault);
     return { ...state, votes: state.state === "unadmitted" && this.#votesOnceAdmitted(shard) };
   }
 
   /** Acquires and releases a lock. With a subscription, also queues a waiter to test the notice. */
-  async #vote(shard: Shard, { node, state, subscriber }: Tried, key: string): Promise<NodeHealth> {
+  async #takeTestLock(shard: Shard, { node, state, subscriber }: Target, key: string): Promise<NodeHealth> {
     const protocol = shard.backend.protocolThrough(node);
     const isLongEnough = validityMs(TRIAL_TTL_MS, this.#settings) >= this.#settings.nodeTimeoutMs;
     const request: AttemptRequest = {
@@ -269,14 +275,14 @@ class Trials implements AsyncDisposable {
     if (first.kind === "denied" && first.isSilent === true)
       first = await protocol.attempt(request, { timeoutsInARow: 2 });
     const tookMs = performance.now() - asked;
-    if (first.kind === "denied") return denying(state, first.reports());
+    if (first.kind === "denied") return deniedHealth(state, first.reports());
     if (subscriber?.isListening === true) {
       const queuePlace = { id: subscriber.waiter, since: this.#clock.now(), leavesOthers: false };
       const second = await protocol.attempt(request, { queuePlace: () => queuePlace });
       if (second.kind === "granted") await second.lock.release();
     }
     const { outcome } = await first.lock.release();
-    subscriber?.expect();
+    subscriber?.expectNotice();
     if (outcome === "released")
       return {
         ...state,
@@ -285,7 +291,7 @@ class Trials implements AsyncDisposable {
         detail: `granted and released a lock in ${tookMs.toFixed(1)} ms`,
       };
     const fault = await this.#releaseFault(node, key, first.lock.holder);
-    return refusing(state, `granted a lock, and did not release it in time${fault}`);
+    return excludedHealth(state, `granted a lock, and did not release it in time${fault}`);
   }
 
   #releaseFault(node: LockNode, key: string, holder: string): Promise<string> {
@@ -300,13 +306,17 @@ class Trials implements AsyncDisposable {
   }
 
   /** Why a client could not admit the node or lock on it afterwards. */
-  async #obstacle({ backend }: Shard, { place, node }: Tried, key: string): Promise<string | undefined> {
-    const server = redisNodeOf(node);
+  async #admissionFault(
+    { backend }: Shard,
+    { index, node }: Target,
+    key: string,
+  ): Promise<string | undefined> {
+    const server = asRedisNode(node);
     if (server === undefined) return undefined;
     const askedAt = this.#clock.now();
     const answer = await server.admit({ ...NEUTRAL_ADMISSION, incarnation: NO_INCARNATION });
     if (answer.kind === "faulted") return answer.detail;
-    backend.nodeTime?.observe(place, answer.nowUs, askedAt, this.#clock.now());
+    backend.nodeTime?.observe(index, answer.nowUs, askedAt, this.#clock.now());
     // Like a vote, an inspection names the marker and a lock, which a sharded service refuses with CROSSSLOT.
     const snapshot = await new Promise<NodeSnapshot | Faulted>((resolve) => server.inspect([key], resolve));
     if ("kind" in snapshot) return snapshot.detail;
@@ -322,41 +332,41 @@ class Trials implements AsyncDisposable {
   }
 
   /** Rules C4 and G3: votes whose clocks disagree do not count together. */
-  #clockFault({ backend: { nodeTime, quorum } }: Shard, place: number): string | undefined {
+  #clockFault({ backend: { nodeTime, quorum } }: Shard, index: number): string | undefined {
     const { clockWindowMs } = this.#settings;
     const now = this.#clock.now();
     if (clockWindowMs === 0 || nodeTime === undefined || nodeTime.known(now) < quorum) return undefined;
-    if (nodeTime.agreeing(place, clockWindowMs, now) >= quorum) return undefined;
-    const skewMs = Math.round(nodeTime.skewMs(place) ?? 0);
+    if (nodeTime.agreeing(index, clockWindowMs, now) >= quorum) return undefined;
+    const skewMs = Math.round(nodeTime.skewMs(index) ?? 0);
     return `its clock is ${skewMs} ms from the median of the nodes, and fewer than ${quorum} clocks agree within ${clockWindowMs} ms`;
   }
 }
 
-interface Tried {
-  readonly place: number;
+interface Target {
+  readonly index: number;
   readonly node: LockNode;
   readonly state: FleetNodeState;
   readonly subscriber: Subscription | undefined;
 }
 
 /** A node that hangs must not block the round. */
-async function conflictIn({ fleet }: Shard): Promise<OtherList | undefined> {
+async function findListConflict({ fleet }: Shard): Promise<OtherList | undefined> {
   if (!(fleet instanceof RedisFleet)) return undefined;
   const own = await Promise.race([fleet.lists?.read(), sleep(TIMEOUT_MS, undefined, { ref: false })]);
   return own && conflictingList(own);
 }
 
-function redisNodeOf(node: LockNode | undefined): RedisNode | undefined {
+function asRedisNode(node: LockNode | undefined): RedisNode | undefined {
   const server = node instanceof Slot ? node.fleet.nodes[0] : node;
   return server instanceof RedisNode ? server : undefined;
 }
 
-function denying(state: FleetNodeState, [report]: readonly NodeReport[]): NodeHealth {
-  const refused = refusing(state, report?.detail ?? "the node did not grant the test lock");
+function deniedHealth(state: FleetNodeState, [report]: readonly NodeReport[]): NodeHealth {
+  const refused = excludedHealth(state, report?.detail ?? "the node did not grant the test lock");
   return report?.reason === "timeout" ? { ...refused, state: "unreachable" } : refused;
 }
 
-function refusing(state: FleetNodeState, detail: string): NodeHealth {
+function excludedHealth(state: FleetNodeState, detail: string): NodeHealth {
   return { node: state.node, state: "excluded", detail, votes: false };
 }
 
@@ -364,15 +374,15 @@ function refusing(state: FleetNodeState, detail: string): NodeHealth {
 class Subscription {
   readonly node: string;
   readonly waiter: string;
-  readonly #client: ReturnType<typeof clientOf>;
+  readonly #client: ReturnType<typeof createDirectClient>;
   readonly #heard = new AbortController();
   #fault: string | undefined = "could not subscribe to release notices";
   #isDue = false;
 
   constructor(input: NodeInput, waiter: string) {
     this.waiter = waiter;
-    this.#client = clientOf(input);
-    this.node = nameOf(this.#client);
+    this.#client = createDirectClient(input);
+    this.node = nodeName(this.#client);
   }
 
   get isListening(): boolean {
@@ -393,7 +403,7 @@ class Subscription {
   }
 
   /** Call after the release: a notice is now due. */
-  expect(): void {
+  expectNotice(): void {
     this.#isDue = true;
   }
 

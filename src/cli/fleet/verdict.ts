@@ -18,7 +18,7 @@ export interface LockVerdict {
   readonly voters: number;
   readonly quorum: number;
   /** No lock can be acquired now, but a quorum will vote once the quarantines end. */
-  readonly isPassing: boolean;
+  readonly recoversByWaiting: boolean;
 }
 
 /** Takes the nodes of one shard. */
@@ -27,37 +27,41 @@ export function verdictOn(nodes: readonly NodeHealth[]): LockVerdict {
   const voters = nodes.filter(({ votes }) => votes).length;
   const canLock = voters >= quorum;
   const later = nodes.filter(willVote).length;
-  return { canLock, voters, quorum, isPassing: !canLock && voters + later >= quorum };
+  return { canLock, voters, quorum, recoversByWaiting: !canLock && voters + later >= quorum };
 }
 
 function willVote({ state, votes }: NodeHealth): boolean {
   return !votes && (state === "quarantined" || state === "unadmitted");
 }
 
-type Placed = NodeHealth & { readonly shard: string };
+type ShardNodeHealth = NodeHealth & { readonly shard: string };
 
 /** Groups nodes by shard name. */
-export function shardsOf<T extends { readonly shard: string }>(nodes: readonly T[]): Map<string, T[]> {
+export function groupByShard<T extends { readonly shard: string }>(nodes: readonly T[]): Map<string, T[]> {
   const shards = new Map<string, T[]>();
   for (const node of nodes) shards.set(node.shard, [...(shards.get(node.shard) ?? []), node]);
   return shards;
 }
 
 /** The verdict on a whole fleet as a sentence, including how many more nodes may fail. */
-export function fleetVerdict(nodes: readonly Placed[]): {
+export function fleetVerdict(nodes: readonly ShardNodeHealth[]): {
   readonly canLock: boolean;
   readonly level: "good" | "warning" | "bad";
   readonly text: string;
 } {
-  const shards = [...shardsOf(nodes)].map(([name, own]) => ({ name, own, ...verdictOn(own) }));
+  const shards = [...groupByShard(nodes)].map(([name, own]) => ({ name, own, ...verdictOn(own) }));
   const stopped = shards.filter(({ canLock }) => !canLock);
   if (stopped.length > 0) {
     const names = stopped.map(({ name }) => name);
     const some = names.length <= 3 ? names.join(", ") : `${names.length} of ${shards.length} shards`;
     const what = `No lock can be acquired${shards.length === 1 ? "" : ` on ${some}`}`;
-    return stopped.every(({ isPassing }) => isPassing)
+    return stopped.every(({ recoversByWaiting }) => recoversByWaiting)
       ? { canLock: false, level: "warning", text: `${what} yet: new or restarted servers are in quarantine.` }
-      : { canLock: false, level: "bad", text: `${what}: ${reasonsOf(stopped.flatMap(({ own }) => own))}.` };
+      : {
+          canLock: false,
+          level: "bad",
+          text: `${what}: ${describeRefusals(stopped.flatMap(({ own }) => own))}.`,
+        };
   }
   // Without a test lock, a server that refuses writes looks well.
   const works = nodes.some(({ isUntested }) => isUntested) ? UNTESTED : "Locks work.";
@@ -79,14 +83,14 @@ export function fleetVerdict(nodes: readonly Placed[]): {
 const UNTESTED = "Locks work, as far as a read-only user can tell.";
 
 /** Redis errors begin with a code, such as OOM or DENIED. */
-function isOfRedis(detail: string): boolean {
+function isRedisError(detail: string): boolean {
   return /^[A-Z]{3,} /.test(detail);
 }
 
 /** The first sentence of each distinct refusal. */
-function reasonsOf(nodes: readonly NodeHealth[]): string {
+function describeRefusals(nodes: readonly NodeHealth[]): string {
   const refusing = nodes.filter(
-    ({ votes, state, detail }) => !votes && (state === "excluded" || isOfRedis(detail)),
+    ({ votes, state, detail }) => !votes && (state === "excluded" || isRedisError(detail)),
   );
   const reasons = new Set(refusing.map(({ detail }) => detail.split(/\.(?: |$)/, 1)[0]));
   return reasons.size === 0 ? "too few nodes answer" : [...reasons].join("; ");
@@ -94,5 +98,5 @@ function reasonsOf(nodes: readonly NodeHealth[]): string {
 
 /** Prefers the server's own error: in protected mode, one connection may read DENIED while another only sees a reset. */
 export function bestReason(trouble: string, { detail }: Pick<NodeHealth, "detail">): string {
-  return isOfRedis(detail) && !isOfRedis(trouble) ? detail : trouble;
+  return isRedisError(detail) && !isRedisError(trouble) ? detail : trouble;
 }

@@ -5,9 +5,9 @@
 import { guardMs, validityMs, type ValidityRules } from "../../clock/validity.ts";
 import type { LockerOptions } from "../../index.ts";
 import { resolveOptions } from "../../options/settings.ts";
-import { span } from "../flags.ts";
+import { formatDuration } from "../flags.ts";
 
-export interface GraceTerms {
+export interface GracePlan {
   readonly graceMs: number;
   readonly ttlMs: number;
   /** For the user, if --grace asked for more than fits. */
@@ -17,44 +17,48 @@ export interface GraceTerms {
 export interface WantedGrace {
   readonly graceMs: number;
   /** False for the default of --grace. */
-  readonly isAsked: boolean;
+  readonly isExplicit: boolean;
 }
 
 /** If the limit allows it, a command survives an outage of this fraction of the requested ttl. */
-const SILENCE_PART = 0.5;
+const OUTAGE_FRACTION = 0.5;
 /** The same at the limit, where the grace period is shortened instead. The default grace fits into the default 10 s. */
-const SILENCE_PART_MIN = 0.25;
+const OUTAGE_FRACTION_MIN = 0.25;
 /** Where the default grace does not fit, it takes this fraction of the time, and an outage may take the rest. */
-const GRACE_PART = 1 / 3;
-const LONGER = 1.05;
+const GRACE_FRACTION = 1 / 3;
+const TTL_GROWTH_FACTOR = 1.05;
 /** Extensions per ttl. The library's three (K3) would leave too little time for an outage and the grace period. */
-const EXTENSIONS = 10;
+const EXTENSIONS_PER_TTL = 10;
 
-/** `usualTtlMs` applies if the options have no ttl. */
-export function graceTerms(options: LockerOptions, wanted: WantedGrace, usualTtlMs?: number): GraceTerms {
+/** `defaultTtlMs` applies if the options have no ttl. */
+export function planGrace(options: LockerOptions, wanted: WantedGrace, defaultTtlMs?: number): GracePlan {
   const wantedMs = wanted.graceMs;
   const settings = resolveOptions(options);
-  const askedTtlMs = options.ttlMs ?? usualTtlMs ?? settings.ttlMs;
-  const roomyMs = ttlCovering(wantedMs + SILENCE_PART * askedTtlMs, askedTtlMs, settings);
-  const ttlMs = Math.min(roomyMs, settings.quarantineTtlMs);
-  const allMs = silenceMs(ttlMs, settings);
-  const mostMs = Math.max(0, Math.floor(allMs - SILENCE_PART_MIN * Math.min(ttlMs, askedTtlMs)));
-  if (wantedMs <= mostMs) return { graceMs: wantedMs, ttlMs, notice: undefined };
-  if (!wanted.isAsked)
-    return { graceMs: Math.min(mostMs, Math.floor(GRACE_PART * allMs)), ttlMs, notice: undefined };
-  const notice = `--grace ${span(wantedMs)} does not fit into a ttl of ${span(ttlMs)}, so the grace is ${span(mostMs)}: raise --ttl, and maxTtlMs in the programs that share the key`;
-  return { graceMs: mostMs, ttlMs, notice };
+  const askedTtlMs = options.ttlMs ?? defaultTtlMs ?? settings.ttlMs;
+  const idealTtlMs = ttlCovering(wantedMs + OUTAGE_FRACTION * askedTtlMs, askedTtlMs, settings);
+  const ttlMs = Math.min(idealTtlMs, settings.quarantineTtlMs);
+  const availableMs = survivableOutageMs(ttlMs, settings);
+  const maxGraceMs = Math.max(0, Math.floor(availableMs - OUTAGE_FRACTION_MIN * Math.min(ttlMs, askedTtlMs)));
+  if (wantedMs <= maxGraceMs) return { graceMs: wantedMs, ttlMs, notice: undefined };
+  if (!wanted.isExplicit)
+    return {
+      graceMs: Math.min(maxGraceMs, Math.floor(GRACE_FRACTION * availableMs)),
+      ttlMs,
+      notice: undefined,
+    };
+  const notice = `--grace ${formatDuration(wantedMs)} does not fit into a ttl of ${formatDuration(ttlMs)}, so the grace is ${formatDuration(maxGraceMs)}: raise --ttl, and maxTtlMs in the programs that share the key`;
+  return { graceMs: maxGraceMs, ttlMs, notice };
 }
 
-/** Raises `leastMs` until a command has `neededMs` between the start of an outage and SIGKILL. */
-function ttlCovering(neededMs: number, leastMs: number, rules: ValidityRules): number {
-  let ttlMs = leastMs;
-  while (silenceMs(ttlMs, rules) < neededMs) ttlMs = Math.ceil(ttlMs * LONGER);
+/** Raises `minTtlMs` until a command has `neededMs` between the start of an outage and SIGKILL. */
+function ttlCovering(neededMs: number, minTtlMs: number, rules: ValidityRules): number {
+  let ttlMs = minTtlMs;
+  while (survivableOutageMs(ttlMs, rules) < neededMs) ttlMs = Math.ceil(ttlMs * TTL_GROWTH_FACTOR);
   return ttlMs;
 }
 
 export function extensionPauseMs(ttlMs: number): number {
-  return ttlMs / EXTENSIONS;
+  return ttlMs / EXTENSIONS_PER_TTL;
 }
 
 /**
@@ -68,6 +72,6 @@ export function killMarginMs(ttlMs: number): number {
 const KILL_MARGIN_MS = 400;
 
 /** How long the servers may be silent before a command has to be killed. */
-function silenceMs(ttlMs: number, rules: ValidityRules): number {
+function survivableOutageMs(ttlMs: number, rules: ValidityRules): number {
   return validityMs(ttlMs, rules) - killMarginMs(ttlMs) - extensionPauseMs(ttlMs);
 }

@@ -16,7 +16,7 @@ const OUTER_END = "\n";
  * The variables that identify a command's processes. A nested `holdfast run` also lists the outer holders, so that its command
  * stops if an outer lock is lost.
  */
-export function variablesOf(
+export function holderVariables(
   holder: string,
   { HOLDFAST_HOLDER: around, HOLDFAST_OUTER_HOLDERS: outer = "" }: Variables = process.env,
 ): Variables {
@@ -33,7 +33,7 @@ export interface JobIdentity {
   readonly holder: string;
 }
 
-interface Row {
+interface ProcessInfo {
   readonly pid: number;
   readonly parent: number;
   readonly group: number;
@@ -51,7 +51,7 @@ export class JobProcesses {
 
   constructor(job: JobIdentity) {
     this.#job = job;
-    this.#started = job.pid === undefined ? 0 : (rowOf(job.pid)[0]?.started ?? 0);
+    this.#started = job.pid === undefined ? 0 : (readProcess(job.pid)[0]?.started ?? 0);
   }
 
   /** Signals the command and its group, as a terminal would. */
@@ -63,8 +63,8 @@ export class JobProcesses {
   /** Sends the signals in order, once to each process. */
   sendToAll(...signals: readonly NodeJS.Signals[]): void {
     const { pid, hasOwnGroup } = this.#job;
-    const others = this.living().filter((row) => row.pid !== pid && !(hasOwnGroup && row.group === pid));
-    if (signals.includes("SIGTERM")) for (const row of others) this.#terminated.set(row.pid, row.started);
+    const others = this.living().filter((info) => info.pid !== pid && !(hasOwnGroup && info.group === pid));
+    if (signals.includes("SIGTERM")) for (const info of others) this.#terminated.set(info.pid, info.started);
     for (const signal of signals) {
       this.send(signal);
       for (const other of others) sendTo(other.pid, signal);
@@ -73,8 +73,8 @@ export class JobProcesses {
 
   /** A service manager signals one control group, which a process may have left (`systemd-run --scope`, `su -l`). */
   sendOutsideService(signal: NodeJS.Signals): void {
-    const own = controlGroupOf(process.pid);
-    for (const { pid } of this.living()) if (controlGroupOf(pid) !== own) sendTo(pid, signal);
+    const own = readControlGroup(process.pid);
+    for (const { pid } of this.living()) if (readControlGroup(pid) !== own) sendTo(pid, signal);
   }
 
   /** Repeats until no new process appears. A killed process may stay listed, but runs no more code. */
@@ -92,26 +92,26 @@ export class JobProcesses {
   }
 
   /** The command's processes, except daemons that started their own session. */
-  ofSession(): readonly Row[] {
+  inSession(): readonly ProcessInfo[] {
     const { pid, hasOwnGroup } = this.#job;
-    const session = hasOwnGroup ? pid : processTable().find((row) => row.pid === process.pid)?.session;
-    return this.living().filter((row) => row.session === session);
+    const session = hasOwnGroup ? pid : processTable().find((info) => info.pid === process.pid)?.session;
+    return this.living().filter((info) => info.session === session);
   }
 
   killSession(): void {
-    for (const { pid } of this.ofSession()) sendTo(pid, "SIGKILL");
+    for (const { pid } of this.inSession()) sendTo(pid, "SIGKILL");
   }
 
-  living(): readonly Row[] {
-    const rows = processTable();
-    const children = new Map<number, Row[]>();
-    for (const row of rows) children.set(row.parent, [...(children.get(row.parent) ?? []), row]);
-    const found = new Set(rows.filter((row) => this.#isOurs(row)));
+  living(): readonly ProcessInfo[] {
+    const all = processTable();
+    const children = new Map<number, ProcessInfo[]>();
+    for (const info of all) children.set(info.parent, [...(children.get(info.parent) ?? []), info]);
+    const found = new Set(all.filter((info) => this.#isOurs(info)));
     for (const { pid } of found) for (const child of children.get(pid) ?? []) found.add(child);
     return [...found].filter(({ isZombie }) => !isZombie);
   }
 
-  #isOurs({ pid, group, session, started }: Row): boolean {
+  #isOurs({ pid, group, session, started }: ProcessInfo): boolean {
     const { pid: first, hasOwnGroup, holder } = this.#job;
     if (pid === first || (hasOwnGroup && (group === first || session === first))) return true;
     if (started < this.#started) return false;
@@ -134,7 +134,7 @@ function sendTo(pid: number, signal: NodeJS.Signals): void {
   }
 }
 
-function controlGroupOf(pid: number): string | undefined {
+function readControlGroup(pid: number): string | undefined {
   try {
     return readFileSync(`/proc/${pid}/cgroup`, "latin1");
   } catch {
@@ -142,8 +142,8 @@ function controlGroupOf(pid: number): string | undefined {
   }
 }
 
-function processTable(): readonly Row[] {
-  if (process.platform === "linux") return readdirSync("/proc").flatMap((name) => rowOf(Number(name)));
+function processTable(): readonly ProcessInfo[] {
+  if (process.platform === "linux") return readdirSync("/proc").flatMap((name) => readProcess(Number(name)));
   const { stdout } = spawnSync("ps", ["-A", "-o", "pid=,ppid=,pgid=,stat="], { encoding: "utf8" });
   return (stdout ?? "").split("\n").flatMap((line) => {
     const [pid = 0, parent = 0, group = 0] = line.trim().split(/\s+/).map(Number);
@@ -152,17 +152,17 @@ function processTable(): readonly Row[] {
 }
 
 /** The index of `starttime` in /proc/PID/stat, counted after the program name. */
-const STARTED = 19;
+const START_TIME_FIELD = 19;
 
 /** Empty if the entry of /proc is not a process, or the process has just exited. */
-function rowOf(pid: number): readonly Row[] {
+function readProcess(pid: number): readonly ProcessInfo[] {
   if (!Number.isInteger(pid)) return [];
   try {
     const text = readFileSync(`/proc/${pid}/stat`, "latin1");
     // The program name is in parentheses and may itself contain any character.
-    const fields = text.slice(text.lastIndexOf(")") + 2).split(" ", STARTED + 1);
+    const fields = text.slice(text.lastIndexOf(")") + 2).split(" ", START_TIME_FIELD + 1);
     const [parent = 0, group = 0, session = 0] = fields.slice(1).map(Number);
-    const started = Number(fields[STARTED]);
+    const started = Number(fields[START_TIME_FIELD]);
     return [{ pid, parent, group, session, started, isZombie: "ZX".includes(fields[0] ?? "") }];
   } catch {
     return [];

@@ -6,17 +6,17 @@ import type { Lease } from "../../index.ts";
 import { codeOfSignal } from "../../lab/usage.ts";
 import { Termination } from "./termination.ts";
 import { EXIT } from "../exit.ts";
-import { span } from "../flags.ts";
-import { asGiven } from "./raw-arguments.ts";
+import { formatDuration } from "../flags.ts";
+import { withOriginalBytes } from "./raw-arguments.ts";
 import { killMarginMs } from "./grace.ts";
-import { JobProcesses, variablesOf } from "./job-processes.ts";
+import { JobProcesses, holderVariables } from "./job-processes.ts";
 import { printable } from "../output/layout.ts";
-import { type KeepingTerms, lastsLongEnough, LockKeeper } from "./lock-keeper.ts";
+import { type KeeperOptions, lastsLongEnough, LockKeeper } from "./lock-keeper.ts";
 import { SignalWitness } from "./signal-witness.ts";
-import { isCodeOfStop, isStop, Pauses, type Signals } from "./signals.ts";
+import { isStopExitCode, isStop, Pauses, type Signals } from "./signals.ts";
 import { Watchdog } from "./watchdog.ts";
 
-export interface JobTerms extends KeepingTerms {
+export interface JobOptions extends KeeperOptions {
   readonly remark: (text: string) => void;
   readonly signals: Signals;
   /** Aborts if a signal arrives before the command has started. */
@@ -49,33 +49,33 @@ const LATE_SIGNAL_MS = 250;
 
 export class Job {
   readonly #lease: Lease;
-  readonly #terms: JobTerms;
+  readonly #options: JobOptions;
   /** A separate group can be killed as a whole, but would get no input or signals from a terminal. */
   readonly #hasOwnGroup: boolean = process.stdin.isTTY !== true;
 
-  constructor(lease: Lease, terms: JobTerms) {
+  constructor(lease: Lease, options: JobOptions) {
     this.#lease = lease;
-    this.#terms = terms;
+    this.#options = options;
   }
 
-  /** Resolves when the command has ended. `more` has additional environment variables. */
+  /** Resolves when the command has ended. `extraEnv` has additional environment variables. */
   async run(
     program: string,
     args: readonly string[],
-    more: Readonly<Record<string, string>> = {},
+    extraEnv: Readonly<Record<string, string>> = {},
   ): Promise<JobEnd> {
-    const { graceMs, ttlMs } = this.#terms;
-    const watchdog = new Watchdog({ graceMs, laterMs: killMarginMs(ttlMs) / 4 });
+    const { graceMs, ttlMs } = this.#options;
+    const watchdog = new Watchdog({ graceMs, delayMs: killMarginMs(ttlMs) / 4 });
     const pauses = new Pauses();
     const witness = this.#hasOwnGroup ? new SignalWitness() : undefined;
     try {
-      if (!(await watchdog.ready()) && !this.#terms.interrupted.aborted) this.#terms.remark(NO_WATCHDOG);
-      const isLongEnough = await lastsLongEnough(this.#lease, this.#terms);
+      if (!(await watchdog.ready()) && !this.#options.interrupted.aborted) this.#options.remark(NO_WATCHDOG);
+      const isLongEnough = await lastsLongEnough(this.#lease, this.#options);
       // Checked after the last await: once the command runs, signals are forwarded to it.
-      this.#terms.interrupted.throwIfAborted();
-      if (isLongEnough) return await this.#started(program, args, more, { watchdog, pauses, witness });
+      this.#options.interrupted.throwIfAborted();
+      if (isLongEnough) return await this.#spawn(program, args, extraEnv, { watchdog, pauses, witness });
       const { keys } = this.#lease;
-      this.#terms.remark(
+      this.#options.remark(
         `the lock on ${keys.map(printable).join(", ")} expires too soon to start ${printable(program)}: try again, or raise --ttl`,
       );
       return LOST;
@@ -86,44 +86,48 @@ export class Job {
     }
   }
 
-  async #started(
+  async #spawn(
     program: string,
     args: readonly string[],
-    more: Readonly<Record<string, string>>,
+    extraEnv: Readonly<Record<string, string>>,
     guards: Guards,
   ): Promise<JobEnd> {
     const { key, keys, fence, holder } = this.#lease;
-    this.#terms.remark(`holds ${keys.map(printable).join(", ")} with fence ${fence}`);
-    const lock = { HOLDFAST_KEY: key, HOLDFAST_FENCE: String(fence), ...variablesOf(holder) };
+    this.#options.remark(`holds ${keys.map(printable).join(", ")} with fence ${fence}`);
+    const lock = { HOLDFAST_KEY: key, HOLDFAST_FENCE: String(fence), ...holderVariables(holder) };
     const hasOwnGroup = this.#hasOwnGroup;
-    const env = { ...process.env, ...lock, ...more };
+    const env = { ...process.env, ...lock, ...extraEnv };
     // Arm the watchdog first: this process may be suspended or killed right after the spawn.
     guards.watchdog.watch({ hasOwnGroup, holder });
-    guards.watchdog.allow(this.#lease.remainingMs() - killMarginMs(this.#terms.ttlMs));
-    const child = spawn(...asGiven(program, args), { stdio: "inherit", detached: hasOwnGroup, env });
-    const ended = exitOf(child, printable(program), this.#terms.remark);
+    guards.watchdog.allow(this.#lease.remainingMs() - killMarginMs(this.#options.ttlMs));
+    const child = spawn(...withOriginalBytes(program, args), {
+      stdio: "inherit",
+      detached: hasOwnGroup,
+      env,
+    });
+    const ended = waitForExit(child, printable(program), this.#options.remark);
     if (child.pid === undefined) return { code: await ended, isLost: false };
     const job = { pid: child.pid, hasOwnGroup, holder };
     guards.watchdog.watch(job);
-    return this.#guarded(new JobProcesses(job), printable(program), ended, guards);
+    return this.#supervise(new JobProcesses(job), printable(program), ended, guards);
   }
 
-  async #guarded(
+  async #supervise(
     processes: JobProcesses,
     program: string,
     ended: Promise<number>,
     { watchdog, pauses, witness }: Guards,
   ): Promise<JobEnd> {
-    const { graceMs, remark } = this.#terms;
+    const { graceMs, remark } = this.#options;
     const termination = new Termination(processes, graceMs);
     watchdog.onAction = () => {
       if (!termination.hasBegun) remark(`the lock was not extended in time, and ${program} was stopped`);
       termination.startGrace();
     };
-    const keeper = new LockKeeper(this.#lease, this.#terms, {
+    const keeper = new LockKeeper(this.#lease, this.#options, {
       terminate: (why) => {
         if (termination.hasBegun) return;
-        remark(`${why}\nholdfast: stopping ${program}, with a grace of ${span(graceMs)}`);
+        remark(`${why}\nholdfast: stopping ${program}, with a grace of ${formatDuration(graceMs)}`);
         watchdog.noteSigterm();
         termination.terminate();
       },
@@ -145,9 +149,9 @@ export class Job {
     try {
       const code = await ended;
       // Ctrl-C reaches the command and this process in either order, so ours may still be pending.
-      const isStopped = () => wasStopped() || isCodeOfStop(code);
-      if (!isStopped() && processes.ofSession().length > 0) await sleep(LATE_SIGNAL_MS);
-      if (isStopped() && !termination.hasBegun) await stragglers(processes, graceMs);
+      const isStopped = () => wasStopped() || isStopExitCode(code);
+      if (!isStopped() && processes.inSession().length > 0) await sleep(LATE_SIGNAL_MS);
+      if (isStopped() && !termination.hasBegun) await waitForStragglers(processes, graceMs);
       if (termination.hasBegun) await termination.finished();
       return termination.hasBegun ? LOST : { code, isLost: false };
     } finally {
@@ -162,7 +166,7 @@ export class Job {
     witness: Guards["witness"],
   ): () => boolean {
     let wasStopped = false;
-    const { signals, onSignal } = this.#terms;
+    const { signals, onSignal } = this.#options;
     const forward = (sent: NodeJS.Signals, wentToAll: boolean): void => {
       // Many programs take a second SIGTERM as an order to skip their clean-up.
       if (sent === "SIGTERM" && termination.hasBegun) return;
@@ -182,13 +186,13 @@ export class Job {
 }
 
 /** Waits for child processes, which may still write after the command has exited. Kills them after the grace period. */
-async function stragglers(processes: JobProcesses, graceMs: number): Promise<void> {
+async function waitForStragglers(processes: JobProcesses, graceMs: number): Promise<void> {
   const until = performance.now() + graceMs;
-  while (processes.ofSession().length > 0 && performance.now() < until) await sleep(POLL_MS);
+  while (processes.inSession().length > 0 && performance.now() < until) await sleep(POLL_MS);
   processes.killSession();
 }
 
-function exitOf(child: ChildProcess, program: string, remark: (text: string) => void): Promise<number> {
+function waitForExit(child: ChildProcess, program: string, remark: (text: string) => void): Promise<number> {
   return new Promise((resolve) => {
     child.once("error", (error: NodeJS.ErrnoException) => {
       remark(`${program} cannot be run: ${error.code ?? error.message}`);

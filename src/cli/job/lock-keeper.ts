@@ -4,7 +4,7 @@
  */
 import { messageOf, printableJson } from "../../text.ts";
 import { type Lease, QuorumUnreachableError } from "../../index.ts";
-import { span } from "../flags.ts";
+import { formatDuration } from "../flags.ts";
 import { extensionPauseMs, killMarginMs } from "./grace.ts";
 
 export interface JobControl {
@@ -16,7 +16,7 @@ export interface JobControl {
   readonly allow: (leftMs: number) => void;
 }
 
-export interface KeepingTerms {
+export interface KeeperOptions {
   /** The ttl of the lease, which each extension asks for. */
   readonly ttlMs: number;
   readonly graceMs: number;
@@ -28,7 +28,7 @@ export interface KeepingTerms {
 const POLL_MS = 250;
 
 /** Whether the lease still covers the grace period. This process may have been suspended since the acquire. */
-export async function lastsLongEnough(lease: Lease, { ttlMs, graceMs }: KeepingTerms): Promise<boolean> {
+export async function lastsLongEnough(lease: Lease, { ttlMs, graceMs }: KeeperOptions): Promise<boolean> {
   const leftMs = (): number => lease.remainingMs() - killMarginMs(ttlMs) - graceMs;
   if (leftMs() <= 0) await lease.extend(ttlMs).catch(() => {});
   return leftMs() > 0;
@@ -36,19 +36,19 @@ export async function lastsLongEnough(lease: Lease, { ttlMs, graceMs }: KeepingT
 
 export class LockKeeper {
   readonly #lease: Lease;
-  readonly #terms: KeepingTerms;
+  readonly #options: KeeperOptions;
   readonly #control: JobControl;
   readonly #began: number = performance.now();
   #checkTimer: NodeJS.Timeout | undefined;
   #extendTimer: NodeJS.Timeout | undefined;
-  #trouble = "";
+  #lastFailure = "";
   #killAt = Infinity;
   #isTerminating = false;
   #isStopped = false;
 
-  constructor(lease: Lease, terms: KeepingTerms, control: JobControl) {
+  constructor(lease: Lease, options: KeeperOptions, control: JobControl) {
     this.#lease = lease;
-    this.#terms = terms;
+    this.#options = options;
     this.#control = control;
   }
 
@@ -67,13 +67,13 @@ export class LockKeeper {
 
   /** The time until the command must be killed. */
   get #leftMs(): number {
-    const validMs = this.#lease.remainingMs() - killMarginMs(this.#terms.ttlMs);
+    const validMs = this.#lease.remainingMs() - killMarginMs(this.#options.ttlMs);
     return this.#lease.signal.aborted ? 0 : Math.min(validMs, this.#killAt - performance.now());
   }
 
   /** The time until --max is reached. */
   get #allowedMs(): number {
-    const { maxMs = Infinity } = this.#terms;
+    const { maxMs = Infinity } = this.#options;
     return maxMs - (performance.now() - this.#began);
   }
 
@@ -85,15 +85,15 @@ export class LockKeeper {
     if (leftMs <= 0) {
       this.stop();
       const { aborted, reason } = this.#lease.signal;
-      return this.#control.kill(aborted ? messageOf(reason) : this.#late(leftMs));
+      return this.#control.kill(aborted ? messageOf(reason) : this.#describeExpiry(leftMs));
     }
     this.#control.allow(leftMs);
-    const { graceMs } = this.#terms;
+    const { graceMs } = this.#options;
     const allowedMs = this.#allowedMs;
     if (!this.#isTerminating && (leftMs <= graceMs || allowedMs <= 0)) {
       this.#isTerminating = true;
       this.#control.terminate(
-        allowedMs <= 0 ? "the command has reached its time limit (--max)" : this.#late(leftMs),
+        allowedMs <= 0 ? "the command has reached its time limit (--max)" : this.#describeExpiry(leftMs),
       );
     }
     const nextMs = this.#isTerminating ? leftMs : Math.min(leftMs - graceMs, allowedMs);
@@ -101,10 +101,10 @@ export class LockKeeper {
     this.#checkTimer = setTimeout(() => setImmediate(this.check), Math.min(POLL_MS, Math.max(1, nextMs)));
   };
 
-  #late(leftMs: number): string {
+  #describeExpiry(leftMs: number): string {
     const { keys } = this.#lease;
-    const end = leftMs > 0 ? `and expires in ${span(leftMs)}` : "and expires now";
-    return `the lock on ${keys.map((key) => printableJson(key)).join(", ")} was not extended in time, ${end}${this.#trouble}`;
+    const end = leftMs > 0 ? `and expires in ${formatDuration(leftMs)}` : "and expires now";
+    return `the lock on ${keys.map((key) => printableJson(key)).join(", ")} was not extended in time, ${end}${this.#lastFailure}`;
   }
 
   #extendLater(): void {
@@ -112,17 +112,17 @@ export class LockKeeper {
       void this.#extend().then(() => {
         if (!this.#isStopped) this.#extendLater();
       });
-    }, extensionPauseMs(this.#terms.ttlMs));
+    }, extensionPauseMs(this.#options.ttlMs));
   }
 
   async #extend(): Promise<void> {
     try {
-      await this.#lease.extend(this.#terms.ttlMs);
-      this.#trouble = "";
+      await this.#lease.extend(this.#options.ttlMs);
+      this.#lastFailure = "";
     } catch (error) {
-      this.#trouble = `: ${messageOf(error)}`;
+      this.#lastFailure = `: ${messageOf(error)}`;
       if (hasLostItsQuorum(error))
-        this.#killAt = Math.min(this.#killAt, performance.now() + this.#terms.graceMs);
+        this.#killAt = Math.min(this.#killAt, performance.now() + this.#options.graceMs);
     }
     if (!this.#isStopped) this.check();
   }

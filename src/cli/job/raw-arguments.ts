@@ -6,31 +6,33 @@ import { readFileSync } from "node:fs";
 
 type Command = readonly [program: string, args: readonly string[]];
 
-const UNREADABLE = "\uFFFD";
-const VARIABLE = /^[A-Za-z_]\w*$/;
+const REPLACEMENT_CHARACTER = "\uFFFD";
+const VARIABLE_NAME = /^[A-Za-z_]\w*$/;
 
 /** Wraps the command in a shell only if an argument or a variable needs it. */
-export function asGiven(program: string, args: readonly string[]): Command {
+export function withOriginalBytes(program: string, args: readonly string[]): Command {
   const words = [program, ...args];
-  const rawWords = rawOf("cmdline").slice(-words.length);
-  const variables = rawOf("environ").flatMap((raw) => {
+  const rawWords = readRawEntries("cmdline").slice(-words.length);
+  const variables = readRawEntries("environ").flatMap((raw) => {
     const [name = "", value = ""] = /^([^=]*)=([^]*)$/.exec(raw)?.slice(1) ?? [];
-    return isUnreadable(value) && VARIABLE.test(name)
-      ? [`${literal(value)}; export ${name}="\${holdfast_word%.}"`]
+    return isInvalidUtf8(value) && VARIABLE_NAME.test(name)
+      ? [`${shellAssignment(value)}; export ${name}="\${holdfast_word%.}"`]
       : [];
   });
-  const isKnown = words.every((word, index) => textOf(rawWords[index] ?? "") === word);
-  const isOdd = isKnown && rawWords.some(isUnreadable);
-  if (!isOdd && variables.length === 0) return [program, args];
-  const given = isOdd ? rawWords : words.map((word) => Buffer.from(word).toString("latin1"));
-  const list = given.map((word) => `${literal(word)}; set -- "$@" "\${holdfast_word%.}"`);
+  const matchesCmdline = words.every((word, index) => decodeUtf8(rawWords[index] ?? "") === word);
+  const hasInvalidUtf8 = matchesCmdline && rawWords.some(isInvalidUtf8);
+  if (!hasInvalidUtf8 && variables.length === 0) return [program, args];
+  const given = hasInvalidUtf8 ? rawWords : words.map((word) => Buffer.from(word).toString("latin1"));
+  const list = given.map((word) => `${shellAssignment(word)}; set -- "$@" "\${holdfast_word%.}"`);
   return ["/bin/sh", ["-c", [...variables, ...list, 'exec "$@"'].join("\n")]];
 }
 
 /** The raw entries, one character per byte. Empty if all are UTF-8, or without /proc. */
-function rawOf(file: "cmdline" | "environ"): string[] {
-  const isOdd = [...process.argv, ...Object.values(process.env)].some((text) => text?.includes(UNREADABLE));
-  if (!isOdd) return [];
+function readRawEntries(file: "cmdline" | "environ"): string[] {
+  const hasInvalidUtf8 = [...process.argv, ...Object.values(process.env)].some((text) =>
+    text?.includes(REPLACEMENT_CHARACTER),
+  );
+  if (!hasInvalidUtf8) return [];
   try {
     return readFileSync(`/proc/self/${file}`, "latin1").split("\0").slice(0, -1);
   } catch {
@@ -38,16 +40,16 @@ function rawOf(file: "cmdline" | "environ"): string[] {
   }
 }
 
-function textOf(raw: string): string {
+function decodeUtf8(raw: string): string {
   return Buffer.from(raw, "latin1").toString();
 }
 
-function isUnreadable(raw: string): boolean {
-  return Buffer.from(textOf(raw)).toString("latin1") !== raw;
+function isInvalidUtf8(raw: string): boolean {
+  return Buffer.from(decodeUtf8(raw)).toString("latin1") !== raw;
 }
 
 /** The dot protects trailing newlines, which `$(…)` would strip. */
-function literal(raw: string): string {
+function shellAssignment(raw: string): string {
   const octal = Array.from(raw, (byte) => `\\${byte.charCodeAt(0).toString(8).padStart(3, "0")}`).join("");
   return `holdfast_word=$(printf '${octal}.')`;
 }

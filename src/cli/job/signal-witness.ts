@@ -7,13 +7,13 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { constants } from "node:os";
 
 import { codeOfSignal } from "../../lab/usage.ts";
-import { STOPS } from "./signals.ts";
+import { STOP_SIGNALS } from "./signals.ts";
 
 /** How far apart the two signals may arrive. A signal that is for holdfast alone is forwarded this much later. */
 const TOGETHER_MS = 200;
 
 /** `read` returns when holdfast exits. The traps avoid the core dump of SIGQUIT. */
-const SCRIPT = [...STOPS]
+const SCRIPT = [...STOP_SIGNALS]
   .map((signal) => `trap 'exit ${codeOfSignal(signal)}' ${constants.signals[signal]}`)
   .concat("read line")
   .join("; ");

@@ -2,14 +2,14 @@
 import { codeOfSignal, ENDING } from "../../lab/usage.ts";
 import { StopRequests } from "../../locker/stop-requests.ts";
 
-const FORWARDED: readonly NodeJS.Signals[] = [...ENDING, "SIGUSR1"];
+const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [...ENDING, "SIGUSR1"];
 /** These ask a program to stop. The meaning of other signals is up to the command. */
-export const STOPS: ReadonlySet<NodeJS.Signals> = new Set(["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP"]);
+export const STOP_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set(["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP"]);
 /** The catchable signals that suspend a process: Ctrl-Z, and terminal access from the background. */
-const PAUSES: readonly NodeJS.Signals[] = ["SIGTSTP", "SIGTTIN", "SIGTTOU"];
+const SUSPEND_SIGNALS: readonly NodeJS.Signals[] = ["SIGTSTP", "SIGTTIN", "SIGTTOU"];
 
 export function isStop(signal: NodeJS.Signals): boolean {
-  return STOPS.has(signal);
+  return STOP_SIGNALS.has(signal);
 }
 
 /** Whether holdfast itself should exit after its command. Without a terminal, SIGHUP often means "reload". */
@@ -21,18 +21,18 @@ export function isQuit(signal: NodeJS.Signals): boolean {
 export class Signals {
   handler: (signal: NodeJS.Signals) => void;
   /** Duplicates are dropped per signal, since the command may ignore one signal and obey another. */
-  readonly #decisions = new Map(FORWARDED.map((signal) => [signal, new StopRequests()]));
+  readonly #stopRequests = new Map(FORWARDED_SIGNALS.map((signal) => [signal, new StopRequests()]));
   readonly #listener = (signal: NodeJS.Signals): void => {
-    if (!isStop(signal) || this.#decisions.get(signal)?.isNew(signal) === true) this.handler(signal);
+    if (!isStop(signal) || this.#stopRequests.get(signal)?.isNew(signal) === true) this.handler(signal);
   };
 
   constructor(handler: (signal: NodeJS.Signals) => void) {
     this.handler = handler;
-    for (const signal of FORWARDED) process.on(signal, this.#listener);
+    for (const signal of FORWARDED_SIGNALS) process.on(signal, this.#listener);
   }
 
   stop(): void {
-    for (const signal of FORWARDED) process.off(signal, this.#listener);
+    for (const signal of FORWARDED_SIGNALS) process.off(signal, this.#listener);
   }
 }
 
@@ -53,17 +53,17 @@ export class Pauses {
   };
 
   constructor() {
-    for (const signal of PAUSES) process.on(signal, this.#stop);
+    for (const signal of SUSPEND_SIGNALS) process.on(signal, this.#stop);
     process.on("SIGCONT", this.#continue);
   }
 
   close(): void {
-    for (const signal of PAUSES) process.off(signal, this.#stop);
+    for (const signal of SUSPEND_SIGNALS) process.off(signal, this.#stop);
     process.off("SIGCONT", this.#continue);
   }
 }
 
 /** Also matches a shell that exits with 128 + n because the signal ended its command. */
-export function isCodeOfStop(code: number): boolean {
-  return [...STOPS].some((signal) => codeOfSignal(signal) === code);
+export function isStopExitCode(code: number): boolean {
+  return [...STOP_SIGNALS].some((signal) => codeOfSignal(signal) === code);
 }

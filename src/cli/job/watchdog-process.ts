@@ -41,7 +41,7 @@ class Watch {
   }
 
   /** Sets the deadline at which the command is killed. */
-  until(end: Instant): void {
+  setDeadline(end: Instant): void {
     this.stop();
     this.#end = end;
     this.#timers = [
@@ -53,7 +53,7 @@ class Watch {
   /** Passes the deadline to a watch that also knows the command's pid. */
   handOver(next: Watch): void {
     this.stop();
-    next.until(this.#end);
+    next.setDeadline(this.#end);
   }
 
   stop(): void {
@@ -71,7 +71,7 @@ class Watch {
   }
 
   /** holdfast has died, so the lock is no longer extended. */
-  async abandoned(): Promise<void> {
+  async onParentExit(): Promise<void> {
     // A forked process shows the command's environment only after its exec.
     if (this.#isStarting) await sleep(START_MS);
     this.#termination.terminate();
@@ -88,14 +88,14 @@ process.on("message", (message: ToWatchdog) => {
     watch = next;
   } else if ("leftMs" in message) {
     // Subtract the time that the message was in transit.
-    watch?.until(clock.now() + message.leftMs - (machineMs() - message.sentAtMs));
+    watch?.setDeadline(clock.now() + message.leftMs - (machineMs() - message.sentAtMs));
   } else watch?.noteSigterm();
 });
 process.on("disconnect", () => {
-  void (watch?.abandoned() ?? Promise.resolve()).finally(() => process.exit());
+  void (watch?.onParentExit() ?? Promise.resolve()).finally(() => process.exit());
 });
 send("ready");
 
-function send(word: FromWatchdog): void {
-  process.send?.(word, () => {});
+function send(message: FromWatchdog): void {
+  process.send?.(message, () => {});
 }

@@ -14,24 +14,24 @@ export type ToWatchdog =
 
 export type FromWatchdog = "ready" | "acted";
 
-const PROCESS = fileURLToPath(new URL("./watchdog-process.js", import.meta.url));
+const SCRIPT_PATH = fileURLToPath(new URL("./watchdog-process.js", import.meta.url));
 
-export interface WatchdogTerms {
+export interface WatchdogOptions {
   readonly graceMs: number;
   /** The watchdog's deadlines are later by this time, so it acts only if this process fails to. */
-  readonly laterMs: number;
+  readonly delayMs: number;
 }
 
 export class Watchdog {
   /** Called when the watchdog has signalled the command. */
   onAction: () => void = () => {};
-  readonly #terms: WatchdogTerms;
+  readonly #options: WatchdogOptions;
   #process: ChildProcess | undefined;
   #job: JobIdentity | undefined;
   #isTerminating = false;
 
-  constructor(terms: WatchdogTerms) {
-    this.#terms = terms;
+  constructor(options: WatchdogOptions) {
+    this.#options = options;
   }
 
   /** True once the watchdog runs, which can take seconds on a busy machine; false if it fails. The command must not start earlier. */
@@ -45,7 +45,7 @@ export class Watchdog {
 
   watch(job: JobIdentity): void {
     this.#job = job;
-    this.#send({ job, graceMs: this.#terms.graceMs });
+    this.#send({ job, graceMs: this.#options.graceMs });
   }
 
   /** Moves the deadline, and restarts the watchdog if it has died. */
@@ -55,7 +55,7 @@ export class Watchdog {
       this.watch(this.#job);
       if (this.#isTerminating) this.noteSigterm();
     }
-    this.#send({ leftMs: leftMs + this.#terms.laterMs, sentAtMs: machineMs() });
+    this.#send({ leftMs: leftMs + this.#options.delayMs, sentAtMs: machineMs() });
   }
 
   noteSigterm(): void {
@@ -71,7 +71,7 @@ export class Watchdog {
 
   #start(): ChildProcess {
     const { PATH = "", SystemRoot = "" } = process.env;
-    const started = spawn(process.execPath, [PROCESS], {
+    const started = spawn(process.execPath, [SCRIPT_PATH], {
       detached: true,
       // Omit HOLDFAST_HOLDER, or the watchdog would count as part of an outer command.
       env: { PATH, SystemRoot },

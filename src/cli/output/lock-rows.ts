@@ -1,26 +1,26 @@
 /** Formats locks and nodes for display, and escapes the text that comes from keys, owners and servers. */
 import { slotIn } from "../../node/slot-names.ts";
-import { span } from "../flags.ts";
+import { formatDuration } from "../flags.ts";
 import {
-  dissentersOf,
+  disagreeingNodes,
   type FleetView,
   type LockView,
   type NodeView,
-  type Waiting,
+  type Waiter,
 } from "../fleet/fleet-view.ts";
 import { type Column, printable } from "./layout.ts";
 import { counted } from "../../text.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Further waiters are only counted. */
-const NAMED_MAX = 3;
+const NAMED_WAITERS_MAX = 3;
 /** A holder or waiter without an owner is shown by this many characters of its id. */
 const ID_LENGTH = 12;
 
 export function lockColumns(paint: Terminal["paint"]): Column[] {
   return [
-    { title: "key", narrowest: 12, paint: paint.strong },
-    { title: "owner", narrowest: 10 },
+    { title: "key", minWidth: 12, paint: paint.strong },
+    { title: "owner", minWidth: 10 },
     { title: "age" },
     { title: "left" },
     { title: "fence" },
@@ -32,9 +32,9 @@ export function lockCells(lock: LockView): string[] {
   const { ageMs, remainingMs, fence, waiting } = lock;
   return [
     shownKey(lock),
-    ownerOf(lock),
-    ageMs === undefined ? "?" : span(ageMs),
-    Number.isFinite(remainingMs) ? span(remainingMs) : "no end",
+    describeOwner(lock),
+    ageMs === undefined ? "?" : formatDuration(ageMs),
+    Number.isFinite(remainingMs) ? formatDuration(remainingMs) : "no end",
     fence === undefined ? "-" : String(fence),
     waiting === 0 ? "" : String(waiting),
   ];
@@ -48,7 +48,7 @@ function shownKey({ key, shard }: Pick<LockView, "key" | "shard">): string {
 }
 
 /** Groups the permits of each semaphore at the position of the first one. */
-export function bySemaphore(locks: readonly LockView[]): readonly (readonly LockView[])[] {
+export function groupBySemaphore(locks: readonly LockView[]): readonly (readonly LockView[])[] {
   const groups = new Map<string, LockView[]>();
   for (const lock of locks) {
     const semaphore = slotIn(lock.key)?.key;
@@ -70,7 +70,7 @@ export function permitCells(permits: readonly LockView[]): string[] {
   return [
     printable(first === undefined || first.shard === "" ? key : `${first.shard}/${key}`),
     permits.length === 1 ? "1 permit" : `${permits.length} permits`,
-    ages.length === 0 ? "?" : span(Math.max(...ages)),
+    ages.length === 0 ? "?" : formatDuration(Math.max(...ages)),
     "",
     "",
     waiting === 0 ? "" : String(waiting),
@@ -80,24 +80,24 @@ export function permitCells(permits: readonly LockView[]): string[] {
 /** The holder of each permit, and any anomalies. */
 export function permitRemarks(permits: readonly LockView[]): ReturnType<typeof lockRemarks> {
   return [...permits]
-    .sort((a, b) => slotOf(a) - slotOf(b))
+    .sort((a, b) => permitNumber(a) - permitNumber(b))
     .flatMap((lock) => {
       const [, owner = "", age = "", left = "", fence = ""] = lockCells(lock);
-      const text = `permit ${slotOf(lock)}: ${owner} for ${age}, ${left} left, fence ${fence}`;
+      const text = `permit ${permitNumber(lock)}: ${owner} for ${age}, ${left} left, fence ${fence}`;
       return [{ text, isBad: false }, ...lockRemarks(lock).filter(({ isBad }) => isBad)];
     });
 }
 
-function slotOf({ key }: LockView): number {
+function permitNumber({ key }: LockView): number {
   return slotIn(key)?.slot ?? 0;
 }
 
-export function ownerOf({ owner, holder, note }: Pick<LockView, "owner" | "holder" | "note">): string {
+export function describeOwner({ owner, holder, note }: Pick<LockView, "owner" | "holder" | "note">): string {
   const name = owner ?? `${holder.slice(0, ID_LENGTH)}${holder.length > ID_LENGTH ? "…" : ""}`;
   return printable(note === undefined ? name : `${name} (${note})`);
 }
 
-export function waiterName({ owner, waiter }: Waiting): string {
+export function waiterName({ owner, waiter }: Waiter): string {
   return printable(owner ?? waiter.slice(0, ID_LENGTH));
 }
 
@@ -106,7 +106,7 @@ export function lockRemarks(lock: LockView): { readonly text: string; readonly i
   const { state, waiters, waiting } = lock;
   const remarks: { text: string; isBad: boolean }[] = [];
   if (state !== "held") remarks.push({ text: STATE_WORDS[state], isBad: true });
-  const dissent = dissentersOf(lock).map(({ node, holder }) =>
+  const dissent = disagreeingNodes(lock).map(({ node, holder }) =>
     holder === undefined ? `${printable(node)} says free` : `${printable(node)} says ${printable(holder)}`,
   );
   if (dissent.length > 0) remarks.push({ text: dissent.join("; "), isBad: true });
@@ -114,7 +114,9 @@ export function lockRemarks(lock: LockView): { readonly text: string; readonly i
   if (state === "unknown" && silent > 0)
     remarks.push({ text: `${counted(silent, "node")} did not answer`, isBad: true });
   if (waiting > 0) {
-    const named = waiters.slice(0, NAMED_MAX).map((each) => `${waiterName(each)} for ${span(each.waitedMs)}`);
+    const named = waiters
+      .slice(0, NAMED_WAITERS_MAX)
+      .map((each) => `${waiterName(each)} for ${formatDuration(each.waitedMs)}`);
     const more = waiting - named.length;
     remarks.push({
       text: `waits: ${named.join(", ")}${more > 0 ? ` and ${more} more` : ""}`,
@@ -131,16 +133,16 @@ const STATE_WORDS: Readonly<Record<"minority" | "unknown", string>> = {
 
 /** Names the nodes that were not scanned, and says whether locks may be missing. */
 export function scanWarnings({ nodes, isComplete }: FleetView): string[] {
-  const unseen = nodes.filter(({ isScanned, answered }) => !isScanned || !answered);
-  if (unseen.length === 0) return [];
+  const unscanned = nodes.filter(({ isScanned, answered }) => !isScanned || !answered);
+  if (unscanned.length === 0) return [];
   return [
-    ...unseen.map((node) => `${printable(node.node)} was not scanned: ${troubleOf(node)}`),
+    ...unscanned.map((node) => `${printable(node.node)} was not scanned: ${describeProblem(node)}`),
     isComplete
       ? "Every lock that a quorum holds is on the other nodes too, so none is missing."
       : "Too few nodes were scanned: locks may be missing. Run holdfast doctor to find out why.",
   ];
 }
 
-export function troubleOf({ trouble, detail }: NodeView): string {
+export function describeProblem({ trouble, detail }: NodeView): string {
   return printable(trouble ?? detail);
 }

@@ -1,7 +1,7 @@
 /** Results go to stdout, diagnostics to stderr. Colours and redrawing are used only on a terminal. */
 import { createInterface } from "node:readline/promises";
 
-import { clipped, shortened, wrapped } from "./layout.ts";
+import { clipLines, truncate, wrapText } from "./layout.ts";
 
 export interface Terminal {
   /** Writes to stdout. */
@@ -28,9 +28,9 @@ export interface Screen {
   /** Renders `view` now and after each resize. Long lines wrap. */
   readonly show: (view: (size: Size) => string) => void;
   /** Redraws after another program has written to the terminal. */
-  readonly renew: () => void;
+  readonly redraw: () => void;
   /** Restores the normal screen, and by default prints the last frame there. */
-  readonly close: (leavesPicture?: boolean) => void;
+  readonly close: (keepsLastFrame?: boolean) => void;
 }
 
 interface Size {
@@ -53,20 +53,20 @@ export function terminal(): Terminal {
     isTerminal,
     hasColours,
     get columns() {
-      return isTerminal ? sizeOf(process.stdout).columns : Infinity;
+      return isTerminal ? terminalSize(process.stdout).columns : Infinity;
     },
     paint: { good: painted(32), bad: painted(31), dim: painted(2), strong: painted(1), chosen: painted(7) },
     line: (text) => console.log(text),
     error: (text) => console.error(text),
     screen: () => openScreen(process.stdout),
-    progress: () => (canRedraw(process.stderr) ? liveProgress(process.stderr) : firstLine()),
+    progress: () => (canRedraw(process.stderr) ? liveProgress(process.stderr) : firstLineProgress()),
     ask: async (question) => {
       if (!isTerminal || process.stdin.isTTY !== true) return undefined;
-      const dialogue = createInterface({ input: process.stdin, output: process.stdout });
+      const prompt = createInterface({ input: process.stdin, output: process.stdout });
       try {
-        return /^y(es)?$/i.test((await dialogue.question(`${question} [y/N] `)).trim());
+        return /^y(es)?$/i.test((await prompt.question(`${question} [y/N] `)).trim());
       } finally {
-        dialogue.close();
+        prompt.close();
       }
     },
   };
@@ -77,26 +77,26 @@ function canRedraw(stream: NodeJS.WriteStream): boolean {
 }
 
 /** Some terminals report no size, or 0. */
-function sizeOf(stream: NodeJS.WriteStream): Size {
+function terminalSize(stream: NodeJS.WriteStream): Size {
   return { columns: stream.columns || 80, rows: stream.rows || 24 };
 }
 
 /** Uses the alternate screen, which leaves the scrollback intact even after a resize. */
 function openScreen(stream: NodeJS.WriteStream): Screen {
   let view: (size: Size) => string = () => "";
-  const picture = (): string[] => {
-    const size = sizeOf(stream);
-    return wrapped(view(size), size.columns);
+  const render = (): string[] => {
+    const size = terminalSize(stream);
+    return wrapText(view(size), size.columns);
   };
   const draw = (): void => {
-    const { rows } = sizeOf(stream);
-    const lines = clipped(picture(), rows);
+    const { rows } = terminalSize(stream);
+    const lines = clipLines(render(), rows);
     // Clear before writing: after a full line the cursor is still on the last column, which would be erased.
     const drawn = lines.map((line) => `${ESC}2K${line}`).join("\r\n");
     stream.write(`${ESC}H${drawn}${ESC}0m${lines.length < rows ? `\r\n${ESC}J` : ""}`);
   };
   const enter = (): void => void stream.write(`${ESC}?1049h${ESC}?25l`);
-  const renew = (): void => {
+  const redraw = (): void => {
     enter();
     draw();
   };
@@ -104,21 +104,21 @@ function openScreen(stream: NodeJS.WriteStream): Screen {
   enter();
   stream.on("resize", draw);
   // The shell has used the terminal while this process was suspended.
-  process.on("SIGCONT", renew).on("exit", restore);
+  process.on("SIGCONT", redraw).on("exit", restore);
   return {
     get size() {
-      return sizeOf(stream);
+      return terminalSize(stream);
     },
     show: (next) => {
       view = next;
       draw();
     },
-    renew,
-    close: (leavesPicture = true) => {
+    redraw,
+    close: (keepsLastFrame = true) => {
       stream.off("resize", draw);
-      process.off("SIGCONT", renew).off("exit", restore);
+      process.off("SIGCONT", redraw).off("exit", restore);
       restore();
-      if (leavesPicture) stream.write(`${picture().join("\n")}\n`);
+      if (keepsLastFrame) stream.write(`${render().join("\n")}\n`);
     },
   };
 }
@@ -127,13 +127,13 @@ function liveProgress(stream: NodeJS.WriteStream): Progress {
   return {
     update: (text) => {
       // Leave the last column empty, or the cursor would wrap.
-      stream.write(`\r${ESC}2K${shortened(text, sizeOf(stream).columns - 1)}`);
+      stream.write(`\r${ESC}2K${truncate(text, terminalSize(stream).columns - 1)}`);
     },
     close: () => void stream.write(`\r${ESC}2K`),
   };
 }
 
-function firstLine(): Progress {
+function firstLineProgress(): Progress {
   let hasPrinted = false;
   return {
     update: (text) => {

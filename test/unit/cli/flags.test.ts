@@ -1,12 +1,12 @@
 /** Times as people type them, and as the commands print them. */
 import { expect, test } from "vitest";
 
-import { duration, span } from "../../../src/cli/flags.ts";
+import { parseDuration, formatDuration } from "../../../src/cli/flags.ts";
 
 test.each([0.4, 30, 2_700, 90_000, 5_400_000])("%d ms is read as it is written", (ms) => {
-  expect(duration("--for", span(ms))).toBeCloseTo(Math.round(ms), 0);
+  expect(parseDuration("--for", formatDuration(ms))).toBeCloseTo(Math.round(ms), 0);
 });
 
 test.each(["30", "soon", "-1s", "1 d", ""])("%j is refused, with an example", (text) => {
-  expect(() => duration("--for", text)).toThrow("--for must be a duration such as 500ms, 30s or 5m");
+  expect(() => parseDuration("--for", text)).toThrow("--for must be a duration such as 500ms, 30s or 5m");
 });

@@ -1,6 +1,6 @@
 /** Recommends a mode from the measurements of a load. */
 import type { Load, LoadMode, LoadRun, Measured } from "../../../lab/chaos/load/measure.ts";
-import { padded } from "../../output/layout.ts";
+import { padToWidth } from "../../output/layout.ts";
 
 interface ModeFigures {
   readonly mode: LoadMode;
@@ -27,113 +27,114 @@ export interface Advice {
 export const TOO_NOISY = "This machine is too noisy to recommend a mode.";
 
 /** The largest loss of throughput at which a quorum is still recommended. */
-const PRICE_MAX = 0.25;
+const THROUGHPUT_LOSS_MAX = 0.25;
 /** Above these, a machine is noisy. */
-const STALLED_SHARE = 0.02;
+const STALLED_SHARE_MAX = 0.02;
 const SPREAD_MAX = 0.2;
 
 /** Undefined unless both single and quorum mode were measured. */
-export function adviceOn(load: Load, measured: Measured): Advice | undefined {
+export function recommendMode(load: Load, measured: Measured): Advice | undefined {
   const modes = (["memory", "single", "quorum"] as const).flatMap((mode) => {
     const runs = measured.runs.filter((run) => run.mode === mode && Number.isFinite(run.lockMs));
-    return runs.length === 0 ? [] : [figuresOf(mode, runs, load)];
+    return runs.length === 0 ? [] : [summarizeRuns(mode, runs, load)];
   });
-  const of = (wanted: LoadMode): ModeFigures | undefined => modes.find(({ mode }) => mode === wanted);
-  const [single, quorum] = [of("single"), of("quorum")];
+  const figuresFor = (wanted: LoadMode): ModeFigures | undefined => modes.find(({ mode }) => mode === wanted);
+  const [single, quorum] = [figuresFor("single"), figuresFor("quorum")];
   if (single === undefined || quorum === undefined) return undefined;
-  const memory = of("memory");
+  const memory = figuresFor("memory");
   const chosen =
     memory === undefined
-      ? among(single, quorum)
+      ? chooseServerMode(single, quorum)
       : { mode: memory.mode, reason: memoryReason(memory, quorum) };
-  const warning = warningOf(modes, measured);
+  const warning = noiseWarning(modes, measured);
   // Noise only adds cost, so a quorum that is cheap even against a zero-cost lock is a safe choice.
-  const isClear = memory !== undefined || quorum.lockMs / (load.sectionMs + quorum.lockMs) <= PRICE_MAX;
+  const isClear =
+    memory !== undefined || quorum.lockMs / (load.sectionMs + quorum.lockMs) <= THROUGHPUT_LOSS_MAX;
   const isTooNoisy = warning !== undefined && !isClear;
   return { ...chosen, ...(isTooNoisy && { reason: TOO_NOISY }), modes, warning, isTooNoisy };
 }
 
-function figuresOf(mode: LoadMode, runs: readonly LoadRun[], load: Load): ModeFigures {
+function summarizeRuns(mode: LoadMode, runs: readonly LoadRun[], load: Load): ModeFigures {
   const { processes, keys, sectionMs } = load;
   const costs = runs.map(({ lockMs }) => Math.max(0, lockMs)).toSorted((a, b) => a - b);
-  const lockMs = at(costs, 0.5);
+  const lockMs = quantile(costs, 0.5);
   const waits = runs.flatMap(({ waitsMs }) => waitsMs).toSorted((a, b) => a - b);
   const turnMs = sectionMs + lockMs;
   return {
     mode,
     lockMs,
     turnsPerSecond: (1_000 * Math.min(processes, keys)) / turnMs,
-    waitP50Ms: at(waits, 0.5),
-    waitP99Ms: at(waits, 0.99),
+    waitP50Ms: quantile(waits, 0.5),
+    waitP99Ms: quantile(waits, 0.99),
     failed: runs.reduce((sum, { failures }) => sum + failures, 0),
-    spread: (at(costs, 1) - at(costs, 0)) / turnMs,
+    spread: (quantile(costs, 1) - quantile(costs, 0)) / turnMs,
   };
 }
 
-function at(sorted: readonly number[], quantile: number): number {
-  return sorted[Math.floor(quantile * (sorted.length - 1))] ?? Number.NaN;
+function quantile(sorted: readonly number[], fraction: number): number {
+  return sorted[Math.floor(fraction * (sorted.length - 1))] ?? Number.NaN;
 }
 
 function memoryReason(memory: ModeFigures, quorum: ModeFigures): string {
-  return `One process needs no server: a lock costs it ${ms(memory.lockMs)}, and ${ms(quorum.lockMs)} on a quorum. Take "quorum" before a second process runs, if only during a deployment: nothing in memory keeps it out.`;
+  return `One process needs no server: a lock costs it ${formatMs(memory.lockMs)}, and ${formatMs(quorum.lockMs)} on a quorum. Take "quorum" before a second process runs, if only during a deployment: nothing in memory keeps it out.`;
 }
 
-function among(single: ModeFigures, quorum: ModeFigures): Pick<Advice, "mode" | "reason"> {
-  const price = 1 - quorum.turnsPerSecond / single.turnsPerSecond;
-  const [one, three] = [rate(single.turnsPerSecond), rate(quorum.turnsPerSecond)];
-  if (price > PRICE_MAX)
+function chooseServerMode(single: ModeFigures, quorum: ModeFigures): Pick<Advice, "mode" | "reason"> {
+  const loss = 1 - quorum.turnsPerSecond / single.turnsPerSecond;
+  const [singleRate, quorumRate] = [formatRate(single.turnsPerSecond), formatRate(quorum.turnsPerSecond)];
+  if (loss > THROUGHPUT_LOSS_MAX)
     return {
       mode: "single",
-      reason: `A quorum of three servers would cost this load ${percent(price)} of its turns: ${three} a second, and one server gives ${one}. While that server is down, no lock is granted; if it loses its data, a lock can have two holders.`,
+      reason: `A quorum of three servers would cost this load ${formatPercent(loss)} of its turns: ${quorumRate} a second, and one server gives ${singleRate}. While that server is down, no lock is granted; if it loses its data, a lock can have two holders.`,
     };
   const cost =
-    price < 0.01
-      ? `this load has as many turns as on one server, ${three} a second`
-      : `it costs this load ${percent(price)} of its turns: ${three} a second, and ${one} on one server`;
+    loss < 0.01
+      ? `this load has as many turns as on one server, ${quorumRate} a second`
+      : `it costs this load ${formatPercent(loss)} of its turns: ${quorumRate} a second, and ${singleRate} on one server`;
   return {
     mode: "quorum",
     reason: `With three servers, locking continues when one of them dies or loses its data, and ${cost}.`,
   };
 }
 
-function warningOf(modes: readonly ModeFigures[], { stalledMs, tookMs }: Measured): string | undefined {
+function noiseWarning(modes: readonly ModeFigures[], { stalledMs, tookMs }: Measured): string | undefined {
   const signs = [
-    ...(stalledMs > STALLED_SHARE * tookMs
+    ...(stalledMs > STALLED_SHARE_MAX * tookMs
       ? [`stood still for ${Math.round(stalledMs)} ms of ${(tookMs / 1_000).toFixed(0)} s`]
       : []),
     ...modes
       .filter(({ spread }) => spread > SPREAD_MAX)
-      .map(({ mode, spread }) => `gave "${mode}" runs that differ by ${percent(spread)}`),
+      .map(({ mode, spread }) => `gave "${mode}" runs that differ by ${formatPercent(spread)}`),
   ];
   return signs.length === 0
     ? undefined
     : `This machine is noisy: it ${signs.join(", and ")}. Measure again when it is idle.`;
 }
 
-const BAR = 40;
+const BAR_WIDTH = 40;
 
 /** One bar per mode, on a common scale: the work plus the lock's overhead. */
-export function pictureOf({ sectionMs }: Load, { modes, mode: chosen, isTooNoisy }: Advice): string[] {
+export function renderBars({ sectionMs }: Load, { modes, mode: chosen, isTooNoisy }: Advice): string[] {
   const longest = Math.max(...modes.map(({ lockMs }) => sectionMs + lockMs));
-  const places = (time: number): number => Math.round((BAR * time) / longest);
+  const barLength = (time: number): number => Math.round((BAR_WIDTH * time) / longest);
   const rows = modes.map(({ mode, lockMs, turnsPerSecond }) => {
-    const work = places(sectionMs);
+    const work = barLength(sectionMs);
     const bar =
-      "█".repeat(work) + "░".repeat(Math.max(lockMs > 0 ? 1 : 0, places(sectionMs + lockMs) - work));
+      "█".repeat(work) + "░".repeat(Math.max(lockMs > 0 ? 1 : 0, barLength(sectionMs + lockMs) - work));
     const mark = mode === chosen && !isTooNoisy ? "→" : " ";
-    return `${mark} ${mode.padEnd(6)}  ${padded(bar, BAR + 1)}  ${ms(lockMs)} for the lock, ${rate(turnsPerSecond)} turns/s`;
+    return `${mark} ${mode.padEnd(6)}  ${padToWidth(bar, BAR_WIDTH + 1)}  ${formatMs(lockMs)} for the lock, ${formatRate(turnsPerSecond)} turns/s`;
   });
   return [`${" ".repeat(10)}one turn: █ work, ░ lock`, ...rows];
 }
 
-function ms(value: number): string {
+function formatMs(value: number): string {
   return `${value < 10 ? value.toFixed(value < 0.1 ? 2 : 1) : value.toFixed(0)} ms`;
 }
 
-function rate(perSecond: number): string {
+function formatRate(perSecond: number): string {
   return perSecond < 10 ? String(Number(perSecond.toPrecision(2))) : perSecond.toFixed(0);
 }
 
-function percent(part: number): string {
+function formatPercent(part: number): string {
   return `${Math.round(100 * part)} %`;
 }

@@ -3,13 +3,13 @@ import { findRedisServer } from "../../../lab/chaos/servers/redis-binary.ts";
 import { type Load, measureLoad, SECTION_MS_MAX } from "../../../lab/chaos/load/measure.ts";
 import { messageOf, printableJson } from "../../../text.ts";
 import { whenStopped } from "../../../lab/usage.ts";
-import { adviceOn, pictureOf, TOO_NOISY } from "./advice.ts";
-import { askedLoad, isLoad, LOAD_FLAGS, loadInWords, loadOf, USUAL } from "./load.ts";
+import { recommendMode, renderBars, TOO_NOISY } from "./advice.ts";
+import { promptForLoad, hasLoadFlags, LOAD_FLAGS, describeLoad, parseLoad, LOAD_DEFAULTS } from "./load.ts";
 import { benchNodes } from "./nodes.ts";
 import type { Command } from "../../command.ts";
-import { argument, EXIT, UsageError } from "../../exit.ts";
-import { NODE_FLAGS, parsed, span } from "../../flags.ts";
-import { wrapped } from "../../output/layout.ts";
+import { quoteArgument, EXIT, UsageError } from "../../exit.ts";
+import { NODE_FLAGS, parsedFlags, formatDuration } from "../../flags.ts";
+import { wrapText } from "../../output/layout.ts";
 import { variable } from "../../../variables.ts";
 import type { Terminal } from "../../output/terminal.ts";
 
@@ -20,10 +20,10 @@ const HELP = `usage: holdfast bench [--processes N] [--section 20ms] [--keys N]
 Which mode for your load? Measures the load on Redis servers of its own in half a
 minute, and recommends a mode. On a terminal, bench without flags asks for it.
 
-  --processes N      processes that want locks (default ${USUAL.processes})
-  --section 20ms     how long each keeps its lock (default ${USUAL.section})
-  --keys N           keys that they share (default ${USUAL.keys})
-  --distance 1ms     round trip to your servers (default ${USUAL.distance})
+  --processes N      processes that want locks (default ${LOAD_DEFAULTS.processes})
+  --section 20ms     how long each keeps its lock (default ${LOAD_DEFAULTS.section})
+  --keys N           keys that they share (default ${LOAD_DEFAULTS.keys})
+  --distance 1ms     round trip to your servers (default ${LOAD_DEFAULTS.distance})
 
 With --nodes or HOLDFAST_NODES, measures latency and throughput of locks on your
 nodes. Each lock has a key of its own (holdfast-bench:...). The load slows down
@@ -35,36 +35,36 @@ other clients of these nodes.
 exit codes: 0 measured; ${EXIT.failed} nothing could be measured in time; ${EXIT.unreachable} too few nodes can
 vote, or no server program found`;
 
-const LIMIT_MS = 110_000;
+const TIME_LIMIT_MS = 110_000;
 /** If one of these is set, the user's own nodes are measured. */
-const NODES = ["HOLDFAST_NODES", "HOLDFAST_CONFIG"];
-const OF_NODES = ["nodes", "mode", "ttl", "config", "at", "for"];
+const NODE_VARIABLES = ["HOLDFAST_NODES", "HOLDFAST_CONFIG"];
+const NODE_BENCH_FLAGS = ["nodes", "mode", "ttl", "config", "at", "for"];
 
 export const benchCommand: Command = {
   help: HELP,
   run: async (args, out) => {
-    const { values, positionals } = parsed(args, {
+    const { values, positionals } = parsedFlags(args, {
       ...LOAD_FLAGS,
       ...NODE_FLAGS,
       at: { type: "string", default: "1,10,100" },
       for: { type: "string", default: "3s" },
     });
-    if (positionals.length > 0) throw new UsageError(`unexpected ${argument(positionals[0])}`);
+    if (positionals.length > 0) throw new UsageError(`unexpected ${quoteArgument(positionals[0])}`);
     // Checks the raw arguments, since `values` includes defaults.
-    const ofNodes = OF_NODES.find((name) => args.some((word) => word.split("=")[0] === `--${name}`));
-    if (isLoad(values)) {
-      if (ofNodes !== undefined)
-        throw new UsageError(`--${ofNodes} has no effect on a load, which gets servers of its own`);
-      return recommend(loadOf(values), values.json, out);
+    const nodeFlag = NODE_BENCH_FLAGS.find((name) => args.some((word) => word.split("=")[0] === `--${name}`));
+    if (hasLoadFlags(values)) {
+      if (nodeFlag !== undefined)
+        throw new UsageError(`--${nodeFlag} has no effect on a load, which gets servers of its own`);
+      return recommend(parseLoad(values), values.json, out);
     }
-    const hasNodes = ofNodes !== undefined || NODES.some((name) => variable(name) !== undefined);
+    const hasNodes = nodeFlag !== undefined || NODE_VARIABLES.some((name) => variable(name) !== undefined);
     const canAsk = out.isTerminal && process.stdin.isTTY && !values.json;
     if (hasNodes) return benchNodes(values, out);
     if (!canAsk)
       throw new UsageError(
         "no nodes: give --nodes redis://host:6379,..., or describe your load, such as --processes 4",
       );
-    const load = await askedLoad(out);
+    const load = await promptForLoad(out);
     return load === undefined ? EXIT.interrupted : recommend(load, false, out);
   },
 };
@@ -77,8 +77,8 @@ async function recommend(load: Load, isJson: boolean, out: Terminal): Promise<nu
     return EXIT.unreachable;
   }
   const interrupted = new AbortController();
-  const unlisten = whenStopped(() => interrupted.abort());
-  const signal = AbortSignal.any([interrupted.signal, AbortSignal.timeout(LIMIT_MS)]);
+  const stopListening = whenStopped(() => interrupted.abort());
+  const signal = AbortSignal.any([interrupted.signal, AbortSignal.timeout(TIME_LIMIT_MS)]);
   const progress = out.progress();
   progress.update("holdfast: starting servers and processes");
   try {
@@ -88,10 +88,10 @@ async function recommend(load: Load, isJson: boolean, out: Terminal): Promise<nu
     });
     progress.close();
     if (interrupted.signal.aborted) return EXIT.interrupted;
-    const advice = adviceOn(load, measured);
+    const advice = recommendMode(load, measured);
     if (advice === undefined) {
       out.error(
-        `holdfast bench: nothing was measured in ${span(LIMIT_MS)}. ${TOO_NOISY} Try again when it is idle.`,
+        `holdfast bench: nothing was measured in ${formatDuration(TIME_LIMIT_MS)}. ${TOO_NOISY} Try again when it is idle.`,
       );
       return EXIT.failed;
     }
@@ -100,27 +100,27 @@ async function recommend(load: Load, isJson: boolean, out: Terminal): Promise<nu
     return EXIT.ok;
   } finally {
     progress.close();
-    unlisten();
+    stopListening();
   }
 }
 
-function print(load: Load, advice: NonNullable<ReturnType<typeof adviceOn>>, out: Terminal): void {
+function print(load: Load, advice: NonNullable<ReturnType<typeof recommendMode>>, out: Terminal): void {
   const { paint } = out;
   const width = Math.min(out.columns, 80);
-  const lines = (text: string): string =>
-    wrapped(text, width)
+  const wrap = (text: string): string =>
+    wrapText(text, width)
       .map((line) => line.trimStart())
       .join("\n");
-  const say = (text: string): void => out.line(lines(text));
-  say(`${loadInWords(load)}.`);
+  const say = (text: string): void => out.line(wrap(text));
+  say(`${describeLoad(load)}.`);
   out.line("");
-  for (const line of pictureOf(load, advice)) out.line(line);
+  for (const line of renderBars(load, advice)) out.line(line);
   out.line("");
   if (!advice.isTooNoisy) out.line(paint.strong(`Use mode: "${advice.mode}".`));
   say(advice.reason);
   if (load.sectionMs > SECTION_MS_MAX)
     say(
-      `Measured with ${span(SECTION_MS_MAX)} of work in each turn: what a lock costs does not depend on it.`,
+      `Measured with ${formatDuration(SECTION_MS_MAX)} of work in each turn: what a lock costs does not depend on it.`,
     );
-  if (advice.warning !== undefined) out.error(lines(advice.warning));
+  if (advice.warning !== undefined) out.error(wrap(advice.warning));
 }

@@ -3,8 +3,8 @@ import { createInterface } from "node:readline/promises";
 
 import type { Load } from "../../../lab/chaos/load/measure.ts";
 import { counted, messageOf } from "../../../text.ts";
-import { argument, UsageError } from "../../exit.ts";
-import { duration, span } from "../../flags.ts";
+import { quoteArgument, UsageError } from "../../exit.ts";
+import { parseDuration, formatDuration } from "../../flags.ts";
 import type { Terminal } from "../../output/terminal.ts";
 
 export const LOAD_FLAGS = {
@@ -15,9 +15,9 @@ export const LOAD_FLAGS = {
 } as const;
 
 type LoadFlag = keyof typeof LOAD_FLAGS;
-type LoadWords = { readonly [flag in LoadFlag]?: string | undefined };
+type LoadFlagValues = { readonly [flag in LoadFlag]?: string | undefined };
 
-export const USUAL: Readonly<Record<LoadFlag, string>> = {
+export const LOAD_DEFAULTS: Readonly<Record<LoadFlag, string>> = {
   processes: "4",
   section: "20ms",
   keys: "1",
@@ -32,23 +32,23 @@ const QUESTIONS: Readonly<Record<LoadFlag, string>> = {
 };
 
 const COUNT_MAX = 100_000;
-const SECTION_MS_MOST = 3_600_000;
+const SECTION_MS_MAX = 3_600_000;
 /** Farther away, a node is too slow to vote. */
-const DISTANCE_MS_MOST = 200;
+const DISTANCE_MS_MAX = 200;
 
-const READ: Readonly<Record<LoadFlag, (text: string) => number>> = {
-  processes: (text) => whole("--processes", text),
-  section: (text) => within("--section", text, SECTION_MS_MOST),
-  keys: (text) => whole("--keys", text),
-  distance: (text) => within("--distance", text, DISTANCE_MS_MOST),
+const PARSERS: Readonly<Record<LoadFlag, (text: string) => number>> = {
+  processes: (text) => parseCount("--processes", text),
+  section: (text) => parseDurationUpTo("--section", text, SECTION_MS_MAX),
+  keys: (text) => parseCount("--keys", text),
+  distance: (text) => parseDurationUpTo("--distance", text, DISTANCE_MS_MAX),
 };
 
-export function isLoad(words: LoadWords): boolean {
-  return (Object.keys(LOAD_FLAGS) as LoadFlag[]).some((flag) => words[flag] !== undefined);
+export function hasLoadFlags(values: LoadFlagValues): boolean {
+  return (Object.keys(LOAD_FLAGS) as LoadFlag[]).some((flag) => values[flag] !== undefined);
 }
 
-export function loadOf(words: LoadWords): Load {
-  const read = (flag: LoadFlag): number => READ[flag](words[flag] ?? USUAL[flag]);
+export function parseLoad(values: LoadFlagValues): Load {
+  const read = (flag: LoadFlag): number => PARSERS[flag](values[flag] ?? LOAD_DEFAULTS[flag]);
   return {
     processes: read("processes"),
     sectionMs: read("section"),
@@ -58,30 +58,31 @@ export function loadOf(words: LoadWords): Load {
 }
 
 /** Repeats a question until its answer is valid. Undefined if the user cancels. */
-export async function askedLoad(out: Terminal): Promise<Load | undefined> {
-  const dialogue = createInterface({ input: process.stdin, output: process.stdout });
-  const enough = new AbortController();
-  for (const event of ["SIGINT", "close"]) dialogue.once(event, () => enough.abort());
-  const words: { [flag in LoadFlag]?: string | undefined } = {};
+export async function promptForLoad(out: Terminal): Promise<Load | undefined> {
+  const prompt = createInterface({ input: process.stdin, output: process.stdout });
+  const cancelled = new AbortController();
+  for (const event of ["SIGINT", "close"]) prompt.once(event, () => cancelled.abort());
+  const values: { [flag in LoadFlag]?: string | undefined } = {};
   try {
     for (const flag of Object.keys(LOAD_FLAGS) as LoadFlag[])
-      while (words[flag] === undefined) {
-        const question = `${QUESTIONS[flag]} [${USUAL[flag]}] `;
-        const answer = (await dialogue.question(question, { signal: enough.signal })).trim() || USUAL[flag];
-        words[flag] = accepted(flag, answer, out);
+      while (values[flag] === undefined) {
+        const question = `${QUESTIONS[flag]} [${LOAD_DEFAULTS[flag]}] `;
+        const answer =
+          (await prompt.question(question, { signal: cancelled.signal })).trim() || LOAD_DEFAULTS[flag];
+        values[flag] = validateAnswer(flag, answer, out);
       }
-    return loadOf(words);
+    return parseLoad(values);
   } catch (error) {
-    if (enough.signal.aborted) return undefined;
+    if (cancelled.signal.aborted) return undefined;
     throw error;
   } finally {
-    dialogue.close();
+    prompt.close();
   }
 }
 
-function accepted(flag: LoadFlag, answer: string, out: Terminal): string | undefined {
+function validateAnswer(flag: LoadFlag, answer: string, out: Terminal): string | undefined {
   try {
-    READ[flag](answer);
+    PARSERS[flag](answer);
     return answer;
   } catch (error) {
     out.error(messageOf(error).replace(/^--\w+ /, "It "));
@@ -89,23 +90,23 @@ function accepted(flag: LoadFlag, answer: string, out: Terminal): string | undef
   }
 }
 
-export function loadInWords({ processes, sectionMs, keys, distanceMs }: Load): string {
+export function describeLoad({ processes, sectionMs, keys, distanceMs }: Load): string {
   const who = processes === 1 ? "1 process takes" : `${processes} processes share`;
-  return `${who} ${counted(keys, "key")}, for ${spanOf(sectionMs)} at a time; the servers are ${spanOf(distanceMs)} away`;
+  return `${who} ${counted(keys, "key")}, for ${formatShortDuration(sectionMs)} at a time; the servers are ${formatShortDuration(distanceMs)} away`;
 }
 
-function spanOf(ms: number): string {
-  return ms < 10 ? `${Number(ms.toFixed(2))} ms` : span(ms);
+function formatShortDuration(ms: number): string {
+  return ms < 10 ? `${Number(ms.toFixed(2))} ms` : formatDuration(ms);
 }
 
-function whole(flag: string, text: string): number {
+function parseCount(flag: string, text: string): number {
   const value = Number(text);
   if (/^\d+$/.test(text) && value >= 1 && value <= COUNT_MAX) return value;
-  throw new UsageError(`${flag} must be a whole number from 1 to ${COUNT_MAX}, got ${argument(text)}`);
+  throw new UsageError(`${flag} must be a whole number from 1 to ${COUNT_MAX}, got ${quoteArgument(text)}`);
 }
 
-function within(flag: string, text: string, most: number): number {
-  const ms = duration(flag, text);
-  if (ms <= most) return ms;
-  throw new UsageError(`${flag} must be at most ${span(most)}, got ${argument(text)}`);
+function parseDurationUpTo(flag: string, text: string, maxMs: number): number {
+  const ms = parseDuration(flag, text);
+  if (ms <= maxMs) return ms;
+  throw new UsageError(`${flag} must be at most ${formatDuration(maxMs)}, got ${quoteArgument(text)}`);
 }

@@ -1,12 +1,12 @@
 /** `holdfast bench --nodes`: what a lock costs on your own nodes, from this host. */
 import { printableJson } from "../../../text.ts";
 import { whenStopped } from "../../../lab/usage.ts";
-import { argument, EXIT, UsageError } from "../../exit.ts";
+import { quoteArgument, EXIT, UsageError } from "../../exit.ts";
 import type { Locker } from "../../../index.ts";
-import { duration, type NodeFlags, span, withLocker } from "../../flags.ts";
+import { parseDuration, type NodeFlags, formatDuration, withLocker } from "../../flags.ts";
 import { table } from "../../output/layout.ts";
 import type { Terminal } from "../../output/terminal.ts";
-import { reportingWait, votersOf } from "../../waiting.ts";
+import { reportingWait, describeNonVoters } from "../../waiting.ts";
 
 interface Figures {
   readonly atOnce: number;
@@ -27,32 +27,33 @@ export async function benchNodes(flags: NodesFlags, out: Terminal): Promise<numb
   const { at, for: time } = flags;
   const counts = at.split(",").map(Number);
   if (!counts.every((count) => Number.isInteger(count) && count >= 1 && count <= 10_000))
-    throw new UsageError(`--at must be numbers from 1 to 10000, got ${argument(at)}`);
-  const ms = duration("--for", time);
+    throw new UsageError(`--at must be numbers from 1 to 10000, got ${quoteArgument(at)}`);
+  const ms = parseDuration("--for", time);
   const interrupted = new AbortController();
   whenStopped(() => interrupted.abort());
   return withLocker(flags, async (locker) => {
     const { signal } = interrupted;
-    const pair = (key: string) => locker.acquire(key, { signal }).then((lease) => lease.release());
+    const acquireAndRelease = (key: string) =>
+      locker.acquire(key, { signal }).then((lease) => lease.release());
     try {
-      await reportingWait(pair(FIRST_KEY), { locker, keys: [FIRST_KEY], out });
+      await reportingWait(acquireAndRelease(FIRST_KEY), { locker, keys: [FIRST_KEY], out });
     } catch (error) {
       if (signal.aborted) return EXIT.interrupted;
       throw error;
     }
     const all: Figures[] = [];
-    const measuring = runProgress(locker, out, ms);
+    const measuring = showProgress(locker, out, ms);
     try {
       for (const atOnce of counts) {
         if (signal.aborted) return EXIT.interrupted;
         measuring.begin(atOnce);
-        all.push(await measured(pair, atOnce, ms, signal));
+        all.push(await measure(acquireAndRelease, atOnce, ms, signal));
       }
     } finally {
       measuring.end();
     }
     if (signal.aborted) return EXIT.interrupted;
-    out.line(flags.json ? printableJson({ runs: all }) : tableOf(all));
+    out.line(flags.json ? printableJson({ runs: all }) : renderTable(all));
     return EXIT.ok;
   });
 }
@@ -61,7 +62,7 @@ const FIRST_KEY = "holdfast-bench:first";
 const PROGRESS_EVERY_MS = 250;
 
 /** Shows the current run and any nodes that cannot vote. */
-function runProgress(
+function showProgress(
   locker: Locker,
   out: Terminal,
   ms: number,
@@ -69,8 +70,8 @@ function runProgress(
   const progress = out.progress();
   let [began, count] = [0, 0];
   const update = (passedMs = performance.now() - began): void => {
-    const trouble = votersOf(locker.nodes());
-    const time = `${span(passedMs)} of ${span(ms)}`;
+    const trouble = describeNonVoters(locker.nodes());
+    const time = `${formatDuration(passedMs)} of ${formatDuration(ms)}`;
     progress.update(
       `holdfast: measuring ${count} at once (${time})${trouble === undefined ? "" : `: ${trouble}`}`,
     );
@@ -88,32 +89,32 @@ function runProgress(
   };
 }
 
-async function measured(
-  pair: (key: string) => Promise<unknown>,
+async function measure(
+  acquireAndRelease: (key: string) => Promise<unknown>,
   atOnce: number,
   ms: number,
   signal: AbortSignal,
 ): Promise<Figures> {
-  const times: number[] = [];
+  const latenciesMs: number[] = [];
   let failed = 0;
   const began = performance.now();
   const work = async (_: unknown, index: number): Promise<void> => {
     while (performance.now() - began < ms && !signal.aborted) {
-      const asked = performance.now();
-      await pair(`holdfast-bench:${process.pid}:${index}`).then(
-        () => times.push(performance.now() - asked),
+      const startedAt = performance.now();
+      await acquireAndRelease(`holdfast-bench:${process.pid}:${index}`).then(
+        () => latenciesMs.push(performance.now() - startedAt),
         () => failed++,
       );
     }
   };
   await Promise.all(Array.from({ length: atOnce }, work));
-  const perSecond = (1_000 * times.length) / (performance.now() - began);
-  times.sort((a, b) => a - b);
-  const quantile = (q: number): number => times[Math.floor(q * (times.length - 1))] ?? Number.NaN;
+  const perSecond = (1_000 * latenciesMs.length) / (performance.now() - began);
+  latenciesMs.sort((a, b) => a - b);
+  const quantile = (q: number): number => latenciesMs[Math.floor(q * (latenciesMs.length - 1))] ?? Number.NaN;
   return { atOnce, p50Ms: quantile(0.5), p99Ms: quantile(0.99), perSecond, failed };
 }
 
-function tableOf(all: readonly Figures[]): string {
+function renderTable(all: readonly Figures[]): string {
   const rows = all.map(({ atOnce, p50Ms, p99Ms, perSecond, failed }) => [
     String(atOnce),
     p50Ms.toFixed(2),

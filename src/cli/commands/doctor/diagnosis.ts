@@ -11,8 +11,8 @@ import {
 import { remedyFor } from "../../../fleet/remedies.ts";
 import { roleIn, weaknessIn } from "../../../fleet/server-info.ts";
 import type { RestartGuard } from "../../../fleet/admission-rules.ts";
-import { modeIn, type ServerReport } from "../../fleet/server-report.ts";
-import { lowerMedianOf } from "../../fleet/fleet-view.ts";
+import { serverMode, type ServerReport } from "../../fleet/server-report.ts";
+import { lowerMedian } from "../../fleet/fleet-view.ts";
 import type { Trial } from "../../fleet/trial.ts";
 import { type LockVerdict, verdictOn, bestReason } from "../../fleet/verdict.ts";
 
@@ -27,7 +27,7 @@ export interface Finding {
   readonly advice?: string;
 }
 
-export interface Terms {
+export interface DoctorSettings {
   readonly mode: "quorum" | "single" | "cluster" | "memory";
   readonly clockWindowMs: number;
   readonly allowEviction: boolean;
@@ -51,16 +51,20 @@ export interface CheckedNode {
 }
 
 /** A cluster has no `list`. */
-export function diagnose(checked: readonly CheckedNode[], terms: Terms, list?: OwnList): Diagnosis {
+export function diagnose(
+  checked: readonly CheckedNode[],
+  settings: DoctorSettings,
+  list?: OwnList,
+): Diagnosis {
   const servers = checked.map(({ server }) => server);
   const reached = servers.filter(({ trouble }) => trouble === undefined);
-  const median = lowerMedianOf(reached.map(({ offsetMs }) => offsetMs)) ?? 0;
+  const median = lowerMedian(reached.map(({ offsetMs }) => offsetMs)) ?? 0;
   const verdict = verdictOn(checked.map(({ trial }) => trial));
   const findings = [
     ...checked.flatMap((each) =>
-      findingsOf(each, median, terms).map((found) => ({ node: each.server.node, ...found })),
+      checkNode(each, median, settings).map((found) => ({ node: each.server.node, ...found })),
     ),
-    ...[...fleetFindings(checked, reached, verdict, terms), ...(list ? otherLists(list) : [])].map(
+    ...[...checkFleet(checked, reached, verdict, settings), ...(list ? checkOtherLists(list) : [])].map(
       (each) => ({ node: "fleet", ...each }),
     ),
   ];
@@ -70,29 +74,33 @@ export function diagnose(checked: readonly CheckedNode[], terms: Terms, list?: O
 
 type Check = Omit<Finding, "node">;
 
-function findingsOf({ server, trial }: CheckedNode, medianOffsetMs: number, terms: Terms): Check[] {
+function checkNode(
+  { server, trial }: CheckedNode,
+  medianOffsetMs: number,
+  settings: DoctorSettings,
+): Check[] {
   const { trouble, info } = server;
-  if (trouble !== undefined) return [reachable(bestReason(trouble, trial))];
-  if (modeIn(info) === "sentinel") return [SENTINEL_AS_NODE];
+  if (trouble !== undefined) return [unreachableFinding(bestReason(trouble, trial))];
+  if (serverMode(info) === "sentinel") return [SENTINEL_AS_NODE];
   const weakness = weaknessIn(info) ?? trial.weakness;
   const checks: (Check | undefined)[] = [
-    { check: "reachable", verdict: "good", detail: product(info) + uptime(info) },
-    mode(info, terms),
-    role(server),
-    failover(server, terms, weakness === undefined),
-    identity(weakness),
-    eviction(info, terms),
-    memory(info),
-    persistence(info, terms, weakness === undefined),
-    clock(server, medianOffsetMs, terms),
-    admission(server, trial),
-    lock(trial),
-    notices(trial),
+    { check: "reachable", verdict: "good", detail: describeProduct(info) + describeUptime(info) },
+    checkMode(info, settings),
+    checkRole(server),
+    checkFailover(server, settings, weakness === undefined),
+    checkIdentity(weakness),
+    checkEviction(info, settings),
+    checkMemory(info),
+    checkPersistence(info, settings, weakness === undefined),
+    checkClock(server, medianOffsetMs, settings),
+    checkAdmission(server, trial),
+    checkLock(trial),
+    checkNotices(trial),
   ];
   return checks.filter((finding) => finding !== undefined);
 }
 
-function lock({ state, votes, detail }: Trial): Check {
+function checkLock({ state, votes, detail }: Trial): Check {
   if (votes)
     return {
       check: "lock",
@@ -112,7 +120,7 @@ function lock({ state, votes, detail }: Trial): Check {
 const ACL_ADVICE =
   "grant its user the permissions that docs/operations.md lists under ACL rules; if they restrict keys, give --probe-prefix";
 
-const REFUSALS: readonly (readonly [sign: RegExp, advice: string])[] = [
+const ADVICE_BY_ERROR: readonly (readonly [sign: RegExp, advice: string])[] = [
   [/\bOOM\b/, "raise maxmemory, or move other data away; held locks are still extended and released"],
   [/\bBUSY\b/, "another client's script blocks the server: wait for it, or stop it with SCRIPT KILL"],
   [
@@ -126,7 +134,7 @@ const REFUSALS: readonly (readonly [sign: RegExp, advice: string])[] = [
 ];
 
 function adviceFor(detail: string): string | undefined {
-  return REFUSALS.find(([sign]) => sign.test(detail))?.[1] ?? remedyFor(detail);
+  return ADVICE_BY_ERROR.find(([sign]) => sign.test(detail))?.[1] ?? remedyFor(detail);
 }
 
 function lockAdvice(detail: string): string {
@@ -142,7 +150,7 @@ function isAclError(detail: string): boolean {
   return /NOPERM|NOAUTH|WRONGPASS|can't run this command|permissions|can't access/i.test(detail);
 }
 
-function notices({ notice: { outcome, detail } }: Trial): Check | undefined {
+function checkNotices({ notice: { outcome, detail } }: Trial): Check | undefined {
   if (outcome === "untried") return undefined;
   if (outcome === "heard") return { check: "notices", verdict: "good", detail };
   return {
@@ -164,27 +172,31 @@ const SENTINEL_AS_NODE: Check = {
 };
 
 /** A server can fail over if it has a replica, or if Sentinels watch it, whose replicas may be down just now. */
-function failover({ info, sentinel }: ServerReport, terms: Terms, allowsStrict: boolean): Check | undefined {
+function checkFailover(
+  { info, sentinel }: ServerReport,
+  settings: DoctorSettings,
+  allowsStrict: boolean,
+): Check | undefined {
   const replicas = Number(info.get("connected_slaves") ?? 0);
   if (roleIn(info) !== "master" || (replicas === 0 && sentinel === undefined)) return undefined;
-  const [check, { restartGuard, waitReplicas }] = ["failover", terms];
-  const setUp = `${counted(replicas, "replica")}${sentinel === undefined ? "" : ", behind Sentinel"}`;
+  const [check, { restartGuard, waitReplicas }] = ["failover", settings];
+  const topology = `${counted(replicas, "replica")}${sentinel === undefined ? "" : ", behind Sentinel"}`;
   if (restartGuard !== "trust")
-    return { check, verdict: "good", detail: `${setUp}: a new primary votes after a quarantine` };
+    return { check, verdict: "good", detail: `${topology}: a new primary votes after a quarantine` };
   if (waitReplicas > 0 && waitReplicas >= replicas)
-    return { check, verdict: "good", detail: `${setUp}: a lock counts once all replicas have it` };
+    return { check, verdict: "good", detail: `${topology}: a lock counts once all replicas have it` };
   return {
     check,
     verdict: "warning",
-    detail: `${setUp}: after a failover, two processes can hold one lock (restartGuard: "trust")`,
+    detail: `${topology}: after a failover, two processes can hold one lock (restartGuard: "trust")`,
     advice: allowsStrict
       ? 'give all clients restartGuard: "strict", which pauses locks for a ttl and a few seconds after a failover; see docs/servers.md#failover'
       : "check fences; see docs/servers.md#failover",
   };
 }
 
-function mode(info: ServerReport["info"], { mode: wanted }: Terms): Check | undefined {
-  const found = modeIn(info);
+function checkMode(info: ServerReport["info"], { mode: wanted }: DoctorSettings): Check | undefined {
+  const found = serverMode(info);
   if (found === (wanted === "cluster" ? "cluster" : "standalone")) return undefined;
   if (wanted === "cluster" && weaknessIn(info) !== undefined) return undefined;
   return {
@@ -198,14 +210,14 @@ function mode(info: ServerReport["info"], { mode: wanted }: Terms): Check | unde
   };
 }
 
-function reachable(trouble: string): Check {
+function unreachableFinding(trouble: string): Check {
   const advice =
     adviceFor(trouble) ??
     "check that the server runs and that this host can reach it; held locks survive while a majority of the nodes is reachable";
   return { check: "reachable", verdict: "bad", detail: trouble, advice };
 }
 
-function role({ info, sentinel }: ServerReport): Check {
+function checkRole({ info, sentinel }: ServerReport): Check {
   const found = roleIn(info);
   if (found === "master")
     return {
@@ -222,13 +234,13 @@ function role({ info, sentinel }: ServerReport): Check {
   };
 }
 
-function identity(detail: string | undefined): Check | undefined {
+function checkIdentity(detail: string | undefined): Check | undefined {
   const advice =
     'keep restartGuard "trust", do not use this server in a quorum, and check fences; see docs/servers.md';
   return detail === undefined ? undefined : { check: "identity", verdict: "warning", detail, advice };
 }
 
-function eviction(info: ServerReport["info"], { allowEviction }: Terms): Check | undefined {
+function checkEviction(info: ServerReport["info"], { allowEviction }: DoctorSettings): Check | undefined {
   if (!info.has("maxmemory")) return undefined;
   const policy = info.get("maxmemory_policy") ?? "noeviction";
   const limit = Number(info.get("maxmemory") ?? 0);
@@ -242,12 +254,12 @@ function eviction(info: ServerReport["info"], { allowEviction }: Terms): Check |
   };
 }
 
-function memory(info: ServerReport["info"]): Check | undefined {
+function checkMemory(info: ServerReport["info"]): Check | undefined {
   if (!info.has("used_memory")) return undefined;
   const [used, limit] = [Number(info.get("used_memory") ?? 0), Number(info.get("maxmemory") ?? 0)];
-  const most = limit > 0 ? limit : Number(info.get("total_system_memory") ?? 0);
-  const detail = `${mebibytes(used)}${most > 0 ? ` of ${mebibytes(most)}` : ""} used`;
-  if (most === 0 || used < 0.8 * most) return { check: "memory", verdict: "good", detail };
+  const maximum = limit > 0 ? limit : Number(info.get("total_system_memory") ?? 0);
+  const detail = `${mebibytes(used)}${maximum > 0 ? ` of ${mebibytes(maximum)}` : ""} used`;
+  if (maximum === 0 || used < 0.8 * maximum) return { check: "memory", verdict: "good", detail };
   return {
     check: "memory",
     verdict: "warning",
@@ -257,7 +269,11 @@ function memory(info: ServerReport["info"]): Check | undefined {
   };
 }
 
-function persistence(info: ServerReport["info"], terms: Terms, allowsStrict: boolean): Check {
+function checkPersistence(
+  info: ServerReport["info"],
+  settings: DoctorSettings,
+  allowsStrict: boolean,
+): Check {
   const [aof, saves] = [info.get("aof_enabled") === "1", info.get("rdb_last_bgsave_status") ?? "ok"];
   const failing =
     aof && info.get("aof_last_write_status") === "err" ? "AOF" : saves === "err" ? "RDB" : undefined;
@@ -270,10 +286,14 @@ function persistence(info: ServerReport["info"], terms: Terms, allowsStrict: boo
     };
   if (aof) return { check: "persistence", verdict: "good", detail: "append-only file" };
   const lead = info.has("aof_enabled") ? "not every write is persisted" : "not reported";
-  return restartEffect(`${lead}: after a restart`, terms, allowsStrict);
+  return checkRestartRisk(`${lead}: after a restart`, settings, allowsStrict);
 }
 
-function restartEffect(detail: string, { restartGuard, mode: wanted }: Terms, allowsStrict: boolean): Check {
+function checkRestartRisk(
+  detail: string,
+  { restartGuard, mode: wanted }: DoctorSettings,
+  allowsStrict: boolean,
+): Check {
   // `first-use` admits a new fleet at once, and cannot tell it from a restarted single server.
   if (restartGuard === "trust" || (restartGuard === "first-use" && wanted === "single"))
     return {
@@ -291,32 +311,32 @@ function restartEffect(detail: string, { restartGuard, mode: wanted }: Terms, al
   };
 }
 
-function clock(
+function checkClock(
   { offsetMs, uncertaintyMs }: ServerReport,
   medianOffsetMs: number,
-  { clockWindowMs }: Terms,
+  { clockWindowMs }: DoctorSettings,
 ): Check {
   const skewMs = offsetMs - medianOffsetMs;
   const detail = `${skewMs >= 0 ? "+" : ""}${skewMs.toFixed(1)} ms against the median of the nodes (± ${uncertaintyMs.toFixed(1)} ms)`;
-  const off = Math.max(0, Math.abs(skewMs) - uncertaintyMs);
-  const most = clockWindowMs > 0 ? clockWindowMs : 1_000;
-  if (off < most / 4) return { check: "clock", verdict: "good", detail };
+  const provenSkewMs = Math.max(0, Math.abs(skewMs) - uncertaintyMs);
+  const maximum = clockWindowMs > 0 ? clockWindowMs : 1_000;
+  if (provenSkewMs < maximum / 4) return { check: "clock", verdict: "good", detail };
   return {
     check: "clock",
-    verdict: off < most ? "warning" : "bad",
+    verdict: provenSkewMs < maximum ? "warning" : "bad",
     detail,
-    advice: `beyond ${most} ms its votes do not count: run chrony or ntpd on its host`,
+    advice: `beyond ${maximum} ms its votes do not count: run chrony or ntpd on its host`,
   };
 }
 
-function admission(
+function checkAdmission(
   { marker }: ServerReport,
   { state, votes: votesAtOnce, detail }: Trial,
 ): Check | undefined {
   if (state === "admitted" && marker !== undefined) {
     const { sinceUs, declared, ttlMs, earlierTtlMs } = marker;
     const declaration = declared === undefined ? "" : `, declared new (${declared})`;
-    const note = `since ${dated(sinceUs)}${declaration}; longest recent ttl ${Math.max(ttlMs, earlierTtlMs)} ms`;
+    const note = `since ${isoDate(sinceUs)}${declaration}; longest recent ttl ${Math.max(ttlMs, earlierTtlMs)} ms`;
     return { check: "admission", verdict: "good", detail: note };
   }
   if (state === "quarantined")
@@ -342,11 +362,11 @@ function admission(
 
 const END_OF_QUARANTINE = "`holdfast init` ends the quarantine, if no lock can be outstanding";
 
-function fleetFindings(
+function checkFleet(
   checked: readonly CheckedNode[],
   reached: readonly ServerReport[],
   verdict: LockVerdict,
-  terms: Terms,
+  settings: DoctorSettings,
 ): Check[] {
   const { quorum } = verdict;
   const detail = `${reached.length} of ${checked.length} nodes reached, ${quorum} needed`;
@@ -361,19 +381,22 @@ function fleetFindings(
           detail,
           advice: "no lock can be acquired or extended until a majority is back",
         },
-    votes(checked, verdict),
+    checkVotes(checked, verdict),
     // A cluster master fails over to its replicas, so the node count says nothing about availability.
-    ...(terms.mode === "cluster" ? [] : [size(servers.length)]),
-    ...duplicates(reached),
-    ...sharedHosts(servers),
-    ...recentRestarts(reached),
+    ...(settings.mode === "cluster" ? [] : [checkFleetSize(servers.length)]),
+    ...checkDuplicates(reached),
+    ...checkSharedHosts(servers),
+    ...checkRecentRestarts(reached),
   ];
 }
 
 const NEW_SERVERS =
   "These servers are new: run `holdfast init` once, and they vote. (If they were in use and have lost all their data, wait instead.) ";
 
-function votes(checked: readonly CheckedNode[], { canLock, voters, quorum, isPassing }: LockVerdict): Check {
+function checkVotes(
+  checked: readonly CheckedNode[],
+  { canLock, voters, quorum, recoversByWaiting }: LockVerdict,
+): Check {
   const detail = `${voters} of ${checked.length} nodes vote now, ${quorum} needed`;
   if (canLock) return { check: "votes", verdict: "good", detail };
   const isNew = checked.every(({ server }) => server.trouble === undefined && server.marker === undefined);
@@ -381,13 +404,13 @@ function votes(checked: readonly CheckedNode[], { canLock, voters, quorum, isPas
     check: "votes",
     verdict: "bad",
     detail: `${detail}: no lock can be taken now`,
-    advice: isPassing
+    advice: recoversByWaiting
       ? `${isNew ? NEW_SERVERS : ""}${QUARANTINE_ADVICE}`
       : "fix the nodes above that do not vote",
   };
 }
 
-function size(nodes: number): Check {
+function checkFleetSize(nodes: number): Check {
   if (nodes % 2 === 1)
     return { check: "size", verdict: "good", detail: `${nodes}: ${(nodes - 1) / 2} may fail` };
   return {
@@ -398,7 +421,7 @@ function size(nodes: number): Check {
   };
 }
 
-function otherLists(own: OwnList): Check[] {
+function checkOtherLists(own: OwnList): Check[] {
   const [conflict, named] = [conflictingList(own), own.nodes.length];
   if (conflict === undefined) {
     // Once a client uses this list, it is a safe step from the wider one.
@@ -422,8 +445,8 @@ function otherLists(own: OwnList): Check[] {
 }
 
 /** One server under two names would vote twice. */
-function duplicates(reached: readonly ServerReport[]): Check[] {
-  const byRunId = groupedBy(reached, ({ info, node }) => info.get("run_id") ?? node);
+function checkDuplicates(reached: readonly ServerReport[]): Check[] {
+  const byRunId = groupBy(reached, ({ info, node }) => info.get("run_id") ?? node);
   return [...byRunId.values()]
     .filter((same) => same.length > 1)
     .map((same) => ({
@@ -434,8 +457,8 @@ function duplicates(reached: readonly ServerReport[]): Check[] {
     }));
 }
 
-function sharedHosts(servers: readonly ServerReport[]): Check[] {
-  return [...groupedBy(servers, ({ host }) => host).entries()]
+function checkSharedHosts(servers: readonly ServerReport[]): Check[] {
+  return [...groupBy(servers, ({ host }) => host).entries()]
     .filter(([, same]) => same.length > 1)
     .map(([host, same]) => ({
       check: "independence",
@@ -446,16 +469,16 @@ function sharedHosts(servers: readonly ServerReport[]): Check[] {
 }
 
 /** Nodes that started together are likely to restart together. */
-function recentRestarts(reached: readonly ServerReport[]): Check[] {
-  const starts = reached.map(({ info }) => Number(info.get("uptime_in_seconds") ?? Infinity));
-  if (reached.length < 2 || Math.min(...starts) > YOUNG_S) return [];
-  const young = starts.filter((seconds) => seconds <= YOUNG_S).length;
-  return 2 * young > reached.length
+function checkRecentRestarts(reached: readonly ServerReport[]): Check[] {
+  const uptimesS = reached.map(({ info }) => Number(info.get("uptime_in_seconds") ?? Infinity));
+  if (reached.length < 2 || Math.min(...uptimesS) > RECENT_START_S) return [];
+  const restarted = uptimesS.filter((seconds) => seconds <= RECENT_START_S).length;
+  return 2 * restarted > reached.length
     ? [
         {
           check: "restarts",
           verdict: "warning",
-          detail: `${young} of ${reached.length} nodes were started within the last ${YOUNG_S} s`,
+          detail: `${restarted} of ${reached.length} nodes were started within the last ${RECENT_START_S} s`,
           advice:
             "restart one node at a time, and wait until it votes again: a majority that restarts together stops all locking",
         },
@@ -463,21 +486,21 @@ function recentRestarts(reached: readonly ServerReport[]): Check[] {
     : [];
 }
 
-const YOUNG_S = 60;
+const RECENT_START_S = 60;
 
-function groupedBy<T>(all: readonly T[], keyOf: (each: T) => string): Map<string, T[]> {
+function groupBy<T>(all: readonly T[], keyOf: (each: T) => string): Map<string, T[]> {
   const groups = new Map<string, T[]>();
   for (const each of all) groups.set(keyOf(each), [...(groups.get(keyOf(each)) ?? []), each]);
   return groups;
 }
 
-function product(info: ServerReport["info"]): string {
+function describeProduct(info: ServerReport["info"]): string {
   const versionOf = (name: string) => info.get(`${name.toLowerCase()}_version`);
   const name = ["Valkey", "Dragonfly", "Upstash", "Garnet"].find(versionOf) ?? "Redis";
   return `${name} ${versionOf(name) ?? "?"}`;
 }
 
-function uptime(info: ServerReport["info"]): string {
+function describeUptime(info: ServerReport["info"]): string {
   const seconds = Number(info.get("uptime_in_seconds"));
   if (Number.isNaN(seconds)) return "";
   if (seconds < 3_600) return `, up ${Math.floor(seconds / 60)} min`;
@@ -490,6 +513,6 @@ function mebibytes(bytes: number): string {
   return `${(bytes / 1_048_576).toFixed(0)} MiB`;
 }
 
-function dated(us: number): string {
+function isoDate(us: number): string {
   return new Date(us / 1_000).toISOString();
 }

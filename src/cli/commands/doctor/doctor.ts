@@ -6,11 +6,11 @@ import { printableJson } from "../../../text.ts";
 import type { Command } from "../../command.ts";
 import { diagnose, type Diagnosis, type Finding, type Verdict } from "./diagnosis.ts";
 import { readServer } from "../../fleet/server-report.ts";
-import { argument, EXIT, UsageError } from "../../exit.ts";
-import { lockerOptions, NODE_FLAGS, parsed } from "../../flags.ts";
-import { printable, table, wrapped } from "../../output/layout.ts";
-import { mastersOf } from "../../fleet/masters.ts";
-import { ownListOf } from "../../fleet/part-of-fleet.ts";
+import { quoteArgument, EXIT, UsageError } from "../../exit.ts";
+import { lockerOptions, NODE_FLAGS, parsedFlags } from "../../flags.ts";
+import { printable, table, wrapText } from "../../output/layout.ts";
+import { discoverMasters } from "../../fleet/masters.ts";
+import { buildOwnList } from "../../fleet/part-of-fleet.ts";
 import type { Terminal } from "../../output/terminal.ts";
 import { tryNodes } from "../../fleet/trial.ts";
 
@@ -36,11 +36,11 @@ interface ShardDiagnosis extends Diagnosis {
 export const doctorCommand: Command = {
   help: HELP,
   run: async (args, out) => {
-    const { values, positionals } = parsed(args, {
+    const { values, positionals } = parsedFlags(args, {
       ...NODE_FLAGS,
       "probe-prefix": { type: "string", default: "holdfast-probe:" },
     });
-    if (positionals.length > 0) throw new UsageError(`unexpected ${argument(positionals[0])}`);
+    if (positionals.length > 0) throw new UsageError(`unexpected ${quoteArgument(positionals[0])}`);
     const options: LockerOptions = lockerOptions(values);
     if (options.mode === "memory")
       throw new UsageError("memory mode has no nodes to read: give --nodes and --mode");
@@ -48,8 +48,8 @@ export const doctorCommand: Command = {
     const keyPrefix = settings.keyPrefix + values["probe-prefix"];
     const diagnoses =
       settings.mode === "cluster"
-        ? await clusterDiagnoses(settings, keyPrefix)
-        : await Promise.all(settings.shards.map((shard) => diagnosisOf(shard, settings, keyPrefix)));
+        ? await diagnoseCluster(settings, keyPrefix)
+        : await Promise.all(settings.shards.map((shard) => diagnoseShard(shard, settings, keyPrefix)));
     if (values.json) out.line(printableJson({ shards: diagnoses }, 2));
     else for (const diagnosis of diagnoses) print(diagnosis, out);
     if (diagnoses.some(({ hasQuorum }) => !hasQuorum)) return EXIT.unreachable;
@@ -59,8 +59,8 @@ export const doctorCommand: Command = {
 };
 
 /** Each master decides alone about its slots, so each gets its own diagnosis. */
-async function clusterDiagnoses(settings: Settings, keyPrefix: string): Promise<readonly ShardDiagnosis[]> {
-  const masters = Object.entries(await mastersOf(settings.shards.flatMap(({ nodes }) => nodes)));
+async function diagnoseCluster(settings: Settings, keyPrefix: string): Promise<readonly ShardDiagnosis[]> {
+  const masters = Object.entries(await discoverMasters(settings.shards.flatMap(({ nodes }) => nodes)));
   const nodes = masters.flatMap(([, inputs]) => inputs);
   const [servers, trials] = await Promise.all([
     Promise.all(nodes.map(readServer)),
@@ -73,7 +73,7 @@ async function clusterDiagnoses(settings: Settings, keyPrefix: string): Promise<
   });
 }
 
-async function diagnosisOf(
+async function diagnoseShard(
   shard: ShardSettings,
   settings: Settings,
   keyPrefix: string,
@@ -86,14 +86,14 @@ async function diagnosisOf(
     const server = servers[index];
     return server === undefined ? [] : [{ server, trial }];
   });
-  const list = ownListOf(shard.nodes, servers, settings);
+  const list = buildOwnList(shard.nodes, servers, settings);
   return { shard: shard.name, ...diagnose(checked, settings, list) };
 }
 
 const MARKS: Readonly<Record<Verdict, string>> = { good: "ok", warning: "warn", bad: "FAIL" };
 
 function print({ shard, findings, canLock }: ShardDiagnosis, { columns, paint, ...out }: Terminal): void {
-  const line = (text: string): void => out.line(wrapped(text, columns).join("\n"));
+  const line = (text: string): void => out.line(wrapText(text, columns).join("\n"));
   if (shard !== "") line(paint.strong(`shard ${shard}`));
   const subjects = [...new Set(findings.map(({ node }) => node))];
   for (const subject of subjects) {

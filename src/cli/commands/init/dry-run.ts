@@ -3,9 +3,9 @@ import { printableJson } from "../../../text.ts";
 import { EXIT } from "../../exit.ts";
 import { type NodeFlags, withLocker } from "../../flags.ts";
 import { FleetReader } from "../../fleet/fleet-reader.ts";
-import { type FleetView, type NodeView, plainFleet } from "../../fleet/fleet-view.ts";
+import { type FleetView, type NodeView, fleetToJson } from "../../fleet/fleet-view.ts";
 import { printable, tableLines } from "../../output/layout.ts";
-import { lockTable, seen } from "../list.ts";
+import { lockTable, scanFleet } from "../list.ts";
 import { scanWarnings } from "../../output/lock-rows.ts";
 import { missingNodes } from "../../fleet/part-of-fleet.ts";
 import type { Terminal } from "../../output/terminal.ts";
@@ -16,13 +16,13 @@ export function dryRun(flags: Flags, out: Terminal): Promise<number> {
   return withLocker(
     flags,
     async (locker, options) => {
-      await using reader = await FleetReader.of(locker, options);
-      const [view, found] = await Promise.all([seen(reader, out), missingNodes(options)]);
+      await using reader = await FleetReader.create(locker, options);
+      const [view, found] = await Promise.all([scanFleet(reader, out), missingNodes(options)]);
       // Such a list overlaps with ours, and where all nodes vote, init ends no quarantine.
       const allVote = view.nodes.every(({ state }) => state === "admitted");
       const risks = flags["these-are-all"] ? [] : found.filter(({ mayBeStep }) => !(mayBeStep && allVote));
       const missing = risks.map(({ text }) => text);
-      if (flags.json) out.line(printableJson({ dryRun: true, missing, ...plainFleet(view) }));
+      if (flags.json) out.line(printableJson({ dryRun: true, missing, ...fleetToJson(view) }));
       else print(view, missing, out);
       if (!view.isComplete) return EXIT.unreachable;
       const seesAll = missing.length === 0 && view.nodes.every(({ isScanned }) => isScanned);
@@ -35,7 +35,7 @@ export function dryRun(flags: Flags, out: Terminal): Promise<number> {
 function print(view: FleetView, missing: readonly string[], out: Terminal): void {
   const { paint } = out;
   const columns = [{ title: "node" }, { title: "state now" }, { title: "init would" }];
-  const rows = view.nodes.map((node) => [printable(node.node), node.state, effectOn(node)]);
+  const rows = view.nodes.map((node) => [printable(node.node), node.state, describeEffect(node)]);
   const [head = "", ...lines] = tableLines(columns, rows);
   out.line([paint.dim(head), ...lines, ""].join("\n"));
   for (const line of lockTable(view, "age", out)) out.line(line);
@@ -48,14 +48,14 @@ function print(view: FleetView, missing: readonly string[], out: Terminal): void
         ),
   );
   for (const line of missing) out.line(paint.bad(`${line}: locks on the other nodes are not visible here.`));
-  if (missing.length > 0) out.line(NAME_ALL);
+  if (missing.length > 0) out.line(NAME_ALL_NODES_ADVICE);
   for (const line of scanWarnings(view)) out.error(line);
 }
 
-const NAME_ALL =
+const NAME_ALL_NODES_ADVICE =
   "Name all nodes of the fleet: after init of a part, a second client could acquire a held lock. If the others are no longer in use, give --these-are-all.";
 
-function effectOn({ answered, state, trouble, detail }: NodeView): string {
+function describeEffect({ answered, state, trouble, detail }: NodeView): string {
   if (!answered) return `not reach it: ${printable(trouble ?? detail)}`;
   switch (state) {
     case "admitted":

@@ -4,8 +4,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { FleetNodeState, Locker } from "../../../index.ts";
 import { printableJson } from "../../../text.ts";
 import type { Command } from "../../command.ts";
-import { argument, EXIT, UsageError } from "../../exit.ts";
-import { lockerOptions, NODE_FLAGS, parsed, withLocker } from "../../flags.ts";
+import { quoteArgument, EXIT, UsageError } from "../../exit.ts";
+import { lockerOptions, NODE_FLAGS, parsedFlags, withLocker } from "../../flags.ts";
 import { dryRun } from "./dry-run.ts";
 import { printable, table } from "../../output/layout.ts";
 import { confirmNodes, missingNodes } from "../../fleet/part-of-fleet.ts";
@@ -14,7 +14,10 @@ import { confirmNodes, missingNodes } from "../../fleet/part-of-fleet.ts";
 const POLLS_MAX = 40;
 const POLL_MS = 5;
 
-async function settledStates(locker: Locker, resetFences: boolean): Promise<readonly FleetNodeState[]> {
+async function initAndAwaitAdmission(
+  locker: Locker,
+  resetFences: boolean,
+): Promise<readonly FleetNodeState[]> {
   let states = await locker.init({ resetFences });
   for (let i = 0; i < POLLS_MAX && states.some(({ state }) => state === "quarantined"); i++) {
     await sleep(POLL_MS);
@@ -23,7 +26,7 @@ async function settledStates(locker: Locker, resetFences: boolean): Promise<read
   return states;
 }
 
-const RISK =
+const MISSING_NODES_WARNING =
   "If the others are still in use, name them, too: a lock that is held there can get a second holder.";
 
 const HELP = `usage: holdfast init [--yes] [--dry-run] [--reset-fences] [--these-are-all]
@@ -52,18 +55,18 @@ ${EXIT.failed} otherwise; ${EXIT.unreachable} too few nodes answer`;
 export const initCommand: Command = {
   help: HELP,
   run: async (args, out) => {
-    const { values, positionals } = parsed(args, {
+    const { values, positionals } = parsedFlags(args, {
       ...NODE_FLAGS,
       yes: { type: "boolean", default: false },
       "reset-fences": { type: "boolean", default: false },
       "dry-run": { type: "boolean", default: false },
       "these-are-all": { type: "boolean", default: false },
     });
-    if (positionals.length > 0) throw new UsageError(`unexpected ${argument(positionals[0])}`);
+    if (positionals.length > 0) throw new UsageError(`unexpected ${quoteArgument(positionals[0])}`);
     if (values["dry-run"]) return dryRun(values, out);
     const options = lockerOptions(values);
     const missing = values["these-are-all"] ? [] : await missingNodes(options);
-    for (const { text } of missing) out.error(`holdfast: ${text}. ${RISK}`);
+    for (const { text } of missing) out.error(`holdfast: ${text}. ${MISSING_NODES_WARNING}`);
     // Asked before the locker exists, which would admit the nodes with this list.
     const isConfirmed =
       values.yes || (await out.ask("Is it certain that no client holds a lock on these nodes?"));
@@ -72,7 +75,7 @@ export const initCommand: Command = {
     if (!isConfirmed) return EXIT.failed;
     if (values["these-are-all"]) await confirmNodes(options);
     return withLocker(values, async (locker) => {
-      const nodes = await settledStates(locker, values["reset-fences"]);
+      const nodes = await initAndAwaitAdmission(locker, values["reset-fences"]);
       const rows = nodes.map(({ node, state, detail }) => [
         printable(node),
         state === "admitted" ? out.paint.good(state) : out.paint.bad(state),

@@ -10,10 +10,10 @@ import { withoutNote } from "../../../node/holder-parts.ts";
 import { counted, printableJson } from "../../../text.ts";
 import type { Command } from "../../command.ts";
 import { EXIT } from "../../exit.ts";
-import { NODE_FLAGS, oneKey, parsed, span, withLocker } from "../../flags.ts";
-import { fits, printable, table, wrapped } from "../../output/layout.ts";
+import { NODE_FLAGS, requireOneKey, parsedFlags, formatDuration, withLocker } from "../../flags.ts";
+import { fits, printable, table, wrapText } from "../../output/layout.ts";
 import type { Terminal } from "../../output/terminal.ts";
-import { describedQueue, queueOf, plainQueue } from "./wait-queue.ts";
+import { renderQueue, readQueue, queueToJson } from "./wait-queue.ts";
 
 const HELP = `usage: holdfast inspect KEY [--permits N] [--json] [--nodes ...]
 
@@ -35,8 +35,8 @@ exit codes: 0 held or free, ${EXIT.unreachable} unknown`;
 export const inspectCommand: Command = {
   help: HELP,
   run: async (args, out) => {
-    const { values, positionals } = parsed(args, { ...NODE_FLAGS, permits: { type: "string" } });
-    const key = oneKey(positionals);
+    const { values, positionals } = parsedFlags(args, { ...NODE_FLAGS, permits: { type: "string" } });
+    const key = requireOneKey(positionals);
     if (values.permits !== undefined)
       return withLocker(
         values,
@@ -45,14 +45,15 @@ export const inspectCommand: Command = {
           readOnly: true,
         },
       );
-    const look = async (locker: Locker, options: LockerOptions) => {
-      const [seen, line] = await Promise.all([locker.inspect(key), queueOf(key, locker, options)]);
-      const text = (): string => [described(seen, out, out.columns), ...describedQueue(line, out)].join("\n");
-      if (values.json) out.line(printableJson({ ...plain(seen), ...plainQueue(line) }));
-      else out.line(wrapped(text(), out.columns).join("\n"));
-      return seen.state === "unknown" ? EXIT.unreachable : EXIT.ok;
+    const inspectKey = async (locker: Locker, options: LockerOptions) => {
+      const [inspection, queue] = await Promise.all([locker.inspect(key), readQueue(key, locker, options)]);
+      const text = (): string =>
+        [renderInspection(inspection, out, out.columns), ...renderQueue(queue, out)].join("\n");
+      if (values.json) out.line(printableJson({ ...inspectionToJson(inspection), ...queueToJson(queue) }));
+      else out.line(wrapText(text(), out.columns).join("\n"));
+      return inspection.state === "unknown" ? EXIT.unreachable : EXIT.ok;
     };
-    return withLocker(values, look, { readOnly: true });
+    return withLocker(values, inspectKey, { readOnly: true });
   },
 };
 
@@ -63,13 +64,13 @@ async function inspectPermits(
   isJson: boolean,
   out: Terminal,
 ): Promise<number> {
-  const seen = await locker.semaphore(key, { permits }).inspect();
-  if (isJson) out.line(printableJson({ ...seen, slots: seen.slots.map(plain) }));
-  else out.line(describedPermits(seen, out));
-  return seen.unknown > 0 ? EXIT.unreachable : EXIT.ok;
+  const inspection = await locker.semaphore(key, { permits }).inspect();
+  if (isJson) out.line(printableJson({ ...inspection, slots: inspection.slots.map(inspectionToJson) }));
+  else out.line(renderPermits(inspection, out));
+  return inspection.unknown > 0 ? EXIT.unreachable : EXIT.ok;
 }
 
-function describedPermits(
+function renderPermits(
   { key, permits, held, unknown, slots }: SemaphoreInspection,
   { paint }: Painter,
 ): string {
@@ -77,7 +78,7 @@ function describedPermits(
     `  permit ${slot}`,
     state === "unknown" ? paint.bad(state) : state,
     holder === undefined ? "" : printable(holder),
-    holder === undefined ? "" : span(remainingMs),
+    holder === undefined ? "" : formatDuration(remainingMs),
     fence === undefined ? "" : String(fence),
   ]);
   const head = ["  permit", "state", "holder", "for", "fence"].map((text) => paint.dim(text));
@@ -86,45 +87,45 @@ function describedPermits(
 }
 
 /** The JSON form: missing and unknown values are both null, and `state` tells them apart. */
-export function plain(seen: Inspection): object {
+export function inspectionToJson(inspection: Inspection): object {
   return {
-    ...seen,
-    holder: seen.holder ?? null,
-    fence: seen.fence ?? null,
-    nodes: seen.nodes.map((node) => ({ ...node, holder: node.holder ?? null })),
+    ...inspection,
+    holder: inspection.holder ?? null,
+    fence: inspection.fence ?? null,
+    nodes: inspection.nodes.map((node) => ({ ...node, holder: node.holder ?? null })),
   };
 }
 
 type Painter = Pick<Terminal, "paint">;
 
 /** Shows the nodes as a table, or as a list if the table is too wide. */
-export function described(seen: Inspection, out: Painter, columns: number): string {
-  const nodes = tabled(seen, out);
-  const readers = seen.readers.map(
-    ({ holder, remainingMs }) => `  ${printable(holder)}  for ${lifetime(remainingMs)}\n`,
+export function renderInspection(inspection: Inspection, out: Painter, columns: number): string {
+  const nodes = renderNodeTable(inspection, out);
+  const readers = inspection.readers.map(
+    ({ holder, remainingMs }) => `  ${printable(holder)}  for ${formatRemaining(remainingMs)}\n`,
   );
-  return `${headline(seen, out)}\n${readers.join("")}${fits(nodes, columns) ? nodes : listed(seen, out)}`;
+  return `${headline(inspection, out)}\n${readers.join("")}${fits(nodes, columns) ? nodes : renderNodeList(inspection, out)}`;
 }
 
-function headline(seen: Inspection, { paint }: Painter): string {
-  const { key, state, remainingMs } = seen;
+function headline(inspection: Inspection, { paint }: Painter): string {
+  const { key, state, remainingMs } = inspection;
   const states = {
     free: () => paint.good("free"),
-    unknown: () => paint.bad(`unknown: ${whyUnknown(seen)}`),
+    unknown: () => paint.bad(`unknown: ${whyUnknown(inspection)}`),
     held: () =>
-      `held by ${paint.strong(holderIn(seen))} for ${lifetime(remainingMs)}${seen.fence === undefined ? "" : `, fence ${seen.fence}`}`,
+      `held by ${paint.strong(describeHolder(inspection))} for ${formatRemaining(remainingMs)}${inspection.fence === undefined ? "" : `, fence ${inspection.fence}`}`,
   };
   return `${printable(key)}  ${states[state]()}`;
 }
 
-function holderIn({ holder = "", note, readers }: Inspection): string {
+function describeHolder({ holder = "", note, readers }: Inspection): string {
   if (readers.length > 0) return counted(readers.length, "reader");
   return printable(note === undefined ? holder : `${withoutNote(holder)} (${note})`);
 }
 
 /** A key without a ttl was not written by holdfast, and never expires. */
-export function lifetime(remainingMs: number): string {
-  return remainingMs === Infinity ? "ever (it has no ttl)" : `${span(remainingMs)} more`;
+export function formatRemaining(remainingMs: number): string {
+  return remainingMs === Infinity ? "ever (it has no ttl)" : `${formatDuration(remainingMs)} more`;
 }
 
 export function whyUnknown({ nodes }: Inspection): string {
@@ -134,44 +135,48 @@ export function whyUnknown({ nodes }: Inspection): string {
     : "some nodes name a holder, and those that do not answer or lost their data could complete a quorum";
 }
 
-function tabled(seen: Inspection, out: Painter): string {
+function renderNodeTable(inspection: Inspection, out: Painter): string {
   const { paint } = out;
   const head = ["  node", "state", "holder", "for", "largest fence", ""].map((text) => paint.dim(text));
-  const rows = seen.nodes.map((node) => [
+  const rows = inspection.nodes.map((node) => [
     `  ${printable(node.node)}`,
-    stateOf(node, out),
-    holderOf(node, seen, out),
-    node.holder === undefined ? "" : span(node.remainingMs),
+    stateCell(node, out),
+    holderCell(node, inspection, out),
+    node.holder === undefined ? "" : formatDuration(node.remainingMs),
     node.largestFence === 0 ? "" : String(node.largestFence),
-    paint.dim(troubleOf(node)),
+    paint.dim(problemCell(node)),
   ]);
   return table([head, ...rows]);
 }
 
-function listed(seen: Inspection, out: Painter): string {
+function renderNodeList(inspection: Inspection, out: Painter): string {
   const { paint } = out;
-  return seen.nodes
+  return inspection.nodes
     .map((node) => {
-      const held = node.holder === undefined ? "" : ` for ${span(node.remainingMs)}`;
+      const held = node.holder === undefined ? "" : ` for ${formatDuration(node.remainingMs)}`;
       const fence = node.largestFence === 0 ? "" : `\n    largest fence ${node.largestFence}`;
-      const trouble = troubleOf(node) === "" ? "" : `\n    ${paint.dim(troubleOf(node))}`;
+      const trouble = problemCell(node) === "" ? "" : `\n    ${paint.dim(problemCell(node))}`;
       const name = printable(node.node);
-      return `  ${name}  ${stateOf(node, out)}\n    ${holderOf(node, seen, out)}${held}${fence}${trouble}`;
+      return `  ${name}  ${stateCell(node, out)}\n    ${holderCell(node, inspection, out)}${held}${fence}${trouble}`;
     })
     .join("\n");
 }
 
-function stateOf({ state }: NodeInspection, { paint }: Painter): string {
+function stateCell({ state }: NodeInspection, { paint }: Painter): string {
   return state === "admitted" ? paint.good(state) : paint.bad(state);
 }
 
 /** Abbreviates the holder that the headline already names. */
-function holderOf({ answered, holder }: NodeInspection, seen: Inspection, { paint }: Painter): string {
+function holderCell(
+  { answered, holder }: NodeInspection,
+  inspection: Inspection,
+  { paint }: Painter,
+): string {
   if (!answered) return paint.bad("no answer");
   if (holder === undefined) return "-";
-  return holder === seen.holder ? "the same" : printable(holder);
+  return holder === inspection.holder ? "the same" : printable(holder);
 }
 
-function troubleOf({ state, answered, detail }: NodeInspection): string {
+function problemCell({ state, answered, detail }: NodeInspection): string {
   return state === "admitted" && answered ? "" : printable(detail);
 }

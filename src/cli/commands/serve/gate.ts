@@ -30,16 +30,17 @@ function cookieName(token: string): string {
   return `holdfast_serve_${digest(`name ${token}`).slice(0, 12)}`;
 }
 
-export function judge(asked: GateRequest, { names, token }: Gate): Verdict {
-  if (asked.method !== "GET" && asked.method !== "HEAD") return refused(405, "this page is read-only");
-  if (!isKnownHost(asked.host, names))
+export function checkAccess(request: GateRequest, { names, token }: Gate): Verdict {
+  if (request.method !== "GET" && request.method !== "HEAD") return refused(405, "this page is read-only");
+  if (!isKnownHost(request.host, names))
     return refused(
       421,
       "unknown host name: use the address, or start holdfast serve with --name for it (protects against DNS rebinding)",
     );
-  if (token === undefined || isToken(bearer(asked.authorization), token)) return { kind: "welcome" };
-  if (isSame(cookieIn(asked.cookie, cookieName(token)), digest(token))) return { kind: "welcome" };
-  if (asked.path === "/" && isToken(asked.token, token))
+  if (token === undefined || isToken(bearerToken(request.authorization), token)) return { kind: "welcome" };
+  if (constantTimeEquals(readCookie(request.cookie, cookieName(token)), digest(token)))
+    return { kind: "welcome" };
+  if (request.path === "/" && isToken(request.token, token))
     // Lax: links from a wiki or a chat work, but cross-site subrequests carry no cookie.
     return {
       kind: "cookie",
@@ -64,21 +65,21 @@ function hostName(host: string): string {
   return bracketed ?? host.replace(/:\d+$/, "");
 }
 
-function bearer(authorization: string | undefined): string | undefined {
+function bearerToken(authorization: string | undefined): string | undefined {
   return /^Bearer (\S+)$/i.exec(authorization ?? "")?.[1];
 }
 
-function cookieIn(cookies: string | undefined, name: string): string | undefined {
-  const own = (cookies ?? "").split(/; */).find((each) => each.startsWith(`${name}=`));
-  return own?.slice(name.length + 1);
+function readCookie(cookies: string | undefined, name: string): string | undefined {
+  const match = (cookies ?? "").split(/; */).find((each) => each.startsWith(`${name}=`));
+  return match?.slice(name.length + 1);
 }
 
 function isToken(given: string | undefined, token: string): boolean {
-  return given !== undefined && isSame(digest(given), digest(token));
+  return given !== undefined && constantTimeEquals(digest(given), digest(token));
 }
 
 /** Compares in constant time. */
-function isSame(one: string | undefined, other: string): boolean {
+function constantTimeEquals(one: string | undefined, other: string): boolean {
   const [a, b] = [Buffer.from(one ?? ""), Buffer.from(other)];
   return a.length === b.length && timingSafeEqual(a, b);
 }

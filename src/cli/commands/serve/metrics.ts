@@ -1,21 +1,21 @@
 /** The fleet as Prometheus gauges. Keys are not used as labels, since there may be millions. */
 import { printable } from "../../../text.ts";
 import { type FleetView, LOCK_STATES, type LockView, type NodeView } from "../../fleet/fleet-view.ts";
-import { shardsOf, verdictOn } from "../../fleet/verdict.ts";
+import { groupByShard, verdictOn } from "../../fleet/verdict.ts";
 
 interface Sample {
   readonly labels: Readonly<Record<string, string>>;
   readonly value: number | undefined;
 }
 
-export function metricsOf(view: FleetView): string {
+export function renderMetrics(view: FleetView): string {
   const complete = [{ labels: {}, value: Number(view.isComplete) }];
-  const seen = [{ labels: {}, value: view.atMs / 1_000 }];
+  const polledAt = [{ labels: {}, value: view.atMs / 1_000 }];
   return [
     ...nodeGauges(view),
     ...lockGauges(view),
     gauge("complete", "1 if no held lock can be missing from these figures", complete),
-    gauge("seen_timestamp_seconds", "Time of the last poll of the nodes", seen),
+    gauge("seen_timestamp_seconds", "Time of the last poll of the nodes", polledAt),
   ].join("");
 }
 
@@ -33,17 +33,17 @@ function nodeGauges({ nodes }: FleetView): string[] {
     gauge(
       "node_latency_seconds",
       "Duration of its last answer",
-      samples(({ latencyMs }) => inSeconds(latencyMs)),
+      samples(({ latencyMs }) => toSeconds(latencyMs)),
     ),
     gauge(
       "node_clock_skew_seconds",
       "Clock of the node, ahead of the median of all nodes",
-      samples(({ skewMs }) => inSeconds(skewMs)),
+      samples(({ skewMs }) => toSeconds(skewMs)),
     ),
     gauge(
       "quorum",
       "1 if a lock can be acquired now",
-      [...shardsOf(nodes)].map(([shard, own]) => ({
+      [...groupByShard(nodes)].map(([shard, own]) => ({
         labels: { shard },
         value: Number(verdictOn(own).canLock),
       })),
@@ -52,7 +52,7 @@ function nodeGauges({ nodes }: FleetView): string[] {
 }
 
 function lockGauges({ nodes, locks }: FleetView): string[] {
-  const shards = [...shardsOf(nodes).keys()].map((shard) => ({
+  const shards = [...groupByShard(nodes).keys()].map((shard) => ({
     shard,
     own: locks.filter((lock) => lock.shard === shard),
   }));
@@ -85,21 +85,21 @@ function lockGauges({ nodes, locks }: FleetView): string[] {
 
 function gauge(name: string, help: string, samples: readonly Sample[]): string {
   const lines = samples.flatMap(({ labels, value }) =>
-    value === undefined ? [] : [`holdfast_fleet_${name}${labelled(labels)} ${value}\n`],
+    value === undefined ? [] : [`holdfast_fleet_${name}${formatLabels(labels)} ${value}\n`],
   );
   return `# HELP holdfast_fleet_${name} ${help}\n# TYPE holdfast_fleet_${name} gauge\n${lines.join("")}`;
 }
 
-function labelled(labels: Readonly<Record<string, string>>): string {
+function formatLabels(labels: Readonly<Record<string, string>>): string {
   const pairs = Object.entries(labels).filter(([, value]) => value !== "");
   if (pairs.length === 0) return "";
-  return `{${pairs.map(([name, value]) => `${name}="${escaped(value)}"`).join(",")}}`;
+  return `{${pairs.map(([name, value]) => `${name}="${escapeLabel(value)}"`).join(",")}}`;
 }
 
-function escaped(value: string): string {
+function escapeLabel(value: string): string {
   return printable(value).replaceAll("\\", "\\\\").replaceAll('"', '\\"').replaceAll("\n", "\\n");
 }
 
-function inSeconds(ms: number | undefined): number | undefined {
+function toSeconds(ms: number | undefined): number | undefined {
   return ms === undefined ? undefined : ms / 1_000;
 }

@@ -1,7 +1,7 @@
 /** The self-contained page of `serve`. Data from the nodes is inserted as text, never as markup. */
 
 /** The content security policy allows only the style and the script with this nonce. */
-export function pageOf(nonce: string): string {
+export function renderPage(nonce: string): string {
   return `<!doctype html>
 <html lang="en">
 <head>

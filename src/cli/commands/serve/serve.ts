@@ -5,8 +5,8 @@ import type { AddressInfo } from "node:net";
 
 import { messageOf, printable } from "../../../text.ts";
 import type { Command } from "../../command.ts";
-import { argument, EXIT, UsageError } from "../../exit.ts";
-import { duration, lockerOptions, NODE_FLAGS, parsed } from "../../flags.ts";
+import { quoteArgument, EXIT, UsageError } from "../../exit.ts";
+import { parseDuration, lockerOptions, NODE_FLAGS, parsedFlags } from "../../flags.ts";
 import type { FleetReader } from "../../fleet/fleet-reader.ts";
 import {
   type FleetView,
@@ -14,13 +14,13 @@ import {
   isSearching,
   type Order,
   ORDERS,
-  plainFleet,
-  sorted,
+  fleetToJson,
+  sortLocks,
 } from "../../fleet/fleet-view.ts";
 import { FleetWatch } from "../../fleet/fleet-watch.ts";
-import { type Gate, isLoopback, judge } from "./gate.ts";
-import { metricsOf } from "./metrics.ts";
-import { pageOf } from "./page.ts";
+import { type Gate, isLoopback, checkAccess } from "./gate.ts";
+import { renderMetrics } from "./metrics.ts";
+import { renderPage } from "./page.ts";
 import type { Terminal } from "../../output/terminal.ts";
 import { withTrials } from "../../fleet/trial.ts";
 import { fleetVerdict } from "../../fleet/verdict.ts";
@@ -56,7 +56,7 @@ const PORT_MAX = 65_535;
 export const serveCommand: Command = {
   help: HELP,
   run: async (args, out) => {
-    const { values, positionals } = parsed(args, {
+    const { values, positionals } = parsedFlags(args, {
       ...NODE_FLAGS,
       port: { type: "string", default: "7379" },
       host: { type: "string", default: "127.0.0.1" },
@@ -64,28 +64,28 @@ export const serveCommand: Command = {
       token: { type: "string" },
       every: { type: "string", default: "2s" },
     });
-    if (positionals.length > 0) throw new UsageError(`unexpected ${argument(positionals[0])}`);
+    if (positionals.length > 0) throw new UsageError(`unexpected ${quoteArgument(positionals[0])}`);
     const { host } = values;
-    const port = portOf(values.port);
+    const port = parsePort(values.port);
     const gate: Gate = {
       names: new Set([host, ...values.name].map((each) => each.toLowerCase())),
-      token: tokenFor(host, values.token ?? variable("HOLDFAST_SERVE_TOKEN")),
+      token: checkToken(host, values.token ?? variable("HOLDFAST_SERVE_TOKEN")),
     };
-    const everyMs = Math.max(EVERY_MS_MIN, duration("--every", values.every));
+    const everyMs = Math.max(EVERY_MS_MIN, parseDuration("--every", values.every));
     return withTrials(lockerOptions(values), (reader) =>
-      new Page(gate, out).serve(reader, everyMs, host, port),
+      new FleetServer(gate, out).serve(reader, everyMs, host, port),
     );
   },
 };
 
-function portOf(text: string): number {
+function parsePort(text: string): number {
   const port = Number(text);
   if (text.trim() === "" || !Number.isInteger(port) || port < 0 || port > PORT_MAX)
-    throw new UsageError(`--port must be a number from 0 to ${PORT_MAX}, got ${argument(text)}`);
+    throw new UsageError(`--port must be a number from 0 to ${PORT_MAX}, got ${quoteArgument(text)}`);
   return port;
 }
 
-function tokenFor(host: string, token: string | undefined): string | undefined {
+function checkToken(host: string, token: string | undefined): string | undefined {
   if (token === undefined || token === "") {
     if (isLoopback(host)) return undefined;
     throw new UsageError(
@@ -98,17 +98,17 @@ function tokenFor(host: string, token: string | undefined): string | undefined {
 }
 
 /** Upper bound of open event streams. */
-const READERS_MAX = 100;
+const STREAMS_MAX = 100;
 /** Locks shown on the page. The count and the filter still cover all. */
 const LOCKS_MAX = 500;
 /** Responses cached until the next poll, so that tabs with the same filter share one. */
-const ANSWERS_MAX = 100;
+const CACHED_RESPONSES_MAX = 100;
 
-class Page {
+class FleetServer {
   readonly #gate: Gate;
   readonly #out: Terminal;
-  readonly #readers = new Set<ServerResponse>();
-  readonly #answers = new Map<string, string>();
+  readonly #streams = new Set<ServerResponse>();
+  readonly #responseCache = new Map<string, string>();
   #view: FleetView | undefined;
   #everyMs = 0;
 
@@ -119,16 +119,16 @@ class Page {
 
   async serve(reader: FleetReader, everyMs: number, host: string, port: number): Promise<number> {
     this.#everyMs = everyMs;
-    const server = createServer((request, response) => this.#answer(request, response));
+    const server = createServer((request, response) => this.#handle(request, response));
     try {
-      await listening(server, host, port);
+      await listen(server, host, port);
     } catch (error) {
       this.#out.error(`holdfast serve: ${messageOf(error)}; choose another --port or --host`);
       return EXIT.failed;
     }
     const { port: taken } = server.address() as AddressInfo;
     this.#out.line(`http://${host.includes(":") ? `[${host}]` : host}:${taken}/`);
-    const watch = new FleetWatch(reader, everyMs, (view) => this.#show(view));
+    const watch = new FleetWatch(reader, everyMs, (view) => this.#publish(view));
     const stop = (): void => watch.stop();
     for (const signal of SIGNALS) process.on(signal, stop);
     try {
@@ -141,74 +141,78 @@ class Page {
     return EXIT.ok;
   }
 
-  #show(view: FleetView): void {
+  #publish(view: FleetView): void {
     this.#view = view;
-    this.#answers.clear();
-    if (this.#readers.size === 0) return;
-    const event = eventOf(view);
+    this.#responseCache.clear();
+    if (this.#streams.size === 0) return;
+    const event = renderEvent(view);
     // A slow client skips this event.
-    for (const each of this.#readers) if (!each.writableNeedDrain) each.write(event);
+    for (const each of this.#streams) if (!each.writableNeedDrain) each.write(event);
   }
 
-  #answer(request: IncomingMessage, response: ServerResponse): void {
-    const url = addressOf(request);
+  #handle(request: IncomingMessage, response: ServerResponse): void {
+    const url = parseUrl(request);
     const { host, authorization, cookie } = request.headers;
     const path = url.pathname;
     const token = url.searchParams.get("token") ?? undefined;
-    const verdict = judge({ method: request.method, path, host, authorization, cookie, token }, this.#gate);
+    const verdict = checkAccess(
+      { method: request.method, path, host, authorization, cookie, token },
+      this.#gate,
+    );
     for (const [name, value] of HEADERS) response.setHeader(name, value);
     switch (verdict.kind) {
       case "refused":
-        return text(response, verdict.status, `${verdict.reason}\n`);
+        return sendText(response, verdict.status, `${verdict.reason}\n`);
       case "cookie":
         response.setHeader("set-cookie", verdict.cookie);
         response.writeHead(303, { location: "/" }).end();
         return;
       case "welcome":
         if (path === "/events" && request.headers.accept === JSON_TYPE)
-          return this.#once(url.searchParams, response);
+          return this.#sendSnapshot(url.searchParams, response);
         return this.#route(path, response);
     }
   }
 
   #route(path: string, response: ServerResponse): void {
     const view = this.#view;
-    if (path === "/") return this.#page(response);
-    if (path === "/events") return this.#follow(response);
-    if (path !== "/fleet.json" && path !== "/metrics") return text(response, 404, "not found\n");
+    if (path === "/") return this.#sendPage(response);
+    if (path === "/events") return this.#openStream(response);
+    if (path !== "/fleet.json" && path !== "/metrics") return sendText(response, 404, "not found\n");
     if (view === undefined)
-      return text(response, 503, "the first poll of the nodes has not finished: retry in a second\n");
-    if (path === "/metrics") return text(response, 200, metricsOf(view), "text/plain; version=0.0.4");
-    text(response, 200, `${JSON.stringify(plainFleet(view))}\n`, JSON_TYPE);
+      return sendText(response, 503, "the first poll of the nodes has not finished: retry in a second\n");
+    if (path === "/metrics") return sendText(response, 200, renderMetrics(view), "text/plain; version=0.0.4");
+    sendText(response, 200, `${JSON.stringify(fleetToJson(view))}\n`, JSON_TYPE);
   }
 
   /** The page polls instead of streaming: a browser's six connections per host would allow only six tabs. */
-  #once(query: URLSearchParams, response: ServerResponse): void {
+  #sendSnapshot(query: URLSearchParams, response: ServerResponse): void {
     const view = this.#view;
     if (view === undefined) return void response.writeHead(204).end();
-    const choice = choiceIn(query);
-    const name = JSON.stringify(choice);
-    const answer = this.#answers.get(name) ?? shown(view, choice, { everyMs: this.#everyMs });
-    if (this.#answers.size < ANSWERS_MAX) this.#answers.set(name, answer);
-    text(response, 200, answer, JSON_TYPE);
+    const lockQuery = parseLockQuery(query);
+    const name = JSON.stringify(lockQuery);
+    const answer =
+      this.#responseCache.get(name) ?? renderSnapshot(view, lockQuery, { everyMs: this.#everyMs });
+    if (this.#responseCache.size < CACHED_RESPONSES_MAX) this.#responseCache.set(name, answer);
+    sendText(response, 200, answer, JSON_TYPE);
   }
 
-  #page(response: ServerResponse): void {
+  #sendPage(response: ServerResponse): void {
     const nonce = randomBytes(16).toString("base64");
     response.setHeader(
       "content-security-policy",
       `default-src 'none'; script-src 'nonce-${nonce}'; style-src 'nonce-${nonce}'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'`,
     );
-    text(response, 200, pageOf(nonce), "text/html");
+    sendText(response, 200, renderPage(nonce), "text/html");
   }
 
-  #follow(response: ServerResponse): void {
-    if (this.#readers.size >= READERS_MAX)
-      return text(response, 503, "too many open event streams: close one, or poll /fleet.json\n");
+  #openStream(response: ServerResponse): void {
+    if (this.#streams.size >= STREAMS_MAX)
+      return sendText(response, 503, "too many open event streams: close one, or poll /fleet.json\n");
     response.writeHead(200, { "content-type": "text/event-stream; charset=utf-8" });
-    this.#readers.add(response);
-    response.on("close", () => this.#readers.delete(response)).on("error", () => response.destroy());
-    response.write(this.#view === undefined ? ": asking the nodes\n\n" : eventOf(this.#view));
+    this.#streams.add(response);
+    response.on("close", () => this.#streams.delete(response)).on("error", () => response.destroy());
+    response.write(this.#view === undefined ? ": asking the nodes\n\n" : renderEvent(this.#view));
   }
 }
 
@@ -224,12 +228,12 @@ const HEADERS: readonly (readonly [string, string])[] = [
   ["cross-origin-resource-policy", "same-origin"],
 ];
 
-function text(response: ServerResponse, status: number, body: string, type = "text/plain"): void {
+function sendText(response: ServerResponse, status: number, body: string, type = "text/plain"): void {
   response.writeHead(status, { "content-type": `${type}; charset=utf-8` }).end(body);
 }
 
 /** An invalid URL maps to a path that gives 404. */
-function addressOf({ url = "" }: IncomingMessage): URL {
+function parseUrl({ url = "" }: IncomingMessage): URL {
   try {
     return new URL(url, "http://page");
   } catch {
@@ -237,26 +241,26 @@ function addressOf({ url = "" }: IncomingMessage): URL {
   }
 }
 
-interface Choice {
+interface LockQuery {
   readonly filter: string;
   readonly order: Order;
 }
 
-function choiceIn(query: URLSearchParams): Choice {
+function parseLockQuery(query: URLSearchParams): LockQuery {
   const order = ORDERS.find((each) => each === query.get("order")) ?? "age";
   return { filter: query.get("filter") ?? "", order };
 }
 
-function eventOf(view: FleetView): string {
-  return `data: ${shown(view, { filter: "", order: "age" })}\n\n`;
+function renderEvent(view: FleetView): string {
+  return `data: ${renderSnapshot(view, { filter: "", order: "age" })}\n\n`;
 }
 
 /** `matchCount` counts all matching locks, including those beyond `LOCKS_MAX`. */
-function shown(view: FleetView, { filter, order }: Choice, more: object = {}): string {
+function renderSnapshot(view: FleetView, { filter, order }: LockQuery, more: object = {}): string {
   const matching = view.locks.filter((lock) => hasText(lock, filter));
-  const locks = sorted(matching, order).slice(0, LOCKS_MAX);
+  const locks = sortLocks(matching, order).slice(0, LOCKS_MAX);
   const all = {
-    ...plainFleet({ ...view, locks }),
+    ...fleetToJson({ ...view, locks }),
     lockCount: view.locks.length,
     matchCount: matching.length,
     waiting: view.locks.reduce((sum, lock) => sum + lock.waiting, 0),
@@ -268,7 +272,7 @@ function shown(view: FleetView, { filter, order }: Choice, more: object = {}): s
   return JSON.stringify(all, (_, value: unknown) => (typeof value === "string" ? printable(value) : value));
 }
 
-function listening(server: Server, host: string, port: number): Promise<void> {
+function listen(server: Server, host: string, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once("error", reject);
     server.listen(port, host, () => {

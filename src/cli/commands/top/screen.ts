@@ -1,5 +1,5 @@
 /** The rendering and key handling of `top`. Pure. A frame has exactly the terminal's height and at most its width. */
-import { span } from "../../flags.ts";
+import { formatDuration } from "../../flags.ts";
 import {
   type FleetView,
   hasText,
@@ -8,18 +8,24 @@ import {
   type NodeView,
   type Order,
   ORDERS,
-  sorted,
+  sortLocks,
 } from "../../fleet/fleet-view.ts";
 import {
   type Column,
-  padded,
+  padToWidth,
   printable,
-  shortened,
+  truncate,
   tableLines,
   widthOf,
-  wrapped,
+  wrapText,
 } from "../../output/layout.ts";
-import { lockCells, lockRemarks, ownerOf, troubleOf, waiterName } from "../../output/lock-rows.ts";
+import {
+  lockCells,
+  lockRemarks,
+  describeOwner,
+  describeProblem,
+  waiterName,
+} from "../../output/lock-rows.ts";
 import type { Terminal } from "../../output/terminal.ts";
 import { fleetVerdict } from "../../fleet/verdict.ts";
 
@@ -32,18 +38,18 @@ export interface TopState {
   /** The id of the selected lock. If that lock is gone, the first one is selected. */
   readonly selected: string | undefined;
   /** The lock as shown in the confirmation prompt, so that a later holder is not released. */
-  readonly asked: LockView | undefined;
+  readonly lockToRelease: LockView | undefined;
   /** The result of the last action. */
   readonly message: string;
 }
 
-export const TOP_START: TopState = {
+export const INITIAL_STATE: TopState = {
   view: undefined,
   order: "age",
   filter: "",
   mode: "list",
   selected: undefined,
-  asked: undefined,
+  lockToRelease: undefined,
   message: "",
 };
 
@@ -65,29 +71,28 @@ export interface Step {
 }
 
 export function shownLocks({ view, order, filter }: TopState): LockView[] {
-  return sorted(
+  return sortLocks(
     (view?.locks ?? []).filter((lock) => hasText(lock, filter)),
     order,
   );
 }
 
-function idOf({ shard, key }: LockView): string {
+function lockId({ shard, key }: LockView): string {
   return `${shard}\n${key}`;
 }
 
-function selectedIn(state: TopState, locks: readonly LockView[]): number {
+function selectedIndex(state: TopState, locks: readonly LockView[]): number {
   return Math.max(
     0,
-    locks.findIndex((lock) => idOf(lock) === state.selected),
+    locks.findIndex((lock) => lockId(lock) === state.selected),
   );
 }
 
-/** `page` is the number of locks per page. */
-export function pressed(state: TopState, key: KeyPress, page: number): Step {
-  if (state.mode === "filter") return { state: filtering(state, key) };
+export function handleKey(state: TopState, key: KeyPress, locksPerPage: number): Step {
+  if (state.mode === "filter") return { state: handleFilterKey(state, key) };
   const locks = shownLocks(state);
-  const lock = locks[selectedIn(state, locks)];
-  if (state.mode === "confirm") return confirming(state, key);
+  const lock = locks[selectedIndex(state, locks)];
+  if (state.mode === "confirm") return handleConfirmKey(state, key);
   switch (key.name) {
     case "q":
       return { state, action: { kind: "quit" } };
@@ -97,50 +102,52 @@ export function pressed(state: TopState, key: KeyPress, page: number): Step {
     case "enter":
     case "i":
       if (lock === undefined || state.mode === "lock") return { state: { ...state, mode: "list" } };
-      return { state: { ...state, mode: "lock", selected: idOf(lock) } };
+      return { state: { ...state, mode: "lock", selected: lockId(lock) } };
     case "r":
       if (lock === undefined) return { state };
-      return { state: { ...state, mode: "confirm", asked: lock, selected: idOf(lock), message: "" } };
+      return {
+        state: { ...state, mode: "confirm", lockToRelease: lock, selected: lockId(lock), message: "" },
+      };
     case "s":
-      return { state: { ...state, order: next(state.order), message: "" } };
+      return { state: { ...state, order: nextOrder(state.order), message: "" } };
     case "space":
       return { state, action: { kind: "refresh" } };
     default:
-      return { state: typed(state, key, locks, page) };
+      return { state: handleNavigationKey(state, key, locks, locksPerPage) };
   }
 }
 
-function typed(
+function handleNavigationKey(
   state: TopState,
   { name, text }: KeyPress,
   locks: readonly LockView[],
-  page: number,
+  locksPerPage: number,
 ): TopState {
   if (text === "/") return { ...state, mode: "filter", message: "" };
   if (text === "?" || name === "h") return { ...state, mode: state.mode === "help" ? "list" : "help" };
-  const by = MOVES[name]?.(page);
+  const by = MOVES[name]?.(locksPerPage);
   if (by === undefined || locks.length === 0) return state;
-  const to = Math.min(locks.length - 1, Math.max(0, selectedIn(state, locks) + by));
+  const to = Math.min(locks.length - 1, Math.max(0, selectedIndex(state, locks) + by));
   const lock = locks[to];
-  return { ...state, message: "", selected: lock === undefined ? undefined : idOf(lock) };
+  return { ...state, message: "", selected: lock === undefined ? undefined : lockId(lock) };
 }
 
-const MOVES: Readonly<Record<string, (page: number) => number>> = {
+const MOVES: Readonly<Record<string, (locksPerPage: number) => number>> = {
   up: () => -1,
   k: () => -1,
   down: () => 1,
   j: () => 1,
-  pageup: (page) => -page,
-  pagedown: (page) => page,
+  pageup: (locksPerPage) => -locksPerPage,
+  pagedown: (locksPerPage) => locksPerPage,
   home: () => -Infinity,
   end: () => Infinity,
 };
 
-function next(order: Order): Order {
+function nextOrder(order: Order): Order {
   return ORDERS[(ORDERS.indexOf(order) + 1) % ORDERS.length] ?? "age";
 }
 
-function filtering(state: TopState, { name, text }: KeyPress): TopState {
+function handleFilterKey(state: TopState, { name, text }: KeyPress): TopState {
   switch (name) {
     case "return":
     case "enter":
@@ -154,20 +161,20 @@ function filtering(state: TopState, { name, text }: KeyPress): TopState {
   }
 }
 
-function confirming({ asked, ...state }: TopState, { name }: KeyPress): Step {
-  const back = { ...state, asked: undefined, mode: "list" } as const;
-  if (asked === undefined || name !== "y") return { state: { ...back, message: "left as it is" } };
-  const message = `releasing ${printable(asked.key)} ...`;
-  return { state: { ...back, message }, action: { kind: "release", lock: asked } };
+function handleConfirmKey({ lockToRelease, ...state }: TopState, { name }: KeyPress): Step {
+  const back = { ...state, lockToRelease: undefined, mode: "list" } as const;
+  if (lockToRelease === undefined || name !== "y") return { state: { ...back, message: "left as it is" } };
+  const message = `releasing ${printable(lockToRelease.key)} ...`;
+  return { state: { ...back, message }, action: { kind: "release", lock: lockToRelease } };
 }
 
 /** The node table takes at most a third of the screen. */
-function nodeLines(nodes: number, rows: number): number {
+function nodeRowCount(nodes: number, rows: number): number {
   return Math.min(nodes, Math.max(1, Math.floor(rows / 3)));
 }
 
-export function pageOf(state: TopState, rows: number): number {
-  return Math.max(1, rows - nodeLines(state.view?.nodes.length ?? 0, rows) - 5);
+export function pageSize(state: TopState, rows: number): number {
+  return Math.max(1, rows - nodeRowCount(state.view?.nodes.length ?? 0, rows) - 5);
 }
 
 export function frame(state: TopState, columns: number, rows: number, paint: Terminal["paint"]): string[] {
@@ -175,13 +182,13 @@ export function frame(state: TopState, columns: number, rows: number, paint: Ter
   const lines =
     view === undefined
       ? ["asking the nodes ..."]
-      : [headline(view, state, paint), ...bodyOf(state, view, columns, rows, paint)];
+      : [headline(view, state, paint), ...renderBody(state, view, columns, rows, paint)];
   const foot = footer(state, columns, rows, paint);
   const body = Array.from({ length: Math.max(0, rows - foot.length) }, (_, index) => lines[index] ?? "");
-  return [...body, ...foot].slice(-rows).map((line) => shortened(line, columns));
+  return [...body, ...foot].slice(-rows).map((line) => truncate(line, columns));
 }
 
-function bodyOf(
+function renderBody(
   state: TopState,
   view: FleetView,
   columns: number,
@@ -191,8 +198,8 @@ function bodyOf(
   if (state.mode === "help") return HELP_LINES;
   const locks = shownLocks(state);
   if (state.mode === "lock") {
-    const lock = locks.find((each) => idOf(each) === state.selected);
-    return lock === undefined ? ["", "  it is free now"] : lockLines(lock, columns, paint);
+    const lock = locks.find((each) => lockId(each) === state.selected);
+    return lock === undefined ? ["", "  it is free now"] : lockDetails(lock, columns, paint);
   }
   return [
     ...nodeTable(view.nodes, columns, rows, paint),
@@ -206,14 +213,14 @@ function headline(
   { filter }: TopState,
   { strong, bad }: Terminal["paint"],
 ): string {
-  const able = nodes.filter(({ votes }) => votes).length;
+  const voters = nodes.filter(({ votes }) => votes).length;
   const waiting = locks.reduce((sum, lock) => sum + lock.waiting, 0);
   const isQuorate = fleetVerdict(nodes).canLock;
   const parts = [
     strong("holdfast"),
     isQuorate
-      ? `${able} of ${nodes.length} nodes may vote`
-      : bad(`NO QUORUM: ${able} of ${nodes.length} nodes may vote`),
+      ? `${voters} of ${nodes.length} nodes may vote`
+      : bad(`NO QUORUM: ${voters} of ${nodes.length} nodes may vote`),
     `${locks.length} ${locks.length === 1 ? "lock" : "locks"}${isComplete ? "" : " or more"}`,
     `${waiting} waiting`,
     new Date(atMs).toISOString().slice(11, 19),
@@ -229,38 +236,38 @@ function nodeTable(
   paint: Terminal["paint"],
 ): string[] {
   const titles: Column[] = [
-    { title: "node", narrowest: 12 },
+    { title: "node", minWidth: 12 },
     { title: "state" },
     { title: "answer" },
     { title: "clock" },
-    { title: "", narrowest: 0 },
+    { title: "", minWidth: 0 },
   ];
   // If not all nodes fit, unhealthy ones come first.
-  const isWell = ({ votes }: NodeView) => votes === true;
-  const count = nodeLines(nodes.length, rows);
+  const isHealthy = ({ votes }: NodeView) => votes === true;
+  const count = nodeRowCount(nodes.length, rows);
   const shown =
     count === nodes.length
       ? nodes
-      : [...nodes].sort((a, b) => Number(isWell(a)) - Number(isWell(b))).slice(0, count);
+      : [...nodes].sort((a, b) => Number(isHealthy(a)) - Number(isHealthy(b))).slice(0, count);
   const cells = shown.map((node) => [
     printable(node.shard === "" ? node.node : `${node.shard}/${node.node}`),
     node.state,
     node.latencyMs === undefined ? "-" : `${node.latencyMs.toFixed(1)} ms`,
     node.skewMs === undefined ? "-" : `${node.skewMs >= 0 ? "+" : ""}${node.skewMs.toFixed(1)} ms`,
-    isWell(node) ? printable(node.warning ?? "") : troubleOf(node),
+    isHealthy(node) ? printable(node.warning ?? "") : describeProblem(node),
   ]);
   const [head = "", ...lines] = tableLines(titles, cells, columns, "  ");
   return [
     paint.dim(head),
     ...lines.map((line, index) => {
       const node = shown[index];
-      return node === undefined || isWell(node) ? line : paint.bad(line);
+      return node === undefined || isHealthy(node) ? line : paint.bad(line);
     }),
   ];
 }
 
 /** Narrower terminals show the fence only in the detail view. */
-const WIDE = 100;
+const FENCE_COLUMN_MIN_WIDTH = 100;
 
 function lockTable(
   state: TopState,
@@ -270,30 +277,30 @@ function lockTable(
   paint: Terminal["paint"],
 ): string[] {
   if (locks.length === 0) return [`  ${whyEmpty(state)}`];
-  const hasFence = columns >= WIDE;
+  const hasFence = columns >= FENCE_COLUMN_MIN_WIDTH;
   const titles: Column[] = [
-    { title: "key", narrowest: 12 },
-    { title: "owner", narrowest: 10 },
+    { title: "key", minWidth: 12 },
+    { title: "owner", minWidth: 10 },
     { title: "age" },
     { title: "left" },
     ...(hasFence ? [{ title: "fence" }] : []),
     { title: "waits" },
-    { title: "", narrowest: 0 },
+    { title: "", minWidth: 0 },
   ];
-  const page = pageOf(state, rows);
-  const selected = selectedIn(state, locks);
-  const first = Math.max(0, Math.min(selected - Math.floor(page / 2), locks.length - page));
-  const shown = locks.slice(first, first + page);
+  const locksPerPage = pageSize(state, rows);
+  const selected = selectedIndex(state, locks);
+  const first = Math.max(0, Math.min(selected - Math.floor(locksPerPage / 2), locks.length - locksPerPage));
+  const shown = locks.slice(first, first + locksPerPage);
   const cells = shown.map((lock) => {
     const [key = "", owner = "", age = "", left = "", fence = "", waits = ""] = lockCells(lock);
-    return [key, owner, age, left, ...(hasFence ? [fence] : []), waits, noteOn(lock)];
+    return [key, owner, age, left, ...(hasFence ? [fence] : []), waits, firstAnomaly(lock)];
   });
   const [head = "", ...lines] = tableLines(titles, cells, columns, "  ");
   return [
     paint.dim(head),
     ...lines.map((line, index) => {
       const lock = shown[index];
-      if (first + index === selected) return paint.chosen(padded(`>${line.slice(1)}`, columns));
+      if (first + index === selected) return paint.chosen(padToWidth(`>${line.slice(1)}`, columns));
       return lock === undefined || lock.state === "held" ? line : paint.bad(line);
     }),
   ];
@@ -305,38 +312,33 @@ function whyEmpty({ view, filter }: TopState): string {
   return isEarly ? "no locks yet: the scan has not ended" : "no locks";
 }
 
-function noteOn(lock: LockView): string {
+function firstAnomaly(lock: LockView): string {
   const bad = lockRemarks(lock).filter(({ isBad }) => isBad);
   return bad[0]?.text ?? "";
 }
 
-function lockLines(lock: LockView, columns: number, paint: Terminal["paint"]): string[] {
+function lockDetails(lock: LockView, columns: number, paint: Terminal["paint"]): string[] {
   const { key, holder, fence, largestFence, ageMs, remainingMs, nodes, waiters, waiting } = lock;
   const facts = [
     ["key", printable(key)],
     ["holder", printable(holder)],
     ["state", lock.state],
-    ["age", ageMs === undefined ? "unknown" : span(ageMs)],
-    ["left", Number.isFinite(remainingMs) ? span(remainingMs) : "no end"],
+    ["age", ageMs === undefined ? "unknown" : formatDuration(ageMs)],
+    ["left", Number.isFinite(remainingMs) ? formatDuration(remainingMs) : "no end"],
     ["fence", fence === undefined ? "unknown: the holder's value has none" : String(fence)],
     ["largest seen", String(largestFence)],
   ];
   const cells = nodes.map((node) => [
     printable(node.node),
     node.answered ? printable(node.holder ?? "free") : "no answer",
-    node.holder === undefined || !Number.isFinite(node.remainingMs) ? "" : span(node.remainingMs),
+    node.holder === undefined || !Number.isFinite(node.remainingMs) ? "" : formatDuration(node.remainingMs),
     node.fence === 0 ? "" : String(node.fence),
   ]);
-  const titles = [
-    { title: "node" },
-    { title: "holder", narrowest: 12 },
-    { title: "for" },
-    { title: "fence" },
-  ];
+  const titles = [{ title: "node" }, { title: "holder", minWidth: 12 }, { title: "for" }, { title: "fence" }];
   const [head = "", ...table] = tableLines(titles, cells, columns, "  ");
   return [
     "",
-    ...facts.map(([name = "", value = ""]) => `  ${padded(name, 13)}${value}`),
+    ...facts.map(([name = "", value = ""]) => `  ${padToWidth(name, 13)}${value}`),
     ...lockRemarks(lock)
       .filter(({ isBad }) => isBad)
       .map(({ text }) => paint.bad(`  ${text}`)),
@@ -345,7 +347,7 @@ function lockLines(lock: LockView, columns: number, paint: Terminal["paint"]): s
     ...table,
     "",
     paint.dim(`  ${waiting === 0 ? "no client waits" : `${waiting} waiting, the longest first`}`),
-    ...waiters.map((each) => `  ${waiterName(each)} for ${span(each.waitedMs)}`),
+    ...waiters.map((each) => `  ${waiterName(each)} for ${formatDuration(each.waitedMs)}`),
   ];
 }
 
@@ -368,25 +370,25 @@ const HELP_LINES = [
 
 /** Long texts take more lines. If the screen has too few, their end stays visible, which has the keys to press or the outcome. */
 function footer(state: TopState, columns: number, rows: number, paint: Terminal["paint"]): string[] {
-  const { asked, filter, message, mode, order } = state;
-  const strong = (text: string) => wrapped(text, columns).map((line) => paint.strong(line));
+  const { lockToRelease, filter, message, mode, order } = state;
+  const strong = (text: string) => wrapText(text, columns).map((line) => paint.strong(line));
   if (mode === "filter") return strong(`/${filter}_   Enter keeps it, Esc shows all`);
-  if (mode === "confirm" && asked !== undefined)
-    return question(asked, columns, rows).map((line) => paint.bad(line));
+  if (mode === "confirm" && lockToRelease !== undefined)
+    return releasePrompt(lockToRelease, columns, rows).map((line) => paint.bad(line));
   if (message !== "") return strong(message);
   if (mode === "lock") return [paint.dim("Esc back  r release  q quit")];
   return [paint.dim(`up/down  s sort: ${order}  / filter  Enter inspect  r release  ? help  q quit`)];
 }
 
 /** Shows the key, the holder and the answers on any screen. The key and the holder each get half of the other lines. */
-function question(lock: LockView, columns: number, rows: number): string[] {
-  const parts = [`Release ${printable(lock.key)},`, `held by ${ownerOf(lock)}?`];
+function releasePrompt(lock: LockView, columns: number, rows: number): string[] {
+  const parts = [`Release ${printable(lock.key)},`, `held by ${describeOwner(lock)}?`];
   const whole = [...parts, ANSWERS].join(" ");
   if (widthOf(whole) <= columns) return [whole];
-  const most = Math.max(1, Math.floor((rows - 1) / 2));
+  const maxLines = Math.max(1, Math.floor((rows - 1) / 2));
   const cut = (lines: readonly string[]): readonly string[] =>
-    lines.length <= most ? lines : [...lines.slice(0, most - 1), lines.slice(most - 1).join(" ")];
-  return [...parts.flatMap((part) => cut(wrapped(part, columns))), ANSWERS];
+    lines.length <= maxLines ? lines : [...lines.slice(0, maxLines - 1), lines.slice(maxLines - 1).join(" ")];
+  return [...parts.flatMap((part) => cut(wrapText(part, columns))), ANSWERS];
 }
 
 const ANSWERS = "y or n";

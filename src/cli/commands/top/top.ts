@@ -4,8 +4,8 @@ import { emitKeypressEvents } from "node:readline";
 import { createLocker, type Locker, type LockerOptions } from "../../../index.ts";
 import { messageOf } from "../../../text.ts";
 import type { Command } from "../../command.ts";
-import { argument, EXIT, UsageError } from "../../exit.ts";
-import { duration, lockerOptions, NODE_FLAGS, parsed } from "../../flags.ts";
+import { quoteArgument, EXIT, UsageError } from "../../exit.ts";
+import { parseDuration, lockerOptions, NODE_FLAGS, parsedFlags } from "../../flags.ts";
 import type { FleetReader } from "../../fleet/fleet-reader.ts";
 import type { LockView } from "../../fleet/fleet-view.ts";
 import { FleetWatch } from "../../fleet/fleet-watch.ts";
@@ -13,7 +13,7 @@ import { printable } from "../../output/layout.ts";
 import { forceRelease } from "../../fleet/force-release.ts";
 import type { Screen, Terminal } from "../../output/terminal.ts";
 import { withTrials } from "../../fleet/trial.ts";
-import { frame, pageOf, pressed, TOP_START, type TopState } from "./screen.ts";
+import { frame, pageSize, handleKey, INITIAL_STATE, type TopState } from "./screen.ts";
 
 const HELP = `usage: holdfast top [--every 1s] [--nodes ...]
 
@@ -33,16 +33,19 @@ const EVERY_MS_MIN = 100;
 export const topCommand: Command = {
   help: HELP,
   run: async (args, out) => {
-    const { values, positionals } = parsed(args, { ...NODE_FLAGS, every: { type: "string", default: "1s" } });
-    if (positionals.length > 0) throw new UsageError(`unexpected ${argument(positionals[0])}`);
-    const everyMs = Math.max(EVERY_MS_MIN, duration("--every", values.every));
+    const { values, positionals } = parsedFlags(args, {
+      ...NODE_FLAGS,
+      every: { type: "string", default: "1s" },
+    });
+    if (positionals.length > 0) throw new UsageError(`unexpected ${quoteArgument(positionals[0])}`);
+    const everyMs = Math.max(EVERY_MS_MIN, parseDuration("--every", values.every));
     if (values.json) throw new UsageError("top has no --json; list and watch have it");
     if (!out.isTerminal || process.stdin.isTTY !== true)
       throw new UsageError("top needs a terminal; holdfast list shows the same once");
     const options = lockerOptions(values);
     return withTrials(options, async (reader) => {
       await using releaser = new Releaser(options);
-      await new Console(reader, everyMs, releaser, out).run();
+      await new TopSession(reader, everyMs, releaser, out).run();
       return EXIT.ok;
     });
   },
@@ -75,12 +78,12 @@ interface Keypress {
 
 const SIGNALS: readonly NodeJS.Signals[] = ["SIGTERM", "SIGHUP", "SIGINT"];
 
-class Console {
+class TopSession {
   readonly #watch: FleetWatch;
   readonly #releaser: Releaser;
   readonly #out: Terminal;
   #screen: Screen | undefined;
-  #state: TopState = TOP_START;
+  #state: TopState = INITIAL_STATE;
 
   constructor(reader: FleetReader, everyMs: number, releaser: Releaser, out: Terminal) {
     this.#watch = new FleetWatch(reader, everyMs, (view) => this.#show({ ...this.#state, view }));
@@ -92,30 +95,31 @@ class Console {
     const { stdin } = process;
     const stop = (): void => this.#watch.stop();
     // The shell resets raw mode while this process is suspended.
-    const listen = (): void => void stdin.setRawMode(true);
-    const key = (text: string | undefined, press: Keypress): void => this.#press(text ?? "", press);
+    const enterRawMode = (): void => void stdin.setRawMode(true);
+    const onKeypress = (text: string | undefined, press: Keypress): void =>
+      this.#handleKeypress(text ?? "", press);
     emitKeypressEvents(stdin);
-    stdin.on("keypress", key).resume();
-    process.on("SIGCONT", listen);
+    stdin.on("keypress", onKeypress).resume();
+    process.on("SIGCONT", enterRawMode);
     for (const signal of SIGNALS) process.on(signal, stop);
     try {
-      listen();
+      enterRawMode();
       this.#screen = this.#out.screen();
       this.#show(this.#state);
       await this.#watch.run();
     } finally {
       for (const signal of SIGNALS) process.off(signal, stop);
-      process.off("SIGCONT", listen);
-      stdin.setRawMode(false).off("keypress", key).pause();
+      process.off("SIGCONT", enterRawMode);
+      stdin.setRawMode(false).off("keypress", onKeypress).pause();
       this.#screen?.close(false);
       this.#screen = undefined;
     }
   }
 
-  #press(text: string, { name = text, ctrl = false }: Keypress): void {
-    if (ctrl) return this.#control(name);
+  #handleKeypress(text: string, { name = text, ctrl = false }: Keypress): void {
+    if (ctrl) return this.#handleControlKey(name);
     const { rows = 0 } = this.#screen?.size ?? {};
-    const { state, action } = pressed(this.#state, { name, text }, pageOf(this.#state, rows));
+    const { state, action } = handleKey(this.#state, { name, text }, pageSize(this.#state, rows));
     this.#show(state);
     switch (action?.kind) {
       case "quit":
@@ -130,9 +134,9 @@ class Console {
   }
 
   /** In raw mode, Ctrl-C is a key rather than a signal. Ctrl-L redraws. */
-  #control(name: string): void {
+  #handleControlKey(name: string): void {
     if (name === "c") this.#watch.stop();
-    if (name === "l") this.#screen?.renew();
+    if (name === "l") this.#screen?.redraw();
   }
 
   async #release(lock: LockView): Promise<void> {

@@ -3,12 +3,12 @@ import { expect, test } from "vitest";
 
 import {
   isComplete,
-  isWanted,
+  matchesFilter,
   type KeyReading,
   type LockView,
   lockView,
-  skewsOf,
-  sorted,
+  clockSkews,
+  sortLocks,
 } from "../../../../src/cli/fleet/fleet-view.ts";
 
 const NOW_US = 1_000_000_000_000;
@@ -99,21 +99,21 @@ test("complete: in every shard fewer nodes than a quorum were not looked through
 });
 
 test("clocks are compared with the median of those that are known", () => {
-  expect(skewsOf([5, undefined, 7, 20])).toEqual([-2, undefined, 0, 13]);
+  expect(clockSkews([5, undefined, 7, 20])).toEqual([-2, undefined, 0, 13]);
 });
 
 test("an order is total, and what is not known comes last", () => {
   const lock = (key: string, ageMs: number | undefined, waiting = 0): LockView =>
     ({ ...(view("aaa") as LockView), key, ageMs, waiting }) satisfies LockView;
   const all = [lock("b", undefined), lock("c", 10), lock("a", 99, 3), lock("d", 10)];
-  expect(sorted(all, "age").map(({ key }) => key)).toEqual(["a", "c", "d", "b"]);
-  expect(sorted(all, "key").map(({ key }) => key)).toEqual(["a", "b", "c", "d"]);
-  expect(sorted(all, "waiting").map(({ key }) => key)).toEqual(["a", "b", "c", "d"]);
+  expect(sortLocks(all, "age").map(({ key }) => key)).toEqual(["a", "c", "d", "b"]);
+  expect(sortLocks(all, "key").map(({ key }) => key)).toEqual(["a", "b", "c", "d"]);
+  expect(sortLocks(all, "waiting").map(({ key }) => key)).toEqual(["a", "b", "c", "d"]);
 });
 
 test("a filter's owner is whole, and only * is special in it", () => {
   const lock = view("aaa") as LockView;
-  const is = (owner: string, name: string) => isWanted({ ...lock, owner: name }, { owner });
+  const is = (owner: string, name: string) => matchesFilter({ ...lock, owner: name }, { owner });
   expect([is("a.b", "a.b"), is("a.b", "axb"), is("a*", "abc"), is("a", "abc"), is("*c", "abc")]).toEqual([
     true,
     false,

@@ -3,12 +3,7 @@ import fc from "fast-check";
 import { expect, test, vi } from "vitest";
 
 import { lockerOptions } from "../../../../src/cli/flags.ts";
-import {
-  extensionPauseMs,
-  graceTerms,
-  type GraceTerms,
-  killMarginMs,
-} from "../../../../src/cli/job/grace.ts";
+import { extensionPauseMs, planGrace, type GracePlan, killMarginMs } from "../../../../src/cli/job/grace.ts";
 import { validityMs } from "../../../../src/clock/validity.ts";
 import type { LockerOptions } from "../../../../src/index.ts";
 import { checkTtl, resolveOptions, type Settings } from "../../../../src/options/settings.ts";
@@ -17,10 +12,10 @@ function optionsOf(options: object): LockerOptions {
   return { mode: "quorum", nodes: ["redis://a"], ...options };
 }
 
-function termsOf(options: object, askedMs?: number): GraceTerms {
-  return graceTerms(
+function termsOf(options: object, askedMs?: number): GracePlan {
+  return planGrace(
     optionsOf(options),
-    { graceMs: askedMs ?? 5_000, isAsked: askedMs !== undefined },
+    { graceMs: askedMs ?? 5_000, isExplicit: askedMs !== undefined },
     21_000,
   );
 }

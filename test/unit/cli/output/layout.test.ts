@@ -3,14 +3,14 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 
 import {
-  clipped,
+  clipLines,
   fits,
   printable,
-  shortened,
+  truncate,
   table,
   tableLines,
   widthOf,
-  wrapped,
+  wrapText,
 } from "../../../../src/cli/output/layout.ts";
 
 const ESC = "\u001b";
@@ -46,25 +46,25 @@ test("whatever the width, every line fits and all that is not blank is there, in
   ].join("\n");
   const inked = (shown: string): string => shown.replaceAll(/\s/g, "");
   for (let columns = 2; columns <= 130; columns++) {
-    const lines = wrapped(text, columns);
+    const lines = wrapText(text, columns);
     for (const line of lines) expect(widthOf(line), `${columns}: ${line}`).toBeLessThanOrEqual(columns);
     expect(inked(lines.join("")), String(columns)).toBe(inked(text));
   }
-  expect(inked(wrapped(text, 1).join(""))).toBe(inked(text));
+  expect(inked(wrapText(text, 1).join(""))).toBe(inked(text));
 });
 
 test("a line that fits is left as it is, and one that does not is broken between words", () => {
-  expect(wrapped("one two three", 13)).toEqual(["one two three"]);
-  expect(wrapped("one two three", 12)).toEqual(["one two", "three"]);
-  expect(wrapped("one two three four five six", 20)).toEqual(["one two three four", "    five six"]);
+  expect(wrapText("one two three", 13)).toEqual(["one two three"]);
+  expect(wrapText("one two three", 12)).toEqual(["one two", "three"]);
+  expect(wrapText("one two three four five six", 20)).toEqual(["one two three four", "    five six"]);
   expect(fits("one two three\nx", 13)).toBe(true);
   expect(fits("one two three\nx", 12)).toBe(false);
 });
 
 test("what is too high is cut, and says so", () => {
-  expect(clipped(["a", "b", "c"], 3)).toEqual(["a", "b", "c"]);
-  expect(clipped(["a", "b", "c", "d"], 3)).toEqual(["a", "b", "(2 more lines)"]);
-  expect(clipped(["a", "b"], 1)).toEqual(["(2 more lines)"]);
+  expect(clipLines(["a", "b", "c"], 3)).toEqual(["a", "b", "c"]);
+  expect(clipLines(["a", "b", "c", "d"], 3)).toEqual(["a", "b", "(2 more lines)"]);
+  expect(clipLines(["a", "b"], 1)).toEqual(["(2 more lines)"]);
 });
 
 test("columns of a table stand below each other, whatever their characters take", () => {
@@ -85,8 +85,8 @@ test("a shortened line is never wider than it may be, says that it was cut, and 
     fc.property(fc.string({ unit: "grapheme" }), fc.nat(30), (given, width) => {
       const text = printable(given);
       for (const [whole, cut] of [
-        [text, shortened(text, width)],
-        [BOLD(text), shortened(BOLD(text), width)],
+        [text, truncate(text, width)],
+        [BOLD(text), truncate(BOLD(text), width)],
       ] as const) {
         expect(widthOf(cut)).toBeLessThanOrEqual(width);
         if (cut !== whole && width > 0) expect(cut).toContain("…");
@@ -98,7 +98,7 @@ test("a shortened line is never wider than it may be, says that it was cut, and 
 });
 
 test("a table narrows what may be narrowed, and keeps what must be whole", () => {
-  const columns = [{ title: "key", narrowest: 5 }, { title: "fence" }];
+  const columns = [{ title: "key", minWidth: 5 }, { title: "fence" }];
   const rows = [["k".repeat(60), "1795617507111216"]];
   const [, row = ""] = tableLines(columns, rows, 40);
   expect([widthOf(row), row]).toEqual([40, `${"k".repeat(21)}…  1795617507111216`]);

@@ -1,8 +1,8 @@
 /** The recommendation of `holdfast bench`, by forged measurements. */
 import { expect, test } from "vitest";
 
-import { adviceOn, pictureOf } from "../../../../../src/cli/commands/bench/advice.ts";
-import { loadOf } from "../../../../../src/cli/commands/bench/load.ts";
+import { recommendMode, renderBars } from "../../../../../src/cli/commands/bench/advice.ts";
+import { parseLoad } from "../../../../../src/cli/commands/bench/load.ts";
 import { type LoadMode, type LoadRun, summed } from "../../../../../src/lab/chaos/load/measure.ts";
 
 const LOAD = { processes: 8, sectionMs: 20, keys: 4, distanceMs: 1 };
@@ -16,7 +16,7 @@ function measured(all: readonly LoadRun[], stalledMs = 0) {
 }
 
 test("a quorum, where it costs few turns, with its price", () => {
-  const advice = adviceOn(LOAD, measured([...runs("single", 1, 1, 1.1), ...runs("quorum", 2, 2, 2.2)]));
+  const advice = recommendMode(LOAD, measured([...runs("single", 1, 1, 1.1), ...runs("quorum", 2, 2, 2.2)]));
   expect(advice?.mode).toBe("quorum");
   expect(advice?.reason).toContain("costs this load 5 % of its turns: 182 a second, and 190 on one server");
   expect(advice?.warning).toBeUndefined();
@@ -24,29 +24,29 @@ test("a quorum, where it costs few turns, with its price", () => {
 
 test("one server, where a quorum would cost much, with what happens when it dies", () => {
   const load = { ...LOAD, sectionMs: 0 };
-  const advice = adviceOn(load, measured([...runs("single", 1, 1, 1), ...runs("quorum", 3, 3, 3)]));
+  const advice = recommendMode(load, measured([...runs("single", 1, 1, 1), ...runs("quorum", 3, 3, 3)]));
   expect(advice?.mode).toBe("single");
   expect(advice?.reason).toMatch(/would cost this load 67 % of its turns.*While that server is down/);
 });
 
 test("memory for one process, and a word about the second", () => {
   const all = [...runs("memory", 0.01), ...runs("single", 1), ...runs("quorum", 2)];
-  const advice = adviceOn({ ...LOAD, processes: 1 }, measured(all));
+  const advice = recommendMode({ ...LOAD, processes: 1 }, measured(all));
   expect(advice?.mode).toBe("memory");
   expect(advice?.reason).toContain("before a second process runs");
 });
 
 test("a noisy machine is named, and what was not measured is not recommended", () => {
   const all = [...runs("single", 1, 1, 1), ...runs("quorum", 1, 2, 30)];
-  expect(adviceOn(LOAD, measured(all, 900))?.warning).toMatch(
+  expect(recommendMode(LOAD, measured(all, 900))?.warning).toMatch(
     /^This machine is noisy: it stood still for 900 ms of 20 s, and gave "quorum" runs that differ by \d+ %/,
   );
-  expect(adviceOn(LOAD, measured(runs("single", 1)))).toBeUndefined();
+  expect(recommendMode(LOAD, measured(runs("single", 1)))).toBeUndefined();
 });
 
 test("noise that may have decided the mode leaves no recommendation", () => {
   const advice = (quorumMs: number, stalledMs: number) =>
-    adviceOn(LOAD, measured([...runs("single", 1), ...runs("quorum", quorumMs)], stalledMs));
+    recommendMode(LOAD, measured([...runs("single", 1), ...runs("quorum", quorumMs)], stalledMs));
   expect(advice(30, 900)?.reason).toContain("too noisy to recommend");
   expect([advice(30, 900), advice(30, 0), advice(2, 900)].map((each) => each?.isTooNoisy)).toEqual([
     true,
@@ -56,9 +56,9 @@ test("noise that may have decided the mode leaves no recommendation", () => {
 });
 
 test("the picture has a line for each mode, all by one scale", () => {
-  const advice = adviceOn(LOAD, measured([...runs("single", 1), ...runs("quorum", 20)]));
+  const advice = recommendMode(LOAD, measured([...runs("single", 1), ...runs("quorum", 20)]));
   if (advice === undefined) throw new Error("no advice");
-  const [, single = "", quorum = ""] = pictureOf(LOAD, advice);
+  const [, single = "", quorum = ""] = renderBars(LOAD, advice);
   expect(single).toMatch(/^→ single {2}█{20}░ +1\.0 ms for the lock, 190 turns\/s$/);
   expect(quorum).toMatch(/^ {2}quorum {2}█{20}░{20} +20 ms for the lock, 100 turns\/s$/);
 });
@@ -81,5 +81,5 @@ test.each([
   [{ section: "20" }, "--section must be a duration such as 500ms"],
   [{ distance: "5s" }, "--distance must be at most 200 ms"],
 ])("%j is refused", (words, error) => {
-  expect(() => loadOf(words)).toThrow(error);
+  expect(() => parseLoad(words)).toThrow(error);
 });

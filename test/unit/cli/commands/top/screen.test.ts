@@ -11,9 +11,9 @@ import {
 import { widthOf } from "../../../../../src/cli/output/layout.ts";
 import {
   frame,
-  pressed,
+  handleKey,
   shownLocks,
-  TOP_START,
+  INITIAL_STATE,
   type TopState,
 } from "../../../../../src/cli/commands/top/screen.ts";
 
@@ -51,12 +51,12 @@ function stateOf(locks: readonly LockView[], more: Partial<TopState> = {}): TopS
     isScanned: index !== 2,
   }));
   const view: FleetView = { atMs: 0, nodes, locks, isComplete: true };
-  return { ...TOP_START, view, ...more };
+  return { ...INITIAL_STATE, view, ...more };
 }
 
 const press = (state: TopState, ...names: string[]) =>
-  names.reduce<ReturnType<typeof pressed>>(
-    (step, name) => pressed(step.state, { name, text: name.length === 1 ? name : "" }, 10),
+  names.reduce<ReturnType<typeof handleKey>>(
+    (step, name) => handleKey(step.state, { name, text: name.length === 1 ? name : "" }, 10),
     { state },
   );
 
@@ -69,7 +69,7 @@ test.each(modes)("in mode %s a frame has the lines of its terminal, and none is 
     fc.integer({ min: 1, max: 60 }),
     (keys, columns, rows) => {
       const locks = keys.map((key, index) => lock(key, `${key}:${"x".repeat(index)}`, index));
-      const lines = frame(stateOf(locks, { mode, asked: locks[0] }), columns, rows, PLAIN);
+      const lines = frame(stateOf(locks, { mode, lockToRelease: locks[0] }), columns, rows, PLAIN);
       expect(lines).toHaveLength(rows);
       for (const line of lines) expect(widthOf(line)).toBeLessThanOrEqual(columns);
     },
