@@ -14,6 +14,7 @@ import type { Reader } from "../redis/reader.ts";
 import type { Sender } from "../redis/request-queue.ts";
 import type { Server } from "../redis/server.ts";
 import { messageOf } from "../text.ts";
+import { QUIET_CHECK_MS } from "./activity.ts";
 import type { FleetTerms } from "./fleet.ts";
 import { type Decode, GuardedNode, type Requests, type VoteTerms } from "./guarded-node.ts";
 import { MandateRenewal } from "./mandate-renewal.ts";
@@ -281,7 +282,7 @@ export class RedisNode extends GuardedNode implements LockNode {
     const { server } = this.status;
     this.#spent.collect();
     if (server === undefined || this.#terms.serverMode === "cluster") return;
-    isUnchanged(this.#connection, server).then(
+    isUnchanged(this.#connection, server, QUIET_CHECK_MS).then(
       (isSame) => isSame || this.meet(),
       () => this.meet(), // Reports the cause.
     );

@@ -5,7 +5,6 @@
 import type { Clock } from "../clock/clock.ts";
 import type { Query, Reader } from "../redis/reader.ts";
 import { replicasIn } from "../redis/replica-waits.ts";
-import { QUIET_CHECK_MS } from "./activity.ts";
 import { type MarkerReading, mayEvict, readMarker, type ServerInfo } from "./node-status.ts";
 import { otherVersionDetail } from "../node/marker-text.ts";
 
@@ -69,8 +68,8 @@ const CHANGING = [
 ] as const;
 
 /** G13: whether INFO still says what it did. The quiet lockers of a connection share one reply in each period. */
-export async function isUnchanged(connection: Reader, known: ServerInfo): Promise<boolean> {
-  const facts = factsIn(await connection.read(QUIET_INFO, 0.95 * QUIET_CHECK_MS));
+export async function isUnchanged(connection: Reader, known: ServerInfo, periodMs: number): Promise<boolean> {
+  const facts = factsIn(await connection.read(QUIET_INFO, 0.95 * periodMs));
   return CHANGING.every((name) => facts[name] === known[name]);
 }
 

@@ -133,6 +133,7 @@ export const HARMLESS: Readonly<Record<string, readonly string[]>> = {
   "It only starts a needless quarantine": [
     "a refusal after a quiet time counts as word from the old incarnation",
   ],
+  "Redis then refuses every call, whose keys lie in different hash slots": ["a server in cluster mode votes"],
   "Votes do not depend on the queue": [
     "no waiter is notified of a release",
     "a reader comes between the last one and the writer that was notified",
