@@ -4,6 +4,8 @@ import type { Entry } from "./kernel-sites.ts";
 const SIGN = "Sorting asks only whether a comparison is negative";
 const LAST = "The function returns undefined anyway";
 const MEMORY = "It only frees memory earlier";
+const CHECKED = "A cache: the same checks pass again";
+const ONE_INCARNATION = "It matters only for a second admission, and memory has one";
 const JOINED = "A batch of one is then joined, which gives the same bytes";
 
 export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
@@ -103,6 +105,29 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
   ],
   "src/node/wire/wire.ts": [["length: «256»", "changed", "The size of a cache"]],
   "src/protocol/held-lock.ts": [["#longestTtlMs = «0»", "to 1", "Every ttl is at least 1 ms"]],
+  "src/clock/unref.ts": [
+    ["DAY_MS = «86_400_000»", "to 864000000", "The timer is cancelled when the work settles"],
+  ],
+  "src/fleet/server-info.ts": [
+    ["if (maxAgeMs > «0»", "to 1", "The age is 0 or 250 ms"],
+    ["get(REPLICAS) ?? «0»", "changed", "Only for the compiler: `parseInfo` always sets this field"],
+    ["parseInt(version, «10»)", "to 0", "A radix of 0 is 10, too"],
+    ["allowEviction)`; «return undefined;»", "removed", LAST],
+  ],
+  "src/locker/configuration.ts": [
+    ["«if (this.#checked.has(", "removed", CHECKED],
+    ["has(terms)) «return;»", "removed", CHECKED],
+    ["has(voters)) «return;»", "removed", CHECKED],
+    ["«this.#checked.add(", "removed", CHECKED],
+    ["resetsFences ? «1»", "to 10", "The same number is added and subtracted"],
+  ],
+  "src/node/memory/memory-node.ts": [
+    ["wasReplica: «false»", "negated", ONE_INCARNATION],
+    ["evictedKeys: «0»", "changed", ONE_INCARNATION],
+    ["allowEviction: «true»", "negated", ONE_INCARNATION],
+    ["leadMs: leadMs(«0»)", "to 1000", "Without a window, the lead is 1,000 ms"],
+  ],
+  "src/node/wire/upkeep-codec.ts": [['"probe" }, «0»', "changed", "A request to leave a queue has no ttl"]],
   "src/protocol/tally.ts": [
     ["«this.#requests = undefined;»", "removed", MEMORY],
     [

@@ -1,11 +1,19 @@
 /** Who must not vote, by what it says of itself (G2), and what of it may pass without an operator. */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import type { ServerInfo } from "../../../src/fleet/node-status.ts";
-import { objection, readServerInfo } from "../../../src/fleet/server-info.ts";
+import {
+  isOfService,
+  isUnchanged,
+  objection,
+  readServerAgain,
+  readServerInfo,
+  weaknessIn,
+} from "../../../src/fleet/server-info.ts";
 import { remedyFor, withRemedy } from "../../../src/fleet/remedies.ts";
 import type { Connection, Reading } from "../../../src/redis/connection.ts";
+import type { Reader } from "../../../src/redis/reader.ts";
 
 const MET: ServerInfo = {
   runId: "a".repeat(40),
@@ -143,4 +151,102 @@ test.each(["b", "c"])("a slot reuses an INFO only if its marker has the same id 
   };
   const server = await readServerInfo({ read } as Connection, new VirtualClock(), "marker", "cluster");
   expect(server.replicationId).toBe(digit.repeat(40));
+});
+
+describe("reading a server", () => {
+  const IDS = `run_id:${MET.runId}\r\nmaster_replid:${MET.replicationId}\r\n`;
+  const markerOf = (incarnation = MET.runId, id = MET.replicationId, evictedKeys = 0) =>
+    `1|master_replid:${id}|${incarnation}||1||1|0|0|0|${evictedKeys}|1||`;
+  const clock = new VirtualClock();
+
+  /** A reply that is an error is thrown. `asked` has the name and the allowed age of each query. */
+  function readerOf(INFO: string, more: Record<string, unknown> = {}) {
+    const replies: Record<string, unknown> = { INFO, TIME: [0, 1], MGET: [null], ...more };
+    const call = async (command: string) => {
+      if (replies[command] instanceof Error) throw replies[command];
+      return replies[command];
+    };
+    const asked: string[] = [];
+    const read: Reader["read"] = ({ name, ask }, maxAgeMs = 0) => {
+      asked.push(`${name} ${maxAgeMs}`);
+      return ask({ call });
+    };
+    return { read, asked };
+  }
+
+  test.each<[string, Partial<ServerInfo>]>([
+    ["", { ...MET, version: "", replicas: 0, hasBacklog: false, wasReplica: false }],
+    ["role:slave", { role: "slave" }],
+    ["redis_mode:sentinel", { serverMode: "sentinel", role: "unknown" }],
+    ["server_mode:cluster", { serverMode: "cluster" }],
+    ["evicted_keys:3\r\nmaxmemory:5", { evictedKeys: 3, maxMemory: 5 }],
+    ["repl_backlog_active:1", { hasBacklog: true }],
+    ["connected_slaves:1\r\nslave0:state=wait_bgsave", { hasBacklog: true, replicas: 0 }],
+    ["slave0:ip=x,state=online", { replicas: 1 }],
+    ["master_replid2:000", { wasReplica: false }],
+    ["master_replid2:0a0", { wasReplica: true }],
+    ["dragonfly_version:1", { product: "Dragonfly" }],
+  ])("INFO with %j", async (lines, expected) => {
+    expect(await readServerInfo(readerOf(IDS + lines), clock, "marker")).toMatchObject(expected);
+  });
+
+  test("a server without ids is read as a managed service", async () => {
+    const server = await readServerInfo(readerOf(""), clock, "marker");
+    expect(server).toMatchObject({ runId: "0".repeat(40), lacks: ["run_id", "master_replid"] });
+    expect([IDS, `run_id:${MET.runId}`].map(isOfService)).toEqual([false, true]);
+    expect(weaknessIn(new Map())).toContain("no run_id and no master_replid");
+  });
+
+  test.each([
+    ["standalone", "INFO 0"],
+    ["cluster", "INFO 250"],
+  ] as const)("only a hash slot accepts an earlier INFO: %s", async (mode, info) => {
+    const reader = readerOf(IDS);
+    await readServerInfo(reader, clock, "marker", mode);
+    expect(reader.asked).toEqual([info, "TIME 0", "marker 0"]);
+  });
+
+  test("a refused command is an error, unless the server's mode explains it", async () => {
+    const refusing = (info: string) =>
+      readServerInfo(readerOf(info, { MGET: new Error("refused") }), clock, "marker");
+    await expect(refusing(IDS)).rejects.toThrow("refused");
+    expect(await refusing(`${IDS}redis_mode:sentinel`)).toMatchObject({
+      serverMode: "sentinel",
+      nodeUs: NaN,
+    });
+  });
+
+  test.each([
+    ["the same marker", markerOf(), true],
+    ["another incarnation", markerOf("other"), false],
+    ["another replication id", markerOf(MET.runId, "other"), false],
+    ["another count of evictions", markerOf(MET.runId, MET.replicationId, 1), false],
+    ["no marker", null, false],
+  ])("the last INFO is kept only with an unchanged marker: %s", async (_, marker, isKept) => {
+    const known = await readServerInfo(readerOf(IDS, { MGET: [markerOf()] }), clock, "marker");
+    const again = await readServerAgain(
+      readerOf("", { MGET: [marker], TIME: [0, 2] }),
+      clock,
+      "marker",
+      known,
+    );
+    expect(again).toEqual(isKept ? { ...known, nodeUs: 2 } : undefined);
+  });
+
+  test("a quiet locker notices a changed role, in an INFO of the current period (G13)", async () => {
+    const known = await readServerInfo(readerOf(IDS), clock, "marker");
+    const reader = readerOf(IDS);
+    expect(await isUnchanged(reader, known, 100)).toBe(true);
+    expect(reader.asked).toEqual(["INFO of a quiet locker 95"]);
+    expect(await isUnchanged(readerOf(`${IDS}role:slave`), known, 100)).toBe(false);
+  });
+});
+
+test.each<[Partial<ServerInfo>, RegExp | undefined]>([
+  [{ serverMode: "cluster" }, undefined],
+  [{ serverMode: "standalone" }, /give mode: "single"/],
+  [{ serverMode: "standalone", lacks: ["run_id"] }, undefined],
+])("in cluster mode, only a managed service may report another mode: %j", (more, said) => {
+  const found = objection({ ...MET, ...more }, { ...TRUST, serverMode: "cluster" }, true, false);
+  expect(found?.detail).toEqual(said && expect.stringMatching(said));
 });

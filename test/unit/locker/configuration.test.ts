@@ -143,6 +143,10 @@ describe("declarations (G4)", () => {
     await configuration.duringInit(false, async () => expect(reset).toThrow("without resetFences"));
   });
 
+  test("init keeps its result", async () => {
+    expect(await new LockerConfiguration(QUORUM).duringInit(false, async () => "states")).toBe("states");
+  });
+
   test("only a first-use client declares an unused fleet", () => {
     const declare = (restartGuard: "strict" | "first-use") =>
       admit(new LockerConfiguration({ ...QUORUM, restartGuard }), { declared: "first-use" });
