@@ -11,23 +11,23 @@ import { createLocker, type Lease, type Locker } from "../src/index.ts";
 
 const KEY = "invoice:42";
 const TTL_MS = 2_000;
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
-const line = new Timeline((text) => console.log(text), process.stdout.isTTY);
+const timeline = new Timeline((text) => console.log(text), process.stdout.isTTY);
 const cluster = await startRedisCluster();
 const lockers: Locker[] = [];
 try {
-  const names = cluster.nodes.map(({ port }) => port);
-  line.say("servers", `three masters on the ports ${names.slice(0, 3).join(", ")}, with a replica each`);
+  const ports = cluster.nodes.map(({ port }) => port);
+  timeline.say("servers", `three masters on the ports ${ports.slice(0, 3).join(", ")}, with a replica each`);
   await followsItsSlot(cluster);
   await staysExclusiveInFailover(cluster);
 } finally {
   await Promise.all(lockers.map((locker) => locker.close({ withinMs: 0 })));
   await cluster.stop();
 }
-process.exitCode = line.finish() ? 0 : 1;
+process.exitCode = timeline.finish() ? 0 : 1;
 
-async function client(owner: string, restartGuard: "trust" | "strict"): Promise<Locker> {
+async function openLocker(owner: string, restartGuard: "trust" | "strict"): Promise<Locker> {
   const locker = createLocker({ mode: "cluster", nodes: cluster.urls, owner, restartGuard, ttlMs: TTL_MS });
   lockers.push(locker);
   await locker.ready();
@@ -41,45 +41,45 @@ async function masterOfKey(servers: RedisCluster): Promise<ServerNode> {
 }
 
 async function followsItsSlot(servers: RedisCluster): Promise<void> {
-  const lease = await (await client("holder", "trust")).acquire(KEY, { autoExtend: true });
+  const lease = await (await openLocker("holder", "trust")).acquire(KEY, { autoExtend: true });
   const from = await masterOfKey(servers);
-  line.say("holder", `acquires "${KEY}" on port ${from.port}: fence ${lease.fence}`);
+  timeline.say("holder", `acquires "${KEY}" on port ${from.port}: fence ${lease.fence}`);
   const to = servers.nodes.slice(0, 3).find((node) => node !== from);
   if (to === undefined) throw new Error("there is no other master");
   await servers.moveSlot(slotOf(KEY), to);
-  line.say("operator", `moves the hash slot of the key to port ${to.port}`);
+  timeline.say("operator", `moves the hash slot of the key to port ${to.port}`);
   await new Promise((resolve) => setTimeout(resolve, 1.5 * TTL_MS));
-  line.say("holder", `has the lock for ${Math.round(lease.remainingMs())} ms more`);
-  line.claim(lease.isHeld(), "the lock follows its slot and is extended there");
+  timeline.say("holder", `has the lock for ${Math.round(lease.remainingMs())} ms more`);
+  timeline.claim(lease.isHeld(), "the lock follows its slot and is extended there");
   await lease.release();
 }
 
 async function staysExclusiveInFailover(servers: RedisCluster): Promise<void> {
   // Safe while no lock is held, and spares the strict clients their first quarantine.
-  await (await client("operator", "trust")).init();
-  const [holder, contender] = [await client("holder", "strict"), await client("contender", "strict")];
-  const lease = await holder.acquire(KEY, { autoExtend: true, waitMs: PATIENCE_MS });
-  line.say("holder", `acquires "${KEY}" with restartGuard "strict": fence ${lease.fence}`);
+  await (await openLocker("operator", "trust")).init();
+  const [holder, contender] = [await openLocker("holder", "strict"), await openLocker("contender", "strict")];
+  const lease = await holder.acquire(KEY, { autoExtend: true, waitMs: TIMEOUT_MS });
+  timeline.say("holder", `acquires "${KEY}" with restartGuard "strict": fence ${lease.fence}`);
   const master = await masterOfKey(servers);
   await master.kill();
-  line.say("chaos", `kills the master of the key, on port ${master.port} (SIGKILL)`);
+  timeline.say("chaos", `kills the master of the key, on port ${master.port} (SIGKILL)`);
   const next = await contend(contender, lease);
-  line.say("contender", `has the lock: fence ${next.fence}`);
-  line.claim(!lease.isHeld(), "no client acquired the lock while the first holder could still work");
-  line.claim(lease.signal.aborted, "the first holder was notified of the loss");
-  line.claim(next.fence > lease.fence, "the next fence is larger, so late writes can be refused");
+  timeline.say("contender", `has the lock: fence ${next.fence}`);
+  timeline.claim(!lease.isHeld(), "no client acquired the lock while the first holder could still work");
+  timeline.claim(lease.signal.aborted, "the first holder was notified of the loss");
+  timeline.claim(next.fence > lease.fence, "the next fence is larger, so late writes can be refused");
   await next.release();
 }
 
 async function contend(contender: Locker, former: Lease): Promise<Lease> {
-  former.signal.addEventListener("abort", () => line.say("holder", "is notified of the loss"));
+  former.signal.addEventListener("abort", () => timeline.say("holder", "is notified of the loss"));
   let lease: Lease | undefined;
   await waitFor(
     async () => {
       lease = await contender.acquire(KEY, { waitMs: 1_000 }).catch(() => undefined);
       return lease !== undefined;
     },
-    { what: "the new master grants a lock", timeoutMs: PATIENCE_MS },
+    { what: "the new master grants a lock", timeoutMs: TIMEOUT_MS },
   );
   if (lease === undefined) throw new Error("bug: a lease was found and lost");
   return lease;

@@ -5,11 +5,11 @@
 import { AsyncResource } from "node:async_hooks";
 
 /** Stripped of its context, because this module may be imported during a request. */
-const NOWHERE = withoutContext(new AsyncResource("HOLDFAST"));
+const EMPTY_CONTEXT = withoutContext(new AsyncResource("HOLDFAST"));
 
 /** Runs `run`, and the timers, sockets and promises it creates, without an async context. */
 export function outside<T>(run: () => T): T {
-  return NOWHERE.runInAsyncScope(run);
+  return EMPTY_CONTEXT.runInAsyncScope(run);
 }
 
 /** An `AbortController` whose listeners run in its creator's async context. */
@@ -29,20 +29,20 @@ export class OwnAbort extends AsyncResource {
   }
 }
 
-/** Passes a user function's exception or rejection to `failed`: an unhandled rejection would end the process. */
-export function callGuarded<T>(call: () => T, failed: (error: unknown) => void): T | undefined {
+/** Passes a user function's exception or rejection to `onError`: an unhandled rejection would end the process. */
+export function callGuarded<T>(call: () => T, onError: (error: unknown) => void): T | undefined {
   try {
-    return syncResult(call(), failed);
+    return syncResult(call(), onError);
   } catch (error) {
-    failed(error);
+    onError(error);
     return undefined;
   }
 }
 
-/** Returns a synchronous value. For a promise, returns undefined and passes its rejection to `failed`. */
-export function syncResult<T>(value: T, failed: (error: unknown) => void = () => {}): T | undefined {
+/** Returns a synchronous value. For a promise, returns undefined and passes its rejection to `onError`. */
+export function syncResult<T>(value: T, onError: (error: unknown) => void = () => {}): T | undefined {
   if (!isThenable(value)) return value;
-  void Promise.resolve(value).catch(failed);
+  void Promise.resolve(value).catch(onError);
   return undefined;
 }
 

@@ -36,7 +36,7 @@ export type HoldfastErrorCode =
   | "RESOURCE_LOCKED";
 
 /** Realms and copies of the package share registered symbols, but not classes. */
-const MARK = Symbol.for("holdfast.error");
+const ERROR_BRAND = Symbol.for("holdfast.error");
 
 /**
  * The base of every holdfast error. `instanceof` also matches those that extend `RangeError` or `AggregateError`, and for every error class
@@ -84,7 +84,7 @@ export function isHoldfastError(
   | ConfigError
   | OptionRangeError
   | LockerClosedError {
-  return typeof error === "object" && error !== null && MARK in error;
+  return typeof error === "object" && error !== null && ERROR_BRAND in error;
 }
 
 /** Other clients held the key, or contenders split the votes, for all of `waitMs`. */
@@ -123,7 +123,7 @@ export class AcquireTimeoutError extends HoldfastError {
     ahead = 0,
   ) {
     const details = "attempts" in failed ? failed : { keys: failed, nodes, attempts, waitedMs, ahead };
-    super(withCode("ACQUIRE_TIMEOUT", sentenceOf(details)));
+    super(withCode("ACQUIRE_TIMEOUT", describeTimeout(details)));
     this.keys = details.keys;
     this.nodes = details.nodes;
     this.attempts = details.attempts;
@@ -142,7 +142,7 @@ interface FailedAcquire extends Pick<AcquireTimeoutError, "keys" | "nodes" | "at
   readonly isCalculation?: boolean;
 }
 
-function sentenceOf(failed: FailedAcquire): string {
+function describeTimeout(failed: FailedAcquire): string {
   const { keys, nodes, attempts, waitedMs, ahead = 0, holder, isHeldAround = false } = failed;
   const queued = ahead === 0 ? "" : `, ${counted(ahead, "call")} of this process ahead`;
   const local =
@@ -152,15 +152,15 @@ function sentenceOf(failed: FailedAcquire): string {
   if (failed.isCalculation === true)
     return `the calculation of ${quoted(keys)} by another caller has not ended within ${Math.round(waitedMs)} ms; it hangs, or waitMs is too short${nodes.length === 0 ? "" : ":"}${listed(nodes)}`;
   const colon = local === "" && nodes.length === 0 ? "" : ":";
-  return `${quoted(keys)} could not be acquired within ${Math.round(waitedMs)} ms (${counted(attempts, "attempt")}${queued})${colon}${local}${listed(nodes)}${isHeldAround ? HELD_AROUND : ""}`;
+  return `${quoted(keys)} could not be acquired within ${Math.round(waitedMs)} ms (${counted(attempts, "attempt")}${queued})${colon}${local}${listed(nodes)}${isHeldAround ? HELD_AROUND_ADVICE : ""}`;
 }
 
-const WAYS_OUT =
+const NESTING_ADVICE =
   "using(key, { within: lease }, body) continues under that lease; with reentrant: true, a using continues under the lease of the using around it";
 
-const HELD_AROUND = `
+const HELD_AROUND_ADVICE = `
   A using around this call holds the lock: if it waits for this call, the two are deadlocked.
-  A call that belongs to it can share its lease: ${WAYS_OUT}.`;
+  A call that belongs to it can share its lease: ${NESTING_ADVICE}.`;
 
 /** A nested call (`within` or `reentrant`) needs keys that the outer lease holds only in part, or `computeOnce` waits for itself. */
 export class DeadlockError extends HoldfastError {
@@ -178,7 +178,7 @@ export class DeadlockError extends HoldfastError {
       missing.length === 0
         ? `the calculation of ${quoted(keys)} waits for itself: it calls computeOnce for the same key`
         : `${quoted(keys)} would deadlock: the outer lease holds ${quoted(held)} and not ${quoted(missing)}. ` +
-          `Name all keys in the outer call; or lock ${quoted(missing)} alone, and work on ${quoted(held)} under the outer lease: ${WAYS_OUT}`;
+          `Name all keys in the outer call; or lock ${quoted(missing)} alone, and work on ${quoted(held)} under the outer lease: ${NESTING_ADVICE}`;
     super(withCode("DEADLOCK", message));
     this.keys = keys;
     this.held = held;
@@ -244,22 +244,22 @@ export class QuorumUnreachableError extends Aggregate {
     nodes: readonly NodeReport[],
     options?: { readonly cause?: unknown },
   ) {
-    const message = `${what}: ${shortage(quorum, nodes)}${listed(nodes)}${adviceOn(nodes)}`;
-    super(causesIn(what, nodes), withCode("QUORUM_UNREACHABLE", message), options);
+    const message = `${what}: ${describeShortage(quorum, nodes)}${listed(nodes)}${quorumAdvice(nodes)}`;
+    super(errorsPerNode(what, nodes), withCode("QUORUM_UNREACHABLE", message), options);
     this.nodes = nodes;
     this.quorum = quorum;
   }
 }
 
 /** Never empty: test runners print this list instead of the error. */
-function causesIn(what: string, nodes: readonly NodeReport[]): Error[] {
+function errorsPerNode(what: string, nodes: readonly NodeReport[]): Error[] {
   const unable = nodes.filter((node) => !canVote(node));
   const named = unable.length > 0 ? unable : nodes;
   const causes = named.map(({ node, detail }) => new Error(printable(`${node}: ${detail}`)));
   return causes.length > 0 ? causes : [new Error(what)];
 }
 
-function shortage(quorum: number, nodes: readonly NodeReport[]): string {
+function describeShortage(quorum: number, nodes: readonly NodeReport[]): string {
   if (nodes.length === 0)
     return quorum === 1 ? "no server answered in time" : `fewer than ${quorum} nodes answered in time`;
   const able = ableToVote(nodes);
@@ -269,7 +269,7 @@ function shortage(quorum: number, nodes: readonly NodeReport[]): string {
   return able < quorum ? `${needed} and ${able} can:` : `${needed} for it in time:`;
 }
 
-function adviceOn(nodes: readonly NodeReport[]): string {
+function quorumAdvice(nodes: readonly NodeReport[]): string {
   const question = doesRedisRun(nodes.map(({ detail }) => detail));
   const isQuarantined = nodes.some(({ reason }) => reason === "quarantined");
   return (question && `\n${question}`) + (isQuarantined ? `\n${QUARANTINE_ADVICE}` : "");
@@ -310,7 +310,7 @@ export class LeaseLostError extends HoldfastError {
     /** Replaces the message if the lease is held but has too little validity left. */
     shortfall?: string,
   ) {
-    const what = shortfall ?? LOSSES[lossCause];
+    const what = shortfall ?? LOSS_DESCRIPTIONS[lossCause];
     const message = `lease on ${quoted(lease.keys)} (fence ${lease.fence}) ${what}${listed(nodes)}`;
     super(withCode("LEASE_LOST", message), options);
     this.keys = lease.keys;
@@ -320,7 +320,7 @@ export class LeaseLostError extends HoldfastError {
   }
 }
 
-const LOSSES: Record<LossCause, string> = {
+const LOSS_DESCRIPTIONS: Record<LossCause, string> = {
   expired: "lost: its validity ends and it was not extended in time",
   gone: "lost: a quorum of nodes no longer holds it",
   "max-hold": "lost: it was held for maxHoldMs",
@@ -381,7 +381,7 @@ markErrors(LockerClosedError, "LOCKER_CLOSED");
 
 /** Makes `instanceof` match other copies' errors with this code, or with any code if none is given. */
 export function markErrors(errorClass: { readonly prototype: Error }, code?: HoldfastErrorCode): void {
-  Object.defineProperty(errorClass.prototype, MARK, { value: true });
+  Object.defineProperty(errorClass.prototype, ERROR_BRAND, { value: true });
   const inherited = Function.prototype[Symbol.hasInstance];
   Object.defineProperty(errorClass, Symbol.hasInstance, {
     value(this: unknown, value: unknown): boolean {
@@ -400,9 +400,9 @@ export function ableToVote(nodes: readonly NodeReport[]): number {
 /** Whether the node granted this attempt or could grant another. */
 export function canVote({ verdict, reason }: Pick<NodeReport, "verdict" | "reason">): boolean {
   return (
-    verdict === "granted" || verdict === "unanswered" || (verdict === "refused" && ABOUT_THE_KEY.has(reason))
+    verdict === "granted" || verdict === "unanswered" || (verdict === "refused" && KEY_REFUSALS.has(reason))
   );
 }
 
 /** All other refusals concern the node itself. */
-const ABOUT_THE_KEY: ReadonlySet<string> = new Set(["held", "stale", "missing"]);
+const KEY_REFUSALS: ReadonlySet<string> = new Set(["held", "stale", "missing"]);

@@ -36,7 +36,8 @@ const MASKED_LENGTH_MAX = 10_000;
 export function shown(value: unknown): string {
   if (typeof value === "string" && value.length > MASKED_LENGTH_MAX)
     return `a text of ${value.length} characters`;
-  const text = typeof value === "string" ? printableJson(withoutCredentials(value)) : printed(value);
+  const text =
+    typeof value === "string" ? printableJson(withoutCredentials(value)) : describeNonString(value);
   return text.length > 80 ? `${text.slice(0, 77)}...` : text;
 }
 
@@ -48,7 +49,7 @@ function withoutCredentials(text: string): string {
     .replaceAll(/(password=)[^&\s]*/gi, "$1***");
 }
 
-function printed(value: unknown): string {
+function describeNonString(value: unknown): string {
   if (typeof value === "object" && value !== null) return Array.isArray(value) ? "an array" : "an object";
   if (typeof value === "function") return "a function";
   return String(value);
@@ -59,7 +60,7 @@ function printed(value: unknown): string {
  * addresses of a host fail.
  */
 export function messageOf(error: unknown): string {
-  return wordsOf(error, PARTS_DEPTH) ?? "an error without a message";
+  return findMessage(error, NESTING_DEPTH_MAX) ?? "an error without a message";
 }
 
 /** Like `String(error)`, but never throws. */
@@ -72,36 +73,38 @@ export function textOf(error: unknown): string {
 }
 
 /** Servers echo the arguments of an unknown command, which leaks the password if AUTH was renamed. */
-const ECHO = /,? with args beginning with: .*$/s;
+const ECHOED_ARGUMENTS = /,? with args beginning with: .*$/s;
 
 /** Bounds the search through nested errors, which may be circular. */
-const PARTS_DEPTH = 3;
+const NESTING_DEPTH_MAX = 3;
 
-function wordsOf(error: unknown, depth: number): string | undefined {
+function findMessage(error: unknown, depth: number): string | undefined {
   if (typeof error !== "object" || error === null) return error === "" ? undefined : String(error);
   const { message, errors, cause, code } = error as Partial<Record<string, unknown>>;
-  if (isText(message)) return message.replace(ECHO, "");
-  const parts: readonly unknown[] = Array.isArray(errors) ? errors : [cause];
-  const words = parts.map((part) => part !== undefined && depth > 0 && wordsOf(part, depth - 1));
-  return [...new Set(words.filter(isText))].join("; ") || (isText(code) ? code : undefined);
+  if (isText(message)) return message.replace(ECHOED_ARGUMENTS, "");
+  const nested: readonly unknown[] = Array.isArray(errors) ? errors : [cause];
+  const messages = nested.map((inner) => inner !== undefined && depth > 0 && findMessage(inner, depth - 1));
+  return [...new Set(messages.filter(isText))].join("; ") || (isText(code) ? code : undefined);
 }
 
 function isText(value: unknown): value is string {
   return typeof value === "string" && value.trim() !== "";
 }
 
-interface Answer {
+interface NodeReply {
   readonly node: string;
   readonly detail: string;
   readonly latencyMs: number | undefined;
 }
 
 /** One line per node. */
-export function listed(nodes: readonly Answer[]): string {
-  return nodes.map((node) => `\n  ${printable(`${node.node}  ${node.detail}`)}${latency(node)}`).join("");
+export function listed(nodes: readonly NodeReply[]): string {
+  return nodes
+    .map((node) => `\n  ${printable(`${node.node}  ${node.detail}`)}${formatLatency(node)}`)
+    .join("");
 }
 
-function latency({ latencyMs }: Answer): string {
+function formatLatency({ latencyMs }: NodeReply): string {
   return latencyMs === undefined ? "" : ` (${latencyMs.toFixed(1)} ms)`;
 }
 

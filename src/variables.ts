@@ -13,10 +13,10 @@ const LAYERS_MAX = 16;
 
 /** An empty value counts as unset: compose files pass missing variables that way. */
 export function variable(name: string, env: Variables = process.env): string | undefined {
-  return plainText(env[name] ?? underMangledName(name, env) ?? "") || undefined;
+  return plainText(env[name] ?? readMangledVariable(name, env) ?? "") || undefined;
 }
 
-function underMangledName(name: string, env: Variables): string | undefined {
+function readMangledVariable(name: string, env: Variables): string | undefined {
   const mangled = Object.keys(env).findLast((each) => each.includes(name) && intendedName(each) === name);
   return mangled === undefined ? undefined : env[mangled];
 }

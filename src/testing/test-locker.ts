@@ -79,8 +79,8 @@ export class TestLocker extends Locker {
    * Rejects with `ConfigError` unless this locker holds the key.
    */
   async lose(key: string): Promise<void> {
-    const isNamed = (each: string) => each === key || slotIn(each)?.key === key;
-    const lease = this.leases().find((each) => each.keys.some(isNamed));
+    const matchesKey = (each: string) => each === key || slotIn(each)?.key === key;
+    const lease = this.leases().find((each) => each.keys.some(matchesKey));
     if (lease === undefined)
       throw new ConfigError(`key must be held by a lease of this locker to be lost, got ${shown(key)}`);
     const { nodeKeys: keys, holder, fence: proposal } = controlOf(lease).lock;
@@ -101,14 +101,14 @@ export class TestLocker extends Locker {
   }
 
   override async acquire(keys: Keys, options?: AcquireOptions): Promise<Lease> {
-    this.#refuse(keys);
+    this.#throwIfRefused(keys);
     return super.acquire(keys, options);
   }
 
   override async attempt(keys: Keys, options?: AcquireOptions): Promise<Attempt> {
     const refusal = this.#refusals.shift();
     if (refusal === undefined) return super.attempt(keys, options);
-    if (refusal === "unreachable") return { outcome: "unknown", error: unreachable(keys) };
+    if (refusal === "unreachable") return { outcome: "unknown", error: unreachableError(keys) };
     const { holder, remainingMs = 0 } = REPORTS.held;
     return { outcome: "held", owner: RIVAL, holder, remainingMs };
   }
@@ -116,7 +116,7 @@ export class TestLocker extends Locker {
   override using<T>(keys: Keys, body: (lease: Lease) => T | Promise<T>): Promise<T>;
   override using<T>(keys: Keys, options: UsingOptions, body: (lease: Lease) => T | Promise<T>): Promise<T>;
   override async using<T>(keys: Keys, ...call: readonly unknown[]): Promise<T> {
-    this.#refuse(keys);
+    this.#throwIfRefused(keys);
     return super.using(keys, ...(call as [UsingOptions, (lease: Lease) => T | Promise<T>]));
   }
 
@@ -127,7 +127,7 @@ export class TestLocker extends Locker {
     options?: OncePerOptions,
   ): Promise<OncePer<T>> {
     const refusal = this.#refusals.shift();
-    if (refusal === "unreachable") throw unreachable(key);
+    if (refusal === "unreachable") throw unreachableError(key);
     return refusal === undefined ? super.oncePer(period, key, job, options) : { ran: false };
   }
 
@@ -135,9 +135,9 @@ export class TestLocker extends Locker {
     await Promise.all([super.close(options), this.#rival.close({ withinMs: 0 })]);
   }
 
-  #refuse(keys: Keys): void {
+  #throwIfRefused(keys: Keys): void {
     const refusal = this.#refusals.shift();
-    if (refusal === "unreachable") throw unreachable(keys);
+    if (refusal === "unreachable") throw unreachableError(keys);
     if (refusal === "held")
       throw new AcquireTimeoutError({ keys: [keys].flat(), nodes: [REPORTS.held], attempts: 1, waitedMs: 0 });
   }
@@ -167,7 +167,7 @@ const REPORTS: Readonly<Record<Refusal, NodeReport>> = {
   },
 };
 
-function unreachable(keys: Keys): QuorumUnreachableError {
+function unreachableError(keys: Keys): QuorumUnreachableError {
   const what = `${quoted([keys].flat())} could not be acquired`;
   return new QuorumUnreachableError(what, 1, [REPORTS.unreachable]);
 }

@@ -9,7 +9,7 @@ import { describe, expect } from "vitest";
 import { CHANNEL_NAME, type HoldfastEvent, type Lease, type Locker } from "../../src/index.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { MODES, testsOf } from "../harness/modes.ts";
-import { forgotten, inRequest, requestAround } from "../harness/requests.ts";
+import { untilCollected, inRequest, currentRequest } from "../harness/requests.ts";
 
 function lossOf(lease: Lease): Promise<void> {
   return new Promise((resolve) => lease.signal.addEventListener("abort", () => resolve()));
@@ -33,7 +33,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       const lease = await locker.acquire(`${key}:b`, { maxHoldMs: 500 });
       await new Promise<void>((resolve) =>
         lease.signal.addEventListener("abort", () => {
-          seen.push(requestAround());
+          seen.push(currentRequest());
           const entered = locker.using(`${key}:a`, { waitMs: 20 }, () => void (isTogether = isWorking));
           // It has to wait, and does not get in.
           void entered.catch(() => {}).then(resolve);
@@ -69,7 +69,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       if (owner.startsWith("request-")) owners.set(lease, owner);
       // The channel has the events of other tests, too.
       if ("keys" in told && !owners.has(lease)) return;
-      seen.push({ type: told.type, of: owners.get(lease), around: requestAround() });
+      seen.push({ type: told.type, of: owners.get(lease), around: currentRequest() });
     };
     const hearToo = (event: unknown): void => hear(event);
     subscribe(CHANNEL_NAME, hearToo);
@@ -118,7 +118,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     const waited = inRequest("waited", async () => (await locker.acquire(key)).release());
     await waitFor(() => holder.waiters > 0, { what: "the request waits" });
     await holder.release();
-    await Promise.all([forgotten(first), forgotten(await waited)]);
+    await Promise.all([untilCollected(first), untilCollected(await waited)]);
     // In use to the end.
     await waitFor(async () => (await locker.tryAcquire(key)) !== undefined, { what: "the locker lives" });
   });

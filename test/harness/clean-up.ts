@@ -3,15 +3,15 @@ import { afterEach } from "vitest";
 
 import { type Cluster, type ClusterOptions, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 
-export type CleanUp = (end: () => unknown) => void;
+export type CleanUp = (action: () => unknown) => void;
 
 /** Registers an `afterEach` hook in the calling file. */
 export function afterEachTest(): CleanUp {
-  const ends: (() => unknown)[] = [];
+  const cleanUps: (() => unknown)[] = [];
   afterEach(async () => {
-    for (const end of ends.splice(0).reverse()) await end();
+    for (const action of cleanUps.splice(0).reverse()) await action();
   });
-  return (end) => void ends.push(end);
+  return (action) => void cleanUps.push(action);
 }
 
 /** The servers are stopped after the test. */

@@ -38,8 +38,8 @@ export class RunningCli {
 }
 
 /** Killed when the test ends. */
-export function startCli(cleanUp: CleanUp, ...how: ConstructorParameters<typeof RunningCli>): RunningCli {
-  const cli = new RunningCli(...how);
+export function startCli(cleanUp: CleanUp, ...args: ConstructorParameters<typeof RunningCli>): RunningCli {
+  const cli = new RunningCli(...args);
   cleanUp(() => cli.child.kill("SIGKILL"));
   return cli;
 }

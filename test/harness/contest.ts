@@ -15,40 +15,40 @@ export interface Contest {
 
 const HOLD_MS_MAX = 60;
 /** One holder in 12 abandons its lock without a release. */
-const DEATHS = 12;
+const ABANDON_ONE_IN = 12;
 
 export function startContest(lockers: readonly Locker[], keys: readonly string[]): Contest {
   const turns = new Map(keys.map((key) => [key, 0]));
   const leases = new Map<string, Lease[]>(keys.map((key) => [key, []]));
-  const breaches: string[] = [];
-  let isOver = false;
+  const violations: string[] = [];
+  let isStopped = false;
 
-  const note = (key: string, lease: Lease): void => {
-    const former = leases.get(key) ?? [];
+  const recordGrant = (key: string, lease: Lease): void => {
+    const earlier = leases.get(key) ?? [];
     turns.set(key, (turns.get(key) ?? 0) + 1);
-    for (const other of former) {
+    for (const other of earlier) {
       if (other.isHeld())
-        breaches.push(
+        violations.push(
           `${key}: ${other.fence} is valid for ${other.remainingMs()} ms more, and ${lease.fence} is granted`,
         );
       if (other.fence >= lease.fence)
-        breaches.push(`${key}: the fence ${lease.fence} comes after ${other.fence}`);
+        violations.push(`${key}: the fence ${lease.fence} comes after ${other.fence}`);
     }
-    leases.set(key, [...former.filter((each) => each.isHeld()), lease]);
+    leases.set(key, [...earlier.filter((each) => each.isHeld()), lease]);
   };
 
   const work = async (locker: Locker, key: string, prng: Prng): Promise<void> => {
-    while (!isOver) {
+    while (!isStopped) {
       // Failures are expected: the tests make keys unavailable on purpose.
       const lease = await locker.acquire(key, { waitMs: 500 }).catch((error: unknown) => {
         // A failed test closes its lockers without calling `stop`. Retrying forever would hang the process.
-        isOver ||= error instanceof LockerClosedError;
+        isStopped ||= error instanceof LockerClosedError;
         return undefined;
       });
       if (lease === undefined) continue;
-      note(key, lease);
+      recordGrant(key, lease);
       await pause(prng.between(0, HOLD_MS_MAX));
-      if (!prng.chance(1 / DEATHS)) await lease.release();
+      if (!prng.chance(1 / ABANDON_ONE_IN)) await lease.release();
     }
   };
   const workers = lockers.flatMap((locker, index) =>
@@ -57,9 +57,9 @@ export function startContest(lockers: readonly Locker[], keys: readonly string[]
   return {
     turns,
     stop: async () => {
-      isOver = true;
+      isStopped = true;
       await Promise.all(workers);
-      return breaches;
+      return violations;
     },
   };
 }

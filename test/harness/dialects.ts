@@ -18,10 +18,10 @@ interface Dialect {
   readonly isOneShard?: boolean;
 }
 
-const OF_OPERATORS = "BGREWRITEAOF BGSAVE CONFIG DEBUG MIGRATE REPLICAOF SAVE SHUTDOWN SLAVEOF SYNC".split(
+const ADMIN_COMMANDS = "BGREWRITEAOF BGSAVE CONFIG DEBUG MIGRATE REPLICAOF SAVE SHUTDOWN SLAVEOF SYNC".split(
   " ",
 );
-const UNTIL_6_2 = ["ZRANGE BYSCORE", "PEXPIRE GT", "PEXPIRE NX", "CLIENT SETINFO", "CLIENT NO-EVICT"];
+const ADDED_AFTER_6_0 = ["ZRANGE BYSCORE", "PEXPIRE GT", "PEXPIRE NX", "CLIENT SETINFO", "CLIENT NO-EVICT"];
 const NO_REPLICATION = {
   role: undefined,
   connected_slaves: undefined,
@@ -38,10 +38,10 @@ const ENTERPRISE = {
 };
 
 export const DIALECTS = {
-  "Redis 6.0": { info: { redis_version: "6.0.16" }, refuses: UNTIL_6_2 },
+  "Redis 6.0": { info: { redis_version: "6.0.16" }, refuses: ADDED_AFTER_6_0 },
   "Redis 5.0": {
     info: { redis_version: "5.0.6" },
-    refuses: [...UNTIL_6_2, "ACL", "HELLO", "SET KEEPTTL", "ACL"],
+    refuses: [...ADDED_AFTER_6_0, "ACL", "HELLO", "SET KEEPTTL", "ACL"],
   },
   Dragonfly: {
     info: { dragonfly_version: "df-v1.37.0", run_id: undefined, master_replid2: undefined },
@@ -50,29 +50,29 @@ export const DIALECTS = {
   },
   Upstash: {
     info: { upstash_version: "1.1.3", run_id: undefined, evicted_keys: undefined, ...NO_REPLICATION },
-    refuses: OF_OPERATORS,
+    refuses: ADMIN_COMMANDS,
     refusesInScripts: ["INFO"],
   },
   /** Also Redis Enterprise. In front of a cluster node, it imitates a clustered database or Azure's Enterprise policy. */
-  "Redis Cloud": { ...ENTERPRISE, refuses: [...OF_OPERATORS, "CLUSTER"] },
+  "Redis Cloud": { ...ENTERPRISE, refuses: [...ADMIN_COMMANDS, "CLUSTER"] },
   /** With the OSS Cluster API. */
   "Azure Managed Redis": {
     ...ENTERPRISE,
     info: { ...ENTERPRISE.info, ...EVICTS },
-    refuses: OF_OPERATORS,
+    refuses: ADMIN_COMMANDS,
     isOneShard: true,
   },
   "ElastiCache Serverless": {
     info: EVICTS,
-    refuses: OF_OPERATORS,
+    refuses: ADMIN_COMMANDS,
     undeclaredKeys: false,
     isOneShard: true,
   },
   Memorystore: {
     info: EVICTS,
-    refuses: OF_OPERATORS,
+    refuses: ADMIN_COMMANDS,
   },
-  "a service that reports all ids": { info: {}, refuses: OF_OPERATORS, refusesInScripts: ["INFO"] },
+  "a service that reports all ids": { info: {}, refuses: ADMIN_COMMANDS, refusesInScripts: ["INFO"] },
   Garnet: { info: { garnet_version: "1.0.48" }, refuses: [] },
 } satisfies Readonly<Record<string, Dialect>>;
 
@@ -82,32 +82,32 @@ export async function startDialect(
   name: keyof typeof DIALECTS,
 ): ReturnType<typeof startRewritingProxy> {
   const dialect: Dialect = DIALECTS[name];
-  const frame = luaOf(dialect);
+  const prelude = luaPrelude(dialect);
   let port = "";
-  const shaOf = (lua: string) => createHash("sha1").update(lua).digest("hex");
+  const sha1 = (lua: string) => createHash("sha1").update(lua).digest("hex");
   /** Maps the digest of each original script to that of its wrapped version. */
-  const framed = new Map<string, string>();
-  const inFrame = (lua: string): string => {
-    const script = `${frame}\n${lua}`;
-    framed.set(shaOf(lua), shaOf(script));
+  const wrappedShas = new Map<string, string>();
+  const withPrelude = (lua: string): string => {
+    const script = `${prelude}\n${lua}`;
+    wrappedShas.set(sha1(lua), sha1(script));
     return script;
   };
   const rewrite: Rewrite = ([command = "", ...args]) => {
     const [first = "", ...rest] = args;
     switch (command.toUpperCase()) {
       case "EVAL":
-        return [command, inFrame(first), ...rest];
+        return [command, withPrelude(first), ...rest];
       case "EVALSHA":
-        return [command, framed.get(first) ?? first, ...rest];
+        return [command, wrappedShas.get(first) ?? first, ...rest];
       case "SCRIPT":
-        if (first.toUpperCase() === "LOAD") return [command, first, ...rest.map(inFrame)];
-        return [command, first, ...rest.map((sha) => framed.get(sha) ?? sha)];
+        if (first.toUpperCase() === "LOAD") return [command, first, ...rest.map(withPrelude)];
+        return [command, first, ...rest.map((sha) => wrappedShas.get(sha) ?? sha)];
       case "INFO":
-        return ["EVAL", `${frame}\nreturn told(unpack(ARGV))`, "0", ...args];
+        return ["EVAL", `${prelude}\nreturn fakeInfo(unpack(ARGV))`, "0", ...args];
       case "CLUSTER":
         if (dialect.isOneShard === true) return ["EVAL", ONE_SHARD, "0", first.toUpperCase(), port];
     }
-    return refusalOf(dialect, [command, ...args]) ?? [command, ...args];
+    return refusalCommand(dialect, [command, ...args]) ?? [command, ...args];
   };
   const proxy = await startRewritingProxy(target, rewrite);
   port = new URL(proxy.url).port;
@@ -118,7 +118,7 @@ const ONE_SHARD = `
 if ARGV[1] == 'INFO' then return 'cluster_state:ok\\r\\ncluster_slots_assigned:16384\\r\\ncluster_size:1\\r\\n' end
 return {{0, 16383, {'127.0.0.1', tonumber(ARGV[2]), 'one'}}}`;
 
-function refusalOf({ refuses }: Dialect, words: readonly string[]): readonly string[] | undefined {
+function refusalCommand({ refuses }: Dialect, words: readonly string[]): readonly string[] | undefined {
   const [command, ...options] = words.map((word) => word.toUpperCase());
   const isRefused = refuses.some((each) => {
     const [name, option] = each.split(" ");
@@ -129,7 +129,7 @@ function refusalOf({ refuses }: Dialect, words: readonly string[]): readonly str
 }
 
 /** A prelude for every script, which shadows `redis`. */
-function luaOf({ info, refuses, refusesInScripts = [], undeclaredKeys = true }: Dialect): string {
+function luaPrelude({ info, refuses, refusesInScripts = [], undeclaredKeys = true }: Dialect): string {
   const fields = Object.entries(info);
   return `
 local real, declared = redis, {}
@@ -137,7 +137,7 @@ for _, key in ipairs(KEYS) do declared[key] = true end
 local keyless = {INFO = true, TIME = true, PUBLISH = true, PUBSUB = true, CLUSTER = true}
 local refuses = {${refuses.map((each) => `'${each}'`).join(", ")}}
 local forbidden = {${refusesInScripts.map((each) => `${each} = true`).join(", ")}}
-local function told(...)
+local function fakeInfo(...)
   local text = real.call('INFO', ...)
 ${fields.map(([name]) => `  text = string.gsub(text, '%f[%w_]${name}:[^\\r]*\\r\\n', '')`).join("\n")}
   return (string.gsub(text, '# Server\\r\\n', '%0${fields.map(([name, value]) => (value === undefined ? "" : `${name}:${value}\\r\\n`)).join("")}'))
@@ -158,13 +158,13 @@ local redis = setmetatable({
   pcall = function(...)
     local wrong = refusal(...)
     if wrong then return {err = wrong} end
-    if ... == 'INFO' then return told(select(2, ...)) end
+    if ... == 'INFO' then return fakeInfo(select(2, ...)) end
     return real.pcall(...)
   end,
   call = function(...)
     local wrong = refusal(...)
     if wrong then error(wrong) end
-    if ... == 'INFO' then return told(select(2, ...)) end
+    if ... == 'INFO' then return fakeInfo(select(2, ...)) end
     return real.call(...)
   end,
 }, {__index = real})`;

@@ -148,15 +148,15 @@ class DockerNode implements ChaosNode {
   }
 
   powerLoss(): Promise<void> {
-    return Promise.reject(withoutFiles());
+    return Promise.reject(noFilesError());
   }
 
   keepSnapshot(): void {
-    throw withoutFiles();
+    throw noFilesError();
   }
 
   restoreSnapshot(): Promise<void> {
-    return Promise.reject(withoutFiles());
+    return Promise.reject(noFilesError());
   }
 
   losePackets(): Promise<void> {
@@ -164,6 +164,6 @@ class DockerNode implements ChaosNode {
   }
 }
 
-function withoutFiles(): Error {
+function noFilesError(): Error {
   return new Error("containers have no files of their own here");
 }

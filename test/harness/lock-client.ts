@@ -27,8 +27,8 @@ const locker = createLocker({
 serveClient({
   ready: () => locker.ready(),
 
-  async acquire(key: unknown, terms: unknown): Promise<number> {
-    const taken = await locker.acquire(String(key), { ...(terms as object) });
+  async acquire(key: unknown, acquireOptions: unknown): Promise<number> {
+    const taken = await locker.acquire(String(key), { ...(acquireOptions as object) });
     lease = taken;
     loss = undefined;
     taken.signal.addEventListener("abort", () => {

@@ -13,24 +13,28 @@ interface LookupOptions {
   readonly all?: boolean;
 }
 
-type Found = (error: Error | null, address: unknown, family?: number) => void;
+type LookupCallback = (error: Error | null, address: unknown, family?: number) => void;
 
 /** `lookupMs` delays each lookup. */
 export function movingName(host: string, address: string, lookupMs = 0): MovingName {
   const real = dns.lookup;
-  let present = address;
-  const lookup = (name: string, options: LookupOptions | number | Found, found?: Found): void => {
-    if (name !== host) return (real as (...args: unknown[]) => void)(name, options, found);
-    const answer = typeof options === "function" ? options : found;
+  let currentAddress = address;
+  const lookup = (
+    name: string,
+    options: LookupOptions | number | LookupCallback,
+    callback?: LookupCallback,
+  ): void => {
+    if (name !== host) return (real as (...args: unknown[]) => void)(name, options, callback);
+    const answer = typeof options === "function" ? options : callback;
     const isAll = typeof options === "object" && options.all === true;
-    const tell = () =>
-      isAll ? answer?.(null, [{ address: present, family: 4 }]) : answer?.(null, present, 4);
-    setTimeout(tell, lookupMs);
+    const respond = () =>
+      isAll ? answer?.(null, [{ address: currentAddress, family: 4 }]) : answer?.(null, currentAddress, 4);
+    setTimeout(respond, lookupMs);
   };
   dns.lookup = lookup as unknown as typeof dns.lookup;
   return {
     host,
-    moveTo: (next) => (present = next),
+    moveTo: (next) => (currentAddress = next),
     forget: () => (dns.lookup = real),
   };
 }

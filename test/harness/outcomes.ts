@@ -5,12 +5,12 @@ const ONCE = { waitMs: 0 };
 
 export const CALLS: readonly ((locker: Locker) => Promise<string>)[] = [
   async (locker) => (await locker.attempt("key")).outcome,
-  (locker) => locker.tryAcquire("key").then((lease) => (lease ? "acquired" : "held"), codeOf),
-  (locker) => locker.acquire("key", ONCE).then(() => "acquired", codeOf),
-  (locker) => locker.using("key", ONCE, () => "acquired").catch(codeOf),
+  (locker) => locker.tryAcquire("key").then((lease) => (lease ? "acquired" : "held"), errorCode),
+  (locker) => locker.acquire("key", ONCE).then(() => "acquired", errorCode),
+  (locker) => locker.using("key", ONCE, () => "acquired").catch(errorCode),
 ];
 
-function codeOf(error: unknown): string {
+function errorCode(error: unknown): string {
   return (error as { code?: string }).code ?? String(error);
 }
 

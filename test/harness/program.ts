@@ -26,15 +26,15 @@ export async function runProgram(
   env: Readonly<Record<string, string>> = {},
   modules: Readonly<Record<string, string>> = {},
 ): Promise<string> {
-  return inFolder(async (folder) => {
+  return inTemporaryFolder(async (folder) => {
     await compile(folder, { ...modules, program: code });
-    return outputOf(folder, env);
+    return runInFolder(folder, env);
   });
 }
 
 /** Type-checks many small modules, and runs them in turn in one process. Rejects with the output of the compiler or Node. */
 export async function runModules(modules: Readonly<Record<string, string>>): Promise<void> {
-  await inFolder(async (folder) => {
+  await inTemporaryFolder(async (folder) => {
     const paths = Object.entries(MODULES).map(([name, source]) => [
       name,
       [join(root, "src", `${source}.ts`)],
@@ -48,7 +48,7 @@ export async function runModules(modules: Readonly<Record<string, string>>): Pro
     });
     const imports = Object.keys(modules).map((name) => `await import("./${name}.mjs");`);
     await compile(folder, { ...modules, program: `${imports.join("\n")}\nprocess.exit();` });
-    await outputOf(folder, {});
+    await runInFolder(folder, {});
   });
 }
 
@@ -57,7 +57,7 @@ const TSC = join(root, "node_modules", ".bin", "tsc");
 /** Strips the types without checking them. */
 async function compile(folder: string, modules: Readonly<Record<string, string>>): Promise<void> {
   for (const [name, text] of Object.entries(modules)) {
-    const { code, errors } = await transform(`${name}.mts`, onThisBuild(text), {
+    const { code, errors } = await transform(`${name}.mts`, importFromBuild(text), {
       target: "es2023",
       decorator: { legacy: true },
     });
@@ -68,13 +68,13 @@ async function compile(folder: string, modules: Readonly<Record<string, string>>
 
 /** Runs plain JavaScript as it is, until it ends by itself. */
 export async function runScript(code: string): Promise<string> {
-  return inFolder((folder) => {
-    writeFileSync(join(folder, "program.mjs"), onThisBuild(code));
-    return outputOf(folder, {});
+  return inTemporaryFolder((folder) => {
+    writeFileSync(join(folder, "program.mjs"), importFromBuild(code));
+    return runInFolder(folder, {});
   });
 }
 
-async function inFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
+async function inTemporaryFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
   const folder = mkdtempSync(join(root, "build", "program-"));
   try {
     return await work(folder);
@@ -83,7 +83,7 @@ async function inFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
   }
 }
 
-function onThisBuild(code: string): string {
+function importFromBuild(code: string): string {
   return Object.entries(MODULES).reduce(
     (text, [name, source]) =>
       text.replaceAll(`"${name}"`, JSON.stringify(join(root, "build", "src", `${source}.js`))),
@@ -91,7 +91,7 @@ function onThisBuild(code: string): string {
   );
 }
 
-async function outputOf(folder: string, env: Readonly<Record<string, string>>): Promise<string> {
+async function runInFolder(folder: string, env: Readonly<Record<string, string>>): Promise<string> {
   const { stdout } = await run(process.execPath, [join(folder, "program.mjs")], {
     // Generous for a busy machine, but still catches a program that hangs.
     timeout: 120_000,

@@ -12,7 +12,7 @@ export interface Request {
 const storage = new AsyncLocalStorage<Request>();
 
 /** The name of the request around the current code. */
-export function requestAround(): string | undefined {
+export function currentRequest(): string | undefined {
   return storage.getStore()?.name;
 }
 
@@ -24,7 +24,7 @@ export async function inRequest(name: string, work: () => Promise<unknown>): Pro
 }
 
 /** Resolves once the request has been garbage-collected. */
-export async function forgotten(request: WeakRef<Request>): Promise<void> {
+export async function untilCollected(request: WeakRef<Request>): Promise<void> {
   setFlagsFromString("--expose_gc");
   const collect = runInNewContext("gc") as () => void;
   const isGone = (): boolean => {

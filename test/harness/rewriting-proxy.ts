@@ -4,30 +4,30 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 
 export type Rewrite = (command: readonly string[]) => readonly string[];
 
-/** `says` maps texts in replies to replacements of the same length. */
+/** `replacements` maps texts in replies to replacements of the same length. */
 export async function startRewritingProxy(
   target: string,
   rewrite: Rewrite,
-  says: Readonly<Record<string, string>> = {},
+  replacements: Readonly<Record<string, string>> = {},
 ): Promise<{ readonly url: string; stop(): Promise<void> }> {
   const { hostname, port } = new URL(target);
   const sockets = new Set<Socket>();
   const server = createServer((client) => {
-    const behind = connect(Number(port), hostname);
+    const upstream = connect(Number(port), hostname);
     for (const [socket, other] of [
-      [client, behind],
-      [behind, client],
+      [client, upstream],
+      [upstream, client],
     ] as const) {
       sockets.add(socket);
       socket.on("error", () => {});
       socket.on("close", () => other.destroy());
     }
-    behind.on("data", (bytes) => client.write(retold(Buffer.from(bytes), says)));
+    upstream.on("data", (bytes) => client.write(rewriteReply(Buffer.from(bytes), replacements)));
     let pending = Buffer.alloc(0);
     client.on("data", (bytes) => {
-      const { commands, rest } = parsed(Buffer.concat([pending, Buffer.from(bytes)]));
+      const { commands, rest } = parseCommands(Buffer.concat([pending, Buffer.from(bytes)]));
       pending = rest;
-      for (const command of commands) behind.write(encoded(rewrite(command)));
+      for (const command of commands) upstream.write(encodeCommand(rewrite(command)));
     });
   });
   server.listen(0, "127.0.0.1");
@@ -42,30 +42,30 @@ export async function startRewritingProxy(
   };
 }
 
-function retold(answer: Buffer, says: Readonly<Record<string, string>>): Buffer {
-  const text = Object.entries(says).reduce((all, [own, other]) => {
-    if (own.length !== other.length) throw new Error(`${other} is not as long as ${own}`);
-    return all.replaceAll(own, other);
+function rewriteReply(answer: Buffer, replacements: Readonly<Record<string, string>>): Buffer {
+  const text = Object.entries(replacements).reduce((all, [original, other]) => {
+    if (original.length !== other.length) throw new Error(`${other} is not as long as ${original}`);
+    return all.replaceAll(original, other);
   }, answer.toString("latin1"));
   return Buffer.from(text, "latin1");
 }
 
 /** Splits the bytes into complete commands and an incomplete rest. */
-function parsed(bytes: Buffer): { commands: string[][]; rest: Buffer<ArrayBuffer> } {
+function parseCommands(bytes: Buffer): { commands: string[][]; rest: Buffer<ArrayBuffer> } {
   const commands: string[][] = [];
   let done = 0;
   for (;;) {
     let at = done;
-    const number = (): number => {
+    const readNumber = (): number => {
       const end = bytes.indexOf("\r\n", at);
       const found = end < 0 ? Number.NaN : Number(bytes.toString("latin1", at + 1, end));
       at = end + 2;
       return found;
     };
-    const count = number();
+    const count = readNumber();
     const command: string[] = [];
     for (let i = 0; i < count; i++) {
-      const length = number();
+      const length = readNumber();
       if (Number.isNaN(length) || at + length + 2 > bytes.length) break;
       command.push(bytes.toString("latin1", at, at + length));
       at += length + 2;
@@ -77,7 +77,7 @@ function parsed(bytes: Buffer): { commands: string[][]; rest: Buffer<ArrayBuffer
   }
 }
 
-function encoded(command: readonly string[]): Buffer {
+function encodeCommand(command: readonly string[]): Buffer {
   const words = command.map((word) => `$${Buffer.byteLength(word, "latin1")}\r\n${word}\r\n`);
   return Buffer.from(`*${command.length}\r\n${words.join("")}`, "latin1");
 }

@@ -10,7 +10,7 @@ export const hasTmux: boolean = ["/usr/bin/tmux", "/usr/local/bin/tmux", "/opt/h
   existsSync,
 );
 /** Only catches a hang: a busy machine takes seconds to start a process. */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 let sessions = 0;
 
 class Screen {
@@ -25,7 +25,7 @@ class Screen {
 
   #tmux(...args: string[]): string {
     const env = { PATH: process.env["PATH"] ?? "", LC_ALL: "C.UTF-8", TERM: "xterm-256color" };
-    const options = { encoding: "utf8", env, timeout: PATIENCE_MS } as const;
+    const options = { encoding: "utf8", env, timeout: TIMEOUT_MS } as const;
     return execFileSync("tmux", ["-u", "-L", this.#socket, ...args], options);
   }
 
@@ -58,8 +58,8 @@ class Screen {
   }
 
   /** Waits until the predicate holds. */
-  async shows(isIt: (screen: Screen) => boolean, what: string): Promise<void> {
-    await waitFor(() => isIt(this), { what, timeoutMs: PATIENCE_MS }).catch((error: unknown) => {
+  async shows(predicate: (screen: Screen) => boolean, what: string): Promise<void> {
+    await waitFor(() => predicate(this), { what, timeoutMs: TIMEOUT_MS }).catch((error: unknown) => {
       throw new Error(`${String(error)}, on\n${this.text}`);
     });
   }

@@ -38,7 +38,7 @@ export async function startSentinel(name: string, master: ServerNode, downAfterM
   const [command, args] = diesWithUs(findRedisServer(), [file, "--sentinel"]);
   const child = spawn(command, args, { stdio: "ignore" });
   killWhenWeExit(child);
-  await waitFor(() => knows(port, name), { what: `a sentinel on port ${port} that knows ${name}` });
+  await waitFor(() => isMonitoring(port, name), { what: `a sentinel on port ${port} that knows ${name}` });
   return {
     port,
     async stop() {
@@ -52,7 +52,7 @@ export async function startSentinel(name: string, master: ServerNode, downAfterM
   };
 }
 
-async function knows(port: number, name: string): Promise<boolean> {
+async function isMonitoring(port: number, name: string): Promise<boolean> {
   const redis = new Redis(port, "127.0.0.1", {
     lazyConnect: true,
     enableReadyCheck: false,
@@ -70,7 +70,7 @@ async function knows(port: number, name: string): Promise<boolean> {
 }
 
 /** Whether INFO replication matches. False if the connection ends, as it does when Sentinel promotes the server. */
-export async function replicates(node: ServerNode, words: string): Promise<boolean> {
+export async function replicates(node: ServerNode, text: string): Promise<boolean> {
   const info = await node.cli("INFO", "replication").catch(() => "");
-  return String(info).includes(words);
+  return String(info).includes(text);
 }

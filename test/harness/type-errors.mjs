@@ -7,7 +7,7 @@ import ts from "typescript59";
 const files = new Map();
 
 /** @param {string} config */
-function errorsIn(config) {
+function typeCheck(config) {
   const system = { ...ts.sys, onUnRecoverableConfigFileDiagnostic: () => {} };
   const {
     options,
@@ -16,13 +16,13 @@ function errorsIn(config) {
   } = ts.getParsedCommandLineOfConfigFile(config, {}, system) ?? {};
   const host = ts.createCompilerHost(options ?? {});
   const read = host.getSourceFile.bind(host);
-  host.getSourceFile = (name, how, ...rest) => {
-    const key = `${name} ${JSON.stringify(how, (_, value) => (typeof value === "function" ? undefined : value))}`;
-    if (!files.has(key)) files.set(key, read(name, how, ...rest));
+  host.getSourceFile = (name, language, ...rest) => {
+    const key = `${name} ${JSON.stringify(language, (_, value) => (typeof value === "function" ? undefined : value))}`;
+    if (!files.has(key)) files.set(key, read(name, language, ...rest));
     return files.get(key);
   };
   const program = ts.createProgram(fileNames, options ?? {}, host);
   return ts.formatDiagnostics([...errors, ...ts.getPreEmitDiagnostics(program)], host);
 }
 
-console.log(JSON.stringify(Object.fromEntries(process.argv.slice(2).map((path) => [path, errorsIn(path)]))));
+console.log(JSON.stringify(Object.fromEntries(process.argv.slice(2).map((path) => [path, typeCheck(path)]))));

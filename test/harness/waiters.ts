@@ -9,9 +9,9 @@ export async function waiterChannels(node: ServerNode): Promise<string[]> {
 
 /** Resolves once every node has a subscriber. */
 export async function untilSubscribed({ nodes }: Cluster): Promise<void> {
-  const isHeard = async () =>
+  const allHaveSubscribers = async () =>
     (await Promise.all(nodes.map(waiterChannels))).every(({ length }) => length > 0);
-  await waitFor(isHeard, { what: "a client waits" });
+  await waitFor(allHaveSubscribers, { what: "a client waits" });
 }
 
 /** The number of subscribers on each node. */

@@ -22,7 +22,7 @@
  * @param {string} text lines of JSON
  * @returns {Fact[]} in the order of time
  */
-export function factsIn(text) {
+export function parseFacts(text) {
   const facts = text.split("\n").flatMap((line) => (line.trim() === "" ? [] : [JSON.parse(line)]));
   return facts.sort((a, b) => a.at - b.at);
 }
@@ -31,7 +31,7 @@ export function factsIn(text) {
  * @param {readonly Fact[]} facts
  * @returns {Lease[]}
  */
-export function leasesIn(facts) {
+export function deriveLeases(facts) {
   /** @type {Map<string, number>} */
   const asked = new Map();
   /** @type {Map<string, Lease>} */
@@ -41,11 +41,11 @@ export function leasesIn(facts) {
   for (const fact of facts) {
     if (fact.type === "acquiring") asked.set(fact.op, fact.at);
     if (fact.type === "acquired") {
-      const lease = begun(fact, asked.get(fact.op) ?? fact.at);
+      const lease = createLease(fact, asked.get(fact.op) ?? fact.at);
       leases.set(fact.op, lease);
       current.add(lease);
     }
-    for (const lease of current) if (concerns(fact, lease) && hasEnded(lease, fact)) current.delete(lease);
+    for (const lease of current) if (concerns(fact, lease) && applyFact(lease, fact)) current.delete(lease);
   }
   return [...leases.values()];
 }
@@ -55,7 +55,10 @@ export function leasesIn(facts) {
  * @param {number} askedAt
  * @returns {Lease}
  */
-function begun({ op, client, keys, holder, fence, at, until, shared = [], adopts, semaphore }, askedAt) {
+function createLease(
+  { op, client, keys, holder, fence, at, until, shared = [], adopts, semaphore },
+  askedAt,
+) {
   const times = { askedAt, acquiredAt: at, endsAt: until, sharesFrom: Infinity };
   return { op, client, keys, holder, fence, ...times, shared, adopts, semaphore };
 }
@@ -78,7 +81,7 @@ function concerns({ type, op, client, target, condition }, lease) {
  * @param {Fact} fact
  * @returns {boolean} whether nothing can change the lease any more
  */
-function hasEnded(lease, { type, at, until, cause }) {
+function applyFact(lease, { type, at, until, cause }) {
   if (type === "extended" || type === "shortened") lease.endsAt = until;
   if (type === "shared") lease.sharesFrom = Math.min(lease.sharesFrom, at);
   const isLast =

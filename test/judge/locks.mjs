@@ -24,7 +24,7 @@ export const FREE = { holders: [], written: 0, largest: 0 };
  * @param {Promised} isPromised
  * @returns {import("./search.mjs").Operation<LockState>[]}
  */
-export function operationsOfLock(key, leases, facts, isPromised) {
+export function lockOperations(key, leases, facts, isPromised) {
   const own = leases.filter(({ keys }) => keys.includes(key));
   const names = new Set(own.map(({ op }) => op));
   const questions = facts.filter(({ type, op, isHeld }) => type === "asked" && isHeld && names.has(op));
@@ -32,23 +32,23 @@ export function operationsOfLock(key, leases, facts, isPromised) {
     ...own.map((lease) => ({
       from: lease.askedAt,
       to: lease.acquiredAt,
-      on: (/** @type {LockState} */ state) => granted(state, key, lease, isPromised),
+      on: (/** @type {LockState} */ state) => applyGrant(state, key, lease, isPromised),
     })),
     ...own
       .filter(({ sharesFrom }) => sharesFrom < Infinity)
       .map(({ op, sharesFrom }) => ({
         from: sharesFrom,
         to: sharesFrom,
-        on: (/** @type {LockState} */ state) => readingOnly(state, op),
+        on: (/** @type {LockState} */ state) => applyDowngrade(state, op),
       })),
     ...own.map((lease) => ({
-      ...endOf(lease),
-      on: (/** @type {LockState} */ state) => ended(state, lease.op),
+      ...endInterval(lease),
+      on: (/** @type {LockState} */ state) => applyEnd(state, lease.op),
     })),
     ...questions.map(({ at, op }) => ({
       from: at,
       to: at,
-      on: (/** @type {LockState} */ state) => answeredYes(state, op, isPromised),
+      on: (/** @type {LockState} */ state) => checkIsHeld(state, op, isPromised),
     })),
   ];
 }
@@ -58,7 +58,7 @@ export function operationsOfLock(key, leases, facts, isPromised) {
  *
  * @param {Lease} lease
  */
-function endOf({ endsAt, acquiredAt }) {
+function endInterval({ endsAt, acquiredAt }) {
   return { from: endsAt, to: Math.max(endsAt, acquiredAt) };
 }
 
@@ -69,11 +69,11 @@ function endOf({ endsAt, acquiredAt }) {
  * @param {Promised} isPromised
  * @returns {LockState | Refusal}
  */
-function granted({ holders, written, largest }, key, { op, fence, shared, adopts }, isPromised) {
+function applyGrant({ holders, written, largest }, key, { op, fence, shared, adopts }, isPromised) {
   const reads = shared.includes(key);
-  const inTheWay = holders.find((other) => !(reads && other.reads));
-  if (inTheWay !== undefined && isPromised("S1"))
-    return new Refusal("S1", `${op} got ${key} while ${inTheWay.op} held it`);
+  const conflicting = holders.find((other) => !(reads && other.reads));
+  if (conflicting !== undefined && isPromised("S1"))
+    return new Refusal("S1", `${op} got ${key} while ${conflicting.op} held it`);
   const before = reads ? written : largest;
   if (adopts === undefined && fence === before && isPromised("S3"))
     return new Refusal("S3", `${op} got ${key} with the fence ${fence}, which another lease had`, true);
@@ -93,7 +93,7 @@ function granted({ holders, written, largest }, key, { op, fence, shared, adopts
  * @param {string} op
  * @returns {LockState}
  */
-function readingOnly(state, op) {
+function applyDowngrade(state, op) {
   const holders = state.holders.map((each) => (each.op === op ? { op, reads: true } : each));
   return { ...state, holders };
 }
@@ -103,7 +103,7 @@ function readingOnly(state, op) {
  * @param {string} op
  * @returns {LockState | Refusal}
  */
-function ended(state, op) {
+function applyEnd(state, op) {
   const holders = state.holders.filter((each) => each.op !== op);
   if (holders.length === state.holders.length) return new Refusal("S1", `${op} ended before it began`);
   return { ...state, holders };
@@ -115,7 +115,7 @@ function ended(state, op) {
  * @param {Promised} isPromised
  * @returns {LockState | Refusal}
  */
-function answeredYes(state, op, isPromised) {
+function checkIsHeld(state, op, isPromised) {
   const isHeld = state.holders.some((each) => each.op === op);
   return isHeld || !isPromised("S11")
     ? state
@@ -128,7 +128,7 @@ function answeredYes(state, op, isPromised) {
  * @param {readonly Lease[]} leases those of one semaphore
  * @returns {import("./search.mjs").Operation<PoolState>[]}
  */
-export function operationsOfSemaphore(leases) {
+export function semaphoreOperations(leases) {
   return leases.flatMap((lease) => {
     const { op, askedAt, acquiredAt, semaphore } = lease;
     const permits = semaphore?.permits ?? 0;
@@ -138,13 +138,13 @@ export function operationsOfSemaphore(leases) {
         to: acquiredAt,
         on: (/** @type {PoolState} */ pool) => {
           const after = [...pool, { op, permits }];
-          const most = Math.max(...after.map((each) => each.permits));
-          if (after.length <= most) return after;
-          return new Refusal("S12", `${op} got a permit of ${semaphore?.key}, and all ${most} were taken`);
+          const limit = Math.max(...after.map((each) => each.permits));
+          if (after.length <= limit) return after;
+          return new Refusal("S12", `${op} got a permit of ${semaphore?.key}, and all ${limit} were taken`);
         },
       },
       {
-        ...endOf(lease),
+        ...endInterval(lease),
         on: (/** @type {PoolState} */ pool) => {
           const after = pool.filter((each) => each.op !== op);
           return after.length < pool.length ? after : new Refusal("S12", `${op} ended before it began`);
@@ -160,7 +160,7 @@ export function operationsOfSemaphore(leases) {
  * @param {readonly Fact[]} writes those to one key
  * @returns {import("./search.mjs").Operation<number>[]}
  */
-export function operationsOfStore(writes) {
+export function storeOperations(writes) {
   return writes.map(({ at, op, key, fence, isStored }) => ({
     from: at,
     to: at,

@@ -20,7 +20,7 @@ process.exitCode = await main(process.argv.slice(2));
 
 /** @param {readonly string[]} args */
 async function main(args) {
-  const files = args.flatMap(filesOf);
+  const files = args.flatMap(historyFiles);
   if (files.length === 0) {
     console.error(HELP);
     return 2;
@@ -42,7 +42,7 @@ async function main(args) {
 }
 
 /** @param {string} path */
-function filesOf(path) {
+function historyFiles(path) {
   if (path === "-" || !statSync(path).isDirectory()) return [path];
   const names = readdirSync(path).filter((name) => name.endsWith(".jsonl"));
   return names.sort().map((name) => join(path, name));

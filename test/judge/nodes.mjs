@@ -5,7 +5,7 @@ import { Refusal } from "./search.mjs";
 /** @typedef {import("./leases.mjs").Lease} Lease */
 /** @typedef {{ at: number, refusal: Refusal }} Finding */
 
-const GIVES = ["acquire", "exchange"];
+const GRANTING_REQUESTS = ["acquire", "exchange"];
 
 /**
  * One holder's lock on one node: after its release, or after it was handed on, nothing brings the lock back (S9).
@@ -14,7 +14,7 @@ const GIVES = ["acquire", "exchange"];
  * @param {readonly Fact[]} votes those of one node that concern the holder
  * @returns {import("./search.mjs").Operation<boolean>[]} the state: whether the node has been told of the end
  */
-function operationsOfHolder(holder, votes) {
+function holderOperations(holder, votes) {
   return votes.map(({ at, by = at, request, node, vote, from, after }) => ({
     from: at,
     to: by,
@@ -31,7 +31,7 @@ function operationsOfHolder(holder, votes) {
  *
  * @param {readonly Fact[]} votes
  */
-export function operationsOfHolders(votes) {
+export function operationsPerHolder(votes) {
   /** @type {Map<string, { holder: string, own: Fact[] }>} */
   const pairs = new Map();
   for (const vote of votes) {
@@ -42,7 +42,7 @@ export function operationsOfHolders(votes) {
       pairs.set(name, pair);
     }
   }
-  return [...pairs.values()].map(({ holder, own }) => operationsOfHolder(holder, own));
+  return [...pairs.values()].map(({ holder, own }) => holderOperations(holder, own));
 }
 
 /**
@@ -51,26 +51,26 @@ export function operationsOfHolders(votes) {
  * @param {readonly Fact[]} facts the votes and losses of memory of one node
  * @returns {import("./search.mjs").Operation<number>[]} the state: the number of the quarantine that goes on, or 0
  */
-export function operationsOfQuarantine(facts) {
+export function quarantineOperations(facts) {
   const losses = facts.filter(({ type }) => type === "memory-lost");
   const votes = facts.filter(({ request, vote }) => vote === "granted" && request !== "release");
   return [
     ...losses.flatMap(({ at, silentUntil }, index) => {
-      const isSilent = silentUntil > at;
+      const isQuarantined = silentUntil > at;
       const number = index + 1;
-      const begin = { from: at, to: at, on: () => (isSilent ? number : 0) };
+      const begin = { from: at, to: at, on: () => (isQuarantined ? number : 0) };
       const end = {
         from: silentUntil,
         to: silentUntil,
-        on: (/** @type {number} */ now) => (now === number ? 0 : now),
+        on: (/** @type {number} */ current) => (current === number ? 0 : current),
       };
-      return isSilent ? [begin, end] : [begin];
+      return isQuarantined ? [begin, end] : [begin];
     }),
     ...votes.map(({ at, by = at, node, holder }) => ({
       from: at,
       to: by,
-      on: (/** @type {number} */ now) =>
-        now === 0 ? now : new Refusal("S10", `${node} voted for ${holder} in its quarantine`),
+      on: (/** @type {number} */ current) =>
+        current === 0 ? current : new Refusal("S10", `${node} voted for ${holder} in its quarantine`),
     })),
   ];
 }
@@ -83,18 +83,18 @@ export function operationsOfQuarantine(facts) {
  */
 export function stolenLock({ at, node, request, holder, from, before, after, readers }) {
   const isOthers = (/** @type {string | null} */ each) => each !== null && each !== holder && each !== from;
-  const robbed = [
-    ...before.filter((/** @type {string | null} */ each, /** @type {number} */ place) => {
-      return isOthers(each) && after[place] !== each;
+  const evicted = [
+    ...before.filter((/** @type {string | null} */ each, /** @type {number} */ index) => {
+      return isOthers(each) && after[index] !== each;
     }),
-    ...(readers?.before ?? []).flatMap((/** @type {string[]} */ each, /** @type {number} */ place) =>
-      each.filter((reader) => isOthers(reader) && !readers.after[place].includes(reader)),
+    ...(readers?.before ?? []).flatMap((/** @type {string[]} */ each, /** @type {number} */ index) =>
+      each.filter((reader) => isOthers(reader) && !readers.after[index].includes(reader)),
     ),
   ];
-  if (robbed.length === 0) return undefined;
+  if (evicted.length === 0) return undefined;
   return {
     at,
-    refusal: new Refusal("S7", `${node}: a request to ${request} of ${holder} ended ${robbed[0]}`),
+    refusal: new Refusal("S7", `${node}: a request to ${request} of ${holder} ended ${evicted[0]}`),
   };
 }
 
@@ -107,7 +107,7 @@ export function stolenLock({ at, node, request, holder, from, before, after, rea
  * @returns {Finding | undefined}
  */
 export function invalidGrant({ at, quorum, remainingMs, minValidityMs }, lease, votes) {
-  const requests = lease.adopts === undefined ? GIVES : ["extend"];
+  const requests = lease.adopts === undefined ? GRANTING_REQUESTS : ["extend"];
   const nodes = votes
     .filter(({ vote, request }) => vote === "granted" && requests.includes(request))
     .filter((vote) => vote.at <= at && (vote.by ?? vote.at) >= lease.askedAt)
@@ -139,11 +139,14 @@ export function invalidExtension({ at, startedAt, startedBy }, { op, acquiredAt 
   // A paused client may report a start earlier than its lease.
   const begunBy = Math.max(startedBy, acquiredAt);
   const inTime = votes.filter((vote) => vote.vote === "granted" && vote.at >= startedAt && vote.at <= at);
-  const kept = inTime.filter(({ request, before, holder }) => request === "extend" && isAll(before, holder));
+  const kept = inTime.filter(
+    ({ request, before, holder }) => request === "extend" && holdsAllKeys(before, holder),
+  );
   const nodes = new Set(kept.map(({ node }) => node));
   // A lock that came back during the extension was gone before.
   for (const { node, at: votedAt, before, after, holder } of inTime)
-    if (votedAt >= begunBy && !isAll(before, holder) && isAll(after, holder)) nodes.delete(node);
+    if (votedAt >= begunBy && !holdsAllKeys(before, holder) && holdsAllKeys(after, holder))
+      nodes.delete(node);
   if (nodes.size >= quorum) return undefined;
   const why = `${op} was extended on ${nodes.size} nodes that had its lock all the time, and needed ${quorum}`;
   return { at, refusal: new Refusal("S8", why) };
@@ -153,6 +156,6 @@ export function invalidExtension({ at, startedAt, startedBy }, { op, acquiredAt 
  * @param {readonly (string | null)[]} holders
  * @param {string} holder
  */
-function isAll(holders, holder) {
+function holdsAllKeys(holders, holder) {
   return holders.every((each) => each === holder);
 }

@@ -34,8 +34,8 @@ export function idleLocks(facts, leases) {
   const nodes = outages(facts, pace);
   const keys = new Set(facts.flatMap((fact) => (fact.type === "acquiring" ? fact.keys : [])));
   return [...keys].flatMap((key) => {
-    const changes = [...nodes, ...pendingCalls(facts, key), ...remains(facts, leases, key, pace)];
-    return idle(changes, pace).map(({ at, isReturn }) => {
+    const changes = [...nodes, ...pendingCalls(facts, key), ...lockedPeriods(facts, leases, key, pace)];
+    return idlePeriods(changes, pace).map(({ at, isReturn }) => {
       const [promise, when] = isReturn ? ["L4", " after a node came back"] : ["L2", ""];
       return {
         at,
@@ -56,26 +56,26 @@ const [WANTED, TAKEN] = ["wanted", "taken"];
  * @param {readonly Change[]} changes
  * @param {Fact} pace
  */
-function idle(changes, { at: start, nodes, quorum, promptMs }) {
+function idlePeriods(changes, { at: start, nodes, quorum, promptMs }) {
   /** @type {Map<string, number>} */
-  const going = new Map();
-  const is = (/** @type {string} */ what) => (going.get(what) ?? 0) > 0;
-  const canVote = () => nodes.filter((/** @type {string} */ node) => !is(node)).length >= quorum;
+  const active = new Map();
+  const isActive = (/** @type {string} */ what) => (active.get(what) ?? 0) > 0;
+  const canVote = () => nodes.filter((/** @type {string} */ node) => !isActive(node)).length >= quorum;
   const queue = [...changes, { at: start, what: "the beginning", by: 1 }].sort((a, b) => a.at - b.at);
   /** @type {{ at: number, isReturn: boolean }[]} */
   const found = [];
   /** @type {{ at: number, isReturn: boolean } | undefined} */
   let since;
-  for (let place = 0; place < queue.length;) {
-    const at = queue[place]?.at ?? 0;
+  for (let index = 0; index < queue.length;) {
+    const at = queue[index]?.at ?? 0;
     const couldVote = canVote();
-    for (; queue[place]?.at === at; place++) {
-      const { what = "", by = 0 } = queue[place] ?? {};
-      going.set(what, (going.get(what) ?? 0) + by);
+    for (; queue[index]?.at === at; index++) {
+      const { what = "", by = 0 } = queue[index] ?? {};
+      active.set(what, (active.get(what) ?? 0) + by);
     }
-    if (at < start || !canVote() || !is(WANTED) || is(TAKEN)) since = undefined;
+    if (at < start || !canVote() || !isActive(WANTED) || isActive(TAKEN)) since = undefined;
     else since ??= { at, isReturn: !couldVote && at > start };
-    const next = queue[place]?.at ?? Infinity;
+    const next = queue[index]?.at ?? Infinity;
     if (since !== undefined && next - since.at > promptMs && found.at(-1) !== since) found.push(since);
   }
   return found;
@@ -89,13 +89,13 @@ function idle(changes, { at: start, nodes, quorum, promptMs }) {
  * @returns {Change[]}
  */
 function outages(facts, { returnMs }) {
-  const going = new Set();
+  const active = new Set();
   return facts.flatMap(({ at, type, node, silentUntil, target, condition, isOn }) => {
-    if (type === "memory-lost") return span(node, at, silentUntil + returnMs);
+    if (type === "memory-lost") return interval(node, at, silentUntil + returnMs);
     const name = `${target} ${condition}`;
-    if (type !== "condition" || going.has(name) === isOn) return [];
-    if (isOn) going.add(name);
-    else going.delete(name);
+    if (type !== "condition" || active.has(name) === isOn) return [];
+    if (isOn) active.add(name);
+    else active.delete(name);
     return [{ at: isOn ? at : at + returnMs, what: target, by: isOn ? 1 : -1 }];
   });
 }
@@ -112,7 +112,7 @@ function pendingCalls(facts, key) {
     ({ type, keys }) => type === "acquiring" && keys.length === 1 && keys[0] === key,
   );
   return calls.flatMap((call) =>
-    span(WANTED, call.at, facts.find((fact) => isEndOf(fact, call))?.at ?? Infinity),
+    interval(WANTED, call.at, facts.find((fact) => endsCall(fact, call))?.at ?? Infinity),
   );
 }
 
@@ -120,7 +120,7 @@ function pendingCalls(facts, key) {
  * @param {Fact} fact
  * @param {Fact} call
  */
-function isEndOf({ at, type, op, client }, call) {
+function endsCall({ at, type, op, client }, call) {
   if (type === "crashed") return client === call["client"] && at >= call.at;
   return (type === "acquired" || type === "not-acquired") && op === call["op"];
 }
@@ -134,17 +134,17 @@ function isEndOf({ at, type, op, client }, call) {
  * @param {Fact} pace
  * @returns {Change[]}
  */
-function remains(facts, leases, key, { lockMs }) {
+function lockedPeriods(facts, leases, key, { lockMs }) {
   const crashes = facts.filter(({ type }) => type === "crashed");
   return [
-    ...crashes.flatMap(({ at }) => span(TAKEN, at, at + lockMs)),
+    ...crashes.flatMap(({ at }) => interval(TAKEN, at, at + lockMs)),
     ...leases
       .filter(({ keys }) => keys.includes(key))
       .flatMap(({ op, acquiredAt }) => {
         const own = facts.filter((fact) => fact["op"] === op);
         const release = own.find(({ type, outcome }) => type === "released" && outcome === "released");
         const ends = own.flatMap(({ until }) => (until === undefined ? [] : [until]));
-        return span(TAKEN, acquiredAt, release?.at ?? Math.max(...ends) + lockMs);
+        return interval(TAKEN, acquiredAt, release?.at ?? Math.max(...ends) + lockMs);
       }),
   ];
 }
@@ -155,7 +155,7 @@ function remains(facts, leases, key, { lockMs }) {
  * @param {number} to
  * @returns {Change[]}
  */
-function span(what, from, to) {
+function interval(what, from, to) {
   if (to <= from) return [];
   return [
     { at: from, what, by: 1 },

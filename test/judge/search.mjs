@@ -33,23 +33,23 @@ export class Refusal {
  * @param {State} start plain data, since states are compared as JSON
  * @returns {{ at: number, refusal: Refusal } | undefined}
  */
-export function whyNoOrder(operations, start) {
+export function findViolation(operations, start) {
   const list = operations.toSorted((a, b) => a.from - b.from || a.to - b.to);
   /** @type {{ done: Done, state: State }[]} */
-  const places = [{ done: { below: 0, also: [] }, state: start }];
+  const stack = [{ done: { below: 0, also: [] }, state: start }];
   const seen = new Set();
   let furthest = { count: -1, at: 0, refusal: new Refusal("", "") };
-  for (let place = places.pop(); place !== undefined; place = places.pop()) {
-    const { done, state } = place;
+  for (let node = stack.pop(); node !== undefined; node = stack.pop()) {
+    const { done, state } = node;
     if (done.below === list.length) return undefined;
-    /** @type {typeof places} */
+    /** @type {typeof stack} */
     const next = [];
     let isHopeless = false;
     for (const index of nextOperations(list, done)) {
       const operation = /** @type {Operation<State>} */ (list[index]);
       const after = operation.on(state);
       if (!(after instanceof Refusal)) {
-        next.push({ done: plus(done, index), state: after });
+        next.push({ done: withDone(done, index), state: after });
         continue;
       }
       isHopeless ||= after.isFinal;
@@ -58,9 +58,9 @@ export function whyNoOrder(operations, start) {
     }
     if (isHopeless) continue;
     // Reversed, so that the earliest deadline is popped first.
-    for (const place of next.toReversed()) {
-      const name = JSON.stringify(place);
-      if (!seen.has(name)) places.push(place);
+    for (const node of next.toReversed()) {
+      const name = JSON.stringify(node);
+      if (!seen.has(name)) stack.push(node);
       seen.add(name);
     }
   }
@@ -97,7 +97,7 @@ function nextOperations(list, { below, also }) {
  * @param {number} index
  * @returns {Done}
  */
-function plus({ below, also }, index) {
+function withDone({ below, also }, index) {
   const all = [...also, index].sort((a, b) => a - b);
   while (all[0] === below) {
     all.shift();

@@ -1,15 +1,15 @@
 /** Splits a history by object and checks each for linearizability. */
-import { factsIn, leasesIn } from "./leases.mjs";
-import { operationsOfLock, operationsOfSemaphore, operationsOfStore, FREE } from "./locks.mjs";
+import { parseFacts, deriveLeases } from "./leases.mjs";
+import { lockOperations, semaphoreOperations, storeOperations, FREE } from "./locks.mjs";
 import {
-  operationsOfHolders,
-  operationsOfQuarantine,
+  operationsPerHolder,
+  quarantineOperations,
   stolenLock,
   invalidExtension,
   invalidGrant,
 } from "./nodes.mjs";
 import { idleLocks, failedRecoveries } from "./progress.mjs";
-import { Refusal, whyNoOrder } from "./search.mjs";
+import { Refusal, findViolation } from "./search.mjs";
 
 /** @typedef {import("./leases.mjs").Fact} Fact */
 /** @typedef {import("./leases.mjs").Lease} Lease */
@@ -27,20 +27,20 @@ import { Refusal, whyNoOrder } from "./search.mjs";
  * @returns {Verdict}
  */
 export function verdictOn(text) {
-  const facts = factsIn(text);
-  const leases = leasesIn(facts);
-  const owed = facts.find(({ type }) => type === "promised")?.["promises"];
-  const isPromised = (/** @type {string} */ promise) => owed === undefined || owed.includes(promise);
+  const facts = parseFacts(text);
+  const leases = deriveLeases(facts);
+  const promises = facts.find(({ type }) => type === "promised")?.["promises"];
+  const isPromised = (/** @type {string} */ promise) => promises === undefined || promises.includes(promise);
   const objects = [
-    ...locks(facts, leases, isPromised),
-    ...semaphores(leases),
-    ...stores(facts),
-    ...quarantines(facts),
-    ...holders(facts),
+    ...checkLocks(facts, leases, isPromised),
+    ...checkSemaphores(leases),
+    ...checkStores(facts),
+    ...checkQuarantines(facts),
+    ...checkHolders(facts),
   ];
   const findings = [
     ...objects.flatMap(({ why }) => why ?? []),
-    ...votes(facts, leases),
+    ...checkVotes(facts, leases),
     ...failedRecoveries(facts),
     ...idleLocks(facts, leases),
   ];
@@ -56,8 +56,8 @@ export function verdictOn(text) {
  * @param {import("./search.mjs").Operation<State>[]} operations
  * @param {State} start
  */
-function judged(operations, start) {
-  return { operations: operations.length, why: whyNoOrder(operations, start) };
+function checkOrder(operations, start) {
+  return { operations: operations.length, why: findViolation(operations, start) };
 }
 
 /**
@@ -65,35 +65,35 @@ function judged(operations, start) {
  * @param {readonly Lease[]} leases
  * @param {import("./locks.mjs").Promised} isPromised
  */
-function locks(facts, leases, isPromised) {
+function checkLocks(facts, leases, isPromised) {
   const keys = [...new Set(leases.flatMap((lease) => lease.keys))];
-  return keys.map((key) => judged(operationsOfLock(key, leases, facts, isPromised), FREE));
+  return keys.map((key) => checkOrder(lockOperations(key, leases, facts, isPromised), FREE));
 }
 
 /** @param {readonly Lease[]} leases */
-function semaphores(leases) {
-  const pools = groups(leases, ({ semaphore }) => semaphore?.key);
-  return pools.map((own) => judged(operationsOfSemaphore(own), []));
+function checkSemaphores(leases) {
+  const pools = groupBy(leases, ({ semaphore }) => semaphore?.key);
+  return pools.map((own) => checkOrder(semaphoreOperations(own), []));
 }
 
 /** @param {readonly Fact[]} facts */
-function stores(facts) {
-  const keys = groups(facts, ({ type, key }) => (type === "write" ? key : undefined));
-  return keys.map((writes) => judged(operationsOfStore(writes), 0));
+function checkStores(facts) {
+  const keys = groupBy(facts, ({ type, key }) => (type === "write" ? key : undefined));
+  return keys.map((writes) => checkOrder(storeOperations(writes), 0));
 }
 
 /** @param {readonly Fact[]} facts */
-function quarantines(facts) {
-  const nodes = groups(facts, ({ type, node }) =>
+function checkQuarantines(facts) {
+  const nodes = groupBy(facts, ({ type, node }) =>
     ["vote", "memory-lost"].includes(type) ? node : undefined,
   );
-  return nodes.map((own) => judged(operationsOfQuarantine(own), 0));
+  return nodes.map((own) => checkOrder(quarantineOperations(own), 0));
 }
 
 /** @param {readonly Fact[]} facts */
-function holders(facts) {
-  return operationsOfHolders(facts.filter(({ type }) => type === "vote")).map((operations) =>
-    judged(operations, false),
+function checkHolders(facts) {
+  return operationsPerHolder(facts.filter(({ type }) => type === "vote")).map((operations) =>
+    checkOrder(operations, false),
   );
 }
 
@@ -104,9 +104,9 @@ function holders(facts) {
  * @param {readonly Lease[]} leases
  * @returns {Finding[]}
  */
-function votes(facts, leases) {
+function checkVotes(facts, leases) {
   const byOp = new Map(leases.map((lease) => [lease.op, lease]));
-  const cast = groups(facts, ({ type, holder }) => (type === "vote" ? holder : undefined));
+  const cast = groupBy(facts, ({ type, holder }) => (type === "vote" ? holder : undefined));
   const byHolder = new Map(cast.map((own) => [own[0]?.["holder"], own]));
   /** @type {Map<string, number>} */
   const quorums = new Map();
@@ -136,7 +136,7 @@ function votes(facts, leases) {
  * @param {(item: Item) => string | undefined} nameOf items without a name are in no group
  * @returns {Item[][]}
  */
-function groups(items, nameOf) {
+function groupBy(items, nameOf) {
   /** @type {Map<string, Item[]>} */
   const byName = new Map();
   for (const item of items) {

@@ -3,7 +3,7 @@
  * becomes the token and is written back to the other nodes. A write-back may be delayed, duplicated or lost.
  */
 import { at, type Field, read, write } from "./bit-fields.ts";
-import type { Model, State, Take } from "./explore.ts";
+import type { Model, State, OnStep } from "./explore.ts";
 
 export interface CounterScope {
   /** The initial count of each node. */
@@ -52,111 +52,111 @@ export class CounterProtocol implements Model {
     scope.counters.forEach((count, node) => (this.initial[node] = write(0, COUNTER, count)));
   }
 
-  steps(state: State, take: Take): void {
+  steps(state: State, onStep: OnStep): void {
     for (let attempt = 0; attempt < this.#scope.attempts; attempt++) {
       const status = this.#get(state, attempt, STATUS);
-      if (status === UNSTARTED) this.#start(state, attempt, take);
-      if (status === TRYING) this.#decide(state, attempt, take);
-      if (status === WRITING) this.#win(state, attempt, take);
-      if (status >= TRYING && status <= WON) this.#end(state, attempt, take);
-      if (status >= TRYING) this.#acquire(state, attempt, take);
-      if (this.#get(state, attempt, TOKEN) > 0) this.#writeBack(state, attempt, take);
-      if (status === OVER) this.#release(state, attempt, take);
+      if (status === UNSTARTED) this.#start(state, attempt, onStep);
+      if (status === TRYING) this.#decide(state, attempt, onStep);
+      if (status === WRITING) this.#win(state, attempt, onStep);
+      if (status >= TRYING && status <= WON) this.#end(state, attempt, onStep);
+      if (status >= TRYING) this.#acquire(state, attempt, onStep);
+      if (this.#get(state, attempt, TOKEN) > 0) this.#writeBack(state, attempt, onStep);
+      if (status === OVER) this.#release(state, attempt, onStep);
     }
-    if (this.#scope.losesLocks) this.#expire(state, take);
+    if (this.#scope.losesLocks) this.#expire(state, onStep);
   }
 
-  #start(state: State, attempt: number, take: Take): void {
+  #start(state: State, attempt: number, onStep: OnStep): void {
     const next = this.#with(state, attempt, STATUS, TRYING);
     this.#set(next, attempt, FLOOR, Math.max(...this.#tokensWon(state)));
-    take(next, code(START, attempt, 0));
+    onStep(next, actionCode(START, attempt, 0));
   }
 
   /** Any quorum may reply first. */
-  #decide(state: State, attempt: number, take: Take): void {
+  #decide(state: State, attempt: number, onStep: OnStep): void {
     for (const counts of this.#quorumsOfReplies(state, attempt)) {
       const token = Math.max(...counts);
       const next = this.#with(state, attempt, TOKEN, token);
       for (let node = 0; node < this.nodes; node++) next[node] = write(at(next, node), reply(attempt), 0);
       if (this.#scope.awaitsWriteBack) this.#set(next, attempt, STATUS, WRITING);
-      else this.#believe(next, attempt);
-      const broken = this.#scope.awaitsWriteBack ? undefined : this.#brokenBy(state, attempt, token);
-      take(next, code(DECIDE, attempt, token), broken);
+      else this.#markWon(next, attempt);
+      const broken = this.#scope.awaitsWriteBack ? undefined : this.#violation(state, attempt, token);
+      onStep(next, actionCode(DECIDE, attempt, token), broken);
     }
   }
 
   #quorumsOfReplies(state: State, attempt: number): number[][] {
     const replies = [...state.subarray(0, this.nodes)].map((word) => read(word, reply(attempt)));
-    return choices(
+    return subsets(
       replies.filter((count) => count > 0),
       this.#quorum,
     );
   }
 
-  #win(state: State, attempt: number, take: Take): void {
+  #win(state: State, attempt: number, onStep: OnStep): void {
     const nodes = [...state.subarray(0, this.nodes)];
     const confirmed = nodes.filter((word) => read(word, isWrittenBack(attempt)) === 1);
     if (confirmed.length < this.#quorum) return;
     const next = state.slice();
-    this.#believe(next, attempt);
+    this.#markWon(next, attempt);
     const token = this.#get(state, attempt, TOKEN);
-    take(next, code(WIN, attempt, token), this.#brokenBy(state, attempt, token));
+    onStep(next, actionCode(WIN, attempt, token), this.#violation(state, attempt, token));
   }
 
-  #believe(next: State, attempt: number): void {
+  #markWon(next: State, attempt: number): void {
     this.#set(next, attempt, STATUS, WON);
     this.#set(next, attempt, HAS_WON, 1);
   }
 
-  #brokenBy(state: State, attempt: number, token: number): string | undefined {
+  #violation(state: State, attempt: number, token: number): string | undefined {
     if (this.#tokensWon(state).includes(token)) return "S3";
     return token < this.#get(state, attempt, FLOOR) ? "S2" : undefined;
   }
 
-  #end(state: State, attempt: number, take: Take): void {
-    take(this.#with(state, attempt, STATUS, OVER), code(END, attempt, 0));
+  #end(state: State, attempt: number, onStep: OnStep): void {
+    onStep(this.#with(state, attempt, STATUS, OVER), actionCode(END, attempt, 0));
   }
 
-  #acquire(state: State, attempt: number, take: Take): void {
+  #acquire(state: State, attempt: number, onStep: OnStep): void {
     for (let node = 0; node < this.nodes; node++) {
       const word = at(state, node);
       const count = read(word, COUNTER) + 1;
       if (read(word, HOLDER) !== 0 || count > LARGEST_COUNT) continue;
-      const isHeard = this.#get(state, attempt, STATUS) === TRYING;
+      const awaitsReply = this.#get(state, attempt, STATUS) === TRYING;
       const granted = write(write(word, HOLDER, attempt + 1), COUNTER, count);
       const next = state.slice();
-      next[node] = isHeard ? write(granted, reply(attempt), count) : granted;
-      take(next, code(ACQUIRE, attempt, node));
+      next[node] = awaitsReply ? write(granted, reply(attempt), count) : granted;
+      onStep(next, actionCode(ACQUIRE, attempt, node));
     }
   }
 
-  #writeBack(state: State, attempt: number, take: Take): void {
+  #writeBack(state: State, attempt: number, onStep: OnStep): void {
     const token = this.#get(state, attempt, TOKEN);
     for (let node = 0; node < this.nodes; node++) {
       const next = state.slice();
       const count = Math.max(read(at(state, node), COUNTER), token);
       next[node] = write(write(at(state, node), COUNTER, count), isWrittenBack(attempt), 1);
-      take(next, code(WRITE_BACK, attempt, node));
+      onStep(next, actionCode(WRITE_BACK, attempt, node));
     }
   }
 
-  #release(state: State, attempt: number, take: Take): void {
+  #release(state: State, attempt: number, onStep: OnStep): void {
     for (let node = 0; node < this.nodes; node++) {
       if (read(at(state, node), HOLDER) === attempt + 1)
-        this.#free(state, node, take, code(RELEASE, attempt, node));
+        this.#free(state, node, onStep, actionCode(RELEASE, attempt, node));
     }
   }
 
-  #expire(state: State, take: Take): void {
+  #expire(state: State, onStep: OnStep): void {
     for (let node = 0; node < this.nodes; node++) {
-      if (read(at(state, node), HOLDER) !== 0) this.#free(state, node, take, code(EXPIRE, 0, node));
+      if (read(at(state, node), HOLDER) !== 0) this.#free(state, node, onStep, actionCode(EXPIRE, 0, node));
     }
   }
 
-  #free(state: State, node: number, take: Take, action: number): void {
+  #free(state: State, node: number, onStep: OnStep, action: number): void {
     const next = state.slice();
     next[node] = write(at(state, node), HOLDER, 0);
-    take(next, action);
+    onStep(next, action);
   }
 
   #tokensWon(state: State): number[] {
@@ -211,14 +211,14 @@ export class CounterProtocol implements Model {
   }
 }
 
-function code(kind: number, attempt: number, detail: number): number {
+function actionCode(kind: number, attempt: number, detail: number): number {
   return (kind << 8) | (attempt << 4) | detail;
 }
 
 /** All subsets of this size. */
-function choices(values: readonly number[], size: number): number[][] {
+function subsets(values: readonly number[], size: number): number[][] {
   if (size === 0) return [[]];
   return values.flatMap((value, index) =>
-    choices(values.slice(index + 1), size - 1).map((rest) => [value, ...rest]),
+    subsets(values.slice(index + 1), size - 1).map((rest) => [value, ...rest]),
   );
 }

@@ -9,13 +9,13 @@ import { StateStore } from "./state-store.ts";
 export type State = Uint32Array;
 
 /** Reports a transition: the next state (the receiver copies it), the action's code, and the promise it breaks. */
-export type Take = (next: State, action: number, broken?: string) => void;
+export type OnStep = (next: State, action: number, broken?: string) => void;
 
 export interface Model {
   readonly nodes: number;
   readonly initial: State;
-  /** Calls `take` for everything that may happen in `state`. */
-  steps(state: State, take: Take): void;
+  /** Calls `onStep` for everything that may happen in `state`. */
+  steps(state: State, onStep: OnStep): void;
   /** The action as a line of a trace. */
   describe(action: number): string;
   show(state: State): string;
@@ -34,21 +34,21 @@ interface Counterexample {
 }
 
 /** A violation in a step from the stored state `from`. */
-interface Break {
+interface Violation {
   readonly property: string;
   readonly from: number;
 }
 
-/** With `looksFor`, violations of other promises are ignored. */
-export function explore(model: Model, looksFor?: string): Exploration {
+/** With `onlyProperty`, violations of other promises are ignored. */
+export function explore(model: Model, onlyProperty?: string): Exploration {
   const store = new StateStore(model.initial.length);
   const state = model.initial.slice();
   let transitions = 0;
   let from = 0;
-  let found: Break | undefined;
-  const take: Take = (next, _action, broken) => {
+  let found: Violation | undefined;
+  const onStep: OnStep = (next, _action, broken) => {
     transitions++;
-    if (broken !== undefined && (looksFor ?? broken) === broken) found ??= { property: broken, from };
+    if (broken !== undefined && (onlyProperty ?? broken) === broken) found ??= { property: broken, from };
     sortNodes(next, model.nodes);
     store.add(next, from);
   };
@@ -56,9 +56,9 @@ export function explore(model: Model, looksFor?: string): Exploration {
   store.add(state, 0);
   for (; from < store.size && found === undefined; from++) {
     store.read(from, state);
-    model.steps(state, take);
+    model.steps(state, onStep);
   }
-  const counterexample = found && { property: found.property, trace: retell(model, store, found) };
+  const counterexample = found && { property: found.property, trace: buildTrace(model, store, found) };
   return { states: store.size, transitions, counterexample };
 }
 
@@ -79,30 +79,30 @@ interface Step {
 }
 
 /** Replays the trace without sorting, so that nodes keep their names. */
-function retell(model: Model, store: StateStore, found: Break): string[] {
-  const trace = [line("start", model.show(model.initial))];
+function buildTrace(model: Model, store: StateStore, found: Violation): string[] {
+  const trace = [traceLine("start", model.show(model.initial))];
   let state = model.initial;
-  const go = (isIt: (step: Step) => boolean) => {
-    const { next, action } = firstStep(model, state, isIt);
-    trace.push(line(model.describe(action), model.show(next)));
+  const follow = (predicate: (step: Step) => boolean) => {
+    const { next, action } = firstStep(model, state, predicate);
+    trace.push(traceLine(model.describe(action), model.show(next)));
     state = next;
   };
   for (const index of store.path(found.from).slice(1)) {
     const goal = store.read(index, new Uint32Array(state.length));
-    go(({ next }) => isSame(sorted(next, model.nodes), goal));
+    follow(({ next }) => isSame(sorted(next, model.nodes), goal));
   }
-  go(({ broken }) => broken === found.property);
+  follow(({ broken }) => broken === found.property);
   return trace;
 }
 
-function line(what: string, state: string): string {
+function traceLine(what: string, state: string): string {
   return `${what.padEnd(24)}${state}`;
 }
 
-function firstStep(model: Model, state: State, isIt: (step: Step) => boolean): Step {
+function firstStep(model: Model, state: State, predicate: (step: Step) => boolean): Step {
   const steps: Step[] = [];
   model.steps(state, (next, action, broken) => steps.push({ next: next.slice(), action, broken }));
-  const step = steps.find(isIt);
+  const step = steps.find(predicate);
   if (step === undefined) throw new Error("the model does not treat its nodes alike");
   return step;
 }

@@ -7,8 +7,8 @@
  * and may give up despite a quorum.
  */
 import { at, copy, type Field, read, write } from "./bit-fields.ts";
-import type { Model, State, Take } from "./explore.ts";
-import { columnOf, type MakeNode, type NodeTable, tabulate } from "./node-table.ts";
+import type { Model, State, OnStep } from "./explore.ts";
+import { columnIndex, type MakeNode, type NodeTable, tabulate } from "./node-table.ts";
 import type { Manner } from "./orders.ts";
 
 export interface Scope {
@@ -23,7 +23,7 @@ export interface Scope {
 /** The status of an attempt. TOO_LATE: like TRYING, but a lease with an equal or larger token was won before it started. */
 const [UNSTARTED, TRYING, TOO_LATE, WON, ENDED, ENDED_WON] = [0, 1, 2, 3, 4, 5] as const;
 
-const MOST_ATTEMPTS = 8;
+const ATTEMPTS_MAX = 8;
 
 // A node's word: its row in the table, which attempts it granted, and whose releases it executed.
 const ROW: Field = { shift: 0, bits: 8 };
@@ -56,92 +56,92 @@ export class FenceProtocol implements Model {
     this.#next = new Uint32Array(nodes + 1);
   }
 
-  steps(state: State, take: Take): void {
+  steps(state: State, onStep: OnStep): void {
     for (let attempt = 0; attempt < this.#proposals.length; attempt++) {
-      const is = this.#status(state, attempt);
-      if (is === UNSTARTED) this.#start(state, attempt, take);
-      if (is === TRYING || is === TOO_LATE) this.#win(state, attempt, take);
-      if (is === TRYING || is === TOO_LATE || is === WON) this.#end(state, attempt, take);
-      if (is !== UNSTARTED) this.#acquire(state, attempt, take);
-      if (is === WON || is === ENDED_WON) this.#share(state, attempt, take);
-      if (is === ENDED || is === ENDED_WON) this.#release(state, attempt, take);
+      const current = this.#status(state, attempt);
+      if (current === UNSTARTED) this.#start(state, attempt, onStep);
+      if (current === TRYING || current === TOO_LATE) this.#win(state, attempt, onStep);
+      if (current === TRYING || current === TOO_LATE || current === WON) this.#end(state, attempt, onStep);
+      if (current !== UNSTARTED) this.#acquire(state, attempt, onStep);
+      if (current === WON || current === ENDED_WON) this.#share(state, attempt, onStep);
+      if (current === ENDED || current === ENDED_WON) this.#release(state, attempt, onStep);
     }
-    this.#expire(state, take);
+    this.#expire(state, onStep);
   }
 
   /** S2 compares with the leases won before the start. */
-  #start(state: State, attempt: number, take: Take): void {
+  #start(state: State, attempt: number, onStep: OnStep): void {
     const mine = at(this.#proposals, attempt);
-    const isTooLate = this.#hasWonBeside(state, attempt, (proposal) => proposal >= mine);
-    take(this.#decided(state, attempt, isTooLate ? TOO_LATE : TRYING), code(START, attempt));
+    const isTooLate = this.#hasConflictingWinner(state, attempt, (proposal) => proposal >= mine);
+    onStep(this.#withStatus(state, attempt, isTooLate ? TOO_LATE : TRYING), actionCode(START, attempt));
   }
 
-  #win(state: State, attempt: number, take: Take): void {
+  #win(state: State, attempt: number, onStep: OnStep): void {
     if (this.#grants(state, attempt) < this.#quorum) return;
-    const broken = this.#brokenBy(state, attempt);
-    take(this.#decided(state, attempt, WON), code(WIN, attempt), broken);
+    const broken = this.#violation(state, attempt);
+    onStep(this.#withStatus(state, attempt, WON), actionCode(WIN, attempt), broken);
   }
 
-  #brokenBy(state: State, attempt: number): string | undefined {
+  #violation(state: State, attempt: number): string | undefined {
     const mine = at(this.#proposals, attempt);
-    if (this.#hasWonBeside(state, attempt, (proposal) => proposal === mine)) return "S3";
+    if (this.#hasConflictingWinner(state, attempt, (proposal) => proposal === mine)) return "S3";
     return this.#status(state, attempt) === TOO_LATE ? "S2" : undefined;
   }
 
   /** From here on the attempt's release may arrive, and its grants no longer count. */
-  #end(state: State, attempt: number, take: Take): void {
+  #end(state: State, attempt: number, onStep: OnStep): void {
     const end = this.#status(state, attempt) === WON ? ENDED_WON : ENDED;
-    take(this.#decided(state, attempt, end), code(END, attempt));
+    onStep(this.#withStatus(state, attempt, end), actionCode(END, attempt));
   }
 
-  #acquire(state: State, attempt: number, take: Take): void {
-    const is = this.#status(state, attempt);
-    const counts = is === TRYING || is === TOO_LATE;
-    const column = columnOf("acquire", attempt);
+  #acquire(state: State, attempt: number, onStep: OnStep): void {
+    const current = this.#status(state, attempt);
+    const counts = current === TRYING || current === TOO_LATE;
+    const column = columnIndex("acquire", attempt);
     for (let node = 0; node < this.nodes; node++) {
       const isGranted = at(at(this.#table.granted, read(at(state, node), ROW)), column);
-      this.#arrive(state, node, column);
-      if (counts && isGranted) this.#note(node, at(granted, attempt));
-      take(this.#next, code(ACQUIRE, attempt, node), this.#leftover(node, attempt));
+      this.#deliver(state, node, column);
+      if (counts && isGranted) this.#setFlag(node, at(granted, attempt));
+      onStep(this.#next, actionCode(ACQUIRE, attempt, node), this.#checkReleased(node, attempt));
     }
   }
 
-  #release(state: State, attempt: number, take: Take): void {
+  #release(state: State, attempt: number, onStep: OnStep): void {
     for (let node = 0; node < this.nodes; node++) {
-      this.#arrive(state, node, columnOf("release", attempt));
-      this.#note(node, at(released, attempt));
-      take(this.#next, code(RELEASE, attempt, node), this.#leftover(node, attempt));
+      this.#deliver(state, node, columnIndex("release", attempt));
+      this.#setFlag(node, at(released, attempt));
+      onStep(this.#next, actionCode(RELEASE, attempt, node), this.#checkReleased(node, attempt));
     }
   }
 
-  #share(state: State, attempt: number, take: Take): void {
+  #share(state: State, attempt: number, onStep: OnStep): void {
     if (this.#manners[attempt] !== "downgrades") return;
     for (let node = 0; node < this.nodes; node++) {
-      this.#arrive(state, node, columnOf("share", attempt));
-      take(this.#next, code(SHARE, attempt, node), this.#leftover(node, attempt));
+      this.#deliver(state, node, columnIndex("share", attempt));
+      onStep(this.#next, actionCode(SHARE, attempt, node), this.#checkReleased(node, attempt));
     }
   }
 
-  #expire(state: State, take: Take): void {
+  #expire(state: State, onStep: OnStep): void {
     for (let node = 0; node < this.nodes; node++) {
       for (const attempt of this.#holders(at(state, node))) {
-        this.#arrive(state, node, columnOf("expiry", attempt));
-        take(this.#next, code(EXPIRE, attempt, node));
+        this.#deliver(state, node, columnIndex("expiry", attempt));
+        onStep(this.#next, actionCode(EXPIRE, attempt, node));
       }
     }
   }
 
-  #arrive(state: State, node: number, column: number): void {
+  #deliver(state: State, node: number, column: number): void {
     const word = at(state, node);
     copy(state, this.#next);
     this.#next[node] = write(word, ROW, at(at(this.#table.next, read(word, ROW)), column));
   }
 
-  #note(node: number, field: Field): void {
+  #setFlag(node: number, field: Field): void {
     this.#next[node] = write(at(this.#next, node), field, 1);
   }
 
-  #leftover(node: number, attempt: number): string | undefined {
+  #checkReleased(node: number, attempt: number): string | undefined {
     const word = at(this.#next, node);
     return this.#holders(word).includes(attempt) && read(word, at(released, attempt)) === 1
       ? "S9"
@@ -157,7 +157,7 @@ export class FenceProtocol implements Model {
   }
 
   /** Clears the attempt's grants, which merges states that differ only in them. */
-  #decided(state: State, attempt: number, to: number): State {
+  #withStatus(state: State, attempt: number, to: number): State {
     copy(state, this.#next);
     this.#next[this.nodes] = write(at(state, this.nodes), at(status, attempt), to);
     for (let node = 0; node < this.nodes; node++) {
@@ -173,12 +173,12 @@ export class FenceProtocol implements Model {
   }
 
   /** Whether a conflicting lease was won. Readers ignore the fences of other readers (J2). */
-  #hasWonBeside(state: State, attempt: number, isIt: (proposal: number) => boolean): boolean {
+  #hasConflictingWinner(state: State, attempt: number, predicate: (proposal: number) => boolean): boolean {
     const isReader = (each: number) => this.#manners[each] === "reads";
     return this.#proposals.some((proposal, other) => {
-      const is = this.#status(state, other);
+      const current = this.#status(state, other);
       if (isReader(attempt) && isReader(other)) return false;
-      return (is === WON || is === ENDED_WON) && isIt(proposal);
+      return (current === WON || current === ENDED_WON) && predicate(proposal);
     });
   }
 
@@ -212,7 +212,7 @@ export class FenceProtocol implements Model {
   }
 }
 
-function code(kind: number, attempt: number, node = 0): number {
+function actionCode(kind: number, attempt: number, node = 0): number {
   return (kind << 8) | (attempt << 4) | node;
 }
 
@@ -221,5 +221,5 @@ function letter(attempt: number): string {
 }
 
 function eachAttempt(field: (attempt: number) => Field): Field[] {
-  return Array.from({ length: MOST_ATTEMPTS }, (_, attempt) => field(attempt));
+  return Array.from({ length: ATTEMPTS_MAX }, (_, attempt) => field(attempt));
 }

@@ -9,7 +9,7 @@ import { extent, isWhole } from "../harness/extent.ts";
 import { explore, type Model } from "./explore.ts";
 import { FenceProtocol } from "./fence-protocol.ts";
 import { messagesByColumn, tabulate } from "./node-table.ts";
-import { proposalOrders, readersBids } from "./orders.ts";
+import { proposalOrders, readerScenarios } from "./orders.ts";
 import { readersNode } from "./readers-node.ts";
 import { refuted } from "./refuted.ts";
 import { FENCE_RULE, nodeWith, productionNode } from "./specimen-nodes.ts";
@@ -32,7 +32,7 @@ describe("the fence rule, over NodeState", () => {
     expect(explore(model).counterexample).toBeUndefined();
   });
 
-  test.each(readersBids(2))("holds where they read: $proposals, $manners", ({ proposals, manners }) => {
+  test.each(readerScenarios(2))("holds where they read: $proposals, $manners", ({ proposals, manners }) => {
     const model = new FenceProtocol({ nodes: 3, proposals, manners, node: readersNode(manners) });
     expect(explore(model).counterexample).toBeUndefined();
   });

@@ -3,7 +3,7 @@ import process from "node:process";
 
 import { type Exploration, explore } from "./explore.ts";
 import { FenceProtocol } from "./fence-protocol.ts";
-import { proposalOrders, readersBids } from "./orders.ts";
+import { proposalOrders, readerScenarios } from "./orders.ts";
 import { readersNode } from "./readers-node.ts";
 import { refuted } from "./refuted.ts";
 import { productionNode } from "./specimen-nodes.ts";
@@ -20,7 +20,7 @@ process.exitCode = [...held, ...found].every(Boolean) ? 0 : 1;
 
 function checkScope(nodes: number, attempts: number): boolean {
   console.log(`\nThe fence rule over NodeState: ${nodes} nodes, ${attempts} attempts in any overlap`);
-  return isHeldIn(
+  return reportTotal(
     proposalOrders(attempts).map((proposals) => {
       const started = performance.now();
       const result = explore(new FenceProtocol({ nodes, proposals, node: productionNode }));
@@ -33,14 +33,14 @@ function checkScope(nodes: number, attempts: number): boolean {
 /** J1–J4, J6 */
 function checkReaders(nodes: number, attempts: number): boolean {
   console.log(`\nThe same where some attempts read: ${nodes} nodes, ${attempts} attempts in any overlap`);
-  return isHeldIn(
-    readersBids(attempts).map(({ proposals, manners }) =>
+  return reportTotal(
+    readerScenarios(attempts).map(({ proposals, manners }) =>
       explore(new FenceProtocol({ nodes, proposals, manners, node: readersNode(manners) })),
     ),
   );
 }
 
-function isHeldIn(results: readonly Exploration[]): boolean {
+function reportTotal(results: readonly Exploration[]): boolean {
   const total = {
     states: sum(results.map(({ states }) => states)),
     transitions: sum(results.map(({ transitions }) => transitions)),
@@ -55,7 +55,7 @@ function report(what: string, { states, transitions, counterexample }: Explorati
   const verdict = counterexample ? `VIOLATES ${counterexample.property}` : "S2, S3 and S9 hold";
   const time = ms === undefined ? "" : `, ${(ms / 1_000).toFixed(1)} s`;
   console.log(
-    `  ${what.padEnd(18)} ${count(states)} states ${count(transitions)} transitions  ${verdict}${time}`,
+    `  ${what.padEnd(18)} ${formatCount(states)} states ${formatCount(transitions)} transitions  ${verdict}${time}`,
   );
 }
 
@@ -69,7 +69,7 @@ function refute(name: string, property: string, { states, counterexample }: Expl
   return true;
 }
 
-function count(number: number): string {
+function formatCount(number: number): string {
   return number.toLocaleString("en").padStart(13);
 }
 

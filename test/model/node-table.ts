@@ -10,13 +10,13 @@ export type Message =
   | { readonly kind: "expiry"; readonly attempt: number };
 
 /** A node with one key. */
-interface SpecimenNode {
+interface ModelNode {
   /** True for a granted acquire. */
   receive(message: Message): boolean;
-  memory(): Memory;
+  memory(): NodeMemory;
 }
 
-interface Memory {
+interface NodeMemory {
   /** The attempts whose lock the node has: one, or readers. */
   readonly holders: readonly number[];
   /** The largest proposal it accepted; 0 before the first. */
@@ -26,18 +26,18 @@ interface Memory {
 }
 
 /** Makes an empty node; attempt `a` will propose `proposals[a]`, a small positive number. */
-export type MakeNode = (proposals: readonly number[]) => SpecimenNode;
+export type MakeNode = (proposals: readonly number[]) => ModelNode;
 
 /** Rows are states, starting with the empty one; columns are messages. */
 export interface NodeTable {
   readonly next: readonly number[][];
   readonly granted: readonly boolean[][];
-  readonly memories: readonly Memory[];
+  readonly memories: readonly NodeMemory[];
 }
 
 const KINDS = ["acquire", "release", "expiry", "share"] as const;
 
-export function columnOf(kind: Message["kind"], attempt: number): number {
+export function columnIndex(kind: Message["kind"], attempt: number): number {
   return KINDS.length * attempt + KINDS.indexOf(kind);
 }
 
@@ -66,11 +66,11 @@ export function messagesByColumn(attempts: number): Message[] {
 
 /** The states found so far, each with the first sequence of messages that reached it. */
 class Rows {
-  readonly memories: Memory[] = [];
+  readonly memories: NodeMemory[] = [];
   readonly paths: Message[][] = [];
   readonly #numbers = new Map<string, number>();
 
-  numberOf(memory: Memory, path: Message[]): number {
+  numberOf(memory: NodeMemory, path: Message[]): number {
     const text = JSON.stringify(memory);
     const known = this.#numbers.get(text);
     if (known !== undefined) return known;

@@ -20,28 +20,28 @@ export type Manner = "writes" | "reads" | "downgrades";
 
 const MANNERS: readonly Manner[] = ["downgrades", "reads", "writes"];
 
-export interface Bids {
+export interface ReaderScenario {
   readonly proposals: readonly number[];
   readonly manners: readonly Manner[];
 }
 
 /** Every ordering with every mix of readers and writers that has at least one reader. */
-export function readersBids(attempts: number): Bids[] {
-  const mixes = mannersOf(attempts).filter((manners) => manners.some((manner) => manner !== "writes"));
+export function readerScenarios(attempts: number): ReaderScenario[] {
+  const mixes = mannerCombinations(attempts).filter((manners) =>
+    manners.some((manner) => manner !== "writes"),
+  );
   return proposalOrders(attempts).flatMap((proposals) =>
-    mixes
-      .filter((manners) => isFirstOfItsKind(proposals, manners))
-      .map((manners) => ({ proposals, manners })),
+    mixes.filter((manners) => isCanonical(proposals, manners)).map((manners) => ({ proposals, manners })),
   );
 }
 
-function mannersOf(attempts: number): Manner[][] {
+function mannerCombinations(attempts: number): Manner[][] {
   if (attempts === 0) return [[]];
-  return mannersOf(attempts - 1).flatMap((each) => MANNERS.map((manner) => [...each, manner]));
+  return mannerCombinations(attempts - 1).flatMap((each) => MANNERS.map((manner) => [...each, manner]));
 }
 
 /** Skips permutations among attempts with equal proposals. */
-function isFirstOfItsKind(proposals: readonly number[], manners: readonly Manner[]): boolean {
+function isCanonical(proposals: readonly number[], manners: readonly Manner[]): boolean {
   return manners.every(
     (manner, index) => proposals[index] !== proposals[index - 1] || manner >= (manners[index - 1] ?? manner),
   );

@@ -6,7 +6,7 @@ import type { Manner } from "./orders.ts";
 import { admittedState, KEY, START_US, TERMS, TTL_MS } from "./specimen-nodes.ts";
 
 /** Two states count as one if no sequence of this length tells them apart. */
-const AHEAD = 3;
+const LOOKAHEAD = 3;
 
 export function readersNode(manners: readonly Manner[]): MakeNode {
   return (proposals) => {
@@ -14,7 +14,7 @@ export function readersNode(manners: readonly Manner[]): MakeNode {
     const messages = messagesByColumn(proposals.length).filter(
       ({ kind, attempt }) => kind !== "share" || manners[attempt] === "downgrades",
     );
-    const holdersOf = (node: NodeState) => {
+    const readHolders = (node: NodeState) => {
       const seen = node.inspect([KEY], START_US).keys[0];
       const holders = seen?.readers ?? (seen?.holder === undefined ? [] : [{ holder: seen.holder }]);
       return {
@@ -23,23 +23,23 @@ export function readersNode(manners: readonly Manner[]): MakeNode {
       };
     };
     const ask = (node: NodeState, message: Message) =>
-      node.apply(requestOf(message, manners, proposals), TERMS, START_US).kind === "granted";
-    const answers = (node: NodeState, ahead: number): string =>
+      node.apply(toRequest(message, manners, proposals), TERMS, START_US).kind === "granted";
+    const futureReplies = (node: NodeState, depth: number): string =>
       messages
         .map((message) => {
           const copy = node.copy();
-          const isGranted = `${ask(copy, message) && message.kind === "acquire" ? "+" : "-"}${holdersOf(copy).holders.join("")}`;
-          return ahead === 1 ? isGranted : isGranted + answers(copy, ahead - 1);
+          const outcome = `${ask(copy, message) && message.kind === "acquire" ? "+" : "-"}${readHolders(copy).holders.join("")}`;
+          return depth === 1 ? outcome : outcome + futureReplies(copy, depth - 1);
         })
         .join("");
     return {
       receive: (message) => ask(state, message) && message.kind === "acquire",
-      memory: () => ({ ...holdersOf(state), rest: answers(state, AHEAD) }),
+      memory: () => ({ ...readHolders(state), rest: futureReplies(state, LOOKAHEAD) }),
     };
   };
 }
 
-function requestOf(
+function toRequest(
   { kind, attempt }: Message,
   manners: readonly Manner[],
   proposals: readonly number[],

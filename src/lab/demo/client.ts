@@ -8,19 +8,19 @@ import {
 } from "../../index.ts";
 import { serveClient } from "../chaos/machine/processes.ts";
 import { remoteResource } from "../chaos/client/resource.ts";
-import type { Attempt, HolderNews, NodeLine, Terms } from "./messages.ts";
+import type { Attempt, LeaseStatus, NodeStatus, ClientOptions } from "./messages.ts";
 
-const terms = JSON.parse(process.argv[2] ?? "{}") as Terms;
+const options = JSON.parse(process.argv[2] ?? "{}") as ClientOptions;
 let extensions = 0;
 let lease: Lease | undefined;
-let loss: HolderNews["loss"];
+let loss: LeaseStatus["loss"];
 
 const locker = createLocker({
   mode: "quorum",
-  nodes: terms.nodes,
-  ttlMs: terms.ttlMs,
-  maxTtlMs: terms.maxTtlMs,
-  owner: terms.owner,
+  nodes: options.nodes,
+  ttlMs: options.ttlMs,
+  maxTtlMs: options.maxTtlMs,
+  owner: options.owner,
   observer: (event) => {
     if (event.type === "extended") extensions++;
   },
@@ -32,7 +32,7 @@ serveClient({
   async acquire(waitMs: unknown): Promise<Attempt> {
     const began = performance.now();
     try {
-      lease = await locker.acquire(terms.key, { waitMs: Number(waitMs), autoExtend: true });
+      lease = await locker.acquire(options.key, { waitMs: Number(waitMs), autoExtend: true });
       lease.signal.addEventListener("abort", () => noteLoss(lease));
       return {
         fence: lease.fence,
@@ -46,18 +46,18 @@ serveClient({
     }
   },
 
-  news: (): HolderNews => ({
+  status: (): LeaseStatus => ({
     isHeld: lease?.isHeld() ?? false,
     remainingMs: lease?.remainingMs() ?? 0,
     extensions,
     loss,
   }),
 
-  nodes: (): NodeLine[] => locker.nodes().map(({ node, state }) => ({ node, state })),
+  nodes: (): NodeStatus[] => locker.nodes().map(({ node, state }) => ({ node, state })),
 
   /** Writes without checking the lease, as a holder would after an unnoticed pause. */
   write: () =>
-    remoteResource(terms.resource).write({ op: terms.owner, key: terms.key, fence: lease?.fence ?? 0 }),
+    remoteResource(options.resource).write({ op: options.owner, key: options.key, fence: lease?.fence ?? 0 }),
 
   release: async () => (await lease?.release())?.outcome,
 

@@ -3,7 +3,7 @@ import { createLocker } from "../../index.ts";
 import { type Cluster, startCluster } from "../chaos/servers/cluster.ts";
 import { builtScript, type ClientProcess, spawnClient } from "../chaos/machine/processes.ts";
 import { waitFor, waitForValue } from "../chaos/machine/wait-for.ts";
-import type { Attempt, HolderNews, NodeLine, Terms } from "./messages.ts";
+import type { Attempt, LeaseStatus, NodeStatus, ClientOptions } from "./messages.ts";
 import { type ResourceServer, ResourceState, serveResource } from "../chaos/client/resource.ts";
 import { Timeline } from "./timeline.ts";
 
@@ -13,7 +13,7 @@ const TTL_MS = 3_000;
 const MAX_TTL_MS = 5_000;
 
 interface Stage {
-  readonly line: Timeline;
+  readonly timeline: Timeline;
   readonly cluster: Cluster;
   readonly holder: ClientProcess;
   readonly contender: ClientProcess;
@@ -21,28 +21,28 @@ interface Stage {
 
 /** Resolves to whether every claim held. Rejects if no server binary is found. */
 export async function demo(write: (line: string) => void, hasColours: boolean): Promise<boolean> {
-  const line = new Timeline(write, hasColours);
+  const timeline = new Timeline(write, hasColours);
   const cluster = await startCluster(5);
   const resource = await serveResource(new ResourceState(() => {}));
   const clients: ClientProcess[] = [];
   try {
-    line.say(
+    timeline.say(
       "nodes",
       `five redis-servers on ports ${cluster.nodes.map(({ port }) => port).join(", ")}, without persistence`,
     );
-    await declareNewFleet(cluster, line);
+    await declareNewFleet(cluster, timeline);
     const [holder, contender] = ["holder", "contender"].map((owner) =>
       startClient(owner, cluster, resource),
     ) as [ClientProcess, ClientProcess];
     clients.push(holder, contender);
     await Promise.all(clients.map((client) => client.call("ready")));
-    const stage: Stage = { line, cluster, holder, contender };
-    const fence = await acquires(stage);
+    const stage: Stage = { timeline, cluster, holder, contender };
+    const fence = await acquiresLock(stage);
     await survivesTwoDeadNodes(stage);
     await refusesContender(stage);
-    await countsNoEmptyNode(stage);
-    await warnsInTime(stage);
-    await goesToTheNext(stage, fence);
+    await quarantinesEmptyNode(stage);
+    await signalsLossInTime(stage);
+    await passesLockToContender(stage, fence);
     await stopsLateWrites(stage);
     await Promise.all(clients.map((client) => client.call("close")));
   } finally {
@@ -50,17 +50,17 @@ export async function demo(write: (line: string) => void, hasColours: boolean): 
     resource.close();
     await cluster.stop();
   }
-  return line.finish();
+  return timeline.finish();
 }
 
-async function declareNewFleet({ urls }: Cluster, line: Timeline): Promise<void> {
+async function declareNewFleet({ urls }: Cluster, timeline: Timeline): Promise<void> {
   await using locker = createLocker({ mode: "quorum", nodes: urls, ttlMs: TTL_MS, maxTtlMs: MAX_TTL_MS });
   await locker.init();
-  line.say("operator", "declares that no lock is outstanding on these new nodes (init)\n");
+  timeline.say("operator", "declares that no lock is outstanding on these new nodes (init)\n");
 }
 
 function startClient(owner: string, { urls }: Cluster, resource: ResourceServer): ClientProcess {
-  const terms: Terms = {
+  const options: ClientOptions = {
     nodes: urls,
     key: KEY,
     owner,
@@ -68,121 +68,128 @@ function startClient(owner: string, { urls }: Cluster, resource: ResourceServer)
     maxTtlMs: MAX_TTL_MS,
     resource: resource.url,
   };
-  return spawnClient(builtScript("./client.ts", import.meta.url), [JSON.stringify(terms)]);
+  return spawnClient(builtScript("./client.ts", import.meta.url), [JSON.stringify(options)]);
 }
 
-async function acquires({ line, holder }: Stage): Promise<number> {
+async function acquiresLock({ timeline, holder }: Stage): Promise<number> {
   const attempt = (await holder.call("acquire", 1_000)) as Attempt;
   if (!("fence" in attempt))
     throw new Error(`the holder was refused on healthy nodes: ${JSON.stringify(attempt)}`);
-  line.say(
+  timeline.say(
     "holder",
-    `acquires "${KEY}" in ${attempt.tookMs.toFixed(1)} ms: fence ${attempt.fence}, ${ms(attempt.remainingMs)} valid`,
+    `acquires "${KEY}" in ${attempt.tookMs.toFixed(1)} ms: fence ${attempt.fence}, ${formatMs(attempt.remainingMs)} valid`,
   );
-  line.claim(
+  timeline.claim(
     attempt.remainingMs > TTL_MS / 2,
     "a lock on five nodes, with more than half of its ttl as validity",
   );
   return attempt.fence;
 }
 
-async function survivesTwoDeadNodes({ line, cluster, holder }: Stage): Promise<void> {
-  const before = (await holder.call("news")) as HolderNews;
+async function survivesTwoDeadNodes({ timeline, cluster, holder }: Stage): Promise<void> {
+  const before = (await holder.call("status")) as LeaseStatus;
   await Promise.all([cluster.nodes[0]?.kill(), cluster.nodes[1]?.kill()]);
-  line.say("chaos", "kills nodes 1 and 2 (SIGKILL)");
-  const news = await waitForNews(
+  timeline.say("chaos", "kills nodes 1 and 2 (SIGKILL)");
+  const status = await waitForStatus(
     holder,
     ({ extensions, loss }) => extensions >= before.extensions + 2 || loss !== undefined,
     "two extensions with two nodes dead",
   );
-  line.say(
+  timeline.say(
     "holder",
-    `was extended ${news.extensions - before.extensions} times since, ${ms(news.remainingMs)} valid`,
+    `was extended ${status.extensions - before.extensions} times since, ${formatMs(status.remainingMs)} valid`,
   );
-  line.claim(
-    news.isHeld && news.loss === undefined,
+  timeline.claim(
+    status.isHeld && status.loss === undefined,
     "the lease goes on with two of five nodes dead, and so do its extensions",
   );
 }
 
-async function refusesContender({ line, contender }: Stage): Promise<void> {
+async function refusesContender({ timeline, contender }: Stage): Promise<void> {
   const attempt = (await contender.call("acquire", 300)) as Attempt;
-  tellAttempt(line, attempt);
-  const isNamed =
+  printAttempt(timeline, attempt);
+  const namesHolder =
     "nodes" in attempt && attempt.nodes.some(({ holder }) => holder?.startsWith("holder#") === true);
-  line.claim(isNamed, "a contender in another process is refused, and told by whom, node by node");
+  timeline.claim(namesHolder, "a contender in another process is refused, and told by whom, node by node");
 }
 
-async function countsNoEmptyNode({ line, cluster, holder, contender }: Stage): Promise<void> {
+async function quarantinesEmptyNode({ timeline, cluster, holder, contender }: Stage): Promise<void> {
   await cluster.nodes[0]?.restartEmpty();
-  line.say("chaos", "node 1 comes back, with nothing in its memory");
-  await waitFor(async () => ((await contender.call("nodes")) as NodeLine[])[0]?.state === "quarantined", {
+  timeline.say("chaos", "node 1 comes back, with nothing in its memory");
+  await waitFor(async () => ((await contender.call("nodes")) as NodeStatus[])[0]?.state === "quarantined", {
     what: "the contender sees node 1 in quarantine",
   });
   const attempt = (await contender.call("acquire", 300)) as Attempt;
-  tellAttempt(line, attempt);
+  printAttempt(timeline, attempt);
   const empty = "nodes" in attempt ? attempt.nodes[0] : undefined;
-  const news = (await holder.call("news")) as HolderNews;
-  line.claim(
-    empty?.reason === "quarantined" && news.isHeld,
+  const status = (await holder.call("status")) as LeaseStatus;
+  timeline.claim(
+    empty?.reason === "quarantined" && status.isHeld,
     "the empty node has no vote while locks that it forgot may still be held",
   );
 }
 
-async function warnsInTime({ line, cluster, holder }: Stage): Promise<void> {
+async function signalsLossInTime({ timeline, cluster, holder }: Stage): Promise<void> {
   await cluster.nodes[2]?.kill();
-  line.say("chaos", "kills node 3: two nodes are left that know the lock, and three must");
-  const { loss } = await waitForNews(holder, (news) => news.loss !== undefined, "the holder's signal aborts");
-  line.say(
-    "holder",
-    `its signal aborts (${loss?.cause}), ${ms(loss?.marginMs ?? 0)} before its validity ends`,
+  timeline.say("chaos", "kills node 3: two nodes are left that know the lock, and three must");
+  const { loss } = await waitForStatus(
+    holder,
+    (status) => status.loss !== undefined,
+    "the holder's signal aborts",
   );
-  line.claim((loss?.marginMs ?? 0) > 0, "the holder is told before its lock can be granted again");
+  timeline.say(
+    "holder",
+    `its signal aborts (${loss?.cause}), ${formatMs(loss?.marginMs ?? 0)} before its validity ends`,
+  );
+  timeline.claim((loss?.marginMs ?? 0) > 0, "the holder is told before its lock can be granted again");
 }
 
-async function goesToTheNext({ line, cluster, contender }: Stage, oldFence: number): Promise<void> {
+async function passesLockToContender(
+  { timeline, cluster, contender }: Stage,
+  oldFence: number,
+): Promise<void> {
   await Promise.all([cluster.nodes[1]?.restartEmpty(), cluster.nodes[2]?.restartEmpty()]);
-  line.say("chaos", "nodes 2 and 3 come back, empty too");
+  timeline.say("chaos", "nodes 2 and 3 come back, empty too");
   const attempt = (await contender.call("acquire", 20_000)) as Attempt;
-  tellAttempt(line, attempt);
+  printAttempt(timeline, attempt);
   const fence = "fence" in attempt ? attempt.fence : 0;
-  line.claim(
+  timeline.claim(
     fence > oldFence,
     `when a quarantine ends the contender has the lock, with a larger fence (+${((fence - oldFence) / 1e6).toFixed(3)} s)`,
   );
 }
 
-async function stopsLateWrites({ line, holder, contender }: Stage): Promise<void> {
+async function stopsLateWrites({ timeline, holder, contender }: Stage): Promise<void> {
   const fresh = (await contender.call("write")) === true;
-  line.say("contender", `writes with its fence: ${fresh ? "stored" : "refused"}`);
+  timeline.say("contender", `writes with its fence: ${fresh ? "stored" : "refused"}`);
   const late = (await holder.call("write")) === true;
-  line.say("holder", `was paused, and writes with its older fence: ${late ? "stored" : "refused"}`);
+  timeline.say("holder", `was paused, and writes with its older fence: ${late ? "stored" : "refused"}`);
 
-  line.claim(fresh && !late, "the resource rejects the old holder's write by its fence");
+  timeline.claim(fresh && !late, "the resource rejects the old holder's write by its fence");
   await contender.call("release");
 }
 
-function tellAttempt(line: Timeline, attempt: Attempt): void {
+function printAttempt(timeline: Timeline, attempt: Attempt): void {
   if ("fence" in attempt) {
-    line.say(
+    timeline.say(
       "contender",
-      `acquires after ${ms(attempt.tookMs)}: fence ${attempt.fence}, ${ms(attempt.remainingMs)} valid`,
+      `acquires after ${formatMs(attempt.tookMs)}: fence ${attempt.fence}, ${formatMs(attempt.remainingMs)} valid`,
     );
     return;
   }
-  line.say("contender", `is refused after ${ms(attempt.tookMs)} (${attempt.code})`);
-  for (const { node, detail } of attempt.nodes) line.detail(`${node}  ${detail}`);
+  timeline.say("contender", `is refused after ${formatMs(attempt.tookMs)} (${attempt.code})`);
+  for (const { node, detail } of attempt.nodes) timeline.detail(`${node}  ${detail}`);
 }
 
-async function waitForNews(
+async function waitForStatus(
   client: ClientProcess,
-  isIt: (news: HolderNews) => boolean,
+  predicate: (status: LeaseStatus) => boolean,
   what: string,
-): Promise<HolderNews> {
-  const find = async () => [(await client.call("news")) as HolderNews].find(isIt);
+): Promise<LeaseStatus> {
+  const find = async () => [(await client.call("status")) as LeaseStatus].find(predicate);
   return waitForValue(find, { what, timeoutMs: 15_000 });
 }
 
-function ms(duration: number): string {
+function formatMs(duration: number): string {
   return `${Math.round(duration)} ms`;
 }

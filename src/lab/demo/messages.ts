@@ -1,7 +1,7 @@
 /** The messages between the demo's processes. */
 import type { NodeReport } from "../../index.ts";
 
-export interface Terms {
+export interface ClientOptions {
   readonly nodes: readonly string[];
   readonly key: string;
   readonly owner: string;
@@ -15,7 +15,7 @@ export type Attempt =
   | { readonly fence: number; readonly holder: string; readonly remainingMs: number; readonly tookMs: number }
   | { readonly code: string; readonly nodes: readonly NodeReport[]; readonly tookMs: number };
 
-export interface HolderNews {
+export interface LeaseStatus {
   readonly isHeld: boolean;
   readonly remainingMs: number;
   readonly extensions: number;
@@ -23,7 +23,7 @@ export interface HolderNews {
   readonly loss: { readonly cause: string; readonly marginMs: number; readonly at: number } | undefined;
 }
 
-export interface NodeLine {
+export interface NodeStatus {
   readonly node: string;
   readonly state: string;
 }

@@ -96,7 +96,7 @@ export class ScriptedNodes {
     const asked = new LockKeys(nodeKeys, { shared: sharedKeys !== undefined }, { keyPrefix: "" });
     const limits = { asked, maxHoldMs: Infinity, lockDelayMs: 0, reserveMs: 0 };
     const lease = (own: Partial<LeaseLimits> = {}) =>
-      new NotingLease(grant, { ...limits, ...own }, this.clock);
+      new RecordingLease(grant, { ...limits, ...own }, this.clock);
     return { grant, lock: grant.lock as VotedLock, lease };
   }
 
@@ -130,7 +130,7 @@ export class ScriptedNodes {
   }
 }
 
-class NotingLease extends LeaseState<Cause> {
+class RecordingLease extends LeaseState<Cause> {
   readonly events: string[] = [];
 
   override end(): void {

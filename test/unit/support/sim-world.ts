@@ -38,10 +38,10 @@ export function client({ clients }: World, index: number): Client {
   return found;
 }
 
-export async function timed<T>(here: World, work: Promise<T>): Promise<{ value: T; tookMs: number }> {
-  const began = here.now();
-  const value = await here.simulation.run(work);
-  return { value, tookMs: here.now() - began };
+export async function timed<T>(simWorld: World, work: Promise<T>): Promise<{ value: T; tookMs: number }> {
+  const began = simWorld.now();
+  const value = await simWorld.simulation.run(work);
+  return { value, tookMs: simWorld.now() - began };
 }
 
 export function reasonOf(work: Promise<unknown>): Promise<unknown> {
