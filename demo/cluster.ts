@@ -2,7 +2,7 @@
  * `npm run demo:cluster`: moves the slot of a held lock on a real Redis Cluster, then kills its master. Exits with 0 only if the
  * lock stayed exclusive throughout.
  */
-import { waitFor } from "../src/lab/chaos/machine/wait-for.ts";
+import { waitForValue } from "../src/lab/chaos/machine/wait-for.ts";
 import { type RedisCluster, startRedisCluster } from "../src/lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../src/lab/chaos/servers/server-node.ts";
 import { slotOf } from "../src/cluster/slots.ts";
@@ -73,14 +73,8 @@ async function staysExclusiveInFailover(servers: RedisCluster): Promise<void> {
 
 async function contend(contender: Locker, former: Lease): Promise<Lease> {
   former.signal.addEventListener("abort", () => timeline.say("holder", "is notified of the loss"));
-  let lease: Lease | undefined;
-  await waitFor(
-    async () => {
-      lease = await contender.acquire(KEY, { waitMs: 1_000 }).catch(() => undefined);
-      return lease !== undefined;
-    },
-    { what: "the new master grants a lock", timeoutMs: TIMEOUT_MS },
-  );
-  if (lease === undefined) throw new Error("bug: a lease was found and lost");
-  return lease;
+  return waitForValue(() => contender.acquire(KEY, { waitMs: 1_000 }).catch(() => undefined), {
+    what: "the new master grants a lock",
+    timeoutMs: TIMEOUT_MS,
+  });
 }

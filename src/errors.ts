@@ -49,14 +49,16 @@ export abstract class HoldfastError extends Error {
   abstract readonly help: string;
 }
 
+/** The path of the troubleshooting section for this code. */
 export function helpOn(code: HoldfastErrorCode): string {
   return `node_modules/holdfast/docs/troubleshooting.md#${code.toLowerCase()}`;
 }
 
 /** Appends the code, because logs often keep only the message. */
 function withCode(code: HoldfastErrorCode, message: string): string {
+  if (message.includes("\n")) return `${message}\ncode: ${code}`;
   const isSentence = /[.?]$/.test(message);
-  return `${message}${message.includes("\n") ? "\n" : isSentence ? " " : "; "}code: ${code}`;
+  return `${message}${isSentence ? " " : "; "}code: ${code}`;
 }
 
 /**
@@ -144,15 +146,22 @@ interface FailedAcquire extends Pick<AcquireTimeoutError, "keys" | "nodes" | "at
 
 function describeTimeout(failed: FailedAcquire): string {
   const { keys, nodes, attempts, waitedMs, ahead = 0, holder, isHeldAround = false } = failed;
+  const within = `within ${Math.round(waitedMs)} ms`;
+  if (failed.isCalculation === true) {
+    const summary = `the calculation of ${quoted(keys)} by another caller has not ended ${within}; it hangs, or waitMs is too short`;
+    return withDetails(summary, listed(nodes));
+  }
   const queued = ahead === 0 ? "" : `, ${counted(ahead, "call")} of this process ahead`;
-  const local =
+  const summary = `${quoted(keys)} could not be acquired ${within} (${counted(attempts, "attempt")}${queued})`;
+  const localHolder =
     holder === undefined
       ? ""
       : `\n  this process holds it as ${printable(holder.holder)} for ${Math.round(holder.remainingMs())} ms more`;
-  if (failed.isCalculation === true)
-    return `the calculation of ${quoted(keys)} by another caller has not ended within ${Math.round(waitedMs)} ms; it hangs, or waitMs is too short${nodes.length === 0 ? "" : ":"}${listed(nodes)}`;
-  const colon = local === "" && nodes.length === 0 ? "" : ":";
-  return `${quoted(keys)} could not be acquired within ${Math.round(waitedMs)} ms (${counted(attempts, "attempt")}${queued})${colon}${local}${listed(nodes)}${isHeldAround ? HELD_AROUND_ADVICE : ""}`;
+  return withDetails(summary, localHolder + listed(nodes)) + (isHeldAround ? HELD_AROUND_ADVICE : "");
+}
+
+function withDetails(summary: string, details: string): string {
+  return details === "" ? summary : `${summary}:${details}`;
 }
 
 const NESTING_ADVICE =
@@ -404,5 +413,5 @@ export function canVote({ verdict, reason }: Pick<NodeReport, "verdict" | "reaso
   );
 }
 
-/** All other refusals concern the node itself. */
+/** The refusals that concern the key. All others mean that the node itself cannot vote. */
 const KEY_REFUSALS: ReadonlySet<string> = new Set(["held", "stale", "missing"]);

@@ -25,6 +25,7 @@ export function quoted(keys: readonly string[]): string {
   return keys.map((key) => printableJson(key)).join(", ");
 }
 
+/** "1 node", "2 nodes". */
 export function counted(n: number, word: string): string {
   return `${n} ${word}${n === 1 ? "" : "s"}`;
 }
@@ -110,6 +111,7 @@ function formatLatency({ latencyMs }: NodeReply): string {
 
 const SENTINEL_REFUSED = /\bSentinel \S+: [^;]*ECONNREFUSED/;
 
+/** A hint to append to an error if connections were refused; otherwise empty. */
 export function doesRedisRun(details: readonly string[]): string {
   const refused = details.filter((detail) => detail.includes("ECONNREFUSED"));
   if (refused.length === 0) return "";

@@ -33,8 +33,12 @@ export function intendedName(name: string): string {
  * Strips surrounding white space and every layer of quotes. Shells, systemd and Node remove one layer, docker and Kubernetes none, and
  * Windows files leave a carriage return.
  */
-export function plainText(text: string, layers: number = LAYERS_MAX): string {
-  const trimmed = text.trim();
-  const inner = layers > 0 ? QUOTED.exec(trimmed)?.[2] : undefined;
-  return inner === undefined ? trimmed : plainText(inner, layers - 1);
+export function plainText(text: string): string {
+  let plain = text.trim();
+  for (let layer = 0; layer < LAYERS_MAX; layer++) {
+    const inner = QUOTED.exec(plain)?.[2];
+    if (inner === undefined) break;
+    plain = inner.trim();
+  }
+  return plain;
 }

@@ -5,11 +5,11 @@ import { messageOf, printable } from "../text.ts";
 import { quoteArgument, EXIT, exitCodeFor, UsageError } from "./exit.ts";
 import { terminal } from "./output/terminal.ts";
 
-/** Commands load on demand to keep startup fast. */
 interface Entry {
   readonly name: string;
   /** Shown by --help. */
   readonly summary: string;
+  /** Commands load on demand to keep startup fast. */
   readonly load: () => Promise<Command>;
 }
 

@@ -41,7 +41,7 @@ export const DIALECTS = {
   "Redis 6.0": { info: { redis_version: "6.0.16" }, refuses: ADDED_AFTER_6_0 },
   "Redis 5.0": {
     info: { redis_version: "5.0.6" },
-    refuses: [...ADDED_AFTER_6_0, "ACL", "HELLO", "SET KEEPTTL", "ACL"],
+    refuses: [...ADDED_AFTER_6_0, "ACL", "HELLO", "SET KEEPTTL"],
   },
   Dragonfly: {
     info: { dragonfly_version: "df-v1.37.0", run_id: undefined, master_replid2: undefined },

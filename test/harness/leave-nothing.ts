@@ -18,6 +18,7 @@ export function setup(project: { readonly tmpDir: string }): () => void {
   const dismiss = removeWhenWeDie(project.tmpDir);
   return () => {
     dismiss();
-    if (--run.projects === 0) run.scratch.remove();
+    run.projects--;
+    if (run.projects === 0) run.scratch.remove();
   };
 }

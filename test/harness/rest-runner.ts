@@ -1,4 +1,4 @@
-/** The vitest runner of `npm run test:rest`. It skips the tests that the last `npm test` has done. */
+/** The vitest runner of `npm run test:rest`. It skips the tests that the last `npm test` has passed at their full size. */
 import { type RunnerTask, type RunnerTestFile, TestRunner } from "vitest";
 
 import { readDone } from "./done-list.ts";

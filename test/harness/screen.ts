@@ -46,7 +46,7 @@ class Screen {
     return this.#tmux("capture-pane", "-p");
   }
 
-  /** The text without line breaks, which depend on the terminal's width. */
+  /** The text without any white space, since line breaks depend on the terminal's width. */
   get inked(): string {
     return this.text.replaceAll(/\s/g, "");
   }

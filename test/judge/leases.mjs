@@ -7,14 +7,14 @@
  * @property {string} op The name of the call that got the lease.
  * @property {string} client
  * @property {string[]} keys
- * @property {string} holder What the nodes know the lease by.
+ * @property {string} holder The value of the lock on the nodes.
  * @property {number} fence
  * @property {number} askedAt
  * @property {number} acquiredAt
  * @property {number} endsAt Its client may rely on the lease until then.
- * @property {string[]} shared The keys that others may hold, too.
- * @property {number} sharesFrom A writer lets readers in from then on; Infinity if it never did.
- * @property {string | undefined} adopts The call whose lease goes on in this one.
+ * @property {string[]} shared The keys that it holds as a reader.
+ * @property {number} sharesFrom The time of its downgrade to a reader; Infinity if there was none.
+ * @property {string | undefined} adopts The call whose lease this one adopted.
  * @property {{ key: string, permits: number } | undefined} semaphore
  */
 
@@ -45,7 +45,11 @@ export function deriveLeases(facts) {
       leases.set(fact.op, lease);
       current.add(lease);
     }
-    for (const lease of current) if (concerns(fact, lease) && applyFact(lease, fact)) current.delete(lease);
+    for (const lease of current) {
+      if (!concerns(fact, lease)) continue;
+      const hasEnded = applyFact(lease, fact);
+      if (hasEnded) current.delete(lease);
+    }
   }
   return [...leases.values()];
 }

@@ -3,7 +3,7 @@ import { Refusal } from "./search.mjs";
 
 /** @typedef {import("./leases.mjs").Lease} Lease */
 /** @typedef {import("./leases.mjs").Fact} Fact */
-/** @typedef {(promise: string) => boolean} Promised whether the run owes this promise of docs/algorithm.md */
+/** @typedef {(promise: string) => boolean} Promised whether this promise of docs/algorithm.md applies to the run */
 
 /**
  * @typedef {object} LockState
@@ -16,7 +16,7 @@ import { Refusal } from "./search.mjs";
 export const FREE = { holders: [], written: 0, largest: 0 };
 
 /**
- * -
+ * The grants, downgrades, ends and `isHeld` answers of all leases on one key.
  *
  * @param {string} key
  * @param {readonly Lease[]} leases
@@ -122,7 +122,7 @@ function checkIsHeld(state, op, isPromised) {
     : new Refusal("S11", `${op} said that it is held, and was over`);
 }
 
-/** @typedef {{ op: string, permits: number }[]} PoolState who has a permit, and how many permits each of them knows of */
+/** @typedef {{ op: string, permits: number }[]} PoolState the holders of permits, each with the `permits` option it used */
 
 /**
  * @param {readonly Lease[]} leases those of one semaphore

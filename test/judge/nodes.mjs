@@ -12,7 +12,7 @@ const GRANTING_REQUESTS = ["acquire", "exchange"];
  *
  * @param {string} holder
  * @param {readonly Fact[]} votes those of one node that concern the holder
- * @returns {import("./search.mjs").Operation<boolean>[]} the state: whether the node has been told of the end
+ * @returns {import("./search.mjs").Operation<boolean>[]} the state: whether the node has executed the release
  */
 function holderOperations(holder, votes) {
   return votes.map(({ at, by = at, request, node, vote, from, after }) => ({
@@ -27,7 +27,7 @@ function holderOperations(holder, votes) {
 }
 
 /**
- * -
+ * Groups the votes by node and holder, and returns the operations of each pair.
  *
  * @param {readonly Fact[]} votes
  */
@@ -48,8 +48,8 @@ export function operationsPerHolder(votes) {
 /**
  * S10: a node grants nothing while quarantined after data loss. A later loss overrides an earlier one, even with no quarantine.
  *
- * @param {readonly Fact[]} facts the votes and losses of memory of one node
- * @returns {import("./search.mjs").Operation<number>[]} the state: the number of the quarantine that goes on, or 0
+ * @param {readonly Fact[]} facts the votes and data losses of one node
+ * @returns {import("./search.mjs").Operation<number>[]} the state: the number of the current quarantine, or 0
  */
 export function quarantineOperations(facts) {
   const losses = facts.filter(({ type }) => type === "memory-lost");

@@ -18,7 +18,7 @@ export function failedRecoveries(facts) {
     .map(({ at, op, keys }) => ({ at, refusal: new Refusal("L1", `${op} never got ${keys.join(", ")}`) }));
 }
 
-/** @typedef {{ at: number, what: string, by: 1 | -1 }} Change something begins or ends; it may have begun several times */
+/** @typedef {{ at: number, what: string, by: 1 | -1 }} Change the start (1) or end (-1) of an interval; intervals of one name may overlap */
 
 /**
  * A free key that a client wants is taken soon while a majority of nodes can vote (L2), also after a node came back (L4). Only a history with a
@@ -82,7 +82,7 @@ function idlePeriods(changes, { at: start, nodes, quorum, promptMs }) {
 }
 
 /**
- * When each node could not vote: in a condition, in a quarantine, and for a while after both.
+ * The intervals in which a node could not vote: during a fault or a quarantine, and for `returnMs` afterwards.
  *
  * @param {readonly Fact[]} facts
  * @param {Fact} pace
@@ -101,7 +101,7 @@ function outages(facts, { returnMs }) {
 }
 
 /**
- * When a client wanted this key and no other: from the call to its answer, or to the end of its process.
+ * The intervals in which a client waited for this key alone: from the call to its result, or to a crash of the client.
  *
  * @param {readonly Fact[]} facts
  * @param {string} key
@@ -126,7 +126,7 @@ function endsCall({ at, type, op, client }, call) {
 }
 
 /**
- * When a lock could be left on the nodes: until its release was confirmed, or until its time was over.
+ * The intervals in which the nodes may have had a lock on the key: until its confirmed release, or until it expired.
  *
  * @param {readonly Fact[]} facts
  * @param {readonly Lease[]} leases

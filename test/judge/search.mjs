@@ -67,7 +67,7 @@ export function findViolation(operations, start) {
   return furthest;
 }
 
-/** @typedef {{ below: number, also: number[] }} Done all operations below a place in the list, and some others */
+/** @typedef {{ below: number, also: number[] }} Done the applied operations: all with an index under `below`, and those in `also` */
 
 /**
  * The operations that no pending one must precede, earliest deadline first.

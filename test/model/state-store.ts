@@ -29,7 +29,8 @@ export class StateStore {
     if (this.#slots[slot] !== 0) return;
     copy(state, this.#words, this.#size * this.#width);
     this.#parents[this.#size] = parent;
-    this.#slots[slot] = ++this.#size;
+    this.#size++;
+    this.#slots[slot] = this.#size;
     if (this.#size === this.#capacity) this.#grow();
   }
 
@@ -42,7 +43,11 @@ export class StateStore {
   /** The positions from the first state to this one. */
   path(index: number): number[] {
     const path = [index];
-    for (let each = index; each !== 0; path.unshift(each)) each = at(this.#parents, each);
+    let each = index;
+    while (each !== 0) {
+      each = at(this.#parents, each);
+      path.unshift(each);
+    }
     return path;
   }
 

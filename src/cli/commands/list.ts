@@ -105,9 +105,7 @@ function print(view: FleetView, order: Order, out: Terminal): void {
   const scanned = view.nodes.filter(({ isScanned }) => isScanned).length;
   const nodes = view.isComplete ? counted(all, "node") : `the ${scanned} of ${all} nodes that were scanned`;
   const where = `${nodes}${shards > 1 ? ` of ${shards} shards` : ""}`;
-  out.line(
-    paint.dim(`${length === 0 ? "no locks" : length === 1 ? "1 lock" : `${length} locks`} on ${where}`),
-  );
+  out.line(paint.dim(`${length === 0 ? "no locks" : counted(length, "lock")} on ${where}`));
   const warnings = scanWarnings(view);
   for (const line of warnings) out.error(view.isComplete ? line : paint.bad(line));
 }

@@ -1,6 +1,6 @@
 /** `holdfast release`: releases locks that other clients hold. */
-import type { Locker } from "../../index.ts";
-import { printableJson } from "../../text.ts";
+import type { Locker, LockerOptions } from "../../index.ts";
+import { counted, printableJson } from "../../text.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";
 import { NODE_FLAGS, requireOneKey, parsedFlags, withLocker } from "../flags.ts";
@@ -55,7 +55,7 @@ export const releaseCommand: Command = {
     if (!values.force && !isDryRun)
       throw new UsageError("release takes locks from their holders: give --force to confirm, or --dry-run");
     const releaseOptions: ReleaseOptions = { ...values, prefix, owner, isDryRun, out };
-    const work = async (locker: Locker, { ttlMs = 10_000, ...options }: Parameters<Work>[1]) => {
+    const work = async (locker: Locker, { ttlMs = 10_000, ...options }: LockerOptions) => {
       if (key !== undefined) return releaseOne(key, locker, ttlMs, releaseOptions);
       await using reader = await FleetReader.create(locker, options);
       return await releaseMany(
@@ -68,8 +68,6 @@ export const releaseCommand: Command = {
     return withLocker(values, work, isDryRun ? { readOnly: true } : {});
   },
 };
-
-type Work = Parameters<typeof withLocker>[1];
 
 interface ReleaseOptions {
   readonly prefix: string | undefined;
@@ -133,7 +131,7 @@ async function releaseMany(
   const locks = sortLocks(view.locks, "key");
   const shownAtMs = performance.now();
   if (!json) for (const line of lockTable(view, "key", out)) out.line(line);
-  const count = `${locks.length} ${locks.length === 1 ? "lock" : "locks"}`;
+  const count = counted(locks.length, "lock");
   if (isDryRun || locks.length === 0) {
     const summary = locks.length === 0 ? "no such lock: nothing to release" : `${count} would be released`;
     out.line(json ? printableJson({ dryRun: isDryRun, locks: locks.map(lockToJson) }) : summary);
@@ -157,17 +155,17 @@ function selectReaders(
   return { readers: own, staying: readers.filter((reader) => !own.includes(reader)) };
 }
 
+interface BatchOptions extends Pick<ReleaseOptions, "json" | "out" | "owner"> {
+  readonly ttlMs: number;
+  /** When the locks were listed, on this process's clock. */
+  readonly shownAtMs: number;
+}
+
 /** Releases one lock at a time, so that the output is accurate after an interruption. */
 async function releaseAll(
   locks: readonly LockView[],
   locker: Locker,
-  {
-    ttlMs,
-    shownAtMs,
-    owner,
-    json,
-    out,
-  }: Pick<ReleaseOptions, "json" | "out" | "owner"> & { readonly ttlMs: number; readonly shownAtMs: number },
+  { ttlMs, shownAtMs, owner, json, out }: BatchOptions,
 ): Promise<number> {
   const results: { key: string; outcome: string; holder: string }[] = [];
   let failed = 0;

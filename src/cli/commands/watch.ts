@@ -1,4 +1,4 @@
-/** `holdfast watch`: repeats `inspect`. */
+/** `holdfast watch`: inspects one key at an interval, and shows each change. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Inspection, Locker } from "../../index.ts";

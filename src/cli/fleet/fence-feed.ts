@@ -80,20 +80,16 @@ export class FenceFeed {
     if (this.#written.size > UNREAD_MAX) this.close();
   }
 
-  /** Whether all these keys were already tracked. Starts tracking those that were not. */
-  coversAll(keys: readonly string[]): boolean {
-    return (
-      [...new Set(keys.map((key) => trackingPrefix(fenceKey(key))))].filter((each) => !this.#covers(each))
-        .length === 0
-    );
-  }
-
-  #covers(prefix: string): boolean {
-    if (this.#prefixes.has(prefix)) return true;
-    if (this.#prefixes.size >= PREFIXES_MAX) return false;
-    this.#prefixes.add(prefix);
-    this.#track([prefix]).catch(this.#end);
-    return false;
+  /** Starts tracking these keys, up to `PREFIXES_MAX` prefixes. Returns whether all of them were tracked already. */
+  trackKeys(keys: readonly string[]): boolean {
+    const prefixes = new Set(keys.map((key) => trackingPrefix(fenceKey(key))));
+    const untracked = [...prefixes].filter((prefix) => !this.#prefixes.has(prefix));
+    for (const prefix of untracked) {
+      if (this.#prefixes.size >= PREFIXES_MAX) break;
+      this.#prefixes.add(prefix);
+      this.#track([prefix]).catch(this.#end);
+    }
+    return untracked.length === 0;
   }
 
   /** The fences written since the last call. */

@@ -174,7 +174,8 @@ class ShardReader {
   }
 
   async scan(options: ScanOptions): Promise<void> {
-    const [found, known] = [new Set<string>(), this.#known];
+    const found = new Set<string>();
+    const known = this.#known;
     const sink = {
       get size() {
         return found.size;

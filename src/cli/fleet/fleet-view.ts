@@ -111,7 +111,7 @@ export function lockView(
   const own = readings.filter((reading) => reading?.holder === holder) as KeyReading[];
   const quorum = quorumOf(healths.length);
   const undecided = healths.filter((health, index) => mayHoldLock(health, readings[index])).length;
-  const state = own.length >= quorum ? "held" : own.length + undecided >= quorum ? "unknown" : "minority";
+  const state = lockState(own.length, undecided, quorum);
   const remaining = own.map(({ remainingMs }) => remainingMs).sort((a, b) => b - a);
   return {
     key,
@@ -130,6 +130,12 @@ export function lockView(
 }
 
 type State = Pick<FleetNodeState, "node" | "state">;
+
+/** `holding` nodes name the holder, and `undecided` ones may have granted the lock too. */
+function lockState(holding: number, undecided: number, quorum: number): LockState {
+  if (holding >= quorum) return "held";
+  return holding + undecided >= quorum ? "unknown" : "minority";
+}
 
 /** A node that did not reply, or lost its data, may have granted the lock. */
 function mayHoldLock({ state }: State, reading: KeyReading | undefined): boolean {

@@ -46,7 +46,8 @@ export class FleetWatch {
   async #scanLoop(firstTookMs: number): Promise<void> {
     // Show the result of the first scan without waiting for the next poll.
     this.refresh();
-    let [tookMs, ended] = [firstTookMs, performance.now()];
+    let tookMs = firstTookMs;
+    let ended = performance.now();
     while (await this.#pause(this.#everyMs, this.#stopped.signal)) {
       // Checked at every poll, since the pause shrinks if a feed closes.
       if (performance.now() - ended < this.#reader.pauseMs(tookMs)) continue;

@@ -65,18 +65,15 @@ export class NodeReader {
   readonly #isCluster: boolean;
   #trouble: string | undefined = "not connected yet";
   #lastError = "";
-  /** Whether the last scan covered all keys. */
-  isScanned = false;
-  /** The number of pages in the last scan. */
-  pages = 0;
+  #isScanned = false;
+  #pages = 0;
   #feed: FenceFeed | undefined;
   #refusesFeed = false;
   /** The feed, if it was open throughout a scan: together they miss no lock. */
   #completeFeed: FenceFeed | undefined;
   #timeRequest: Promise<void> | undefined;
   #latencyMs: number | undefined;
-  /** The node's clock minus ours. */
-  offsetMs: number | undefined;
+  #offsetMs: number | undefined;
   #nowUs = 0;
 
   constructor(input: NodeInput, isCluster: boolean) {
@@ -86,6 +83,21 @@ export class NodeReader {
     this.#prefix = keyPrefixOf(input);
     this.name = nodeName(this.#client);
     this.#client.on("error", (error: Error) => (this.#lastError = describeError(error)));
+  }
+
+  /** Whether the last scan covered all keys. */
+  get isScanned(): boolean {
+    return this.#isScanned;
+  }
+
+  /** The number of pages in the last scan. */
+  get pages(): number {
+    return this.#pages;
+  }
+
+  /** The node's clock minus ours; undefined if the last TIME failed. */
+  get offsetMs(): number | undefined {
+    return this.#offsetMs;
   }
 
   /** Resolves once the connection is ready, has failed or has timed out. */
@@ -108,13 +120,14 @@ export class NodeReader {
     const sentAt = performance.now();
     const answer = await this.#request(() => this.#client.time());
     if (answer === undefined) {
-      [this.#latencyMs, this.offsetMs] = [undefined, undefined];
+      this.#latencyMs = undefined;
+      this.#offsetMs = undefined;
       return;
     }
     const answered = performance.now();
     this.#latencyMs = answered - sentAt;
     this.#nowUs = Number(answer[0]) * 1_000_000 + Number(answer[1]);
-    this.offsetMs = this.#nowUs / 1_000 - (performance.timeOrigin + (sentAt + answered) / 2);
+    this.#offsetMs = this.#nowUs / 1_000 - (performance.timeOrigin + (sentAt + answered) / 2);
   }
 
   /** After `ms` the node counts as silent. The request stays pending, and the next call reuses it. */
@@ -126,11 +139,15 @@ export class NodeReader {
       sleep(ms, true, { signal: timeout.signal }).catch(() => false),
     ]);
     timeout.abort();
-    if (isLate) [this.#trouble, this.#latencyMs] = [`no answer within ${ms} ms`, undefined];
+    if (isLate) {
+      this.#trouble = `no answer within ${ms} ms`;
+      this.#latencyMs = undefined;
+    }
   }
 
   view(shard: string, health: NodeHealth, skewMs: number | undefined): NodeView {
-    const [trouble, latencyMs] = [this.#trouble && bestReason(this.#trouble, health), this.#latencyMs];
+    const trouble = this.#trouble && bestReason(this.#trouble, health);
+    const latencyMs = this.#latencyMs;
     const answered = trouble === undefined;
     // Only a failed TIME overrules the trial: a node that refuses SCAN still grants locks.
     const votes = health.votes && latencyMs !== undefined;
@@ -146,7 +163,7 @@ export class NodeReader {
   async scan(prefix: string, found: KeySink, options: ScanOptions): Promise<void> {
     await this.readTime();
     if (this.#trouble === undefined && options.opensFeed === true) await this.#openFeed();
-    this.isScanned = this.#trouble === undefined && (await this.#scanPages(prefix, found, options));
+    this.#isScanned = this.#trouble === undefined && (await this.#scanPages(prefix, found, options));
   }
 
   async #openFeed(): Promise<void> {
@@ -177,18 +194,23 @@ export class NodeReader {
   async #scanPages(prefix: string, found: KeySink, { signal, progress }: ScanOptions): Promise<boolean> {
     const report = await this.#progressReporter(found, progress);
     const feed = this.#feed;
-    let [cursor, pages, isFeedComplete] = ["0", 0, true];
+    let cursor = "0";
+    let pages = 0;
+    let isFeedComplete = true;
     do {
       const began = performance.now();
       const page = await this.#scanPage(cursor, this.#prefix + prefix);
       if (page === undefined || signal?.aborted === true) return false;
       cursor = page.next;
       for (const key of page.locked) found.add(key);
-      isFeedComplete = feed?.coversAll(page.keys) === true && isFeedComplete;
-      report(++pages);
+      // The feed may have missed locks under a prefix that it only starts to track now.
+      const wasTracked = feed?.trackKeys(page.keys) ?? false;
+      if (!wasTracked) isFeedComplete = false;
+      pages++;
+      report(pages);
       await sleep(performance.now() - began);
     } while (cursor !== "0");
-    this.pages = pages;
+    this.#pages = pages;
     this.#completeFeed = isFeedComplete ? feed : undefined;
     return true;
   }

@@ -9,7 +9,7 @@ import { readServer, type ServerReport } from "./server-report.ts";
 
 export interface MissingNodes {
   readonly text: string;
-  /** The other list is the even one that a change of one node passes through. */
+  /** The other list has one more node and an even size, as a fleet has midway through adding, removing or replacing a node. */
   readonly mayBeStep: boolean;
 }
 

@@ -1,12 +1,12 @@
-/** Finds out whether the user of `top` or `serve` may write. One that may not says nothing about the locks of others. */
+/** Finds out whether the Redis user of `top` or `serve` is read-only. Its test locks would fail although other clients can lock. */
 import type { NodeInput } from "../../index.ts";
 import { lacksRight } from "../../redis/connection.ts";
 import { messageOf } from "../../text.ts";
 import { createDirectClient } from "./node-client.ts";
 
 /**
- * True if the server denies both SET and DEL. A user that may do one of them is a client that lacks a right, which a test lock should
- * report. Undefined if the server does not tell. `key` does not exist, so nothing changes.
+ * True if the server denies both SET and DEL; undefined if it cannot be asked. A user that may run only one of them is a
+ * misconfigured client, which the test lock should report. `key` does not exist, so the check changes nothing.
  */
 export async function isReadOnlyUser(input: NodeInput, key: string): Promise<boolean | undefined> {
   const client = createDirectClient(input, { enableReadyCheck: false }).on("error", () => {});
@@ -20,7 +20,7 @@ export async function isReadOnlyUser(input: NodeInput, key: string): Promise<boo
   }
 }
 
-/** Redis checks rights first, so any other error of its own, such as MOVED or OOM, means that the user has them. */
+/** Redis checks permissions first, so any other error reply, such as MOVED or OOM, means that the user has them. */
 function isDenied(reply: Promise<unknown>): Promise<boolean> {
   return reply.then(
     () => false,

@@ -36,7 +36,8 @@ export async function readServer(input: NodeInput): Promise<ServerReport> {
   client.on("error", (error: Error) => (lastError = describeError(error)));
   try {
     await client.connect();
-    const [location, info] = [locateServer(client), parseInfo(await client.info())];
+    const location = locateServer(client);
+    const info = parseInfo(await client.info());
     // A Sentinel has neither TIME nor keys.
     if (serverMode(info) === "sentinel") return { ...location, trouble: undefined, info, ...unread };
     const sentAt = performance.now();
@@ -45,7 +46,8 @@ export async function readServer(input: NodeInput): Promise<ServerReport> {
     const halfway = performance.timeOrigin + (sentAt + answeredAt) / 2;
     const [text] = await client.mget(MARKER_KEY).catch((): (string | null)[] => []);
     const entries = await readEntries(client).catch(() => []);
-    const [marker, nowUs] = [parseMarker(text), Number(seconds) * 1_000_000 + Number(micros)];
+    const marker = parseMarker(text);
+    const nowUs = Number(seconds) * 1_000_000 + Number(micros);
     const offsetMs = nowUs / 1_000 - halfway;
     return {
       ...location,

@@ -44,7 +44,7 @@ const TIMEOUT_MS = 2_000;
 const POLL_MS = 10;
 /** The pause between two rounds of trials. */
 const ROUND_PAUSE_MS = 3_000;
-/** The pause if a node's state has changed. */
+/** The shorter pause after a node's state has changed. */
 const ROUND_PAUSE_MIN_MS = 250;
 /** A notice takes half a round trip. The rest allows for a busy host. */
 const NOTICE_MS = 1_000;
@@ -113,12 +113,10 @@ class Trials implements AsyncDisposable {
     () => {},
     () => {},
   );
-  /** Each node's last result, and its state at that time. Undefined before the first round. */
-  #last:
-    | ReadonlyMap<LockNode | undefined, { readonly stateThen: string; readonly health: NodeHealth }>
-    | undefined;
+  /** Undefined before the first round. */
+  #last: ReadonlyMap<LockNode | undefined, TrialResult> | undefined;
 
-  /** Whether the user of each address is read-only, once its server has told. */
+  /** Whether the user of each address is read-only, for the servers that have replied. */
   readonly #isReadOnly = new Map<NodeInput, boolean>();
 
   constructor(settings: Settings, keyPrefix?: string) {
@@ -179,7 +177,7 @@ class Trials implements AsyncDisposable {
     }
   }
 
-  /** Before the first test lock: one that is denied would mark the node as excluded, and reset its connection. */
+  /** Runs before the test locks, because a denied lock would mark the node as excluded and reset its connection. */
   async #detectReadOnlyUsers(): Promise<void> {
     const key = this.#settings.keyPrefix + this.#keyPrefix + machine.entropy.unique();
     const asked = this.#shards.flatMap((shard) =>
@@ -202,7 +200,7 @@ class Trials implements AsyncDisposable {
     return answers.find((answer) => answer !== undefined);
   }
 
-  /** The masters of a cluster have the user of its seeds. */
+  /** The configured addresses whose user applies to this node. The masters of a cluster inherit the user of its seeds. */
   #addressesFor({ name }: Shard, index: number): readonly NodeInput[] {
     const { nodes = [] } = this.#settings.shards.find((shard) => shard.name === name) ?? {};
     return this.#settings.mode === "cluster" ? nodes : nodes.slice(index, index + 1);
@@ -340,6 +338,12 @@ class Trials implements AsyncDisposable {
     const skewMs = Math.round(nodeTime.skewMs(index) ?? 0);
     return `its clock is ${skewMs} ms from the median of the nodes, and fewer than ${quorum} clocks agree within ${clockWindowMs} ms`;
   }
+}
+
+interface TrialResult {
+  /** The node's state when the round began. */
+  readonly stateThen: string;
+  readonly health: NodeHealth;
 }
 
 interface Target {

@@ -63,7 +63,7 @@ export function fleetVerdict(nodes: readonly ShardNodeHealth[]): {
           text: `${what}: ${describeRefusals(stopped.flatMap(({ own }) => own))}.`,
         };
   }
-  // Without a test lock, a server that refuses writes looks well.
+  // Without a test lock, a server that refuses writes looks healthy.
   const works = nodes.some(({ isUntested }) => isUntested) ? UNTESTED : "Locks work.";
   const warning = nodes.find((node) => node.warning !== undefined)?.warning;
   if (warning !== undefined) return { canLock: true, level: "warning", text: `${works} But ${warning}.` };

@@ -10,7 +10,7 @@ import { formatDuration } from "../flags.ts";
 export interface GracePlan {
   readonly graceMs: number;
   readonly ttlMs: number;
-  /** For the user, if --grace asked for more than fits. */
+  /** A message for the user, if --grace asked for more than fits into the ttl. */
   readonly notice: string | undefined;
 }
 
@@ -20,12 +20,13 @@ export interface WantedGrace {
   readonly isExplicit: boolean;
 }
 
-/** If the limit allows it, a command survives an outage of this fraction of the requested ttl. */
+/** A command survives an outage of this fraction of the requested ttl, if `quarantineTtlMs` lets the ttl grow enough. */
 const OUTAGE_FRACTION = 0.5;
-/** The same at the limit, where the grace period is shortened instead. The default grace fits into the default 10 s. */
+/** The fraction that remains if the ttl cannot grow; the grace period is shortened to keep it. The default grace fits into 10 s. */
 const OUTAGE_FRACTION_MIN = 0.25;
-/** Where the default grace does not fit, it takes this fraction of the time, and an outage may take the rest. */
+/** If the default grace period does not fit, it gets this fraction of the available time, and an outage the rest. */
 const GRACE_FRACTION = 1 / 3;
+/** The step of the search for a long enough ttl. */
 const TTL_GROWTH_FACTOR = 1.05;
 /** Extensions per ttl. The library's three (K3) would leave too little time for an outage and the grace period. */
 const EXTENSIONS_PER_TTL = 10;

@@ -36,7 +36,7 @@ export interface JobEnd {
 interface Guards {
   readonly watchdog: Watchdog;
   readonly pauses: Pauses;
-  /** A service has no terminal, and so a group of its own. */
+  /** Only without a terminal, where holdfast may run as a service. */
   readonly witness: SignalWitness | undefined;
 }
 
@@ -168,7 +168,7 @@ export class Job {
     let wasStopped = false;
     const { signals, onSignal } = this.#options;
     const forward = (sent: NodeJS.Signals, wentToAll: boolean): void => {
-      // Many programs take a second SIGTERM as an order to skip their clean-up.
+      // Many programs skip their clean-up on a second SIGTERM.
       if (sent === "SIGTERM" && termination.hasBegun) return;
       if (wentToAll) processes.sendOutsideService(sent);
       else if (sent === "SIGTERM") processes.sendToAll(sent);

@@ -1,6 +1,6 @@
 /**
- * Tells whether a stop signal went to all processes of the service, as systemd sends it by default. The command then has its own, and
- * many programs take a second one as an order to skip their clean-up. The witness is an idle shell in a session of its own, so that
+ * Detects whether a stop signal went to all processes of the service, as systemd sends it by default. The command has then received
+ * it already, and many programs skip their clean-up on a second one. The witness is an idle shell in its own session, so that
  * neither a signal to holdfast's group nor `pkill node` reaches it.
  */
 import { type ChildProcess, spawn } from "node:child_process";
@@ -32,7 +32,8 @@ export class SignalWitness {
     if (this.#process === undefined) return decided(false);
     const sinceMs = performance.now() - TOGETHER_MS;
     const decide = (): void => {
-      if (!this.#timers.delete(timer)) return;
+      if (!this.#timers.has(timer)) return;
+      this.#timers.delete(timer);
       decided(this.#last?.code === codeOfSignal(signal) && this.#last.atMs >= sinceMs);
     };
     // On a busy machine, `setImmediate` lets a pending exit of the witness arrive first.
@@ -59,7 +60,7 @@ export class SignalWitness {
       const code = signal === null ? (status ?? 0) : codeOfSignal(signal);
       this.#last = { code, atMs: performance.now() };
       this.#process = undefined;
-      // A shell that fails by itself would fail again.
+      // Restart it only after a signal: a shell that failed by itself would fail again.
       if (code > 128) this.#start();
     });
     this.#process = started;

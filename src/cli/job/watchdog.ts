@@ -34,7 +34,7 @@ export class Watchdog {
     this.#options = options;
   }
 
-  /** True once the watchdog runs, which can take seconds on a busy machine; false if it fails. The command must not start earlier. */
+  /** Starts the watchdog, which can take seconds on a busy machine, and resolves to whether it runs. Start the command afterwards. */
   ready(): Promise<boolean> {
     const started = this.#start();
     return new Promise((resolve) => {

@@ -12,6 +12,7 @@ const ZERO_WIDTH = /^[\p{Mn}\p{Me}\p{Cf}]$/u;
 /** East Asian wide and fullwidth characters, and emoji. */
 const DOUBLE_WIDTH =
   /^[\u1100-\u115f\u2e80-\u303e\u3041-\ua4cf\ua960-\ua97c\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff01-\uff60\uffe0-\uffe6\u{20000}-\u{3fffd}\p{Emoji_Presentation}]$/u;
+
 /** The width in terminal columns. */
 export function widthOf(text: string): number {
   let width = 0;
@@ -31,18 +32,20 @@ export function padToWidth(text: string, width: number): string {
 /** Truncates a line to `width` columns with an ellipsis. Keeps all colour codes, so colours are still reset. */
 export function truncate(text: string, width: number): string {
   if (widthOf(text) <= width) return text;
-  let [taken, used, isCut] = ["", 0, false];
+  let result = "";
+  let used = 0;
+  let isCut = false;
   for (const [piece] of text.matchAll(PIECE)) {
     const isColour = piece.startsWith(ESC) && piece.length > 1;
-    if (isColour || isCut) {
-      taken += isColour ? piece : "";
-      continue;
-    }
+    if (isColour) result += piece;
+    if (isColour || isCut) continue;
     used += characterWidth(piece);
+    // The last column is for the ellipsis.
     isCut = used > width - 1;
-    taken += !isCut ? piece : width > 0 ? "…" : "";
+    if (!isCut) result += piece;
+    else if (width > 0) result += "…";
   }
-  return taken;
+  return result;
 }
 
 export function table(rows: readonly (readonly string[])[]): string {
@@ -129,7 +132,9 @@ function wrapLine(line: string, columns: number): string[] {
 
 /** The index after the last space that fits, or else after the last character that fits. */
 function findBreak(line: string, columns: number, indent: number): number {
-  let [at, width, afterSpace] = [0, 0, -1];
+  let at = 0;
+  let width = 0;
+  let afterSpace = -1;
   while (at < line.length) {
     COLOUR_STICKY.lastIndex = at;
     const colour = COLOUR_STICKY.exec(line)?.[0];

@@ -186,7 +186,10 @@ async function waitForStatus(
   predicate: (status: LeaseStatus) => boolean,
   what: string,
 ): Promise<LeaseStatus> {
-  const find = async () => [(await client.call("status")) as LeaseStatus].find(predicate);
+  const find = async () => {
+    const status = (await client.call("status")) as LeaseStatus;
+    return predicate(status) ? status : undefined;
+  };
   return waitForValue(find, { what, timeoutMs: 15_000 });
 }
 

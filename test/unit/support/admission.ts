@@ -1,4 +1,4 @@
-/** A server that says who it is, and its admission, for tests that are about something else. */
+/** Default server facts and admission requests, for tests that only need an admitted node. */
 import {
   type AdmitRequest,
   NEUTRAL_ADMISSION,

@@ -1,4 +1,4 @@
-/** The restart guard on servers that run the admission rules, and reply in no time. */
+/** The restart guard on servers that run the admission rules, and reply at once. */
 import { NodeTime } from "../../../src/clock/node-time.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { Admission, type AdmissionListener, type AdmissionTerms } from "../../../src/fleet/admission.ts";
@@ -26,7 +26,7 @@ export class Member extends ScriptedNode {
   }
 }
 
-/** A strict client with a `quarantineTtlMs` of 1 s and a `maxTtlMs` of 10 s. Several nodes have a window of 100 ms. */
+/** A strict client with a `quarantineTtlMs` of 1 s and a `maxTtlMs` of 10 s. With several nodes, `clockWindowMs` is 100. */
 export class AdmittingFleet {
   readonly clock = new VirtualClock(0);
   readonly nodes: readonly [Member, ...Member[]];
@@ -75,7 +75,7 @@ export class AdmittingFleet {
     return node;
   }
 
-  /** Hands over a reading, without waiting for the admission that may follow. */
+  /** Delivers a reading of INFO, without waiting for the admission that may follow. */
   meet(node: Member, more: Partial<ServerInfo> = {}): void {
     const at = this.clock.now();
     const reading = { nodeUs: this.#nowUs(node), askedAt: at, answeredAt: at, marker: node.marker };

@@ -37,7 +37,7 @@ export function infoOf(more: Partial<ServerInfo> = {}): ServerInfo {
   return { ...reading, ...memory, ...server, ...more };
 }
 
-/** A connection that gives each command the reply under its name. */
+/** A connection that answers each command with `replies[command]`. */
 export function transportOf(replies: Record<string, unknown>, clock: VirtualClock) {
   const connection = { session: 1, isReady: true, call: (name: string) => Promise.resolve(replies[name]) };
   return Object.assign(connection, { server: { replicas: new ReplicaWaits(connection, clock) } });
@@ -64,7 +64,7 @@ export class ScriptedNode extends GuardedNode {
     this.calls.push("meet");
   }
 
-  /** What the test does in place of a new reading. */
+  /** Runs when the node would read INFO again. */
   onReadAgain: () => unknown = () => this.noteReading({ ...infoOf(this.server), askedAt: Infinity });
 
   protected async readAgain(): Promise<void> {
@@ -79,7 +79,7 @@ export class ScriptedNode extends GuardedNode {
     return this.onAdmit(request);
   }
 
-  /** As after INFO. */
+  /** Puts the node into the state that this reply to INFO leads to. */
   read(server: ServerInfo): void {
     this.noteReading(server);
     const { marker } = server;

@@ -16,14 +16,14 @@ export const WAITER = { id: "waiter", sinceUs: 2, leavesOthers: true };
 
 export class ScriptedNodes {
   readonly clock = new VirtualClock(0);
-  /** By node. */
+  /** The requests that each node has received. */
   readonly requests: Request[][] = [[], [], []];
   readonly polls: Poll[] = [];
   /** The fences that the client has learned. */
   readonly learned: number[] = [];
   /** The instant until which the last release is repeated. */
   releasesUntil: number | undefined;
-  /** By node: the holders that a reading finds, with commas between keys. `fault` is no reply. */
+  /** What `readAll` finds on each node: the holder of each key, separated by commas, or `fault` for a timeout. */
   holders: readonly string[] = [];
   readonly context: KernelContext;
   readonly #replies: ((vote: Vote) => void)[][] = [[], [], []];
@@ -53,13 +53,16 @@ export class ScriptedNodes {
                 marker: undefined,
                 keys: holders.split(",").map((holder) => ({ holder, remainingMs: 1, fence: 1 })),
               };
-        this.holders.some((holder, index) => onReply(replyOf(holder), index));
+        for (const [index, holder] of this.holders.entries()) {
+          const isDecided = onReply(replyOf(holder), index);
+          if (isDecided) break;
+        }
         return Promise.resolve();
       },
     };
   }
 
-  /** By node. */
+  /** The last request to each node. */
   get latest(): (Request | undefined)[] {
     return this.requests.map((requests) => requests.at(-1));
   }

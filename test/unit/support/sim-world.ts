@@ -1,4 +1,4 @@
-/** A few clients and servers on a virtual clock and a network in which everything takes the same time: for stories about waiting. */
+/** Simulated clients and servers on a virtual clock, with a constant network delay, for tests of waiting. */
 import { type Client, Simulation, type SimLockerOptions } from "../../../src/lab/sim/index.ts";
 
 export const TTL_MS = 2_000;
@@ -9,12 +9,12 @@ export const NODE_TIMEOUT_MS = TTL_MS / 20;
 export interface World {
   readonly simulation: Simulation;
   readonly clients: readonly Client[];
-  /** Requests that reached the locks of servers, by kind and outcome. */
+  /** Counts the requests that the servers executed, by operation and outcome. */
   readonly votes: Map<string, number>;
   now(): number;
 }
 
-/** As many clients as names, ready, on servers that all answer in the same time. */
+/** Starts a ready client for each of the space-separated names. */
 export async function world(names: string, options: SimLockerOptions = {}, nodes = 5): Promise<World> {
   const simulation = new Simulation({ seed: names, nodes });
   simulation.network.weather = { delayMsMin: ONE_WAY_MS, delayMsMax: ONE_WAY_MS, stormChance: 0, stormMs: 0 };

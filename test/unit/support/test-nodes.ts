@@ -35,9 +35,9 @@ export class TestNode implements LockNode {
   readonly isHealthy = true;
   readonly #clock: VirtualClock;
   state: NodeState;
-  /** Each way. */
+  /** The one-way network delay. */
   delayMs = 1;
-  /** It executes, but its answers are lost. */
+  /** The node executes requests, but its replies are lost. */
   isMute = false;
   readonly isListening = false;
   asked: Request["op"][] = [];

@@ -1,4 +1,4 @@
-/** Votes as pictures: one word for each node, so that a ballot is read at a glance. */
+/** A short notation for ballots: one word per node, such as `g g h`. */
 import type { Poll, Voters } from "../../../src/protocol/context.ts";
 import { Tally } from "../../../src/protocol/tally.ts";
 import type { Ballot } from "../../../src/protocol/report.ts";
@@ -31,9 +31,13 @@ const VOTES: Readonly<Record<string, Vote | undefined>> = {
 };
 
 /**
- * `g` granted; `h` held by ann, `i` held by bob, `x` held by another library (`h9`: for 9 ms more, `h-1`: without a ttl, `h:2`: and two wait
- * for it longer); `s` stale, `F` stale and out of reach of any proposal, `c` clock, `u` unadmitted, `q` quarantined, `m` missing; `f` faulted,
- * `n` faulted before the request left, `L` faulted for good; `-` has not spoken.
+ * Parses one word:
+ * - `g`: granted.
+ * - `h`, `i`, `x`: held by ann, by bob, by another library. `h9` has 9 ms left, `h-1` has no ttl, `h:2` has two waiters ahead.
+ * - `s`: stale. `F`: stale, with a fence too far ahead for any proposal.
+ * - `c`: clock. `u`: unadmitted. `q`: quarantined. `m`: missing.
+ * - `f`: faulted. `n`: faulted before the request was sent. `L`: faulted permanently.
+ * - `-`: no reply yet.
  */
 export function voteOf(word: string): Vote | undefined {
   const [, letter = "", remaining, ahead] = /^(.)(-?\d+)?(?::(\d+))?$/.exec(word) ?? [];

@@ -28,8 +28,9 @@ export const TOO_NOISY = "This machine is too noisy to recommend a mode.";
 
 /** The largest loss of throughput at which a quorum is still recommended. */
 const THROUGHPUT_LOSS_MAX = 0.25;
-/** Above these, a machine is noisy. */
+/** A machine that stalls for a larger fraction of the time is noisy. */
 const STALLED_SHARE_MAX = 0.02;
+/** A machine whose runs differ by a larger fraction of a turn is noisy. */
 const SPREAD_MAX = 0.2;
 
 /** Undefined unless both single and quorum mode were measured. */

@@ -3,7 +3,7 @@ import { findRedisServer } from "../../../lab/chaos/servers/redis-binary.ts";
 import { type Load, measureLoad, SECTION_MS_MAX } from "../../../lab/chaos/load/measure.ts";
 import { messageOf, printableJson } from "../../../text.ts";
 import { whenStopped } from "../../../lab/usage.ts";
-import { recommendMode, renderBars, TOO_NOISY } from "./advice.ts";
+import { type Advice, recommendMode, renderBars, TOO_NOISY } from "./advice.ts";
 import { promptForLoad, hasLoadFlags, LOAD_FLAGS, describeLoad, parseLoad, LOAD_DEFAULTS } from "./load.ts";
 import { benchNodes } from "./nodes.ts";
 import type { Command } from "../../command.ts";
@@ -104,7 +104,7 @@ async function recommend(load: Load, isJson: boolean, out: Terminal): Promise<nu
   }
 }
 
-function print(load: Load, advice: NonNullable<ReturnType<typeof recommendMode>>, out: Terminal): void {
+function print(load: Load, advice: Advice, out: Terminal): void {
   const { paint } = out;
   const width = Math.min(out.columns, 80);
   const wrap = (text: string): string =>

@@ -68,7 +68,8 @@ function showProgress(
   ms: number,
 ): { readonly begin: (atOnce: number) => void; readonly end: () => void } {
   const progress = out.progress();
-  let [began, count] = [0, 0];
+  let began = 0;
+  let count = 0;
   const update = (passedMs = performance.now() - began): void => {
     const trouble = describeNonVoters(locker.nodes());
     const time = `${formatDuration(passedMs)} of ${formatDuration(ms)}`;
@@ -79,7 +80,8 @@ function showProgress(
   const timer = setInterval(() => update(), PROGRESS_EVERY_MS);
   return {
     begin: (atOnce) => {
-      [began, count] = [performance.now(), atOnce];
+      began = performance.now();
+      count = atOnce;
       update(0);
     },
     end: () => {

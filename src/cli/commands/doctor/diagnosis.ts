@@ -50,7 +50,7 @@ export interface CheckedNode {
   readonly trial: Trial;
 }
 
-/** A cluster has no `list`. */
+/** Checks each node of one shard, then the shard as a whole. `list` is the node list of this client; a cluster has none. */
 export function diagnose(
   checked: readonly CheckedNode[],
   settings: DoctorSettings,
@@ -171,7 +171,7 @@ const SENTINEL_AS_NODE: Check = {
     "a Sentinel stores no locks: give redis+sentinel://host:26379,host:26379/name with the name of the primary, or ioredis options with sentinels; see docs/servers.md#sentinel",
 };
 
-/** A server can fail over if it has a replica, or if Sentinels watch it, whose replicas may be down just now. */
+/** A server can fail over if it has a replica. With Sentinels we assume that it can, since its replicas may only be down. */
 function checkFailover(
   { info, sentinel }: ServerReport,
   settings: DoctorSettings,
@@ -179,7 +179,8 @@ function checkFailover(
 ): Check | undefined {
   const replicas = Number(info.get("connected_slaves") ?? 0);
   if (roleIn(info) !== "master" || (replicas === 0 && sentinel === undefined)) return undefined;
-  const [check, { restartGuard, waitReplicas }] = ["failover", settings];
+  const check = "failover";
+  const { restartGuard, waitReplicas } = settings;
   const topology = `${counted(replicas, "replica")}${sentinel === undefined ? "" : ", behind Sentinel"}`;
   if (restartGuard !== "trust")
     return { check, verdict: "good", detail: `${topology}: a new primary votes after a quarantine` };
@@ -256,7 +257,8 @@ function checkEviction(info: ServerReport["info"], { allowEviction }: DoctorSett
 
 function checkMemory(info: ServerReport["info"]): Check | undefined {
   if (!info.has("used_memory")) return undefined;
-  const [used, limit] = [Number(info.get("used_memory") ?? 0), Number(info.get("maxmemory") ?? 0)];
+  const used = Number(info.get("used_memory") ?? 0);
+  const limit = Number(info.get("maxmemory") ?? 0);
   const maximum = limit > 0 ? limit : Number(info.get("total_system_memory") ?? 0);
   const detail = `${mebibytes(used)}${maximum > 0 ? ` of ${mebibytes(maximum)}` : ""} used`;
   if (maximum === 0 || used < 0.8 * maximum) return { check: "memory", verdict: "good", detail };
@@ -274,9 +276,7 @@ function checkPersistence(
   settings: DoctorSettings,
   allowsStrict: boolean,
 ): Check {
-  const [aof, saves] = [info.get("aof_enabled") === "1", info.get("rdb_last_bgsave_status") ?? "ok"];
-  const failing =
-    aof && info.get("aof_last_write_status") === "err" ? "AOF" : saves === "err" ? "RDB" : undefined;
+  const failing = failingPersistence(info);
   if (failing !== undefined)
     return {
       check: "persistence",
@@ -284,9 +284,16 @@ function checkPersistence(
       detail: `the last ${failing} write failed`,
       advice: "check its disk and its log",
     };
-  if (aof) return { check: "persistence", verdict: "good", detail: "append-only file" };
+  if (info.get("aof_enabled") === "1")
+    return { check: "persistence", verdict: "good", detail: "append-only file" };
   const lead = info.has("aof_enabled") ? "not every write is persisted" : "not reported";
   return checkRestartRisk(`${lead}: after a restart`, settings, allowsStrict);
+}
+
+/** The kind of persistence whose last write failed, if any. */
+function failingPersistence(info: ServerReport["info"]): "AOF" | "RDB" | undefined {
+  if (info.get("aof_enabled") === "1" && info.get("aof_last_write_status") === "err") return "AOF";
+  return info.get("rdb_last_bgsave_status") === "err" ? "RDB" : undefined;
 }
 
 function checkRestartRisk(
@@ -422,9 +429,10 @@ function checkFleetSize(nodes: number): Check {
 }
 
 function checkOtherLists(own: OwnList): Check[] {
-  const [conflict, named] = [conflictingList(own), own.nodes.length];
+  const conflict = conflictingList(own);
+  const named = own.nodes.length;
   if (conflict === undefined) {
-    // Once a client uses this list, it is a safe step from the wider one.
+    // No warning once a client has used this list: the fleet has then shrunk by a safe step.
     const [wider] = wasUsed(own) ? [] : widerLists(own);
     const advice = "if the other nodes are still in use, name them too, so that they are checked";
     return wider ? [{ check: "fleet", verdict: "warning", detail: describedList(wider, named), advice }] : [];

@@ -2,7 +2,7 @@
 import type { LockerOptions } from "../../../index.ts";
 import { resolveOptions, type Settings } from "../../../options/settings.ts";
 import type { ShardSettings } from "../../../options/shard-settings.ts";
-import { printableJson } from "../../../text.ts";
+import { counted, printableJson } from "../../../text.ts";
 import type { Command } from "../../command.ts";
 import { diagnose, type Diagnosis, type Finding, type Verdict } from "./diagnosis.ts";
 import { readServer } from "../../fleet/server-report.ts";
@@ -117,12 +117,13 @@ function print({ shard, findings, canLock }: ShardDiagnosis, { columns, paint, .
 function summary(findings: readonly Finding[], canLock: boolean, paint: Terminal["paint"]): string {
   const bad = findings.filter(({ verdict }) => verdict === "bad").length;
   const warnings = findings.filter(({ verdict }) => verdict === "warning").length;
-  const all = `${bad} ${bad === 1 ? "fault" : "faults"}, ${warnings} ${warnings === 1 ? "warning" : "warnings"}`;
+  const all = `${counted(bad, "fault")}, ${counted(warnings, "warning")}`;
   const lock = canLock ? "a lock can be taken now" : "no lock can be taken now";
   return bad > 0 ? paint.bad(`${lock}; ${all}`) : paint.good(`${lock}; ${all}`);
 }
 
 function paintedMark(verdict: Verdict, paint: Terminal["paint"]): string {
   const mark = MARKS[verdict];
-  return verdict === "good" ? paint.good(mark) : verdict === "bad" ? paint.bad(mark) : paint.strong(mark);
+  if (verdict === "good") return paint.good(mark);
+  return verdict === "bad" ? paint.bad(mark) : paint.strong(mark);
 }

@@ -18,7 +18,7 @@ export function dryRun(flags: Flags, out: Terminal): Promise<number> {
     async (locker, options) => {
       await using reader = await FleetReader.create(locker, options);
       const [view, found] = await Promise.all([scanFleet(reader, out), missingNodes(options)]);
-      // Such a list overlaps with ours, and where all nodes vote, init ends no quarantine.
+      // A list with one extra node is no risk while all our nodes vote: its quorums overlap ours, and init ends no quarantine.
       const allVote = view.nodes.every(({ state }) => state === "admitted");
       const risks = flags["these-are-all"] ? [] : found.filter(({ mayBeStep }) => !(mayBeStep && allVote));
       const missing = risks.map(({ text }) => text);

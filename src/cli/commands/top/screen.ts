@@ -1,4 +1,5 @@
 /** The rendering and key handling of `top`. Pure. A frame has exactly the terminal's height and at most its width. */
+import { counted } from "../../../text.ts";
 import { formatDuration } from "../../flags.ts";
 import {
   type FleetView,
@@ -221,7 +222,7 @@ function headline(
     isQuorate
       ? `${voters} of ${nodes.length} nodes may vote`
       : bad(`NO QUORUM: ${voters} of ${nodes.length} nodes may vote`),
-    `${locks.length} ${locks.length === 1 ? "lock" : "locks"}${isComplete ? "" : " or more"}`,
+    `${counted(locks.length, "lock")}${isComplete ? "" : " or more"}`,
     `${waiting} waiting`,
     new Date(atMs).toISOString().slice(11, 19),
     ...(filter === "" ? [] : [`/${printable(filter)}`]),
@@ -368,7 +369,7 @@ const HELP_LINES = [
   '  as a scan finds them; it says "or more" until it has ended.',
 ];
 
-/** Long texts take more lines. If the screen has too few, their end stays visible, which has the keys to press or the outcome. */
+/** Long texts wrap. On a short screen the last lines stay visible, since they name the keys to press or the outcome. */
 function footer(state: TopState, columns: number, rows: number, paint: Terminal["paint"]): string[] {
   const { lockToRelease, filter, message, mode, order } = state;
   const strong = (text: string) => wrapText(text, columns).map((line) => paint.strong(line));
@@ -380,7 +381,7 @@ function footer(state: TopState, columns: number, rows: number, paint: Terminal[
   return [paint.dim(`up/down  s sort: ${order}  / filter  Enter inspect  r release  ? help  q quit`)];
 }
 
-/** Shows the key, the holder and the answers on any screen. The key and the holder each get half of the other lines. */
+/** Fits any screen: if one line is too short, "y or n" gets the last row, and the key and the holder share the others. */
 function releasePrompt(lock: LockView, columns: number, rows: number): string[] {
   const parts = [`Release ${printable(lock.key)},`, `held by ${describeOwner(lock)}?`];
   const whole = [...parts, ANSWERS].join(" ");
