@@ -78,7 +78,7 @@ const $ = (id) => document.getElementById(id);
 const open = new Set();
 let fleet;
 
-const span = (ms) =>
+const formatDuration = (ms) =>
   ms === null ? "no end" : ms < 1000 ? Math.round(ms) + " ms" : ms < 60000 ? (ms / 1000).toFixed(1) + " s"
   : ms < 3600000 ? (ms / 60000).toFixed(1) + " min" : (ms / 3600000).toFixed(1) + " h";
 const plural = (count, word) => count + " " + word + (count === 1 ? "" : "s");
@@ -110,29 +110,29 @@ function nodeRow(node) {
   );
 }
 
-const idOf = (lock) => JSON.stringify([lock.shard, lock.key]);
-const ownerOf = (lock) => (lock.owner ?? lock.holder) + (lock.note ? " (" + lock.note + ")" : "");
-const words = {
+const lockId = (lock) => JSON.stringify([lock.shard, lock.key]);
+const describeOwner = (lock) => (lock.owner ?? lock.holder) + (lock.note ? " (" + lock.note + ")" : "");
+const STATE_TEXTS = {
   minority: "not held: fewer nodes than a quorum have it, and it expires there",
   unknown: "held or free: it depends on nodes that did not answer or lost their data",
 };
 
 function lockRows(lock) {
-  const id = idOf(lock);
+  const id = lockId(lock);
   const key = document.createElement("button");
   key.textContent = inShard(lock.shard, lock.key);
   key.setAttribute("aria-expanded", String(open.has(id)));
   key.onclick = () => {
     if (!open.delete(id)) open.add(id);
-    show();
+    render();
   };
   const first = cell("");
   first.append(key);
   const line = row(
     first,
-    cell(ownerOf(lock), lock.state === "held" ? "" : "bad", "owner"),
-    cell(lock.ageMs === null ? "?" : span(lock.ageMs), "short", "age"),
-    cell(span(lock.remainingMs), "short", "expires in"),
+    cell(describeOwner(lock), lock.state === "held" ? "" : "bad", "owner"),
+    cell(lock.ageMs === null ? "?" : formatDuration(lock.ageMs), "short", "age"),
+    cell(formatDuration(lock.remainingMs), "short", "expires in"),
     cell(lock.fence === null ? "" : String(lock.fence), "short wide", "fence"),
     cell(lock.waiting === 0 ? "" : String(lock.waiting), "short", "waiting"),
   );
@@ -142,7 +142,7 @@ function lockRows(lock) {
   const more = document.createElement("td");
   more.colSpan = 6;
   more.className = "wide";
-  const remarks = [words[lock.state], ...dissent.map((node) => node.node + " says " + (node.holder ?? "free"))];
+  const remarks = [STATE_TEXTS[lock.state], ...dissent.map((node) => node.node + " says " + (node.holder ?? "free"))];
   const bad = document.createElement("div");
   bad.className = "bad";
   bad.textContent = remarks.filter(Boolean).join("; ");
@@ -159,18 +159,18 @@ function details(lock) {
   return [
     "holder " + lock.holder,
     ...lock.nodes.map((node) =>
-      node.node + "  " + (!node.answered ? "no answer" : node.holder === null ? (node.mayHaveForgotten ? "does not vote yet" : "free") : node.holder + " for " + span(node.remainingMs)) +
+      node.node + "  " + (!node.answered ? "no answer" : node.holder === null ? (node.mayHaveForgotten ? "does not vote yet" : "free") : node.holder + " for " + formatDuration(node.remainingMs)) +
       (node.fence === 0 ? "" : ", fence " + node.fence)),
-    ...lock.waiters.map((each) => "waits " + (each.owner ?? each.waiter) + " for " + span(each.waitedMs)),
+    ...lock.waiters.map((each) => "waits " + (each.owner ?? each.waiter) + " for " + formatDuration(each.waitedMs)),
   ].join("\\n");
 }
 
-function show() {
+function render() {
   if (!fleet) return;
-  const able = fleet.nodes.filter((node) => node.votes).length;
+  const voters = fleet.nodes.filter((node) => node.votes).length;
   $("verdict").textContent = fleet.verdict.text;
   $("verdict").className = { good: "good", warning: "fair", bad: "bad" }[fleet.verdict.level];
-  $("summary").textContent = (fleet.verdict.canLock ? "" : "NO QUORUM: ") + able + " of " + plural(fleet.nodes.length, "node") + " may vote, " +
+  $("summary").textContent = (fleet.verdict.canLock ? "" : "NO QUORUM: ") + voters + " of " + plural(fleet.nodes.length, "node") + " may vote, " +
     plural(fleet.lockCount, "lock") + (fleet.complete ? "" : " or more") + ", " + fleet.waiting + " waiting, " + fleet.time.slice(11, 19) + " UTC";
   $("summary").className = fleet.verdict.canLock ? "" : "bad";
   $("nodes").tBodies[0].replaceChildren(...fleet.nodes.map(nodeRow));
@@ -185,46 +185,46 @@ function show() {
 }
 
 const RETRY_MS = 2000;
-const ASKING_MS = 200;
-const PATIENCE_MS = 10000;
-let turn = 0;
+const NOT_READY_RETRY_MS = 200;
+const TIMEOUT_MS = 10000;
+let latestPoll = 0;
 let timer;
 /** Polls instead of streaming: browsers allow only six connections per host, across all tabs. */
-async function ask() {
+async function poll() {
   clearTimeout(timer);
   // Discards responses to an earlier filter.
-  const own = ++turn;
-  const pause = await answered(() => own === turn).catch(() => (own === turn ? lost("holdfast serve does not answer.") : 0));
-  if (own === turn) timer = setTimeout(ask, pause);
+  const thisPoll = ++latestPoll;
+  const pause = await fetchFleet(() => thisPoll === latestPoll).catch(() => (thisPoll === latestPoll ? showConnectionLost("holdfast serve does not answer.") : 0));
+  if (thisPoll === latestPoll) timer = setTimeout(poll, pause);
 }
 /** Resolves to the pause before the next poll. */
-async function answered(isWanted) {
+async function fetchFleet(isLatest) {
   const query = new URLSearchParams();
   if ($("filter").value !== "") query.set("filter", $("filter").value);
   if ($("order").value !== "age") query.set("order", $("order").value);
   const address = String(query) === "" ? "events" : "events?" + query;
-  const answer = await fetch(address, { headers: { accept: "application/json" }, signal: AbortSignal.timeout(PATIENCE_MS) });
-  if (answer.status === 204) return ASKING_MS;
+  const answer = await fetch(address, { headers: { accept: "application/json" }, signal: AbortSignal.timeout(TIMEOUT_MS) });
+  if (answer.status === 204) return NOT_READY_RETRY_MS;
   // A new token invalidates the cookie, so a retry cannot succeed.
-  if (answer.status === 401 && isWanted()) return lost("holdfast serve has another token now: open the link with the new one (/?token=...).");
+  if (answer.status === 401 && isLatest()) return showConnectionLost("holdfast serve has another token now: open the link with the new one (/?token=...).");
   if (!answer.ok) throw new Error(answer.statusText);
-  const seen = await answer.json();
-  if (!isWanted()) return 0;
-  fleet = seen;
+  const snapshot = await answer.json();
+  if (!isLatest()) return 0;
+  fleet = snapshot;
   $("trouble").hidden = true;
-  show();
+  render();
   return fleet.everyMs;
 }
-function lost(why) {
+function showConnectionLost(why) {
   $("verdict").textContent = "Connection lost";
   $("verdict").className = "fair";
   $("trouble").hidden = false;
   $("trouble").textContent = why + " Last update: " + (fleet ? fleet.time.slice(11, 19) + " UTC" : "none") + ". Retrying …";
   return RETRY_MS;
 }
-$("filter").oninput = ask;
-$("order").onchange = ask;
+$("filter").oninput = poll;
+$("order").onchange = poll;
 // Browsers throttle the timers of hidden tabs.
-document.onvisibilitychange = () => document.hidden || ask();
-ask();
+document.onvisibilitychange = () => document.hidden || poll();
+poll();
 `;
