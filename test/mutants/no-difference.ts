@@ -6,6 +6,7 @@ const LAST = "The function returns undefined anyway";
 const MEMORY = "It only frees memory earlier";
 const CHECKED = "A cache: the same checks pass again";
 const ONE_INCARNATION = "It matters only for a second admission, and memory has one";
+const SHORTCUT = "A shortcut: every name below starts with this prefix";
 const JOINED = "A batch of one is then joined, which gives the same bytes";
 
 export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
@@ -126,6 +127,10 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["evictedKeys: «0»", "changed", ONE_INCARNATION],
     ["allowEviction: «true»", "negated", ONE_INCARNATION],
     ["leadMs: leadMs(«0»)", "to 1000", "Without a window, the lead is 1,000 ms"],
+  ],
+  "src/node/reserved-names.ts": [
+    ['«if (!nodeKey.startsWith("holdfast:"))', "removed", SHORTCUT],
+    ['"holdfast:")) «return false;»', "removed", SHORTCUT],
   ],
   "src/node/wire/upkeep-codec.ts": [['"probe" }, «0»', "changed", "A request to leave a queue has no ttl"]],
   "src/protocol/tally.ts": [

@@ -87,6 +87,7 @@ test.each<[Partial<ServerInfo>, boolean | undefined, boolean[]]>([
   for (const each of found) {
     if (each === undefined) continue;
     expect(each.isLasting).toBe(true);
+    expect(each.detail).toContain(each === found[2] ? "a quorum cannot" : 'restartGuard "strict" cannot');
     expect(each.detail).toContain(`INFO has no ${met.lacks.join(" and no ")}`);
     if (met.product !== undefined) expect(each.detail).toContain(`it is ${met.product}`);
   }

@@ -7,6 +7,8 @@ import { Shards } from "../../../src/locker/shards.ts";
 import { Lease, ownLease } from "../../../src/lease/lease.ts";
 import { MemoryNode } from "../../../src/node/memory/memory-node.ts";
 import { processMicros } from "../../../src/clock/machine-time.ts";
+import { NodeTime } from "../../../src/clock/node-time.ts";
+import { RateWatch } from "../../../src/clock/rate-watch.ts";
 import { NEUTRAL_ADMISSION } from "../../../src/node/memory/node-admission.ts";
 import { admissionWire } from "../../../src/node/wire/script-codec.ts";
 import type { LockerOptions } from "../../../src/options/options.ts";
@@ -78,6 +80,9 @@ describe("terms", () => {
 
   test("the restart guard rejects node clocks that do not correct a slow client clock", () => {
     expect(() => new AdmittingFleet(3, settingsOf(QUORUM))).toThrow("slow clock");
+    const nodeTime = new NodeTime(3, new RateWatch(3, 2, { pace: 1, follow: () => {} }, () => {}));
+    expect(nodeTime.watchesRateOf(3, 2)).toBe(true);
+    expect([nodeTime.watchesRateOf(2, 2), nodeTime.watchesRateOf(3, 3)]).toEqual([false, false]);
   });
 });
 
@@ -171,6 +176,15 @@ describe("a locker in memory mode", () => {
     const parts = setUp();
     const shards = new Shards({ ...parts, settings: { ...parts.settings, driftFactor: 0 } });
     await expect(shards.acquire(parts.kinds.acquire("k"))).rejects.toThrow("driftFactor would differ");
+  });
+
+  test("gives no lease from a shard that was not configured", async () => {
+    const parts = setUp();
+    const shards = new Shards({
+      ...parts,
+      settings: { ...parts.settings, shards: [{ name: "other", nodes: [] }] },
+    });
+    await expect(shards.acquire(parts.kinds.acquire("k"))).rejects.toThrow("another shard");
   });
 
   test("gives no lease for the call of another locker", async () => {

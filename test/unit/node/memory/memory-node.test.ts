@@ -27,6 +27,16 @@ test("grants without a quarantine or a clock window, and reports its time", asyn
   expect(snapshot).toMatchObject({ keys: [{ holder: "a", remainingMs: 1_000 }] });
 });
 
+test("votes from time 0, and deletes a lock as soon as it has expired (N10)", async () => {
+  const { time, memory, acquire, release } = setUp();
+  time.nowUs = 1;
+  expect(await acquire("a", { proposal: 1_000_001 })).toMatchObject({ kind: "granted" });
+  expect(memory.size).toBe(2);
+  time.nowUs = 1_001_000;
+  await release("none");
+  expect(memory.size).toBe(1);
+});
+
 test("a proposal may be 1 s ahead of its clock, and no more (N8)", async () => {
   const { acquire } = setUp();
   expect(await acquire("a", { proposal: START_US + 1_000_001 })).toMatchObject({ reason: "clock" });
