@@ -44,7 +44,7 @@ class Window {
   }
 
   /** Whether an operation of this age began after the last narrowing. An older one belongs to the burst that caused it. */
-  beganSinceNarrowing(ageMs: number): boolean {
+  counts(ageMs: number): boolean {
     return ageMs < this.clock.coarseNow() - this.narrowedAt;
   }
 
@@ -160,8 +160,7 @@ class Share {
     for (const window of this.#windows) {
       window.underWay--;
       window.ended++;
-      if (window.size < Infinity && window.beganSinceNarrowing(this.#clock.coarseNow() - began))
-        window.widen();
+      if (window.size < Infinity && window.counts(this.#clock.coarseNow() - began)) window.widen();
     }
     for (const window of this.#allWindows) if (window.waiting.size > 0) window.serve();
   }
@@ -170,7 +169,7 @@ class Share {
   narrow(began: Instant, late: readonly boolean[] = []): void {
     for (const [index, window] of this.#windows.entries()) {
       const isSpared = this.#windows.length === late.length && late[index] === false;
-      if (isSpared || !window.beganSinceNarrowing(this.#clock.coarseNow() - began)) continue;
+      if (isSpared || !window.counts(this.#clock.coarseNow() - began)) continue;
       window.narrowedAt = window.clock.coarseNow();
       window.size = Math.min(window.size, Math.max(KINDS[this.#kind].min, Math.floor(window.underWay / 2)));
     }
