@@ -7,7 +7,7 @@ import { basename, join } from "node:path";
 import process from "node:process";
 import { text } from "node:stream/consumers";
 
-import { verdictOn } from "./verdict.mjs";
+import { judgeHistory } from "./verdict.mjs";
 
 const HELP = `usage: npm run judge -- FILE…
 
@@ -26,7 +26,7 @@ async function main(args) {
     return 2;
   }
   const verdicts = [];
-  for (const file of files) verdicts.push({ file, ...verdictOn(await read(file)) });
+  for (const file of files) verdicts.push({ file, ...judgeHistory(await read(file)) });
   for (const { file, findings } of verdicts)
     for (const { at, refusal } of findings)
       console.log(`${basename(file)}: ${refusal.promise} broken at ${at.toFixed(3)} ms: ${refusal.why}`);

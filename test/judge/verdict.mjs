@@ -26,7 +26,7 @@ import { Refusal, findViolation } from "./search.mjs";
  * @param {string} text a history, in lines of JSON
  * @returns {Verdict}
  */
-export function verdictOn(text) {
+export function judgeHistory(text) {
   const facts = parseFacts(text);
   const leases = deriveLeases(facts);
   const promises = facts.find(({ type }) => type === "promised")?.["promises"];

@@ -108,11 +108,11 @@ export function lockView(
 ): LockView | undefined {
   const holder = mostCommonHolder(readings.map((reading) => reading?.holder));
   if (holder === undefined) return undefined;
-  const own = readings.filter((reading) => reading?.holder === holder) as KeyReading[];
+  const matching = readings.filter((reading) => reading?.holder === holder) as KeyReading[];
   const quorum = quorumOf(healths.length);
   const undecided = healths.filter((health, index) => mayHoldLock(health, readings[index])).length;
-  const state = lockState(own.length, undecided, quorum);
-  const remaining = own.map(({ remainingMs }) => remainingMs).sort((a, b) => b - a);
+  const state = lockState(matching.length, undecided, quorum);
+  const remaining = matching.map(({ remainingMs }) => remainingMs).sort((a, b) => b - a);
   return {
     key,
     shard,
@@ -120,8 +120,8 @@ export function lockView(
     holder,
     owner: ownerIn(holder),
     note: noteIn(holder),
-    readers: [...new Set(own.flatMap(({ readers = [] }) => readers))],
-    ...fenceAndAge(holder, own),
+    readers: [...new Set(matching.flatMap(({ readers = [] }) => readers))],
+    ...fenceAndAge(holder, matching),
     remainingMs: remaining[state === "held" ? quorum - 1 : 0] ?? 0,
     largestFence: Math.max(0, ...readings.map((reading) => reading?.fence ?? 0)),
     ...mergeQueues(readings),
@@ -152,9 +152,9 @@ function mostCommonHolder(holders: readonly (string | undefined)[]): string | un
 const AHEAD_US_MAX = 2_000_000;
 
 /** A fence is the node time of its attempt, which gives the age of the lease. */
-function fenceAndAge(holder: string, own: readonly KeyReading[]): Pick<LockView, "ageMs" | "fence"> {
+function fenceAndAge(holder: string, matching: readonly KeyReading[]): Pick<LockView, "ageMs" | "fence"> {
   const fence = fenceIn(holder);
-  const nowUs = lowerMedian(own.map((reading) => reading.nowUs));
+  const nowUs = lowerMedian(matching.map((reading) => reading.nowUs));
   if (fence === undefined || nowUs === undefined) return { fence, ageMs: undefined };
   const ageUs = nowUs - fence;
   return { fence, ageMs: ageUs < -AHEAD_US_MAX ? undefined : Math.max(0, ageUs / 1_000) };
@@ -199,8 +199,8 @@ export function disagreeingNodes({ nodes, holder }: LockView): readonly LockOnNo
 /** Whether every quorum of every shard includes a scanned node. */
 export function isComplete(nodes: readonly Pick<NodeView, "isScanned" | "shard">[]): boolean {
   return [...new Set(nodes.map(({ shard }) => shard))].every((shard) => {
-    const own = nodes.filter((node) => node.shard === shard);
-    return own.filter(({ isScanned }) => !isScanned).length < quorumOf(own.length);
+    const matching = nodes.filter((node) => node.shard === shard);
+    return matching.filter(({ isScanned }) => !isScanned).length < quorumOf(matching.length);
   });
 }
 

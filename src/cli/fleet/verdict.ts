@@ -22,7 +22,7 @@ export interface LockVerdict {
 }
 
 /** Takes the nodes of one shard. */
-export function verdictOn(nodes: readonly NodeHealth[]): LockVerdict {
+export function lockVerdict(nodes: readonly NodeHealth[]): LockVerdict {
   const quorum = quorumOf(nodes.length);
   const voters = nodes.filter(({ votes }) => votes).length;
   const canLock = voters >= quorum;
@@ -49,34 +49,40 @@ export function fleetVerdict(nodes: readonly ShardNodeHealth[]): {
   readonly level: "good" | "warning" | "bad";
   readonly text: string;
 } {
-  const shards = [...groupByShard(nodes)].map(([name, own]) => ({ name, own, ...verdictOn(own) }));
+  const shards = [...groupByShard(nodes)].map(([name, members]) => ({
+    name,
+    members,
+    ...lockVerdict(members),
+  }));
   const stopped = shards.filter(({ canLock }) => !canLock);
   if (stopped.length > 0) {
     const names = stopped.map(({ name }) => name);
-    const some = names.length <= 3 ? names.join(", ") : `${names.length} of ${shards.length} shards`;
-    const what = `No lock can be acquired${shards.length === 1 ? "" : ` on ${some}`}`;
+    const shardNames = names.length <= 3 ? names.join(", ") : `${names.length} of ${shards.length} shards`;
+    const what = `No lock can be acquired${shards.length === 1 ? "" : ` on ${shardNames}`}`;
     return stopped.every(({ recoversByWaiting }) => recoversByWaiting)
       ? { canLock: false, level: "warning", text: `${what} yet: new or restarted servers are in quarantine.` }
       : {
           canLock: false,
           level: "bad",
-          text: `${what}: ${describeRefusals(stopped.flatMap(({ own }) => own))}.`,
+          text: `${what}: ${describeRefusals(stopped.flatMap(({ members }) => members))}.`,
         };
   }
   // Without a test lock, a server that refuses writes looks healthy.
   const works = nodes.some(({ isUntested }) => isUntested) ? UNTESTED : "Locks work.";
   const warning = nodes.find((node) => node.warning !== undefined)?.warning;
   if (warning !== undefined) return { canLock: true, level: "warning", text: `${works} But ${warning}.` };
-  const spares = shards.flatMap(({ own, voters, quorum }) => (own.length > 1 ? [voters - quorum] : []));
+  const spares = shards.flatMap(({ members, voters, quorum }) =>
+    members.length > 1 ? [voters - quorum] : [],
+  );
   const spare = Math.min(...spares);
   if (spare === 0) return { canLock: true, level: "warning", text: `${works} One more failure stops them.` };
   const missing = nodes.filter(({ votes }) => !votes).length;
   if (missing === 0) return { canLock: true, level: "good", text: works };
-  const away = missing === 1 ? "One node does not vote" : `${missing} nodes do not vote`;
+  const nonVoters = missing === 1 ? "One node does not vote" : `${missing} nodes do not vote`;
   return {
     canLock: true,
     level: "warning",
-    text: `${works} ${away}; ${spare === 1 ? "one more" : `${spare} more`} may fail.`,
+    text: `${works} ${nonVoters}; ${spare === 1 ? "one more" : `${spare} more`} may fail.`,
   };
 }
 
@@ -96,7 +102,7 @@ function describeRefusals(nodes: readonly NodeHealth[]): string {
   return reasons.size === 0 ? "too few nodes answer" : [...reasons].join("; ");
 }
 
-/** Prefers the server's own error: in protected mode, one connection may read DENIED while another only sees a reset. */
+/** Prefers the server's members error: in protected mode, one connection may read DENIED while another only sees a reset. */
 export function bestReason(trouble: string, { detail }: Pick<NodeHealth, "detail">): string {
   return isRedisError(detail) && !isRedisError(trouble) ? detail : trouble;
 }

@@ -41,19 +41,19 @@ export async function benchNodes(flags: NodesFlags, out: Terminal): Promise<numb
       if (signal.aborted) return EXIT.interrupted;
       throw error;
     }
-    const all: Figures[] = [];
+    const runs: Figures[] = [];
     const measuring = showProgress(locker, out, ms);
     try {
       for (const atOnce of counts) {
         if (signal.aborted) return EXIT.interrupted;
         measuring.begin(atOnce);
-        all.push(await measure(acquireAndRelease, atOnce, ms, signal));
+        runs.push(await measure(acquireAndRelease, atOnce, ms, signal));
       }
     } finally {
       measuring.end();
     }
     if (signal.aborted) return EXIT.interrupted;
-    out.line(flags.json ? printableJson({ runs: all }) : renderTable(all));
+    out.line(flags.json ? printableJson({ runs }) : renderTable(runs));
     return EXIT.ok;
   });
 }
@@ -116,8 +116,8 @@ async function measure(
   return { atOnce, p50Ms: quantile(0.5), p99Ms: quantile(0.99), perSecond, failed };
 }
 
-function renderTable(all: readonly Figures[]): string {
-  const rows = all.map(({ atOnce, p50Ms, p99Ms, perSecond, failed }) => [
+function renderTable(runs: readonly Figures[]): string {
+  const rows = runs.map(({ atOnce, p50Ms, p99Ms, perSecond, failed }) => [
     String(atOnce),
     p50Ms.toFixed(2),
     p99Ms.toFixed(2),

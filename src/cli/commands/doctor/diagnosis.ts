@@ -14,7 +14,7 @@ import type { RestartGuard } from "../../../fleet/admission-rules.ts";
 import { serverMode, type ServerReport } from "../../fleet/server-report.ts";
 import { lowerMedian } from "../../fleet/fleet-view.ts";
 import type { Trial } from "../../fleet/trial.ts";
-import { type LockVerdict, verdictOn, bestReason } from "../../fleet/verdict.ts";
+import { type LockVerdict, lockVerdict, bestReason } from "../../fleet/verdict.ts";
 
 export type Verdict = "good" | "warning" | "bad";
 
@@ -59,7 +59,7 @@ export function diagnose(
   const servers = checked.map(({ server }) => server);
   const reached = servers.filter(({ trouble }) => trouble === undefined);
   const median = lowerMedian(reached.map(({ offsetMs }) => offsetMs)) ?? 0;
-  const verdict = verdictOn(checked.map(({ trial }) => trial));
+  const verdict = lockVerdict(checked.map(({ trial }) => trial));
   const findings = [
     ...checked.flatMap((each) =>
       checkNode(each, median, settings).map((found) => ({ node: each.server.node, ...found })),
@@ -286,8 +286,8 @@ function checkPersistence(
     };
   if (info.get("aof_enabled") === "1")
     return { check: "persistence", verdict: "good", detail: "append-only file" };
-  const lead = info.has("aof_enabled") ? "not every write is persisted" : "not reported";
-  return checkRestartRisk(`${lead}: after a restart`, settings, allowsStrict);
+  const prefix = info.has("aof_enabled") ? "not every write is persisted" : "not reported";
+  return checkRestartRisk(`${prefix}: after a restart`, settings, allowsStrict);
 }
 
 /** The kind of persistence whose last write failed, if any. */
@@ -428,12 +428,12 @@ function checkFleetSize(nodes: number): Check {
   };
 }
 
-function checkOtherLists(own: OwnList): Check[] {
-  const conflict = conflictingList(own);
-  const named = own.nodes.length;
+function checkOtherLists(ownList: OwnList): Check[] {
+  const conflict = conflictingList(ownList);
+  const named = ownList.nodes.length;
   if (conflict === undefined) {
     // No warning once a client has used this list: the fleet has then shrunk by a safe step.
-    const [wider] = wasUsed(own) ? [] : widerLists(own);
+    const [wider] = wasUsed(ownList) ? [] : widerLists(ownList);
     const advice = "if the other nodes are still in use, name them too, so that they are checked";
     return wider ? [{ check: "fleet", verdict: "warning", detail: describedList(wider, named), advice }] : [];
   }
@@ -503,9 +503,9 @@ function groupBy<T>(all: readonly T[], keyOf: (each: T) => string): Map<string, 
 }
 
 function describeProduct(info: ServerReport["info"]): string {
-  const versionOf = (name: string) => info.get(`${name.toLowerCase()}_version`);
-  const name = ["Valkey", "Dragonfly", "Upstash", "Garnet"].find(versionOf) ?? "Redis";
-  return `${name} ${versionOf(name) ?? "?"}`;
+  const readVersion = (name: string) => info.get(`${name.toLowerCase()}_version`);
+  const name = ["Valkey", "Dragonfly", "Upstash", "Garnet"].find(readVersion) ?? "Redis";
+  return `${name} ${readVersion(name) ?? "?"}`;
 }
 
 function describeUptime(info: ServerReport["info"]): string {

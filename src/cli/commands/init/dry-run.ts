@@ -17,10 +17,12 @@ export function dryRun(flags: Flags, out: Terminal): Promise<number> {
     flags,
     async (locker, options) => {
       await using reader = await FleetReader.create(locker, options);
-      const [view, found] = await Promise.all([scanFleet(reader, out), missingNodes(options)]);
+      const [view, otherLists] = await Promise.all([scanFleet(reader, out), missingNodes(options)]);
       // A list with one extra node is no risk while all our nodes vote: its quorums overlap ours, and init ends no quarantine.
       const allVote = view.nodes.every(({ state }) => state === "admitted");
-      const risks = flags["these-are-all"] ? [] : found.filter(({ mayBeStep }) => !(mayBeStep && allVote));
+      const risks = flags["these-are-all"]
+        ? []
+        : otherLists.filter(({ mayBeStep }) => !(mayBeStep && allVote));
       const missing = risks.map(({ text }) => text);
       if (flags.json) out.line(printableJson({ dryRun: true, missing, ...fleetToJson(view) }));
       else print(view, missing, out);

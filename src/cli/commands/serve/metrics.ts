@@ -1,7 +1,7 @@
 /** The fleet as Prometheus gauges. Keys are not used as labels, since there may be millions. */
 import { printable } from "../../../text.ts";
 import { type FleetView, LOCK_STATES, type LockView, type NodeView } from "../../fleet/fleet-view.ts";
-import { groupByShard, verdictOn } from "../../fleet/verdict.ts";
+import { groupByShard, lockVerdict } from "../../fleet/verdict.ts";
 
 interface Sample {
   readonly labels: Readonly<Record<string, string>>;
@@ -43,9 +43,9 @@ function nodeGauges({ nodes }: FleetView): string[] {
     gauge(
       "quorum",
       "1 if a lock can be acquired now",
-      [...groupByShard(nodes)].map(([shard, own]) => ({
+      [...groupByShard(nodes)].map(([shard, members]) => ({
         labels: { shard },
-        value: Number(verdictOn(own).canLock),
+        value: Number(lockVerdict(members).canLock),
       })),
     ),
   ];
@@ -54,14 +54,14 @@ function nodeGauges({ nodes }: FleetView): string[] {
 function lockGauges({ nodes, locks }: FleetView): string[] {
   const shards = [...groupByShard(nodes).keys()].map((shard) => ({
     shard,
-    own: locks.filter((lock) => lock.shard === shard),
+    members: locks.filter((lock) => lock.shard === shard),
   }));
-  const samples = (valueOf: (own: readonly LockView[]) => number): Sample[] =>
-    shards.map(({ shard, own }) => ({ labels: { shard }, value: valueOf(own) }));
-  const counts = shards.flatMap(({ shard, own }) =>
+  const samples = (valueOf: (members: readonly LockView[]) => number): Sample[] =>
+    shards.map(({ shard, members }) => ({ labels: { shard }, value: valueOf(members) }));
+  const counts = shards.flatMap(({ shard, members }) =>
     LOCK_STATES.map((state) => ({
       labels: { shard, state },
-      value: own.filter((lock) => lock.state === state).length,
+      value: members.filter((lock) => lock.state === state).length,
     })),
   );
   return [
@@ -73,12 +73,12 @@ function lockGauges({ nodes, locks }: FleetView): string[] {
     gauge(
       "waiting",
       "Clients that wait for a lock",
-      samples((own) => own.reduce((sum, { waiting }) => sum + waiting, 0)),
+      samples((members) => members.reduce((sum, { waiting }) => sum + waiting, 0)),
     ),
     gauge(
       "oldest_lock_seconds",
       "Age of the oldest lock; 0 without one",
-      samples((own) => own.reduce((oldest, { ageMs = 0 }) => Math.max(oldest, ageMs), 0) / 1_000),
+      samples((members) => members.reduce((oldest, { ageMs = 0 }) => Math.max(oldest, ageMs), 0) / 1_000),
     ),
   ];
 }

@@ -126,8 +126,8 @@ class FleetServer {
       this.#out.error(`holdfast serve: ${messageOf(error)}; choose another --port or --host`);
       return EXIT.failed;
     }
-    const { port: taken } = server.address() as AddressInfo;
-    this.#out.line(`http://${host.includes(":") ? `[${host}]` : host}:${taken}/`);
+    const { port: boundPort } = server.address() as AddressInfo;
+    this.#out.line(`http://${host.includes(":") ? `[${host}]` : host}:${boundPort}/`);
     const watch = new FleetWatch(reader, everyMs, (view) => this.#publish(view));
     const stop = (): void => watch.stop();
     for (const signal of SIGNALS) process.on(signal, stop);
@@ -256,20 +256,22 @@ function renderEvent(view: FleetView): string {
 }
 
 /** `matchCount` counts all matching locks, including those beyond `LOCKS_MAX`. */
-function renderSnapshot(view: FleetView, { filter, order }: LockQuery, more: object = {}): string {
+function renderSnapshot(view: FleetView, { filter, order }: LockQuery, extraFields: object = {}): string {
   const matching = view.locks.filter((lock) => hasText(lock, filter));
   const locks = sortLocks(matching, order).slice(0, LOCKS_MAX);
-  const all = {
+  const snapshot = {
     ...fleetToJson({ ...view, locks }),
     lockCount: view.locks.length,
     matchCount: matching.length,
     waiting: view.locks.reduce((sum, lock) => sum + lock.waiting, 0),
     searching: isSearching(view),
     verdict: fleetVerdict(view.nodes),
-    ...more,
+    ...extraFields,
   };
   // Escapes control characters for display. /fleet.json keeps the raw text.
-  return JSON.stringify(all, (_, value: unknown) => (typeof value === "string" ? printable(value) : value));
+  return JSON.stringify(snapshot, (_, value: unknown) =>
+    typeof value === "string" ? printable(value) : value,
+  );
 }
 
 function listen(server: Server, host: string, port: number): Promise<void> {

@@ -1,7 +1,7 @@
 /** Whether a lock can be acquired now, as `doctor`, `serve` and `top` say it. */
 import { expect, test } from "vitest";
 
-import { fleetVerdict, type NodeHealth, verdictOn } from "../../../../src/cli/fleet/verdict.ts";
+import { fleetVerdict, type NodeHealth, lockVerdict } from "../../../../src/cli/fleet/verdict.ts";
 
 const STATES: Readonly<Record<string, Omit<NodeHealth, "node">>> = {
   "+": { state: "admitted", detail: "", votes: true },
@@ -47,5 +47,5 @@ test.each([
   const all = nodes(signs);
   const canLock = text.startsWith("Locks work.");
   expect(fleetVerdict(all)).toEqual({ canLock, level, text });
-  if (!signs.includes(" ")) expect(verdictOn(all).canLock).toBe(canLock);
+  if (!signs.includes(" ")) expect(lockVerdict(all).canLock).toBe(canLock);
 });
