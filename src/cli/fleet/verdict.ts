@@ -102,7 +102,7 @@ function describeRefusals(nodes: readonly NodeHealth[]): string {
   return reasons.size === 0 ? "too few nodes answer" : [...reasons].join("; ");
 }
 
-/** Prefers the server's members error: in protected mode, one connection may read DENIED while another only sees a reset. */
+/** Prefers the server's own error: in protected mode, one connection may read DENIED while another only sees a reset. */
 export function bestReason(trouble: string, { detail }: Pick<NodeHealth, "detail">): string {
   return isRedisError(detail) && !isRedisError(trouble) ? detail : trouble;
 }
