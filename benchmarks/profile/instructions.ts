@@ -151,5 +151,6 @@ export async function printInstructions(): Promise<void> {
     "1, no fast path": await countsOf(server, 1, false),
     "5 per call": await countsOf(server, 5),
     "64 per call": await countsOf(server, 64),
+    "64, no fast path": await countsOf(server, 64, false),
   });
 }
