@@ -87,7 +87,7 @@ test.each([false, true])("the last locker leaves no alarm of the machine (unref:
   });
   const times = { connectTimeoutMs: 100, silenceMs: 1_000, unref };
   const link = new Link(new Servers(clock, () => 0), setUp().dialler, times);
-  await new Promise<void>((up) => link.open({ up, down: () => {} }));
+  await new Promise<void>((resolve) => link.open({ up: () => resolve(), down: () => {} }));
   expect(alarms.size).toBe(1);
   await link.close();
   expect(alarms.size).toBe(0);
