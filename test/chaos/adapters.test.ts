@@ -45,20 +45,20 @@ async function problemsOf(command: readonly string[]): Promise<string[]> {
   return problems;
 }
 
-describe("the templates", () => {
-  test("are in the list above", () => {
+describe("adapter templates", () => {
+  test("every adapter template in docs/adapters is covered by these tests", () => {
     const names = readdirSync(join(docs, "adapters"));
     expect(STARTS.map(([name]) => name).toSorted()).toEqual(names.toSorted());
   });
 
   for (const [name, program, start] of STARTS)
-    test(`${name} does nothing wrong`, async ({ skip }) => {
+    test(`the template ${name} passes the adapter check`, async ({ skip }) => {
       skip(onPath(program) === undefined, `not run: there is no ${program} on PATH`);
       expect(await problemsOf(start())).toEqual([]);
     });
 });
 
-test("every message on the page is one that the referee takes", () => {
+test("every adapter message shown in testing.md is valid", () => {
   const page = readFileSync(join(docs, "testing.md"), "utf8");
   const lines = [...page.matchAll(/```json\n(.*?)```/gs)].flatMap(([, code = ""]) => code.trim().split("\n"));
   const said = lines.filter((line) => !line.includes('"do":')).map(messageIn);
@@ -73,29 +73,34 @@ test("every message on the page is one that the referee takes", () => {
 
 /** A bug to insert into the template, and the expected message. */
 const MISTAKES: readonly [mistake: string, from: string, to: string, words: string][] = [
-  ["seconds", "=> performance.now()", "=> performance.now() / 1000", "it must be milliseconds"],
+  ["a clock in seconds", "=> performance.now()", "=> performance.now() / 1000", "it must be milliseconds"],
   [
     "logs on standard output",
     "let server",
     'console.log("ready");\nlet server',
     'not a JSON object: "ready"',
   ],
-  ["no exclusion", " NX PX", " PX", "a second process was given the lock"],
-  ["the time of day", "until: asked + ttlMs", "until: Date.now() + ttlMs", "times of the same clock"],
+  ["a lock that doesn't exclude", " NX PX", " PX", "a second process was given the lock"],
+  [
+    "an expiry taken from the wall clock",
+    "until: asked + ttlMs",
+    "until: Date.now() + ttlMs",
+    "times of the same clock",
+  ],
   ["a release that does nothing", "endIn(0)", "({})", "the lock had been released"],
-  ["an unknown ability", '["extend"]', '["renew"]', '"renew", which is not an ability'],
-  ["no fence", '["extend"]', '["fence"]', 'has no "fence"'],
-  ["one server for a quorum", '["extend"]', '["quorum"]', "only 1 of 3 servers have the lock"],
-  ["no extension by itself", '["extend"]', '["keep"]', "another process got the lock after"],
-  ["another key", "const mine = `", "const mine = `my:", 'no server has the key "checked"'],
-  ["no reason", "why: error.message", "", 'needs "why"'],
-  ["no version", ', version: "1"', "", '"version" must be the version of the library'],
-  ["no end", "process.exit();", "setInterval(() => {}, 1000);", "it still ran after"],
+  ["an unknown capability", '["extend"]', '["renew"]', '"renew", which is not an ability'],
+  ["a missing fence", '["extend"]', '["fence"]', 'has no "fence"'],
+  ["a quorum lock on only one server", '["extend"]', '["quorum"]', "only 1 of 3 servers have the lock"],
+  ["missing auto-extension", '["extend"]', '["keep"]', "another process got the lock after"],
+  ["a lock on the wrong key", "const mine = `", "const mine = `my:", 'no server has the key "checked"'],
+  ["a failure reply without a reason", "why: error.message", "", 'needs "why"'],
+  ["a missing library version", ', version: "1"', "", '"version" must be the version of the library'],
+  ["an adapter that never exits", "process.exit();", "setInterval(() => {}, 1000);", "it still ran after"],
   ["a crash", "const asked = now();", "process.exit(3);", "ended (exit code 3)"],
 ];
 
-describe("the checker names", () => {
-  test.each(MISTAKES)("%s", async (mistake, from, to, words) => {
+describe("the adapter checker", () => {
+  test.each(MISTAKES)("check-adapter detects %s", async (mistake, from, to, words) => {
     const code = readFileSync(template("adapter.mjs"), "utf8");
     expect(code).toContain(from);
     const file = join(folder, `${mistake.replaceAll(" ", "-")}.mjs`);
@@ -103,7 +108,7 @@ describe("the checker names", () => {
     expect((await problemsOf(["node", file])).join("\n")).toContain(words);
   });
 
-  test("a program that is not there, and a missing command", async () => {
+  test("check-adapter reports a nonexistent program or a missing command", async () => {
     expect((await problemsOf([join(folder, "nothing")])).join()).toMatch(/could not be started|ended/);
     const { status, stderr } = spawnSync(process.execPath, [script, "check-adapter"], { encoding: "utf8" });
     expect(status).toBe(2);

@@ -87,13 +87,13 @@ async function payUnderChaos(change: (payment: string) => string) {
   }
 }
 
-test.concurrent("the manual's payment passes as it is", async () => {
+test.concurrent("the manual's payment example passes the chaos scenarios unchanged", async () => {
   const { code, said } = await payUnderChaos((payment) => payment);
   expect([code, said]).toEqual([0, expect.stringContaining("Passed: 2 passed, 0 failed")]);
 });
 
 test.concurrent(
-  "without its idempotency key it fails, with the command that repeats the failure",
+  "the payment example fails without its idempotency key, and the output shows how to reproduce it",
   async () => {
     const { code, said } = await payUnderChaos((payment) => payment.replace(/headers: .*/, ""));
     expect(said).toMatch(/the check \.\/ledger\.mjs failed: invoice \d+ was charged twice/);
@@ -111,7 +111,7 @@ const LOOP = `${LOCKER}
 for (;;) await locker.using("a", () => sleep(20)).catch(() => {});`;
 
 test.concurrent(
-  "readers, prefixes and slow listeners cause no accusation, and SIGTERM may be ignored",
+  "reports no false violation for an app with shared locks, key prefixes and slow listeners that ignores SIGTERM",
   async () => {
     const app = `${LOCKER}
     import { subscribe } from "node:diagnostics_channel";
@@ -132,17 +132,20 @@ test.concurrent(
   },
 );
 
-test.concurrent("a worker's own locker gets the scenario's servers, and the command exits", async () => {
-  const worker = `${LOCKER}\nexport default () => locker.using("a", () => sleep(20));`;
-  const { code, said } = await chaos(
-    project({ "pay.mjs": worker }),
-    "--only servers-paused --worker ./pay.mjs",
-  );
-  expect([code, said]).toEqual([0, expect.stringContaining("1 passed")]);
-});
+test.concurrent(
+  "a locker created by the worker uses the scenario's servers, and the command exits",
+  async () => {
+    const worker = `${LOCKER}\nexport default () => locker.using("a", () => sleep(20));`;
+    const { code, said } = await chaos(
+      project({ "pay.mjs": worker }),
+      "--only servers-paused --worker ./pay.mjs",
+    );
+    expect([code, said]).toEqual([0, expect.stringContaining("1 passed")]);
+  },
+);
 
 test.concurrent(
-  "a program finds its primary through Sentinels, and survives a failover under strict",
+  "an app finds its primary through Sentinel, and survives a failover with restartGuard strict",
   async () => {
     const args = "--topology sentinel --only failover-loses-a-lock -- node app.js";
     const { code, said } = await chaos(project({ "app.js": LOOP }), args, {
@@ -156,7 +159,7 @@ test.concurrent(
 const LONG_TTL = { HOLDFAST_TTL_MS: "600000" };
 
 test.concurrent(
-  "under trust, a cluster's failover gives two holders, whichever primary has the lock",
+  "chaos finds two holders after a cluster failover under restartGuard trust, whichever primary has the lock",
   async () => {
     // The slot of "a" is on the third primary. The last step waits for the second holder.
     const scenarios = JSON.stringify([
@@ -184,32 +187,38 @@ test.concurrent(
   },
 );
 
-test.concurrent.for(["sentinel", "cluster"])("network faults reach a program under %s", async (topology) => {
-  const args = `--topology ${topology} --only holder-cut-off --check ./check.mjs -- node app.js`;
-  const folder = project({
-    // It holds the lock until its signal aborts, which only the cut can cause.
-    "app.js": `${LOCKER}
+test.concurrent.for(["sentinel", "cluster"])(
+  "injected network faults affect an app in the %s topology",
+  async (topology) => {
+    const args = `--topology ${topology} --only holder-cut-off --check ./check.mjs -- node app.js`;
+    const folder = project({
+      // It holds the lock until its signal aborts, which only the cut can cause.
+      "app.js": `${LOCKER}
       import { once } from "node:events";
       for (;;) await locker.using("a", ({ signal }) => once(signal, "abort")).catch(() => {});`,
-    "check.mjs": `export default ({ history }) => history.some(({ type }) => type === "lost");`,
-  });
-  const { code, said } = await chaos(folder, args, { HOLDFAST_TTL_MS: "3000" });
-  expect([code, said]).toEqual([0, expect.stringContaining("1 passed")]);
-});
+      "check.mjs": `export default ({ history }) => history.some(({ type }) => type === "lost");`,
+    });
+    const { code, said } = await chaos(folder, args, { HOLDFAST_TTL_MS: "3000" });
+    expect([code, said]).toEqual([0, expect.stringContaining("1 passed")]);
+  },
+);
 
-test.concurrent("a lock that outlasts the time limit is not judged, without waiting for it", async () => {
-  const { code, said } = await chaos(
-    project({ "app.js": LOOP }),
-    "--only holder-killed -- node app.js",
-    LONG_TTL,
-  );
-  expect([code, said]).toEqual([
-    1,
-    expect.stringMatching(/NOT JUDGED: .* past the time limit: raise --time-limit/),
-  ]);
-});
+test.concurrent(
+  "reports 'not judged' without waiting if the lock's TTL would exceed the time limit",
+  async () => {
+    const { code, said } = await chaos(
+      project({ "app.js": LOOP }),
+      "--only holder-killed -- node app.js",
+      LONG_TTL,
+    );
+    expect([code, said]).toEqual([
+      1,
+      expect.stringMatching(/NOT JUDGED: .* past the time limit: raise --time-limit/),
+    ]);
+  },
+);
 
-test.concurrent("a job that exits after one lock is killed in the middle of its work", async () => {
+test.concurrent("holder-killed kills a short-lived job while it still holds its lock", async () => {
   const folder = project({
     "job.js": `${LOCKER}
       import { appendFileSync } from "node:fs";
@@ -266,7 +275,7 @@ test.concurrent.for([
   ],
   ['throw new Error("no database");', /took no lock .* exit code 1: Error: no database/],
 ] as const)(
-  "a program without a lock on the scenario's servers is not judged (%#)",
+  "gives no verdict on an app that takes no lock on the scenario's servers (%#)",
   async ([app, reason]) => {
     const { code, said } = await chaos(project({ "app.js": app }), "-- node app.js");
     expect([code, said]).toEqual([1, expect.stringMatching(reason)]);
@@ -279,17 +288,17 @@ test.each([
   ["--concurrency 2 -- node app.js", "--concurrency has no effect with a command"],
   ["--topology sentinel", "--topology needs your application"],
   ["--only counter --only herd", "--only is given twice"],
-])("%s is refused", async (args, words) => {
+])("chaos rejects the arguments %s", async (args, words) => {
   expect(await chaos(project({}), args)).toEqual({ code: 2, said: expect.stringContaining(words) as string });
 });
 
-test("runs that start together keep their own results", async () => {
+test("concurrent chaos runs write to separate result folders", async () => {
   const folder = project({});
   await Promise.all([1, 2, 3].map(() => chaos(folder, "--simulated --only counter")));
   expect(readdirSync(join(folder, "reports", "chaos", "runs"))).toHaveLength(3);
 });
 
-test("a test that forgets to stop its servers still ends", async () => {
+test("a process exits even if it never stops the servers from startNodes", async () => {
   const script = `import { startNodes } from "holdfast/chaos";
     const nodes = await startNodes(2);
     await nodes[0].restart();

@@ -38,14 +38,14 @@ const ENDLESS = {
   expect: {},
 };
 
-test("without a server program, no lock is called broken", () => {
+test("reports a lock as not judged, rather than broken, if redis-server is missing", () => {
   const env = { ...process.env, HOLDFAST_REDIS_SERVER: join(folder, "nothing") };
   const args = [script, ...RUN, "--compare", "--only", "holdfast"];
   const { status, stdout } = spawnSync(process.execPath, args, { encoding: "utf8", env });
   expect([status, stdout]).toEqual([1, expect.stringMatching(/\? holdfast: not judged: [^]*no such file/)]);
 });
 
-test("a server program that ends at once says nothing of a lock", () => {
+test("reports a scenario as not judged if redis-server exits at once", () => {
   const env = { ...process.env, HOLDFAST_REDIS_SERVER: "/bin/true" };
   const args = [script, ...RUN, "--only", "restart-empty"];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8", env });
@@ -53,7 +53,7 @@ test("a server program that ends at once says nothing of a lock", () => {
   expect(stdout).toMatch(/not judged +restart-empty/);
 });
 
-test("a folder that cannot be written is a wrong argument; a file that cannot, an incomplete report", () => {
+test("exits with 2 for an unwritable output folder, and with 1 for an unwritable report file", () => {
   const file = join(folder, "file");
   writeFileSync(file, "");
   const args = ["--simulated", "--seed", String(SEED), "--only", "restart-empty", "--out"];
@@ -74,25 +74,25 @@ test.each([
   [["--minutes", "soon"], '--minutes must be a number above 0, got "soon"'],
   [["--concurrency", "0"], '--concurrency must be a whole number above 0, got "0"'],
   [["--frobnicate"], "--frobnicate"],
-])("%j is refused, with what is wrong, and exit code 2", (args, words) => {
+])("chaos rejects %j with an explanation and exit code 2", (args, words) => {
   const { status, stderr } = command(...args);
   expect(status).toBe(2);
   expect(stderr).toContain(words);
 });
 
-test("a password in a wrong address is not repeated", () => {
+test("doesn't print the password of an invalid node address", () => {
   expect(chaos("--nodes", "not a url:secret").stderr).not.toContain("secret");
 });
 
-test("--list names every scenario, --help every option", () => {
+test("--list prints the scenarios and --help the options, within 80 columns", () => {
   const [list, help] = [command("--list").stdout, command("--help").stdout];
   expect(list).toContain("restart-empty");
   expect(help).toContain("--minutes M");
   for (const line of `${list}\n${help}`.split("\n")) expect(line.length, line).toBeLessThanOrEqual(80);
 });
 
-describe("a run", () => {
-  test("leaves a report, a summary and histories, and says how to repeat it", () => {
+describe("a chaos run", () => {
+  test("a chaos run writes a report, a summary and histories, and shows how to reproduce it", () => {
     const { status, stdout } = chaos("--simulated", "--only", "restart-empty,evicting");
     expect(status).toBe(0);
     expect(stdout).toContain("1 passed, 0 failed, 1 not run");
@@ -108,24 +108,27 @@ describe("a run", () => {
     [["--fail-if", "leases > 0"], "beyond the limit"],
     [["--baseline", join(folder, "earlier.json")], "worse than the earlier run"],
     [["--time-limit", "1s", "--scenarios", join(folder, "long.json")], "the time limit"],
-  ])("%j decides the exit code and all three files alike", (args, words) => {
-    writeFileSync(join(folder, "long.json"), JSON.stringify([ENDLESS]));
-    writeFileSync(
-      join(folder, "earlier.json"),
-      '{ "scenarios": [{ "name": "evicting", "verdict": "passed" }] }',
-    );
-    const what = args.includes("--scenarios") ? [] : ["--simulated", "--only", "counter,evicting"];
-    expect(chaos(...what, ...args).status).toBe(1);
-    const read = (name: string) => readFileSync(join(folder, name), "utf8");
-    expect(read("junit.xml")).toMatch(new RegExp(`<failure message="[^>]*${words}`));
-    expect(read("report.html")).toMatch(new RegExp(`<h1[^>]*>FAILED: [^<]*${words}`));
-    expect(JSON.parse(read("summary.json"))).toMatchObject({
-      verdict: "failed",
-      headline: expect.stringContaining(words) as string,
-    });
-  });
+  ])(
+    "a run that fails %j exits with 1 and is marked failed in the JUnit, HTML and JSON reports",
+    (args, words) => {
+      writeFileSync(join(folder, "long.json"), JSON.stringify([ENDLESS]));
+      writeFileSync(
+        join(folder, "earlier.json"),
+        '{ "scenarios": [{ "name": "evicting", "verdict": "passed" }] }',
+      );
+      const what = args.includes("--scenarios") ? [] : ["--simulated", "--only", "counter,evicting"];
+      expect(chaos(...what, ...args).status).toBe(1);
+      const read = (name: string) => readFileSync(join(folder, name), "utf8");
+      expect(read("junit.xml")).toMatch(new RegExp(`<failure message="[^>]*${words}`));
+      expect(read("report.html")).toMatch(new RegExp(`<h1[^>]*>FAILED: [^<]*${words}`));
+      expect(JSON.parse(read("summary.json"))).toMatchObject({
+        verdict: "failed",
+        headline: expect.stringContaining(words) as string,
+      });
+    },
+  );
 
-  test("takes scenarios of a user's own from a file, and refuses wrong ones", () => {
+  test("loads custom scenarios from a file, and rejects invalid ones", () => {
     const scenario = {
       name: "mine",
       title: "A node dies.",
@@ -149,7 +152,7 @@ describe("a run", () => {
     expect(chaos("--scenarios", file).stderr).toContain('two scenarios have the name "mine"');
   });
 
-  test("keeps its time limit while a client sleeps", () => {
+  test("enforces --time-limit while a client process is stopped", () => {
     const file = join(folder, "sleeps.json");
     const stop = { once: { client: 1, has: "acquired" }, fault: { do: "stop", clients: [1] } };
     writeFileSync(file, JSON.stringify([{ ...ENDLESS, steps: [stop] }]));
@@ -157,7 +160,7 @@ describe("a run", () => {
     expect([status, stderr]).toEqual([1, expect.stringContaining("the time limit of the run was over")]);
   });
 
-  test("nodes that are not there fail it, in words", async () => {
+  test("a run against unreachable nodes fails with an explanation", async () => {
     const silent = [1, 2, 3].map(() => createServer((socket) => socket.destroy()).listen(0, "127.0.0.1"));
     await Promise.all(silent.map((server) => once(server, "listening")));
     const urls = silent.map((server) => `redis://127.0.0.1:${(server.address() as AddressInfo).port}`);
@@ -169,7 +172,7 @@ describe("a run", () => {
   });
 
   test.skipIf(process.platform !== "linux")(
-    "Ctrl-C ends it, and every process it started; what had ended is in the report",
+    "Ctrl-C stops the run and all its child processes, and finished scenarios are still reported",
     async () => {
       const file = join(folder, "interrupted.json");
       writeFileSync(file, JSON.stringify([{ ...ENDLESS, name: "short", afterMs: 100 }, ENDLESS]));

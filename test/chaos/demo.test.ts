@@ -21,20 +21,20 @@ const shown = withoutFigures(/^```text\n([^]*?)\n```$/m.exec(README)?.[1] ?? "no
 test.concurrent.each([
   ["npm run demo", [DEMO]],
   ["holdfast demo", [CLI, "demo"]],
-])("%s: every claim holds", async (_, args) => {
+])("%s passes all its checks and prints the output shown in the README", async (_, args) => {
   const { stdout } = await promisify(execFile)(process.execPath, args);
   expect(stdout).toContain("7 claims, every one held.");
   expect(stdout).not.toContain("BROKEN");
   for (const line of shown) expect(withoutFigures(stdout)).toContain(line);
 });
 
-test("npm run demo:cluster: every claim holds", async () => {
+test("npm run demo:cluster passes all its checks", async () => {
   const demo = fileURLToPath(new URL("../../build/demo/cluster.js", import.meta.url));
   const { stdout } = await promisify(execFile)(process.execPath, [demo]);
   expect(stdout).toContain("4 claims, every one held.");
 });
 
-test.skipIf(process.platform !== "linux")("Ctrl-C in the middle leaves no process behind", async () => {
+test.skipIf(process.platform !== "linux")("Ctrl-C during the demo leaves no process behind", async () => {
   const demo = spawn(process.execPath, [DEMO]);
   let said = "";
   demo.stdout.on("data", (chunk) => (said += String(chunk)));

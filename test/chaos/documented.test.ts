@@ -12,11 +12,11 @@ import { SEED } from "../harness/seed.ts";
 const page = readFileSync(new URL("../../docs/testing.md", import.meta.url), "utf8");
 const scenario = readFileSync(new URL("./documented.ts", import.meta.url), "utf8");
 
-test("the page has the scenario that the compiler checks", () => {
+test("the scenario in testing.md matches its type-checked copy", () => {
   expect(page).toContain(`\`\`\`typescript\n${scenario}\`\`\``);
 });
 
-test("the worker runs in the scenario", async () => {
+test("the example worker in testing.md passes the example scenario", async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-documented-"));
   try {
     const [, worker = ""] = /```javascript\n(.*?)```/s.exec(page) ?? [];

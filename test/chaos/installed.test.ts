@@ -42,7 +42,7 @@ beforeAll(() => {
 
 const BUSY = "not judged: this machine stalled";
 
-test("an installed library that deletes another client's lock is found", async ({ skip }) => {
+test("--compare detects an installed library that deletes another client's lock", async ({ skip }) => {
   const { code, text } = await run("test", "--compare", "--only", "redlock,late-release");
   skip(text.includes(BUSY), BUSY);
   expect(text).toMatch(
@@ -51,7 +51,9 @@ test("an installed library that deletes another client's lock is found", async (
   expect(code).toBe(1);
 });
 
-test("the manual's own lock fails, since its release deletes another client's lock", async ({ skip }) => {
+test("--compare detects that the example lock in testing.md deletes another client's lock", async ({
+  skip,
+}) => {
   const page = readFileSync(join(root, "docs", "testing.md"), "utf8");
   writeFileSync(join(project, "lock.mjs"), /```mjs \[lock\.mjs\]\n(.*?)```/s.exec(page)?.[1] ?? "");
   const { code, text } = await run("test", "--compare", "--only", "./lock.mjs,late-release");
@@ -60,7 +62,7 @@ test("the manual's own lock fails, since its release deletes another client's lo
 });
 
 for (const [name, scenario, sentence, source] of LOCKS.filter(([each]) => isWhole || each === "get-del"))
-  test.concurrent(`${name}: ${sentence}, by both commands`, async ({ skip }) => {
+  test.concurrent(`both compare commands report '${sentence}' for ${name}`, async ({ skip }) => {
     const file = `./${name}.mjs`;
     writeFileSync(join(project, file), source);
     const both = await Promise.all([

@@ -83,7 +83,7 @@ const SCREENS = [
   ["dark", 420],
 ] as const;
 
-describe.skipIf(executable === undefined)(`pages in a browser${why}`, () => {
+describe.skipIf(executable === undefined)(`report pages in a browser${why}`, () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-report-"));
   const addressOf = (page: string): string => pathToFileURL(join(folder, `${page}.html`)).href;
   let browser: Browser;
@@ -109,7 +109,7 @@ describe.skipIf(executable === undefined)(`pages in a browser${why}`, () => {
   });
 
   test.each(PAGES.flatMap((page) => SCREENS.map((screen) => [page, ...screen] as const)))(
-    "%s: %s, %i px wide",
+    "the %s page renders without overflow or overlapping labels in %s mode at %i px",
     async (page, colorScheme, width) => {
       const tab = await browser.newPage({ colorScheme, viewport: { width, height: 900 } });
       const complaints: string[] = [];
@@ -134,7 +134,7 @@ describe.skipIf(executable === undefined)(`pages in a browser${why}`, () => {
     },
   );
 
-  test("the first screen of a phone counts the locks and shows the worst moment", async () => {
+  test("on a phone, the comparison shows the lock count and the worst overlap without scrolling", async () => {
     const tab = await browser.newPage({ viewport: { width: 375, height: 667 } });
     await tab.goto(addressOf("comparison"));
     expect(await tab.locator("h1").textContent()).toContain(`FAILED: of ${CONTESTANTS.length} locks`);
@@ -144,7 +144,7 @@ describe.skipIf(executable === undefined)(`pages in a browser${why}`, () => {
     await tab.close();
   });
 
-  test("every scenario has a timeline on which a client holds the lock", async () => {
+  test("the report has a timeline with a lock hold for every scenario that ran", async () => {
     const tab = await browser.newPage();
     await tab.goto(addressOf("report"));
     const finished = results.filter(({ verdict }) => verdict !== "not run").length;

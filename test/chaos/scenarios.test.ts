@@ -37,7 +37,7 @@ const QUICK = [
 ];
 const CHOSEN = SCENARIOS.filter(({ name }) => isWhole || QUICK.includes(name));
 
-test("the scenarios of `npm test` are in the catalogue", () => {
+test("every scenario selected for `npm test` exists in the catalogue", () => {
   expect(QUICK.filter((name) => !SCENARIOS.some((scenario) => scenario.name === name))).toEqual([]);
 });
 
@@ -60,7 +60,7 @@ describe(`scenarios (seed ${SEED})`, () => {
   }
 });
 
-test("a client that is killed again before it has begun is no trouble", async () => {
+test("a scenario passes if a client is killed again while it restarts", async () => {
   const killed = { fault: { do: "kill a client", clients: [1] }, forMs: 1 } as const;
   const scenario: Scenario = {
     name: "killed-twice",
@@ -73,7 +73,7 @@ test("a client that is killed again before it has begun is no trouble", async ()
   expect({ failures, violations }).toEqual({ failures: [], violations: [] });
 });
 
-test("a scenario that is given up while it begins leaves no process behind", async () => {
+test("closing a scenario during startup leaves no process behind", async () => {
   const name = `given-up-${SEED}`;
   const world = new RealWorld({ name, title: "", work: { kind: "mutex" }, steps: [], expect: {} }, SEED);
   const begun = world.begin().catch((error: unknown) => error);

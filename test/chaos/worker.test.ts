@@ -57,13 +57,16 @@ const EMPTIED: Omit<OwnScenario, "work"> = {
   expect: { outcomes: [{ is: "leases", atLeast: 3 }] },
 };
 
-test.each([{ simulated: true }, { simulated: false }])("a worker keeps its promises, %j", async (options) => {
-  const [result] = await run([{ ...EMPTIED, work: { module: PAY } }], options);
-  expect(result).toMatchObject({ verdict: notFailed });
-  if (result?.verdict === "passed") expect(result.figures.writes).toBeGreaterThan(0);
-});
+test.each([{ simulated: true }, { simulated: false }])(
+  "a correct worker survives an empty restart and a killed server, %j",
+  async (options) => {
+    const [result] = await run([{ ...EMPTIED, work: { module: PAY } }], options);
+    expect(result).toMatchObject({ verdict: notFailed });
+    if (result?.verdict === "passed") expect(result.figures.writes).toBeGreaterThan(0);
+  },
+);
 
-test("two holders at a time fail it, whatever the lock is", async () => {
+test("a scenario fails if two workers claim the lock at the same time", async () => {
   const [result] = await run([{ ...EMPTIED, work: { module: BROKEN } }], { simulated: true });
   expect(result).toMatchObject({ verdict: "failed" });
   expect(JSON.stringify(result)).toContain("S1");
@@ -80,7 +83,7 @@ test.each([
   ["lease.isHeld()", "passed"],
   ["!lease.signal.aborted", "passed"],
   ["true", "failed"],
-])("a paused worker that continues while %s has %s", async (condition, verdict) => {
+])("a paused worker that loops while %s is reported as %s", async (condition, verdict) => {
   const module = moduleOf(
     `steps-${condition.length}`,
     `export default ({ locker, key, sleep }) => locker.using(key, async (lease) => {
@@ -97,7 +100,7 @@ test.each([
   [moduleOf("throws", "export default () => { throw new Error('paid twice'); };"), ["paid twice"]],
   [moduleOf("denies", "export default async () => false;"), ["it returned false"]],
   [["sh", "-c", "echo paid $((1+1)) times; exit 1"], ["paid 2 times"]],
-])("the user's check decides at the end (%#)", async (check, words) => {
+])("a custom check decides whether the scenario passes (%#)", async (check, words) => {
   const [result] = await run([{ ...PAUSED, work: { module: PAY }, expect: { check } }], {
     simulated: true,
   });
@@ -105,7 +108,7 @@ test.each([
   expect(result).toMatchObject({ verdict: words.length === 0 ? "passed" : "failed", failures });
 });
 
-test("a worker that is a program fails if it outlasts its lock", async () => {
+test("a scenario fails if an external worker keeps working after its lock expires", async () => {
   const program = moduleOf(
     "program",
     `import { createInterface } from "node:readline";
@@ -126,14 +129,14 @@ test("a worker that is a program fails if it outlasts its lock", async () => {
   expect(JSON.stringify(result)).toMatch(/went on without its lock for [\d.]+ s|not judged: this machine/);
 });
 
-test("an error of the program fails it, with its line", async () => {
+test("a scenario fails with the source line if the worker throws a TypeError", async () => {
   const module = moduleOf("wrong", "export default async ({ locker }) => locker.nothing();");
   const [result] = await run([{ ...EMPTIED, work: { module } }], { simulated: true });
   expect(result).toMatchObject({ verdict: "failed" });
   expect(JSON.stringify(result)).toMatch(/the worker of c1 failed: TypeError: .*wrong\.mjs:1/);
 });
 
-test("a worker that never gets a lock is told why", async () => {
+test("reports the last error of a worker that never acquires a lock", async () => {
   const module = moduleOf("refused", "export default async () => { throw new Error('WRONGPASS'); };");
   const [result] = await run([{ ...EMPTIED, work: { module } }], { simulated: true });
   expect(JSON.stringify(result)).toContain(
@@ -141,7 +144,7 @@ test("a worker that never gets a lock is told why", async () => {
   );
 });
 
-test("a lock in another language takes part by its adapter", async () => {
+test("runs a scenario against an external lock through its adapter", async () => {
   const adapter = fileURLToPath(new URL("../../docs/adapters/adapter.mjs", import.meta.url));
   const [result] = await run([
     {
@@ -153,7 +156,7 @@ test("a lock in another language takes part by its adapter", async () => {
   expect(result).toMatchObject({ verdict: notFailed });
 });
 
-test("servers for a test of one's own can be killed, cut off and emptied", async () => {
+test("servers from startNodes can be killed, partitioned and restarted", async () => {
   await using nodes = await startNodes(3);
   await using locker = createLocker({ mode: "quorum", nodes: nodes.urls, ttlMs: 2_000 });
   await locker.init();

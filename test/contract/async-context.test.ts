@@ -25,7 +25,7 @@ async function busy(locker: Locker, key: string, until: Promise<unknown>, owner 
 describe.concurrent.each(MODES)("$name", (setting) => {
   const test = testsOf(setting, { ttlMs: 10_000, nodeTimeoutMs: 3_000 });
 
-  test("a loss listener does not re-enter another call's lock", async ({ client, key }) => {
+  test("a lease-loss listener can't re-enter a lock held by another call", async ({ client, key }) => {
     const locker = await client({ reentrant: true });
     const seen: (string | undefined)[] = [];
     let [isWorking, isTogether] = [false, false];
@@ -50,7 +50,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect([seen, isTogether]).toEqual([["b"], false]);
   });
 
-  test("every event runs in the context of its own call, or in none", async ({
+  test("every event runs in the async context of its own call, or outside any context", async ({
     client,
     key,
     onTestFinished,
@@ -105,7 +105,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     for (const type of ["acquired", "extended", "wanted", "lost", "released"]) expect(types).toContain(type);
   });
 
-  test("a request that made the locker, waited or held is forgotten while the locker lives on", async ({
+  test("the locker doesn't retain the async context of a request that created it, waited or held a lock", async ({
     client,
     key,
   }) => {

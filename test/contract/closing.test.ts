@@ -30,7 +30,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     }
   }
 
-  test("a holder is notified at once, and stays alone until its body settles", async ({ client, key }) => {
+  test("close() signals the holder at once, but keeps the lock until its callback settles", async ({
+    client,
+    key,
+  }) => {
     const [mine, theirs] = [await client(), await client()];
     const shop = new Workshop();
     let told: unknown;
@@ -51,7 +54,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(shop.most).toBe(1);
   });
 
-  test("a call that does not stop has the lock to the end of its validity, and not longer", async ({
+  test("after close(), a callback that ignores the signal keeps the lock only until the lease expires", async ({
     client,
     key,
   }) => {
@@ -76,7 +79,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(next.isHeld()).toBe(true);
   });
 
-  test("a lease of acquire is notified, and its holder gives it back", async ({ client, key }) => {
+  test("close() signals a lease from acquire(), and waits for the holder to release it", async ({
+    client,
+    key,
+  }) => {
     const [mine, theirs] = [await client(), await client()];
     const lease = await mine.acquire(key, { autoExtend: true });
     const events: string[] = [];
@@ -94,7 +100,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(await theirs.tryAcquire(key)).toBeDefined();
   });
 
-  test("a release on the spot, and one that is under way, are waited for", async ({ client, key }) => {
+  test("close() waits for a release in flight and for one started by the abort listener", async ({
+    client,
+    key,
+  }) => {
     const [mine, theirs] = [await client(), await client()];
     const [a, b] = [await mine.acquire(`${key}:a`), await mine.acquire(`${key}:b`)];
     a.signal.addEventListener("abort", () => void a.release());
@@ -104,7 +113,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(await theirs.tryAcquire([`${key}:a`, `${key}:b`])).toBeDefined();
   });
 
-  test("within a time that is over nothing is freed: what is still held expires", async ({ client, key }) => {
+  test("when close({ withinMs }) times out, held locks are left to expire instead of being released", async ({
+    client,
+    key,
+  }) => {
     const [mine, theirs] = [await client(), await client()];
     const shop = new Workshop();
     const one = mine.using(key, shop.work(700));
@@ -124,7 +136,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(shop.most).toBe(1);
   });
 
-  test("closed twice, the earliest end counts", async ({ client, key }) => {
+  test("if close() is called several times, the earliest deadline applies", async ({ client, key }) => {
     const mine = await client();
     const lease = await mine.acquire(key);
     const settled = [
@@ -138,7 +150,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     await Promise.all([mine.close(), mine.close({ withinMs: 10 }), mine[Symbol.asyncDispose]()]);
   });
 
-  test("a call that waits is refused at once, though a holder takes its time", async ({ client, key }) => {
+  test("close() rejects waiting calls at once, even while a holder is still working", async ({
+    client,
+    key,
+  }) => {
     const [mine, theirs] = [await client(), await client()];
     const other = await theirs.acquire(`${key}:theirs`, { autoExtend: true });
     const lease = await mine.acquire(key, { autoExtend: true });
@@ -163,7 +178,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     await other.release();
   });
 
-  test("bodies that work within a lease of using are waited for", async ({ client, key }) => {
+  test("close() waits for nested callbacks that run within another call's lease", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client()];
     const shop = new Workshop();
     let inner: Promise<unknown> = Promise.resolve();
@@ -177,7 +192,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
   });
 
   test.for([[-1], [Number.NaN], ["5s"]])(
-    "withinMs %s is refused, and nothing is closed",
+    "close() rejects withinMs %s and leaves the locker open",
     async ([withinMs], { client, key }) => {
       const mine = await client();
       expect(await failure(mine.close({ withinMs: withinMs as number }))).toMatchObject({

@@ -27,8 +27,8 @@ const TIMES = { ttlMs: TTL_MS, nodeTimeoutMs: TTL_MS / 3 };
 describe.concurrent.each(MODES)("$name", (setting) => {
   const test = testsOf(setting, TIMES);
 
-  describe("as the cluster lock of an agent platform has it", () => {
-    test("try_acquire answers with our own id when we got it, and with the other's when it is held", async ({
+  describe("owners, attempts and refresh", () => {
+    test("attempt() returns our owner ID on success, and the holder's owner ID if the key is held", async ({
       client,
       key,
     }) => {
@@ -45,7 +45,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(await pod2.attempt(key)).toMatchObject({ outcome: "acquired", owner: "pod-2" });
     });
 
-    test("owner ids are chosen by the caller, for each call too", async ({ client, key }) => {
+    test("a call can set its own owner ID", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       const lease = await mine.acquire(key, { owner: "agent:7" });
       expect(lease.owner).toBe("agent:7");
@@ -53,7 +53,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(await theirs.attempt(key)).toMatchObject({ outcome: "held", owner: "agent:7" });
     });
 
-    test("refresh extends no more often than once in max(ttl/10, 1 s), and always checks that it is still ours", async ({
+    test("refresh() extends at most once per max(ttl/10, 1 s), and otherwise only verifies the lease", async ({
       client,
       key,
     }) => {
@@ -70,7 +70,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(await failure(lease.refresh())).toMatchObject({ code: "LEASE_LOST", lossCause: "released" });
     });
 
-    test("five workers and three pods: one holder at a time, and the others learn who", async ({
+    test("at most one of 15 concurrent attempts from three clients gets the lock, and all get a definite result", async ({
       client,
       key,
     }) => {
@@ -83,7 +83,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(attempts.every(({ outcome }) => outcome !== "unknown")).toBe(true);
     });
 
-    test("expiry frees it, and the next owner reuses it with a larger fence", async ({ client, key }) => {
+    test("after a lock expires, the next owner acquires it with a larger fence", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       const lease = await mine.acquire(key);
       const next = await theirs.acquire(key, { waitMs: 3 * TTL_MS });
@@ -92,8 +92,8 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     });
   });
 
-  describe("as the unified concurrency module has it", () => {
-    test("one instance for a name, known by the list, that says whether it is held", async ({
+  describe("named locks and workspaces", () => {
+    test("lock(name) returns one instance per name, which is listed in locks() and knows if it is held", async ({
       client,
       key,
     }) => {
@@ -109,7 +109,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect([lock.isHeld(), lock.lease, locker.leases()]).toEqual([false, undefined, []]);
     });
 
-    test("lock_context: acquire with a timeout, run, release", async ({ client, key }) => {
+    test("lock.using() runs the callback and releases, or times out if the key is held", async ({
+      client,
+      key,
+    }) => {
       const [mine, theirs] = [await client(), await client()];
       const lock = mine.lock(key);
       expect(await lock.using({ waitMs: 100 }, (lease) => lease.isHeld() && lock.isHeld())).toBe(true);
@@ -120,7 +123,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       });
     });
 
-    test("workspaces: equal names do not collide", async ({ client, key }) => {
+    test("the same key in different workspaces gives independent locks", async ({ client, key }) => {
       const locker = await client();
       const path = key.replaceAll(":", "%3A");
       const [one, two] = [locker.workspace(`${key}:one`), locker.workspace(`${key}:two`)];
@@ -147,7 +150,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(() => locker.workspace("")).toThrow(/key must be a non-empty string/);
     });
 
-    test("workspaces: whatever stands on which side of the border, two ways to ask are two locks", async ({
+    test("different splits of a name into workspace and key never give the same lock", async ({
       client,
       key,
     }) => {
@@ -171,7 +174,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(new Set(leases.map((lease) => lease.key)).size).toBe(ways.length);
     });
 
-    test("the library's own names are no locks, however they are asked for", async ({ client, key }) => {
+    test("every method rejects reserved key names, even if formed by a prefix or workspace", async ({
+      client,
+      key,
+    }) => {
       const plain = await client();
       const prefixed = await client({ keyPrefix: "holdfast:" });
       const fine = await prefixed.acquire(`orders:${key}`);
@@ -205,7 +211,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(await fine.verify()).toBe("held");
     });
 
-    test("a key and the same in braces are two locks, each with its own fences", async ({ client, key }) => {
+    test("key and {key} are separate locks with separate fences", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       const inBraces = await mine.acquire(`{${key}}`);
       const plain = await mine.acquire(key);
@@ -219,11 +225,8 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     });
   });
 
-  describe("as rlock has it", () => {
-    test("an attempt whose answer was lost is undone, so a retry finds the lock free or its own", async ({
-      client,
-      key,
-    }) => {
+  describe("aborts, auto-extension and local contention", () => {
+    test("an aborted acquire leaves the key free for a retry", async ({ client, key }) => {
       const locker = await client();
       const gone = AbortSignal.abort(new Error("the caller gave up"));
       await failure(locker.acquire(key, { signal: gone }));
@@ -233,7 +236,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect((await locker.acquire(key)).isHeld()).toBe(true);
     });
 
-    test("AutoRefresh: extended until released, or until its own end", async ({ client, key }) => {
+    test("autoExtend keeps extending a lease until maxHoldMs", async ({ client, key }) => {
       const [mine, theirs] = [await client({ ttlMs: 4 * TTL_MS }), await client()];
       // The long ttl leaves a starved machine 6 s for the extension. Without one, the cause would be "expired".
       const lease = await mine.acquire(key, { autoExtend: true, maxHoldMs: 4.5 * TTL_MS });
@@ -244,20 +247,14 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(lease.signal.reason).toMatchObject({ code: "LEASE_LOST", lossCause: "max-hold" });
     });
 
-    test("Unlock of a lock that is no longer held is reported, and does not reject", async ({
-      client,
-      key,
-    }) => {
+    test("releasing an expired lease reports 'expired' instead of throwing", async ({ client, key }) => {
       const locker = await client();
       const lease = await locker.acquire(key, { ttlMs: 1_000 });
       await waitFor(() => !lease.isHeld(), { what: "it has expired" });
       expect(await lease.release()).toMatchObject({ outcome: "expired" });
     });
 
-    test("SingleflightLock: callers of one process compete in it, and one goes to the nodes", async ({
-      client,
-      key,
-    }) => {
+    test("concurrent calls of one locker take turns without a failed acquire", async ({ client, key }) => {
       const events: string[] = [];
       const locker = await client({ observer: ({ type }) => events.push(type) });
       let inside = 0;
@@ -277,8 +274,8 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     });
   });
 
-  describe("as the reentrant lock tutorial has it", () => {
-    test("a nested using of a held key goes on under the same lease, counted, and releases nothing", async ({
+  describe("reentrant locks", () => {
+    test("a nested using() on a held key reuses the lease, counts the depth and doesn't release", async ({
       client,
       key,
     }) => {
@@ -303,7 +300,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(await theirs.tryAcquire(key)).toBeDefined();
     });
 
-    test("asked for by one call, and refused by one call", async ({ client, key }) => {
+    test("a call can override the locker's reentrant option in both directions", async ({ client, key }) => {
       const one = await client();
       await one.using(key, async (outer) => {
         expect(await one.using(key, { reentrant: true }, (lease) => lease)).toBe(outer);
@@ -315,7 +312,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       });
     });
 
-    test("not asked for, a nested call waits like anybody else, and its error says whose lock it waited for", async ({
+    test("without reentrant, a nested call times out, and the error says that the caller holds the key", async ({
       client,
       key,
     }) => {
@@ -334,7 +331,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       });
     });
 
-    test("a stranger's lock is not taken for that of the context", async ({ client, key }) => {
+    test("a timeout on another client's lock doesn't claim that the caller holds the key", async ({
+      client,
+      key,
+    }) => {
       const [mine, theirs] = [await client(), await client()];
       const lease = await theirs.acquire(key);
       await mine.using(`${key}:mine`, async () => {
@@ -345,7 +345,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       await lease.release();
     });
 
-    test("several keys: re-entered where all are held, refused at once where only some are", async ({
+    test("a nested multi-key call re-enters if all keys are held, and throws DeadlockError if only some are", async ({
       client,
       key,
     }) => {
@@ -361,7 +361,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       });
     });
 
-    test("within a lease that is given: no context is needed, nothing is acquired and nothing released", async ({
+    test("using({ within }) runs under the given lease from any async context, without acquiring or releasing", async ({
       client,
       key,
     }) => {
@@ -385,7 +385,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       });
     });
 
-    test("within, in a workspace", async ({ client, key }) => {
+    test("using({ within }) works in a workspace", async ({ client, key }) => {
       const tenant = (await client()).workspace(key);
       await tenant.using("job", async (lease) => {
         expect(await tenant.using("job", { within: lease }, (same) => same)).toBe(lease);
@@ -393,7 +393,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       });
     });
 
-    test("within what does not hold the keys is refused at once", async ({ client, key }) => {
+    test("using({ within }) rejects at once if the given lease doesn't hold the keys", async ({
+      client,
+      key,
+    }) => {
       const [mine, theirs] = [await client({ keyPrefix: "p:" }), await client()];
       const [lease, foreign] = [await mine.acquire(key), await theirs.acquire(key)];
       const run = (keys: string | string[], within: unknown) =>
@@ -411,7 +414,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     });
 
     test.for([["within"], ["reentrant"]])(
-      "a body that works %s outlives the outer one: the lock is kept for it",
+      "keeps the lock until a nested %s callback ends, even if the outer one returns first",
       async ([way], { client, key }) => {
         const [mine, theirs] = [await client(), await client()];
         let inner: Promise<unknown> = Promise.resolve();
@@ -430,7 +433,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       },
     );
 
-    test("work within a lease that is given back on the way was not covered", async ({ client, key }) => {
+    test("using({ within }) throws LEASE_LOST if the lease is released while the callback runs", async ({
+      client,
+      key,
+    }) => {
       const locker = await client();
       const lease = await locker.acquire(key);
       const work = locker.using(key, { within: lease }, async () => {
@@ -444,10 +450,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       });
     });
 
-    test("misuse: branches side by side do not exclude each other, only other contexts", async ({
-      client,
-      key,
-    }) => {
+    test("parallel reentrant calls under one lease don't exclude each other", async ({ client, key }) => {
       const locker = await client({ reentrant: true });
       await locker.using(key, async () => {
         let inside = 0;
@@ -460,7 +463,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       });
     });
 
-    test("misuse: work that outlives its using acquires for itself", async ({ client, key }) => {
+    test("a nested call that starts after the outer using() has ended acquires a new lease", async ({
+      client,
+      key,
+    }) => {
       const [mine, theirs] = [await client({ reentrant: true }), await client()];
       let late: Promise<unknown> = Promise.resolve();
       const first = await mine.using(key, (lease) => {
@@ -471,7 +477,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(await theirs.tryAcquire(key)).toBeDefined();
     });
 
-    test("misuse: after an early release a nested call acquires for itself", async ({ client, key }) => {
+    test("a nested call acquires a new lease after an early release of the outer one", async ({
+      client,
+      key,
+    }) => {
       const [mine, theirs] = [await client({ reentrant: true }), await client()];
       await mine.using(key, async (lease) => {
         await lease.release();
@@ -484,7 +493,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       });
     });
 
-    test("a loss reaches the nested call too", async ({ client, key }) => {
+    test("losing the lease rejects both the outer and the nested call", async ({ client, key }) => {
       const locker = await client({ reentrant: true });
       const inner: unknown[] = [];
       const error = await failure(
@@ -502,7 +511,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(inner[0]).toBeInstanceOf(LeaseLostError);
     });
 
-    test("after a loss, a nested call rejects before its body runs", async ({ client, key }) => {
+    test("after the lease is lost, a nested call rejects without running its callback", async ({
+      client,
+      key,
+    }) => {
       const locker = await client({ reentrant: true });
       let hasRun = false;
       await failure(
@@ -514,7 +526,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(hasRun).toBe(false);
     });
 
-    test("a hundred contenders count to a hundred", async ({ client, key }) => {
+    test("100 contenders increment a shared counter without a lost update", async ({ client, key }) => {
       const clients = await Promise.all([client(), client(), client(), client()]);
       const counter = key;
       let count = 0;
@@ -531,8 +543,8 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     });
   });
 
-  describe("a lease that goes to another process", () => {
-    test("is detached, sent, adopted with the same holder value and fence, extended and released there", async ({
+  describe("handing a lease to another process", () => {
+    test("another client can adopt a detached lease with the same holder and fence, then extend and release it", async ({
       client,
       key,
     }) => {
@@ -553,7 +565,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect((await others.tryAcquire(key))?.fence).toBeGreaterThan(lease.fence);
     });
 
-    test("is not adopted once it has expired, or another client has it", async ({ client, key }) => {
+    test("adopt() rejects a token whose lock has expired and gone to another client", async ({
+      client,
+      key,
+    }) => {
       const [mine, theirs] = [await client(), await client()];
       const token = await (await mine.acquire(key, { ttlMs: 1_000 })).detach();
       const next = await theirs.acquire(key, { waitMs: 5_000 });
@@ -562,7 +577,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(await next.verify()).toBe("held");
     });
 
-    test("is not let go of twice, nor after its release", async ({ client, key }) => {
+    test("detach() rejects a lease that is already detached or released", async ({ client, key }) => {
       const locker = await client();
       const lease = await locker.acquire(key);
       await lease.detach();
@@ -578,15 +593,15 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       [{ keys: ["k"], holder: "", fence: 1, proposal: 1, ttlMs: 1_000 }],
       [{ keys: ["k"], holder: "o#1", fence: 2, proposal: 1, ttlMs: 1_000 }],
       [{ keys: [], holder: "o#1", fence: 1, proposal: 1, ttlMs: 1_000 }],
-    ])("what is no token is refused: %j", async ([token], { client }) => {
+    ])("adopt() rejects the invalid token %j", async ([token], { client }) => {
       const locker = await client();
       expect(await failure(locker.adopt(token as never))).toMatchObject({ code: "OPTION_RANGE" });
     });
   });
 });
 
-describe("Redis away", () => {
-  base("try_acquire reports unknown, and recovers when Redis does", async () => {
+describe("when Redis is down", () => {
+  base("attempt() returns 'unknown' while Redis is down, and succeeds once it is back", async () => {
     const cluster = await startCluster(1);
     const locker = createLocker({ mode: "single", nodes: cluster.urls, ttlMs: TTL_MS });
     await locker.ready();

@@ -8,7 +8,7 @@ import { MODES, testsOf } from "../harness/modes.ts";
 describe.concurrent.each(MODES)("$name", (setting) => {
   const test = testsOf(setting, { ttlMs: 10_000, nodeTimeoutMs: 3_000 });
 
-  test("three candidates lead one after the other, with growing terms, and a watcher sees them", async ({
+  test("three candidates lead in turn with increasing terms, and watchLeader() reports each leader", async ({
     client,
     key,
   }) => {
@@ -42,7 +42,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     );
   });
 
-  test("a workspace has semaphores and leaders of its own", async ({ client, key }) => {
+  test("semaphores and leader elections are scoped to their workspace", async ({ client, key }) => {
     const locker = await client();
     const [one, two] = [locker.workspace(`${key}:one`), locker.workspace(`${key}:two`)];
     await using first = await one.semaphore("s", { permits: 1 }).acquire({ waitMs: 0 });
@@ -56,7 +56,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     }
   });
 
-  test("holdAtLeastMs: who comes a little later does not do the work again", async ({ client, key }) => {
+  test("holdAtLeastMs keeps the key locked after the callback returns", async ({ client, key }) => {
     const [mine, theirs] = [await client({ maxTtlMs: 60_000 }), await client()];
     expect(await mine.using(key, { holdAtLeastMs: 60_000 }, () => "done")).toBe("done");
     expect(await theirs.tryAcquire(key)).toBeUndefined();
@@ -65,7 +65,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
   });
 
   test(
-    "verify tells whether a lock is held by who says so",
+    "locker.verify() reports whether the given holder still holds the keys",
     { concurrent: false },
     async ({ client, key, nodes }) => {
       const [mine, theirs] = [await client(), await client()];

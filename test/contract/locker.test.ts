@@ -132,7 +132,7 @@ describe.skipIf(why !== undefined).each(chosen)(
         keyFor(setting.isCluster === true ? "cluster" : "single", `${setting.name}:${tests++}`),
       );
 
-    test("acquires, excludes the other, and lets it in after the release", async ({ client, key }) => {
+    test("a lock excludes another client until it is released", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       const lease = await mine.acquire(key);
       expect(lease).toMatchObject({ key, keys: [key] });
@@ -147,7 +147,7 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(next?.fence).toBeGreaterThan(lease.fence);
     });
 
-    test("gives ever larger fences", async ({ client, key }) => {
+    test("fences increase with every acquire", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       const fences: number[] = [];
       for (let i = 0; i < 20; i++) {
@@ -158,7 +158,7 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(fences).toEqual([...new Set(fences)].sort((a, b) => a - b));
     });
 
-    test("waits for a lock that is released, and for one that expires", async ({ client, key }) => {
+    test("a waiter gets the lock after a release or an expiry", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       const lease = await mine.acquire(key);
       const waiting = theirs.acquire(key, { waitMs: 5_000 });
@@ -170,7 +170,7 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(last.fence).toBeGreaterThan(next.fence);
     });
 
-    test("says who holds it when the waiting was in vain", async ({ client, key }) => {
+    test("an acquire timeout names the current holder", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       const lease = await mine.acquire(key, { owner: "the-holder" });
       // On a busy machine not every node answers within the time of a call.
@@ -186,7 +186,7 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(lease.holder).toMatch(/^the-holder#/);
     });
 
-    test("takes several keys all or nothing", async ({ client, key }) => {
+    test("acquires either all requested keys or none", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       const [a, b, c] = [`${key}:a`, `${key}:b`, `${key}:c`];
       const lease = await mine.acquire([a, b]);
@@ -198,7 +198,7 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(await theirs.tryAcquire([a, b, c])).toBeDefined();
     });
 
-    test("extends, without a new fence and beyond the first validity", async ({ client, key }) => {
+    test("extend() keeps a lease beyond its first TTL, with the same fence", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       const lease = await mine.acquire(key);
       const { fence } = lease;
@@ -214,7 +214,10 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(lease.signal.aborted).toBe(false);
     });
 
-    test("extends by itself in using, and returns what the body returns", async ({ client, key }) => {
+    test("using() extends the lease automatically and returns the callback's result", async ({
+      client,
+      key,
+    }) => {
       const [mine, theirs] = [await client(), await client()];
       const result = await mine.using(key, async (lease) => {
         await sleep(1.6 * TTL_MS);
@@ -226,14 +229,14 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(next?.fence).toBeGreaterThan(result);
     });
 
-    test("lets the body's error out of using, and releases", async ({ client, key }) => {
+    test("using() rethrows the callback's error and releases the lock", async ({ client, key }) => {
       const locker = await client();
       const failure = new Error("the body's own");
       await expect(locker.using(key, () => Promise.reject(failure))).rejects.toBe(failure);
       expect(await locker.tryAcquire(key)).toBeDefined();
     });
 
-    test("signals the loss of an unextended lease before its validity ends", async ({ client, key }) => {
+    test("aborts the signal of an unextended lease before it expires", async ({ client, key }) => {
       const events: HoldfastEvent[] = [];
       const locker = await client({ observer: (event) => events.push(event) });
       const lease = await locker.acquire(key);
@@ -248,14 +251,14 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(await lease.release()).toMatchObject({ outcome: "expired" });
     });
 
-    test("ends at maxHoldMs, whatever is extended", async ({ client, key }) => {
+    test("an auto-extended lease ends at maxHoldMs", async ({ client, key }) => {
       const locker = await client();
       const lease = await locker.acquire(key, { autoExtend: true, maxHoldMs: 700 });
       await validityAllButOver(lease);
       expect(lease.signal.reason).toMatchObject({ lossCause: "max-hold" });
     });
 
-    test("gives up with the signal's reason while it waits, and leaves nothing behind", async ({
+    test("aborting a waiting acquire rejects with the signal's reason and leaves no lock behind", async ({
       client,
       key,
     }) => {
@@ -272,7 +275,10 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect((await mine.acquire(key, { waitMs: TTL_MS / 2 })).isHeld()).toBe(true);
     });
 
-    test("releases when disposed, and the same report twice", async ({ client, key }) => {
+    test("disposing a lease releases it, and a repeated release() returns the same result", async ({
+      client,
+      key,
+    }) => {
       const locker = await client();
       {
         await using lease = await locker.acquire(key);
@@ -283,7 +289,7 @@ describe.skipIf(why !== undefined).each(chosen)(
       await expect(lease.extend()).rejects.toMatchObject({ code: "LEASE_LOST", lossCause: "released" });
     });
 
-    test("shows a person who holds a key", async ({ client, key }) => {
+    test("inspect() shows the holder, fence and remaining time of a key", async ({ client, key }) => {
       const locker = await client();
       // The first lock waits for nodes that are still being admitted, so that it is not on a bare quorum.
       const lease = await locker.acquire(key);
@@ -301,7 +307,7 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(seen.nodes).toHaveLength(Math.max(1, voters));
     });
 
-    test("close gives everything back, at the latest when it has expired, and ends what waits", async ({
+    test("close() rejects waiting calls, and frees held locks by the time they expire", async ({
       client,
       key,
     }) => {
@@ -316,7 +322,7 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(await theirs.tryAcquire(key)).toBeDefined();
     });
 
-    test("serves the calls of one locker in the order they came, and others between them", async ({
+    test("grants a key to the calls of one locker in FIFO order while another client competes", async ({
       client,
       key,
     }) => {
@@ -339,7 +345,7 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(fences).toEqual([...new Set(fences)].sort((a, b) => a - b));
     });
 
-    test("refuses more waiters than its queue may hold, at once", async ({ client, key }) => {
+    test("rejects with QUEUE_FULL once queueLengthMax calls are waiting", async ({ client, key }) => {
       const locker = await client({ queueLengthMax: 1 });
       const lease = await locker.acquire(key, { autoExtend: true });
       const waiting = locker.acquire(key, { waitMs: 20_000 });
@@ -348,7 +354,7 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect((await waiting).isHeld()).toBe(true);
     });
 
-    test("every failed acquire is reported with its reason", async ({ client, key }) => {
+    test("every failed acquire emits an event with its error code", async ({ client, key }) => {
       const told: string[] = [];
       const observer = (event: HoldfastEvent) => {
         if (event.type === "acquire-failed") told.push(event.code);
@@ -372,7 +378,7 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(told).toEqual(codes);
     });
 
-    test("a hundred contenders count to a hundred", async ({ client, key }) => {
+    test("100 contenders increment a shared counter without a lost update", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       let inside = 0;
       let count = 0;

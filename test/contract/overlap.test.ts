@@ -15,10 +15,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
 
   test.for([
     ["another process", true, true],
-    ["another process, without notices", true, false],
+    ["another process, with notify off", true, false],
     ["this process", false, true],
   ] as const)(
-    "a free key is granted at once, though a call waits for it and one that %s holds",
+    "a free key isn't blocked by a multi-key call that also waits for a key held by %s",
     async ([_, isOther, notify], { client, key }) => {
       const [a, b, c] = ["a", "b", "c"].map((name) => `${key}:${name}`) as [string, string, string];
       const mine = await client({ notify });
@@ -44,7 +44,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
   );
 
   test.for([[["a", "b"]], [["b", "a"]]] as const)(
-    "a call that wants %j is not starved by those who want one",
+    "a call for the keys %j isn't starved by single-key calls",
     async ([order], { client, key }) => {
       const [a, b] = [`${key}:a`, `${key}:b`];
       const mine = await client();
@@ -74,10 +74,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     },
   );
 
-  test("sets that overlap in any order all get their turn, with no key in two hands", async ({
-    client,
-    key,
-  }) => {
+  test("calls with overlapping key sets all succeed, and no key has two holders", async ({ client, key }) => {
     const [a, b, c] = [`${key}:a`, `${key}:b`, `${key}:c`];
     const [mine, theirs] = [await client(), await client()];
     const sets = [[a, b], [b, c], [c, a], [a], [c, b, a], [b], [b, a], [c]];

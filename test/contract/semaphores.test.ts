@@ -11,7 +11,7 @@ const PATIENT = { waitMs: 120_000 };
 describe.concurrent.each(MODES)("$name", (setting) => {
   const test = testsOf(setting, { ttlMs: 10_000, nodeTimeoutMs: 3_000 });
 
-  test("has as many holders as permits, each with a slot of its own, and then none", async ({
+  test("a semaphore gives each holder its own slot, and refuses once all permits are taken", async ({
     client,
     key,
   }) => {
@@ -32,7 +32,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(next?.fence).toBeGreaterThan(leases[1]?.fence ?? Infinity);
   });
 
-  test("calls for different numbers of permits all get their turn, and never share a slot", async ({
+  test("calls for different numbers of permits all succeed, and never share a slot", async ({
     client,
     key,
   }) => {
@@ -51,10 +51,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     await Promise.all(calls);
   });
 
-  test("a lease on more permits than a lock has keys can wait, be extended, verified and adopted", async ({
-    client,
-    key,
-  }) => {
+  test("a lease on 1,000 permits can be awaited, extended, verified and adopted", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client()];
     const [here, there] = [
       mine.semaphore(key, { permits: 1_000 }),
@@ -75,14 +72,14 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     await adopted.release();
   });
 
-  test("a lock and a semaphore of one name know nothing of each other", async ({ client, key }) => {
+  test("a lock and a semaphore with the same name are independent", async ({ client, key }) => {
     const locker = await client();
     await using lock = await locker.acquire(key);
     await using permit = await locker.semaphore(key, { permits: 1 }).acquire({ waitMs: 0 });
     expect([lock.isHeld(), permit.isHeld(), permit.slot]).toEqual([true, true, 0]);
   });
 
-  test("whichever permit is given back, the one who waits gets it", async ({ client, key }) => {
+  test("a waiter gets whichever permit is released", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client()];
     const [here, there] = [mine.semaphore(key, { permits: 4 }), theirs.semaphore(key, { permits: 4 })];
     for (const index of [0, 1, 2, 3]) {
@@ -96,7 +93,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     }
   });
 
-  test("100 calls of 4 processes for 5 permits all get their turn, and never more than 5 at once", async ({
+  test("100 calls from 4 clients all get one of 5 permits, with at most 5 holders at once", async ({
     client,
     key,
   }) => {
@@ -116,7 +113,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(most).toBeGreaterThan(1);
   });
 
-  test("calls of one locker are served in the order of their arrival", async ({ client, key }) => {
+  test("grants permits to the calls of one locker in FIFO order", async ({ client, key }) => {
     const semaphore = (await client()).semaphore(key, { permits: 2 });
     const held = [await semaphore.acquire(), await semaphore.acquire()];
     const order: number[] = [];
@@ -131,7 +128,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(order).toEqual([...order].sort((a, b) => a - b));
   });
 
-  test("calls with other options get leases with these options", async ({ client, key }) => {
+  test("each waiting semaphore call gets a lease with its own options", async ({ client, key }) => {
     const semaphore = (await client({ maxTtlMs: 20_000 })).semaphore(key, { permits: 1 });
     const held = await semaphore.acquire();
     const calls = ["anna", "ben", "anna"].map((owner) => semaphore.acquire({ ...PATIENT, owner }));
@@ -144,7 +141,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     }
   });
 
-  test("who gives up leaves nothing behind", async ({ client, key }) => {
+  test("an aborted or timed-out semaphore call leaves no permit held", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client()];
     const [here, there] = [mine.semaphore(key, { permits: 2 }), theirs.semaphore(key, { permits: 2 })];
     const held = [await here.acquire(), await here.acquire()];
@@ -161,7 +158,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(theirs.leases()).toEqual([]);
   });
 
-  test("a wait ends when the locker closes, and when too many wait", async ({ client, key }) => {
+  test("a semaphore call rejects if the queue is full or the locker closes", async ({ client, key }) => {
     const locker = await client({ queueLengthMax: 1 });
     const semaphore = locker.semaphore(key, { permits: 2 });
     await Promise.all([semaphore.acquire(), semaphore.acquire()]);
@@ -172,7 +169,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     await expect(semaphore.acquire()).rejects.toThrow(LockerClosedError);
   });
 
-  test("more permits count at once, fewer count when the leases above them have ended", async ({
+  test("clients with different permit counts each use only the slots below their own count", async ({
     client,
     key,
   }) => {
@@ -187,7 +184,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect((await old.tryAcquire())?.slot).toBe(0);
   });
 
-  test("many permits: one that no call queues for is found too", async ({ client, key }) => {
+  test("a waiter finds a released permit in any slot of a 60-permit semaphore", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client()];
     const [here, there] = [mine.semaphore(key, { permits: 60 }), theirs.semaphore(key, { permits: 60 })];
     const leases = await Promise.all(Array.from({ length: 60 }, () => here.acquire(PATIENT)));
@@ -209,7 +206,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect((await theirs.semaphore(key, { permits: 2 }).inspect()).free).toBe(2);
   });
 
-  test("bad options are refused by name", async ({ client, key }) => {
+  test("rejects invalid semaphore options and names the option", async ({ client, key }) => {
     const locker = await client();
     for (const permits of [0, 1.5, 1_001, "3", undefined])
       expect(() => locker.semaphore(key, { permits } as never)).toThrow(

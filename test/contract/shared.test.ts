@@ -15,7 +15,7 @@ const READ = { shared: true };
 describe.concurrent.each(MODES)("$name", (setting) => {
   const test = testsOf(setting, TIMES);
 
-  test("many read, or one writes", async ({ client, key }) => {
+  test("a key can be held by many readers or by one writer", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client({ owner: "reader" })];
     const first = await mine.acquire(key, READ);
     const second = await theirs.acquire(key, READ);
@@ -43,7 +43,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     await writer.release();
   });
 
-  test("a writer has a larger fence than all earlier leases, and a reader than all earlier writers", async ({
+  test("a writer's fence exceeds all earlier fences, and a reader's exceeds all earlier writers' fences", async ({
     client,
     key,
   }) => {
@@ -60,7 +60,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     }
   });
 
-  test("several keys, each in its own way, all or nothing", async ({ client, key }) => {
+  test("acquires a mix of shared and exclusive keys atomically", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client()];
     const [a, b] = [`${key}:a`, `${key}:b`];
     const reader = await mine.acquire(a, READ);
@@ -78,7 +78,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     await writer?.release();
   });
 
-  test("a writer that waits keeps new readers out, and gets the key after those before it", async ({
+  test("a waiting writer blocks new readers, and gets the key when the current readers release it", async ({
     client,
     key,
   }) => {
@@ -96,7 +96,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(next.fence).toBeGreaterThan(lease.fence);
   });
 
-  test("readers that wait are let in together", async ({ client, key }) => {
+  test("all waiting readers get the lock together when the writer releases it", async ({ client, key }) => {
     const lockersOfReaders = await Promise.all([client(), client(), client()]);
     const writer = await client();
     const lease = await writer.acquire(key);
@@ -116,7 +116,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(most).toBe(9);
   });
 
-  test("a writer becomes a reader without a gap, and never a reader a writer", async ({ client, key }) => {
+  test("downgrade() turns a write lock into a read lock without releasing it", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client()];
     const lease = await mine.acquire(key);
     const waiting = theirs.acquire(key, { ...READ, waitMs: 60_000 });
@@ -136,7 +136,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     await next.release();
   });
 
-  test("inner calls go on under the outer lease, unless a reader wants to write", async ({ client, key }) => {
+  test("a nested call reuses the outer lease, but an upgrade from read to write throws UpgradeError", async ({
+    client,
+    key,
+  }) => {
     const locker = await client();
     const under = (outer: boolean, inner: boolean) =>
       locker.using(key, { shared: outer }, (lease) =>
@@ -156,7 +159,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     await lease.release();
   });
 
-  test("a shared lease moves to another process", async ({ client, key }) => {
+  test("a shared lease can be detached, and adopted by another process", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client()];
     const beside = await mine.acquire(key, READ);
     const lease = await mine.acquire(key, READ);
@@ -170,7 +173,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     expect(await theirs.verify(token)).toBe("gone");
   });
 
-  test("a holder learns that others wait, here and elsewhere", async ({ client, key }) => {
+  test("lease.waiters counts both local and remote waiters", async ({ client, key }) => {
     const wanted: number[] = [];
     const observer = (event: HoldfastEvent) => event.type === "wanted" && wanted.push(event.waiters);
     const [mine, theirs] = [await client({ observer }), await client()];
@@ -186,7 +189,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     await Promise.all([there, here].map(async (next) => (await next).release()));
   });
 
-  test("named locks and workspaces share, too", async ({ client, key }) => {
+  test("named locks and workspaces support shared leases", async ({ client, key }) => {
     const locker = await client();
     const [a, b] = [`${key}:a`, `${key}:b`];
     const lock = locker.lock(a);

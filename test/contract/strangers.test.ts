@@ -14,7 +14,7 @@ type Task = () => Promise<void>;
 
 /** Runs the tasks that come later in the async context of the first, and hands that out to start them. */
 const WAYS: Readonly<Record<string, () => (task: Task) => Promise<void>>> = {
-  "a queue that starts the next task behind the last": () => {
+  "a task queue": () => {
     const waiting: (() => Promise<void>)[] = [];
     let isBusy = false;
     const next = async (): Promise<void> => {
@@ -49,14 +49,14 @@ const WAYS: Readonly<Record<string, () => (task: Task) => Promise<void>>> = {
         setTimeout(() => all.forEach((each) => void each()), 20);
       });
   },
-  "a resource that was made in the context": () => {
+  "an AsyncResource": () => {
     let first: AsyncResource | undefined;
     return (task) => {
       first ??= new AsyncResource("pool");
       return first.runInAsyncScope(() => sleep(20).then(task));
     };
   },
-  "a snapshot of the context": () => {
+  "an AsyncLocalStorage snapshot": () => {
     let first: ReturnType<typeof AsyncLocalStorage.snapshot> | undefined;
     return (task) => (first ??= AsyncLocalStorage.snapshot())(() => sleep(20).then(task));
   },
@@ -65,8 +65,11 @@ const WAYS: Readonly<Record<string, () => (task: Task) => Promise<void>>> = {
 describe.concurrent.each(MODES)("$name", (setting) => {
   const test = testsOf(setting, { ttlMs: 10_000, nodeTimeoutMs: 1_000 });
 
-  describe.each(Object.entries(WAYS))("%s", (_, way) => {
-    test("strangers with one key come one after the other, at any depth", async ({ client, key }) => {
+  describe.each(Object.entries(WAYS))("async context inherited through %s", (_, way) => {
+    test("unrelated tasks that inherit the holder's async context still exclude each other", async ({
+      client,
+      key,
+    }) => {
       const locker = await client();
       const later = way();
       const presence = new Presence();
@@ -85,7 +88,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(presence.most).toBe(1);
     });
 
-    test("a stranger with some of the keys waits for them", async ({ client, key }) => {
+    test("an unrelated task that inherits the holder's async context waits for overlapping keys", async ({
+      client,
+      key,
+    }) => {
       const locker = await client();
       const later = way();
       const presence = new Presence();

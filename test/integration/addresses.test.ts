@@ -85,13 +85,13 @@ describe.each<[string, (host: string, port: number, more?: object) => NodeInput]
       nodeRedis(createClient({ url: `rediss://${host}:${port}`, socket: { tls: true, ...tls, ...more } })),
   ],
 ])("TLS with %s", (_, node) => {
-  test("sends the host name", async () => {
+  test("sends the host name as the TLS server name", async () => {
     const { port, names } = await tlsProxy(server.port);
     expect(await locks(node("localhost", port))).toBe("locked");
     expect([...names]).toEqual(["localhost"]);
   });
 
-  test("sends no IP address, and keeps the user's own server name", async () => {
+  test("sends no IP address as the TLS server name, and keeps a configured servername", async () => {
     const { port, names } = await tlsProxy(server.port);
     await locks(node("127.0.0.1", port));
     await locks(node("localhost", port, { servername: "own", checkServerIdentity: () => undefined }));
@@ -99,10 +99,10 @@ describe.each<[string, (host: string, port: number, more?: object) => NodeInput]
   });
 
   test.each([
-    ["the name that the user gave", "localhost", "127.0.0.2"],
-    ["its address", "seed.invalid", "127.0.0.1"],
+    ["the seed's host name", "localhost", "127.0.0.2"],
+    ["its IP address", "seed.invalid", "127.0.0.1"],
   ])(
-    "a server that a cluster announces by address may have a certificate for %s",
+    "accepts a cluster node that is announced by IP if its certificate is for %s",
     async (_for, seed, host) => {
       const { port, names } = await tlsProxy(server.port, host);
       const first = atAddress(node(seed, 1), { host: "127.0.0.3", port: 1 });
@@ -111,14 +111,14 @@ describe.each<[string, (host: string, port: number, more?: object) => NodeInput]
     },
   );
 
-  test("a certificate for neither is refused", async () => {
+  test("rejects a certificate that matches neither the seed's host name nor the announced IP", async () => {
     const { port } = await tlsProxy(server.port, "127.0.0.2");
     const error = await failure(locks(announced(node("seed.invalid", 1), { host: "127.0.0.2", port })));
     expect(error.message).toContain("does not match certificate's altnames");
   });
 });
 
-describe("TLS behind a Sentinel that announces an address", () => {
+describe("TLS through a Sentinel that announces an IP address", () => {
   let sentinel: Sentinel;
   beforeAll(async () => void (sentinel = await startSentinel("locks", server, 60_000)));
   afterAll(() => sentinel.stop());
@@ -151,7 +151,7 @@ describe("TLS behind a Sentinel that announces an address", () => {
           createClient6,
         ),
     ],
-  ])("%s", async (_, node) => {
+  ])("sends the Sentinel's host name as the TLS server name to the primary, with %s", async (_, node) => {
     const [first, second] = [await tlsProxy(sentinel.port), await tlsProxy(server.port, "127.0.0.2")];
     const map = { [`127.0.0.1:${server.port}`]: { host: "127.0.0.2", port: second.port } };
     expect(await locks(node(first.port, map))).toBe("locked");
@@ -183,7 +183,7 @@ describe("TLS behind a Sentinel that announces an address", () => {
   });
 });
 
-test("the command line sends the host name", async () => {
+test("the CLI sends the host name as the TLS server name", async () => {
   const { port, names } = await tlsProxy(server.port);
   const client = createDirectClient({ host: "localhost", port, tls });
   cleanUp(() => client.disconnect());
@@ -192,7 +192,7 @@ test("the command line sends the host name", async () => {
 });
 
 test.each(["rediss", "valkeys"])(
-  "%s:// means TLS with the host name, also for an announced address",
+  "%s:// enables TLS, and keeps the host name as server name for discovered addresses",
   (scheme) => {
     const url = `${scheme}://user:p#w@locks.invalid:7000/2`;
     const expected = { username: "user", password: "p#w", db: 2, tls: { servername: "locks.invalid" } };
@@ -203,19 +203,19 @@ test.each(["rediss", "valkeys"])(
   },
 );
 
-test("valkey:// is redis://", async () => {
+test("treats valkey:// URLs like redis:// URLs", async () => {
   await using _lease = await lockerOn(`valkey://127.0.0.1:${server.port}/3`).acquire("both");
   expect(await lockerOn(`redis://127.0.0.1:${server.port}/3`).tryAcquire("both")).toBeUndefined();
 });
 
-test("an ioredis client may have fieldsets that the server refuses", async () => {
+test("locks through an ioredis client whose himportFieldsets the server doesn't support", async () => {
   const himportFieldsets = [{ name: "orders", fields: ["id"] }];
   expect(
     await locks(new Redis({ port: server.port, host: "127.0.0.1", lazyConnect: true, himportFieldsets })),
   ).toBe("locked");
 });
 
-test("a node-redis 5 that ignores emitInvalidate, as the early ones do, sends no HELLO", async () => {
+test("sends no HELLO with early node-redis 5 versions that ignore emitInvalidate", async () => {
   const client = createClient({ url: server.url });
   const duplicate = (overrides?: object) => client.duplicate({ ...overrides, emitInvalidate: false });
   const early = Object.assign(Object.create(client) as NodeRedisClient, { duplicate });
@@ -223,7 +223,7 @@ test("a node-redis 5 that ignores emitInvalidate, as the early ones do, sends no
 });
 
 describe("a proxy that cannot run the scripts", () => {
-  test("is named if it hangs up at the first command", async () => {
+  test("the error suggests an incompatible proxy if the connection closes at the first command", async () => {
     const port = await listening(createServer((client) => client.once("data", () => client.end())));
     const error = await failure(lockerOn(`redis://127.0.0.1:${port}`).acquire("k", { waitMs: 0 }));
     expect(error.message).toContain("a proxy that cannot run holdfast's scripts");
@@ -234,9 +234,11 @@ describe("a proxy that cannot run the scripts", () => {
     "ERR unknown command 'evalsha', with args beginning with: ",
     "ERR handle request, command 'TIME' is not allowed",
     "ERR command not supported",
-  ])("is named if it says %j", (said) => expect(remedyFor(said)).toContain("a proxy"));
+  ])("the error suggests an incompatible proxy for the reply %j", (said) =>
+    expect(remedyFor(said)).toContain("a proxy"),
+  );
 
-  test("is not blamed for a full memory", () => {
+  test("doesn't blame a proxy for an OOM error", () => {
     expect(remedyFor("OOM command not allowed when used memory > 'maxmemory'.")).toBeUndefined();
   });
 });

@@ -22,7 +22,7 @@ async function client(options: LockerOptions): Promise<Locker> {
 test.each([
   ["single", 1],
   ["quorum", 3],
-] as const)("%s mode: less validity left than was asked for is no lease", async (mode, size) => {
+] as const)("in %s mode, adopt() rejects if less than minValidityMs is left", async (mode, size) => {
   const cluster = await servers(size);
   const proxies = await proxied(cluster);
   cleanUp(() => Promise.all(proxies.map((proxy) => proxy.close())));
@@ -45,7 +45,7 @@ test.each([
   await adopted.release();
 });
 
-test("the locker's own minValidityMs counts as well, and the signal of the call", async () => {
+test("adopt() respects the locker's minValidityMs and the call's abort signal", async () => {
   const cluster = await servers(1);
   const [proxy] = await proxied(cluster);
   cleanUp(() => proxy?.close());

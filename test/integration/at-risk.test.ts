@@ -10,7 +10,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
-test("a node that was never admitted has the value 0 for admitted", async () => {
+test("exports admitted=0 for a node that has been down since startup", async () => {
   const cluster = await servers(5);
   for (const node of cluster.nodes.slice(3)) await node.kill();
   const register = new Registry();

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { measureLoad } from "../../src/lab/chaos/load/measure.ts";
 import { runCli } from "../harness/cli.ts";
 
-test("each mode is measured by turns of all processes, and nothing is left when the time is over", async () => {
+test("bench alternates between single and quorum mode, and runs nothing once aborted", async () => {
   const told: string[] = [];
   const load = { processes: 3, sectionMs: 5, keys: 2, distanceMs: 1 };
   const { runs } = await measureLoad(load, {
@@ -28,7 +28,7 @@ test.each([
   [["--json"], "or describe your load, such as --processes 4"],
   [["--keys", "2", "--at", "1"], "--at has no effect on a load"],
   [["--section", "1s", "--nodes", "redis://a"], "--nodes has no effect on a load"],
-])("bench %j is refused", async (args, words) => {
+])("bench rejects the arguments %j", async (args, words) => {
   const { code, err } = await runCli(["bench", ...args]);
   expect([code, err]).toEqual([2, expect.stringContaining(words)]);
 });

@@ -71,7 +71,7 @@ async function serve(node: string) {
 
 const has = (name: string) => (fleet: Fleet) => fleet.locks.some(({ key }) => key === name);
 
-test("serve: nodes and locks are there while the first scan goes on, and all locks after it", async () => {
+test("serve shows nodes and some locks during the first scan, and all locks after it", async () => {
   const { url, locker } = await cache(10_000);
   await Promise.all(Array.from({ length: 400 }, (_, index) => locker.acquire(`job:${index}`)));
   const scan = endlessScan();
@@ -83,7 +83,7 @@ test("serve: nodes and locks are there while the first scan goes on, and all loc
   expect((await seen(({ complete }) => complete, "the scan ends")).locks).toHaveLength(400);
 });
 
-test("serve: after one scan a lock shows because the server reports it; only test locks are written", async () => {
+test("after the first scan, serve finds new locks by client tracking, and writes only its probe locks", async () => {
   const { url, locker: first, lockerOf, node, called } = await cache(100_000);
   await (await first.acquire("before")).release();
   // From here on, only serve writes.
@@ -114,7 +114,7 @@ test("serve: after one scan a lock shows because the server reports it; only tes
   expect(await called()).not.toContain("scan");
 });
 
-test("serve: where the server refuses to tell, scans find new locks", async () => {
+test("serve falls back to scanning if the server refuses CLIENT TRACKING", async () => {
   const { url, locker } = await cache(10_000);
   const refusing: Rewrite = (command) => (command[1] === "TRACKING" ? ["client", "nothing"] : command);
   const { seen } = await serve(await proxied(url, refusing));
@@ -124,7 +124,7 @@ test("serve: where the server refuses to tell, scans find new locks", async () =
 });
 
 describe.skipIf(!hasTmux)("top", () => {
-  test("shows nodes and locks while the first scan goes on", async () => {
+  test("top shows nodes and locks during the first scan", async () => {
     const { url, locker } = await cache(10_000);
     await Promise.all(Array.from({ length: 400 }, (_, index) => locker.acquire(`job:${index}`)));
     const scan = endlessScan();

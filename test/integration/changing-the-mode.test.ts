@@ -55,7 +55,7 @@ async function doctorOnLists(nodes: readonly string[]): Promise<object[]> {
   return shards.flatMap(({ findings }) => findings.filter(({ check }) => check === "fleet"));
 }
 
-test("to a quorum and back in the manual's steps: one holder, growing fences, no warning (S1, S2)", async () => {
+test("the documented migration from single to quorum and back keeps one holder and increasing fences, without warnings (S1, S2)", async () => {
   const cluster = await startServers(3);
   const { urls } = cluster;
   const [a, ab, abc] = [urls.slice(0, 1), urls.slice(0, 2), urls];
@@ -94,7 +94,7 @@ test("to a quorum and back in the manual's steps: one holder, growing fences, no
   });
 });
 
-test("in one step there are two holders, and both sides and doctor warn", async () => {
+test("switching from single to quorum in one step allows two holders, and both clients and doctor warn", async () => {
   const cluster = await startServers(3);
   const { urls } = cluster;
   const old = client(urls.slice(0, 1), LONG);
@@ -114,7 +114,7 @@ test("in one step there are two holders, and both sides and doctor warn", async 
   expect(rehearsal.out).toContain("was used in a fleet of 3 nodes");
 });
 
-test("a list of the same length with one server replaced causes the warning", async () => {
+test("warns if two clients' node lists differ in one server", async () => {
   const cluster = await startServers(4);
   const terms = { ...LONG, restartGuard: "trust" };
   const old = client(cluster.urls.slice(0, 3), terms);
@@ -126,7 +126,7 @@ test("a list of the same length with one server replaced causes the warning", as
   expect(next.warnings[0]).toContain(`:${cluster.nodes[2]?.port}`);
 });
 
-test("beside a released client the marker causes the warning, until an operator confirms the nodes", async () => {
+test("warns about the node list of a 0.3.0 client until an operator runs init --these-are-all", async () => {
   const cluster = await startServers(3);
   const { urls } = cluster;
   const released = await releasedModule<typeof holdfast>("0.3.0", "index.js");
@@ -146,7 +146,7 @@ test("beside a released client the marker causes the warning, until an operator 
   expect(await doctorOnLists(urls)).toEqual([]);
 });
 
-test("programs with different key prefixes share a server without a warning", async () => {
+test("doesn't warn about different node lists if the key prefixes differ", async () => {
   const cluster = await startServers(3);
   const mail = client(cluster.urls.slice(0, 1), { ...LONG, keyPrefix: "mail:" });
   await mail.locker.acquire("job");
@@ -156,7 +156,7 @@ test("programs with different key prefixes share a server without a warning", as
   expect(shop.warnings).toEqual([]);
 });
 
-test.each([1, 2])("init --dry-run gives no all-clear for %i of three nodes", async (named) => {
+test.each([1, 2])("init --dry-run fails if only %i of three nodes are listed", async (named) => {
   const cluster = await startFleet(3);
   cleanUp(() => cluster.stop());
   const part = ["init", "--dry-run", "--nodes", cluster.urls.slice(0, named).join(",")];

@@ -33,7 +33,7 @@ const PATIENTLY = ["--wait", "20s"];
 
 describe("holdfast hold", () => {
   test.each(["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"] as const)(
-    "until %s: gives it back, exit code 0",
+    "hold releases the lock and exits with 0 on %s",
     async (signal) => {
       const { urls } = await fleet();
       const cli = start(urls, ["hold", "k", "--owner", "me", ...PATIENTLY]);
@@ -48,7 +48,7 @@ describe("holdfast hold", () => {
     },
   );
 
-  test("until stdin ends, where that is a pipe; /dev/null ends nothing", async () => {
+  test("hold releases the lock when piped stdin closes, but not if stdin is /dev/null", async () => {
     const { urls } = await fleet();
     const piped = start(urls, ["hold", "piped", "--quiet", "--json", ...PATIENTLY], "pipe");
     const nulled = start(urls, ["hold", "nulled", ...PATIENTLY], "ignore");
@@ -65,7 +65,7 @@ describe("holdfast hold", () => {
     expect((await nulled.end()).code).toBe(0);
   });
 
-  test("outlives its ttl, and ends at --max", async () => {
+  test("hold extends the lock beyond its TTL, and exits at --max", async () => {
     const { urls } = await fleet();
     const began = performance.now();
     const { code } = await start(urls, ["hold", "k", "--ttl", "2s", "--max", "3s", ...PATIENTLY]).end();
@@ -73,7 +73,7 @@ describe("holdfast hold", () => {
     expect(performance.now() - began).toBeGreaterThan(3_000);
   });
 
-  test("--shared: readers hold together, run --shared works beside them, and a writer is refused", async () => {
+  test("hold --shared admits other readers and refuses a writer", async () => {
     const { urls } = await fleet();
     const readers = [1, 2].map(() => start(urls, ["hold", "k", "--shared", ...PATIENTLY]));
     await Promise.all(readers.map(holds));
@@ -88,7 +88,7 @@ describe("holdfast hold", () => {
     expect(await isFree(urls, "k")).toBe(true);
   });
 
-  test("held by others: 75 and by whom; interrupted while it waits: 130, and nothing is left", async () => {
+  test("hold exits with 75 and names the holder of a taken key, or with 130 if interrupted while waiting", async () => {
     const cluster = await fleet();
     const first = start(cluster.urls, ["hold", "a", "b", "--owner", "first", ...PATIENTLY]);
     await holds(first);
@@ -103,7 +103,7 @@ describe("holdfast hold", () => {
     expect((await start(cluster.urls, ["hold", "a", "--max", "1ms", ...PATIENTLY]).end()).code).toBe(0);
   });
 
-  test("lost: told at once, exit code 74", async () => {
+  test("hold reports a lost lock and exits with 74", async () => {
     const cluster = await fleet();
     const cli = start(cluster.urls, ["hold", "k", "--ttl", "2s", "--json", ...PATIENTLY]);
     await holds(cli);
@@ -113,7 +113,7 @@ describe("holdfast hold", () => {
     expect(JSON.parse(out.split("\n")[1] ?? "")).toEqual({ outcome: "lost" });
   });
 
-  test("no key, no time: exit code 2", async () => {
+  test("hold exits with 2 without a key or with --max 0", async () => {
     const { urls } = await fleet(1);
     expect((await start(urls, ["hold"]).end()).code).toBe(2);
     expect((await start(urls, ["hold", "k", "--max", "0"]).end()).code).toBe(2);
@@ -121,7 +121,7 @@ describe("holdfast hold", () => {
 });
 
 describe("holdfast init --dry-run", () => {
-  test("shows what init would do, and changes nothing", async () => {
+  test("init --dry-run shows what init would do, and writes nothing", async () => {
     const cluster = await startCluster(3);
     cleanUp(() => cluster.stop());
     const { code, out } = await start(cluster.urls, ["init", "--dry-run"]).end();
@@ -129,7 +129,7 @@ describe("holdfast init --dry-run", () => {
     for (const node of cluster.nodes) expect(await node.cli("DBSIZE")).toBe(0);
   });
 
-  test("names the locks that init would endanger", async () => {
+  test("init --dry-run lists the held locks that init would put at risk", async () => {
     const { urls, nodes } = await fleet();
     await using locker = createLocker({ mode: "quorum", nodes: urls, owner: "web-3:812" });
     await locker.ready();
@@ -146,7 +146,7 @@ describe("holdfast init --dry-run", () => {
   });
 });
 
-test("holdfast demo without a server: says what to install", async () => {
+test("holdfast demo says what to install if redis-server is missing", async () => {
   const cli = startCli(cleanUp, ["demo"], { PATH: "/nowhere" });
   const { code, err } = await cli.end();
   expect([code, err]).toEqual([69, expect.stringContaining("apt install redis-server")]);

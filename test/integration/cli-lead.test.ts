@@ -9,7 +9,7 @@ import { startFleet } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 
-test("holdfast lead: one leads, is known by its value, and is followed when it dies or ends", async () => {
+test("holdfast lead runs the command on one candidate, and another takes over when the leader stops", async () => {
   const cluster = await startFleet(3);
   cleanUp(() => cluster.stop());
   const env = { HOLDFAST_NODES: cluster.urls.join(","), HOLDFAST_TTL_MS: "2000" };
@@ -39,7 +39,7 @@ test("holdfast lead: one leads, is known by its value, and is followed when it d
   await second?.end();
 });
 
-test("holdfast lead: the exit code is that of the command, and mistakes are named", async () => {
+test("holdfast lead returns the command's exit code, and explains invalid arguments", async () => {
   const cluster = await startFleet(1);
   cleanUp(() => cluster.stop());
   const env = { HOLDFAST_NODES: cluster.urls.join(",") };

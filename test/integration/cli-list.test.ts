@@ -51,7 +51,7 @@ async function listed(urls: readonly string[], ...args: string[]): Promise<Liste
 const keysOf = ({ locks }: Listed): string[] => locks.map(({ key }) => key);
 
 describe("holdfast list", () => {
-  test("every lock: owner, age, time left, fence, who waits; whatever its key is called", async () => {
+  test("list shows each lock's owner, age, remaining time, fence and waiters, even for unusual key names", async () => {
     const cluster = await fleet();
     const locker = await lockerOf(cluster.urls, "web-3:812");
     const keys = ["plain", "{tag}:a", "{braces}", "a}b", "konto:äöü", "evil\u001b[2J\nkey"];
@@ -86,7 +86,7 @@ describe("holdfast list", () => {
     expect(out).not.toContain("\u001b");
   });
 
-  test("--prefix and --owner choose; other arguments are refused", async () => {
+  test("list filters by --prefix and --owner, and rejects invalid arguments", async () => {
     const { urls } = await fleet();
     const [web, batch] = [await lockerOf(urls, "web-3:812"), await lockerOf(urls, "batch")];
     await Promise.all([web.acquire("a:1"), web.acquire("b:1"), batch.acquire("a:2")]);
@@ -99,7 +99,7 @@ describe("holdfast list", () => {
     expect((await holdfast(urls, "list", "a:1")).code).toBe(2);
   });
 
-  test("--owner finds a lock that the owner shares with others, and releases its part only", async () => {
+  test("--owner matches one reader of a shared lock, and release removes only that reader", async () => {
     const { urls } = await fleet();
     const [web, batch] = [await lockerOf(urls, "web-3:812"), await lockerOf(urls, "batch")];
     const [own, other] = [
@@ -113,7 +113,7 @@ describe("holdfast list", () => {
     expect(await Promise.all([own.verify(), other.verify()])).toEqual(["lost", "held"]);
   });
 
-  test("keyPrefix: the locks under it, by the names their users give them", async () => {
+  test("with a keyPrefix, list shows only the locks under it, without the prefix", async () => {
     const { urls } = await fleet();
     const mine = await lockerOf(urls, "mine", { keyPrefix: "app:" });
     await Promise.all([mine.acquire("k"), mine.acquire("{t}:k")]);
@@ -125,7 +125,7 @@ describe("holdfast list", () => {
     expect(keysOf(await listed(prefixed, "--sort", "key"))).toEqual(["k", "{t}:k"]);
   });
 
-  test("a minority down or hung: all locks are there, and what was not seen is said", async () => {
+  test("list names unreachable nodes, and warns that locks may be missing only if a majority is unreachable", async () => {
     const cluster = await fleet();
     const locker = await lockerOf(cluster.urls, "web");
     const { key } = await locker.acquire("kept");
@@ -150,7 +150,7 @@ describe("holdfast list", () => {
     expect([none.code, none.err.match(/was not scanned/g)?.length]).toEqual([69, 3]);
   });
 
-  test("nodes that disagree are named; what a minority has is not held", async () => {
+  test("list names nodes that disagree, and shows a lock on a minority as not held", async () => {
     const cluster = await fleet();
     const locker = await lockerOf(cluster.urls, "web");
     await Promise.all([locker.acquire("two"), locker.acquire("one")]);
@@ -168,7 +168,7 @@ describe("holdfast list", () => {
     expect(out).toContain("not held: fewer nodes than a quorum");
   });
 
-  test("a node that lost its memory may have had the lock: held or not, as inspect says", async () => {
+  test("list and inspect both report 'unknown' if a node that lost its data may have had the lock", async () => {
     const cluster = await fleet();
     await (await lockerOf(cluster.urls, "web")).acquire("k");
     const [first, second] = cluster.nodes;
@@ -181,7 +181,7 @@ describe("holdfast list", () => {
     expect([locks.map((lock) => lock.state), state]).toEqual([["unknown"], "unknown"]);
   });
 
-  test("thousands of keys: page by page, and nothing is written", async () => {
+  test("list pages through thousands of keys with SCAN, and writes nothing", async () => {
     const cluster = await fleet(1);
     const [node] = cluster.nodes;
     await node?.cli(
@@ -203,7 +203,7 @@ describe("holdfast list", () => {
 });
 
 describe("holdfast inspect", () => {
-  test("who waits, and for how long", async () => {
+  test("inspect shows the waiters and how long they have waited", async () => {
     const cluster = await fleet();
     await (await lockerOf(cluster.urls, "web-3:812")).acquire("contended");
     const waiter = await lockerOf(cluster.urls, "web-4:99");
@@ -218,7 +218,7 @@ describe("holdfast inspect", () => {
 });
 
 describe("holdfast release --prefix, --owner, --dry-run", () => {
-  test("takes what was shown, from these owners only, and says so of each", async () => {
+  test("release --prefix --owner releases only the matching locks, as previewed by --dry-run", async () => {
     const { urls } = await fleet();
     const [dead, alive] = [await lockerOf(urls, "web-3:812"), await lockerOf(urls, "web-4:99")];
     const [a, b, other] = await Promise.all([
@@ -243,7 +243,7 @@ describe("holdfast release --prefix, --owner, --dry-run", () => {
     expect([none.code, none.out]).toEqual([0, expect.stringContaining("nothing to release")]);
   });
 
-  test("one key: --dry-run needs no --force, and changes nothing", async () => {
+  test("release KEY --dry-run needs no --force and keeps the lock", async () => {
     const { urls } = await fleet();
     const lease = await (await lockerOf(urls, "web-3:812")).acquire("k");
     const { code, out } = await holdfast(urls, "release", "k", "--dry-run");
@@ -251,7 +251,7 @@ describe("holdfast release --prefix, --owner, --dry-run", () => {
     expect(await lease.verify()).toBe("held");
   });
 
-  test("wrong arguments: nothing is taken", async () => {
+  test("release exits with 2 and keeps the lock if the arguments are invalid", async () => {
     const { urls } = await fleet();
     const lease = await (await lockerOf(urls, "web-3:812")).acquire("k");
     for (const args of [
@@ -265,7 +265,7 @@ describe("holdfast release --prefix, --owner, --dry-run", () => {
     expect(await lease.verify()).toBe("held");
   });
 
-  test("too few nodes: nothing is released, and what could not be seen is said", async () => {
+  test("release --prefix releases nothing and exits with 69 without a quorum", async () => {
     const cluster = await fleet();
     await (await lockerOf(cluster.urls, "web")).acquire("k");
     for (const node of cluster.nodes.slice(1)) await node.kill();
@@ -275,7 +275,7 @@ describe("holdfast release --prefix, --owner, --dry-run", () => {
   });
 });
 
-test("a semaphore is one thing for list and inspect", async () => {
+test("list and inspect group the permits of a semaphore under its name", async () => {
   const { urls } = await fleet();
   const [web, jobs] = [await lockerOf(urls, "web-3:812"), await lockerOf(urls, "jobs-1:7")];
   const [first, second] = [web, jobs].map((locker) => locker.semaphore("api", { permits: 3 }));

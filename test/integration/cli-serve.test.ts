@@ -59,7 +59,7 @@ async function seen(
   return answer;
 }
 
-test("locks as JSON, the fleet as metrics; Ctrl-C ends it", async () => {
+test("serve exposes locks as JSON and node health as metrics, and exits on Ctrl-C", async () => {
   const { cluster, locker } = await fleet();
   const lease = await locker.acquire('odd "key"\n');
   const { cli, url } = await serve(cluster.urls);
@@ -87,7 +87,7 @@ test("locks as JSON, the fleet as metrics; Ctrl-C ends it", async () => {
   expect(await cli.end()).toMatchObject({ code: 0, err: "" });
 });
 
-test("loopback by default; elsewhere only with a token that is long enough", async () => {
+test("serve binds to loopback by default, and requires a long enough token for other addresses", async () => {
   const nodes = ["redis://127.0.0.1:1"];
   const refused = async (...args: string[]) => {
     const env = { HOLDFAST_NODES: nodes.join(",") };
@@ -109,7 +109,7 @@ test("loopback by default; elsewhere only with a token that is long enough", asy
   });
 });
 
-test("a token: as a bearer or, in a browser, as a cookie that scripts and other sites do not get", async () => {
+test("serve accepts its token as a bearer token or through an HttpOnly, SameSite cookie", async () => {
   const { url } = await serve(["redis://:sesame@127.0.0.1:1"], "--host", "0.0.0.0", "--token", TOKEN);
   const here = url.replace("0.0.0.0", "127.0.0.1");
   for (const path of ["", "fleet.json", "events", "metrics", "?token=wrong", "fleet.json?token=" + TOKEN])
@@ -128,7 +128,7 @@ test("a token: as a bearer or, in a browser, as a cookie that scripts and other 
     expect((await get(here + path, bearer)).body).not.toContain("sesame");
 });
 
-test("foreign names, foreign sites and writes are refused", async () => {
+test("serve rejects unknown Host headers and write methods, and allows no cross-origin access", async () => {
   const { cluster } = await fleet();
   const { url } = await serve(cluster.urls, "--name", "Ops.Example");
   const { port } = new URL(url);
@@ -161,7 +161,7 @@ describe.skipIf(executable === undefined)("in a browser", () => {
     ["dark", 1_280],
     ["light", 420],
   ] as const)(
-    "%s, %i px wide: live, nothing from elsewhere, and what keys are called is text",
+    "in %s mode at %i px, the dashboard updates live, escapes key names and loads nothing external",
     async (colorScheme, width) => {
       const { cluster, locker } = await fleet();
       const markup = "<img src=x onerror=document.title='broken'>";
@@ -211,7 +211,7 @@ describe.skipIf(executable === undefined)("in a browser", () => {
     60_000,
   );
 
-  test("with a token in the address: it is gone from there, and the page is live", async () => {
+  test("the dashboard removes the token from the URL and still updates live", async () => {
     const { cluster, locker } = await fleet();
     await locker.acquire("k");
     const { cli, url } = await serve(cluster.urls, "--token", TOKEN);

@@ -14,7 +14,7 @@ describe.skipIf(!hasTmux)("holdfast top in a terminal", () => {
     [80, 24],
     [200, 50],
   ])(
-    "%ix%i: live, sorted, filtered, inspected, released, resized; ends with the screen as it was",
+    "at %ix%i, top filters, inspects and releases locks, follows node failures and restores the screen",
     async (columns, rows) => {
       const cluster = await startFleet(3);
       cleanUp(() => cluster.stop());
@@ -64,7 +64,7 @@ describe.skipIf(!hasTmux)("holdfast top in a terminal", () => {
     },
   );
 
-  test("all nodes gone: says so, and Ctrl-C ends it", async () => {
+  test("top reports NO QUORUM if all nodes are down, and exits on Ctrl-C", async () => {
     const env = { HOLDFAST_NODES: "redis://127.0.0.1:1,redis://127.0.0.1:2,redis://127.0.0.1:3" };
     const screen = await openScreen(80, 24, env, cleanUp);
     screen.holdfast("top;", "echo", "code $?");
@@ -75,7 +75,7 @@ describe.skipIf(!hasTmux)("holdfast top in a terminal", () => {
   });
 });
 
-test("without a terminal: says what to use instead", async () => {
+test("top suggests holdfast list when there is no terminal", async () => {
   const cli = startCli(cleanUp, ["top"], { HOLDFAST_NODES: "redis://127.0.0.1:1" });
   expect(await cli.end()).toMatchObject({ code: 2, err: expect.stringContaining("holdfast list") });
 });

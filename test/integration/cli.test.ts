@@ -46,7 +46,7 @@ async function elsewhere(env: Record<string, string>, ...args: string[]): Return
 const NOWHERE = { HOLDFAST_NODES: "redis://127.0.0.1:1,redis://127.0.0.1:2,redis://127.0.0.1:3" };
 
 describe("holdfast", () => {
-  test("--help reads like a manual, with all commands and exit codes; every command has more", async () => {
+  test("--help lists all commands and exit codes, and each command has its own help", async () => {
     const { code, out } = await holdfast("--help");
     expect(code).toBe(0);
     const commands = "run hold list top serve inspect watch release init doctor bench demo chaos sim".split(
@@ -62,7 +62,7 @@ describe("holdfast", () => {
       expect(out).toMatch(new RegExp(`^  ${exitCode} `, "m"));
   });
 
-  test("wrong arguments: exit code 2, and what is wrong", async () => {
+  test("invalid arguments exit with 2 and an explanation", async () => {
     const cases: [string[], RegExp][] = [
       [[], /./],
       [["frobnicate"], /unknown command "frobnicate"/],
@@ -91,7 +91,7 @@ describe("holdfast", () => {
     expect([code, err]).toEqual([2, expect.stringContaining("no nodes: give --nodes")]);
   });
 
-  test("nodes come from flags, the environment or a config file; a password is never shown", async () => {
+  test("reads nodes from flags, the environment or a config file, and never prints a password", async () => {
     const file = join(folder, "holdfast.json");
     writeFileSync(file, JSON.stringify({ mode: "quorum", nodes: cluster.urls, ttlMs: 5_000 }));
     expect((await elsewhere({}, "inspect", "a", "--config", file)).code).toBe(0);
@@ -105,7 +105,7 @@ describe("holdfast", () => {
 });
 
 describe("holdfast run", () => {
-  test("gives key, fence and holder to the command, passes on its output and exit code, and releases", async () => {
+  test("run passes key, fence and holder to the command, forwards its output and exit code, and releases", async () => {
     const show =
       "process.stdout.write([process.env.HOLDFAST_KEY, process.env.HOLDFAST_FENCE, process.env.HOLDFAST_HOLDER].join(' ')); process.exit(7)";
     const { code, out, err } = await holdfast("run", "--key", "job", "--", process.execPath, "-e", show);
@@ -124,7 +124,7 @@ describe("holdfast run", () => {
     });
   });
 
-  test("a held lock: exit code 75 and who has it; with --wait its turn comes", async () => {
+  test("run exits with 75 and names the holder of a taken lock, or waits for it with --wait", async () => {
     const first = start("run", "--key", "wait", "--", "sleep", "30");
     await waitFor(() => first.err.includes("holds wait"), { what: "the first has it" });
     const refused = await holdfast("run", "--key", "wait", "--", "echo", "never");
@@ -136,19 +136,19 @@ describe("holdfast run", () => {
     expect(await second).toEqual({ code: 0, out: "turn\n", err: "" });
   });
 
-  test("no quorum: exit code 69, which node and why", async () => {
+  test("run exits with 69 without a quorum, and names the failed node and its error", async () => {
     const { code, err } = await elsewhere(NOWHERE, "run", "--key", "a", "--", "echo", "never");
     expect(code).toBe(69);
     expect(err).toMatch(/127\.0\.0\.1:1 .*ECONNREFUSED/);
   });
 
-  test("a command that does not exist: 127, and the lock is free again", async () => {
+  test("run exits with 127 and releases the lock if the command doesn't exist", async () => {
     const { code, err } = await holdfast("run", "--key", "none", "--", "no-such-command-here");
     expect([code, err]).toEqual([127, expect.stringContaining("cannot be run")]);
     expect(JSON.parse((await holdfast("inspect", "none", "--json")).out)).toMatchObject({ holder: null });
   });
 
-  test("signals go to the command, whose end by one is told as 128 + n", async () => {
+  test("run forwards signals to the command, and exits with 128 + n if signal n kills it", async () => {
     const script =
       "process.on('SIGHUP', () => { console.log('heard'); }); setInterval(() => {}, 100); console.log('up')";
     const cli = start("run", "--key", "signals", "--quiet", "--", process.execPath, "-e", script);
@@ -160,7 +160,7 @@ describe("holdfast run", () => {
     expect(JSON.parse((await holdfast("inspect", "signals", "--json")).out)).toMatchObject({ holder: null });
   });
 
-  test("Ctrl-C while it waits: it gives up, and leaves nothing", async () => {
+  test("Ctrl-C while run waits for the lock exits with 130 without running the command", async () => {
     const first = start("run", "--key", "patience", "--", "sleep", "30");
     await waitFor(() => first.err.includes("holds patience"), { what: "the first has it" });
     const second = start("run", "--key", "patience", "--wait", "60s", "--", "echo", "never");
@@ -171,7 +171,7 @@ describe("holdfast run", () => {
     expect((await first.end()).code).toBe(128 + 15);
   });
 
-  test("the lock is lost: SIGTERM before its validity ends, SIGKILL after the grace, its children too; exit code 74", async () => {
+  test("if the lock is lost, run kills a command and children that ignore SIGTERM, and exits with 74", async () => {
     const mine = await startFleet(3);
     try {
       const mark = join(folder, "grandchild");
@@ -198,7 +198,7 @@ describe("holdfast run", () => {
 });
 
 describe("holdfast inspect, watch, release", () => {
-  test("inspect: node by node, for people and for programs", async () => {
+  test("inspect shows a lock on each node, as text or JSON", async () => {
     await using locker = createLocker({ mode: "quorum", nodes: cluster.urls });
     await locker.ready();
     const lease = await locker.acquire("seen", { owner: "billing-7" });
@@ -213,12 +213,12 @@ describe("holdfast inspect, watch, release", () => {
     expect(seen.nodes).toHaveLength(3);
   });
 
-  test("inspect: too few nodes answer: unknown, exit code 69", async () => {
+  test("inspect reports 'unknown' and exits with 69 if too few nodes answer", async () => {
     const { code, out } = await elsewhere(NOWHERE, "inspect", "a");
     expect([code, out]).toEqual([69, expect.stringContaining("unknown: too few nodes answered")]);
   });
 
-  test("watch: a line at every change, until it is interrupted", async () => {
+  test("watch prints a line for every change until it is interrupted", async () => {
     await using locker = createLocker({ mode: "quorum", nodes: cluster.urls });
     await locker.ready();
     const cli = start("watch", "watched", "--every", "20ms");
@@ -242,7 +242,7 @@ describe("holdfast inspect, watch, release", () => {
     expect(lines().map(({ holder }) => holder)).toEqual([null, lease.holder, null]);
   });
 
-  test("release --force --yes: the lock is free, its holder is told, and the next fence is larger", async () => {
+  test("release --force --yes frees the lock, its holder notices the loss, and the next fence is larger", async () => {
     await using locker = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: 1_500 });
     await locker.ready();
     const lease = await locker.acquire("stuck", { autoExtend: true });
@@ -255,7 +255,7 @@ describe("holdfast inspect, watch, release", () => {
     expect((await holdfast("release", "nobodys", "--force", "--yes")).out).toContain("free already");
   });
 
-  test("release of a lock of another library", async () => {
+  test("release --force removes a lock set by another library", async () => {
     for (const node of cluster.nodes) await node.cli("SET", "foreign", "1b5a97", "PX", 60_000);
     expect((await holdfast("release", "foreign", "--force", "--yes")).code).toBe(0);
     for (const node of cluster.nodes) expect(await node.cli("GET", "foreign")).toBeNull();
@@ -263,7 +263,7 @@ describe("holdfast inspect, watch, release", () => {
 });
 
 describe("holdfast init and doctor", () => {
-  test("init ends the quarantine of a new fleet, when it is meant", async () => {
+  test("init ends the quarantine of new nodes, but only with --yes", async () => {
     const fresh = await startCluster(3);
     try {
       const nodes = ["--nodes", fresh.urls.join(",")];
@@ -276,7 +276,7 @@ describe("holdfast init and doctor", () => {
     }
   });
 
-  test("doctor: a verdict for every check, and what to do", async () => {
+  test("doctor reports eviction, replicas and unreachable nodes, with advice", async () => {
     const patients = await startCluster(3);
     const [evicting, replica, dead] = patients.nodes;
     try {
@@ -312,12 +312,12 @@ describe("holdfast init and doctor", () => {
     }
   });
 
-  test("doctor: healthy nodes are well", async () => {
+  test("doctor reports no faults for healthy nodes", async () => {
     const { code, out } = await holdfast("doctor");
     expect([code, out]).toEqual([0, expect.stringContaining("0 faults")]);
   });
 
-  test("doctor: the same server under two names", async () => {
+  test("doctor detects the same server listed under two names", async () => {
     const [url = ""] = cluster.urls;
     const { code, out } = await elsewhere(
       {},
@@ -329,7 +329,7 @@ describe("holdfast init and doctor", () => {
   });
 });
 
-test("holdfast bench and sim", async () => {
+test("holdfast bench and holdfast sim run and print their results", async () => {
   const { code, out } = await holdfast("bench", "--at", "1,5", "--for", "200ms", "--json");
   const { runs } = JSON.parse(out) as { runs: { atOnce: number; perSecond: number; failed: number }[] };
   expect([code, runs.map(({ atOnce }) => atOnce)]).toEqual([0, [1, 5]]);

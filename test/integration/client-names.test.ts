@@ -47,7 +47,7 @@ async function waitingOn(node: ServerNode, input: NodeInput, owner: string): Pro
 
 const OWNED = ["holdfast:web-3:812", "holdfast:web-3:812"];
 
-test("by URL and by options: both connections carry the owner's name", async () => {
+test("names both connections after the owner, however the node is configured", async () => {
   for (const inputOf of [
     (url: string) => url,
     (url: string) => ({ host: "127.0.0.1", port: Number(new URL(url).port) }),
@@ -61,7 +61,7 @@ test("by URL and by options: both connections carry the owner's name", async () 
   }
 });
 
-test("a name of the user's own wins", async () => {
+test("keeps a connection name that the user configured", async () => {
   for (const inputOf of [
     (url: string) => `${url}?connectionName=mine`,
     (url: string) => ({ host: "127.0.0.1", port: Number(new URL(url).port), connectionName: "mine" }),
@@ -75,7 +75,7 @@ test("a name of the user's own wins", async () => {
   }
 });
 
-test("whatever an owner is called, it is a name that Redis takes, and a place that can be read", async () => {
+test("turns any owner into a valid connection name and a readable queue entry", async () => {
   for (const [owner, name, place] of [
     ["Müller & Söhne / 7", "holdfast:M_ller_&_S_hne_/_7", "Müller & Söhne / 7"],
     ["鎖🔒", "holdfast:__", "鎖🔒"],
@@ -93,7 +93,7 @@ test("whatever an owner is called, it is a name that Redis takes, and a place th
   }
 });
 
-test("a notice reaches a waiter whose owner has a name out of the ordinary", async () => {
+test("a release notification reaches a waiter whose owner contains special characters", async () => {
   const cluster = await servers(3);
   const holder = locker({ mode: "quorum", nodes: cluster.urls });
   await holder.init();
@@ -110,7 +110,7 @@ test("a notice reaches a waiter whose owner has a name out of the ordinary", asy
   expect((await waiting).owner).toBe("Müller * ? [a-z] \\ 🔒");
 });
 
-test("who may not name connections does without, and is not asked for it with every connection", async () => {
+test("works without permission for CLIENT SETNAME, and doesn't retry it on every reconnect", async () => {
   const { node, url } = await oneNode();
   await node.cli("ACL", "SETUSER", "poor", "on", ">x", "allkeys", "allchannels", "+@all", "-client");
   const client = locker({ mode: "single", nodes: [url.replace("redis://", "redis://poor:x@")] });

@@ -74,7 +74,7 @@ async function client(
 describe.each(Object.keys(CLIENTS))("%s", (name) => {
   const nodesOf = ({ urls }: Pick<Cluster, "urls">) => urls.map((url) => CLIENTS[name]?.(url) ?? url);
 
-  test("locks, excludes clients of ioredis, extends, releases, and is shown by address", async () => {
+  test("acquires, extends and releases a lock that excludes ioredis clients", async () => {
     const cluster = await servers(3);
     const [mine, theirs] = [await client(nodesOf(cluster)), await client(cluster.urls)];
     expect(mine.nodes().map(({ node }) => node)).toEqual(theirs.nodes().map(({ node }) => node));
@@ -88,7 +88,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     expect(await mine.tryAcquire("a")).toBeUndefined();
   });
 
-  test("many at once: each is answered with its own", async () => {
+  test("matches each reply to its request during 300 concurrent acquires", async () => {
     const cluster = await servers(3);
     const locker = await client(nodesOf(cluster));
     const keys = Array.from({ length: 300 }, (_, index) => `k${index}`);
@@ -100,7 +100,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     await Promise.all(leases.map((lease) => lease.release()));
   });
 
-  test("a waiter is told of a release", async () => {
+  test("a waiter is notified of a release", async () => {
     const cluster = await servers(3);
     const [mine, theirs] = [await client(nodesOf(cluster)), await client(nodesOf(cluster))];
     const lease = await mine.acquire("a", { autoExtend: true });
@@ -110,7 +110,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     expect((await waiting).isHeld()).toBe(true);
   });
 
-  test("a node that dies is left out, and takes part again when it is back", async () => {
+  test("keeps locking without a dead node, and uses it again after its restart", async () => {
     const cluster = await servers(3, { aof: true });
     const locker = await client(nodesOf(cluster));
     const lease = await locker.acquire("a", { autoExtend: true });
@@ -127,7 +127,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     });
   });
 
-  test("a connection that comes back does not send the text of the scripts again", async () => {
+  test("doesn't resend the Lua scripts after a reconnect", async () => {
     const { nodes, urls } = await servers(1);
     const [server] = nodes;
     const received = async () =>
@@ -140,7 +140,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     expect((await received()) - before).toBeLessThan(VOTE_SCRIPT.length);
   });
 
-  test("a server that comes back with older data casts no vote, although it got no request meanwhile", async () => {
+  test("a server restored from an old snapshot can't grant a held lock, even if the client was idle meanwhile", async () => {
     const cluster = await servers(1, { aof: true });
     const [server] = cluster.nodes;
     const [mine, theirs] = await Promise.all([nodesOf(cluster), cluster.urls].map((nodes) => client(nodes)));
@@ -155,7 +155,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     });
   });
 
-  test("a node that hangs costs nothing, and nothing is left on it", async () => {
+  test("a hung node doesn't block acquires, and keeps no lock after it resumes", async () => {
     const cluster = await servers(3);
     const locker = await client(nodesOf(cluster));
     cluster.nodes[0]?.pause();
@@ -167,7 +167,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
     });
   });
 
-  test("a node that hangs while it is dialled: attempts do not pile up, and none outlives close", async () => {
+  test("connection attempts to a hung node don't pile up, and close() ends them", async () => {
     const { url, connections } = await deafServer();
     const nodes = nodesOf({ urls: [url] });
     const locker = createLocker({ mode: "single", nodes, connectTimeoutMs: 50 });
@@ -201,7 +201,7 @@ async function deafServer(): Promise<{ readonly url: string; readonly connection
   return { url: `redis://127.0.0.1:${(server.address() as AddressInfo).port}`, connections };
 }
 
-test("valkey-glide: the client of one server of a cluster leads to the others, also to those that are promoted later", async () => {
+test("valkey-glide discovers all cluster masters from one seed, and follows failovers", async () => {
   const cluster = await startRedisCluster();
   cleanUp(() => cluster.stop());
   const [url = ""] = cluster.urls;
@@ -216,7 +216,7 @@ test("valkey-glide: the client of one server of a cluster leads to the others, a
   expect(after.map((fence, index) => fence > (before[index] ?? Infinity))).toEqual([true, true, true]);
 });
 
-test("valkey-glide: a user with a password is let in; one who needs none is refused, as GLIDE would connect again unnoticed", async () => {
+test("valkey-glide accepts a user with a password, but rejects a nopass user because GLIDE would reconnect silently", async () => {
   const cluster = await servers(1);
   const all = ["on", "~*", "&*", "+@all"];
   await cluster.nodes[0]?.cli("ACL", "SETUSER", "guarded", ">secret", ...all);
@@ -237,7 +237,7 @@ test("valkey-glide: a user with a password is let in; one who needs none is refu
   expect(wrong?.message).toContain("WRONGPASS");
 });
 
-test("an adapter of one's own: what it throws is a fault of that node, and no more", async () => {
+test("an error from a custom client adapter counts only as a failure of that node", async () => {
   const cluster = await servers(3);
   const [first = "", ...others] = cluster.urls;
   const real = nodeRedis(createClient({ url: first }));

@@ -36,7 +36,7 @@ async function isFree(key: string): Promise<boolean> {
   return (await observer.inspect(key)).holder === undefined;
 }
 
-test("a holder is told, stops, and gives its lock back before the process ends", async () => {
+test("on SIGTERM, the holder is notified and the lock is released before the process exits", async () => {
   const ended = await run(`
     const locker = make();
     closeOnSignals(locker);
@@ -50,7 +50,7 @@ test("a holder is told, stops, and gives its lock back before the process ends",
   expect(await isFree("stopped")).toBe(true);
 });
 
-test("a second signal ends a process whose holder does not stop; its lock stays", async () => {
+test("a second signal exits without releasing the lock of a holder that hasn't stopped", async () => {
   const ended = await run(`
     const locker = make();
     closeOnSignals(locker, { signals: ["SIGINT", "SIGTERM"] });
@@ -62,7 +62,7 @@ test("a second signal ends a process whose holder does not stop; its lock stays"
   expect(await isFree("stubborn")).toBe(false);
 });
 
-test("several lockers, and several calls: the last one to close ends the process", async () => {
+test("with several closeOnSignals calls, the process exits only after the last locker closes", async () => {
   const ended = await run(`
     const [a, b, c] = [make(), make(), make()];
     closeOnSignals([a, b]);
@@ -80,7 +80,7 @@ test("several lockers, and several calls: the last one to close ends the process
   expect(await Promise.all([0, 1, 2].map((index) => isFree(`several:${index}`)))).toEqual([true, true, true]);
 });
 
-test("without `exit`, the rest of the program decides when it ends", async () => {
+test("with exit: false, a signal closes the locker but doesn't exit the process", async () => {
   const ended = await run(`
     const locker = make();
     closeOnSignals(locker, { exit: false });
@@ -92,7 +92,7 @@ test("without `exit`, the rest of the program decides when it ends", async () =>
   expect(ended).toEqual({ code: 0, stdout: "ended by itself\n" });
 });
 
-test.each(["SIGHUP", "SIGUSR2"])("without `exit`, %s still ends the program", async (signal) => {
+test.each(["SIGHUP", "SIGUSR2"])("with exit: false, %s still terminates the process", async (signal) => {
   const ended = await run(`
     closeOnSignals(make(), { exit: false });
     stop("${signal}");
@@ -100,7 +100,7 @@ test.each(["SIGHUP", "SIGUSR2"])("without `exit`, %s still ends the program", as
   expect(ended).toMatchObject({ code: null, signal });
 });
 
-test("a process that no longer listens ends at once, as any other", async () => {
+test("after the closeOnSignals handlers are removed, SIGTERM terminates the process at once", async () => {
   const ended = await run(`
     const locker = make();
     closeOnSignals(locker)();
@@ -110,7 +110,7 @@ test("a process that no longer listens ends at once, as any other", async () => 
   expect(ended).toMatchObject({ code: null, signal: "SIGTERM" });
 });
 
-test("bad input is named, and leaves no listener", () => {
+test("closeOnSignals rejects invalid arguments and leaves no listener", () => {
   const before = process.listenerCount("SIGTERM");
   const wrong = [
     [() => closeOnSignals({} as Locker), /^lockers must be a locker or an array of lockers, got an object/],

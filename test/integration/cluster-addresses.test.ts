@@ -31,19 +31,19 @@ const KEYS = ["a", "b"];
 
 test.each<[string, () => NodeInput]>([
   ["a path", () => path],
-  ["the URL of a path", () => `unix://${path}`],
+  ["a unix:// URL", () => `unix://${path}`],
   ["options", () => ({ path })],
   ["ioredis", () => new Redis({ path, lazyConnect: true })],
   ["node-redis 5", () => nodeRedis(createClient({ socket: { path, tls: false } }))],
   ["node-redis 6", () => nodeRedis(createClient6({ socket: { path, tls: false } }))],
   ["iovalkey", () => iovalkey(new Valkey({ path, lazyConnect: true }))],
-])("%s", async (_, node) => {
+])("reaches all cluster masters from a Unix socket seed given as %s", async (_, node) => {
   const locker = createLocker({ mode: "cluster", nodes: [node()] });
   cleanUp(() => locker.close({ withinMs: 0 }));
   for (const key of KEYS) expect(await locker.using(key, ({ fence }) => fence)).toBeGreaterThan(0);
 });
 
-test("an adapter that makes no client for another server fails the call, and not the process", async () => {
+test("ready() rejects instead of crashing if the adapter can't create a client for a discovered server", async () => {
   const first = nodeRedis(createClient({ socket: { path, tls: false } }));
   const adapter: ClientAdapter = {
     name: first.name,

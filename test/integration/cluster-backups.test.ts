@@ -63,7 +63,7 @@ async function heldThroughout(cluster: RedisCluster, happens: () => Promise<void
   });
 }
 
-test("a backup of a master, and its backlog that is freed later, cost no lock", async () => {
+test("no lock is lost when a backup replica syncs from a master and the backlog is later freed", async () => {
   const cluster = await clusterOf(1, 0);
   const backup = await startCluster(1);
   cleanUp(() => backup.stop());
@@ -75,7 +75,7 @@ test("a backup of a master, and its backlog that is freed later, cost no lock", 
   });
 });
 
-test("the first replica of a master joins the cluster, and no lock is lost", async () => {
+test("no lock is lost when a master gets its first replica", async () => {
   const [cluster, other] = [await clusterOf(1, 0), await clusterOf(1, 0)];
   const [master, fresh] = [first(cluster), first(other)];
   await heldThroughout(cluster, async () => {
@@ -92,7 +92,7 @@ test("the first replica of a master joins the cluster, and no lock is lost", asy
   });
 });
 
-test("a master that was a replica in between is in quarantine, also when its backlog was freed since", async () => {
+test("quarantines a master that was temporarily a replica, even after its backlog is freed", async () => {
   const cluster = await clusterOf(3, 1);
   const owner = await cluster.ownerOf(slotOf(KEY));
   if (owner === undefined) throw new Error("no master serves the key");
@@ -121,7 +121,7 @@ for _, key in ipairs(redis.call('KEYS', 'holdfast:node:*')) do
   redis.call('SET', key, head .. tail)
 end`;
 
-test("markers that earlier clients wrote get a history, those of unused slots, too", async () => {
+test("adds the cluster history to markers written by older clients, even for unused slots", async () => {
   const cluster = await clusterOf(1, 0);
   const node = first(cluster);
   const operator = strict(cluster);

@@ -62,7 +62,7 @@ async function goesOn({ turns }: Contest): Promise<void> {
   });
 }
 
-describe("strict: no second holder", () => {
+describe("cluster with restartGuard strict", () => {
   beforeAll(async () => {
     cluster = await startRedisCluster();
     await using operator = createLocker({ mode: "cluster", nodes: cluster.urls });
@@ -75,9 +75,9 @@ describe("strict: no second holder", () => {
   });
 
   const FAULTS: readonly (readonly [string, () => Promise<unknown>])[] = [
-    ["a master is killed, and an election replaces it", async () => (await ownerOf("a")).kill()],
+    ["a master is killed and a replica is elected", async () => (await ownerOf("a")).kill()],
     [
-      "a master sleeps until another one has its place and has left its quarantine, and wakes up",
+      "a paused master resumes after its successor has left quarantine",
       async () => {
         const owner = await ownerOf("a");
         owner.pause();
@@ -89,7 +89,7 @@ describe("strict: no second holder", () => {
       },
     ],
     [
-      "a failover by hand",
+      "an operator triggers a failover",
       async () => {
         const owner = await ownerOf("a");
         await cluster.failOverTo(await cluster.replicaOf(owner));
@@ -104,7 +104,7 @@ describe("strict: no second holder", () => {
       },
     ],
     [
-      "the whole cluster is killed, and comes back without its data",
+      "the whole cluster restarts without its data",
       async () => {
         await Promise.all(cluster.nodes.map((node) => node.kill()));
         await Promise.all(cluster.nodes.map((node) => node.start()));
@@ -112,7 +112,7 @@ describe("strict: no second holder", () => {
     ],
   ];
 
-  test.each(FAULTS)("%s", async (_, harm) => {
+  test.each(FAULTS)("a strict cluster lock stays exclusive when %s", async (_, harm) => {
     const lockers = await Promise.all([1, 2, 3].map(() => client({ restartGuard: "strict" })));
     const contest = startContest(lockers, KEYS);
     await goesOn(contest);
@@ -123,7 +123,7 @@ describe("strict: no second holder", () => {
   });
 });
 
-describe.skipIf(clockShimUnavailable())("strict, where the clocks of the servers differ by seconds", () => {
+describe.skipIf(clockShimUnavailable())("cluster with restartGuard strict and seconds of clock skew", () => {
   /** For the masters, then for their replicas. */
   const AHEAD_MS = [4_000, -3_000, 0, -4_000, 3_000, 1_000];
 
@@ -135,7 +135,7 @@ describe.skipIf(clockShimUnavailable())("strict, where the clocks of the servers
   });
   afterAll(() => cluster.stop());
 
-  test("no second holder after a failover, a move there and back, and a death", async () => {
+  test("stays exclusive under clock skew through a failover, slot migrations and a master crash", async () => {
     const lockers = await Promise.all([1, 2, 3].map(() => client({ restartGuard: "strict" })));
     const contest = startContest(lockers, KEYS);
     await goesOn(contest);
@@ -152,11 +152,11 @@ describe.skipIf(clockShimUnavailable())("strict, where the clocks of the servers
   });
 });
 
-describe("trust, the default", () => {
+describe("cluster with restartGuard trust (the default)", () => {
   beforeAll(async () => void (cluster = await startRedisCluster()));
   afterAll(() => cluster.stop());
 
-  test("a call follows its slot, and a lease goes on where the slot has gone", async () => {
+  test("a lease stays valid and exclusive when its slot migrates to another master", async () => {
     const [mine, theirs] = [await client(), await client()];
     const lease = await mine.acquire("a", { autoExtend: true });
     const [from, to] = [await ownerOf("a"), await ownerOf("b")];
@@ -172,13 +172,13 @@ describe("trust, the default", () => {
     await next?.release();
   });
 
-  test("the marker has the elections and commands that made the master what it is (G1)", async () => {
+  test("a cluster marker records the master's election and replication history (G1)", async () => {
     await (await client()).using("a", () => {});
     const marker = parseMarker(await (await ownerOf("a")).cli("GET", ownKeysOf(tagOf(slotOf("a"))).marker));
     expect(marker).toMatchObject({ history: expect.stringMatching(/^\d+\/\d+\/\d+\/.+\/\d+$/) as string });
   });
 
-  test("a slot on its way gives no vote, and the call is granted when the slot has arrived", async () => {
+  test("grants no lock while its slot is migrating, and grants it once the migration ends", async () => {
     const locker = await client();
     const before = await locker.using("a", ({ fence }) => fence);
     const [from, to] = [await ownerOf("a"), await ownerOf("b")];
@@ -195,7 +195,7 @@ describe("trust, the default", () => {
     await cluster.moveSlot(slotOf("a"), from);
   });
 
-  test("waitReplicas: 1 keeps a lock when its master dies", async () => {
+  test("with waitReplicas: 1, a lock survives the crash of its master", async () => {
     const [mine, theirs] = [
       await client({ waitReplicas: 1, ttlMs: 20_000 }),
       await client({ ttlMs: 20_000 }),
@@ -215,7 +215,7 @@ describe("trust, the default", () => {
     await cluster.healthy();
   });
 
-  test("verify follows a slot whose replica was promoted", async () => {
+  test("verify() follows a cluster failover", async () => {
     const [mine, theirs] = [await client({ ttlMs: 20_000 }), await client({ ttlMs: 20_000 })];
     const lease = await mine.acquire("a");
     await cluster.failOverTo(await cluster.replicaOf(await ownerOf("a")));
@@ -231,7 +231,7 @@ describe("trust, the default", () => {
     await cluster.healthy();
   });
 
-  test("init ends while most masters hang, and says which", async () => {
+  test("init() returns while most masters hang, and reports nodes that weren't admitted", async () => {
     const [b, c] = [await ownerOf("b"), await ownerOf("c")];
     const operator = createLocker({
       mode: "cluster",
@@ -247,14 +247,14 @@ describe("trust, the default", () => {
     await cluster.healthy();
   });
 
-  test("init settles if its locker closes meanwhile", async () => {
+  test("init() resolves if the locker is closed while it runs", async () => {
     const operator = await client();
     const states = operator.init();
     await operator.close({ withinMs: 0 });
     expect(await states).toHaveLength(3);
   });
 
-  test("keys of one lock must be in one slot, and the error says how", async () => {
+  test("rejects keys in different hash slots, and suggests a hash tag", async () => {
     const locker = await client();
     expect((await failure(locker.acquire(["a", "b"]))).message).toBe(
       'keys must be in one hash slot of the cluster ("a" is in slot 15495, "b" in 3300); a common {tag} in them keeps keys together, such as "{order:42}:a" and "{order:42}:b", got 2; code: OPTION_RANGE',
@@ -262,7 +262,7 @@ describe("trust, the default", () => {
     expect(await locker.using(["{order:42}:a", "{order:42}:b"], ({ keys }) => keys)).toHaveLength(2);
   });
 
-  test("the server has the same slots as we", async () => {
+  test("computes the same hash slots as CLUSTER KEYSLOT", async () => {
     const node = await ownerOf("a");
     const keys = ["", "a{b", "käse", "😀{ä}", "}{a}", "{{a}}", "{a}{b}", "x{a}:fence", "123456789"];
     const theirs = await node.connected((redis) =>
@@ -271,7 +271,7 @@ describe("trust, the default", () => {
     expect(keys.map(slotOf)).toEqual(theirs);
   });
 
-  test("a waiting client is told of a release at once", async () => {
+  test("a waiter is notified of a release on any master", async () => {
     const [mine, theirs] = [await client({ ttlMs: 60_000 }), await client({ ttlMs: 60_000 })];
     for (const key of KEYS) {
       const lease = await mine.acquire(key);
@@ -285,7 +285,7 @@ describe("trust, the default", () => {
     }
   });
 
-  test("a cluster client of ioredis says where the cluster is, with its options", async () => {
+  test("takes the seeds and options from an ioredis Cluster client", async () => {
     const redis = new Cluster(
       cluster.nodes.slice(0, 2).map(({ host, port }) => ({ host, port })),
       { lazyConnect: true, redisOptions: { keyPrefix: "app:" } },
@@ -300,7 +300,7 @@ describe("trust, the default", () => {
   test.each<[string, (options: NodeRedisPlan) => ClusterOptions["nodes"]]>([
     ["5", (options) => nodeRedisCluster(createCluster(options), createClient)],
     ["6", (options) => nodeRedisCluster(redis6.createCluster(options), redis6.createClient)],
-  ])("a cluster client of node-redis %s says where the cluster is, with its options", async (_, nodesOf) => {
+  ])("takes the seeds and options from a node-redis %s cluster client", async (_, nodesOf) => {
     const user = ["app", "on", ">secret", "~*", "&*", "+@all"];
     await Promise.all(cluster.nodes.map((node) => node.cli("ACL", "SETUSER", ...user)));
     const nodes = nodesOf({
@@ -322,7 +322,7 @@ describe("trust, the default", () => {
   test.each([
     ["node-redis", (url: string) => nodeRedis(createClient({ url }))],
     ["iovalkey", (url: string) => iovalkey(new Valkey(url, { lazyConnect: true }))],
-  ])("a client of %s leads to all servers", async (_, nodeOf) => {
+  ])("discovers all cluster masters from a single %s client", async (_, nodeOf) => {
     const [url = ""] = cluster.urls;
     const locker = await client({ nodes: [nodeOf(url)] });
     for (const key of KEYS) expect(await locker.using(key, ({ fence }) => fence)).toBeGreaterThan(0);
@@ -341,14 +341,14 @@ describe("trust, the default", () => {
 
   test.each<[string, (urls: string[]) => ClusterOptions["nodes"]]>([
     ["ioredis", ([url = ""]) => [new Redis(url, { lazyConnect: true })]],
-    ["ioredis, a cluster client", (urls) => [new Cluster(urls, { lazyConnect: true })]],
+    ["ioredis Cluster", (urls) => [new Cluster(urls, { lazyConnect: true })]],
     ["node-redis", ([url = ""]) => [nodeRedis(createClient({ url }))]],
     [
-      "node-redis, a cluster client",
+      "node-redis cluster",
       (urls) => nodeRedisCluster(createCluster({ rootNodes: urls.map((url) => ({ url })) }), createClient),
     ],
     ["iovalkey", ([url = ""]) => [iovalkey(new Valkey(url, { lazyConnect: true }))]],
-  ])("a client of %s leads to servers that are promoted later", async (_, nodesOf) => {
+  ])("follows cluster failovers with the %s client", async (_, nodesOf) => {
     const seed = await ownerOf("b");
     const locker = await client({ nodes: nodesOf([seed.url]) });
     for (const key of ["a", "c", "a"]) {
@@ -357,7 +357,7 @@ describe("trust, the default", () => {
     }
   });
 
-  test("the command line looks at every master", async () => {
+  test("list, inspect, doctor and release cover every master of a cluster", async () => {
     const [mine, theirs] = [
       await client({ owner: "web-1", ttlMs: 60_000 }),
       await client({ owner: "web-2" }),
@@ -393,7 +393,7 @@ describe("trust, the default", () => {
     await (await waiting).release();
   });
 
-  test("the other modes say which mode a cluster needs, and cluster mode which a single server needs", async () => {
+  test("names the right mode if single mode is used on a cluster, or cluster mode on a standalone server", async () => {
     const single = createLocker({ mode: "single", nodes: cluster.urls.slice(0, 1) });
     cleanUp(() => single.close());
     expect((await failure(single.ready())).message).toContain('give mode: "cluster"');

@@ -14,7 +14,7 @@ const LIBRARIES = ["holdfast", "@sesamecare-oss/redlock"];
 const folder = mkdtempSync(join(tmpdir(), "holdfast-compare-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-test("two libraries in two scenarios: a table, a page, and figures for every run", async () => {
+test("comparing two libraries in two scenarios writes a table, an HTML page and figures for every run", async () => {
   const [json, html] = [join(folder, "compare.json"), join(folder, "compare.html")];
   const args = [
     "--only",
@@ -68,14 +68,14 @@ async function compareAdapter(command: string): Promise<Compared["scenarios"]> {
   return (JSON.parse(readFileSync(json, "utf8")) as Compared).scenarios;
 }
 
-test("the template of an adapter takes part, where a library for one server can", async () => {
+test("the adapter template runs in single-server scenarios and skips quorum scenarios", async () => {
   const [extend, dead] = await compareAdapter(`node ${template}`);
   expect(Object.values(dead?.notRun ?? {})).toEqual(["it uses one server"]);
   const [[figures] = []] = Object.values(extend?.libraries ?? {});
   expect(figures).toHaveProperty("still there");
 });
 
-test("an adapter that ends when the servers are up is a finding, and the comparison ends all the same", async () => {
+test("the comparison records a crashed adapter as failed, and still finishes", async () => {
   const weak = join(folder, "weak.mjs");
   writeFileSync(weak, WEAK);
   const [, dead] = await compareAdapter(`node ${weak}`);
@@ -101,7 +101,7 @@ test.each([
   [["--seed", "1.5"], '--seed must be a whole number of at least 0, got "1.5"'],
   [["--adapter", "no-such-program"], "--adapter: the adapter"],
   [["--frobnicate"], "--frobnicate"],
-])("%j is refused, with what is wrong, and exit code 2", (args, words) => {
+])("the comparison rejects %j with an explanation and exit code 2", (args, words) => {
   const { status, stderr } = spawnSync(process.execPath, [script, ...args], { encoding: "utf8" });
   expect(status).toBe(2);
   expect(stderr).toContain(words);

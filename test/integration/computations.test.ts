@@ -14,7 +14,7 @@ function client(nodes: readonly string[]): Locker {
   return locker;
 }
 
-test("a calculation that may run twice needs no servers: not at first, not later, and not while it waits", async () => {
+test("computeOnce falls back to withoutLock if the servers are down at startup, later or while it waits", async () => {
   const cluster = await servers(3);
   const [before, holder, waiter] = [client(cluster.urls), client(cluster.urls), client(cluster.urls)];
   await before.ready();

@@ -36,7 +36,7 @@ function inGeneral(text: string): string {
     .trim();
 }
 
-test("no other page has one", () => {
+test("only docs/cli.md contains terminal sessions", () => {
   const pages = readdirSync(join(root, "docs")).map((name) => join("docs", name));
   const withSessions = [...pages.filter((page) => page.endsWith(".md")), "README.md"].filter(
     (page) => sessionsOf(page).length > 0,
@@ -44,7 +44,7 @@ test("no other page has one", () => {
   expect(withSessions).toEqual(["docs/cli.md"]);
 });
 
-test("docs/cli.md", async () => {
+test("the terminal sessions in docs/cli.md match the real output", async () => {
   await using cluster = await startCluster(3);
   const folder = mkdtempSync(join(tmpdir(), "holdfast-console-"));
   try {

@@ -33,7 +33,7 @@ async function started(): Promise<HistoryEvent[]> {
   return history;
 }
 
-test("a killed process claims nothing, and its pending call has no answer", async () => {
+test("killing an adapter process ends its recorded lease and its pending call", async () => {
   const history = await started();
   await contender.acquire(FOR_EVER);
   const waiting = contender.acquire({ ...FOR_EVER, ttlMs: 1 });
@@ -42,7 +42,7 @@ test("a killed process claims nothing, and its pending call has no answer", asyn
   expect(leasesOf(history).at(-1)?.endedAt).toBeLessThanOrEqual(monotonicMs());
 });
 
-test("a grant that comes after the caller gave up is not claimed", async () => {
+test("records no lease for a grant that arrives after the caller gave up", async () => {
   const history = await started();
   contender.adapter.pause();
   expect(await contender.acquire({ ...FOR_EVER, patienceMs: 1 })).toBeUndefined();

@@ -55,20 +55,23 @@ test.each([
   ["exits", "process.exit(0)"],
   ["terminated", 'process.kill(process.pid, "SIGTERM")'],
   ["killed", 'process.kill(process.pid, "SIGKILL")'],
-])("a child that ends during its run (%s) frees the task, but not the occurrence", async (name, end) => {
-  const code = `await new Promise((sent) => process.send({}, sent)); ${end}; await new Promise(() => {});`;
-  const task = fileTask(name, code, runCoordinator(mine));
-  const started = next(task, "execution:started");
-  await task.start();
-  const date = await started;
-  await theirs.whenFree(`${name}:running`, FOREVER);
-  const other = runCoordinator(theirs);
-  expect(await other.shouldRun(`${name}:${date}`, LEASE_MS)).toBe(false);
-  const later = new Date(Date.parse(date) + 1_000).toISOString();
-  expect(await other.shouldRun(`${name}:${later}`, LEASE_MS)).toBe(true);
-});
+])(
+  "if a cron child process ends mid-run (%s), later occurrences can run but the same occurrence can't",
+  async (name, end) => {
+    const code = `await new Promise((sent) => process.send({}, sent)); ${end}; await new Promise(() => {});`;
+    const task = fileTask(name, code, runCoordinator(mine));
+    const started = next(task, "execution:started");
+    await task.start();
+    const date = await started;
+    await theirs.whenFree(`${name}:running`, FOREVER);
+    const other = runCoordinator(theirs);
+    expect(await other.shouldRun(`${name}:${date}`, LEASE_MS)).toBe(false);
+    const later = new Date(Date.parse(date) + 1_000).toISOString();
+    expect(await other.shouldRun(`${name}:${later}`, LEASE_MS)).toBe(true);
+  },
+);
 
-test("a living child keeps the task, and frees it after the run, even behind a wrapper without onComplete", async () => {
+test("a cron task stays locked until its child process finishes the run, even if a wrapper drops onComplete", async () => {
   const inner = runCoordinator(mine);
   const flag = join(folder, "may-end");
   const code = `const { existsSync } = await import("node:fs");
@@ -86,7 +89,7 @@ test("a living child keeps the task, and frees it after the run, even behind a w
 });
 
 test.concurrent.each(["task", "occurrence"])(
-  "if the child stops waiting while the %s's lock is on its way, another machine can run the occurrence",
+  "if a cron child times out while the %s lock is being acquired, another machine can run the occurrence",
   async (slow) => {
     const name = `slow-${slow}`;
     const claims: Promise<unknown>[] = [];
@@ -112,7 +115,7 @@ test.concurrent.each(["task", "occurrence"])(
   },
 );
 
-test("a wrapper that drops onComplete blocks a task that is a function only for its distributedLease", async () => {
+test("if a wrapper drops onComplete, an in-process cron task stays locked only for its distributedLease", async () => {
   const inner = runCoordinator(mine);
   const wrapper = { shouldRun: (key: string, ms: number) => inner.shouldRun(key, ms) };
   const options = {
@@ -128,7 +131,7 @@ test("a wrapper that drops onComplete blocks a task that is a function only for 
   expect(await theirs.whenFree("wrapped:running", FOREVER)).toBe(true);
 });
 
-test("without a wrapper, distributedLease does not limit the first run", async () => {
+test("without a wrapper, distributedLease doesn't limit how long the first cron run holds its lock", async () => {
   const limits: unknown[] = [];
   const oncePer: WorkspaceLocks["oncePer"] = (period, key, job, options) => {
     limits.push(options?.maxHoldMs);

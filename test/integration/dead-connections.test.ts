@@ -31,15 +31,15 @@ async function site(
   return { nodes: cluster.nodes, proxies, options };
 }
 
-describe.each([1, 3])("a single try on %i nodes", (size) => {
-  test("gets its lock if the connections were closed unnoticed", async () => {
+describe.each([1, 3])("one attempt on %i nodes", (size) => {
+  test("a single attempt succeeds after the connections were silently closed", async () => {
     const { proxies, options } = await site(size);
     const locker = await ready(options);
     for (const proxy of proxies) proxy.cut();
     expect(await locker.using("k", { waitMs: 0 }, () => "locked")).toBe("locked");
   });
 
-  test("gets its lock if the attempt was executed, and its reply lost", async () => {
+  test("a single attempt succeeds if the server executed it but the reply was lost", async () => {
     const { proxies, options } = await site(size);
     const locker = await ready(options);
     await locker.using("warm", () => {});
@@ -47,7 +47,7 @@ describe.each([1, 3])("a single try on %i nodes", (size) => {
     expect((await locker.attempt("the-key")).outcome).toBe("acquired");
   });
 
-  test("learns that the key is held", async () => {
+  test("a single attempt reports a held key after the connections were silently closed", async () => {
     const { nodes, proxies, options } = await site(size);
     const locker = await ready(options);
     await (await ready({ ...options, nodes: nodes.map(({ url }) => url) })).acquire("k");
@@ -55,7 +55,7 @@ describe.each([1, 3])("a single try on %i nodes", (size) => {
     expect((await locker.attempt("k")).outcome).toBe("held");
   });
 
-  test("reports servers that are down after one dial, not after the connect timeout", async () => {
+  test("a single attempt fails fast on dead servers, without waiting for the connect timeout", async () => {
     const cluster = await servers(size);
     const mode = size === 1 ? "single" : "quorum";
     const locker = await ready({
@@ -68,7 +68,7 @@ describe.each([1, 3])("a single try on %i nodes", (size) => {
   });
 });
 
-test("a single try in a cluster gets its lock, in a known slot and in a new one", async () => {
+test("a single cluster attempt succeeds after its connection is killed, for known and new slots", async () => {
   const cluster = await startRedisCluster({ masters: 1, replicas: 0 });
   cleanUp(() => cluster.stop());
   const [node] = cluster.nodes as [ServerNode];
@@ -84,7 +84,7 @@ test.each([
   ["before", true],
   ["after", false],
 ])(
-  "releases that are lost %s their locker has closed are sent by another locker's connection",
+  "releases lost %s their locker closed are resent over another locker's connection",
   async (_, isBefore) => {
     const { nodes, proxies, options } = await site(1);
     const [[node], [proxy]] = [nodes as [ServerNode], proxies as [Proxy]];

@@ -28,7 +28,7 @@ async function serverLike(dialect: keyof typeof DIALECTS) {
 const WEAK = ["Dragonfly", "Upstash", "Redis Cloud", "a service that reports all ids"] as const;
 
 describe.each(["Redis 6.0", "Redis 5.0", ...WEAK] as const)("%s", (dialect) => {
-  test("locks, waiting clients, readers, permits and inspect work", async () => {
+  test("supports locks, waiters, shared locks, semaphores and inspect()", async () => {
     const { locker } = await serverLike(dialect);
     const [mine, theirs] = [locker(), locker()];
     const lease = await mine.acquire("k");
@@ -49,7 +49,7 @@ describe.each(["Redis 6.0", "Redis 5.0", ...WEAK] as const)("%s", (dialect) => {
     expect(await mine.using(["a", "b"], ({ fence }) => fence)).toBeGreaterThan(0);
   });
 
-  test("doctor approves a new server without admitting it, and list shows readers", async () => {
+  test("doctor passes a new server without writing a marker, and list shows readers", async () => {
     const { node, url, locker } = await serverLike(dialect);
     const env = { HOLDFAST_NODES: url };
     expect(await runCli(["doctor"], env)).toMatchObject({ code: 0 });
@@ -61,7 +61,7 @@ describe.each(["Redis 6.0", "Redis 5.0", ...WEAK] as const)("%s", (dialect) => {
     expect(JSON.parse(out)).toMatchObject({ nodes: [{ answered: true }], locks: [{ readers: [holder] }] });
   });
 
-  test("a lost marker starts a new incarnation, and fences keep increasing", async () => {
+  test("fences keep increasing after FLUSHALL and after a restart", async () => {
     const { node, locker } = await serverLike(dialect);
     const [mine, theirs] = [locker(), locker()];
     const lease = await mine.acquire("k");
@@ -75,8 +75,8 @@ describe.each(["Redis 6.0", "Redis 5.0", ...WEAK] as const)("%s", (dialect) => {
   });
 });
 
-describe.each(["Redis 6.0", "Redis 5.0"] as const)("%s with a guard", (dialect) => {
-  test("has a quarantine after a data loss", async () => {
+describe.each(["Redis 6.0", "Redis 5.0"] as const)("%s with restartGuard strict", (dialect) => {
+  test("quarantines a server after it loses its data", async () => {
     const { node, locker } = await serverLike(dialect);
     const strict = locker({ restartGuard: "strict", ttlMs: 60_000 });
     await strict.init();
@@ -88,14 +88,14 @@ describe.each(["Redis 6.0", "Redis 5.0"] as const)("%s with a guard", (dialect) 
 });
 
 describe.each(WEAK)("%s", (dialect) => {
-  test("strict is refused with the reason, without waiting", async () => {
+  test("restartGuard strict fails at once on a server whose restarts can't be detected, and says why", async () => {
     const { locker } = await serverLike(dialect);
     const error = await failure(locker({ restartGuard: "strict" }).acquire("k", { waitMs: Infinity }));
     expect(error.message).toMatch(/INFO has no (run_id|master_replid)|refuses INFO in scripts/);
     expect(error.message).toContain("waiting will not help");
   });
 
-  test("a warning says at the start what it promises less, and doctor does, too", async () => {
+  test("the locker and doctor both warn that a data loss on this server may go unnoticed", async () => {
     const { url } = await serverLike(dialect);
     const warned = await runProgram(
       `import { createLocker } from "holdfast";
@@ -113,10 +113,10 @@ describe.each(WEAK)("%s", (dialect) => {
 });
 
 describe.each(["Redis Cloud", "Azure Managed Redis", "ElastiCache Serverless"] as const)(
-  "%s with its keys on several shards",
+  "%s with several shards",
   (dialect) => {
     const options = { allowEviction: true };
-    test("gives locks in cluster mode", async () => {
+    test("a sharded managed service grants locks in cluster mode, and is rejected in single mode", async () => {
       const cluster = await startRedisCluster({ masters: 1, replicas: 0 });
       cleanUp(() => cluster.stop());
       const proxy = await startDialect(cluster.urls[0] ?? "", dialect);
@@ -148,13 +148,13 @@ describe.each(["Redis Cloud", "Azure Managed Redis", "ElastiCache Serverless"] a
   },
 );
 
-test("a service that evicts keys gives locks with allowEviction, and names the option", async () => {
+test("a service that evicts keys requires allowEviction, and the error names that option", async () => {
   const { locker } = await serverLike("Memorystore");
   expect((await failure(locker().acquire("k"))).message).toContain("(or allowEviction)");
   expect(await locker({ allowEviction: true }).using("k", ({ fence }) => fence)).toBeGreaterThan(0);
 });
 
-test("infoInScripts: false says the same as the server itself, and replicas keep the promise of a guard", async () => {
+test("infoInScripts: false interoperates with auto-detection, and allows strict with waitReplicas", async () => {
   const { locker } = await serverLike("Redis Cloud");
   const [mine, theirs] = [locker({ infoInScripts: false }), locker()];
   const lease = await mine.acquire("k");
@@ -166,7 +166,7 @@ test("infoInScripts: false says the same as the server itself, and replicas keep
   expect(guarded.nodes()[0]?.state).toBe("admitted");
 });
 
-test("a quorum says which server cannot keep its promise", async () => {
+test("a quorum excludes a server without run_id, and says why", async () => {
   const { url } = await serverLike("Dragonfly");
   const others = await servers(2);
   const locker = createLocker({ mode: "quorum", nodes: [url, ...others.urls], restartGuard: "trust" });
@@ -179,7 +179,7 @@ test("a quorum says which server cannot keep its promise", async () => {
   ]);
 });
 
-test("a server whose scripts are not atomic is refused", async () => {
+test("rejects a server whose scripts aren't atomic", async () => {
   const { locker } = await serverLike("Garnet");
   const error = await failure(locker().acquire("k"));
   expect(error.message).toMatch(/it is Garnet, whose scripts are not atomic/);

@@ -24,7 +24,7 @@ describe.skipIf(why !== undefined)(
     let servers: Servers | undefined;
     afterEach(() => servers?.stop());
 
-    test("a kill, a restart on the same port, a pause", async () => {
+    test("a containerised server can be killed, restarted on the same port and paused", async () => {
       servers = await startDockerCluster(1);
       const [node] = servers.nodes;
       await node?.cli("SET", "k", "v");
@@ -40,7 +40,7 @@ describe.skipIf(why !== undefined)(
       expect(await node?.cli("PING")).toBe("PONG");
     });
 
-    test.each(NAMES)("scenario %s", async (name) => {
+    test.each(NAMES)("the scenario %s passes on containerised servers", async (name) => {
       const scenario = SCENARIOS.find((each) => each.name === name);
       if (scenario === undefined) throw new Error(`there is no scenario ${name}`);
       const world = new RealWorld(scenario, "docker", { start: startDockerCluster });

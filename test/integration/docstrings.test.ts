@@ -42,7 +42,7 @@ function moduleOf(example: string): string {
   `;
 }
 
-test("every example of a docstring runs", async () => {
+test("every docstring example runs", async () => {
   const all = examples();
   expect(Object.keys(all).length).toBeGreaterThan(20);
   const cluster = await startFleet(1);

@@ -19,7 +19,7 @@ async function examined(nodes: string, env: Readonly<Record<string, string>> = {
   return { code, on: (name: string) => shards[0].findings.find(({ check }) => check === name) };
 }
 
-test("a primary with a replica gets a warning under trust, unless locks wait for the replica", async () => {
+test("doctor warns about a primary with a replica, unless restartGuard is strict or waitReplicas is set", async () => {
   const {
     nodes,
     urls: [url = ""],
@@ -35,7 +35,7 @@ test("a primary with a replica gets a warning under trust, unless locks wait for
     expect((await examined(url, env)).on("failover")).toMatchObject({ verdict: "good" });
 });
 
-test("a Sentinel's primary has its real address, and the Sentinel itself is no node", async () => {
+test("doctor shows the primary's address for a Sentinel URL, and rejects a Sentinel given as a node", async () => {
   const [primary] = (await startServers(1)).nodes as [ServerNode];
   const sentinel = await startSentinel("locks", primary, NO_FAILOVER_MS);
   cleanUp(() => sentinel.stop());
@@ -52,7 +52,7 @@ test("a Sentinel's primary has its real address, and the Sentinel itself is no n
   expect(direct.on("mode")?.advice).toContain("redis+sentinel://");
 });
 
-test("doctor ends if no Sentinel answers", async () => {
+test("doctor exits with 69 if no Sentinel answers", async () => {
   const { code, on } = await examined(`redis+sentinel://127.0.0.1:${await freePort()}/locks`);
   expect([code, on("reachable")?.node]).toEqual([69, "sentinel:locks"]);
 });

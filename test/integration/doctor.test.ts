@@ -66,7 +66,7 @@ async function contents(cluster: Cluster): Promise<unknown[]> {
   return Promise.all(all);
 }
 
-test("healthy: a lock was taken through each node, and a waiter told; nothing of it is left", async () => {
+test("doctor tests a lock and a notification on each healthy node, and leaves only short-lived keys", async () => {
   const cluster = await fleet(3);
   const before = await contents(cluster);
   const report = await examined(cluster.urls);
@@ -90,7 +90,7 @@ test("healthy: a lock was taken through each node, and a waiter told; nothing of
   expect(await contents(cluster)).toEqual(before);
 });
 
-test("nodes that no client has admitted do not count as voters, and are not admitted by it", async () => {
+test("doctor neither counts unadmitted nodes as voters nor admits them", async () => {
   const cluster = await startServers(3);
   const report = await examined(cluster.urls);
   expect(report).toMatchObject({ code: 1, canLock: false, voters: 0 });
@@ -103,7 +103,7 @@ test("nodes that no client has admitted do not count as voters, and are not admi
   expect(await clientHasLock(cluster.urls)).toBe(false);
 });
 
-test("one admitted node of three is no quorum; two are", async () => {
+test("doctor finds a quorum with two of three nodes admitted, but not with one", async () => {
   const cluster = await fleet(3);
   const [, second, third] = cluster.nodes;
   await third?.cli("FLUSHALL");
@@ -114,12 +114,12 @@ test("one admitted node of three is no quorum; two are", async () => {
   expect(await clientHasLock(cluster.urls)).toBe(false);
 });
 
-test("a guard that trusts is locked with at once: a new single node is no fault", async () => {
+test("doctor passes a new single node under restartGuard trust", async () => {
   const { urls } = await startServers(1);
   expect(await examined(urls)).toMatchObject({ code: 0, canLock: true, voters: 1 });
 });
 
-test("a quarantine that runs is told with its end, and one that is over is not", async () => {
+test("doctor shows the remaining quarantine, and nothing once it has ended", async () => {
   const cluster = await startServers(3);
   const options = { mode: "quorum", nodes: cluster.urls, ttlMs: 4_000 } as const;
   await using client = createLocker(options);
@@ -134,13 +134,13 @@ test("a quarantine that runs is told with its end, and one that is over is not",
   expect(JSON.stringify(after)).not.toContain("quarantine:");
 });
 
-test("a fleet from which one node was removed gets a warning, not a failure", async () => {
+test("doctor warns, but doesn't fail, if one node was removed from the list", async () => {
   const report = await examined((await fleet(4)).urls.slice(1));
   expect(report).toMatchObject({ code: 0, canLock: true });
   expect(found(report, "fleet", "warning")[0]?.detail).toContain("fleet of 4 nodes");
 });
 
-test("a server in cluster mode", async () => {
+test("doctor fails a cluster-enabled server outside cluster mode", async () => {
   const cluster = await startServers(1, { args: ["--cluster-enabled", "yes"] });
   const report = await examined(cluster.urls);
   expect(report).toMatchObject({ code: 1, canLock: false, voters: 0 });
@@ -173,7 +173,7 @@ async function withoutRights(cluster: Cluster, ...missing: string[]): Promise<re
   return cluster.urls.map((url) => url.replace("redis://", "redis://poor:x@"));
 }
 
-test("the rights of operations.md are enough", async () => {
+test("doctor passes with the ACL permissions listed in operations.md", async () => {
   const cluster = await fleet(3);
   const report = await examined(await withoutRights(cluster));
   expect(report.findings.filter(({ verdict }) => verdict === "bad")).toEqual([]);
@@ -186,7 +186,7 @@ test.for([
   { missing: ["+set"] },
   { missing: ["+mget"] },
   { missing: ["+del"] },
-])("a user without $missing cannot lock, even on admitted nodes", async ({ missing }) => {
+])("doctor reports that a user without $missing can't lock", async ({ missing }) => {
   const cluster = await fleet(3);
   const urls = await withoutRights(cluster, ...missing);
   const report = await examined(urls);
@@ -195,7 +195,7 @@ test.for([
   expect(found(report, "lock", "bad")[0]?.advice).toContain("docs/operations.md");
 });
 
-test("on unadmitted nodes, missing rights show too", async () => {
+test("doctor reports missing ACL permissions on unadmitted nodes too", async () => {
   const cluster = await startServers(3);
   const report = await examined(await withoutRights(cluster, "+evalsha"));
   expect(report).toMatchObject({ code: 1, canLock: false, voters: 0 });
@@ -203,7 +203,7 @@ test("on unadmitted nodes, missing rights show too", async () => {
 });
 
 test.for([{ missing: "+subscribe" }, { missing: "+publish" }])(
-  "a user without $missing: locks work, notices do not",
+  "doctor reports that a user without $missing can lock but gets no release notifications",
   async ({ missing }) => {
     const cluster = await fleet(3);
     const report = await examined(await withoutRights(cluster, missing));
@@ -213,7 +213,7 @@ test.for([{ missing: "+subscribe" }, { missing: "+publish" }])(
   },
 );
 
-test("access rules that allow only some keys: the trial's key may begin as they want", async () => {
+test("doctor needs --probe-prefix if the ACL restricts key patterns", async () => {
   const cluster = await fleet(3);
   for (const node of cluster.nodes)
     await node.cli(
@@ -240,7 +240,7 @@ test("access rules that allow only some keys: the trial's key may begin as they 
   expect(await examined(urls, "--probe-prefix", "lock:")).toMatchObject({ code: 0, canLock: true });
 });
 
-test("a server that refuses to write", async () => {
+test("doctor reports a server that refuses writes with NOREPLICAS", async () => {
   const cluster = await fleet(3);
   for (const node of cluster.nodes) await node.cli("CONFIG", "SET", "min-replicas-to-write", "1");
   const report = await examined(cluster.urls);
@@ -248,7 +248,7 @@ test("a server that refuses to write", async () => {
   expect(found(report, "lock", "bad")[0]?.detail).toContain("NOREPLICAS");
 });
 
-test("a server that allows no INFO in scripts, admitted or not", async () => {
+test("doctor reports a server that forbids INFO in scripts, whether admitted or not", async () => {
   const cluster = await fleet(1);
   const [url = ""] = cluster.urls;
   const proxy = await startRewritingProxy(url, (command) =>
@@ -268,7 +268,7 @@ test("a server that allows no INFO in scripts, admitted or not", async () => {
   }
 });
 
-test("for people: a verdict on each node and on all, and what it comes to", async () => {
+test("doctor's text output has a result for each check, and ends with a summary", async () => {
   const cluster = await fleet(3);
   const [, , third] = cluster.nodes;
   await third?.kill();

@@ -35,14 +35,17 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-test("all of them are here", () => {
+test("every program in examples/ has an expected output", () => {
   expect(readdirSync(folder).filter((name) => name.endsWith(".ts"))).toEqual(Object.keys(SHOWN));
 });
 
 const withoutDocker = await dockerUnavailable();
 
-test.for(Object.entries(SHOWN))("%s", async ([name, expected], { skip }) => {
-  skip(name === "testcontainers.ts" && withoutDocker !== undefined, withoutDocker);
-  const env = { HOLDFAST_MODE: "quorum", HOLDFAST_NODES: cluster.urls.join(",") };
-  expect(await runProgram(readFileSync(folder + name, "utf8"), env)).toMatch(expected);
-});
+test.for(Object.entries(SHOWN))(
+  "the example %s prints its expected output",
+  async ([name, expected], { skip }) => {
+    skip(name === "testcontainers.ts" && withoutDocker !== undefined, withoutDocker);
+    const env = { HOLDFAST_MODE: "quorum", HOLDFAST_NODES: cluster.urls.join(",") };
+    expect(await runProgram(readFileSync(folder + name, "utf8"), env)).toMatch(expected);
+  },
+);

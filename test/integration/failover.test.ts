@@ -85,7 +85,7 @@ async function contend(locker: Locker): Promise<"acquired" | "refused" | "quaran
 }
 
 describe("a failover that loses the lock", () => {
-  test("trust, the default of single mode: a second holder gets in, with a larger fence", async () => {
+  test("with restartGuard trust, a failover that loses the lock admits a second holder with a larger fence", async () => {
     const { way, client, failOver } = await site();
     const [mine, theirs] = [await client(), await client()];
     way.hold("down");
@@ -97,7 +97,7 @@ describe("a failover that loses the lock", () => {
     expect(second?.fence).toBeGreaterThan(lease.fence);
   });
 
-  test("strict: the new master is in quarantine, and grants nothing while the first holder may work", async () => {
+  test("with restartGuard strict, the new master is quarantined while a lock lost in the failover is still valid", async () => {
     const { way, client, failOver } = await site();
     const [mine, theirs] = [
       await client({ restartGuard: "strict" }),
@@ -112,7 +112,7 @@ describe("a failover that loses the lock", () => {
 });
 
 describe("waitReplicas: 1", () => {
-  test("a lock that the replica does not have is none, and leaves nothing", async () => {
+  test("with waitReplicas, an acquire fails and is undone if the replica doesn't confirm it", async () => {
     const { master, way, client } = await site();
     const locker = await client({ waitReplicas: 1 });
     await (await locker.acquire("account")).release();
@@ -127,7 +127,7 @@ describe("waitReplicas: 1", () => {
     });
   });
 
-  test("a failover keeps the lock: the others are refused, and its holder goes on", async () => {
+  test("with waitReplicas, a lock survives a Sentinel failover", async () => {
     const { client, failOver } = await site();
     const [mine, theirs] = [await client({ waitReplicas: 1 }), await client()];
     const lease = await mine.acquire("account");
@@ -136,7 +136,7 @@ describe("waitReplicas: 1", () => {
     expect(lease.isHeld()).toBe(true);
   });
 
-  test("an old master that still runs keeps no holder, since its replica has left it", async () => {
+  test("with waitReplicas, a lease on the old master expires once its replica is promoted", async () => {
     const { master, replica, client } = await site();
     const locker = await client({ waitReplicas: 1, ttlMs: 2_000, restartGuard: "strict" });
     const lease = await locker.acquire("account", { autoExtend: true });
@@ -148,9 +148,9 @@ describe("waitReplicas: 1", () => {
 
   test.each([
     ["deleted", ["DEL"]],
-    ["of another type", ["SADD", "member"]],
+    ["replaced by another type", ["SADD", "member"]],
   ] as const)(
-    "nor one whose lease shares a request with a lock that is %s",
+    "with waitReplicas, a batched extension fails without the replica, even if another key in the batch was %s",
     async (_, [command, ...args]) => {
       const { master, replica, client } = await site();
       const results = new Map<string, string>();

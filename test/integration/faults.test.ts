@@ -93,7 +93,7 @@ function locksUnder(cluster: Cluster, pattern: string): Promise<string[][]> {
 }
 
 describe("nodes that die or hang", () => {
-  test("two of five killed mid-hold: the lease goes on, a contender is refused", async () => {
+  test("a lease stays valid and exclusive when two of five nodes are killed", async () => {
     const cluster = await servers(5);
     const ttlMs = 2 * TTL_MS; // All three others must answer in time, also on a busy machine.
     const [mine, theirs] = [await pioneer(cluster.urls, { ttlMs }), await settler(cluster.urls, { ttlMs })];
@@ -104,7 +104,7 @@ describe("nodes that die or hang", () => {
     expect(await theirs.tryAcquire(KEY)).toBeUndefined();
   });
 
-  test("two of five hung: acquire, extend and release still work, and come back with nothing left", async () => {
+  test("acquire, extend and release work while two of five nodes hang, and no lock remains after they resume", async () => {
     const cluster = await servers(5);
     const locker = await pioneer(cluster.urls);
     for (const node of cluster.nodes.slice(0, 2)) node.pause();
@@ -118,7 +118,7 @@ describe("nodes that die or hang", () => {
     expect(await locker.tryAcquire(KEY)).toBeDefined();
   });
 
-  test("many thousand acquires of one turn while a node hangs: its queue is bounded, the others grant them all, nothing is left", async () => {
+  test("grants thousands of concurrent acquires while one node hangs, and leaves no lock after their release", async () => {
     const cluster = await servers(3);
     // Long timeouts keep the result independent of the machine's speed.
     const locker = await pioneer(cluster.urls, {
@@ -148,7 +148,7 @@ describe("nodes that die or hang", () => {
     });
   });
 
-  test("a majority hung: the acquire fails by its deadline, the holder is told before its validity ends", async () => {
+  test("if a majority hangs, acquire fails and the holder is signalled before its lease expires", async () => {
     const cluster = await servers(3);
     const [mine, theirs] = [await pioneer(cluster.urls), await settler(cluster.urls)];
     const lease = await mine.acquire(KEY, { autoExtend: true });
@@ -165,7 +165,7 @@ describe("nodes that die or hang", () => {
     for (const node of cluster.nodes.slice(0, 2)) node.resume();
   });
 
-  test("an abort is heard while a majority hangs", async () => {
+  test("an abort rejects the acquire promptly while a majority hangs", async () => {
     const cluster = await servers(3);
     const locker = await pioneer(cluster.urls, { nodeTimeoutMs: 1_000 });
     for (const node of cluster.nodes.slice(0, 2)) node.pause();
@@ -181,7 +181,7 @@ describe("nodes that die or hang", () => {
     });
   });
 
-  test("writes paused on a majority, one node asleep: refused by the deadline, and nothing is left when they wake", async () => {
+  test("acquire times out while writes are paused on a majority, and leaves no lock when they resume", async () => {
     const cluster = await servers(3);
     const locker = await pioneer(cluster.urls);
     await Promise.all([clientPauseWrite(nth(cluster, 0), 400), clientPauseWrite(nth(cluster, 1), 400)]);
@@ -196,14 +196,14 @@ describe("nodes that die or hang", () => {
     expect(await locker.acquire(KEY)).toBeDefined();
   });
 
-  test("no Redis at all: a typed error that says why, by the deadline", async () => {
+  test("acquire throws QuorumUnreachableError with the cause if no server is running", async () => {
     const locker = client(["redis://127.0.0.1:1", "redis://127.0.0.1:2", "redis://127.0.0.1:3"]);
     const error = await failure(locker.acquire(KEY, { waitMs: 200 }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
     expect(error.message).toContain("ECONNREFUSED");
   });
 
-  test("a killed quorum comes back empty: no lock is granted until the quarantine ends (G3)", async () => {
+  test("after all nodes restart empty, no lock is granted until the quarantine ends (G3)", async () => {
     const cluster = await servers(3);
     const locker = await pioneer(cluster.urls);
     const lease = await locker.acquire(KEY);
@@ -216,9 +216,9 @@ describe("nodes that die or hang", () => {
   });
 });
 
-describe("nodes that lose their memory", () => {
+describe("nodes that lose their data", () => {
   test.each(["restartEmpty", "FLUSHALL", "REPLICAOF cycle"])(
-    "%s: its vote does not count while the lock is held elsewhere",
+    "after %s, a node grants no vote while the lock it lost is still valid",
     async (fault) => {
       const cluster = await servers(3);
       const [mine, theirs] = [await pioneer(cluster.urls), await settler(cluster.urls)];
@@ -242,7 +242,7 @@ describe("nodes that lose their memory", () => {
     },
   );
 
-  test("a lock outlives one node after another, by being put back on them (K4)", async () => {
+  test("a lease survives rolling empty restarts because extensions restore it on each node (K4)", async () => {
     const cluster = await servers(3);
     // Long enough to survive a busy machine.
     const ttlMs = 4 * TTL_MS;
@@ -265,7 +265,7 @@ describe("nodes that lose their memory", () => {
     });
   });
 
-  test("trust: votes at once after a restart, with a larger fence all the same", async () => {
+  test("with restartGuard trust, a restarted node grants locks at once, and the fence still increases", async () => {
     const cluster = await servers(1);
     const locker = createLocker({ mode: "single", nodes: [cluster.urls[0] ?? ""], ttlMs: TTL_MS });
     cleanUp(() => locker.close({ withinMs: 0 }));
@@ -275,7 +275,7 @@ describe("nodes that lose their memory", () => {
     expect(next.fence).toBeGreaterThan(lease.fence);
   });
 
-  test("SCRIPT FLUSH mid-hold: nothing is lost", async () => {
+  test("extend and release work after SCRIPT FLUSH", async () => {
     const cluster = await servers(3);
     const locker = await pioneer(cluster.urls, { nodeTimeoutMs: TTL_MS / 3 });
     const lease = await locker.acquire(KEY);
@@ -286,7 +286,7 @@ describe("nodes that lose their memory", () => {
     expect(await locksOn(cluster)).toEqual([null, null, null]);
   });
 
-  test("deleted by hand on a quorum: told at once, at the next extension", async () => {
+  test("the holder is signalled at its next extension if the key was deleted on a quorum", async () => {
     const cluster = await servers(3);
     const locker = await pioneer(cluster.urls);
     const lease = await locker.acquire(KEY, { autoExtend: true });
@@ -298,7 +298,7 @@ describe("nodes that lose their memory", () => {
 });
 
 describe("servers that cannot or must not vote", () => {
-  test("out of memory: acquires are refused, extend and release still work (E1, R1)", async () => {
+  test("an out-of-memory server refuses acquires, but extend and release still work (E1, R1)", async () => {
     const cluster = await servers(1);
     const node = nth(cluster, 0);
     const locker = await pioneer(cluster.urls);
@@ -313,7 +313,7 @@ describe("servers that cannot or must not vote", () => {
     await freeMemory(node);
   });
 
-  test("a policy that evicts: excluded, with the reason (G2), unless it is allowed", async () => {
+  test("excludes a server with an eviction policy and says why, unless allowEviction is set (G2)", async () => {
     const cluster = await servers(1);
     await evictionPolicy(nth(cluster, 0), "allkeys-lru", 100_000_000);
     const error = await failure(client(cluster.urls).acquire(KEY, { waitMs: 100 }));
@@ -321,7 +321,7 @@ describe("servers that cannot or must not vote", () => {
     expect(await (await pioneer(cluster.urls, { allowEviction: true })).tryAcquire(KEY)).toBeDefined();
   });
 
-  test("a replica: excluded, with the reason (G2)", async () => {
+  test("excludes a replica and says why (G2)", async () => {
     const cluster = await servers(2);
     const [master, replica] = cluster.nodes;
     await replica?.cli("REPLICAOF", "127.0.0.1", master?.port ?? 0);
@@ -329,7 +329,7 @@ describe("servers that cannot or must not vote", () => {
     expect(error.message).toContain("not a master");
   });
 
-  test("one server under two addresses: a configuration error", async () => {
+  test("throws ConfigError if two addresses lead to the same server", async () => {
     const cluster = await servers(2);
     const [proxy] = await proxies(cluster);
     const locker = client([...cluster.urls, proxy?.url ?? ""]);
@@ -343,7 +343,7 @@ describe("servers that cannot or must not vote", () => {
     ).toThrow(ConfigError);
   });
 
-  test("a wrong password: said so, and never shown", async () => {
+  test("reports a wrong password without revealing it", async () => {
     const cluster = await servers(1);
     await requirePassword(nth(cluster, 0), "correct-horse");
     const url = `redis://:wrong-battery@127.0.0.1:${cluster.nodes[0]?.port}`;
@@ -354,7 +354,7 @@ describe("servers that cannot or must not vote", () => {
     expect(await right.tryAcquire(KEY)).toBeDefined();
   });
 
-  test("a foreign value under the key: an error about this node, and the value stays", async () => {
+  test("acquire fails without overwriting a key that holds a non-lock value", async () => {
     const cluster = await servers(1);
     await cluster.nodes[0]?.cli("HSET", KEY, "field", "value");
     const locker = await pioneer(cluster.urls);
@@ -364,12 +364,12 @@ describe("servers that cannot or must not vote", () => {
   });
 });
 
-describe("clients handed in", () => {
+describe("user-supplied clients", () => {
   test.each([
     ["ioredis 5", Redis5 as unknown as typeof Redis],
     ["ioredis 6", Redis],
   ])(
-    "%s with its defaults: a duplicate is used, its prefix kept, the client left alone",
+    "duplicates a supplied %s client, keeps its prefix and database, and leaves the original open",
     async (_, Client) => {
       const cluster = await servers(3);
       const clients = cluster.nodes.map(
@@ -389,7 +389,7 @@ describe("clients handed in", () => {
     },
   );
 
-  test("a Cluster client: refused, with the reason", () => {
+  test("rejects a Redis Cluster client as a quorum node", () => {
     const cluster = new Redis.Cluster([{ host: "127.0.0.1", port: 1 }], { lazyConnect: true });
     expect(() => createLocker({ mode: "quorum", nodes: [cluster] })).toThrow(
       /Redis Cluster client is not a node/,
@@ -398,8 +398,8 @@ describe("clients handed in", () => {
   });
 });
 
-describe("networks that lose, delay and cut", () => {
-  test("replies dropped: an unconfirmed grant does not count, and is undone", async () => {
+describe("lossy, slow and partitioned networks", () => {
+  test("a grant whose reply is lost doesn't count, and is released", async () => {
     const cluster = await servers(3);
     const net = await proxies(cluster);
     const locker = await pioneer(net.map(({ url }) => url));
@@ -414,7 +414,7 @@ describe("networks that lose, delay and cut", () => {
     expect((await locker.acquire(KEY)).isHeld()).toBe(true);
   });
 
-  test("replies slower than the ttl: never returned as held (C4)", async () => {
+  test("acquire fails and releases its grants if the replies take most of the TTL (C4)", async () => {
     const cluster = await servers(3);
     const net = await proxies(cluster);
     const locker = await pioneer(
@@ -429,7 +429,7 @@ describe("networks that lose, delay and cut", () => {
     });
   });
 
-  test("cut between execution and reply: not counted, not resent, undone when the nodes are back", async () => {
+  test("if connections drop between execution and reply, the acquire fails and is undone after reconnecting", async () => {
     const cluster = await servers(3);
     const net = await proxies(cluster);
     // The ttl is too long for expiry to remove the orphans.
@@ -450,7 +450,7 @@ describe("networks that lose, delay and cut", () => {
     expect((await locker.acquire(KEY)).isHeld()).toBe(true);
   });
 
-  test("cut amid the calls of one turn: each lock is either held, or refused and undone", async () => {
+  test("if connections drop during a batch of acquires, each lock is either held or rejected and undone", async () => {
     const cluster = await servers(3);
     const net = await proxies(cluster);
     const locker = await pioneer(
@@ -478,7 +478,7 @@ describe("networks that lose, delay and cut", () => {
     );
   });
 
-  test("a partition that heals late delivers the old acquire: no orphan (R2)", async () => {
+  test("an acquire that is delivered after a partition heals leaves no orphaned lock (R2)", async () => {
     const cluster = await servers(3);
     const net = await proxies(cluster);
     const locker = await pioneer(net.map(({ url }) => url));
@@ -493,7 +493,7 @@ describe("networks that lose, delay and cut", () => {
     });
   });
 
-  test("clients with different views: at most one wins", async () => {
+  test("at most one client gets the lock when two clients reach different nodes", async () => {
     const cluster = await servers(5);
     const net = await proxies(cluster);
     await pioneer(cluster.urls);
@@ -507,7 +507,7 @@ describe("networks that lose, delay and cut", () => {
     for (const proxy of net) proxy.pass();
   });
 
-  test("four nodes, two contenders at a time: a split vote is decided, never held twice", async () => {
+  test("two contenders on four nodes never both hold the lock, and both get it eventually", async () => {
     const cluster = await servers(4);
     const [a, b] = [await pioneer(cluster.urls), await settler(cluster.urls)];
     for (let i = 0; i < 30; i++) {
@@ -522,7 +522,7 @@ describe("networks that lose, delay and cut", () => {
 
 describe.skipIf(clockShimUnavailable())("nodes with wrong clocks", () => {
   test.each([3_600_000, -3_600_000])(
-    "one of three %d ms off: outvoted, and no second holder",
+    "stays exclusive with increasing fences when one of three clocks steps by %d ms",
     async (offMs) => {
       const cluster = await servers(3, { clockShim: true });
       const [mine, theirs] = [await pioneer(cluster.urls), await settler(cluster.urls)];
@@ -542,8 +542,8 @@ describe.skipIf(clockShimUnavailable())("nodes with wrong clocks", () => {
   );
 });
 
-describe("processes", () => {
-  test("a process can exit after close, with work under a lock and a lease that is never released", async () => {
+describe("process exit", () => {
+  test("the process can exit after close() despite a running callback and an unreleased lease", async () => {
     const cluster = await servers(3);
     await pioneer(cluster.urls);
     const library = fileURLToPath(new URL("../../build/src/index.js", import.meta.url));
@@ -568,7 +568,7 @@ describe("processes", () => {
       ).toBeGreaterThanOrEqual(2);
   });
 
-  test("a process can exit after close, dead nodes or not", async () => {
+  test("the process can exit after close() while a node hangs", async () => {
     const cluster = await servers(3);
     await pioneer(cluster.urls);
     const [, , dead] = cluster.nodes;
@@ -605,8 +605,8 @@ function block(ms: number): void {
   while (performance.now() < ends);
 }
 
-describe("clients that stand still", () => {
-  test("a blocked event loop: nothing is claimed and nothing extended after the end", async () => {
+describe("stalled clients", () => {
+  test("a lease is lost, and not extended, if the event loop blocks past its expiry", async () => {
     const cluster = await servers(3);
     const locker = await pioneer(cluster.urls);
     const outcome = await failure(
@@ -620,7 +620,7 @@ describe("clients that stand still", () => {
     expect(await locksOn(cluster)).toEqual([null, null, null]);
   });
 
-  test("a blocked event loop: what was answered meanwhile is read, and counts while it is valid", async () => {
+  test("replies that arrive while the event loop is blocked still count, and no node is marked unreachable", async () => {
     const cluster = await servers(3);
     const lost: string[] = [];
     const locker = await pioneer(cluster.urls, {
@@ -634,7 +634,7 @@ describe("clients that stand still", () => {
     expect(lost).toEqual([]);
   });
 
-  test("the body's error is the cause where the lock was lost as well", async () => {
+  test("if the lease is lost and the callback throws, the callback's error is the LeaseLostError's cause", async () => {
     const cluster = await servers(1);
     const locker = await pioneer(cluster.urls);
     const own = new Error("the body's own");

@@ -42,13 +42,13 @@ async function oneServer() {
   return node;
 }
 
-test("one server: acquire with waitMs 0", async () => {
+test("acquire with waitMs 0 waits for a slow first connection to a single server", async () => {
   const { proxy, isOver } = await slowAtFirst((await oneServer()).port);
   await acquiresAtOnce({ mode: "single", nodes: [proxy.url] }, isOver);
 });
 
 /** After a stall, timers fire before pending replies are read. */
-test("a process that is too busy to read what its server says", async () => {
+test("a blocked event loop doesn't make the first connection or later reads time out", async () => {
   const { url } = await oneServer();
   const locker = createLocker({ mode: "single", nodes: [url], nodeTimeoutMs: 100, connectTimeoutMs: 100 });
   cleanUp(() => locker.close({ withinMs: 0 }));
@@ -67,7 +67,7 @@ async function busy(taskMs: number): Promise<void> {
   }
 }
 
-test("a cluster: acquire with waitMs 0", async () => {
+test("acquire with waitMs 0 waits for a slow first connection to a cluster", async () => {
   const cluster = await startRedisCluster({ masters: 1, replicas: 0 });
   cleanUp(() => cluster.stop());
   const port = cluster.nodes[0]?.port ?? 0;
@@ -77,7 +77,7 @@ test("a cluster: acquire with waitMs 0", async () => {
   await acquiresAtOnce({ mode: "cluster", nodes: [node] }, isOver);
 });
 
-test("holdfast run without --wait", async () => {
+test("holdfast run without --wait waits for a slow first connection", async () => {
   const { proxy, isOver } = await slowAtFirst((await oneServer()).port);
   const env = {
     HOLDFAST_MODE: "single",

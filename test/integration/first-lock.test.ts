@@ -99,11 +99,14 @@ const CLIENTS: Record<string, (url: string) => unknown> = {
 };
 
 describe.each([1, 3])("on %i known servers", (size) => {
-  test.each(["strict", "first-use", "trust"])("the vote is the second round trip under %s", async (guard) => {
-    await expectVoteAfterOneRoundTrip(await knownServers(size), (url) => url, { restartGuard: guard });
-  });
+  test.each(["strict", "first-use", "trust"])(
+    "a new locker's first acquire takes two round trips with restartGuard %s",
+    async (guard) => {
+      await expectVoteAfterOneRoundTrip(await knownServers(size), (url) => url, { restartGuard: guard });
+    },
+  );
 
-  test("the vote is the second round trip after SCRIPT FLUSH", async () => {
+  test("a new locker's first acquire takes two round trips even after SCRIPT FLUSH", async () => {
     const nodes = await knownServers(size);
     for (const node of nodes) await node.cli("SCRIPT", "FLUSH");
     await expectVoteAfterOneRoundTrip(nodes, (url) => url);
@@ -111,17 +114,20 @@ describe.each([1, 3])("on %i known servers", (size) => {
 });
 
 describe.each(Object.entries(CLIENTS))("with %s", (_, inputOf) => {
-  test("the login, the database and the client's name cost no round trip", async () => {
+  test("authenticating, selecting the database and naming the connection add no round trip", async () => {
     await expectVoteAfterOneRoundTrip(await knownServers(1), inputOf);
   });
 
   test.each([
     ["a wrong password", "app:wrong@", 0, /WRONGPASS/],
     ["a database that does not exist", "", 99, /DB index is out of range/],
-  ])("%s writes nothing, though the default user could", async (_what, login, db, error) => {
-    const [node] = (await knownServers(1)) as [ServerNode];
-    const locker = lockerOn([inputOf(`redis://${login}${node.host}:${node.port}/${db}`)]);
-    await expect(locker.acquire("first", { waitMs: 0 })).rejects.toThrow(error);
-    expect(await node.cli("DBSIZE")).toBe(0);
-  });
+  ])(
+    "acquire with %s fails without writing anything as the default user or to database 0",
+    async (_what, login, db, error) => {
+      const [node] = (await knownServers(1)) as [ServerNode];
+      const locker = lockerOn([inputOf(`redis://${login}${node.host}:${node.port}/${db}`)]);
+      await expect(locker.acquire("first", { waitMs: 0 })).rejects.toThrow(error);
+      expect(await node.cli("DBSIZE")).toBe(0);
+    },
+  );
 });

@@ -36,7 +36,7 @@ async function connectionsTo({ nodes: [node] }: Cluster): Promise<number | undef
   return String(list).match(/ name=holdfast/g)?.length;
 }
 
-test("Fastify starts beside new servers and dead ones, and logs which", async () => {
+test("Fastify starts despite quarantined or dead servers, and logs a warning about them", async () => {
   await using cluster = await startCluster(3);
   const [dead = "", ...others] = cluster.urls;
   const nodes = { mode: "quorum", nodes: [dead, ...others] } as const;
@@ -56,7 +56,7 @@ test("Fastify starts beside new servers and dead ones, and logs which", async ()
   await app.close();
 });
 
-test("an application of Fastify that does not start leaves no connection", async () => {
+test("a Fastify app that fails to start leaves no Redis connection open", async () => {
   await using cluster = await startCluster(1);
   for (const node of cluster.nodes) await requirePassword(node, "right");
   const [app] = await application({ mode: "single", nodes: cluster.urls });
@@ -72,7 +72,7 @@ test("an application of Fastify that does not start leaves no connection", async
   await expect.poll(() => connectionsTo(cluster)).toBeUndefined();
 });
 
-test("clients of Fastify hear nothing of servers and holders", async () => {
+test("Fastify error responses reveal neither server addresses nor lock holders", async () => {
   await using cluster = await startFleet(1);
   const owner = "web-3.internal:812";
   const [app, log] = await application({ mode: "single", nodes: cluster.urls, owner });
@@ -110,7 +110,7 @@ test("clients of Fastify hear nothing of servers and holders", async () => {
 });
 
 test.each(["constructor", "onModuleInit", "onApplicationBootstrap"])(
-  "a Nest application that fails in %s leaves no connection",
+  "a Nest app that fails in %s leaves no Redis connection open",
   async (place) => {
     await using cluster = await startFleet(1);
     const fail = (here: string) => {

@@ -77,7 +77,7 @@ beforeAll(async () => {
   await run("npm", ["run", "--silent", "prepare"], { cwd: built });
 }, BUILD_MS);
 
-test("npm packs a package that takes locks, without what only its repository uses", async () => {
+test("npm pack produces a working package without development-only manifest fields", async () => {
   const before = readFileSync(join(built, "package.json"), "utf8");
   const { stdout } = await run("npm", ["pack", "--json"], { cwd: built });
   const [{ files, filename }] = JSON.parse(stdout) as [
@@ -110,7 +110,7 @@ test.each([
   ["https://git.example.internal/holdfast.git", undefined],
   ["git@github.com:holdfast/holdfast.git", "git+https://github.com/holdfast/holdfast.git"],
   ["git@git.example.internal:holdfast.git", undefined],
-])("a package made in a clone of %s names the repository %s", async (remote, url) => {
+])("packing a clone of %s sets the repository URL to %s", async (remote, url) => {
   const place = clone("remote", undefined);
   await run("git", ["init", "--quiet"], { cwd: place });
   await run("git", ["remote", "add", "origin", remote], { cwd: place });
@@ -122,7 +122,7 @@ test.each([
   expect(repository?.url).toBe(url);
 });
 
-test("it builds once, not for npm ci, and says why it can't", async () => {
+test("prepare skips the build if dist is current or under npm ci, and reports an unreachable registry", async () => {
   const marker = join(built, "dist", "marker");
   writeFileSync(marker, "");
   await prepare(built, "install");
@@ -137,7 +137,7 @@ test("it builds once, not for npm ci, and says why it can't", async () => {
   for (const place of [inClone, fresh]) expect(existsSync(join(place, "dist"))).toBe(false);
 });
 
-test("a newer source is built again", async () => {
+test("prepare rebuilds if a source file is newer than dist", async () => {
   const marker = join(built, "dist", "marker");
   writeFileSync(marker, "");
   const later = new Date(Date.now() + 60_000);

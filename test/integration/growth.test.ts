@@ -11,7 +11,7 @@ import { afterEachTest } from "../harness/clean-up.ts";
 
 const cleanUp = afterEachTest();
 
-test("each case has figures for both libraries, and holdfast fails and loses nothing", () => {
+test("bench:growth has figures for both libraries in every case, and holdfast has no failed or lost locks", () => {
   const { folder, remove } = makeScratch("growth");
   cleanUp(remove);
   const json = join(folder, "growth.json");

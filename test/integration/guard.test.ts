@@ -91,9 +91,9 @@ async function isShutOut(contender: Locker, lease: Lease): Promise<void> {
   expect(lease.isHeld()).toBe(true);
 }
 
-describe("N2: whose guard counts", () => {
+describe("N2: clients with different restart guards", () => {
   test.each(["trust", "first-use"] as const)(
-    "a client with %s that meets a restarted node first votes there itself, and changes nothing for a strict one",
+    "a %s client that sees a restarted node first doesn't lift the quarantine for a strict client",
     async (restartGuard) => {
       const cluster = await servers(3);
       const { lease, contender } = await onABareQuorum(cluster);
@@ -113,7 +113,7 @@ describe("N2: whose guard counts", () => {
     },
   );
 
-  test("a fleet that lost everything is not new to strict clients, even if others treat it as new", async () => {
+  test("strict clients quarantine flushed nodes, even if a first-use client treats them as new", async () => {
     const cluster = await servers(3);
     const names = await Promise.all(cluster.nodes.map(proxyTo));
     const mine = quorum(names.map(({ url }) => url));
@@ -129,7 +129,7 @@ describe("N2: whose guard counts", () => {
     await isShutOut(contender, lease);
   });
 
-  test("a read-only client admits no node", async () => {
+  test("a read-only client writes no marker, and can't acquire or init", async () => {
     const cluster = await servers(1);
     const watcher = single(nth(cluster, 0).url, { readOnly: true });
     const seen = await watcher.inspect(KEY);
@@ -139,7 +139,7 @@ describe("N2: whose guard counts", () => {
     await expect(watcher.init()).rejects.toMatchObject({ code: "CONFIG_INVALID" });
   });
 
-  test("init is for all, and says so on the node", async () => {
+  test("init() is recorded in the node's marker, and ends the quarantine for all clients", async () => {
     const cluster = await servers(1);
     const waits = single(nth(cluster, 0).url);
     await reaches(waits, "quarantined");
@@ -149,7 +149,7 @@ describe("N2: whose guard counts", () => {
     expect((await waits.attempt(KEY)).outcome).toBe("acquired");
   });
 
-  test("clients with other options are told of", async () => {
+  test("emits mixed-options if another client uses a different restartGuard", async () => {
     const cluster = await servers(1);
     await single(nth(cluster, 0).url, { restartGuard: "trust" }).ready();
     const events: HoldfastEvent[] = [];
@@ -164,8 +164,8 @@ describe("N2: whose guard counts", () => {
   });
 });
 
-describe("N3: which ttls there may have been", () => {
-  test("after everything was forgotten, a client with a longer ttl than the first client is not refused", async () => {
+describe("N3: the longest TTL in use", () => {
+  test("after a data loss, a client can use a longer TTL than the first client recorded", async () => {
     const cluster = await servers(1);
     // The marker records the first ttl only until it expires (N3), so it must outlast a busy machine.
     const [short, long] = [
@@ -185,7 +185,7 @@ describe("N3: which ttls there may have been", () => {
     expect(await noted()).toBe(60_000);
   });
 
-  test("a long lock on the others keeps a node that lost its memory silent for as long", async () => {
+  test("a restarted node is quarantined for the longest TTL recorded on the other nodes", async () => {
     const cluster = await servers(3);
     const [usual, long] = [
       quorum(cluster.urls, { ttlMs: 2_000 }),
@@ -205,7 +205,7 @@ describe("N3: which ttls there may have been", () => {
   });
 });
 
-describe("G1: what lost nothing", () => {
+describe("G1: detecting a data loss", () => {
   async function heldThroughout(cluster: Cluster, disturb: () => Promise<void>): Promise<void> {
     const mine = quorum(cluster.urls, { ttlMs: 1_500 });
     await mine.init();
@@ -245,7 +245,7 @@ describe("G1: what lost nothing", () => {
     });
   };
 
-  test("a first replica attaches to two of three nodes, and later their backlogs are freed", async () => {
+  test("no node is quarantined when a first replica attaches, or when the backlog is later freed", async () => {
     const args = ["--repl-diskless-sync-delay", "0", "--repl-backlog-ttl", "1"];
     const cluster = await servers(3, { args });
     const [backup] = (await servers(1)).nodes;
@@ -259,7 +259,7 @@ describe("G1: what lost nothing", () => {
   });
 
   test.each([false, true])(
-    "is told from a replica that was promoted, also when its backlog was freed since; statistics reset meanwhile: %s",
+    "quarantines a promoted replica even after its backlog is freed (stats reset: %s)",
     async (isReset) => {
       const [node, backup] = (await servers(2)).nodes as [ServerNode, ServerNode];
       await configure(node, { "repl-diskless-sync-delay": 0, "repl-backlog-ttl": 1 });
@@ -281,7 +281,7 @@ describe("G1: what lost nothing", () => {
     },
   );
 
-  test("a node that evicted keys between two check-ups has lost something", async () => {
+  test("quarantines a node that evicted keys between two health checks", async () => {
     const cluster = await servers(1);
     const node = nth(cluster, 0);
     const client = single(node.url);
@@ -299,7 +299,7 @@ describe("G1: what lost nothing", () => {
 });
 
 describe("G2: one server, one vote", () => {
-  test("an address that comes to lead to another node of the fleet votes no more, and votes again when it leads back", async () => {
+  test("excludes an address while it points to another listed node, and readmits it when it points back", async () => {
     const cluster = await servers(3);
     const proxy = await proxyTo(nth(cluster, 1));
     const mine = quorum([nth(cluster, 0).url, proxy.url, nth(cluster, 2).url], { nodeTimeoutMs: 100 });
@@ -317,7 +317,7 @@ describe("G2: one server, one vote", () => {
     expect((await mine.attempt("lone")).outcome).toBe("acquired");
   });
 
-  test("an alias that was down when the locker opened is shut out when it comes", async () => {
+  test("excludes a duplicate address of a server that becomes reachable only after startup", async () => {
     const cluster = await servers(2);
     const alias = await proxyTo(nth(cluster, 0));
     await alias.refuse(true);
@@ -330,7 +330,7 @@ describe("G2: one server, one vote", () => {
     await mine.using(KEY, () => {});
   });
 
-  test("one server under two addresses from the start is a configuration that cannot work", async () => {
+  test("acquire throws CONFIG_INVALID if two addresses lead to the same server from the start", async () => {
     const cluster = await servers(2);
     const alias = await proxyTo(nth(cluster, 0));
     const mine = quorum([...cluster.urls, alias.url]);
@@ -341,8 +341,8 @@ describe("G2: one server, one vote", () => {
   });
 });
 
-describe("G6: there and back behind one name", () => {
-  test("a server that another one stood in for is a new memory to everybody who comes back", async () => {
+describe("G6: an address that switches servers and back", () => {
+  test("quarantines a server when its address switches to another server and back", async () => {
     const cluster = await servers(2);
     const [a, b] = [nth(cluster, 0), nth(cluster, 1)];
     const name = await proxyTo(a);
@@ -364,7 +364,7 @@ describe("G6: there and back behind one name", () => {
     await reaches(late, "quarantined");
   });
 
-  test("with staleAfterMs (G7), to everybody at all", async () => {
+  test("with staleAfterMs, even a new client quarantines a server whose address switched away and back (G7)", async () => {
     const cluster = await servers(2);
     const [a, b] = [nth(cluster, 0), nth(cluster, 1)];
     const name = await proxyTo(a);
@@ -386,7 +386,7 @@ describe("G6: there and back behind one name", () => {
     expect(stateOf(next)).toBe("admitted");
   });
 
-  test("with staleAfterMs, to a client that stood still for too long, too", async () => {
+  test("a client that stalls for longer than staleAfterMs quarantines the node", async () => {
     const cluster = await servers(1);
     const mine = single(nth(cluster, 0).url, { ttlMs: 2_000, staleAfterMs: 1_000 });
     await mine.init();
@@ -398,10 +398,10 @@ describe("G6: there and back behind one name", () => {
   });
 });
 
-describe.skipIf(clockShimUnavailable())("clocks that are set right", () => {
+describe.skipIf(clockShimUnavailable())("clock corrections", () => {
   const HOUR_MS = 3_600_000;
 
-  test("G8: a server that came back with its clock an hour behind is no older for being corrected", async () => {
+  test("correcting a restarted server's clock forward by an hour doesn't end its quarantine early (G8)", async () => {
     const cluster = await servers(1, { clockShim: true });
     const node = nth(cluster, 0);
     const [mine, theirs] = [single(node.url), single(node.url)];
@@ -421,7 +421,7 @@ describe.skipIf(clockShimUnavailable())("clocks that are set right", () => {
     await isShutOut(single(node.url), lease);
   });
 
-  test("a clock that was an hour ahead leaves no quarantine of an hour", async () => {
+  test("correcting a server's clock back by an hour doesn't prolong its quarantine by an hour", async () => {
     const cluster = await servers(1, { clockShim: true });
     const node = nth(cluster, 0);
     node.clock?.step(HOUR_MS);
@@ -431,7 +431,7 @@ describe.skipIf(clockShimUnavailable())("clocks that are set right", () => {
     await mine.ready();
   });
 
-  test("its fences are in the future until an operator brings them back", async () => {
+  test("a key whose fence came from a clock an hour ahead is blocked until init({ resetFences: true })", async () => {
     const cluster = await servers(1, { clockShim: true });
     const node = nth(cluster, 0);
     const mine = single(node.url, { restartGuard: "trust" });

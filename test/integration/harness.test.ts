@@ -75,7 +75,7 @@ function answered(promise: Promise<unknown>, withinMs: number): Promise<boolean>
   return Promise.race([promise.then(() => true), sleep(withinMs).then(() => false)]);
 }
 
-describe("servers", () => {
+describe("test servers", () => {
   let cluster: Cluster;
   let node: ServerNode;
   beforeAll(async () => {
@@ -84,13 +84,13 @@ describe("servers", () => {
   });
   afterAll(() => cluster.stop());
 
-  test("five answer, each on a port of its own", async () => {
+  test("the harness starts five servers, each on its own port", async () => {
     expect(await Promise.all(cluster.nodes.map((each) => each.cli("PING")))).toEqual(Array(5).fill("PONG"));
     expect(new Set(cluster.urls).size).toBe(5);
     for (const { pid = 0 } of cluster.nodes) expect(() => process.kill(pid, 0)).not.toThrow();
   });
 
-  test("a killed one is gone at once and comes back on its port, with another run id and nothing in memory", async () => {
+  test("a killed test server restarts empty on the same port, with a new run_id", async () => {
     const { pid = 0, url } = node;
     const runId = await infoOf(node, "run_id");
     await node.cli("SET", "a", 1);
@@ -104,14 +104,14 @@ describe("servers", () => {
     expect(await infoOf(node, "run_id")).not.toBe(runId);
   });
 
-  test("one that dies by itself is noticed", async () => {
+  test("the harness notices a server that crashes", async () => {
     await node.cli("DEBUG", "SEGFAULT").catch(() => {});
     await waitFor(() => node.state === "dead", { what: "the server has ended" });
     await node.start();
     await expect(node.start()).rejects.toThrow("already running");
   });
 
-  test("a paused one executes late what was sent to it", async () => {
+  test("a paused test server executes pending commands when it resumes", async () => {
     const redis = connect(node.port);
     await redis.ping();
     node.pause();
@@ -123,7 +123,7 @@ describe("servers", () => {
     expect(node.state).toBe("up");
   });
 
-  test("dumps its keys", async () => {
+  test("dump() returns each key's type, TTL and value", async () => {
     await node.cli("FLUSHALL");
     await node.cli("SET", "text", "t", "PX", 60_000);
     await node.cli("HSET", "hash", "f", "v");
@@ -135,14 +135,14 @@ describe("servers", () => {
     });
   });
 
-  test("says why it does not start", async () => {
+  test("the harness reports why a server failed to start", async () => {
     await expect(startCluster(1, { args: ["--no-such-option", "1"] })).rejects.toThrow(
       /ended at once[^]*no-such-option/,
     );
   });
 });
 
-test("an append-only file survives a kill, but not all of it a power loss", async () => {
+test("with AOF, a simulated power loss drops the last writes, but a kill doesn't", async () => {
   await using cluster = await startCluster(1, { aof: true });
   const node = first(cluster.nodes);
   for (let i = 0; i < 20; i++) await node.cli("SET", `key:${i}`, "x".repeat(30));
@@ -157,7 +157,7 @@ test("an append-only file survives a kill, but not all of it a power loss", asyn
   expect(left).toBeLessThan(20);
 });
 
-describe.skipIf(clockShimUnavailable() !== undefined)("clocks", () => {
+describe.skipIf(clockShimUnavailable() !== undefined)("shimmed server clocks", () => {
   let cluster: Cluster;
   let node: ServerNode;
   let clock: NodeClock;
@@ -170,7 +170,7 @@ describe.skipIf(clockShimUnavailable() !== undefined)("clocks", () => {
   afterEach(() => clock.reset());
   afterAll(() => cluster.stop());
 
-  test("are right until they are changed, and again after a reset", async () => {
+  test("a shimmed clock is accurate at first, and again after reset()", async () => {
     expect(Math.abs(await aheadMs(node))).toBeLessThan(100);
     clock.step(-3_600_000);
     clock.rate(2);
@@ -178,7 +178,7 @@ describe.skipIf(clockShimUnavailable() !== undefined)("clocks", () => {
     expect(Math.abs(await aheadMs(node))).toBeLessThan(100);
   });
 
-  test("step forward and back, for one node only", async () => {
+  test("step() moves one server's clock forward or back without affecting the others", async () => {
     clock.step(60_000);
     expect(Math.abs((await aheadMs(node)) - 60_000)).toBeLessThan(100);
     expect(Math.abs(await aheadMs(cluster.nodes[1] ?? node))).toBeLessThan(100);
@@ -186,7 +186,7 @@ describe.skipIf(clockShimUnavailable() !== undefined)("clocks", () => {
     expect(Math.abs((await aheadMs(node)) + 30_000)).toBeLessThan(100);
   });
 
-  test("frozen and set, are exact", async () => {
+  test("a frozen server clock returns exactly the time it was set to", async () => {
     clock.freeze();
     const micros = await microsOf(node);
     await sleep(20);
@@ -200,7 +200,7 @@ describe.skipIf(clockShimUnavailable() !== undefined)("clocks", () => {
     expect(await microsOf(node)).toBe(1_600_000_000_000_001n);
   });
 
-  test("run faster, and expiries with them", async () => {
+  test("rate() speeds up a server's clock and its key expiry", async () => {
     await node.cli("SET", "short", 1, "PX", 1_000);
     clock.rate(10);
     const before = await microsOf(node);
@@ -211,14 +211,14 @@ describe.skipIf(clockShimUnavailable() !== undefined)("clocks", () => {
     expect(Number((await microsOf(node)) - before) / 1_000).toBeGreaterThan(tookMs * 5);
   });
 
-  test("stay wrong over a restart", async () => {
+  test("a server's clock offset survives a restart", async () => {
     clock.step(60_000);
     await node.restartEmpty();
     expect(await aheadMs(node)).toBeGreaterThan(50_000);
   });
 });
 
-describe("the proxy", () => {
+describe("the fault proxy", () => {
   let cluster: Cluster;
   let node: ServerNode;
   let proxy: Proxy;
@@ -243,14 +243,14 @@ describe("the proxy", () => {
     return redis;
   }
 
-  test("passes, and ends with its clients", async () => {
+  test("the fault proxy forwards traffic in both directions by default", async () => {
     const redis = await client();
     expect(proxy.connections).toBe(1);
     expect(await redis.set("a", "x".repeat(100_000))).toBe("OK");
     expect(await redis.strlen("a")).toBe(100_000);
   });
 
-  test("delays, in order", async () => {
+  test("the fault proxy delays traffic without reordering it", async () => {
     const redis = await client();
     proxy.delay(60, 40, "both");
     const began = performance.now();
@@ -261,7 +261,7 @@ describe("the proxy", () => {
     expect(order).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
   });
 
-  test("delays one direction only", async () => {
+  test("the fault proxy can delay replies without delaying requests", async () => {
     const redis = await client();
     proxy.delay(80, "down");
     const reply = redis.set("one-way", 1);
@@ -270,7 +270,7 @@ describe("the proxy", () => {
     await reply;
   });
 
-  test("holds requests and delivers them later, even when their client has gone", async () => {
+  test("the fault proxy delivers held requests later, even after their client disconnects", async () => {
     const redis = await client();
     proxy.hold("up");
     void redis.set("held", 1).catch(() => {});
@@ -284,7 +284,7 @@ describe("the proxy", () => {
     });
   });
 
-  test("drops replies: executed, not answered, reset when the network is good again", async () => {
+  test("when the fault proxy drops replies, the command executes and the connection is reset on recovery", async () => {
     const redis = await client();
     proxy.drop("down");
     const reply = redis.set("unanswered", 1);
@@ -295,7 +295,7 @@ describe("the proxy", () => {
     expect(await outcome).toBeInstanceOf(Error);
   });
 
-  test("drops requests: never executed", async () => {
+  test("a request dropped by the fault proxy is never executed", async () => {
     const redis = await client();
     proxy.drop("up");
     const outcome = redis.set("lost", 1).catch((error: unknown) => error);
@@ -305,7 +305,7 @@ describe("the proxy", () => {
     expect(await node.cli("EXISTS", "lost")).toBe(0);
   });
 
-  test("cuts before the reply: executed though the client got an error", async () => {
+  test("cutBeforeReply() lets the command execute, but fails it for the client", async () => {
     const redis = await client();
     proxy.cutBeforeReply();
     await expect(redis.set("executed", 1)).rejects.toThrow();
@@ -313,7 +313,7 @@ describe("the proxy", () => {
     expect(await (await client()).ping()).toBe("PONG");
   });
 
-  test("cuts before the reply to a certain request, whatever else is answered", async () => {
+  test("cutBeforeReply(text) cuts only the connection that sent the matching request", async () => {
     const [other, redis] = [await client(), await client()];
     proxy.cutBeforeReply("certain");
     await other.set("another", 1);
@@ -323,7 +323,7 @@ describe("the proxy", () => {
     expect(await other.ping()).toBe("PONG");
   });
 
-  test("cuts, refuses and accepts again", async () => {
+  test("the fault proxy can cut connections, refuse new ones and accept them again", async () => {
     const redis = await client();
     const ended = new Promise((resolve) => redis.once("end", resolve));
     await proxy.refuse(true);
@@ -344,7 +344,7 @@ describe("the proxy", () => {
     );
   });
 
-  test("is a black hole: accepts and is silent", async () => {
+  test("in blackhole mode, the fault proxy accepts connections but never replies", async () => {
     const redis = await client();
     proxy.blackhole(true);
     const outcomes = [redis, connect(proxy.port)].map((each) => each.ping().catch((error: unknown) => error));
@@ -353,7 +353,7 @@ describe("the proxy", () => {
     for (const outcome of outcomes) expect(await outcome).toBeInstanceOf(Error);
   });
 
-  test("is one client's view: through another one, the same server answers", async () => {
+  test("a fault on one proxy doesn't affect another proxy to the same server", async () => {
     await using other = await startProxy(node.port);
     const [cutOff, connected] = [await client(), connect(other.port)];
     proxy.drop();
@@ -362,14 +362,14 @@ describe("the proxy", () => {
     expect(await answered(silent, 30)).toBe(false);
   });
 
-  test("sends single bytes", async () => {
+  test("the fault proxy can forward traffic one byte at a time", async () => {
     const redis = await client();
     proxy.chunk(1);
     expect(await redis.set("bytes", "x".repeat(300))).toBe("OK");
     expect(await redis.get("bytes")).toBe("x".repeat(300));
   });
 
-  test("passes on that the server has died, but not while it drops", async () => {
+  test("the fault proxy hides a server crash while it drops replies, and passes it on otherwise", async () => {
     const redis = await client();
     proxy.drop("down");
     await node.restartEmpty();
@@ -384,7 +384,7 @@ describe("the proxy", () => {
   });
 });
 
-describe("the nemesis", () => {
+describe("server fault injection", () => {
   let cluster: Cluster;
   let node: ServerNode;
   beforeAll(async () => {
@@ -394,7 +394,7 @@ describe("the nemesis", () => {
   afterEach(() => node.restartEmpty());
   afterAll(() => cluster.stop());
 
-  test("demotes and promotes: another replication id, the same run, the same data", async () => {
+  test("replicaOfCycle() changes the replication ID, but keeps the run_id and the data", async () => {
     await node.cli("SET", "a", 1);
     const [runId, replId] = [await infoOf(node, "run_id"), await infoOf(node, "master_replid")];
     await replicaOfCycle(node);
@@ -404,7 +404,7 @@ describe("the nemesis", () => {
     expect(await node.cli("GET", "a")).toBe("1");
   });
 
-  test("makes it forget keys and scripts", async () => {
+  test("flushAll() removes the keys, and scriptFlush() the scripts", async () => {
     const sha = await node.cli("SCRIPT", "LOAD", "return 1");
     await node.cli("SET", "a", 1);
     await flushAll(node);
@@ -414,7 +414,7 @@ describe("the nemesis", () => {
     expect(await node.cli("SCRIPT", "EXISTS", String(sha))).toEqual([0]);
   });
 
-  test("fills the memory: no new keys, but old ones can go", async () => {
+  test("after fillMemory(), SET fails with OOM, but PEXPIRE and DEL still work", async () => {
     await node.cli("SET", "a", 1);
     await fillMemory(node);
     await expect(node.cli("SET", "b", 1)).rejects.toThrow("OOM");
@@ -426,7 +426,7 @@ describe("the nemesis", () => {
     expect(await node.cli("CONFIG", "GET", "maxmemory-policy")).toEqual(["maxmemory-policy", "allkeys-lru"]);
   });
 
-  test("makes writes wait", async () => {
+  test("clientPauseWrite() blocks writes but not reads", async () => {
     await clientPauseWrite(node, 150);
     const began = performance.now();
     await node.cli("GET", "a");
@@ -435,7 +435,7 @@ describe("the nemesis", () => {
     expect(performance.now() - began).toBeGreaterThan(120);
   });
 
-  test("asks for a password, also those already connected", async () => {
+  test("requirePassword() locks out both new and existing connections", async () => {
     const redis = connect(node.port);
     await redis.ping();
     await requirePassword(node, "secret");
@@ -446,7 +446,7 @@ describe("the nemesis", () => {
     expect(await connect(node.port).ping()).toBe("PONG");
   });
 
-  test("puts it to sleep", async () => {
+  test("debugSleep() blocks the server", async () => {
     const asleep = debugSleep(node, 0.2);
     await sleep(50);
     const began = performance.now();
@@ -479,7 +479,7 @@ describe("client processes", () => {
     return child;
   }
 
-  test("answer calls, throw, and say something by themselves", async () => {
+  test("a test client process returns results, rethrows errors and emits events", async () => {
     const child = client(["100"]);
     expect(await child.call("add", 1, 2)).toBe(103);
     await expect(child.call("fail")).rejects.toThrow("on purpose");
@@ -490,7 +490,7 @@ describe("client processes", () => {
     expect(heard).toEqual(["hello"]);
   });
 
-  test("pause, and die with what they were asked", async () => {
+  test("a test client process can be paused, and killing it rejects its pending calls", async () => {
     const child = client();
     await child.call("add", 1, 2);
     child.pause();
@@ -504,13 +504,16 @@ describe("client processes", () => {
     await expect(child.call("add", 1, 2)).rejects.toThrow("has ended");
   });
 
-  test.skipIf(clockShimUnavailable() !== undefined)("have wrong clocks", async () => {
-    const clock = new NodeClock(join(folder, "clock"));
-    cleanups.push(() => clock.close());
-    const child = client([], clockShimEnv(clock.controlFile));
-    const aheadOfUs = async (): Promise<number> => Number(await child.call("clock")) - Date.now();
-    expect(Math.abs(await aheadOfUs())).toBeLessThan(100);
-    clock.step(3_600_000);
-    expect(Math.abs((await aheadOfUs()) - 3_600_000)).toBeLessThan(100);
-  });
+  test.skipIf(clockShimUnavailable() !== undefined)(
+    "the clock of a test client process can be stepped",
+    async () => {
+      const clock = new NodeClock(join(folder, "clock"));
+      cleanups.push(() => clock.close());
+      const child = client([], clockShimEnv(clock.controlFile));
+      const aheadOfUs = async (): Promise<number> => Number(await child.call("clock")) - Date.now();
+      expect(Math.abs(await aheadOfUs())).toBeLessThan(100);
+      clock.step(3_600_000);
+      expect(Math.abs((await aheadOfUs()) - 3_600_000)).toBeLessThan(100);
+    },
+  );
 });

@@ -29,18 +29,18 @@ async function heldFleet() {
   return { second, third, contender };
 }
 
-test("all nodes say who has it: held", async () => {
+test("every method reports 'held' if all nodes name the holder", async () => {
   const { contender } = await heldFleet();
   expect(await words(contender)).toEqual(HELD);
 });
 
-test("one node is dead, and two say who has it: held", async () => {
+test("every method reports 'held' if one node is dead and two name the holder", async () => {
   const { contender, second } = await heldFleet();
   await second.kill();
   expect(await words(contender)).toEqual(HELD);
 });
 
-test("two nodes of three are dead, and one says who has it: unknown", async () => {
+test("every method reports 'unknown' if two of three nodes are dead", async () => {
   const { contender, second, third } = await heldFleet();
   await second.kill();
   await third.kill();

@@ -52,7 +52,7 @@ const ODD_KEYS = [
 ];
 
 describe("keys", () => {
-  test.each(ODD_KEYS)("%j is a key like any other", async (key) => {
+  test.each(ODD_KEYS)("locks the unusual key %j like any other", async (key) => {
     const [mine, theirs] = [await client(), await client()];
     const lease = await mine.acquire(key);
     expect(await cluster.nodes[0]?.cli("GET", key)).toBe(lease.holder);
@@ -66,7 +66,7 @@ describe("keys", () => {
     await next.release();
   });
 
-  test("all of them at once, all or nothing", async () => {
+  test("locks many unusual keys in one call", async () => {
     const [mine, theirs] = [await client(), await client()];
     const lease = await mine.acquire(ODD_KEYS);
     for (const key of ODD_KEYS) expect(await theirs.tryAcquire(key)).toBeUndefined();
@@ -88,7 +88,7 @@ describe("keys", () => {
     [42, /non-empty string/],
     [Array.from({ length: 65 }, (_, index) => `k${index}`), /1 to 64 keys/],
     [[], /1 to 64 keys/],
-  ])("%j is refused, with the rule", async (key, rule, code = "OPTION_RANGE") => {
+  ])("rejects the key %j and states the rule it breaks", async (key, rule, code = "OPTION_RANGE") => {
     const locker = await client();
     for (const call of [
       () => locker.acquire(key as string),
@@ -102,7 +102,7 @@ describe("keys", () => {
     }
   });
 
-  test("a prefix counts: for the length, and for what is the library's own", async () => {
+  test("the keyPrefix counts towards the length limit and the check for reserved names", async () => {
     const locker = await client("holdfast:");
     expect(await failure(locker.acquire("node"))).toMatchObject({ code: "CONFIG_INVALID" });
     expect(await failure(locker.acquire("waiting"))).toMatchObject({ code: "CONFIG_INVALID" });
@@ -111,7 +111,7 @@ describe("keys", () => {
 });
 
 test.each(["", "a#b", "a\nb", "\u0000", "x".repeat(129), "\ud800", 7])(
-  "the owner %j is refused",
+  "rejects the invalid owner %j",
   async (owner) => {
     const locker = await client();
     expect(await failure(locker.acquire("k", { owner: owner as string }))).toMatchObject({
@@ -120,15 +120,15 @@ test.each(["", "a#b", "a\nb", "\u0000", "x".repeat(129), "\ud800", 7])(
   },
 );
 
-describe("foreign values where ours should be", () => {
+describe("foreign values under holdfast's keys", () => {
   const onAll = (command: string, ...args: (string | number)[]) =>
     Promise.all(cluster.nodes.map((node) => node.cli(command, ...args)));
 
   test.each([
     ["a list", ["RPUSH", "x"]],
     ["a hash", ["HSET", "f", "v"]],
-    ["text that is no holder", ["SET", "\u0000\n"]],
-  ])("%s under the lock's key: no lock is granted, and it stays", async (_, [command = "", ...args]) => {
+    ["an unrelated string", ["SET", "\u0000\n"]],
+  ])("grants no lock and keeps the value if the lock key holds %s", async (_, [command = "", ...args]) => {
     const locker = await client();
     const key = `foreign:${command}`;
     await onAll(command, key, ...args);
@@ -142,30 +142,33 @@ describe("foreign values where ours should be", () => {
   test.each([
     ["a list", ["RPUSH", "x"]],
     ["text", ["SET", "not a number"]],
-    ["a number that is none", ["SET", "nan"]],
+    ["NaN", ["SET", "nan"]],
     ["infinity", ["SET", "inf"]],
-    ["a number beyond all fences", ["SET", "1e300"]],
-  ])("%s under the fence's key: no wrong grant, and a way out", async (_, [command = "", ...args]) => {
-    const locker = await client();
-    const key = `fenced:${args.join("")}:${command}`;
-    await onAll(command, `{${key}}:fence`, ...args);
-    const error = await failure(locker.acquire(key, { waitMs: 100 }));
-    expect(["ACQUIRE_TIMEOUT", "QUORUM_UNREACHABLE"]).toContain((error as { code?: string }).code);
-    await onAll("DEL", `{${key}}:fence`);
-    const lease = await locker.acquire(key);
-    expect(Number.isSafeInteger(lease.fence)).toBe(true);
-    await lease.release();
-  });
+    ["an out-of-range number", ["SET", "1e300"]],
+  ])(
+    "grants no lock while the fence key holds %s, and recovers once it is deleted",
+    async (_, [command = "", ...args]) => {
+      const locker = await client();
+      const key = `fenced:${args.join("")}:${command}`;
+      await onAll(command, `{${key}}:fence`, ...args);
+      const error = await failure(locker.acquire(key, { waitMs: 100 }));
+      expect(["ACQUIRE_TIMEOUT", "QUORUM_UNREACHABLE"]).toContain((error as { code?: string }).code);
+      await onAll("DEL", `{${key}}:fence`);
+      const lease = await locker.acquire(key);
+      expect(Number.isSafeInteger(lease.fence)).toBe(true);
+      await lease.release();
+    },
+  );
 
   test.each([
     ["text", ["SET", "holdfast:node", "x"]],
     ["a list", ["RPUSH", "holdfast:node", "x"]],
     [
-      "nonsense in its fields",
+      "a hash with invalid fields",
       ["HSET", "holdfast:node", "inc", "x", "until", "soon", "floor", "-", "maxttl", "{}"],
     ],
   ])(
-    "%s under a node's marker: the node is kept out, the others go on",
+    "keeps locking on the other nodes if one node's marker key holds %s",
     async (_, [command = "", ...args]) => {
       const locker = await client();
       const [node] = cluster.nodes;
@@ -182,7 +185,7 @@ describe("foreign values where ours should be", () => {
   );
 });
 
-test("forged and flooded notices cost attempts, and grant nothing", async () => {
+test("a flood of forged release notifications doesn't grant a held lock", async () => {
   const [mine, theirs] = [await client(), await client()];
   const lease = await mine.acquire("noisy", { autoExtend: true });
   const waiting = theirs.acquire("noisy", { waitMs: 20_000 });

@@ -9,7 +9,7 @@ import { startFleet } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 
-test("one of three nodes that came back empty: init, its rehearsal and doctor say that there are more", async () => {
+test("init, init --dry-run and doctor warn if given only one node of a three-node fleet", async () => {
   const cluster = await startFleet(3);
   cleanUp(() => cluster.stop());
   const [node] = cluster.nodes;
@@ -34,7 +34,7 @@ test("one of three nodes that came back empty: init, its rehearsal and doctor sa
   expect(await marker()).toContain("|init|");
 });
 
-test("a fleet of four became one of three: init declares it new, and its rehearsal finds no danger", async () => {
+test("init accepts a fleet that shrank from four nodes to three", async () => {
   const cluster = await startFleet(4);
   cleanUp(() => cluster.stop());
   const terms = { mode: "quorum", restartGuard: "trust" } as const;

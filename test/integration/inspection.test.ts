@@ -37,7 +37,7 @@ async function seen(urls: readonly string[]): Promise<Inspection & { readonly co
 }
 
 describe("the holder's fence", () => {
-  test("is its lease's, whatever contenders that failed have raised on all nodes", async () => {
+  test("inspect shows the holder's fence, even after failed contenders raised the largest fence", async () => {
     const { cluster, holder } = await fleet();
     const lease = await holder.acquire(KEY);
     const proxies = await Promise.all(cluster.nodes.map(({ port }) => startProxy(port)));
@@ -67,7 +67,7 @@ describe("the holder's fence", () => {
     expect(out).toContain("largest fence");
   });
 
-  test("stays the same in an extension, on a node that got the lock later, and in another process's hands", async () => {
+  test("inspect shows the same fence after an extension or adoption, and a new one after a hand-over", async () => {
     const { cluster, holder } = await fleet();
     const [, , third] = cluster.nodes;
     const lease = await holder.acquire(KEY);
@@ -91,7 +91,7 @@ describe("the holder's fence", () => {
     expect(await seen(cluster.urls)).toMatchObject({ fence: next.fence });
   });
 
-  test("unknown for another library's lock: none is shown", async () => {
+  test("inspect shows no holder fence for another library's lock", async () => {
     const { cluster } = await fleet();
     for (const value of ["1b5a97", "web#a7864fb6-b535-4d10-86fa-a6239376530f", "x#99999999999999999.a"]) {
       for (const node of cluster.nodes) {
@@ -104,7 +104,7 @@ describe("the holder's fence", () => {
     }
   });
 
-  test("a free key: there is none, and the largest one is remembered", async () => {
+  test("inspect shows no holder fence for a free key, but still shows the largest fence", async () => {
     const { cluster, holder } = await fleet();
     const lease = await holder.acquire(KEY);
     await lease.release();
@@ -114,7 +114,7 @@ describe("the holder's fence", () => {
   });
 });
 
-test("readers are named, each with the time left to it", async () => {
+test("inspect lists each reader with its remaining time", async () => {
   const { cluster, holder } = await fleet();
   const other = locker({ mode: "quorum", nodes: cluster.urls, ttlMs: 20_000 });
   const readers = [await holder.acquire(KEY, { shared: true }), await other.acquire(KEY, { shared: true })];
@@ -128,8 +128,8 @@ test("readers are named, each with the time left to it", async () => {
   );
 });
 
-describe("held, free, unknown", () => {
-  test("a fleet that was never used: free", async () => {
+describe("lock states", () => {
+  test("inspect reports 'free' on nodes that were never used", async () => {
     const { urls } = await servers(3);
     expect(await seen(urls)).toMatchObject({ state: "free", code: 0 });
   });
@@ -144,15 +144,19 @@ describe("held, free, unknown", () => {
     { has: [false, false, false], lives: [true, false, false], state: "unknown" },
     { has: [true, true, true], lives: [true, false, false], state: "unknown" },
     { has: [true, true, true], lives: [false, false, false], state: "unknown" },
-  ])("nodes that have it: $has, nodes that live: $lives: $state", async ({ has, lives, state }) => {
-    const { cluster, holder } = await fleet();
-    await holder.acquire(KEY);
-    for (const [index, node] of cluster.nodes.entries()) if (has[index] !== true) await node.cli("DEL", KEY);
-    for (const [index, node] of cluster.nodes.entries()) if (lives[index] !== true) await node.kill();
-    expect(await seen(cluster.urls)).toMatchObject({ state, code: state === "unknown" ? 69 : 0 });
-  });
+  ])(
+    "with the lock on nodes $has and live nodes $lives, inspect reports $state",
+    async ({ has, lives, state }) => {
+      const { cluster, holder } = await fleet();
+      await holder.acquire(KEY);
+      for (const [index, node] of cluster.nodes.entries())
+        if (has[index] !== true) await node.cli("DEL", KEY);
+      for (const [index, node] of cluster.nodes.entries()) if (lives[index] !== true) await node.kill();
+      expect(await seen(cluster.urls)).toMatchObject({ state, code: state === "unknown" ? 69 : 0 });
+    },
+  );
 
-  test("a node that lost its memory may have had what another still has: unknown", async () => {
+  test("inspect reports 'unknown' if one node has the lock and another lost its data", async () => {
     const { cluster, holder } = await fleet();
     await holder.acquire(KEY);
     const [first, second] = cluster.nodes;
@@ -161,7 +165,7 @@ describe("held, free, unknown", () => {
     expect(await seen(cluster.urls)).toMatchObject({ state: "unknown", code: 69 });
   });
 
-  test("a node that lost its memory and one that is silent may have had it together: unknown", async () => {
+  test("inspect reports 'unknown' if one node lost its data and another is down", async () => {
     const { cluster, holder } = await fleet();
     await holder.acquire(KEY);
     const [first, second, third] = cluster.nodes;
@@ -171,7 +175,7 @@ describe("held, free, unknown", () => {
     expect(await seen(cluster.urls)).toMatchObject({ state: "unknown", code: 69 });
   });
 
-  test("watch tells of each, in words and in JSON", async () => {
+  test("watch reports the free, held and unknown states, as text and JSON", async () => {
     const { cluster, holder } = await fleet();
     const args = ["watch", KEY, "--every", "20ms", "--nodes", cluster.urls.join(",")];
     const [people, programs] = [new RunningCli(args), new RunningCli([...args, "--json"])];

@@ -9,7 +9,7 @@ import { startFleet } from "../harness/fleet.ts";
 const cleanUp = afterEachTest();
 
 test.each(["SIGTERM", "SIGINT", "SIGHUP", "SIGUSR2"] as const)(
-  "%s while its command stops because of the lock: it is no candidate any more",
+  "lead exits instead of running again if %s arrives while it stops its command after losing the lock",
   async (signal) => {
     const cluster = await startFleet(1);
     cleanUp(() => cluster.stop());
@@ -31,7 +31,7 @@ test.each(["SIGTERM", "SIGINT", "SIGHUP", "SIGUSR2"] as const)(
   },
 );
 
-test("a command that had to stop for the lock is started again when the servers are back", async () => {
+test("lead restarts its command when the servers return after a lost lock", async () => {
   const cluster = await startFleet(1);
   cleanUp(() => cluster.stop());
   const args = ["lead", "--key", "job", "--ttl", "2s", "--", "sh", "-c", "echo begins; exec sleep 600"];

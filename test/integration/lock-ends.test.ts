@@ -40,28 +40,31 @@ async function touch(cluster: Cluster): Promise<void> {
   for (const node of cluster.nodes) await node.cli("GET", KEY).catch(() => {});
 }
 
-describe.skipIf(clockShimUnavailable())("a clock that leaps a minute ahead and is set right", () => {
+describe.skipIf(clockShimUnavailable())("a server clock that jumps a minute ahead and back", () => {
   test.each([
     { nodes: 3, wrong: [1] },
     { nodes: 5, wrong: [1, 2] },
-  ])("ends no lock on a bare quorum: $wrong of $nodes", async ({ nodes, wrong }) => {
-    const cluster = await servers(nodes, { clockShim: true });
-    const [mine, theirs] = [client(cluster), client(cluster)];
-    await theirs.ready();
-    const spare = cluster.nodes.slice(Math.floor(nodes / 2) + 1);
-    const lease = await heldEverywhere(mine);
-    // The other nodes lose the lock, so only those with the clock jump can still deny a contender.
-    for (const node of spare) await node.cli("DEL", KEY);
-    for (const direction of [1, -1, 1, -1]) {
-      for (const index of wrong) cluster.nodes[index]?.clock?.step(direction * MINUTE_MS);
-      await touch(cluster);
-      expect((await theirs.attempt(KEY)).outcome).not.toBe("acquired");
-    }
-    expect(lease.remainingMs()).toBeGreaterThan(0);
-    expect(await lease.verify()).toBe("held");
-  });
+  ])(
+    "a lock on a bare quorum survives a clock jump and correction on nodes $wrong of $nodes",
+    async ({ nodes, wrong }) => {
+      const cluster = await servers(nodes, { clockShim: true });
+      const [mine, theirs] = [client(cluster), client(cluster)];
+      await theirs.ready();
+      const spare = cluster.nodes.slice(Math.floor(nodes / 2) + 1);
+      const lease = await heldEverywhere(mine);
+      // The other nodes lose the lock, so only those with the clock jump can still deny a contender.
+      for (const node of spare) await node.cli("DEL", KEY);
+      for (const direction of [1, -1, 1, -1]) {
+        for (const index of wrong) cluster.nodes[index]?.clock?.step(direction * MINUTE_MS);
+        await touch(cluster);
+        expect((await theirs.attempt(KEY)).outcome).not.toBe("acquired");
+      }
+      expect(lease.remainingMs()).toBeGreaterThan(0);
+      expect(await lease.verify()).toBe("held");
+    },
+  );
 
-  test("ends a lock early where clients of other libraries wait for Redis: the documented price", async () => {
+  test("with redlockClients, a forward clock jump on a server expires the lock early, as documented", async () => {
     const cluster = await servers(3, { clockShim: true });
     const [mine, theirs] = [client(cluster, { redlockClients: true }), client(cluster)];
     await theirs.ready();
@@ -82,20 +85,23 @@ describe("clients of other Redlock libraries on the same keys", () => {
     Promise.all(cluster.nodes.map((node) => node.cli("SET", KEY, "theirs", "NX", "PX", 500)));
 
   test.each([
-    { redlockClients: true, afterwards: "OK", when: "when the ttl of a dead holder is over" },
-    { redlockClients: false, afterwards: null, when: "only much later" },
-  ])("redlockClients: $redlockClients: they get the key $when", async ({ redlockClients, afterwards }) => {
-    const cluster = await servers(3);
-    const mine = client(cluster, { redlockClients, ttlMs: TTL_MS });
-    const lease = await mine.acquire(KEY);
-    expect(await takenBySetNx(cluster)).toEqual([null, null, null]);
-    await waitFor(async () => (await mine.inspect(KEY)).state === "free", { what: "the lock ends" });
-    expect(lease.isHeld()).toBe(false);
-    await sleep(50); // `inspect` reads the expiry in the record. Redis deletes the key later.
-    expect(await takenBySetNx(cluster)).toEqual([afterwards, afterwards, afterwards]);
-  });
+    { redlockClients: true, afterwards: "OK", when: "as soon as a dead holder's TTL ends" },
+    { redlockClients: false, afterwards: null, when: "only long after a dead holder's TTL ends" },
+  ])(
+    "with redlockClients: $redlockClients, a SET NX client gets the key $when",
+    async ({ redlockClients, afterwards }) => {
+      const cluster = await servers(3);
+      const mine = client(cluster, { redlockClients, ttlMs: TTL_MS });
+      const lease = await mine.acquire(KEY);
+      expect(await takenBySetNx(cluster)).toEqual([null, null, null]);
+      await waitFor(async () => (await mine.inspect(KEY)).state === "free", { what: "the lock ends" });
+      expect(lease.isHeld()).toBe(false);
+      await sleep(50); // `inspect` reads the expiry in the record. Redis deletes the key later.
+      expect(await takenBySetNx(cluster)).toEqual([afterwards, afterwards, afterwards]);
+    },
+  );
 
-  test("their lock ends when Redis says so", async () => {
+  test("respects a SET NX lock until Redis expires it", async () => {
     const cluster = await servers(3);
     const mine = client(cluster);
     await (await mine.acquire(KEY)).release();

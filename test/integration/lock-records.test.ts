@@ -33,7 +33,7 @@ function pass({ nodes }: Cluster, ms: number): void {
 }
 
 describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
-  test("a lock that was taken from a client of another library does not end this client's next lock", async () => {
+  test("force-releasing another library's lock doesn't affect its next lock with the same value", async () => {
     const cluster = await servers(3, { clockShim: true });
     const locker = await client(cluster);
     // Many clients write the same value for each of their locks.
@@ -50,7 +50,7 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     expect((await locker.inspect(KEY)).holder).toBe("client-7");
   });
 
-  test("a lock from a time when the clocks were ahead can be taken away, after the fences were reset, too", async () => {
+  test("can force-release a lock taken while the clocks were ahead, even after resetFences", async () => {
     const cluster = await servers(3, { clockShim: true });
     pass(cluster, HOUR_MS);
     const { holder } = await (await client(cluster)).acquire(KEY, { autoExtend: false });
@@ -64,7 +64,7 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     expect(await locker.acquire(KEY)).toBeDefined();
   });
 
-  test("a lock whose record was deleted by hand can be taken away", async () => {
+  test("can force-release a lock whose fence record was deleted", async () => {
     const cluster = await servers(3, { clockShim: true });
     const locker = await client(cluster);
     const { holder } = await locker.acquire(KEY, { autoExtend: false });
@@ -75,7 +75,7 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
     expect(await locker.tryAcquire(KEY)).toBeDefined();
   });
 
-  test("where Redis may evict a record alone, the lock of a dead holder ends all the same", async () => {
+  test("with allowEviction, a dead holder's lock expires even if its fence record was evicted", async () => {
     const cluster = await servers(1, { clockShim: true, args: ["--maxmemory-policy", "allkeys-lru"] });
     const locker = await client(cluster, { allowEviction: true });
     await locker.acquire(KEY, { autoExtend: false });
@@ -85,19 +85,22 @@ describe.skipIf(clockShimUnavailable())("N10 on real servers", () => {
   });
 
   test.each([
-    ["the record of the first key", "{odd}:fence", ["odd", KEY]],
-    ["the record of the last key", "{odd}:fence", [KEY, "odd"]],
+    ["the first key's fence record", "{odd}:fence", ["odd", KEY]],
+    ["the last key's fence record", "{odd}:fence", [KEY, "odd"]],
     ["the first key", "odd", ["odd", KEY]],
     ["the last key", "odd", [KEY, "odd"]],
-  ])("a request that fails for %s leaves a lock that has ended free", async (_, name, keys) => {
-    const cluster = await servers(1, { clockShim: true });
-    const locker = await client(cluster);
-    // Never released, as if its holder had died.
-    await locker.acquire(KEY, { autoExtend: false });
-    pass(cluster, 2 * TTL_MS);
-    await onAll(cluster, "HSET", name, "field", "value");
-    const error = await failure(locker.acquire(keys, { waitMs: 0 }));
-    expect(error.message).toContain("holds something else");
-    expect(await locker.tryAcquire(KEY)).toBeDefined();
-  });
+  ])(
+    "an expired lock stays free after a multi-key acquire fails on a wrong type in %s",
+    async (_, name, keys) => {
+      const cluster = await servers(1, { clockShim: true });
+      const locker = await client(cluster);
+      // Never released, as if its holder had died.
+      await locker.acquire(KEY, { autoExtend: false });
+      pass(cluster, 2 * TTL_MS);
+      await onAll(cluster, "HSET", name, "field", "value");
+      const error = await failure(locker.acquire(keys, { waitMs: 0 }));
+      expect(error.message).toContain("holds something else");
+      expect(await locker.tryAcquire(KEY)).toBeDefined();
+    },
+  );
 });

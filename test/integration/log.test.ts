@@ -19,7 +19,7 @@ async function fleet() {
   return cluster;
 }
 
-test("a line for what is worth one: a loss, nodes, failures; none for what goes as it should", async () => {
+test("logObserver logs lost leases, node changes and failures, but not routine operations", async () => {
   const cluster = await fleet();
   const lines: string[] = [];
   const events: HoldfastEvent[] = [];
@@ -78,7 +78,7 @@ interface Told {
 }
 
 test.each(["1", "true", "all"])(
-  "HOLDFAST_DEBUG=%s: every event, beside the locker's own observer",
+  "HOLDFAST_DEBUG=%s logs every event, and the locker's own observer still runs",
   async (on) => {
     const { seen, said } = JSON.parse(await runProgram(PROGRAM, { HOLDFAST_DEBUG: on })) as Told;
     expect(seen).toBe(2);
@@ -89,12 +89,12 @@ test.each(["1", "true", "all"])(
   },
 );
 
-test.each(["", "0", "false"])("HOLDFAST_DEBUG=%s: nothing", async (off) => {
+test.each(["", "0", "false"])("HOLDFAST_DEBUG='%s' logs nothing", async (off) => {
   const { seen, said } = JSON.parse(await runProgram(PROGRAM, { HOLDFAST_DEBUG: off })) as Told;
   expect([seen, said]).toEqual([2, []]);
 });
 
-test("the command line tells its events, and its results stay clean", async () => {
+test("with HOLDFAST_DEBUG, the CLI logs events to stderr and keeps its JSON output valid", async () => {
   const { urls } = await fleet();
   const env = { HOLDFAST_NODES: urls.join(","), HOLDFAST_DEBUG: "1" };
   const { out, err } = await startCli(cleanUp, ["inspect", "k", "--json"], env).end();
@@ -102,7 +102,7 @@ test("the command line tells its events, and its results stay clean", async () =
   expect(err.match(/ is admitted: may vote/g)).toHaveLength(3);
 });
 
-test("a reader of stderr that goes away ends nothing", async () => {
+test("a debug log to a closed stderr pipe doesn't crash the command", async () => {
   const { urls } = await fleet();
   const script = `"${process.execPath}" build/src/cli/main.js hold k --max 1500ms --ttl 2s --wait 20s --quiet 2> >(head -c 1 >/dev/null); echo "code $?"`;
   const env = { ...process.env, HOLDFAST_NODES: urls.join(","), HOLDFAST_DEBUG: "1" };

@@ -22,7 +22,7 @@ import { failure } from "../harness/failure.ts";
 
 const cleanUp = afterEachTest();
 
-test("P2: every client package follows the Sentinels to the new primary, and locks there", async () => {
+test("every client library follows a Sentinel failover and locks on the new primary (P2)", async () => {
   const set = await startReplicaSet(2, {}, true);
   cleanUp(() => set.stop());
   const [, replica] = set.nodes;
@@ -55,7 +55,7 @@ test("P2: every client package follows the Sentinels to the new primary, and loc
   expect(fences).toEqual([...new Set(fences)].toSorted((a, b) => a - b));
 });
 
-test("P5: the MANDATE script keeps the rules of its TypeScript twin", async () => {
+test("the MANDATE Lua script gives the same results as its TypeScript model (P5)", async () => {
   const node = await startNode({});
   cleanUp(() => node.dispose());
   const past = { incarnation: "a", epoch: 1, sinceUs: 1, isFirst: true };
@@ -77,7 +77,7 @@ test("P5: the MANDATE script keeps the rules of its TypeScript twin", async () =
     }
 });
 
-test("G10: errors and nodes() name a missing replica, and locks come back with it", async () => {
+test("errors and nodes() report a missing replica, and locking resumes when it returns (G10)", async () => {
   const set = await startReplicaSet(2, {}, false);
   cleanUp(() => set.stop());
   const [primary, replica] = set.nodes;

@@ -67,23 +67,26 @@ describe.each([
   ["redis-semaphore", mutexOf, "mutex:"],
   ["redlock-universal", universalOf, ""],
 ] as const)("%s", (_, theirsOf, keyPrefix) => {
-  test.each([1, 3])("on %i nodes each keeps the other out, and lets it in", async (size) => {
-    const cluster = await servers(size);
-    const locker = await lockerOf(clientsOf(cluster), { keyPrefix });
-    const theirs = theirsOf(clientsOf(cluster));
-    const lease = await locker.acquire("k");
-    expect(await theirs.try()).toBe(false);
-    await lease.release();
-    await theirs.take();
-    expect(await failure(locker.acquire("k", { waitMs: 0 }))).toMatchObject({ code: "ACQUIRE_TIMEOUT" });
-    // The other library sends no release notice, so the waiter must poll.
-    const waiting = locker.acquire("k", { waitMs: 8_000 });
-    await theirs.give();
-    await (await waiting).release();
-  });
+  test.each([1, 3])(
+    "holdfast and the other library exclude each other and take turns on %i nodes",
+    async (size) => {
+      const cluster = await servers(size);
+      const locker = await lockerOf(clientsOf(cluster), { keyPrefix });
+      const theirs = theirsOf(clientsOf(cluster));
+      const lease = await locker.acquire("k");
+      expect(await theirs.try()).toBe(false);
+      await lease.release();
+      await theirs.take();
+      expect(await failure(locker.acquire("k", { waitMs: 0 }))).toMatchObject({ code: "ACQUIRE_TIMEOUT" });
+      // The other library sends no release notice, so the waiter must poll.
+      const waiting = locker.acquire("k", { waitMs: 8_000 });
+      await theirs.give();
+      await (await waiting).release();
+    },
+  );
 });
 
-test("a lock that is let go of is extended no more, and ends with its ttl (stopRefresh)", async () => {
+test("a detached lease is no longer extended and expires after its TTL, like stopRefresh", async () => {
   const locker = await lockerOf(clientsOf(await servers(1)), { ttlMs: 500 });
   const lease = await locker.acquire("k", { autoExtend: true });
   await lease.detach();

@@ -49,7 +49,7 @@ test.each<[string, (port: number) => Node]>([
     "an adapter",
     (port) => ({ ...nodeRedis(createClient({ url: `redis://127.0.0.1:${port}` })), keyPrefix: PREFIX }),
   ],
-])("a prefix of %s counts: names of the library are refused, others are locks", async (_, nodeOf) => {
+])("a keyPrefix from %s applies to locks and to the check for reserved names", async (_, nodeOf) => {
   const node = await server();
   const locker = lockerOn(nodeOf(node.port));
   for (const key of ["node", "waiting", "key:{x}", "x:fence"]) {
@@ -72,7 +72,7 @@ test.each<[string, (port: number) => Node]>([
   expect(await lease.release()).toMatchObject({ outcome: "released" });
 });
 
-test("options in the query of a URL do not undo what keeps a request from being sent twice", async () => {
+test("URL query options can't re-enable ioredis's offline queue or resending of commands", async () => {
   const node = await server();
   const query = "enableOfflineQueue=true&autoResendUnfulfilledCommands=true&maxRetriesPerRequest=9&db=2";
   const locker = lockerOn(`${node.url}?${query}`);
@@ -88,7 +88,7 @@ test("options in the query of a URL do not undo what keeps a request from being 
   expect(await node.cli("EXISTS", "late")).toBe(0);
 });
 
-test("x and {x} share neither fence nor line; the names of all else are as they were", async () => {
+test("x and {x} get separate fence and queue keys, and other key names are unchanged", async () => {
   const node = await server();
   const [holder, waiter] = [lockerOn(node.url), lockerOn(node.url)];
   const keys = ["x", "{x}", "{x}:a", "b{x}"];
@@ -105,7 +105,7 @@ test("x and {x} share neither fence nor line; the names of all else are as they 
   for (const lease of await Promise.all(waiting)) await lease.release();
 });
 
-test("the redlock facade refuses them, too", async () => {
+test("holdfast/redlock rejects keys that its client's prefix turns into reserved names", async () => {
   const node = await server();
   const redlock = new Redlock([clientOf(node.port)]);
   cleanUp(() => redlock.quit());

@@ -8,9 +8,9 @@ import { namespacesUnavailable, startNamespaceCluster } from "../../src/lab/chao
 const why = namespacesUnavailable();
 
 describe.skipIf(why !== undefined)(
-  `hosts of their own${why === undefined ? "" : ` (not run: ${why})`}`,
+  `servers in network namespaces${why === undefined ? "" : ` (not run: ${why})`}`,
   () => {
-    test("three servers that do not share an address, a restart, lost packets, and nothing left", async () => {
+    test("servers in network namespaces have distinct addresses, support restarts and packet loss, and are cleaned up", async () => {
       const cluster = await startNamespaceCluster(3);
       const names = spaces();
       expect(names.length).toBe(3);

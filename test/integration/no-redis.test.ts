@@ -11,7 +11,7 @@ interface Seen {
   readonly refusal: string;
 }
 
-test("a warning asks whether Redis runs there while the call still waits", async () => {
+test("warns that Redis may not be running while the first acquire is still waiting", async () => {
   const address = `127.0.0.1:${await freePort()}`;
   // The warning appears once per process, so this needs a new one.
   const program = `

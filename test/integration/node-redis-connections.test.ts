@@ -24,7 +24,7 @@ const CLIENTS: readonly (readonly [string, (plan: Plan) => NodeRedisClient])[] =
 
 const SOCKET_TIMEOUT_MS = 300;
 
-test.each(CLIENTS)("%s: a socketTimeout ends no idle connection", async (_, create) => {
+test.each(CLIENTS)("with %s, socketTimeout doesn't close an idle connection", async (_, create) => {
   const [node] = (await servers(1)).nodes;
   const client = create({ url: node?.url ?? "", socket: { socketTimeout: SOCKET_TIMEOUT_MS } });
   const states: string[] = [];
@@ -38,30 +38,33 @@ test.each(CLIENTS)("%s: a socketTimeout ends no idle connection", async (_, crea
   expect(states).not.toContain("unreachable");
 });
 
-test.each(CLIENTS)("%s: a session that is ended in any state leaves no connection", async (_, create) => {
-  const [node] = (await servers(1)).nodes;
-  const proxy = await startProxy(node?.port ?? 0);
-  cleanUp(() => proxy.close());
-  const adapter = nodeRedis(create({ url: `${proxy.url}/1` }));
-  const isReached = () => proxy.connections > 0;
-  const states: (() => Promise<unknown>)[] = [
-    () => Promise.resolve(),
-    () => new Promise((resolve) => setImmediate(resolve)),
-    () => waitFor(isReached, { what: "it is connected" }),
-  ];
-  for (const reached of states) {
-    // Without a reply to its SELECT, the client stays connected but not ready.
-    proxy.hold("down");
-    const life = new AbortController();
-    const terms = { ended: () => {}, signal: life.signal, connectTimeoutMs: 30_000 };
-    const opened = adapter.open(terms).then(
-      () => "open",
-      () => "failed",
-    );
-    await reached();
-    life.abort(new Error("given up"));
-    proxy.flush("down");
-    expect(await opened).toBe("failed");
-    await waitFor(() => proxy.connections === 0, { what: "no connection is left" });
-  }
-});
+test.each(CLIENTS)(
+  "with %s, aborting a connection attempt at any stage leaves no open socket",
+  async (_, create) => {
+    const [node] = (await servers(1)).nodes;
+    const proxy = await startProxy(node?.port ?? 0);
+    cleanUp(() => proxy.close());
+    const adapter = nodeRedis(create({ url: `${proxy.url}/1` }));
+    const isReached = () => proxy.connections > 0;
+    const states: (() => Promise<unknown>)[] = [
+      () => Promise.resolve(),
+      () => new Promise((resolve) => setImmediate(resolve)),
+      () => waitFor(isReached, { what: "it is connected" }),
+    ];
+    for (const reached of states) {
+      // Without a reply to its SELECT, the client stays connected but not ready.
+      proxy.hold("down");
+      const life = new AbortController();
+      const terms = { ended: () => {}, signal: life.signal, connectTimeoutMs: 30_000 };
+      const opened = adapter.open(terms).then(
+        () => "open",
+        () => "failed",
+      );
+      await reached();
+      life.abort(new Error("given up"));
+      proxy.flush("down");
+      expect(await opened).toBe("failed");
+      await waitFor(() => proxy.connections === 0, { what: "no connection is left" });
+    }
+  },
+);

@@ -61,7 +61,7 @@ async function everything(observer: Observer): Promise<void> {
   await cluster.nodes[0]?.restartEmpty();
 }
 
-test("prometheus: every metric, with the values of what happened", async () => {
+test("the Prometheus observer exports every metric, with values that match the events", async () => {
   const register = new Registry();
   await everything(prometheusObserver({ register }));
   const text = await register.metrics();
@@ -90,7 +90,7 @@ test("prometheus: every metric, with the values of what happened", async () => {
   expect(value(`node_clock_skew_seconds{node="${node}"}`)).toBeLessThan(0.05);
 });
 
-test("opentelemetry: spans below the caller's, holds with what happened to them, and the same metrics", async () => {
+test("the OpenTelemetry observer nests its spans under the caller's span, records losses and exports metrics", async () => {
   const exporter = new InMemorySpanExporter();
   const tracerProvider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
   const metricExporter = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE);
@@ -137,7 +137,7 @@ test("opentelemetry: spans below the caller's, holds with what happened to them,
   context.disable();
 });
 
-test("an observer that throws harms no lock", async () => {
+test("an observer that throws doesn't affect the lock", async () => {
   await using locker = createLocker({
     mode: "memory",
     observer: () => {

@@ -27,7 +27,7 @@ function locker(options: Omit<SingleOptions, "mode">): Locker {
   return made;
 }
 
-test("a server that is too old is refused by its version, with the reason", async () => {
+test("rejects Redis 4 and names the minimum version", async () => {
   const node = await oneServer();
   const [, version = ""] = /redis_version:([\d.]+)/.exec(String(await node.cli("INFO", "server"))) ?? [];
   const older = "4.0.14".slice(0, version.length).padEnd(version.length, "0");
@@ -47,7 +47,7 @@ const withoutOperators = { args: OPERATORS.flatMap((command) => ["--rename-comma
 test.each<["single" | "cluster", () => Promise<{ urls: string[]; stop(): Promise<void> }>]>([
   ["single", () => startCluster(1, withoutOperators)],
   ["cluster", () => startRedisCluster(withoutOperators)],
-])("%s: a service that forbids the commands of operators needs no option", async (mode, start) => {
+])("%s mode works without extra options on a service that disables admin commands", async (mode, start) => {
   const service = await start();
   cleanUp(() => service.stop());
   const nodes = service.urls.slice(0, 1);
@@ -100,7 +100,7 @@ async function withoutInfoInScripts(node: ServerNode): Promise<ClientAdapter> {
   };
 }
 
-test("a server that refuses INFO in scripts works with an option, and keeps the lock", async () => {
+test("a server that forbids INFO in scripts works with infoInScripts: false", async () => {
   const node = await oneServer();
   const adapter = await withoutInfoInScripts(node);
   const refused = await failure(locker({ nodes: [adapter] }).acquire("k", { waitMs: 1_000 }));
@@ -115,7 +115,7 @@ test("a server that refuses INFO in scripts works with an option, and keeps the 
   expect((await theirs?.acquire(["k", "l"]))?.fence).toBeGreaterThan(lease?.fence ?? Infinity);
 });
 
-test("a new memory is a new memory there, too: its fences go on", async () => {
+test("with infoInScripts: false, fences keep increasing after FLUSHALL", async () => {
   const node = await oneServer();
   const client = locker({ nodes: [await withoutInfoInScripts(node)], infoInScripts: false });
   const before = await client.using("k", ({ fence }) => fence);
@@ -123,7 +123,7 @@ test("a new memory is a new memory there, too: its fences go on", async () => {
   expect(await client.using("k", ({ fence }) => fence)).toBeGreaterThan(before);
 });
 
-test("without INFO, a guard needs replicas", () => {
+test("rejects infoInScripts: false with restartGuard strict unless waitReplicas is set", () => {
   const options = { mode: "single", nodes: ["redis://a:1"], infoInScripts: false } as const;
   expect(() => createLocker({ ...options, restartGuard: "strict" })).toThrow(
     'infoInScripts false needs restartGuard "trust" or waitReplicas of at least 1, got "strict" and 0',

@@ -247,24 +247,30 @@ describe("a payment", () => {
   const PAYMENT: Program = { name: "payment", perform: "pay(Number(id))", calls: 3 };
   const chargesOf = (id: number) => charges.filter((amount) => amount === id).length;
 
-  test.concurrent.for(casesOf(PAYMENT))("%s call %i: one charge", async (fault, { expect }) => {
-    for (const isDeclined of [false, true]) {
-      const { id } = await runWithFault(PAYMENT, fault, isDeclined);
-      expect([chargesOf(id), await stateOf("invoices", id)]).toEqual([1, "charged"]);
-    }
-  });
+  test.concurrent.for(casesOf(PAYMENT))(
+    "the payment example charges exactly once if %s call %i",
+    async (fault, { expect }) => {
+      for (const isDeclined of [false, true]) {
+        const { id } = await runWithFault(PAYMENT, fault, isDeclined);
+        expect([chargesOf(id), await stateOf("invoices", id)]).toEqual([1, "charged"]);
+      }
+    },
+  );
 
   test.concurrent.for([
-    ["the state", 'if (state !== "charging") return state;', "", ["killed after", 1], false],
-    ["the fence", /AND fence <?= \$2/g, "AND $$2::bigint > 0", ["stopped before", 3], true],
-    ["the same key for each try", ":${begun}`", ":${fence}`", ["not answered at", 2], false],
-  ] as const)("without %s, there are two", async ([, part, instead, fault, isDeclined], { expect }) => {
-    const { id } = await runWithFault({ ...PAYMENT, change: [part, instead] }, fault, isDeclined);
-    expect(chargesOf(id)).toBeGreaterThan(1);
-  });
+    ["the state check", 'if (state !== "charging") return state;', "", ["killed after", 1], false],
+    ["the fence check", /AND fence <?= \$2/g, "AND $$2::bigint > 0", ["stopped before", 3], true],
+    ["a stable idempotency key", ":${begun}`", ":${fence}`", ["not answered at", 2], false],
+  ] as const)(
+    "the payment example charges twice without %s",
+    async ([, part, instead, fault, isDeclined], { expect }) => {
+      const { id } = await runWithFault({ ...PAYMENT, change: [part, instead] }, fault, isDeclined);
+      expect(chargesOf(id)).toBeGreaterThan(1);
+    },
+  );
 });
 
-test("a payment whose idempotency key may have expired is not tried again", async () => {
+test("the payment example doesn't retry once its idempotency key may have expired", async () => {
   const id = ++last;
   const began = Date.now() - 24 * 3_600_000;
   await db.query("INSERT INTO invoices (id, amount, state, begun) VALUES ($1, $1, 'charging', $2)", [
@@ -277,7 +283,7 @@ test("a payment whose idempotency key may have expired is not tried again", asyn
   expect(charges).not.toContain(id);
 });
 
-test("the other SQL of the page refuses earlier holders, and payments that have begun", async () => {
+test("the SQL in once.md rejects stale fences, and doesn't cancel a payment in progress", async () => {
   const [, cancel = "", look = ""] = [...read("docs/once.md").matchAll(/```sql\n(.*?)```/gs)].map(
     ([, sql]) => sql,
   );
@@ -298,20 +304,23 @@ describe("an e-mail", () => {
   const MAIL: Program = { name: "mail", perform: "sendMail(Number(id))", calls: 3 };
   const mailsTo = (id: number) => mails.filter((address) => address === String(id)).length;
 
-  test.concurrent.for(casesOf(MAIL))("%s call %i: at most one", async (fault, { expect }) => {
-    const { id } = await runWithFault(MAIL, fault);
-    // If a sender stopped between its two records, the mail may or may not have been sent. All others are sent.
-    const outcomes = [
-      [0, "sending"],
-      [1, "sending"],
-      [1, "sent"],
-    ] as const;
-    const expected = fault[0] === "stopped before" ? outcomes[2] : outcomes[fault[1] - 1];
-    expect([mailsTo(id), await stateOf("mails", id)]).toEqual(expected);
-  });
+  test.concurrent.for(casesOf(MAIL))(
+    "the mail example sends at most once if %s call %i",
+    async (fault, { expect }) => {
+      const { id } = await runWithFault(MAIL, fault);
+      // If a sender stopped between its two records, the mail may or may not have been sent. All others are sent.
+      const outcomes = [
+        [0, "sending"],
+        [1, "sending"],
+        [1, "sent"],
+      ] as const;
+      const expected = fault[0] === "stopped before" ? outcomes[2] : outcomes[fault[1] - 1];
+      expect([mailsTo(id), await stateOf("mails", id)]).toEqual(expected);
+    },
+  );
 
   test.concurrent.for(casesOf(MAIL))(
-    "%s call %i, as the page changes it: at least one",
+    "the at-least-once variant of the mail example still sends if %s call %i",
     async (fault, { expect }) => {
       const { id } = await runWithFault({ ...MAIL, change: ["state = 'new'", "state <> 'sent'"] }, fault);
       expect(mailsTo(id)).toBeGreaterThanOrEqual(1);
@@ -319,7 +328,7 @@ describe("an e-mail", () => {
     },
   );
 
-  test("without the state, there are two", async () => {
+  test("the mail example sends twice without its state check", async () => {
     const { id } = await runWithFault({ ...MAIL, change: [" AND state = 'new'", ""] }, ["killed after", 2]);
     expect(mailsTo(id)).toBeGreaterThan(1);
   });
@@ -330,14 +339,17 @@ describe("a file", () => {
   const perform = `writeOnce(${path}, async () => "made by " + process.pid).then(() => files.readFile(${path}, "utf8"))`;
   const FILE: Program = { name: "file", perform, calls: 4 };
 
-  test.concurrent.for(casesOf(FILE))("%s call %i: whole, and never replaced", async (fault, { expect }) => {
-    const { id, said } = await runWithFault(FILE, fault);
-    const text = readFileSync(join(folder, String(id)), "utf8");
-    expect(text).toMatch(/^made by \d+$/);
-    expect(new Set(said)).toEqual(new Set([text]));
-  });
+  test.concurrent.for(casesOf(FILE))(
+    "the file example writes a complete file and never replaces it if %s call %i",
+    async (fault, { expect }) => {
+      const { id, said } = await runWithFault(FILE, fault);
+      const text = readFileSync(join(folder, String(id)), "utf8");
+      expect(text).toMatch(/^made by \d+$/);
+      expect(new Set(said)).toEqual(new Set([text]));
+    },
+  );
 
-  test("with `rename` instead of `link`, it is replaced", async () => {
+  test("the file example overwrites the file if it uses `rename` instead of `link`", async () => {
     const change = ["link(draft", "files.rename(draft"] as const;
     const { said } = await runWithFault({ ...FILE, change }, ["stopped before", 2]);
     expect(new Set(said.filter((text) => text.startsWith("made by"))).size).toBe(2);
@@ -347,9 +359,12 @@ describe("a file", () => {
 describe("a nightly job", () => {
   const JOB: Program = { name: "job", perform: 'closeDay(id, async () => "report")', calls: 2 };
 
-  test.concurrent.for(casesOf(JOB))("%s call %i: one report", async (fault, { expect }) => {
-    const { id } = await runWithFault(JOB, fault);
-    const { rows } = await db.query("SELECT FROM reports WHERE day = $1", [String(id)]);
-    expect(rows.length).toBe(1);
-  });
+  test.concurrent.for(casesOf(JOB))(
+    "the nightly job example writes exactly one report if %s call %i",
+    async (fault, { expect }) => {
+      const { id } = await runWithFault(JOB, fault);
+      const { rows } = await db.query("SELECT FROM reports WHERE day = $1", [String(id)]);
+      expect(rows.length).toBe(1);
+    },
+  );
 });

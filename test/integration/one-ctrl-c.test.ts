@@ -9,7 +9,7 @@ import { startFleet } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 
-test("bench gives its locks back, run tells its command once, hold and watch end in order", async () => {
+test("bench, run, hold and watch treat a SIGINT that npm delivers twice as one Ctrl-C", async () => {
   const cluster = await startFleet(1);
   cleanUp(() => cluster.stop());
   const env = {

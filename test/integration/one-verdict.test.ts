@@ -66,41 +66,41 @@ const oneReplica = { HOLDFAST_WAIT_REPLICAS: "1", HOLDFAST_NODE_TIMEOUT_MS: "150
 const QUARANTINE = /quarantine/;
 
 const TROUBLES: Readonly<Record<string, Trouble>> = {
-  none: { works: true },
-  "none, on three servers": { size: 3, works: true },
-  "full memory": { breaks: all(fillMemory), words: /OOM command not allowed/ },
-  "full memory of a new server": { isNew: true, breaks: all(fillMemory), words: /OOM command not allowed/ },
-  "full memory of one in three": {
+  "a healthy server": { works: true },
+  "three healthy servers": { size: 3, works: true },
+  "out of memory": { breaks: all(fillMemory), words: /OOM command not allowed/ },
+  "a new server is out of memory": { isNew: true, breaks: all(fillMemory), words: /OOM command not allowed/ },
+  "one of three servers is out of memory": {
     size: 3,
     breaks: ({ nodes: [node] }) => fillMemory(node as ServerNode),
     works: true,
   },
-  "full memory of two in three": {
+  "two of three servers are out of memory": {
     size: 3,
     breaks: ({ nodes }) => Promise.all(nodes.slice(1).map(fillMemory)),
     words: /OOM command not allowed/,
   },
   "a snapshot that failed": { breaks: all(failSnapshot), words: /MISCONF/ },
-  "too few replicas for the server": {
+  "too few replicas for min-replicas-to-write": {
     since: 6.2,
     breaks: set("min-replicas-to-write", 1),
     words: /NOREPLICAS/,
   },
-  "too few replicas for the client": {
+  "too few replicas for waitReplicas": {
     env: oneReplica,
     words: /0 of 1 replicas (have it|acknowledge writes)/,
   },
-  "too few replicas of a new server for the client": {
+  "too few replicas for waitReplicas on a new server": {
     isNew: true,
     env: oneReplica,
     words: /0 of 1 replicas (have it|acknowledge writes)/,
   },
-  "a missing right": {
+  "a missing ACL permission": {
     since: 6,
     breaks: all((node) => node.cli("ACL", "SETUSER", "default", "-set")),
     words: /NOPERM|can't run/,
   },
-  "a missing right on a new server": {
+  "a missing ACL permission on a new server": {
     since: 6,
     isNew: true,
     breaks: all((node) => node.cli("ACL", "SETUSER", "default", "-evalsha", "-eval")),
@@ -120,7 +120,7 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
     ),
     words: /NOAUTH/,
   },
-  "a policy that evicts": {
+  "an eviction policy": {
     breaks: async (cluster) => {
       await set("maxmemory-policy", "allkeys-lru")(cluster);
       await set("maxmemory", "100mb")(cluster);
@@ -151,22 +151,26 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
     }),
     words: /BUSY/,
   },
-  "no right to scan": {
+  "no permission for SCAN": {
     since: 6,
     breaks: all((node) => node.cli("ACL", "SETUSER", "default", "-scan")),
     works: true,
   },
-  "new, with trust": { isNew: true, works: true },
-  "new, with strict": { isNew: true, env: strict, words: QUARANTINE },
-  "new, with first-use": { isNew: true, size: 3, env: firstUse, works: true },
-  "restarted, with trust": { breaks: all((node) => node.restartEmpty()), works: true },
-  "restarted, with strict": { env: strict, breaks: all((node) => node.restartEmpty()), words: QUARANTINE },
-  "two of three flushed, with strict": {
+  "a new server with restartGuard trust": { isNew: true, works: true },
+  "a new server with restartGuard strict": { isNew: true, env: strict, words: QUARANTINE },
+  "new servers with restartGuard first-use": { isNew: true, size: 3, env: firstUse, works: true },
+  "a restarted server with restartGuard trust": { breaks: all((node) => node.restartEmpty()), works: true },
+  "a restarted server with restartGuard strict": {
+    env: strict,
+    breaks: all((node) => node.restartEmpty()),
+    words: QUARANTINE,
+  },
+  "two of three servers flushed, with restartGuard strict": {
     size: 3,
     breaks: ({ nodes }) => Promise.all(nodes.slice(1).map((node) => node.cli("FLUSHALL"))),
     words: QUARANTINE,
   },
-  "two of three flushed, with first-use": {
+  "two of three servers flushed, with restartGuard first-use": {
     size: 3,
     env: firstUse,
     breaks: ({ nodes }) => Promise.all(nodes.slice(1).map((node) => node.cli("FLUSHALL"))),
@@ -185,7 +189,7 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
       Promise.resolve([one?.clock?.step(5_000), other?.clock?.step(-5_000)]),
     words: /its clock is/,
   },
-  "a new server whose clocks disagree": {
+  "new servers whose clocks disagree": {
     isNew: true,
     size: 3,
     servers: { clockShim: true },
@@ -194,18 +198,18 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
       Promise.resolve([one?.clock?.step(5_000), other?.clock?.step(-5_000)]),
     words: /clock/,
   },
-  "two of three stopped": {
+  "two of three servers are down": {
     size: 3,
     breaks: ({ nodes }) => Promise.all(nodes.slice(1).map((node) => node.kill())),
     words: /too few nodes answer|ECONNREFUSED/,
   },
-  "a shorter list of nodes than that of other clients": {
+  "a shorter node list than other clients use": {
     size: 5,
     names: ({ urls }) => urls.slice(0, 3),
     works: true,
     words: /was used in a fleet of 5 nodes, and you named 3/,
   },
-  "a longer list of nodes than that of other clients": {
+  "a longer node list than other clients use": {
     size: 5,
     declares: ({ urls }) => urls.slice(0, 3),
     works: true,
@@ -229,56 +233,62 @@ interface Verdict {
   readonly text: string;
 }
 
-test.for(Object.entries(TROUBLES))("%s", async ([, trouble], { skip }) => {
-  const { size = 1, works = false, env: more = {}, words = /Locks work/ } = trouble;
-  const cluster = await startServers(size, trouble.servers);
-  const [, version] = /redis_version:(\d+\.\d)/.exec(String(await cluster.nodes[0]?.cli("INFO"))) ?? [];
-  skip(Number(version) < (trouble.since ?? 0), `needs Redis ${trouble.since}`);
-  const env = { HOLDFAST_NODES: (trouble.names?.(cluster) ?? cluster.urls).join(","), ...more };
-  const options = loadConfig({ env: { HOLDFAST_MODE: size === 1 ? "single" : "quorum", ...env } });
-  if (trouble.isNew !== true) {
-    await using operator = createLocker({
-      mode: size === 1 ? "single" : "quorum",
-      nodes: trouble.declares?.(cluster) ?? cluster.urls,
+test.for(Object.entries(TROUBLES))(
+  "doctor, serve and a real acquire agree on whether locks work: %s",
+  async ([, trouble], { skip }) => {
+    const { size = 1, works = false, env: more = {}, words = /Locks work/ } = trouble;
+    const cluster = await startServers(size, trouble.servers);
+    const [, version] = /redis_version:(\d+\.\d)/.exec(String(await cluster.nodes[0]?.cli("INFO"))) ?? [];
+    skip(Number(version) < (trouble.since ?? 0), `needs Redis ${trouble.since}`);
+    const env = { HOLDFAST_NODES: (trouble.names?.(cluster) ?? cluster.urls).join(","), ...more };
+    const options = loadConfig({ env: { HOLDFAST_MODE: size === 1 ? "single" : "quorum", ...env } });
+    if (trouble.isNew !== true) {
+      await using operator = createLocker({
+        mode: size === 1 ? "single" : "quorum",
+        nodes: trouble.declares?.(cluster) ?? cluster.urls,
+      });
+      await operator.init();
+    }
+    const page = startCli(cleanUp, ["serve", "--port", "0", "--every", "200ms"], env);
+    await waitFor(() => page.out.includes("\n"), { what: "it listens" });
+    const read = (path: string) => fetch(page.out.trim() + path, { headers: { accept: "application/json" } });
+    await waitFor(async () => (await read("events")).status === 200, { what: "the first view" });
+    await trouble.breaks?.(cluster);
+
+    const { code, out } = await runCli(["doctor", "--json"], env);
+    const [{ canLock, findings }] = (
+      JSON.parse(out) as { shards: [{ canLock: boolean; findings: object[] }] }
+    ).shards;
+    let verdict: Verdict | undefined;
+    let metrics = "";
+    const quorum = new RegExp(`^holdfast_fleet_quorum ${Number(works)}$`, "m");
+    // After a restart, the page may notice the short outage between the two reads, so both are awaited.
+    const isSaid = async () => {
+      ({ verdict } = (await (await read("events")).json()) as { verdict: Verdict });
+      metrics = await (await read("metrics")).text();
+      return (
+        verdict.text.startsWith("Locks work") === works && words.test(verdict.text) && quorum.test(metrics)
+      );
+    };
+    await waitFor(isSaid, { what: "the page says it", timeoutMs: 20_000 }).catch(() => {});
+    await using locker = createLocker(options);
+    const tried = await locker
+      .attempt("k")
+      .catch((error: unknown) => ({ outcome: "unknown", error }) as const);
+    if (tried.outcome === "acquired") await tried.lease.release();
+    if (tried.outcome === "unknown" && !works) {
+      expect(tried.error).toBeInstanceOf(QuorumUnreachableError);
+      expect(String(tried.error)).toMatch(words);
+    }
+
+    expect({ acquired: tried.outcome === "acquired", doctor: canLock, page: verdict?.text }).toEqual({
+      acquired: works,
+      doctor: works,
+      page: expect.stringMatching(words),
     });
-    await operator.init();
-  }
-  const page = startCli(cleanUp, ["serve", "--port", "0", "--every", "200ms"], env);
-  await waitFor(() => page.out.includes("\n"), { what: "it listens" });
-  const read = (path: string) => fetch(page.out.trim() + path, { headers: { accept: "application/json" } });
-  await waitFor(async () => (await read("events")).status === 200, { what: "the first view" });
-  await trouble.breaks?.(cluster);
-
-  const { code, out } = await runCli(["doctor", "--json"], env);
-  const [{ canLock, findings }] = (JSON.parse(out) as { shards: [{ canLock: boolean; findings: object[] }] })
-    .shards;
-  let verdict: Verdict | undefined;
-  let metrics = "";
-  const quorum = new RegExp(`^holdfast_fleet_quorum ${Number(works)}$`, "m");
-  // After a restart, the page may notice the short outage between the two reads, so both are awaited.
-  const isSaid = async () => {
-    ({ verdict } = (await (await read("events")).json()) as { verdict: Verdict });
-    metrics = await (await read("metrics")).text();
-    return (
-      verdict.text.startsWith("Locks work") === works && words.test(verdict.text) && quorum.test(metrics)
-    );
-  };
-  await waitFor(isSaid, { what: "the page says it", timeoutMs: 20_000 }).catch(() => {});
-  await using locker = createLocker(options);
-  const tried = await locker.attempt("k").catch((error: unknown) => ({ outcome: "unknown", error }) as const);
-  if (tried.outcome === "acquired") await tried.lease.release();
-  if (tried.outcome === "unknown" && !works) {
-    expect(tried.error).toBeInstanceOf(QuorumUnreachableError);
-    expect(String(tried.error)).toMatch(words);
-  }
-
-  expect({ acquired: tried.outcome === "acquired", doctor: canLock, page: verdict?.text }).toEqual({
-    acquired: works,
-    doctor: works,
-    page: expect.stringMatching(words),
-  });
-  expect(verdict?.text.startsWith("Locks work")).toBe(works);
-  expect(metrics).toMatch(quorum);
-  if (!works) expect(code).not.toBe(0);
-  if (trouble.words !== undefined) expect(JSON.stringify(findings)).toMatch(words);
-});
+    expect(verdict?.text.startsWith("Locks work")).toBe(works);
+    expect(metrics).toMatch(quorum);
+    if (!works) expect(code).not.toBe(0);
+    if (trouble.words !== undefined) expect(JSON.stringify(findings)).toMatch(words);
+  },
+);

@@ -18,7 +18,7 @@ async function oneNode() {
   return { locker, env: { HOLDFAST_NODES: cluster.urls.join(",") } };
 }
 
-test("a command that only shows ends with its reader, and says nothing of it", async () => {
+test("watch exits silently when its stdout pipe is closed", async () => {
   const { locker, env } = await oneNode();
   const cli = startCli(cleanUp, ["watch", "k", "--every", "20ms"], env);
   await waitFor(() => cli.out.includes("free"), { what: "it shows the key" });
@@ -30,7 +30,7 @@ test("a command that only shows ends with its reader, and says nothing of it", a
   expect((await ended).err).toBe("");
 });
 
-test("a command that holds a lock goes on if its stderr is closed", async () => {
+test("run keeps the lock and its command running if stderr is closed", async () => {
   const { locker, env } = await oneNode();
   const cli = startCli(
     cleanUp,
@@ -56,7 +56,7 @@ test.each([
   "test/chaos",
   "test/sim",
   "test/mutants",
-])("%s explains itself, and refuses options that it does not have", (folder) => {
+])("%s prints its help, and rejects unknown options", (folder) => {
   const run = (option: string) =>
     spawnSync(process.execPath, [`build/${folder}/main.js`, option], { encoding: "utf8" });
   expect(run("--help")).toMatchObject({ status: 0, stderr: "", stdout: expect.stringContaining("--") });

@@ -74,7 +74,7 @@ const ENTRIES = Object.keys(EXPORTS)
 /** The code or the types of these entries import an optional peer. */
 const NEED_PEERS = ["/fastify", "/nestjs", "/opentelemetry", "/prometheus"];
 
-test("has what it needs, and nothing else", () => {
+test("the package contains the required files, and no tests or sources", () => {
   const files = packed.files.map(({ path }) => path);
   for (const file of [
     "package.json",
@@ -102,7 +102,7 @@ test("has what it needs, and nothing else", () => {
   expect(packed.unpackedSize).toBeLessThan(3_000_000);
 });
 
-test("has each page that its messages name", () => {
+test("the package includes every doc page that its messages refer to", () => {
   const code = readdirSync(join(installed, "dist"), { recursive: true, encoding: "utf8" })
     .filter((file) => file.endsWith(".js"))
     .map((file) => readFileSync(join(installed, "dist", file), "utf8"));
@@ -117,7 +117,7 @@ describe("at run time", () => {
     await locker.using("a", (lease) => console.log(lease.fence > 0));
     await locker.close();`;
 
-  test("ESM: every entry, and a lock", async () => {
+  test("every entry point can be imported as ESM, and a lock works", async () => {
     writeFileSync(
       join(project, "esm.mjs"),
       `${ENTRIES.map((entry) => `await import("holdfast${entry}");`).join("\n")}
@@ -127,7 +127,7 @@ describe("at run time", () => {
     expect([stdout, stderr]).toEqual(["true\n", ""]);
   });
 
-  test("the first program of the README, on a server in place of the one it names", async () => {
+  test("the README's first program runs against the packed package", async () => {
     const [, program = ""] =
       /```js\n(.*?)```/s.exec(readFileSync(join(installed, "README.md"), "utf8")) ?? [];
     const address = "redis://localhost:6379";
@@ -138,7 +138,7 @@ describe("at run time", () => {
     expect(stdout).toMatch(/^invoice:42 is locked, fencing token \d{16}, aborted: false\n$/);
   });
 
-  test("CommonJS: require of every entry, and a lock, where `require` cannot load ES modules, as in Jest", async () => {
+  test("every CommonJS entry point loads and a lock works without require(esm), as in Jest", async () => {
     // Nest 12 is an ES module itself.
     const entries = ENTRIES.filter((entry) => entry !== "/nestjs");
     writeFileSync(
@@ -168,7 +168,7 @@ describe("at run time", () => {
     expect(stdout).toBe("true\nfalse\ntrue\n");
   });
 
-  test("CommonJS: scenarios find the programs and files that they start", async () => {
+  test("chaos scenarios find their helper programs when loaded through CommonJS", async () => {
     writeFileSync(
       join(project, "chaos.cjs"),
       `const { runScenarios, SCENARIOS } = require("holdfast/chaos");
@@ -179,7 +179,7 @@ describe("at run time", () => {
     expect(stdout).toBe("true\n");
   });
 
-  test("`import` and `require` in one process: one copy, and errors are known to both", async () => {
+  test("`import` and `require` share one copy of the library, so instanceof works across both", async () => {
     writeFileSync(
       join(project, "both.mjs"),
       `import { createRequire } from "node:module";
@@ -198,12 +198,12 @@ describe("at run time", () => {
     expect(stdout).toBe("true\ntrue false\ntrue false\n");
   });
 
-  test("every entry gives `import` and `require` the same objects", async () => {
+  test("every entry point exports the same objects to `import` and `require`", async () => {
     copyFileSync(join(root, "test/projects/programs/entries.cjs"), join(project, "entries.cjs"));
     await run(process.execPath, ["entries.cjs"], { cwd: project });
   });
 
-  test("a stack trace has the names of the source, and points at indented code", async () => {
+  test("stack traces keep the original function names and point at unminified code", async () => {
     const program =
       'try { require("holdfast").createLocker({}); } catch (error) { console.log(error.stack); }';
     const { stdout } = await run(process.execPath, ["-e", program], { cwd: project });
@@ -212,7 +212,7 @@ describe("at run time", () => {
     expect(readFileSync(file, "utf8").split("\n")[Number(line) - 1]).toMatch(/^\t/);
   });
 
-  test("as npm installs it, without the optional packages: all other entries, and their types", async () => {
+  test("without optional peers installed, all entry points that don't need them load and type-check", async () => {
     const bare = mkdtempSync(join(tmpdir(), "holdfast-bare-"));
     writeFileSync(join(bare, "package.json"), JSON.stringify({ type: "module" }));
     const flags = ["--prefer-offline", "--no-audit", "--no-fund", "--ignore-scripts"];
@@ -239,7 +239,7 @@ describe("at run time", () => {
     rmSync(bare, { recursive: true });
   });
 
-  test("the command line", async () => {
+  test("the packaged CLI prints its version and runs a simulation", async () => {
     const manifest = JSON.parse(readFileSync(join(installed, "package.json"), "utf8")) as {
       bin: { holdfast: string };
     };
@@ -330,7 +330,7 @@ describe("types", () => {
     return path;
   }
 
-  test.each(settings)("%s, by TypeScript 7", async (...setting) => {
+  test.each(settings)("the published types compile with TypeScript 7 (%s)", async (...setting) => {
     const tsc = join(root, "node_modules", ".bin", "tsc");
     const outcome = await run(process.execPath, [tsc, "-p", configOf(...setting)]).catch(
       (error: { stdout: string }) => error,
@@ -338,7 +338,7 @@ describe("types", () => {
     expect(outcome.stdout).toBe("");
   });
 
-  test("all of them, and node, by TypeScript 5.9", async () => {
+  test("the published types compile with TypeScript 5.9 in every configuration, including legacy node resolution", async () => {
     // Checking all declarations takes 10 s, so only two configurations do it. The others check just the programs.
     const configs = [...settings, ...older].map(([name, file, options], index) =>
       configOf(`${name} 5.9`, file, { skipLibCheck: index > 1, ...options }),
@@ -349,7 +349,7 @@ describe("types", () => {
   });
 });
 
-test("nothing is left of the build in the package's folder", () => {
+test("the package's top level contains no build leftovers", () => {
   expect(readdirSync(installed).sort()).toEqual([
     "CHANGELOG.md",
     "LICENSE",

@@ -86,7 +86,9 @@ interface Jobs {
   readonly runs: readonly (readonly [machine: string, at: number, of: number | string])[];
 }
 
-test("node-cron: each occurrence runs once", async ({ skip }) => {
+test("with node-cron, each occurrence runs once despite clock skew and a killed machine", async ({
+  skip,
+}) => {
   skip(withoutClocks !== undefined, withoutClocks);
   // The observing machine runs no job.
   const program = programOf("node-cron.ts", JOBS).replace(
@@ -99,7 +101,9 @@ test("node-cron: each occurrence runs once", async ({ skip }) => {
   expect(runs.slice(3).filter(([machine]) => machine === killed)).toEqual([]);
 });
 
-test("croner and oncePer: once in each period", async ({ skip }) => {
+test("with croner and oncePer, the job runs once per period despite clock skew and a killed machine", async ({
+  skip,
+}) => {
   skip(withoutClocks !== undefined, withoutClocks);
   const program = programOf("cron-once.ts", JOBS)
     .replace("new Cron(", 'process.env["MACHINE"] && new Cron(')
@@ -115,7 +119,9 @@ test("croner and oncePer: once in each period", async ({ skip }) => {
   expect(runs.slice(3).filter(([machine]) => machine === killed)).toEqual([]);
 });
 
-test("computeOnce: one calculation, and another one where its process dies", async ({ skip }) => {
+test("computeOnce computes once across processes, and again only if the computing process dies", async ({
+  skip,
+}) => {
   skip(withoutClocks !== undefined, withoutClocks);
   const machines = `
 async function askSupplier() {

@@ -45,15 +45,18 @@ describe.skipIf(clockShimUnavailable())("a client whose clock is slewed", () => 
     ["quorum", 3, (nodes) => ({ mode: "quorum", nodes, ttlMs: 2_000, clockWindowMs: 20 })],
   ];
 
-  test.each(modes)("has lost its very first lease when another is granted (%s)", async (_, size, options) => {
-    const { urls } = await fastServers(size);
-    const [holder, other] = [await client(options(urls)), await client(options(urls))];
-    const lease = await holder.acquire("k");
-    const next = await other.acquire("k");
-    expect([lease.isHeld(), lease.remainingMs(), next.isHeld()]).toEqual([false, 0, true]);
-  });
+  test.each(modes)(
+    "in %s mode, a client with a slow clock sees its first lease expire before another client gets the lock",
+    async (_, size, options) => {
+      const { urls } = await fastServers(size);
+      const [holder, other] = [await client(options(urls)), await client(options(urls))];
+      const lease = await holder.acquire("k");
+      const next = await other.acquire("k");
+      expect([lease.isHeld(), lease.remainingMs(), next.isHeld()]).toEqual([false, 0, true]);
+    },
+  );
 
-  test("sees its rate in the nodes' replies, tells it, and counts its leases at theirs", async () => {
+  test("a client with a slow clock measures the nodes' clock rate, reports it and expires leases by it", async () => {
     const cluster = await fastServers(3);
     const rates: number[] = [];
     const heard = (event: HoldfastEvent) => void (event.type === "clock-rate" && rates.push(event.rate));
@@ -74,7 +77,7 @@ describe.skipIf(clockShimUnavailable())("a client whose clock is slewed", () => 
   });
 });
 
-test("a /proc/uptime that fails is dropped and told, and costs no lease, no call and no close", async () => {
+test("if /proc/uptime becomes unreadable, the locker emits clock-dropped and keeps working", async () => {
   const output = await runProgram(`
     import fs from "node:fs";
     import { syncBuiltinESMExports } from "node:module";
@@ -101,7 +104,7 @@ test("a /proc/uptime that fails is dropped and told, and costs no lease, no call
   );
 });
 
-test("a request whose connection ends is unreachable, whatever a minifier calls the client's errors", async () => {
+test("reports a dropped connection as unreachable even if a minifier renamed ioredis's error class", async () => {
   const ioredis = createRequire(import.meta.url);
   const { MaxRetriesPerRequestError: error } = ioredis("ioredis/built/errors/index.js") as {
     MaxRetriesPerRequestError: object;
@@ -120,7 +123,7 @@ test("a request whose connection ends is unreachable, whatever a minifier calls 
   ]);
 });
 
-describe("a process whose nodes are down or hung ends when its locker is closed", () => {
+describe("process exit with dead or hung nodes", () => {
   const ends = (nodes: string) => `
     import { createLocker } from "holdfast";
     const locker = createLocker({ mode: "single", nodes: [${nodes}] });
@@ -147,9 +150,9 @@ describe("a process whose nodes are down or hung ends when its locker is closed"
     ["a closed port", () => `"redis://127.0.0.1:1"`],
     ["an unknown host name", () => `"redis://unknown.invalid:6379"`],
     ["a server that hangs", async () => `"redis://127.0.0.1:${await hungPort()}"`],
-    ["no Sentinel listens", () => sentinel(1)],
+    ["an unreachable Sentinel", () => sentinel(1)],
     ["a Sentinel that hangs", async () => sentinel(await hungPort())],
-  ])("%s", async (_, nodes) => {
+  ])("the process exits promptly after close() if its node is %s", async (_, nodes) => {
     expect((await runProgram(ends(await nodes()))).trim().split("\n")).toEqual([
       "QUORUM_UNREACHABLE",
       "ends",

@@ -24,7 +24,7 @@ async function busyFleet() {
 
 const RUN = ["run", "--key", "job", "--wait", "20s"];
 
-test("hold --wait says the same, and nothing with --quiet", async () => {
+test("hold --wait prints who holds the lock, unless --quiet is given", async () => {
   const { urls, lease } = await busyFleet();
   const hold = ["hold", "job", "--wait", "20s", "--max", "1ms"];
   const [loud, quiet] = [start(urls, ...hold), start(urls, ...hold, "--quiet")];
@@ -37,7 +37,7 @@ test("hold --wait says the same, and nothing with --quiet", async () => {
   expect(await quiet.end()).toMatchObject({ code: 0, err: "" });
 });
 
-test("run --wait on a busy lock says once who has it, and nothing with --quiet", async () => {
+test("run --wait prints once who holds the lock, unless --quiet is given", async () => {
   const { urls, lease } = await busyFleet();
   const loud = start(urls, ...RUN, "--", "true");
   await waitFor(() => loud.err.includes("\n"), { what: "it says what it waits for" });
@@ -53,7 +53,7 @@ test("run --wait on a busy lock says once who has it, and nothing with --quiet",
   expect((await loud.end()).code).toBe(0);
 });
 
-test("run --wait and bench on a dead quorum say which nodes do not vote, and why", async () => {
+test("run --wait and bench report how many nodes can vote, and why not, when the quorum is down", async () => {
   const { urls, nodes } = await busyFleet();
   for (const node of nodes.slice(1)) await node.kill();
   for (const args of [[...RUN, "--", "true"], ["bench"]]) {
@@ -66,7 +66,7 @@ test("run --wait and bench on a dead quorum say which nodes do not vote, and why
   }
 });
 
-test("nodes that hang are no reason for silence", async () => {
+test("run --wait reports progress even if all nodes hang", async () => {
   const { urls, nodes } = await busyFleet();
   for (const node of nodes) node.pause();
   cleanUp(() => nodes.forEach((node) => node.resume()));
@@ -74,7 +74,7 @@ test("nodes that hang are no reason for silence", async () => {
   await waitFor(() => cli.err.includes("0 of 3 nodes may vote"), { what: "it says so" });
 });
 
-test("bench says what it measures", async () => {
+test("bench prints what it is measuring to stderr", async () => {
   // One node only: with several, the line might also mention one that is still connecting.
   const { urls } = await servers(1);
   const { code, out, err } = await start(urls, "bench", "--at", "1,2", "--for", "300ms", "--json").end();
@@ -83,7 +83,7 @@ test("bench says what it measures", async () => {
 });
 
 test.skipIf(!hasTmux)(
-  "on a terminal it is one line that changes, and is gone when the lock is there",
+  "on a terminal, the progress line updates in place and disappears once the lock is acquired",
   async () => {
     const { urls, lease } = await busyFleet();
     const screen = await openScreen(80, 24, { HOLDFAST_NODES: urls.join(",") }, cleanUp);

@@ -48,14 +48,17 @@ function unitOf(expr: string): string {
   return /^\w+ by \(\w+\) \(holdfast_\w+_seconds\{/.test(expr) ? "s" : "none";
 }
 
-test.each(drawn)("the panel “$title” explains itself, and its axis has the unit of each query", (panel) => {
-  expect(panel.description).toMatch(/\.$/);
-  const units = panel.targets?.map(({ expr }) => unitOf(expr)) ?? [];
-  expect(units.length).toBeGreaterThan(0);
-  expect(new Set(units)).toEqual(new Set([panel.fieldConfig?.defaults.unit]));
-});
+test.each(drawn)(
+  "the dashboard panel “$title” has a description, and its unit matches its queries",
+  (panel) => {
+    expect(panel.description).toMatch(/\.$/);
+    const units = panel.targets?.map(({ expr }) => unitOf(expr)) ?? [];
+    expect(units.length).toBeGreaterThan(0);
+    expect(new Set(units)).toEqual(new Set([panel.fieldConfig?.defaults.unit]));
+  },
+);
 
-test("no panel covers another one, and none is wider than the page", () => {
+test("dashboard panels don't overlap or exceed the page width", () => {
   const places = panels.flatMap(({ gridPos: { x, y, w, h } }) =>
     Array.from({ length: w * h }, (_, index) => `${x + (index % w)} ${y + Math.floor(index / w)}`),
   );
@@ -113,12 +116,12 @@ scrape_configs: [{job_name: locks, static_configs: [{targets: ["127.0.0.1:${targ
       return found?.result.map(({ value: [, text] }) => Number(text));
     }
 
-    test("takes the alert rules", async () => {
+    test("promtool accepts the alert rules", async () => {
       const { stdout } = await promisify(execFile)("promtool", ["check", "rules", ALERTS]);
       expect(stdout).toMatch(/SUCCESS: \d+ rules found/);
     });
 
-    test("scrapes the metrics, answers queries on them, and evaluates every alert", async () => {
+    test("Prometheus scrapes the metrics and evaluates every alert without error", async () => {
       await using locker = createLocker({ mode: "memory", observer: observe });
       for (let i = 0; i < 3; i++) await locker.using("report", () => {});
       const query = 'sum(holdfast_acquire_duration_seconds_count{outcome="acquired",job="locks"})';
@@ -138,7 +141,7 @@ scrape_configs: [{job_name: locks, static_configs: [{targets: ["127.0.0.1:${targ
       for (const { name, health, lastError } of evaluated) expect(health, `${name}: ${lastError}`).toBe("ok");
     });
 
-    test("every panel of the dashboard has something to show, and the verdicts are right", async () => {
+    test("every dashboard panel has data, and the status panels show the right values", async () => {
       for (const event of EVENTS) observe(event);
       const valueOf = async (title: string) =>
         valuesOf(queryOf(panels.find((panel) => panel.title === title)?.targets?.[0]?.expr ?? title));

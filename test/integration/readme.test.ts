@@ -40,23 +40,23 @@ describe("the README and docs", () => {
       ...redisCluster.urls.map((url, index) => [`redis://10.1.0.${index + 1}:6379`, url] as const),
     ].reduce((text, [address, url]) => text.replaceAll(address, url), code);
 
-  test("have snippets of both kinds", () => {
+  test("the docs contain both TypeScript and JavaScript snippets", () => {
     expect(snippetsIn("ts").length).toBeGreaterThanOrEqual(4);
     expect(snippetsIn("js").length).toBeGreaterThanOrEqual(4);
   });
 
-  test("TypeScript snippets pass the type checker", async () => {
+  test("the TypeScript snippets in the docs type-check", async () => {
     const snippets = Object.fromEntries(snippetsIn("ts").map(({ code }, index) => [`snippet${index}`, code]));
     // Exits before the snippets run: the tests below run each in its own process.
     await runModules({ exit: "process.exit();", ...snippets });
   });
 
-  test.each(snippetsIn("ts"))("$name runs", async ({ code }) => {
+  test.each(snippetsIn("ts"))("the docs snippet $name runs", async ({ code }) => {
     // node:test keeps running after the module has been evaluated.
     await runProgram(onServers(code + (code.includes('"node:test"') ? "" : END)));
   });
 
-  test.each(snippetsIn("js"))("$name runs as it stands", async ({ code }) => {
+  test.each(snippetsIn("js"))("the docs snippet $name runs unchanged and exits", async ({ code }) => {
     await runScript(onServers(code));
   });
 });

@@ -117,18 +117,17 @@ function disconnected<C extends { disconnect(): unknown }>(client: C): C {
 
 const CLIENTS: Readonly<Record<string, Reached>> = {
   "a URL": (host, port) => `redis://${host}:${port}`,
-  "options of ioredis": (host, port) => ({ host, port }),
-  "a client of ioredis": (host, port) => disconnected(new Redis(port, host, { lazyConnect: true })),
-  "a client of ioredis 5": (host, port) => disconnected(new Redis5(port, host, { lazyConnect: true })),
-  "a client of iovalkey": (host, port) =>
-    iovalkey(disconnected(new Valkey(port, host, { lazyConnect: true }))),
-  "a client of node-redis": (host, port) => nodeRedis(createClient({ socket: { host, port } })),
-  "a client of node-redis with a URL": (host, port) =>
+  "ioredis options": (host, port) => ({ host, port }),
+  "an ioredis client": (host, port) => disconnected(new Redis(port, host, { lazyConnect: true })),
+  "an ioredis 5 client": (host, port) => disconnected(new Redis5(port, host, { lazyConnect: true })),
+  "an iovalkey client": (host, port) => iovalkey(disconnected(new Valkey(port, host, { lazyConnect: true }))),
+  "a node-redis client": (host, port) => nodeRedis(createClient({ socket: { host, port } })),
+  "a node-redis client with a URL": (host, port) =>
     nodeRedis(createClient({ url: `redis://${host}:${port}` })),
 };
 
-describe.each(Object.entries(CLIENTS))("%s, whose name moves", (_, reached) => {
-  test("to a new primary, while the old one lives on as a replica: usable soon after the move", async () => {
+describe.each(Object.entries(CLIENTS))("a host name that moves, given as %s", (_, reached) => {
+  test("reconnects to the new primary when DNS moves and the old primary stays up as a replica", async () => {
     const { host, port, demote, moveName } = await site();
     const made = locker(reached(host, port));
     expect(await usable(made, SOON_MS)).toBe("used");
@@ -138,7 +137,7 @@ describe.each(Object.entries(CLIENTS))("%s, whose name moves", (_, reached) => {
     expect(await usable(made, SOON_MS)).toBe("used");
   });
 
-  test("a waiter is notified of releases there", async () => {
+  test("a waiter resubscribes on the new primary after DNS moves, and is notified there", async () => {
     const { host, port, before, after, demote, moveName } = await site();
     const [mine, theirs] = [locker(reached(host, port)), locker(reached(host, port))];
     const lease = await mine.acquire("k", { autoExtend: true });
@@ -154,7 +153,7 @@ describe.each(Object.entries(CLIENTS))("%s, whose name moves", (_, reached) => {
 });
 
 describe("a demoted server", () => {
-  test("strict: the new primary is met as soon, and is in quarantine", async () => {
+  test("with restartGuard strict, reconnects to the new primary after DNS moves and quarantines it", async () => {
     const { host, port, demote, moveName } = await site();
     const made = locker(`redis://${host}:${port}`, { restartGuard: "strict" });
     await made.init();
@@ -165,7 +164,7 @@ describe("a demoted server", () => {
     expect(made.nodes()).toMatchObject([{ state: "quarantined" }]);
   });
 
-  test("an idle client finds it too", async () => {
+  test("an idle client also reconnects to the new primary after DNS moves", async () => {
     const { host, port, demote, moveName } = await site();
     const made = locker(`redis://${host}:${port}`);
     await usable(made, SOON_MS);
@@ -178,7 +177,7 @@ describe("a demoted server", () => {
     });
   });
 
-  test("for long: few dials, no more sockets, one event, and nothing is left after close", async () => {
+  test("reconnects to a demoted server with backoff, emits one event and leaks no sockets", async () => {
     const node = await server();
     const events: HoldfastEvent[] = [];
     const idle = sockets();
@@ -202,7 +201,7 @@ describe("a demoted server", () => {
     await waitFor(() => sockets() <= idle, { what: "all sockets are closed" });
   });
 
-  test("what it owes for a release survives the dials: released when it may be written again", async () => {
+  test("a release refused by a demoted server is retried across reconnects until the server is writable", async () => {
     const node = await server();
     const [mine, theirs] = [locker(node.url), locker(node.url)];
     const lease = await mine.acquire("k");
@@ -218,33 +217,36 @@ describe("a demoted server", () => {
 
 test.each([
   ["last", 0, 100],
-  ["first, which has the vote under that name", 100, 0],
-])("two names that lead to one server, until one moves that was met %s", async (_, stays, moves) => {
-  const port = await freePort();
-  for (const host of ["127.0.0.1", "127.0.0.2", "127.0.0.3"]) {
-    const each = new ServerNode(port, {}, { host, enter: (program, args) => [program, [...args]] });
-    cleanUp(() => each.dispose());
-    await each.start();
-  }
-  const first = movingName("first.test", "127.0.0.1", stays);
-  cleanUp(() => first.forget());
-  const name = movingName("second.test", "127.0.0.1", moves);
-  cleanUp(() => name.forget());
-  const nodes = ["first.test", "second.test", "127.0.0.3"].map((host) => `redis://${host}:${port}`);
-  const quorum = createLocker({ mode: "quorum", nodes, ttlMs: 2_000, restartGuard: "trust" });
-  cleanUp(() => quorum.close());
-  const hasTwins = () => quorum.nodes().some(({ detail }) => detail.includes("the same server"));
-  await waitFor(hasTwins, { what: "it is seen" });
-  name.moveTo("127.0.0.2");
-  const areThree = () => quorum.nodes().every(({ state }) => state === "admitted");
-  await waitFor(areThree, { what: "they are three", timeoutMs: SOON_MS });
-  expect(await quorum.using("k", () => "used")).toBe("used");
-});
+  ["first", 100, 0],
+])(
+  "admits both host names of one server after the name that connected %s moves to another server",
+  async (_, stays, moves) => {
+    const port = await freePort();
+    for (const host of ["127.0.0.1", "127.0.0.2", "127.0.0.3"]) {
+      const each = new ServerNode(port, {}, { host, enter: (program, args) => [program, [...args]] });
+      cleanUp(() => each.dispose());
+      await each.start();
+    }
+    const first = movingName("first.test", "127.0.0.1", stays);
+    cleanUp(() => first.forget());
+    const name = movingName("second.test", "127.0.0.1", moves);
+    cleanUp(() => name.forget());
+    const nodes = ["first.test", "second.test", "127.0.0.3"].map((host) => `redis://${host}:${port}`);
+    const quorum = createLocker({ mode: "quorum", nodes, ttlMs: 2_000, restartGuard: "trust" });
+    cleanUp(() => quorum.close());
+    const hasTwins = () => quorum.nodes().some(({ detail }) => detail.includes("the same server"));
+    await waitFor(hasTwins, { what: "it is seen" });
+    name.moveTo("127.0.0.2");
+    const areThree = () => quorum.nodes().every(({ state }) => state === "admitted");
+    await waitFor(areThree, { what: "they are three", timeoutMs: SOON_MS });
+    expect(await quorum.using("k", () => "used")).toBe("used");
+  },
+);
 
 describe("a server that refuses all clients, or only ours", () => {
   const USER = ["on", ">token1", "~*", "&*", "+@all"];
 
-  test("a wrong password, put right in the client's options", async () => {
+  test("reconnects once a wrong password is corrected in the client's options", async () => {
     const node = await server("--requirepass", "secret");
     const client = disconnected(
       new Redis(node.port, { password: "wrong", lazyConnect: true, retryStrategy: () => null }),
@@ -255,7 +257,7 @@ describe("a server that refuses all clients, or only ours", () => {
     await usableSoon(made);
   });
 
-  test("access rules that refuse INFO, and then scripts", async () => {
+  test("reconnects with a new user after the ACL denies INFO or scripts", async () => {
     const node = await server();
     await node.cli("ACL", "SETUSER", "app", ...USER, "-info");
     const options = { port: node.port, username: "app", password: "token1" };
@@ -269,7 +271,7 @@ describe("a server that refuses all clients, or only ours", () => {
     await usableSoon(made);
   });
 
-  test("rights that are lost while it votes, and another user that has them", async () => {
+  test("reconnects with a new user after the current one loses its SET permission", async () => {
     const node = await server();
     await node.cli("ACL", "SETUSER", "app", ...USER);
     const options = { port: node.port, username: "app", password: "token1" };
@@ -282,17 +284,20 @@ describe("a server that refuses all clients, or only ours", () => {
     await usableSoon(made);
   });
 
-  test.each(Object.entries(CLIENTS))("full: %s is let in when there is room", async (_, reached) => {
-    const node = await server();
-    const crowd = await Promise.all([node, node].map(crowding));
-    await node.cli("CONFIG", "SET", "maxclients", 2);
-    const made = locker(reached("127.0.0.1", node.port));
-    await expect(usable(made, 300)).rejects.toThrow(/not connected/);
-    for (const socket of crowd) socket.destroy();
-    expect(await usable(made, A_DIAL_MS)).toBe("used");
-  });
+  test.each(Object.entries(CLIENTS))(
+    "a node given as %s reconnects once the server is below maxclients again",
+    async (_, reached) => {
+      const node = await server();
+      const crowd = await Promise.all([node, node].map(crowding));
+      await node.cli("CONFIG", "SET", "maxclients", 2);
+      const made = locker(reached("127.0.0.1", node.port));
+      await expect(usable(made, 300)).rejects.toThrow(/not connected/);
+      for (const socket of crowd) socket.destroy();
+      expect(await usable(made, A_DIAL_MS)).toBe("used");
+    },
+  );
 
-  test("one that loads its data for long, while its name has moved to another", async () => {
+  test("abandons a server stuck in LOADING when its host name moves to another server", async () => {
     const { host, port, before, after, moveName } = await site();
     const made = locker(`redis://${host}:${port}`, { connectTimeoutMs: 300 });
     await usable(made, SOON_MS);
@@ -306,7 +311,7 @@ describe("a server that refuses all clients, or only ours", () => {
     await loading;
   });
 
-  test("notices that are not allowed, until they are", async () => {
+  test("subscribes to release notifications once a new user has channel permissions", async () => {
     const node = await server();
     await node.cli("ACL", "SETUSER", "app", ...USER, "resetchannels");
     const options = { port: node.port, username: "app", password: "token1" };
@@ -327,7 +332,7 @@ describe("a server that refuses all clients, or only ours", () => {
   });
 });
 
-describe("a client that ends for good", () => {
+describe("a client library that gives up reconnecting", () => {
   /** Whether both the request and the notice connections are back. */
   async function isBack(made: Locker, node: ServerNode): Promise<void> {
     expect(await usable(made, 2 * A_DIAL_MS)).toBe("used");
@@ -338,7 +343,7 @@ describe("a client that ends for good", () => {
     expect(await acquired(waiting)).toBe(true);
   }
 
-  test("all Sentinels are away, and its strategy gives up", async () => {
+  test("reconnects when a Sentinel becomes reachable, even if sentinelRetryStrategy gave up", async () => {
     const node = await server();
     const port = await freePort();
     const made = locker({
@@ -354,7 +359,7 @@ describe("a client that ends for good", () => {
     await isBack(made, node);
   });
 
-  test("the first Sentinel hangs: the others are asked", async () => {
+  test("tries the next Sentinel if the first one hangs", async () => {
     const node = await server();
     const sentinel = await startSentinel("m", node);
     cleanUp(() => sentinel.stop());
@@ -385,7 +390,7 @@ describe("a client that ends for good", () => {
       },
     ],
     ["never answers", () => new Promise(() => {})],
-  ])("a Connector that %s for a while", async (_, fails) => {
+  ])("reconnects after a custom Connector that %s starts working again", async (_, fails) => {
     const node = await server();
     let isFine = false;
     class Connector {
@@ -413,20 +418,23 @@ describe("a client that ends for good", () => {
   test.each([
     ["ioredis", Redis],
     ["ioredis 5", Redis5 as unknown as typeof Redis],
-  ])("%s without a retry strategy, over a restart", async (_, Client) => {
-    const node = await server();
-    const made = locker(
-      disconnected(new Client(node.port, "127.0.0.1", { lazyConnect: true, retryStrategy: () => null })),
-    );
-    await isBack(made, node);
-    await node.kill();
-    await expect(usable(made, 500)).rejects.toThrow(/not connected/);
-    await node.restart();
-    await isBack(made, node);
-  });
+  ])(
+    "reconnects after a server restart, even if the %s client's retryStrategy gives up",
+    async (_, Client) => {
+      const node = await server();
+      const made = locker(
+        disconnected(new Client(node.port, "127.0.0.1", { lazyConnect: true, retryStrategy: () => null })),
+      );
+      await isBack(made, node);
+      await node.kill();
+      await expect(usable(made, 500)).rejects.toThrow(/not connected/);
+      await node.restart();
+      await isBack(made, node);
+    },
+  );
 });
 
-describe("a password that is changed", () => {
+describe("password rotation", () => {
   async function rotation(node: ServerNode, token: string): Promise<void> {
     await node.cli("ACL", "SETUSER", "app", "reset", "on", `>${token}`, "~*", "&*", "+@all");
     await node.cli("CLIENT", "KILL", "USER", "app").catch(() => {});
@@ -436,15 +444,15 @@ describe("a password that is changed", () => {
   type Told = (port: number, token: () => string) => { node: NodeInput; renew: (token: string) => void };
   const own = { host: "127.0.0.1", username: "app" };
   const WAYS: Readonly<Record<string, Told>> = {
-    "in the options of a client of ioredis": (port, token) => {
+    "in an ioredis client's options": (port, token) => {
       const client = disconnected(new Redis({ ...own, port, password: token(), lazyConnect: true }));
       return { node: client, renew: (next) => (client.options.password = next) };
     },
-    "in the options of a client of iovalkey": (port, token) => {
+    "in an iovalkey client's options": (port, token) => {
       const client = disconnected(new Valkey({ ...own, port, password: token(), lazyConnect: true }));
       return { node: iovalkey(client), renew: (next) => (client.options.password = next) };
     },
-    "in options of ioredis": (port, token) => {
+    "in plain ioredis options": (port, token) => {
       const options: RedisNodeOptions = { ...own, port, password: token() };
       return { node: options, renew: (next) => (options.password = next) };
     },
@@ -456,7 +464,7 @@ describe("a password that is changed", () => {
       node: { ...own, port, credentials: async () => ({ password: await Promise.resolve(token()) }) },
       renew: () => {},
     }),
-    "by the provider of a client of node-redis": (port, token) => ({
+    "by a node-redis credentialsProvider": (port, token) => ({
       node: nodeRedis(
         createClient({
           socket: { host: own.host, port },
@@ -468,38 +476,41 @@ describe("a password that is changed", () => {
       ),
       renew: () => {},
     }),
-    "in the options of a client of node-redis": (port, token) => {
+    "in a node-redis client's options": (port, token) => {
       const client = createClient({ username: "app", password: token(), socket: { host: own.host, port } });
       return { node: nodeRedis(client), renew: (next) => (client.options.password = next) };
     },
-    "in the options of a client of node-redis that was made of a URL": (port, token) => {
+    "in the options of a node-redis client created from a URL": (port, token) => {
       const client = createClient({ url: `redis://app:${token()}@127.0.0.1:${port}` });
       return { node: nodeRedis(client), renew: (next) => (client.options.password = next) };
     },
   };
 
-  test.each(Object.entries(WAYS))("%s: requests and notices", async (_, told) => {
-    const node = await server();
-    let token = "token1";
-    await rotation(node, token);
-    const { node: input, renew } = told(node.port, () => token);
-    const made = locker(input);
-    const lease = await locker(node.url).acquire("k", { autoExtend: true });
-    const waiting = made.acquire("k", { waitMs: 20_000 }).catch(() => undefined);
-    await waitFor(async () => (await waiterChannels(node)).length > 0, { what: "it listens" });
-    await rotation(node, "token2");
-    await waitFor(() => /WRONGPASS/.test(made.nodes()[0]?.detail ?? ""), { what: "it is refused" });
-    token = "token2";
-    renew(token);
-    await waitFor(async () => (await waiterChannels(node)).length > 0, {
-      what: "it listens again",
-      timeoutMs: 2 * A_DIAL_MS,
-    });
-    await lease.release();
-    expect(await acquired(waiting)).toBe(true);
-  });
+  test.each(Object.entries(WAYS))(
+    "reconnects and resubscribes with a rotated password that is given %s",
+    async (_, told) => {
+      const node = await server();
+      let token = "token1";
+      await rotation(node, token);
+      const { node: input, renew } = told(node.port, () => token);
+      const made = locker(input);
+      const lease = await locker(node.url).acquire("k", { autoExtend: true });
+      const waiting = made.acquire("k", { waitMs: 20_000 }).catch(() => undefined);
+      await waitFor(async () => (await waiterChannels(node)).length > 0, { what: "it listens" });
+      await rotation(node, "token2");
+      await waitFor(() => /WRONGPASS/.test(made.nodes()[0]?.detail ?? ""), { what: "it is refused" });
+      token = "token2";
+      renew(token);
+      await waitFor(async () => (await waiterChannels(node)).length > 0, {
+        what: "it listens again",
+        timeoutMs: 2 * A_DIAL_MS,
+      });
+      await lease.release();
+      expect(await acquired(waiting)).toBe(true);
+    },
+  );
 
-  test("a function that fails, gives nonsense, or is slower than a dial", async () => {
+  test("reports a credentials function that throws or returns invalid values, and waits for a slow one", async () => {
     const node = await server();
     await rotation(node, "token1");
     let asked = 0;
@@ -526,7 +537,7 @@ describe("a password that is changed", () => {
     expect(asked - before).toBeLessThanOrEqual(2);
   });
 
-  test("credentials that are no function: refused", () => {
+  test("rejects a credentials option that isn't a function", () => {
     const node = { port: 1, credentials: { password: "x" } } as unknown as NodeInput;
     expect(() => createLocker({ mode: "single", nodes: [node] })).toThrow(/credentials are not a function/);
   });

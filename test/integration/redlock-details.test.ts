@@ -56,24 +56,27 @@ function faultsTold(redlock: Redlock): Error[] {
   return told;
 }
 
-describe("what each try came to", () => {
-  test.each([1, 3])("behind a lock of the same instance, %i nodes say that it is held", async (size) => {
-    const redlock = over(clientsOf(await servers(size)), { retryCount: 2, retryDelay: 30, retryJitter: 0 });
-    const lock = await redlock.acquire(["a", "b"], 10_000);
-    const tries = await statsOf(await failed(redlock.acquire(["c", "b"], 10_000)));
-    expect(tries).toHaveLength(3);
-    for (const { votesFor, votesAgainst, membershipSize } of tries) {
-      expect([membershipSize, votesFor.size, votesAgainst.size]).toEqual([size, 0, size]);
-      for (const vote of votesAgainst.values()) {
-        expect(vote).toBeInstanceOf(ResourceLockedError);
-        expect(vote.cause).toMatchObject({
-          message: expect.stringContaining(`held by ${lock.value}`) as string,
-        });
+describe("attempt statistics", () => {
+  test.each([1, 3])(
+    "if the same Redlock instance holds the key, every attempt has a ResourceLockedError from all %i nodes",
+    async (size) => {
+      const redlock = over(clientsOf(await servers(size)), { retryCount: 2, retryDelay: 30, retryJitter: 0 });
+      const lock = await redlock.acquire(["a", "b"], 10_000);
+      const tries = await statsOf(await failed(redlock.acquire(["c", "b"], 10_000)));
+      expect(tries).toHaveLength(3);
+      for (const { votesFor, votesAgainst, membershipSize } of tries) {
+        expect([membershipSize, votesFor.size, votesAgainst.size]).toEqual([size, 0, size]);
+        for (const vote of votesAgainst.values()) {
+          expect(vote).toBeInstanceOf(ResourceLockedError);
+          expect(vote.cause).toMatchObject({
+            message: expect.stringContaining(`held by ${lock.value}`) as string,
+          });
+        }
       }
-    }
-  });
+    },
+  );
 
-  test("a lock's statistics settle when the last node has answered, and then have its vote", async () => {
+  test("a lock's attempt statistics resolve only after the last node answers, and include its vote", async () => {
     const cluster = await servers(3);
     const redlock = over(clientsOf(cluster));
     await (await redlock.acquire(["warm"], 1_000)).release();
@@ -85,7 +88,7 @@ describe("what each try came to", () => {
     expect((await said)?.votesFor.size).toBe(3);
   });
 
-  test("an extension has statistics of its own", async () => {
+  test("an extended lock reports the votes of the extension", async () => {
     const cluster = await servers(3);
     const redlock = over(clientsOf(cluster));
     const lock = await redlock.acquire(["a"], 10_000);
@@ -97,7 +100,7 @@ describe("what each try came to", () => {
     for (const vote of stats?.votesAgainst.values() ?? []) expect(vote).toBeInstanceOf(ResourceLockedError);
   });
 
-  test("an extension that too few nodes answer is tried again, and tells of every try", async () => {
+  test("retries an extension that too few nodes answer, and reports every attempt", async () => {
     const cluster = await servers(3);
     const redlock = over(clientsOf(cluster), {
       retryCount: -1,
@@ -119,7 +122,7 @@ describe("what each try came to", () => {
     expect(tries.at(-1)?.votesFor.size).toBeGreaterThanOrEqual(2);
   });
 
-  test("an extension of a lock that is gone fails at once, however often it might be tried", async () => {
+  test("extending a lost lock fails at once, even with unlimited retries", async () => {
     const cluster = await servers(3);
     const redlock = over(clientsOf(cluster), { retryCount: -1 });
     const lock = await redlock.acquire(["a"], 10_000);
@@ -129,7 +132,7 @@ describe("what each try came to", () => {
     for (const vote of stats?.votesAgainst.values() ?? []) expect(vote).toBeInstanceOf(ResourceLockedError);
   });
 
-  test("a release tells who confirmed it, when it was asked for, and whether there was anything to release", async () => {
+  test("release() reports its votes and start time, and fails for a released or expired lock", async () => {
     const cluster = await servers(3);
     const redlock = over(clientsOf(cluster));
     const before = Date.now();
@@ -145,7 +148,7 @@ describe("what each try came to", () => {
     expect([stats?.votesFor.size, stats?.votesAgainst.size]).toEqual([0, 3]);
   });
 
-  test("nodes that cannot be reached are errors that are told, also where nothing is acquired", async () => {
+  test("emits 'error' for unreachable nodes, even if the acquire fails", async () => {
     const cluster = await servers(3);
     const redlock = over(clientsOf(cluster), { retryCount: 1, retryDelay: 20, retryJitter: 0 });
     await (await redlock.acquire(["a"], 1_000)).release();
@@ -159,7 +162,7 @@ describe("what each try came to", () => {
 });
 
 describe("settings, durations and arguments", () => {
-  test("a value that makes no sense has the effect that it has in redlock, with a warning", async () => {
+  test("coerces invalid settings as redlock does, with a warning", async () => {
     const clients = clientsOf(await servers(1));
     const warned = once(process, "warning");
     const read = (settings: object) => new Redlock(clients, settings).settings;
@@ -177,7 +180,7 @@ describe("settings, durations and arguments", () => {
     });
   });
 
-  test("a call's own driftFactor makes its lock expire earlier", async () => {
+  test("a per-call driftFactor shortens the lock's expiration", async () => {
     const redlock = over(clientsOf(await servers(1)));
     const lock = await redlock.acquire(["a"], 100_000, { driftFactor: 0.5 });
     expect(lock.expiration - Date.now()).toBeLessThanOrEqual(50_000);
@@ -186,7 +189,7 @@ describe("settings, durations and arguments", () => {
     expect(longer.expiration - Date.now()).toBeGreaterThan(90_000);
   });
 
-  test("any integer is a duration, up to the largest", async () => {
+  test("accepts durations up to MAX_SAFE_INTEGER, and rejects larger or negative ones", async () => {
     const redlock = over(clientsOf(await servers(3)));
     const lock = await redlock.acquire(["a"], 1_000);
     const longest = await lock.extend(Number.MAX_SAFE_INTEGER);
@@ -197,7 +200,7 @@ describe("settings, durations and arguments", () => {
       expect(await failure(redlock.acquire(["a"], duration))).toMatchObject({ code: "OPTION_RANGE" });
   });
 
-  test("redlock 4: a callback behind acquire and quit", async () => {
+  test("acquire() and quit() accept a callback, as in redlock 4", async () => {
     const redlock = over(clientsOf(await servers(1)));
     const lock = await new Promise<Lock | undefined>((resolve) => {
       void redlock.acquire("a", 1_000, (_error, result) => resolve(result));
@@ -207,7 +210,7 @@ describe("settings, durations and arguments", () => {
     expect(error).toBe(null);
   });
 
-  test("what is no lock is refused with the reason", async () => {
+  test("release(), extend() and unlock() reject an argument that isn't a lock", async () => {
     const redlock = over(clientsOf(await servers(1)));
     for (const lock of [undefined, { resources: ["a"] }, { value: "value" }] as unknown as Lock[])
       for (const use of [redlock.release(lock), redlock.extend(lock, 1_000), redlock.unlock(lock)].map(
@@ -217,8 +220,8 @@ describe("settings, durations and arguments", () => {
   });
 });
 
-describe("what users of @sesamecare-oss/redlock rely on", () => {
-  test("a routine is told of its lock, as it is now, and how often it was extended", async () => {
+describe("compatibility with @sesamecare-oss/redlock", () => {
+  test("the context of using() exposes the current lock and the number of extensions", async () => {
     const redlock = over(clientsOf(await servers(3)));
     await redlock.using(["a"], 1_000, undefined, async (_signal, context) => {
       const first = context.lock;
@@ -230,7 +233,7 @@ describe("what users of @sesamecare-oss/redlock rely on", () => {
     });
   });
 
-  test("db: the locks are in that database, where both exclude each other", async () => {
+  test("with the db setting, locks use that database and exclude @sesamecare-oss/redlock", async () => {
     const cluster = await servers(1);
     const settings = { db: 2, retryCount: 0 };
     const mine = over(clientsOf(cluster), settings);
@@ -248,8 +251,8 @@ describe("what users of @sesamecare-oss/redlock rely on", () => {
   });
 });
 
-describe("clients, as programs treat them", () => {
-  test("instances over the same clients share their connections, and one of them ends those of all", async () => {
+describe("client lifecycle", () => {
+  test("Redlock instances on the same clients share connections, and quit() on one closes them for all", async () => {
     const cluster = await servers(1);
     const clients = clientsOf(cluster);
     const warnings: Error[] = [];
@@ -272,7 +275,7 @@ describe("clients, as programs treat them", () => {
     expect(stats?.votesAgainst.size).toBe(1);
   });
 
-  test("clients that the user ended are none, until they are connected again", async () => {
+  test("acquire fails after the user quits the clients, and works again once they reconnect", async () => {
     const cluster = await servers(3);
     const clients = clientsOf(cluster);
     const redlock = over(clients, { retryCount: 1, retryDelay: 20 });
@@ -285,7 +288,7 @@ describe("clients, as programs treat them", () => {
     await (await redlock.acquire(["a"], 1_000)).release();
   });
 
-  test("clients that gave up during an outage cost no lock that is held, and are not needed when it is over", async () => {
+  test("keeps a held lock and acquires new ones after an outage in which the user's clients gave up", async () => {
     const cluster = await servers(1);
     const clients = clientsOf(cluster, { retryStrategy: () => null });
     const redlock = over(clients);
@@ -299,7 +302,7 @@ describe("clients, as programs treat them", () => {
     await (await redlock.acquire(["after"], 1_000)).release();
   });
 
-  test("a program whose clients gave up exits", async () => {
+  test("the process exits once its ioredis clients give up reconnecting", async () => {
     const cluster = await servers(1);
     const script = `
       import { Redis } from "ioredis";

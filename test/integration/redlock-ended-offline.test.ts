@@ -6,9 +6,11 @@ import { runScript } from "../harness/program.ts";
 
 const servers = serversFor(afterEachTest());
 
-test.each(["redis.disconnect()", "await redis.quit()", "await redlock.quit()"])("%s", async (end) => {
-  const { urls } = await servers(1);
-  const program = `
+test.each(["redis.disconnect()", "await redis.quit()", "await redlock.quit()"])(
+  "the process exits if %s is called during an outage",
+  async (end) => {
+    const { urls } = await servers(1);
+    const program = `
     import { Redis } from "ioredis";
     import Redlock from "holdfast/redlock";
     const redis = new Redis(${JSON.stringify(urls[0])}).on("error", () => {});
@@ -19,10 +21,11 @@ test.each(["redis.disconnect()", "await redis.quit()", "await redlock.quit()"])(
     await isAway;
     ${end};
     process.on("exit", () => console.log("ended by itself"));`;
-  expect(await runScript(program)).toBe("ended by itself\n");
-});
+    expect(await runScript(program)).toBe("ended by itself\n");
+  },
+);
 
-test("a client that comes back after an outage goes on", async () => {
+test("keeps locking after the user's client reconnects", async () => {
   const { urls } = await servers(1);
   const program = `
     import { Redis } from "ioredis";

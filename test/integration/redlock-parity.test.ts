@@ -54,7 +54,7 @@ async function warningsDuring(work: () => Promise<unknown>): Promise<string[]> {
 const many = (count: number) => Array.from({ length: count }, (_, index) => `stock:${index}`);
 
 describe.each([1, 3])("resources, on %i servers", (size) => {
-  test("each library locks them, and keeps the other out", async () => {
+  test("holdfast/redlock and redlock exclude each other on unusual resource names and long lists", async () => {
     const cluster = await servers(size);
     const slow = { holdfast: { nodeTimeoutMs: 9_000 } };
     const [mine, other] = [made(ours, cluster, slow), made(theirs, cluster)];
@@ -86,7 +86,7 @@ describe.each([1, 3])("resources, on %i servers", (size) => {
   });
 });
 
-test("an empty list is always granted", async () => {
+test("both libraries always grant an empty resource list", async () => {
   const cluster = await servers(1);
   for (const redlock of [made(theirs, cluster), made(ours, cluster)]) {
     const lock = await redlock.acquire([], MINUTE);
@@ -96,7 +96,7 @@ test("an empty list is always granted", async () => {
   }
 });
 
-test("names that could be holdfast's own data, and missing ids, are refused", async () => {
+test("rejects reserved resource names, null, undefined and non-UTF-8 buffers", async () => {
   const redlock = made(ours, await servers(1));
   for (const name of ["{a}:fence", "{a}:b:line", "holdfast:node"])
     expect(await failure(redlock.acquire([name], MINUTE))).toMatchObject({ code: "CONFIG_INVALID" });
@@ -104,13 +104,13 @@ test("names that could be holdfast's own data, and missing ids, are refused", as
     expect(await failure(redlock.acquire([resource as never], MINUTE))).toMatchObject({ option: "resource" });
 });
 
-describe("errors have the same name and message", () => {
+describe("error compatibility", () => {
   async function said(work: () => unknown): Promise<string> {
     const { name, message } = await failure(Promise.resolve().then(work));
     return /^(Execution|Lock)Error$/.test(name) ? `${name}: ${message}` : message;
   }
 
-  test("as in redlock 5", async () => {
+  test("errors have the same names and messages as in redlock 5", async () => {
     const cluster = await servers(1);
     const story = async (library: Library, key: string) => {
       const redlock = made(library, cluster, { retryCount: 3, retryDelay: 1 });
@@ -148,7 +148,7 @@ describe("errors have the same name and message", () => {
     expect(await story(ours, "a")).toEqual(await story(theirs, "b"));
   });
 
-  test("as in redlock 4, whose extend updates the lock", async () => {
+  test("errors match redlock 4, and extend() updates the lock in place as it does there", async () => {
     const cluster = await servers(1);
     const story = async (library: Library) => {
       const redlock = made(library, cluster, { retryCount: 3, retryDelay: 1 });
@@ -165,7 +165,7 @@ describe("errors have the same name and message", () => {
   });
 });
 
-test("no way of printing an error shows a password", async () => {
+test("inspecting or serialising an error never reveals the password", async () => {
   const cluster = await servers(1);
   await cluster.nodes[0]?.cli("ACL", "SETUSER", "app", "on", ">hunter2", "~*", "&*", "+@all");
   const over = (password: string) => new ours.Redlock(clientsOf(cluster, { username: "app", password }));
@@ -184,7 +184,7 @@ test("no way of printing an error shows a password", async () => {
   }
 });
 
-test("a server that evicts grants locks, with one warning, unless the settings decide", async () => {
+test("holdfast/redlock locks on an evicting server with one warning, unless allowEviction is set explicitly", async () => {
   const cluster = await servers(3);
   for (const node of cluster.nodes)
     await node.cli("CONFIG", "SET", "maxmemory", "500mb", "maxmemory-policy", "volatile-lru");
@@ -203,23 +203,26 @@ describe("a lock that is rebuilt from its value", () => {
   test.each([
     ["holdfast", ours, ours],
     ["redlock", theirs, ours],
-    ["holdfast, rebuilt by redlock", ours, theirs],
-  ])("of %s can be extended and released elsewhere", async (_, first, second) => {
-    const cluster = await servers(3);
-    const [here, there] = [made(first, cluster), made(second, cluster)];
-    const { resources, value, expiration, attempts } = await here.acquire(["a", "b"], MINUTE);
-    await Promise.all(attempts);
-    const forged = new second.Lock(there, resources, "another value", [], expiration);
-    expect((await failure(there.release(forged, ONCE))).message).toBe(NO_QUORUM);
-    const extended = await new second.Lock(there, resources, value, [], expiration).extend(10 * MINUTE);
-    await Promise.all(extended.attempts);
-    expect(Number(await cluster.nodes[0]?.cli("PTTL", "b"))).toBeGreaterThan(MINUTE);
-    await made(second, cluster).release({ resources, value } as ours.Lock);
-    // The first holder never hears of that release.
-    await (await here.acquire(["a"], MINUTE)).release();
-  });
+    ["holdfast (rebuilt by redlock)", ours, theirs],
+  ])(
+    "a lock taken by %s can be rebuilt from its value, then extended and released by another instance",
+    async (_, first, second) => {
+      const cluster = await servers(3);
+      const [here, there] = [made(first, cluster), made(second, cluster)];
+      const { resources, value, expiration, attempts } = await here.acquire(["a", "b"], MINUTE);
+      await Promise.all(attempts);
+      const forged = new second.Lock(there, resources, "another value", [], expiration);
+      expect((await failure(there.release(forged, ONCE))).message).toBe(NO_QUORUM);
+      const extended = await new second.Lock(there, resources, value, [], expiration).extend(10 * MINUTE);
+      await Promise.all(extended.attempts);
+      expect(Number(await cluster.nodes[0]?.cli("PTTL", "b"))).toBeGreaterThan(MINUTE);
+      await made(second, cluster).release({ resources, value } as ours.Lock);
+      // The first holder never hears of that release.
+      await (await here.acquire(["a"], MINUTE)).release();
+    },
+  );
 
-  test("in the process that holds it ends its lease", async () => {
+  test("releasing a lock rebuilt in the holder's process also ends the original lease", async () => {
     const redlock = made(ours, await servers(1));
     const lock = await redlock.acquire(["a"], MINUTE);
     const rebuilt = new ours.Lock(redlock, ["a"], lock.value, [], lock.expiration);
@@ -229,7 +232,7 @@ describe("a lock that is rebuilt from its value", () => {
   });
 });
 
-test("a shorter extension ends the lock sooner, but not before its expiration", async () => {
+test("extending with a shorter duration frees the lock sooner, but not before its new expiration", async () => {
   const cluster = await servers(1);
   const [mine, other] = [made(ours, cluster), made(theirs, cluster)];
   const { expiration } = await (await mine.acquire(["a"], 60 * MINUTE)).extend(100);
@@ -247,7 +250,7 @@ test("a waiting call is notified when the same instance releases", async () => {
 });
 
 describe("clients", () => {
-  test("lazy clients and stubs get no connection from the constructor", async () => {
+  test("the Redlock constructor opens no connection for lazy clients or stubs", async () => {
     const cluster = await servers(1);
     const [lazy] = clientsOf(cluster, { lazyConnect: true }) as [Redis];
     let duplicates = 0;
@@ -260,7 +263,7 @@ describe("clients", () => {
     expect(await failure(stubbed.acquire(["a"], MINUTE))).toMatchObject({ code: "CONFIG_INVALID" });
   });
 
-  test("a select() that the locks do not follow is a warning", async () => {
+  test("warns if the client has selected a database that differs from the db setting", async () => {
     const clients = clientsOf(await servers(1));
     await clients[0]?.select(2);
     const use = (settings: Settings) =>
@@ -269,7 +272,7 @@ describe("clients", () => {
     expect(await warningsDuring(() => use({}))).toEqual([expect.stringContaining("give the setting db: 2")]);
   });
 
-  test("a Cluster client locks the same keys as redlock", async () => {
+  test("with an ioredis Cluster client, holdfast/redlock and redlock exclude each other", async () => {
     const cluster = await startRedisCluster();
     cleanUp(() => cluster[Symbol.asyncDispose]());
     const client = new ClusterClient(cluster.urls);

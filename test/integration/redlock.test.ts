@@ -59,24 +59,28 @@ function theirs(cluster: Cluster, settings: object = { retryCount: 0 }): Instanc
   return redlock;
 }
 
-describe("what users of redlock 5 rely on", () => {
-  test.each([1, 3])("locks for thousands of years, on %i nodes", async (size) => {
-    const cluster = await servers(size);
-    const redlock = ours(cluster);
-    const duration = Math.floor(Number.MAX_SAFE_INTEGER / 10);
-    const ttls = () => Promise.all(cluster.nodes.map(async (node) => Number(await node.cli("PTTL", "long"))));
-    const lock = await redlock.acquire(["long"], duration);
-    await waitFor(async () => (await ttls()).every((ttl) => Math.abs(ttl - duration) < 10_000), {
-      what: "every node has it",
-    });
-    const longer = await lock.extend(3 * duration);
-    for (const ttl of await ttls()) expect(Math.abs(ttl - 3 * duration)).toBeLessThan(10_000);
-    expect(longer.expiration).toBeGreaterThan(Date.now() + 2 * duration);
-    await longer.release();
-    expect(await cluster.nodes[0]?.cli("GET", "long")).toBe(null);
-  });
+describe("compatibility with redlock 5", () => {
+  test.each([1, 3])(
+    "acquires and extends a lock with a duration of thousands of years on %i nodes",
+    async (size) => {
+      const cluster = await servers(size);
+      const redlock = ours(cluster);
+      const duration = Math.floor(Number.MAX_SAFE_INTEGER / 10);
+      const ttls = () =>
+        Promise.all(cluster.nodes.map(async (node) => Number(await node.cli("PTTL", "long"))));
+      const lock = await redlock.acquire(["long"], duration);
+      await waitFor(async () => (await ttls()).every((ttl) => Math.abs(ttl - duration) < 10_000), {
+        what: "every node has it",
+      });
+      const longer = await lock.extend(3 * duration);
+      for (const ttl of await ttls()) expect(Math.abs(ttl - 3 * duration)).toBeLessThan(10_000);
+      expect(longer.expiration).toBeGreaterThan(Date.now() + 2 * duration);
+      await longer.release();
+      expect(await cluster.nodes[0]?.cli("GET", "long")).toBe(null);
+    },
+  );
 
-  test("a lock for a year keeps a node that restarts out for a day at most", async () => {
+  test("a year-long lock quarantines a restarted node for at most a day", async () => {
     const cluster = await servers(3);
     const redlock = ours(cluster);
     await redlock.acquire(["long"], 365 * 86_400_000);
@@ -84,7 +88,7 @@ describe("what users of redlock 5 rely on", () => {
     expect(node && (await markerOf(node)).ttlMs).toBe(86_400_000);
   });
 
-  test("a failed acquire tells of each try, and has left the nodes when it does", async () => {
+  test("a failed acquire reports every attempt, and releases its partial locks before it rejects", async () => {
     const cluster = await servers(3);
     const redlock = ours(cluster, { retryCount: 3, retryDelay: 50, retryJitter: 10 });
     for (const node of cluster.nodes.slice(1)) await node.cli("SET", "{a}", "another holder", "PX", 60_000);
@@ -105,7 +109,7 @@ describe("what users of redlock 5 rely on", () => {
     }
   });
 
-  test("clients that ended, before or meanwhile, are no quorum", async () => {
+  test("acquire throws ExecutionError after all retries if the client's connection has ended", async () => {
     const client = new Redis5({ port: 1, retryStrategy: () => null });
     client.on("error", () => {});
     const redlock = new Redlock([client], { retryCount: 2 });
@@ -116,7 +120,7 @@ describe("what users of redlock 5 rely on", () => {
     }
   });
 
-  test("a duration that is no integer is refused in redlock's words", async () => {
+  test("rejects a non-integer duration with redlock's error message", async () => {
     const redlock = ours(await servers(1));
     for (const duration of [1.5, Number.NaN, Number.MAX_SAFE_INTEGER / 10])
       expect(await failure(redlock.acquire(["a"], duration))).toMatchObject({
@@ -126,8 +130,8 @@ describe("what users of redlock 5 rely on", () => {
   });
 });
 
-describe("the shape of redlock 5", () => {
-  test("acquire, extend, release: the lock has resources, value, expiration and attempts", async () => {
+describe("the redlock 5 API", () => {
+  test("a Lock has resources, value, expiration and attempts, and can be extended and released", async () => {
     const cluster = await servers(3);
     const redlock = ours(cluster);
     const lock = await redlock.acquire(["a", "b"], 5_000);
@@ -151,7 +155,7 @@ describe("the shape of redlock 5", () => {
     await next.release();
   });
 
-  test("by name, with a string for one resource, and with clients of ioredis 6", async () => {
+  test("the named Redlock export accepts a single string resource and ioredis 6 clients", async () => {
     const cluster = await servers(1);
     const redlock = new NamedRedlock(clientsOf(cluster, Redis));
     const lock = await redlock.acquire("a", 1_000);
@@ -160,7 +164,7 @@ describe("the shape of redlock 5", () => {
     expect(await failure(redlock.acquire("a", 1_000))).toBeInstanceOf(ExecutionError);
   });
 
-  test("quit tells the routines, gives their locks back behind them, and leaves other locks to expire", async () => {
+  test("quit() aborts using() routines and waits for them to release, but leaves other locks to expire", async () => {
     const cluster = await servers(3);
     const [redlock, others] = [ours(cluster), ours(cluster)];
     const left = await redlock.acquire(["left"], 60_000);
@@ -181,7 +185,7 @@ describe("the shape of redlock 5", () => {
     expect(left.lease.isHeld()).toBe(true);
   });
 
-  test("contention ends with an ExecutionError that says who holds it where, within the retry window", async () => {
+  test("acquiring a held lock throws an ExecutionError that names the holder once the retries run out", async () => {
     const cluster = await servers(3);
     const redlock = ours(cluster, { retryCount: 2, retryDelay: 50, retryJitter: 0 });
     const errors: Error[] = [];
@@ -203,7 +207,7 @@ describe("the shape of redlock 5", () => {
     expect(errors).toEqual([]);
   });
 
-  test("using: extended for as long as it runs, the routine's result and error pass through", async () => {
+  test("Redlock.using() auto-extends the lock, and passes through the routine's result or error", async () => {
     const cluster = await servers(3);
     const redlock = ours(cluster);
     const result = await redlock.using(["a"], 1_000, async (signal: RedlockAbortSignal, { fence }) => {
@@ -220,7 +224,7 @@ describe("the shape of redlock 5", () => {
     await (await redlock.acquire(["a"], 1_000)).release();
   });
 
-  test("using: a loss aborts the signal with its error, and is told whatever the routine answers", async () => {
+  test("Redlock.using() aborts the signal and rejects if the lock is lost, even if the routine succeeds", async () => {
     const cluster = await servers(1);
     const redlock = ours(cluster);
     const error = await failure(
@@ -235,7 +239,7 @@ describe("the shape of redlock 5", () => {
     expect(String(error.cause)).toContain("no longer holds it");
   });
 
-  test("what cannot be right is refused with the reason", async () => {
+  test("rejects an empty client list, custom scripts, invalid durations and a non-function routine", async () => {
     const cluster = await servers(1);
     const redlock = ours(cluster);
     expect(() => new Redlock([])).toThrow("at least one redis client");
@@ -249,7 +253,7 @@ describe("the shape of redlock 5", () => {
     });
   });
 
-  test("durations of any length: shorter than a lock can be, and longer than is usual", async () => {
+  test("accepts durations below holdfast's minimum TTL and above its default maximum", async () => {
     const cluster = await servers(3);
     const redlock = ours(cluster);
     const short = await redlock.acquire(["short"], 100);
@@ -261,7 +265,7 @@ describe("the shape of redlock 5", () => {
     await long.release();
   });
 
-  test("release: an ExecutionError where it had expired", async () => {
+  test("releasing an expired lock throws ExecutionError", async () => {
     const cluster = await servers(1);
     const lock = await ours(cluster).acquire(["a"], 500);
     await waitFor(() => !lock.lease.isHeld(), { what: "it has expired" });
@@ -271,8 +275,8 @@ describe("the shape of redlock 5", () => {
   });
 });
 
-describe("the names of redlock 4", () => {
-  test("lock, unlock, extend, acquireWithOptions; promises and callbacks", async () => {
+describe("the redlock 4 API", () => {
+  test("redlock 4's lock, unlock, extend and acquireWithOptions work with promises and callbacks", async () => {
     const cluster = await servers(1);
     const redlock = ours(cluster);
     const lock = await redlock.lock("a", 1_000);
@@ -294,7 +298,7 @@ describe("the names of redlock 4", () => {
 });
 
 describe.each([1, 3])("side by side with redlock 5 on %i nodes", (size) => {
-  test("each keeps the other out, and lets it in after the release", async () => {
+  test("holdfast/redlock and redlock 5 exclude each other until the lock is released", async () => {
     const cluster = await servers(size);
     // Clients that must get the lock tolerate a slow reply.
     const [mine, hasty, other] = [ours(cluster), ours(cluster, { retryCount: 0 }), theirs(cluster)];
@@ -309,7 +313,7 @@ describe.each([1, 3])("side by side with redlock 5 on %i nodes", (size) => {
     await (await mine.acquire(["a", "b"], 5_000)).release();
   });
 
-  test("a counter that both count up loses nothing", async () => {
+  test("a counter incremented under both holdfast/redlock and redlock 5 loses no update", async () => {
     const cluster = await servers(size);
     const mine = ours(cluster, { retryCount: -1, retryDelay: 10, retryJitter: 5 });
     const other = theirs(cluster, { retryCount: -1, retryDelay: 10, retryJitter: 5 });
@@ -333,8 +337,8 @@ describe.each([1, 3])("side by side with redlock 5 on %i nodes", (size) => {
   });
 });
 
-describe("where redlock fails", () => {
-  test("a node that restarts empty mid-hold allows no second holder", async () => {
+describe("cases that redlock gets wrong", () => {
+  test("holdfast/redlock allows no second holder when a majority restarts empty", async () => {
     const cluster = await servers(3);
     const [mine, other] = [ours(cluster), ours(cluster, { retryCount: 3 })];
     const lock = await mine.acquire(["a"], 5_000);
@@ -346,7 +350,7 @@ describe("where redlock fails", () => {
     await lock.release().catch(() => {});
   });
 
-  test("using: the loss of the quorum is told before the lock's end", async () => {
+  test("Redlock.using() aborts the signal before the lock expires if the quorum is lost", async () => {
     const cluster = await servers(3);
     const redlock = ours(cluster);
     const error = await failure(
@@ -361,7 +365,7 @@ describe("where redlock fails", () => {
     expect(error).toBeInstanceOf(ExecutionError);
   });
 
-  test("a program that only ends its own clients exits", async () => {
+  test("the process exits after quitting only its own Redis clients, without redlock.quit()", async () => {
     const cluster = await servers(3);
     const script = `
       import { Redis } from "ioredis";

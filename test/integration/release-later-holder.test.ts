@@ -28,7 +28,7 @@ async function start() {
 
 describe("a shared lock", () => {
   test.skipIf(!hasTmux).each([["doc"], ["--prefix do"]])(
-    "release %s: a reader who comes after the question stays, and keeps writers out",
+    "release %s keeps a reader that joined after the confirmation prompt",
     async (which) => {
       const { env, first, second } = await start();
       const seen = await first.acquire("doc", { shared: true });
@@ -44,7 +44,7 @@ describe("a shared lock", () => {
     },
   );
 
-  test("all readers that were there are released, and a writer gets in", async () => {
+  test("release --force removes all current readers, so that a writer can acquire", async () => {
     const { env, first, second, operator } = await start();
     const readers = await Promise.all([first, second].map((each) => each.acquire("doc", { shared: true })));
     const { code, out } = await runCli(["release", "doc", "--force", "--yes", "--json"], env);
@@ -54,7 +54,7 @@ describe("a shared lock", () => {
   });
 });
 
-test("a lock of another library that was taken anew with the same value stays", async () => {
+test("force-release keeps another library's lock that was re-acquired with the same value", async () => {
   const { cluster, operator } = await start();
   const lock = () => Promise.all(cluster.nodes.map((node) => node.cli("SET", "job", "locked", "PX", 60_000)));
   await lock();

@@ -26,7 +26,7 @@ async function oneServer(): Promise<ServerNode> {
   return node;
 }
 
-test("the documented user gets locks in any database", async () => {
+test("the ACL user from operations.md can lock in any database", async () => {
   const page = readFileSync("docs/operations.md", "utf8");
   const [, rights = ""] = /ACL SETUSER holdfast ([^`]+)```/.exec(page) ?? [];
   const node = await oneServer();
@@ -42,7 +42,7 @@ test.each([
   "ERR The user executing the script can't access at least one of the keys mentioned in the command arguments",
   "ERR ACL failure in script: User lock has no permissions to run the 'set' command script: 5c1f, on @user_script:4.",
   "ERR ACL failure in script: User lock has no permissions to access the 'k' key",
-])("another login may help against %j", (message) => {
+])("treats the ACL error %j as fixable by reconnecting", (message) => {
   expect(isMendedByRedial(message)).toBe(true);
 });
 
@@ -61,7 +61,7 @@ async function proxied({ url }: ServerNode) {
 }
 
 test.each(["single", "cluster"] as const)(
-  "%s: a user who may write no more is left for the one whom the options name now",
+  "in %s mode, reconnects with the new credentials after an ACL error",
   async (mode) => {
     let server: ServerNode;
     if (mode === "single") server = await oneServer();

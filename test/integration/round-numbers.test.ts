@@ -75,10 +75,10 @@ async function lockers(options: Omit<SingleOptions, "mode" | "nodes">): Promise<
 const DAY_MS = 86_400_000;
 
 test.each<[string, Omit<SingleOptions, "mode" | "nodes">]>([
-  ["a ttl that makes the time of a record round", { ttlMs: 100_000_000 - DAY_MS }],
-  ["a round time for fences", { fenceTtlMs: 1_000_000_000 }],
-  ["a round ttl above a day for calls", { maxTtlMs: 1_000_000_000 }],
-])("%s", async (_, options) => {
+  ["a ttlMs that makes the record's TTL round", { ttlMs: 100_000_000 - DAY_MS }],
+  ["a round fenceTtlMs", { fenceTtlMs: 1_000_000_000 }],
+  ["a round TTL of more than a day", { maxTtlMs: 1_000_000_000 }],
+])("works with %s on Redis versions that pass round numbers as 1e+9", async (_, options) => {
   const [mine, theirs] = await lockers(options);
   const ttlMs = options.maxTtlMs ?? options.ttlMs ?? 10_000;
   const alone = await mine.acquire(["k", "l"], { ttlMs });

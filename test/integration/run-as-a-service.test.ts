@@ -32,26 +32,29 @@ test.skipIf(process.platform !== "linux").each([
   ["run", "SIGTERM", "all processes"],
   ["lead", "SIGINT", "all processes"],
   ["run", "SIGTERM", "holdfast and its watchdog"],
-] as const)("%s: %s to %s reaches the command once", async (command, signal, whom) => {
-  const { urls } = await startServers(1);
-  const flags = ["--key", "job", "--ttl", "60s", "--nodes", ...urls];
-  const cli = startCli(cleanUp, [command, ...flags, "--", process.execPath, "-e", COMMAND]);
-  await waitFor(() => cli.out.includes("works"), { what: "the command runs", timeoutMs: 120_000 });
-  const { pid = NaN } = cli.child;
-  const isChosen = (child: number): boolean =>
-    whom === "all processes" || readFileSync(`/proc/${child}/cmdline`, "latin1").includes("watchdog");
-  const children = childrenOf(pid).filter(isChosen);
+] as const)(
+  "%s delivers %s to the command only once when it is sent to %s",
+  async (command, signal, whom) => {
+    const { urls } = await startServers(1);
+    const flags = ["--key", "job", "--ttl", "60s", "--nodes", ...urls];
+    const cli = startCli(cleanUp, [command, ...flags, "--", process.execPath, "-e", COMMAND]);
+    await waitFor(() => cli.out.includes("works"), { what: "the command runs", timeoutMs: 120_000 });
+    const { pid = NaN } = cli.child;
+    const isChosen = (child: number): boolean =>
+      whom === "all processes" || readFileSync(`/proc/${child}/cmdline`, "latin1").includes("watchdog");
+    const children = childrenOf(pid).filter(isChosen);
 
-  // holdfast is suspended meanwhile, so that the time between the signals decides nothing.
-  cli.child.kill("SIGSTOP");
-  for (const each of [pid, ...children]) process.kill(each, signal);
-  await waitFor(() => !children.some(isShell), { what: "the witness has exited", timeoutMs: 120_000 });
-  cli.child.kill("SIGCONT");
-  await waitFor(() => cli.out.includes(signal), { what: "the command has its signal", timeoutMs: 120_000 });
-  const hasWitness = () => childrenOf(pid).some(isShell);
-  await waitFor(hasWitness, { what: "holdfast has resumed", timeoutMs: 120_000 });
+    // holdfast is suspended meanwhile, so that the time between the signals decides nothing.
+    cli.child.kill("SIGSTOP");
+    for (const each of [pid, ...children]) process.kill(each, signal);
+    await waitFor(() => !children.some(isShell), { what: "the witness has exited", timeoutMs: 120_000 });
+    cli.child.kill("SIGCONT");
+    await waitFor(() => cli.out.includes(signal), { what: "the command has its signal", timeoutMs: 120_000 });
+    const hasWitness = () => childrenOf(pid).some(isShell);
+    await waitFor(hasWitness, { what: "holdfast has resumed", timeoutMs: 120_000 });
 
-  // Signals are forwarded in order, so a duplicate would arrive before this one.
-  cli.child.kill("SIGHUP");
-  expect(await cli.end()).toMatchObject({ code: 0, out: `works\n${signal}\n` });
-});
+    // Signals are forwarded in order, so a duplicate would arrive before this one.
+    cli.child.kill("SIGHUP");
+    expect(await cli.end()).toMatchObject({ code: 0, out: `works\n${signal}\n` });
+  },
+);

@@ -66,19 +66,19 @@ function expectOneAfterTheOther(fences: readonly number[]): void {
 
 test.each([
   ["ignores SIGTERM", `trap "" TERM; ${WRITES}`],
-  ["works in a group of its own", `timeout -s KILL 600 sh -c 'trap "" TERM; ${WRITES}' & wait`],
-  ["works in a session of its own", `setsid sh -c 'trap "" TERM; ${WRITES}' & wait`],
+  ["runs in its own process group", `timeout -s KILL 600 sh -c 'trap "" TERM; ${WRITES}' & wait`],
+  ["runs in its own session", `setsid sh -c 'trap "" TERM; ${WRITES}' & wait`],
   [
-    "works in a session of its own, under a title",
+    "runs in its own session with a changed process title",
     `setsid perl -e '$0 = "worker"; $SIG{TERM} = "IGNORE"; my ($book, $fence) = @ENV{"BOOK", "HOLDFAST_FENCE"};
      for (1 .. 30000) { open my $out, ">>", $book or exit; print $out "$fence\\n"; close $out; select undef, undef, undef, 0.02 }' & wait`,
   ],
-  ["works as an orphan", `(sh -c 'trap "" TERM; ${WRITES}' &); sleep 600`],
+  ["leaves an orphaned child", `(sh -c 'trap "" TERM; ${WRITES}' &); sleep 600`],
   [
-    "works under a second lock",
+    "runs under a nested holdfast run",
     `${process.execPath} ${CLI_MAIN} run --key second -- sh -c 'trap "" TERM; ${WRITES}'`,
   ],
-])("cut off from the servers, a command that %s ends before the lock", async (_, script) => {
+])("when run loses its servers, it stops a command that %s before the lock expires", async (_, script) => {
   const { first, cutOff, next, fences } = await start(script, "--grace", "1s");
   cutOff();
   await next();
@@ -86,7 +86,7 @@ test.each([
   expect(await first.end()).toMatchObject({ code: 74, err: expect.stringContaining("not extended in time") });
 });
 
-test("with a maxTtlMs that allows it, a command outlives a server that is silent for ten seconds", async () => {
+test("with a large enough maxTtlMs, run keeps its command alive through a 10 s server pause", async () => {
   const cluster = await startFleet(1);
   cleanUp(() => cluster.stop());
   const [node] = cluster.nodes;
@@ -103,7 +103,7 @@ test("with a maxTtlMs that allows it, a command outlives a server that is silent
   expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "begins\n" });
 });
 
-test("with the defaults, a command ends before an application's quarantine if a whole quorum loses its data", async () => {
+test("by default, run stops its command before another client's quarantine ends after a total data loss", async () => {
   const cluster = await startFleet(3);
   cleanUp(() => cluster.stop());
   const flags = ["--key", "job", "--nodes", cluster.urls.join()];
@@ -116,7 +116,7 @@ test("with the defaults, a command ends before an application's quarantine if a 
 });
 
 test.each(["run", "lead"])(
-  "with the defaults, %s locks for no longer than an application's quarantine",
+  "by default, %s uses a TTL no longer than an application's default quarantine",
   async (command) => {
     const cluster = await startFleet(3);
     cleanUp(() => cluster.stop());
@@ -130,7 +130,7 @@ test.each(["run", "lead"])(
   },
 );
 
-test("a grace that is longer than the ttl allows is shortened, and comes before the end of the lock", async () => {
+test("run shortens a --grace that doesn't fit the TTL, so that the command stops before the lock expires", async () => {
   const tidyUp = `sleep 0.5; echo $HOLDFAST_FENCE >> "$BOOK"; echo tidied up; exit`;
   const { first, cutOff, next, fences } = await start(`trap '${tidyUp}' TERM; ${WRITES}`, "--grace", "5s");
   cutOff();
@@ -144,7 +144,7 @@ test("a grace that is longer than the ttl allows is shortened, and comes before 
 });
 
 test.each(["SIGSTOP", "SIGKILL", "SIGTSTP"] as const)(
-  "where holdfast gets %s, its command ends before the lock does",
+  "if holdfast run gets %s, its command still stops before the lock expires",
   async (signal) => {
     const { first, next, fences } = await start(`trap "" TERM; ${WRITES}`, "--grace", "1s");
     first.child.kill(signal);
@@ -155,7 +155,7 @@ test.each(["SIGSTOP", "SIGKILL", "SIGTSTP"] as const)(
   },
 );
 
-test("SIGTERM while the lock is extended for a command that is about to begin: it does not begin", async () => {
+test("run doesn't start the command if SIGTERM arrives during the extension that precedes it", async () => {
   const cluster = await startFleet(1);
   cleanUp(() => cluster.stop());
   const [node] = cluster.nodes;
@@ -176,7 +176,7 @@ test("SIGTERM while the lock is extended for a command that is about to begin: i
   expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "" });
 });
 
-test("Ctrl-Z and fg in time: the command stands still, and goes on", async () => {
+test("Ctrl-Z suspends the command of run, and a prompt fg resumes it", async () => {
   const { first, fences } = await start(WRITES, "--grace", "20s");
   first.child.kill("SIGTSTP");
   const isStopped = () => readFileSync(`/proc/${first.child.pid}/stat`, "utf8").includes(") T ");
@@ -190,7 +190,7 @@ test("Ctrl-Z and fg in time: the command stands still, and goes on", async () =>
   expect((await first.end()).code).toBe(128 + 15);
 });
 
-test("a command that was told to stop keeps the lock until all of its processes have stopped", async () => {
+test("after SIGTERM, run keeps the lock until all of the command's processes have exited", async () => {
   const tidyUp = `i=0; while [ $i -lt 20 ]; do echo $HOLDFAST_FENCE >> "$BOOK"; sleep 0.02; i=$((i+1)); done; exit`;
   const { first, next, fences } = await start(
     `sh -c 'trap "${tidyUp.replaceAll("$", "\\$").replaceAll('"', '\\"')}" TERM; ${WRITES}' & wait`,
@@ -202,7 +202,7 @@ test("a command that was told to stop keeps the lock until all of its processes 
   expectOneAfterTheOther(fences());
 });
 
-test("--max: SIGTERM after this time, and the lock lasts until the command has stopped", async () => {
+test("run --max stops the command, and keeps the lock until it has exited", async () => {
   const { first, next, fences } = await start(`trap "" TERM; ${WRITES}`, "--grace", "1s", "--max", "1s");
   await next();
   expectOneAfterTheOther(fences());

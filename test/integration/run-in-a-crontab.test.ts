@@ -25,8 +25,8 @@ function run(key: string, ...more: readonly string[]): ReturnType<typeof runCli>
 }
 
 test.each([
-  ["no longer than its ttl", 5_000],
-  ["longer than its ttl", 14_000],
+  ["less than the TTL", 5_000],
+  ["more than the TTL", 14_000],
 ])("--hold-at-least keeps the lock after a short command, for %s", async (_, leastMs) => {
   const key = `job:${leastMs}`;
   const began = performance.now();
@@ -41,7 +41,7 @@ test.each([
   expect(leftMs).toBeGreaterThan(0);
 });
 
-test("SIGTERM during the command also ends the wait of --hold-at-least", async () => {
+test("SIGTERM to run also cancels the --hold-at-least wait", async () => {
   const args = [
     "run",
     "--key",
@@ -59,7 +59,7 @@ test("SIGTERM during the command also ends the wait of --hold-at-least", async (
   expect(await cli.end()).toMatchObject({ code: 143 });
 });
 
-test("words and variables that are not UTF-8 reach the command as they are", async () => {
+test("run passes non-UTF-8 arguments and environment variables to the command unchanged", async () => {
   const command = `sh -c 'printf "%s|%s|%s" "$1" "$2" "$NAME" | od -An -tx1' sh "$(printf 'caf\\351')" "it's é"`;
   const script = `NAME=$(printf 'M\\374ller'); export NAME; exec ${process.execPath} ${CLI_MAIN} run --quiet --key bytes -- ${command}`;
   const env = { ...process.env, HOLDFAST_NODES: cluster.urls[0] };

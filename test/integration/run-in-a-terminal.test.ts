@@ -55,7 +55,7 @@ describe.skipIf(!hasTmux)("holdfast run in a terminal", () => {
   test.each([
     ["Ctrl-Z", "C-z"],
     ["Ctrl-C", "C-c"],
-  ])("%s: nothing that the command has started works beside the next holder", async (_, key) => {
+  ])("after %s, no child of the command runs alongside the next holder", async (_, key) => {
     const { screen, next, fences: written } = await start();
     screen.type(key);
     expect((await next()).code).toBe(0);
@@ -64,7 +64,7 @@ describe.skipIf(!hasTmux)("holdfast run in a terminal", () => {
   });
 });
 
-test.skipIf(!hasTmux)("Ctrl-C at a question: nothing is done, and the exit code says so", async () => {
+test.skipIf(!hasTmux)("Ctrl-C at a confirmation prompt exits with 130", async () => {
   const cluster = await startFleet(1);
   cleanUp(() => cluster.stop());
   const screen = await openScreen(100, 30, { HOLDFAST_NODES: cluster.urls.join(",") }, cleanUp);

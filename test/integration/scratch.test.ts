@@ -41,13 +41,13 @@ function program(): ReturnType<typeof started> {
 const isEmpty = (folder: string) => (): boolean => readdirSync(folder).length === 0;
 
 test.for([
-  ["its own end", ({ stdin }: ChildProcess): unknown => stdin?.write("end\n")],
+  ["a normal exit", ({ stdin }: ChildProcess): unknown => stdin?.write("end\n")],
   ["an uncaught error", ({ stdin }: ChildProcess): unknown => stdin?.write("throw\n")],
   ["SIGINT", (child: ChildProcess): unknown => child.kill("SIGINT")],
   ["SIGTERM", (child: ChildProcess): unknown => child.kill("SIGTERM")],
   ["SIGKILL", (child: ChildProcess): unknown => child.kill("SIGKILL")],
-  ["SIGKILL of its whole group", ({ pid = 0 }: ChildProcess): unknown => process.kill(-pid, "SIGKILL")],
-] as const)("a program with servers that ends by %s", async ([, end]) => {
+  ["SIGKILL to its process group", ({ pid = 0 }: ChildProcess): unknown => process.kill(-pid, "SIGKILL")],
+] as const)("a program with test servers leaves no temp folder after %s", async ([, end]) => {
   const run = program();
   await waitFor(() => run.out.includes("up"), { what: "it has its folders" });
   expect(readdirSync(run.folder)).toHaveLength(1);
@@ -57,7 +57,7 @@ test.for([
   await waitFor(isEmpty(run.folder), { what: "nothing is left" });
 });
 
-test("where its watcher was killed, too, the next run removes it; what belongs to one that lives is left", async () => {
+test("the next run removes the temp folder of a dead run, but keeps those of live runs", async () => {
   const [dead, living] = [program(), program()];
   for (const run of [dead, living])
     await waitFor(() => run.out.includes("up"), { what: "they have their folders" });
@@ -81,7 +81,7 @@ test("where its watcher was killed, too, the next run removes it; what belongs t
   expect(readdirSync(system)).toEqual(expect.arrayContaining([kept, "holdfast-run-of-another-user-1-x"]));
 });
 
-test("the last folder takes the one of the run with it", () => {
+test("removing the last scratch folder also removes the run's parent folder", () => {
   const [one, two] = [makeScratch("one"), makeScratch("two")];
   const parent = join(one.folder, "..");
   one.remove();
@@ -94,16 +94,19 @@ test("the last folder takes the one of the run with it", () => {
   three.remove();
 });
 
-test.for(["SIGKILL", "SIGTERM", undefined] as const)("a run of the tests that ends by %s", async (signal) => {
-  const vitest = join(root, "node_modules", "vitest", "vitest.mjs");
-  const run = started([vitest, "run", "--project", "unit", "test/unit/clock/system-clock.test.ts"]);
-  const gone = once(run.child, "exit");
-  // One folder belongs to the run, the other to vitest.
-  const isUnderWay = (): boolean => readdirSync(run.folder).length > 1;
-  // A short run may finish before the first poll.
-  const isOver = (): boolean => signal === undefined && run.child.exitCode !== null;
-  await waitFor(() => isUnderWay() || isOver(), { what: "it has begun" });
-  if (signal !== undefined) run.child.kill(signal);
-  await gone;
-  await waitFor(isEmpty(run.folder), { what: "nothing is left" });
-});
+test.for(["SIGKILL", "SIGTERM", undefined] as const)(
+  "a vitest run leaves no temp folder when it ends (signal: %s)",
+  async (signal) => {
+    const vitest = join(root, "node_modules", "vitest", "vitest.mjs");
+    const run = started([vitest, "run", "--project", "unit", "test/unit/clock/system-clock.test.ts"]);
+    const gone = once(run.child, "exit");
+    // One folder belongs to the run, the other to vitest.
+    const isUnderWay = (): boolean => readdirSync(run.folder).length > 1;
+    // A short run may finish before the first poll.
+    const isOver = (): boolean => signal === undefined && run.child.exitCode !== null;
+    await waitFor(() => isUnderWay() || isOver(), { what: "it has begun" });
+    if (signal !== undefined) run.child.kill(signal);
+    await gone;
+    await waitFor(isEmpty(run.folder), { what: "nothing is left" });
+  },
+);

@@ -13,7 +13,7 @@ describe.skipIf(!hasTmux)("holdfast watch", () => {
     [200, 50],
     [40, 12],
     [23, 30],
-  ] as const)("%i×%i: one picture, that changes in its place", async ([columns, rows]) => {
+  ] as const)("at %i×%i, watch redraws in place without leaving old frames", async ([columns, rows]) => {
     const cluster = await servers(3);
     await using locker = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: 30_000 });
     await locker.init();
@@ -37,7 +37,7 @@ describe.skipIf(!hasTmux)("holdfast watch", () => {
     expect(screen.inked.split("accountfree")).toHaveLength(2);
   });
 
-  test("resized while it runs, it is one picture that fits", async () => {
+  test("watch redraws to fit when the terminal is resized", async () => {
     const cluster = await servers(3);
     await using locker = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: 30_000 });
     await locker.init();
@@ -64,7 +64,7 @@ describe.skipIf(!hasTmux)("holdfast watch", () => {
     await screen.shows(({ text }) => /\(\d+ more lines\)\n*$/.test(text), "what does not fit is said");
   });
 
-  test("stopped and brought back, it is one picture again", async () => {
+  test("watch redraws its screen after Ctrl-Z and fg", async () => {
     const cluster = await servers(3);
     await using locker = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: 30_000 });
     await locker.init();
@@ -79,7 +79,7 @@ describe.skipIf(!hasTmux)("holdfast watch", () => {
     await screen.shows(({ text }) => text === before, "it is as before");
   });
 
-  test("a value that would move the cursor does not", async () => {
+  test("watch escapes terminal control sequences in a lock's value", async () => {
     const cluster = await servers(1);
     await cluster.nodes[0]?.cli("SET", "account", "evil\u001b[2J\u001b[H\nowned", "PX", 60_000);
     const screen = await openScreen(80, 24, { HOLDFAST_NODES: cluster.urls.join(",") }, cleanUp);
@@ -90,7 +90,7 @@ describe.skipIf(!hasTmux)("holdfast watch", () => {
     );
   });
 
-  test("Ctrl-C ends it at once, also where no node answers", async () => {
+  test("Ctrl-C exits watch at once, even if no node answers", async () => {
     const cluster = await servers(3);
     for (const node of cluster.nodes) node.pause();
     cleanUp(() => cluster.nodes.forEach((node) => node.resume()));

@@ -29,7 +29,7 @@ const TERMS = {
   usualTtlMs: TTL_MS,
 };
 
-describe.skipIf(clockShimUnavailable())("the scripts", () => {
+describe.skipIf(clockShimUnavailable())("the Lua scripts", () => {
   let cluster: Cluster;
   let redis: Redis;
   let nowUs: number;
@@ -112,22 +112,22 @@ describe.skipIf(clockShimUnavailable())("the scripts", () => {
   }
 
   describe("on the fast path", () => {
-    test("N2: grant nothing before the end of the quarantine", async () => {
+    test("the fast path grants nothing until the quarantine ends (N2)", async () => {
       expect([await vote(bid("v"), 1_001), await vote(bid("v"), 1_000)]).toEqual(["quarantined", "granted"]);
     });
 
-    test("N4, N7: grant no proposal at the floor", async () => {
+    test("the fast path rejects a proposed fence equal to the floor (N4, N7)", async () => {
       await storeMarker({ floor: nowUs });
       expect(await vote(bid("v"))).toBe("stale");
     });
 
-    test("E3: never shorten a lock, even for a client that lingers longer", async () => {
+    test("a fast-path extension never shortens a lock (E3)", async () => {
       await vote(bid("v", { ttlMs: 5_000 }));
       await redis.pexpire("k", 5_000);
       expect([await vote(extension("v")), (await key())?.remainingMs]).toEqual(["granted", 5_000]);
     });
 
-    test("N10: put no value of another library into the record", async () => {
+    test("a fast-path extension doesn't copy another library's value into the fence record (N10)", async () => {
       await vote(bid("v"));
       const record = await redis.get("{k}:fence");
       await redis.set("k", "theirs", "PX", 100);
@@ -139,7 +139,7 @@ describe.skipIf(clockShimUnavailable())("the scripts", () => {
     const SHARED = { shared: ["k"] };
     const release = (holder: string) => vote({ ...bid(holder, SHARED), op: "release", wakes: true });
 
-    test("J3: keep a writer out until the last reader has left", async () => {
+    test("refuses a writer until the last reader has released (J3)", async () => {
       for (const holder of ["ann", "bob"]) await vote(bid(holder, SHARED));
       const writer = bid("writer", { proposal: nowUs + 1 });
       await release("ann");
@@ -148,27 +148,27 @@ describe.skipIf(clockShimUnavailable())("the scripts", () => {
       expect(await vote(writer)).toBe("granted");
     });
 
-    test("J4: refuse an acquire that comes after its release", async () => {
+    test("refuses a shared acquire that arrives after its own release (J4)", async () => {
       await vote(bid("ann", SHARED));
       await release("bob");
       expect(await vote(bid("bob", SHARED))).toBe("stale");
     });
   });
 
-  describe("G1: after a new replication id", () => {
-    test("continue the incarnation only with the same history", async () => {
+  describe("G1: after the replication ID changes", () => {
+    test("keeps the incarnation after a replication ID change only if the recorded history matches", async () => {
       await redis.debug("CHANGE-REPL-ID");
       expect(await vote(bid("v"))).toBe("granted");
       await storeMarker({ history: "other" });
       expect([await vote(extension("v")), await admit()]).toEqual(["unadmitted", "new"]);
     });
 
-    test("begin a new one after a promotion that the history does not show", async () => {
+    test("starts a new incarnation after a promotion, even if the reported history is unchanged", async () => {
       await promote();
       expect(await admit({}, { isAll: false, history: marker.history })).toBe("new");
     });
 
-    test("neither admit nor vote on a replica", async () => {
+    test("a replica neither votes nor is admitted, even if its history matches the marker", async () => {
       // The history that the server will have after one more REPLICAOF.
       await storeMarker({ history: marker.history.replace(/^\d+/, (calls) => String(Number(calls) + 1)) });
       await redis.debug("CHANGE-REPL-ID");
@@ -177,7 +177,7 @@ describe.skipIf(clockShimUnavailable())("the scripts", () => {
     });
   });
 
-  test("A1: an eviction begins a new incarnation, unless it is allowed", async () => {
+  test("an eviction starts a new incarnation unless allowEviction is set (A1)", async () => {
     const facts = { isAll: true, evictedKeys: 1 };
     expect([await admit({ allowEviction: true }, facts), await admit({}, facts)]).toEqual([
       "continued",
@@ -185,7 +185,7 @@ describe.skipIf(clockShimUnavailable())("the scripts", () => {
     ]);
   });
 
-  test("A2: a new incarnation keeps a floor that is ahead of the clock", async () => {
+  test("a new incarnation keeps a fence floor that is ahead of the clock (A2)", async () => {
     const floor = nowUs + 60_000_000;
     await storeMarker({ floor });
     expect([await admit({ notBeforeUs: nowUs }), marker.floor]).toEqual(["new", floor]);

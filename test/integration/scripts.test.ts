@@ -36,7 +36,7 @@ import { admissionOf, serverOf } from "../unit/support/admission.ts";
 const START_US = 1_800_000_000_000_000;
 const WINDOW_MS = 100;
 
-describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
+describe.skipIf(clockShimUnavailable())("the Lua scripts and their TypeScript model", () => {
   let cluster: Cluster;
   let redis: Redis;
   let listener: Redis;
@@ -114,7 +114,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     await look();
   }
 
-  test("answer the same to random requests", async () => {
+  test("the Lua scripts and the TypeScript model give the same replies to random requests", async () => {
     const seen = new Map<string, number>();
     const replies = EVERY_REPLY.filter((kind) => checksReplicas || !kind.startsWith("everything refused"));
     const isReached = () => replies.every((kind) => seen.has(kind));
@@ -296,7 +296,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     await redis.set(MARKER_KEY, markerText(marker));
   }
 
-  test("extend a lock without waiters in few steps, and by the same rules", async () => {
+  test("a fast-path extension enforces the clock window and refuses an expired lock", async () => {
     const { terms: usual, nowUs } = await startAnew();
     // Redis keeps the key beyond the end of the lock (N10).
     const terms = { ...usual, silenceMs: 0, clockWindowMs: WINDOW_MS, lingerMs: 60_000 };
@@ -320,7 +320,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     expect(await endOf()).toBe(100 + 2 * USUAL_TTL_MS);
   });
 
-  test("answer the same to batches that begin on the fast path and repeat their keys", async () => {
+  test("the Lua scripts match the model on fast-path batches with repeated keys", async () => {
     const request = fc.record({
       op: fc.constantFrom("acquire", "acquire", "extend", "extend", "release"),
       keys: fc.constantFrom(["a"], ["a"], ["b"], ["c"], ["a", "b"]),
@@ -355,7 +355,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     await fc.assert(property, { numRuns: extent(100, 1_000) });
   });
 
-  test("take a waiting client that has its lock out of the queue (Q2)", async () => {
+  test("removes a waiter from the queue once it gets the lock (Q2)", async () => {
     const { terms, nowUs } = await startAnew();
     const waiter = { id: "w1+", sinceUs: START_US, leavesOthers: false };
     const acquire = async (holder: string, proposal: number) => {
@@ -369,7 +369,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     expect(await redis.exists("{lone}:line")).toBe(0);
   });
 
-  test("grant and end a lone lock in few steps, and by the same rules", async () => {
+  test("fast-path acquire and release check the holder, fence and clock, and wake a waiter", async () => {
     const { terms: usual, nowUs } = await startAnew();
     const terms = { ...usual, silenceMs: 0, clockWindowMs: WINDOW_MS };
     const name = { keys: ["lone"], holder: "v#1" };
@@ -399,7 +399,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     expect(await release(nowUs + 1)).toEqual(["woke"]);
   });
 
-  test("isolate the requests of one call: a foreign value fails its own request alone", async () => {
+  test("a foreign value under a key fails only its own request in a batch", async () => {
     const { terms } = await startAnew();
     await redis.hset("foreign", "field", "value");
     await redis.set("{odd}:fence", "not a number");
@@ -437,7 +437,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     expect(await redis.mget("ended", "{ended}:fence")).toEqual(["x#1", record]);
   });
 
-  test("isolate the readers of a key, whatever another program has written beside it", async () => {
+  test("readers can extend and release even if another program corrupts the fence record or reader set", async () => {
     const { terms, nowUs } = await startAnew();
     const SHARED = ["shared"];
     const lock = (holder: string, key = "shared") => ({ keys: [key], holder, proposal: nowUs, tauUs: nowUs });
@@ -491,7 +491,7 @@ describe.skipIf(clockShimUnavailable())("node-state.ts and the scripts", () => {
     ["a list", ["RPUSH", "x"]],
     ["a set", ["SADD", "x"]],
     ["a stream", ["XADD", "*", "field", "value"]],
-  ])("%s in the place of a queue fails no request, and stays", async (_, [command = "", ...args]) => {
+  ])("%s under a queue's key fails no request and isn't overwritten", async (_, [command = "", ...args]) => {
     const { terms, nowUs: admittedUs } = await startAnew();
     let nowUs = admittedUs;
     const bid = (holder: string, keys: string[]) => ({

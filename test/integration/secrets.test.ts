@@ -20,7 +20,7 @@ async function oneServer(...args: string[]): Promise<ServerNode> {
 
 const PASSWORD = "12#3/4?5,6@7%";
 
-test("a generated password works as typed, in a program and on the command line", async () => {
+test("a password with URL special characters works unescaped, in the API and the CLI", async () => {
   const node = await oneServer("--requirepass", PASSWORD);
   const url = node.url.replace("//", `//default:${PASSWORD}@`);
   await using locker = createLocker({ mode: "single", nodes: [url] });
@@ -34,25 +34,28 @@ test("a generated password works as typed, in a program and on the command line"
 const SECRET = "hunter2";
 
 test.each<[string, readonly string[], RegExp]>([
-  ["another password", ["--requirepass", "right"], /WRONGPASS.*write a % of the password as %25/],
+  ["a different password", ["--requirepass", "right"], /WRONGPASS.*write a % of the password as %25/],
   ["a renamed AUTH", ["--rename-command", "AUTH", "LOGIN"], /unknown command/],
-])("a server with %s shows the password nowhere", async (_, args, expected) => {
-  const node = await oneServer(...args);
-  const seen: HoldfastEvent[] = [];
-  const url = node.url.replace("//", `//:${SECRET}@`);
-  const locker = createLocker({ mode: "single", nodes: [url], observer: (event) => seen.push(event) });
-  cleanUp(() => locker.close({ withinMs: 0 }));
-  const error = await failure(locker.acquire("k"));
-  expect(error.message).toMatch(expected);
-  for (const said of [error, locker.nodes(), seen])
-    expect(inspect(said, { depth: 10, showHidden: true })).not.toContain(SECRET);
-  for (const command of ["list", "doctor"]) {
-    const { out, err } = await runCli([command, "--nodes", url], { HOLDFAST_DEBUG: "1" });
-    expect(out + err).not.toContain(SECRET);
-  }
-});
+])(
+  "the password appears in no error, event or CLI output if the server has %s",
+  async (_, args, expected) => {
+    const node = await oneServer(...args);
+    const seen: HoldfastEvent[] = [];
+    const url = node.url.replace("//", `//:${SECRET}@`);
+    const locker = createLocker({ mode: "single", nodes: [url], observer: (event) => seen.push(event) });
+    cleanUp(() => locker.close({ withinMs: 0 }));
+    const error = await failure(locker.acquire("k"));
+    expect(error.message).toMatch(expected);
+    for (const said of [error, locker.nodes(), seen])
+      expect(inspect(said, { depth: 10, showHidden: true })).not.toContain(SECRET);
+    for (const command of ["list", "doctor"]) {
+      const { out, err } = await runCli([command, "--nodes", url], { HOLDFAST_DEBUG: "1" });
+      expect(out + err).not.toContain(SECRET);
+    }
+  },
+);
 
-test("an address in the wrong place of the command line shows no password", async () => {
+test("the CLI doesn't print the password of a URL given as the wrong argument", async () => {
   const misplaced = [
     [`redis://:${SECRET}@h:1`],
     ["doctor", `redis://:${SECRET}@h:1`],

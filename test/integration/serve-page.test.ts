@@ -57,7 +57,7 @@ describe.skipIf(executable === undefined)("in a browser", () => {
     return page;
   }
 
-  test("a link on another site opens it, with the token and later without; two consoles leave each other alone", async () => {
+  test("a cross-site link opens the dashboard with its token or cookie, and two dashboards keep separate cookies", async () => {
     const dead = ["redis://127.0.0.1:1"];
     const tokens = ["the-token-of-console-one", "the-token-of-console-two"];
     const [one, two] = await Promise.all(tokens.map((token) => serve(dead, token)));
@@ -80,7 +80,7 @@ describe.skipIf(executable === undefined)("in a browser", () => {
     for (const { url } of [one, two]) expect((await page.goto(url))?.status()).toBe(200);
   });
 
-  test("it is live again after a proxy has said 502", async () => {
+  test("the dashboard reconnects after a proxy returns 502", async () => {
     const { cluster } = await fleet();
     const first = await serve(cluster.urls);
     const { port } = new URL(first.url);
@@ -110,7 +110,7 @@ describe.skipIf(executable === undefined)("in a browser", () => {
     expect(await page.locator("#trouble").isVisible()).toBe(false);
   });
 
-  test("ten tabs side by side are all live", async () => {
+  test("ten dashboard tabs in one browser all update live", async () => {
     const { cluster, locker } = await fleet();
     await locker.acquire("first");
     const { url } = await serve(cluster.urls);
@@ -125,7 +125,7 @@ describe.skipIf(executable === undefined)("in a browser", () => {
     await allShow("second");
   });
 
-  test("the filter and the order are of all locks, not of the 500 oldest", async () => {
+  test("the dashboard filters and sorts all locks, not just the 500 it displays", async () => {
     const { cluster, locker } = await fleet();
     const jobs = await Promise.all(Array.from({ length: 510 }, (_, index) => locker.acquire(`job:${index}`)));
     // A new node's first fences are all ahead of its clock, so they show the same age.
@@ -150,7 +150,7 @@ describe.skipIf(executable === undefined)("in a browser", () => {
     await keys.first().filter({ hasText: "a-needle" }).waitFor();
   });
 
-  test("an incident: a verdict in large type, a restarted node turns no lock red, a long key leaves room", async () => {
+  test("the dashboard shows a prominent warning after a node restart, marks no lock red and fits a long key", async () => {
     const { cluster, locker } = await fleet();
     const longKey = `report:${"x".repeat(900)}`;
     await locker.acquire(longKey, { autoExtend: true });

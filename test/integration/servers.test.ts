@@ -35,7 +35,7 @@ async function pioneer(options: LockerOptions) {
 }
 
 describe("TLS with client certificates", () => {
-  test("by options, by URL with options, and by a client handed in", async () => {
+  test("connects with a TLS client certificate from options or from a supplied client", async () => {
     const ports = await Promise.all([freePort(), freePort(), freePort()]);
     for (const port of ports) await servers(1, { args: tlsArguments(port) });
     const tls = clientTls();
@@ -54,7 +54,7 @@ describe("TLS with client certificates", () => {
     expect(await lease.verify()).toBe("held");
   });
 
-  test("without a certificate: an error that says so, by the deadline", async () => {
+  test("acquire reports a TLS error if no certificates are configured", async () => {
     const port = await freePort();
     await servers(1, { args: tlsArguments(port) });
     const locker = createLocker({ mode: "single", nodes: [`rediss://127.0.0.1:${port}`], ttlMs: TTL_MS });
@@ -66,7 +66,7 @@ describe("TLS with client certificates", () => {
 });
 
 describe("a master behind a Sentinel", () => {
-  test("is found by its name, and found again after a failover, with a larger fence", async () => {
+  test("finds the master through Sentinel, and follows a failover with increasing fences", async () => {
     const cluster = await servers(2);
     const [master, replica] = cluster.nodes;
     if (master === undefined || replica === undefined) throw new Error("two servers were asked for");
@@ -105,8 +105,8 @@ async function slavesOf(port: number): Promise<number> {
   }
 }
 
-describe("access rules that change mid-hold", () => {
-  test("NOPERM: said so, the lease stands until its end, and is told in time", async () => {
+describe("ACL changes while a lock is held", () => {
+  test("after the ACL revokes scripting, extend reports NOPERM and the holder is signalled before the lease expires", async () => {
     const cluster = await servers(3);
     const locker = await pioneer({ mode: "quorum", nodes: cluster.urls });
     const lease = await locker.acquire(KEY);
@@ -142,8 +142,8 @@ async function commandsWithin(cluster: Cluster, ms: number): Promise<number> {
   return (await count()) - before;
 }
 
-describe("servers that load their data", () => {
-  test("LOADING on one: no vote and no delay; on all: unreachable, with the reason, and held again afterwards", async () => {
+describe("servers in the LOADING state", () => {
+  test("acquire succeeds with one node LOADING, fails with the reason if all are, and held locks survive", async () => {
     const cluster = await servers(3, { args: ["--save", "3600 1"] });
     const locker = await pioneer({ mode: "quorum", nodes: cluster.urls, ttlMs: 10_000 });
     await Promise.all(cluster.nodes.map((node) => node.cli("DEBUG", "POPULATE", 600, "filler", 2_000)));
@@ -188,9 +188,9 @@ describe.skipIf(clockShimUnavailable())("a client whose wall clock is stepped", 
   }
 
   test.each([
-    ["an hour back: no effect", -3_600_000],
-    ["half a ttl back: no effect", -TTL_MS / 2],
-  ])("%s", async (_, stepMs) => {
+    ["an hour", -3_600_000],
+    ["half a TTL", -TTL_MS / 2],
+  ])("a lease is unaffected if the client's wall clock steps back by %s", async (_, stepMs) => {
     const cluster = await servers(3);
     await pioneer({ mode: "quorum", nodes: cluster.urls });
     const { client, clock } = await holder(cluster);
@@ -208,7 +208,7 @@ describe.skipIf(clockShimUnavailable())("a client whose wall clock is stepped", 
     expect(Number(await client.call("acquire", KEY))).toBeGreaterThan(fence);
   });
 
-  test("an hour forward: the lease ends early, said as such, and the next one is sound", async () => {
+  test("a lease expires early if the client's wall clock steps forward an hour, and the next acquire works", async () => {
     const cluster = await servers(3);
     await pioneer({ mode: "quorum", nodes: cluster.urls });
     const { client, clock } = await holder(cluster);

@@ -36,7 +36,7 @@ async function holders(cluster: Cluster, key: string): Promise<unknown[]> {
 }
 
 describe("a locker with shards", () => {
-  test("locks every key on the nodes of its shard, on no others, and excludes all clients with the same shards", async () => {
+  test("locks each key only on its own shard, and excludes other clients with the same shards", async () => {
     const shards = await fleets("a", "b");
     const [mine, theirs] = [await client(shards), await client(shards)];
     const keys = keysOf(mine);
@@ -53,7 +53,7 @@ describe("a locker with shards", () => {
     expect(mine.nodes()).toHaveLength(6);
   });
 
-  test("takes several keys at once where they live together, and says where they do not", async () => {
+  test("locks several keys on one shard, but rejects keys on different shards and names them", async () => {
     const locker = await client(await fleets("a", "b"));
     await using lease = await locker.acquire(["{order:7}:stock", "{order:7}:payment"]);
     expect(lease.keys).toHaveLength(2);
@@ -64,7 +64,7 @@ describe("a locker with shards", () => {
     expect(error.message).toContain(`"${one}" on a, "${other}" on b`);
   });
 
-  test("goes on with the keys of one shard while another has no quorum", async () => {
+  test("keeps locking keys on one shard while another has no quorum", async () => {
     const shards = await fleets("a", "b");
     const locker = await client(shards);
     await Promise.all(shards.a.nodes.slice(0, 2).map((node) => node.kill()));
@@ -77,7 +77,7 @@ describe("a locker with shards", () => {
     expect(leases.every((lease) => lease.isHeld())).toBe(true);
   });
 
-  test("shares no server between shards", async () => {
+  test("rejects a server that is listed in two shards", async () => {
     const { a } = await fleets("a");
     const [url = ""] = a.urls;
     expect(() => createLocker({ mode: "single", shards: { a: [url], b: [url] } })).toThrow(
@@ -86,8 +86,8 @@ describe("a locker with shards", () => {
   });
 });
 
-describe("a change of the set", () => {
-  test("overlaps where clients with the old and with the new set run side by side", async () => {
+describe("changing the set of shards", () => {
+  test("two clients can hold one key if they use different shard sets", async () => {
     const { a, b } = await fleets("a", "b");
     const [before, after] = [await client({ a }), await client({ a, b })];
     const moved = keysOf(after).find(({ home }) => home === "b")?.key ?? "";
@@ -96,7 +96,7 @@ describe("a change of the set", () => {
     expect([old.isHeld(), young.isHeld()]).toEqual([true, true]);
   });
 
-  test("excludes where a step with both sets, the old one first, lies between", async () => {
+  test("stays exclusive if clients lock both shard sets, old one first, during the change", async () => {
     const { a, b } = await fleets("a", "b");
     const lockers = { before: await client({ a }), after: await client({ a, b }) };
     const moved = keysOf(lockers.after).find(({ home }) => home === "b")?.key ?? "";

@@ -57,7 +57,7 @@ function waits(locker: Locker, key = "k"): Promise<string> {
   );
 }
 
-test("twenty lockers share it, each is told, and it ends with the last one", async () => {
+test("twenty lockers share one subscriber connection, which closes with the last locker", async () => {
   const { cluster, node, locker } = await place();
   const lease = await locker().acquire("k");
   const lockers = Array.from({ length: 20 }, () => locker());
@@ -74,7 +74,7 @@ test("twenty lockers share it, each is told, and it ends with the last one", asy
   expect(await listeners(cluster)).toEqual([0]);
 });
 
-test("the others go on when the one closes that connected first, or the connection ends", async () => {
+test("other lockers are still notified after the first locker closes or the shared connection drops", async () => {
   const { cluster, node, locker } = await place();
   const holder = locker();
   const keys = ["a", "b"];
@@ -95,7 +95,7 @@ test("the others go on when the one closes that connected first, or the connecti
   expect(await published(cluster)).toBe(2);
 });
 
-test("lockers with another URL, other options or another owner have their own", async () => {
+test("lockers with a different URL, options or owner get separate subscriber connections", async () => {
   const { cluster, node, url, locker } = await place();
   const options = { host: "127.0.0.1", port: Number(new URL(url).port) };
   await locker().acquire("k");
@@ -128,21 +128,24 @@ const INPUTS: Record<string, (url: string) => () => NodeInput> = {
       iovalkey(client),
 };
 
-test.each(Object.entries(INPUTS))("100 lockers with %s have two connections", async (_, inputFor) => {
-  const { node, url, locker } = await place();
-  const input = inputFor(url);
-  const lease = await locker({}, input()).acquire("k");
-  const lockers = Array.from({ length: 99 }, (_each, index) => locker({ ttlMs: 30_000 + index }, input()));
-  const turns = lockers.map((each) => waits(each));
-  await heard(node, 99);
-  expect(await connections(node)).toBe(2);
-  await lockers[0]?.close();
-  await heard(node, 98);
-  await lease.release();
-  expect(await Promise.all(turns)).toEqual(["LOCKER_CLOSED", ...Array<string>(98).fill("released")]);
-});
+test.each(Object.entries(INPUTS))(
+  "100 lockers created with %s share two connections",
+  async (_, inputFor) => {
+    const { node, url, locker } = await place();
+    const input = inputFor(url);
+    const lease = await locker({}, input()).acquire("k");
+    const lockers = Array.from({ length: 99 }, (_each, index) => locker({ ttlMs: 30_000 + index }, input()));
+    const turns = lockers.map((each) => waits(each));
+    await heard(node, 99);
+    expect(await connections(node)).toBe(2);
+    await lockers[0]?.close();
+    await heard(node, 98);
+    await lease.release();
+    expect(await Promise.all(turns)).toEqual(["LOCKER_CLOSED", ...Array<string>(98).fill("released")]);
+  },
+);
 
-test("a locker that waits for replicas, or has a wrong password, does not touch the others' connection", async () => {
+test("a locker with waitReplicas or a wrong password doesn't disturb the connection that others share", async () => {
   const { node, url, locker } = await place();
   const [usual, prefixed] = [locker(), locker({ keyPrefix: "other:" })];
   const failing = [locker({ waitReplicas: 1 }), locker({}, url.replace("//", "//eve:wrong@"))];

@@ -11,8 +11,8 @@ const servers = serversFor(afterEachTest());
 test.each([
   ["", async () => {}],
   // They would refuse every lock for a day.
-  [", also on full servers", ({ nodes }: Cluster) => each(nodes, "CONFIG", "SET", "maxmemory", "1")],
-] as const)("an hour after 100 locks, each on a key of its own, their records go%s", async (_, harm) => {
+  [", even at maxmemory", ({ nodes }: Cluster) => each(nodes, "CONFIG", "SET", "maxmemory", "1")],
+] as const)("fence records of keys that were used once are deleted after an hour%s", async (_, harm) => {
   const cluster = await servers(3, { clockShim: true });
   /** Stands for a short-lived program. */
   const use = async (name: string, count: number, before = async () => {}) => {

@@ -52,18 +52,21 @@ test.each([
   ["SIGINT", "SIGINT", 130], // npm passes the terminal's signal on
   ["SIGINT", "SIGTERM", 130], // a supervisor answers Ctrl-C with SIGTERM
   ["SIGTERM", "SIGTERM", 143], // systemd signals all processes, and the parent forwards it
-])("%s and its echo %s are one decision: the section ends by itself", async (first, echo, code) => {
-  const key = `echo:${first}:${echo}`;
-  const ended = await run(
-    key,
-    `closeOnSignals(locker);
+])(
+  "%s immediately followed by %s counts as one stop request, so the holder finishes its cleanup",
+  async (first, echo, code) => {
+    const key = `echo:${first}:${echo}`;
+    const ended = await run(
+      key,
+      `closeOnSignals(locker);
     await section(() => stop("${first}"), async () => { stop("${echo}"); await wait(50); });`,
-  );
-  expect(ended).toMatchObject({ code, stdout: "tidied up\n" });
-  expect(await isFree(key)).toBe(true);
-});
+    );
+    expect(ended).toMatchObject({ code, stdout: "tidied up\n" });
+    expect(await isFree(key)).toBe(true);
+  },
+);
 
-test("a second decision does not wait for the section", async () => {
+test("a second SIGINT after a pause exits without waiting for the holder", async () => {
   const ended = await run(
     "impatient",
     `closeOnSignals(locker);
@@ -76,13 +79,13 @@ test("a second decision does not wait for the section", async () => {
 test.each([
   ["SIGHUP", 129],
   ["SIGUSR2", 140],
-])("%s gives the locks back, without any option", async (signal, code) => {
+])("by default, closeOnSignals also releases locks on %s", async (signal, code) => {
   const ended = await run(signal, `closeOnSignals(locker); await section(() => stop("${signal}"));`);
   expect(ended).toMatchObject({ code, stdout: "tidied up\n" });
   expect(await isFree(signal)).toBe(true);
 });
 
-test("SIGHUP and SIGUSR2 stay with a program that has a use for them", async () => {
+test("closeOnSignals ignores SIGHUP and SIGUSR2 if the program has its own listeners", async () => {
   const ended = await run(
     "used",
     `closeOnSignals(locker);
@@ -97,7 +100,7 @@ test("SIGHUP and SIGUSR2 stay with a program that has a use for them", async () 
   expect(ended).toMatchObject({ code: 143, stdout: "SIGHUP SIGUSR2 false\n" });
 });
 
-test("a program that shuts down at SIGUSR2 and sends it again is not cut short", async () => {
+test("closeOnSignals lets a program finish its own SIGUSR2 shutdown before it re-raises the signal", async () => {
   const ended = await run(
     "again",
     `process.once("SIGUSR2", async () => {
@@ -112,7 +115,7 @@ test("a program that shuts down at SIGUSR2 and sends it again is not cut short",
   expect(await isFree("again")).toBe(true);
 });
 
-test("beside signal-exit, which ends a process only if it is the only listener", async () => {
+test("closeOnSignals releases locks on SIGHUP even if signal-exit is also listening", async () => {
   const ended = await run(
     "courteous",
     `globalThis[Symbol.for("signal-exit emitter")] = { count: 1 };

@@ -90,13 +90,16 @@ function inGeneral(text: string): string {
     .replaceAll(/\b\d+(\.\d+)? ms\b/g, "TIME");
 }
 
-test.each(Object.entries(CASES))("%s", async (code, errorAt) => {
-  const [, block, words = ""] =
-    new RegExp(`^## ${code}\n\n(?:\`\`\`text\n(.*?)\n\`\`\`|\`(.*?)\`)`, "ms").exec(page) ?? [];
-  const [url = ""] = cluster.urls;
-  const { message } = await errorAt(url);
-  const said = inGeneral(message.replaceAll(new URL(url).host, "10.0.0.1:6379"));
-  if (block === undefined) expect(words).not.toBe("");
-  if (block === undefined) expect(said).toContain(inGeneral(words));
-  else expect(said).toBe(inGeneral(block));
-});
+test.each(Object.entries(CASES))(
+  "troubleshooting.md quotes the real message of %s",
+  async (code, errorAt) => {
+    const [, block, words = ""] =
+      new RegExp(`^## ${code}\n\n(?:\`\`\`text\n(.*?)\n\`\`\`|\`(.*?)\`)`, "ms").exec(page) ?? [];
+    const [url = ""] = cluster.urls;
+    const { message } = await errorAt(url);
+    const said = inGeneral(message.replaceAll(new URL(url).host, "10.0.0.1:6379"));
+    if (block === undefined) expect(words).not.toBe("");
+    if (block === undefined) expect(said).toContain(inGeneral(words));
+    else expect(said).toBe(inGeneral(block));
+  },
+);

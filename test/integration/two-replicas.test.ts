@@ -24,7 +24,7 @@ async function masterWithTwo() {
   return { master, first, second };
 }
 
-test("a replica leaves: the old master gives no new lock, and its holders lose none", async () => {
+test("when one of two replicas is promoted, the old master grants no new lock but still extends existing ones", async () => {
   const { master, first } = await masterWithTwo();
   const locker = createLocker({ mode: "single", nodes: [master.url], ttlMs: 20_000, waitReplicas: 1 });
   cleanUp(() => locker.close({ withinMs: 0 }));
@@ -37,7 +37,7 @@ test("a replica leaves: the old master gives no new lock, and its holders lose n
   await lease.extend();
 });
 
-test("a warning says so before", async () => {
+test("warns if waitReplicas is lower than the number of replicas", async () => {
   const { master } = await masterWithTwo();
   // The warning appears once per process, so this needs a new one.
   const program = `

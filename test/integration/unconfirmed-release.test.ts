@@ -97,8 +97,8 @@ function untilHeldByAnother(nodes: readonly ServerNode[], key: string, { holder 
   });
 }
 
-describe.each([1, 3])("on %i servers", (size) => {
-  test("using returns without the reply to its release, and its lease has ended", async () => {
+describe.each([1, 3])("awaitRelease: false on %i servers", (size) => {
+  test("with awaitRelease: false, using() ends the lease and returns before the release is confirmed", async () => {
     const { locker, nodes, releases, holdReplies, deliverReplies } = await behindProxies(size);
 
     const lease = await locker.using("key", (held) => (holdReplies(), held));
@@ -113,7 +113,7 @@ describe.each([1, 3])("on %i servers", (size) => {
     expect(releases()).toEqual(["released"]);
   });
 
-  test("the next call for the same keys is granted before the release is confirmed", async () => {
+  test("the next call for the same keys is granted before the previous release is confirmed", async () => {
     const { locker, nodes, holdReplies, deliverReplies } = await behindProxies(size);
     const calls: Record<string, (key: string) => Promise<Lease | undefined>> = {
       acquire: (key) => locker.acquire(key),
@@ -132,7 +132,7 @@ describe.each([1, 3])("on %i servers", (size) => {
     }
   });
 
-  test("close waits for the confirmation", async () => {
+  test("close() waits for unconfirmed releases", async () => {
     const { locker, nodes, releases, holdReplies, deliverReplies } = await behindProxies(size);
     await locker.using("key", holdReplies);
 
@@ -143,7 +143,7 @@ describe.each([1, 3])("on %i servers", (size) => {
     expect(await reportedAtClose).toEqual(["released"]);
   });
 
-  test("a release that is lost with its connection is reported and retried", async () => {
+  test("an unawaited release that is lost with its connection is reported as uncertain and retried", async () => {
     const { locker, nodes, proxies, releases } = await behindProxies(size);
     await locker.using("key", async ({ holder }) => {
       for (const node of nodes)
@@ -158,7 +158,7 @@ describe.each([1, 3])("on %i servers", (size) => {
     expect(releases()).toEqual(["uncertain"]);
   });
 
-  test("using returns while the servers are frozen, and they release when they resume", async () => {
+  test("with awaitRelease: false, using() returns while the servers are frozen, and the key is free once they resume", async () => {
     const { locker, nodes } = await behindProxies(size);
 
     await locker.using("key", () => nodes.forEach((node) => node.pause()));
@@ -168,7 +168,7 @@ describe.each([1, 3])("on %i servers", (size) => {
     expect(await next).toBeDefined();
   });
 
-  test("a release whose servers are killed is reported as uncertain", async () => {
+  test("an unawaited release is reported as uncertain if the servers are killed", async () => {
     const { locker, nodes, releases } = await behindProxies(size);
 
     const result = await locker.using("key", () => (nodes.forEach((node) => node.pause()), "done"));
@@ -180,7 +180,7 @@ describe.each([1, 3])("on %i servers", (size) => {
   });
 });
 
-test("using waits for the confirmation by default, and if the call overrides the locker", async () => {
+test("using() waits for the release confirmation by default, or if the call sets awaitRelease: true", async () => {
   for (const [ofLocker, ofCall] of [
     [undefined, undefined],
     [false, true],
@@ -201,8 +201,8 @@ test("using waits for the confirmation by default, and if the call overrides the
 describe.each([
   { where: "call", ofLocker: true, options: { awaitRelease: false } },
   { where: "locker", ofLocker: false, options: {} },
-])("with the option on the $where", ({ ofLocker, options }) => {
-  test("named locks, workspaces, read locks and semaphores return without the reply", async () => {
+])("with awaitRelease: false on the $where", ({ ofLocker, options }) => {
+  test("awaitRelease: false also applies to named locks, workspaces, shared locks and semaphores", async () => {
     const { locker, releases, holdReplies, deliverReplies } = await behindProxies(1, {
       awaitRelease: ofLocker,
     });
@@ -224,7 +224,7 @@ describe.each([
   });
 });
 
-test("the only permit of a semaphore can be taken again before its release is confirmed", async () => {
+test("a semaphore's only permit can be acquired again before its release is confirmed", async () => {
   const { locker, nodes, holdReplies, deliverReplies } = await behindProxies(3);
   const semaphore = locker.semaphore("one", { permits: 1 });
   const first = await semaphore.using((held) => (holdReplies(), held));
@@ -236,7 +236,7 @@ test("the only permit of a semaphore can be taken again before its release is co
   expect(await next).toBeDefined();
 });
 
-test("a body's error and a lost lease reject without the reply", async () => {
+test("with awaitRelease: false, using() rejects on a callback error or lost lease without waiting for the release", async () => {
   const { locker, nodes, holdReplies, deliverReplies } = await behindProxies(1);
   const error = new Error("the work failed");
   const failing = locker.using("failing", () => (holdReplies(), Promise.reject(error)));
@@ -252,7 +252,7 @@ test("a body's error and a lost lease reject without the reply", async () => {
   await expect(losing).rejects.toBeInstanceOf(LeaseLostError);
 });
 
-test("using returns without the reply to a handover, which gives the waiting call the lock", async () => {
+test("with awaitRelease: false, using() returns before a local hand-over is confirmed, and the waiter gets the lock", async () => {
   const { locker, holdReplies, deliverReplies } = await behindProxies(3);
   const first = locker.using("key", (held) => (holdReplies(), held));
   const waiting = locker.acquire("key");
@@ -263,7 +263,7 @@ test("using returns without the reply to a handover, which gives the waiting cal
   expect((await waiting).fence).toBeGreaterThan(fence);
 });
 
-test("using waits for an extension in flight, which the release must follow", async () => {
+test("with awaitRelease: false, using() still waits for an extension in flight", async () => {
   const { locker, nodes, holdReplies, deliverReplies, proxies } = await behindProxies(1);
   const [proxy] = proxies;
   const order: string[] = [];
@@ -287,7 +287,7 @@ test("using waits for an extension in flight, which the release must follow", as
   await untilFree(nodes, "key");
 });
 
-test("a dead and a frozen server of five do not make using wait", async () => {
+test("with awaitRelease: false, using() doesn't wait for a dead or frozen server out of five", async () => {
   const { locker, nodes, holdReplies } = await behindProxies(5);
   await nodes[0]?.kill();
   nodes[1]?.pause();
@@ -298,7 +298,7 @@ test("a dead and a frozen server of five do not make using wait", async () => {
   await untilFree(nodes.slice(2), "key");
 });
 
-test("at most 1,024 calls return while the server confirms no release", async () => {
+test("with awaitRelease: false, at most 1,024 calls return while their releases are unconfirmed", async () => {
   const { locker, nodes, holdReplies, deliverReplies } = await behindProxies(1);
   const keys = Array.from({ length: 1_100 }, (_, index) => `key:${index}`);
   const workEnds = gate();
@@ -372,7 +372,7 @@ test("a Nest method with @Locked returns without the reply", async () => {
   expect(releases()).toEqual([]);
 });
 
-test("after a failover that lost the release, it is retried on the new primary", async () => {
+test("an unawaited release that is lost in a failover is retried on the new primary", async () => {
   const [primary, replica] = (await servers(2)).nodes as [ServerNode, ServerNode];
   await primary.cli("CONFIG", "SET", "repl-diskless-sync-delay", "0");
   await replica.cli("REPLICAOF", "127.0.0.1", primary.port);
@@ -407,7 +407,7 @@ function freezeUntilFree({ port }: ServerNode, key: string): void {
   execFileSync(process.execPath, ["-e", program], { timeout: 60_000 });
 }
 
-describe("the release reaches the servers although the process freezes when using returns", () => {
+describe("a process that freezes right after using() returns", () => {
   const CLIENTS: Readonly<Record<string, (url: string) => NodeInput>> = {
     URLs: (url) => url,
     "node-redis 5": (url) => nodeRedis(createClient({ url })),
@@ -415,19 +415,22 @@ describe("the release reaches the servers although the process freezes when usin
     iovalkey: (url) => iovalkey(new Valkey(url, { lazyConnect: true })),
   };
 
-  test.each(Object.entries(CLIENTS))("with %s", async (_, clientOf) => {
-    const { nodes, urls } = await servers(3);
-    const { locker } = await lockerOn(urls.map(clientOf));
+  test.each(Object.entries(CLIENTS))(
+    "with %s, an unawaited release reaches the servers even if the process then freezes",
+    async (_, clientOf) => {
+      const { nodes, urls } = await servers(3);
+      const { locker } = await lockerOn(urls.map(clientOf));
 
-    await locker.using("key", async ({ holder }) => {
-      for (const node of nodes)
-        await waitFor(async () => (await node.cli("GET", "key")) === holder, { what: "the lock is there" });
-    });
+      await locker.using("key", async ({ holder }) => {
+        for (const node of nodes)
+          await waitFor(async () => (await node.cli("GET", "key")) === holder, { what: "the lock is there" });
+      });
 
-    for (const node of nodes) expect(() => freezeUntilFree(node, "key")).not.toThrow();
-  });
+      for (const node of nodes) expect(() => freezeUntilFree(node, "key")).not.toThrow();
+    },
+  );
 
-  test("over TLS, while the release of another call is being written", async () => {
+  test("over TLS, an unawaited release queued behind another write reaches the server before the process freezes", async () => {
     const port = await freePort();
     const { nodes } = await servers(1, { args: tlsArguments(port) });
     const { locker } = await lockerOn([{ host: "127.0.0.1", port, tls: clientTls() }]);
@@ -441,7 +444,7 @@ describe("the release reaches the servers although the process freezes when usin
     for (const node of nodes) expect(() => freezeUntilFree(node, "key")).not.toThrow();
   });
 
-  test("in a cluster", async () => {
+  test("in cluster mode, an unawaited release reaches the master even if the process then freezes", async () => {
     const cluster = await startRedisCluster({ masters: 1, replicas: 0 });
     cleanUp(() => cluster.stop());
     const { locker, releases } = await lockerOn(cluster.urls, { mode: "cluster" });
@@ -457,7 +460,7 @@ describe("the release reaches the servers although the process freezes when usin
   });
 });
 
-test("the release reaches the server although the process exits when using returns", async () => {
+test("an unawaited release reaches the server even if the process exits right after using()", async () => {
   const { nodes, urls } = await servers(1);
 
   const output = await runScript(`

@@ -23,7 +23,7 @@ function outputOf(code: string): Promise<string> {
   );
 }
 
-test("a script that has done its work ends", async () => {
+test("with unref, a script exits after its work without calling close()", async () => {
   const output = await outputOf(`
     await locker.ready();
     await locker.using("a", () => console.log("works"));
@@ -33,11 +33,11 @@ test("a script that has done its work ends", async () => {
   expect(output).toBe("works\ntrue true\n");
 });
 
-test("a first look waits for the servers", async () => {
+test("with unref, the process stays alive until a first inspect() is answered", async () => {
   expect(await outputOf(`console.log((await locker.inspect("unused")).state);`)).toBe("free\n");
 });
 
-test("a lock that is held keeps the process up", async () => {
+test("with unref, a held lock keeps the process alive", async () => {
   const output = await outputOf(`
     const lease = await locker.acquire("b", { ttlMs: 1_000, autoExtend: true });
     const later = async () => {
@@ -49,7 +49,7 @@ test("a lock that is held keeps the process up", async () => {
   expect(output).toBe("held true\nreleased\n");
 });
 
-test("a call that waits keeps it up, and so does close", async () => {
+test("with unref, a waiting acquire and a pending close() keep the process alive", async () => {
   const output = await outputOf(`
     const lease = await locker.acquire("c");
     const next = locker.acquire("c", { waitMs: 60_000 });
@@ -61,7 +61,7 @@ test("a call that waits keeps it up, and so does close", async () => {
   expect(output).toBe("closed\n");
 });
 
-test("it goes for a cluster, too, and for every client", async () => {
+test("unref lets the process exit in cluster mode and with every client library", async () => {
   const masters = await startRedisCluster({ masters: 3 });
   onTestFinished(() => masters.stop());
   const [url = ""] = cluster.urls;

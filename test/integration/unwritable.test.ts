@@ -87,7 +87,7 @@ const TROUBLES: Record<string, Trouble> = {
     begin: (node) => node.cli("CONFIG", "SET", "min-replicas-to-write", 1),
     end: (node) => node.cli("CONFIG", "SET", "min-replicas-to-write", 0),
   },
-  "after a snapshot that failed": {
+  "after a failed snapshot": {
     begin: async (node) => {
       await mkdir(await snapshotOf(node));
       await node.cli("CONFIG", "SET", "save", "3600 1");
@@ -110,9 +110,9 @@ async function snapshotOf(node: ServerNode): Promise<string> {
   return join(dir, name);
 }
 
-describe.each(Object.entries(TROUBLES))("trouble: %s", (name, { begin, end }) => {
+describe.each(Object.entries(TROUBLES))("write failure: %s", (name, { begin, end }) => {
   test.each([[["k"]], [["j", "k"]]])(
-    "an acquire of %j that arrives after its release leaves nothing",
+    "a delayed acquire of %j that arrives after its release leaves no lock",
     async (wanted) => {
       const cluster = await servers(1);
       const [node] = cluster.nodes;
@@ -153,7 +153,7 @@ describe.each(Object.entries(TROUBLES))("trouble: %s", (name, { begin, end }) =>
   );
 });
 
-test("at maxmemory a lease is released with its tombstone, since its lock made room; nothing is owed", async () => {
+test("at maxmemory, a release writes its tombstone and needs no retry", async () => {
   const cluster = await servers(1);
   const [node] = cluster.nodes;
   if (node === undefined) throw new Error("no node");

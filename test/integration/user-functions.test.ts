@@ -21,14 +21,14 @@ const turn = () => new Promise((resolve) => setTimeout(resolve, 20));
 const WAIT = `{ waitMs: 100, retry: fail }`;
 
 test.each([
-  ["an observer", `createLocker({ mode: "memory", observer: fail })`, "HOLDFAST_OBSERVER"],
+  ["an observer that rejects", `createLocker({ mode: "memory", observer: fail })`, "HOLDFAST_OBSERVER"],
   ["an observer that throws", `createLocker({ mode: "memory", observer: throws })`, "HOLDFAST_OBSERVER"],
   [
-    "a logger, whose promise the program's own observer drops",
+    "a logObserver whose write rejects inside another observer",
     `createLocker({ mode: "memory", observer: (event) => { logObserver({ write: fail, all: true })(event); } })`,
     "HOLDFAST_OBSERVER",
   ],
-])("%s", async (_, locker, code) => {
+])("%s causes a warning instead of crashing the process", async (_, locker, code) => {
   const program = `${HEAD}
     const locker = ${locker};
     const fences = [await locker.using("k", ({ fence }) => fence), await locker.using("k", ({ fence }) => fence)];
@@ -41,7 +41,7 @@ test.each([
   for (const warning of warnings) expect(warning).toMatch(new RegExp(`^${code}: .*\\bno$`));
 });
 
-test("a retry strategy: its call is refused, and nothing else ends", async () => {
+test("a retry strategy that returns a rejected promise fails only its own call", async () => {
   const program = `${HEAD}
     const locker = createLocker({ mode: "memory", notify: false });
     const lease = await locker.acquire("k");
@@ -54,7 +54,7 @@ test("a retry strategy: its call is refused, and nothing else ends", async () =>
   expect(await runScript(program)).toBe("ACQUIRE_TIMEOUT OPTION_RANGE released\n");
 });
 
-test("a locker of its own that does not close: the others are closed all the same", async () => {
+test("closeOnSignals closes the other lockers even if one close() throws or rejects", async () => {
   const program = `${HEAD}
     const locker = createLocker({ mode: "memory" });
     const broken = [{ close: throws }, { close: fail }];
@@ -66,7 +66,7 @@ test("a locker of its own that does not close: the others are closed all the sam
   expect(await runScript(program)).toBe("closed\n");
 });
 
-test("callbacks and listeners of holdfast/redlock", async () => {
+test("a holdfast/redlock callback or listener that throws causes only a warning", async () => {
   const { nodes } = await servers(3);
   const urls = nodes.map(({ url }) => url);
   await nodes[2]?.kill();

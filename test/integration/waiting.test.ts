@@ -31,7 +31,7 @@ function redisOf(cluster: Cluster, options: object = {}): Redis[] {
   return clients;
 }
 
-test("a waiter listens on one connection per node and is notified; afterwards nothing is left of it", async () => {
+test("a waiter subscribes once per node, is notified of the release, and leaves no queue entry or subscription", async () => {
   const cluster = await servers(3);
   const holder = await client(cluster.urls);
   const events: HoldfastEvent[] = [];
@@ -62,7 +62,7 @@ test("a waiter listens on one connection per node and is notified; afterwards no
   expect(await cluster.nodes[0]?.cli("KEYS", "*")).toEqual(expect.not.arrayContaining(["{k}:line", "k"]));
 });
 
-test("a client whose keys are prefixed is told all the same", async () => {
+test("a waiter is notified of a release when the clients use a keyPrefix", async () => {
   const cluster = await servers(1);
   const nodes = redisOf(cluster, { keyPrefix: "app:" });
   const [holder, waiter] = [await client(nodes), await client(nodes)];
@@ -76,7 +76,7 @@ test("a client whose keys are prefixed is told all the same", async () => {
   expect(await published(cluster)).toBe(1);
 });
 
-test("a lock of another library, which sends no release notice, is polled as the retry strategy says", async () => {
+test("polls with the retry strategy for another library's lock, which sends no release notification", async () => {
   const cluster = await servers(3);
   const locker = await client(cluster.urls, { retry: fixedRetry(30) });
   const redis = redisOf(cluster);
@@ -91,7 +91,7 @@ test("a lock of another library, which sends no release notice, is polled as the
   expect(performance.now() - began).toBeLessThan(5_000);
 });
 
-test("nodes that refuse SUBSCRIBE make waiting slower, and nothing else", async () => {
+test("a waiter falls back to polling if the nodes refuse SUBSCRIBE", async () => {
   const cluster = await servers(3);
   await Promise.all(cluster.nodes.map((node) => node.cli("ACL", "SETUSER", "default", "resetchannels")));
   const events: HoldfastEvent[] = [];
@@ -112,7 +112,7 @@ test("nodes that refuse SUBSCRIBE make waiting slower, and nothing else", async 
   ).toBe(true);
 });
 
-test("notices for a client that does not wait change nothing", async () => {
+test("unrelated or malformed notifications affect neither the holder nor the waiter", async () => {
   const cluster = await servers(3);
   const [holder, waiter] = [await client(cluster.urls), await client(cluster.urls)];
   const lease = await holder.acquire("k", { autoExtend: true });
@@ -130,7 +130,7 @@ test("notices for a client that does not wait change nothing", async () => {
   expect((await waiting).isHeld()).toBe(true);
 });
 
-test("notices that are forged without end make a waiter ask no more than some fifty times a second", async () => {
+test("a flood of forged notifications makes a waiter retry at most about 50 times a second", async () => {
   const cluster = await servers(3);
   const [holder, waiter] = [await client(cluster.urls), await client(cluster.urls)];
   const lease = await holder.acquire("k", { autoExtend: true });

@@ -20,7 +20,7 @@ async function messageOf(failing: Promise<unknown>): Promise<string> {
   return ((await failure(failing)) as Error).message;
 }
 
-test("a healthy node beside two dead ones: too few clocks are known, and its own is not called wrong", async () => {
+test("with two of three nodes dead, the error says that too few clocks are known, not that the live one is wrong", async () => {
   const cluster = await servers(3);
   for (const node of cluster.nodes.slice(1)) await node.kill();
   const client = locker({ mode: "quorum", nodes: cluster.urls });
@@ -31,7 +31,7 @@ test("a healthy node beside two dead ones: too few clocks are known, and its own
   expect(message).not.toContain("ms off");
 });
 
-test("assertHeld says what became of the lease", async () => {
+test("assertHeld() says whether the lease is too short, released, detached or expired", async () => {
   const [url = ""] = (await servers(1)).urls;
   const client = locker({ mode: "single", nodes: [url], ttlMs: 1_000 });
   const says = (ask: () => void): string => {
@@ -61,7 +61,7 @@ test("assertHeld says what became of the lease", async () => {
   expect(says(() => left.assertHeld())).toContain("lost: its validity ends and it was not extended in time");
 });
 
-test("what could not be confirmed is named, and only real replies are counted", async () => {
+test("extend() and refresh() errors name the keys and count only the nodes that replied", async () => {
   const cluster = await servers(3);
   const client = locker({ mode: "quorum", nodes: cluster.urls, ttlMs: 30_000, nodeTimeoutMs: 200 });
   await client.init();
@@ -76,7 +76,7 @@ test("what could not be confirmed is named, and only real replies are counted", 
   );
 });
 
-test("a lock that was granted too late is not called one that too few can vote on", async () => {
+test("the error for a late grant blames too little validity, not a missing quorum", async () => {
   const cluster = await servers(3);
   const client = locker({ mode: "quorum", nodes: cluster.urls, ttlMs: 1_000, minValidityMs: 688 });
   await client.init();
@@ -84,7 +84,7 @@ test("a lock that was granted too late is not called one that too few can vote o
   expect(message).toMatch(/granted with too little validity left: 2 of 3 nodes must vote for it in time:\n/);
 });
 
-test("a call whose turn did not come ends without a colon that nothing follows", async () => {
+test("the timeout message of a locally queued call doesn't end in a dangling colon", async () => {
   const [url = ""] = (await servers(1)).urls;
   const client = locker({ mode: "single", nodes: [url] });
   const error = await failure(
@@ -93,7 +93,7 @@ test("a call whose turn did not come ends without a colon that nothing follows",
   expect(wordsOf(error)).not.toMatch(/:$/);
 });
 
-test("inspect: a lock without a ttl, and a key that holds something else", async () => {
+test("inspect reports a lock without a TTL, and a key of the wrong type", async () => {
   const cluster = await servers(1);
   const [node] = cluster.nodes;
   const nodes = ["--nodes", cluster.urls.join(",")];

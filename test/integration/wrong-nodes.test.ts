@@ -114,7 +114,7 @@ const WRONG: Readonly<Record<string, readonly [make: () => Promise<NodeInput>, s
     async () => (await passwordOn(await oneServer())).url,
     /NOAUTH.*; this server requires a password/,
   ],
-  "a user that may run no scripts": [
+  "a user without permission for scripts": [
     async () => {
       const node = await oneServer();
       await node.cli("ACL", "SETUSER", "lock", "on", ">pw", "~*", "&*", "+@all", "-@scripting");
@@ -122,7 +122,7 @@ const WRONG: Readonly<Record<string, readonly [make: () => Promise<NodeInput>, s
     },
     /NOPERM.*; grant this user the permissions that docs\/operations\.md lists/,
   ],
-  "a user that may not introduce itself": [
+  "a user without permission for TIME": [
     async () => {
       const node = await oneServer();
       await node.cli("ACL", "SETUSER", "lock", "on", ">pw", "~*", "&*", "+@all", "-time");
@@ -139,7 +139,7 @@ const WRONG: Readonly<Record<string, readonly [make: () => Promise<NodeInput>, s
     },
     /certificate.*; check the certificates/,
   ],
-  "a policy that evicts": [
+  "an eviction policy": [
     async () => {
       const node = await oneServer();
       await evictionPolicy(node, "allkeys-lru", 100_000_000);
@@ -147,7 +147,7 @@ const WRONG: Readonly<Record<string, readonly [make: () => Promise<NodeInput>, s
     },
     /maxmemory-policy is allkeys-lru/,
   ],
-  "a replica that never was anything else": [
+  "a server that is a replica from the start": [
     async () => {
       const node = await oneServer();
       await node.cli("REPLICAOF", "127.0.0.1", await freePort());
@@ -161,9 +161,9 @@ const WRONG: Readonly<Record<string, readonly [make: () => Promise<NodeInput>, s
   ],
 };
 
-describe.each(Object.entries(WRONG))("%s", (_, [make, said]) => {
+describe.each(Object.entries(WRONG))("a misconfigured node: %s", (_, [make, said]) => {
   // With Infinity, a call that waits at all times the test out.
-  test("every call fails at once, and says what it is and what to do", async () => {
+  test("acquire(), ready() and using() fail fast on a misconfigured node, and say how to fix it", async () => {
     const wrong = locker([await make()]);
     for (const error of [
       await failure(wrong.acquire("k", { waitMs: Infinity })),
@@ -179,7 +179,7 @@ describe.each(Object.entries(WRONG))("%s", (_, [make, said]) => {
     expect(wrong.nodes()[0]?.state).not.toBe("admitted");
   });
 
-  test("as one of three it does not prevent locks", async () => {
+  test("one misconfigured node of three doesn't prevent locking", async () => {
     const { urls } = await servers(2);
     const wrong = locker([...urls, await make()]);
     await wrong.init();
@@ -189,7 +189,7 @@ describe.each(Object.entries(WRONG))("%s", (_, [make, said]) => {
   });
 });
 
-describe("reached by other clients", () => {
+describe("misconfigured nodes with other client libraries", () => {
   const CLIENTS: Readonly<Record<string, (url: string) => NodeInput>> = {
     "node-redis 5": (url) => nodeRedis(createClient({ url })),
     "node-redis 6": (url) => nodeRedis(createClient6({ url })),
@@ -208,7 +208,7 @@ describe("reached by other clients", () => {
   ];
 
   test.each(Object.keys(CLIENTS).flatMap((name) => KINDS.map((kind) => [name, kind] as const)))(
-    "%s: %s",
+    "with %s, acquire fails fast and names the cause: %s",
     async (name, kind) => {
       const [make, said] = WRONG[kind] ?? [];
       const url = await make?.();
@@ -222,8 +222,8 @@ describe("reached by other clients", () => {
   );
 });
 
-describe("what may pass by itself is waited for", () => {
-  test("two that only an operator can mend, of five, do not stop a call from waiting for a third", async () => {
+describe("temporary faults", () => {
+  test("with two of five nodes misconfigured, acquire still waits for a third that is temporarily down", async () => {
     const cluster = await servers(3);
     const wrong = await Promise.all([0, 1].map(async () => passwordOn(await oneServer())));
     const nodes = [...cluster.urls, ...wrong.map(({ url }) => url)];
@@ -236,7 +236,7 @@ describe("what may pass by itself is waited for", () => {
     expect((await waiting).isHeld()).toBe(true);
   });
 
-  test("a server that is demoted and promoted again", async () => {
+  test("acquire waits for a demoted server to be promoted again", async () => {
     const node = await oneServer();
     const patient = locker([node.url]);
     await (await patient.acquire("k")).release();
@@ -250,7 +250,7 @@ describe("what may pass by itself is waited for", () => {
     expect((await waiting).isHeld()).toBe(true);
   });
 
-  test("a server that is not there yet, and its quarantine", async () => {
+  test("acquire waits for servers to start and finish their quarantine", async () => {
     const cluster = await servers(3);
     await cluster.nodes[0]?.kill();
     await cluster.nodes[1]?.kill();
@@ -264,7 +264,7 @@ describe("what may pass by itself is waited for", () => {
     expect((await waiting).isHeld()).toBe(true);
   });
 
-  test("and what an operator has mended votes again", async () => {
+  test("an excluded server is readmitted once its eviction policy is fixed", async () => {
     const node = await oneServer();
     await evictionPolicy(node, "allkeys-lru", 100_000_000);
     const mended = locker([node.url]);
@@ -277,7 +277,7 @@ describe("what may pass by itself is waited for", () => {
     expect((await mended.acquire("k")).isHeld()).toBe(true);
   });
 
-  test("the reason of an earlier dial is not that of a later end", async () => {
+  test("a later disconnect isn't reported with the error of an earlier failed login", async () => {
     const node = await oneServer();
     await node.cli("ACL", "SETUSER", "lock", "on", ">old", "~*", "&*", "+@all");
     const states: string[] = [];
@@ -297,7 +297,7 @@ describe("what may pass by itself is waited for", () => {
 describe("ready", () => {
   const dead = async () => `redis://127.0.0.1:${await freePort()}`;
 
-  test("rejects in time, with what is known of every node", async () => {
+  test("ready() rejects at its timeout with the state of every node", async () => {
     const cluster = await servers(2);
     const error = await failure(locker([...cluster.urls, await dead()]).ready({ timeoutMs: 300 }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
@@ -310,7 +310,7 @@ describe("ready", () => {
     expect(error.nodes).toHaveLength(3);
   });
 
-  test("with a signal that is a limit: the same, and the signal's reason as its cause", async () => {
+  test("ready() with AbortSignal.timeout() throws QuorumUnreachableError with the signal's reason as its cause", async () => {
     const signal = AbortSignal.timeout(300);
     const error = await failure(locker([await dead()]).ready({ signal }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
@@ -320,7 +320,7 @@ describe("ready", () => {
     expect(error.cause).toBe(signal.reason);
   });
 
-  test("with a signal of one's own: its reason, as before", async () => {
+  test("ready() rejects with the signal's reason when the caller aborts it", async () => {
     const reason = new Error("enough");
     const abort = new AbortController();
     const waiting = failure(locker([await dead()]).ready({ signal: abort.signal }));
@@ -329,12 +329,12 @@ describe("ready", () => {
     expect(await failure(locker([await dead()]).ready({ signal: abort.signal }))).toBe(reason);
   });
 
-  test("waits for the quarantine of new nodes by default", async () => {
+  test("by default, ready() waits for the quarantine of new nodes to end", async () => {
     const cluster = await servers(3);
     await locker(cluster.urls).ready();
   });
 
-  test("a shard that is not ready fails it; closing ends it", async () => {
+  test("ready() times out if one shard is down, and rejects when the locker closes", async () => {
     const cluster = await servers(1);
     const sharded = createLocker({
       mode: "single",
@@ -353,13 +353,13 @@ describe("ready", () => {
     [{ timeoutMs: "5" }, 'timeoutMs must be a number of at least 0, got "5"'],
     [{ timeout: 5 }, 'unknown option "timeout"; valid names are timeoutMs, signal; did you mean timeoutMs?'],
     [{ signal: {} }, "signal must be an AbortSignal, got an object"],
-  ])("%j is refused", async (options, message) => {
+  ])("ready() rejects the options %j", async (options, message) => {
     await using memory = createLocker({ mode: "memory" });
     expect(wordsOf(await failure(memory.ready(options as object)))).toBe(message);
   });
 });
 
-test("an admitted node that answers no request for a vote is not called able, in the server's words, until it answers", async () => {
+test("excludes an admitted node that refuses votes, quotes its error, and readmits it when it recovers", async () => {
   const node = await oneServer();
   await locker([node.url]).init();
   await node.cli("ACL", "SETUSER", "lock", "on", ">pw", "~*", "&*", "+@all");

@@ -28,7 +28,7 @@ async function memberOf(plan: Partial<MemberPlan> = {}): Promise<Member> {
   return member;
 }
 
-test("a member keeps its data over a restart, and loses it if the scenario says so", async () => {
+test("an etcd or ZooKeeper member keeps its data on restart(), and loses it on restartEmpty()", async () => {
   const member = await memberOf();
   await member.start();
   const [first, file] = [member.pid, join(member.dataFolder, "data")];
@@ -43,7 +43,7 @@ test("a member keeps its data over a restart, and loses it if the scenario says 
   expect(member.state).toBe("dead");
 });
 
-test("what a member cannot suffer is not run, and says why; it still has its data", async () => {
+test("a fault that an etcd or ZooKeeper member doesn't support is skipped with the reason, and its data stays", async () => {
   const member = await memberOf({ needsItsData: "it must be added as a new one" });
   const file = join(member.dataFolder, "data");
   writeFileSync(file, "");
@@ -52,7 +52,7 @@ test("what a member cannot suffer is not run, and says why; it still has its dat
   await expect(member.cli()).rejects.toThrow("the fault needs the commands of Redis, and this is a cluster");
 });
 
-test("a member that ends at once says what it wrote", async () => {
+test("reports the output of an etcd or ZooKeeper member that exits at startup", async () => {
   const member = await memberOf({ prepare: () => [process.execPath, "-e", "console.log('no such option')"] });
   await expect(member.start()).rejects.toThrow("a cluster ended at once:\nno such option");
 });
@@ -75,14 +75,14 @@ Sessions with Ephemerals (2):
 Connections dump:
 `;
 
-test("the lowest number of ZooKeeper's candidates has the lock; a server that does not answer has nothing", async () => {
+test("the ZooKeeper inspector reports the lowest sequence number as holder, and ignores a silent server", async () => {
   const node = await listening(createServer((socket) => socket.once("data", () => socket.end(DUMP))));
   const inspector = ZOOKEEPER.inspect([node, await memberOf()], "compared");
   // The inspector may time out on a busy machine.
   await expect.poll(() => inspector.holders()).toEqual(["0000000011"]);
 });
 
-test("the oldest of etcd's keys has the lock, and each server is asked for its own", async () => {
+test("the etcd inspector reports the oldest key as holder, using a local read on each server", async () => {
   const questions: unknown[] = [];
   const server = createHttpServer((request, response) => {
     request.on("data", (chunk) => questions.push(JSON.parse(String(chunk))));

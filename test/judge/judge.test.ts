@@ -8,34 +8,43 @@ import { runSeed } from "../../src/lab/sim/swarm.ts";
 import { DOCTORED, EXCUSED, KEPT, MORE_DOCTORED } from "../unit/lab/history/histories.ts";
 import { askJudge } from "./ask-judge.ts";
 
-describe("a doctored history is refused", () => {
-  test.each(Object.entries(DOCTORED))("%s", async (property, { history }) => {
-    expect(await askJudge(history)).toContain(`${property} broken at`);
-  });
+describe("the independent checker on faulty histories", () => {
+  test.each(Object.entries(DOCTORED))(
+    "the independent checker detects a violation of %s",
+    async (property, { history }) => {
+      expect(await askJudge(history)).toContain(`${property} broken at`);
+    },
+  );
 
-  test.each(MORE_DOCTORED)("%s", async (_, history, properties) => {
-    expect(await askJudge(history)).toMatch(new RegExp(`(${properties.join("|")}) broken at`));
-  });
+  test.each(MORE_DOCTORED)(
+    "the independent checker rejects a history with %s",
+    async (_, history, properties) => {
+      expect(await askJudge(history)).toMatch(new RegExp(`(${properties.join("|")}) broken at`));
+    },
+  );
 });
 
-describe("a sound history is not refused", () => {
-  test.each(KEPT)("%s", async (_, history) => {
+describe("the independent checker on valid histories", () => {
+  test.each(KEPT)("the independent checker accepts a history with %s", async (_, history) => {
     expect(await askJudge(history)).toBe("");
   });
 
-  test.each(EXCUSED)("L2 and L4 ask nothing where %s", async (_, history) => {
+  test.each(EXCUSED)("the independent checker reports no L2 or L4 violation if %s", async (_, history) => {
     const promised = { at: 0, type: "promised", promises: ["L2", "L4"] } as const;
     expect(await askJudge([promised, ...history])).toBe("");
   });
 
   const variants = ["strangers", "semaphores", "readers", "all kinds of work", "pace"] as const;
-  test.each(variants)("a simulated run with %s", async (variant) => {
-    const { history } = await runSeed("7", [variant]);
-    expect(await askJudge(history)).toBe("");
-  });
+  test.each(variants)(
+    "the independent checker accepts a simulated run of the '%s' variant",
+    async (variant) => {
+      const { history } = await runSeed("7", [variant]);
+      expect(await askJudge(history)).toBe("");
+    },
+  );
 });
 
-test("the second judge has no code of the first one, nor of a package", () => {
+test("the independent checker imports neither the main checker nor any package", () => {
   const folder = import.meta.dirname;
   const programs = readdirSync(folder).filter((name) => name.endsWith(".mjs"));
   const imports = programs.flatMap((name) =>

@@ -18,26 +18,35 @@ import { FENCE_RULE, nodeWith, productionNode } from "./specimen-nodes.ts";
 const ordersOf = (attempts: number) =>
   proposalOrders(attempts).filter((order) => isWhole || new Set(order).size === attempts);
 
-describe("the fence rule, over NodeState", () => {
-  test.each(ordersOf(3))("holds on three nodes with proposals %i %i %i", (...proposals) => {
-    const { counterexample, states } = explore(
-      new FenceProtocol({ nodes: 3, proposals, node: productionNode }),
-    );
-    expect(counterexample).toBeUndefined();
-    expect(states).toBeGreaterThan(5_000);
-  });
+describe("model check of the fence rule with NodeState", () => {
+  test.each(ordersOf(3))(
+    "the fence rule holds in every interleaving on three nodes with proposals %i %i %i",
+    (...proposals) => {
+      const { counterexample, states } = explore(
+        new FenceProtocol({ nodes: 3, proposals, node: productionNode }),
+      );
+      expect(counterexample).toBeUndefined();
+      expect(states).toBeGreaterThan(5_000);
+    },
+  );
 
-  test.each(ordersOf(2))("holds on five nodes with proposals %i %i", (...proposals) => {
-    const model = new FenceProtocol({ nodes: 5, proposals, node: productionNode });
-    expect(explore(model).counterexample).toBeUndefined();
-  });
+  test.each(ordersOf(2))(
+    "the fence rule holds in every interleaving on five nodes with proposals %i %i",
+    (...proposals) => {
+      const model = new FenceProtocol({ nodes: 5, proposals, node: productionNode });
+      expect(explore(model).counterexample).toBeUndefined();
+    },
+  );
 
-  test.each(readerScenarios(2))("holds where they read: $proposals, $manners", ({ proposals, manners }) => {
-    const model = new FenceProtocol({ nodes: 3, proposals, manners, node: readersNode(manners) });
-    expect(explore(model).counterexample).toBeUndefined();
-  });
+  test.each(readerScenarios(2))(
+    "the fence rule holds with shared locks for proposals $proposals and roles $manners",
+    ({ proposals, manners }) => {
+      const model = new FenceProtocol({ nodes: 3, proposals, manners, node: readersNode(manners) });
+      expect(explore(model).counterexample).toBeUndefined();
+    },
+  );
 
-  test("the tombstone is needed for S9 only", () => {
+  test("fences stay unique and increasing without tombstones, which only S9 needs", () => {
     const node = nodeWith({ ...FENCE_RULE, leavesTombstone: false });
     const model = new FenceProtocol({ nodes: 3, proposals: extent([1, 2], [1, 2, 3]), node });
     expect(["S2", "S3"].map((property) => explore(model, property).counterexample)).toEqual([
@@ -47,12 +56,15 @@ describe("the fence rule, over NodeState", () => {
   });
 });
 
-describe("what is wrong is found", () => {
-  test.each(refuted)("$name breaks $property", ({ model, property }) => {
-    expect(explore(model, property).counterexample?.property).toBe(property);
-  });
+describe("deliberately wrong protocols", () => {
+  test.each(refuted)(
+    "the model checker finds that the variant $name violates $property",
+    ({ model, property }) => {
+      expect(explore(model, property).counterexample?.property).toBe(property);
+    },
+  );
 
-  test("the counters' shortest way back, from 2, 1, 0", () => {
+  test("the shortest counterexample for per-node counters 2, 1, 0 issues token 3 and then token 2", () => {
     const model = refuted.find(({ name }) => name === "counters from 2, 1, 0")?.model;
     const trace = explore(model as Model, "S2").counterexample?.trace ?? [];
     const wins = trace.map((line) => /\w wins with token \d/.exec(line)?.[0]).filter(Boolean);
@@ -60,10 +72,10 @@ describe("what is wrong is found", () => {
   });
 });
 
-describe("the table of a node", () => {
+describe("a node's transition table", () => {
   const proposals = [1, 2, 2, 3];
 
-  test("is what NodeState answers to any sequence of messages", () => {
+  test("the model's transition table matches NodeState for any message sequence", () => {
     const table = tabulate(productionNode, proposals);
     const messages = messagesByColumn(proposals.length);
     const sequences = fc.array(fc.nat(messages.length - 1), { maxLength: 60 });
@@ -82,21 +94,21 @@ describe("the table of a node", () => {
   });
 
   test.each(proposalOrders(4))(
-    "is that of the rule whose mutants are explored, for %i %i %i %i",
+    "the unmutated fence rule has the same transition table as NodeState for proposals %i %i %i %i",
     (...each) => {
       expect(tabulate(nodeWith(FENCE_RULE), each)).toEqual(tabulate(productionNode, each));
     },
   );
 });
 
-test("the explorer visits every state once, whatever the order of the nodes", () => {
+test("the model checker counts states that differ only in node order once", () => {
   // Three nodes that count to nine: as many states as there are multisets of three from ten.
   const { states, counterexample } = explore(counting(undefined));
   expect(states).toBe(220);
   expect(counterexample).toBeUndefined();
 });
 
-test("the explorer shows the shortest way", () => {
+test("the model checker returns the shortest counterexample", () => {
   expect(explore(counting(3)).counterexample?.trace).toHaveLength(4);
 });
 

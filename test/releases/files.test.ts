@@ -11,14 +11,14 @@ import { loadConfig } from "../../src/index.ts";
 import { askJudge } from "../judge/ask-judge.ts";
 import { RELEASES } from "./released.ts";
 
-test.each(RELEASES)("a config file of %s has every option, and means the same", (release) => {
+test.each(RELEASES)("a config file with every option of %s still loads unchanged", (release) => {
   const file = fileURLToPath(new URL(`${release}/config.json`, import.meta.url));
   const written: unknown = JSON.parse(readFileSync(file, "utf8"));
   expect(loadConfig({ file, env: {} })).toEqual(written);
   expect(loadConfig({ env: { HOLDFAST_CONFIG: file } })).toEqual(written);
 });
 
-test.each(RELEASES)("both judges still read a history of %s", async (release) => {
+test.each(RELEASES)("both history checkers still accept a history recorded by %s", async (release) => {
   const packed = readFileSync(new URL(`${release}/history.jsonl.gz`, import.meta.url));
   const lines = gunzipSync(packed).toString().trimEnd().split("\n");
   const history = lines.map((line) => JSON.parse(line) as History[number]);

@@ -29,7 +29,7 @@ const MARKERS: readonly Marker[] = [
   { ...YOUNG, declared: "first-use", forgotTtlMs: 0 },
 ];
 
-test.each(RELEASES)("%s and today's code read each other's markers", async (release) => {
+test.each(RELEASES)("%s and the current code can parse each other's node markers", async (release) => {
   const released = await releasedModule<typeof today>(release, ABOUT[release].marker);
   for (const marker of MARKERS) {
     const [ours, theirs] = [today.markerText(marker), released.markerText(marker)];

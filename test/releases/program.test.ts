@@ -25,14 +25,17 @@ const PARTS: Readonly<Record<string, (build: Build) => Promise<Said>>> = {
 
 const CASES = RELEASES.flatMap((release) => Object.keys(PARTS).map((part) => [release, part] as const));
 
-test.each(CASES)("a program of %s: %s", async (release, part) => {
-  const say = PARTS[part] ?? (() => Promise.reject(new Error(`no part ${part}`)));
-  const released = await say(await releasedBuild(release));
-  const today = await say(await todaysBuild());
-  expect(unexpected(release, released, today)).toEqual([]);
-});
+test.each(CASES)(
+  "a program written for %s sees the same behaviour from the current code: %s",
+  async (release, part) => {
+    const say = PARTS[part] ?? (() => Promise.reject(new Error(`no part ${part}`)));
+    const released = await say(await releasedBuild(release));
+    const today = await say(await todaysBuild());
+    expect(unexpected(release, released, today)).toEqual([]);
+  },
+);
 
-test.each(RELEASES)("a program of %s finds the package and its entries", (release) => {
+test.each(RELEASES)("the package still has the manifest fields and entry points of %s", (release) => {
   const root = fileURLToPath(new URL("../../", import.meta.url));
   expect(unexpected(release, packageOf(unpacked(release)), packageOf(root))).toEqual([]);
 });

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { type AcquireOptions, AcquireTimeoutError, createLocker, type NodeReport } from "../../src/index.ts";
 
-test("a program can make an AcquireTimeoutError of its own", () => {
+test("user code can construct an AcquireTimeoutError", () => {
   const node: NodeReport = {
     node: "a",
     verdict: "refused",
@@ -18,7 +18,7 @@ test("a program can make an AcquireTimeoutError of its own", () => {
   expect(new AcquireTimeoutError(["job"], [], 0, 30, 4).ahead).toBe(4);
 });
 
-test("inspect names the largest fence of a node by its earlier name, too", async () => {
+test("inspect() also exposes a node's largestFence under its old name, fence", async () => {
   await using locker = createLocker({ mode: "memory" });
   const { fence } = await locker.acquire("restored:inspect");
   const { nodes } = await locker.inspect("restored:inspect");
@@ -26,7 +26,7 @@ test("inspect names the largest fence of a node by its earlier name, too", async
   await locker.close({ withinMs: 0 });
 });
 
-test("acquire takes the options of using, reentrant included", async () => {
+test("acquire() accepts the reentrant option, but doesn't re-enter", async () => {
   await using locker = createLocker({ mode: "memory" });
   const options: AcquireOptions = { reentrant: true, waitMs: 0 };
   const lease = await locker.acquire("restored:reentrant", options);

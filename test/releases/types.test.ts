@@ -28,7 +28,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(folder, { recursive: true }));
 
 test.each(isWhole ? ["@typescript/native", "typescript59"] : ["@typescript/native"])(
-  "with the package %s",
+  "programs written for earlier releases still type-check with %s",
   async (compiler) => {
     expect(programs.size).toBeGreaterThan(RELEASES.length);
     const found = (await compilerErrors(compiler)).map(broken);

@@ -24,12 +24,12 @@ function answeredNode(): { readonly node: LockNode; readonly answer: () => void 
   return { node, answer: () => reply?.(GRANT) };
 }
 
-test("an assertion throws what is wrong, and only then", () => {
+test("assert() throws its message only if the condition is false", () => {
   expect(() => assert(true, "unused")).not.toThrow();
   expect(() => assert(false, "a lock is two locks")).toThrow("bug: a lock is two locks");
 });
 
-test("an attempt that leaves without having entered would let too many in", () => {
+test("throws if an attempt frees a concurrency slot that it never took", () => {
   const limit = createShares(new VirtualClock()).attemptLimit;
   limit.takeSlot();
   limit.freeSlot(0);
@@ -37,7 +37,7 @@ test("an attempt that leaves without having entered would let too many in", () =
   expect(limit.hasRoom).toBe(true);
 });
 
-test.each([-1, 3])("no value stands on node %i of three", (index) => {
+test.each([-1, 3])("throws on node index %i in a fleet of three", (index) => {
   const standings = new NodeStandings(3);
   expect(() => standings.set(index, "holds")).toThrow("bug:");
   expect(() => standings.set(index, "absent")).toThrow("bug:");
@@ -50,7 +50,7 @@ test.each([
   [0.5, 0],
   [1.1, -1],
   [Number.NaN, 0],
-])("the elapsed clock is not set to a pace of %d and put forward by %d ms", (pace, lostMs) => {
+])("the clock rejects a rate of %d with a forward step of %d ms", (pace, lostMs) => {
   const source: ClockSource = {
     monotonicMs: () => 1_000,
     wallMs: () => 1_000,
@@ -63,7 +63,7 @@ test.each([
   expect([clock.pace, clock.now()]).toEqual([1, 1_000]);
 });
 
-test("a node that answers twice has one vote in a round", async () => {
+test("throws if a quorum node replies twice, and counts its vote once", async () => {
   const { node, answer } = answeredNode();
   const other = answeredNode();
   const quorum = new Quorum([node, other.node, answeredNode().node], new VirtualClock(), UNKNOWN);
@@ -74,7 +74,7 @@ test("a node that answers twice has one vote in a round", async () => {
   expect((await polled).won).toBe(true);
 });
 
-test("a single node answers a request once", async () => {
+test("throws if a single node replies twice to one request", async () => {
   const { node, answer } = answeredNode();
   const polled = pollOf(new Single(node, new VirtualClock()));
   answer();

@@ -16,7 +16,7 @@ function figuresBelow(heading: string): string[][] {
 
 const seconds = (text = ""): number => Number.parseFloat(text) * 1_000;
 
-test("which ttl?", () => {
+test("the TTL table in concepts.md matches the computed values", () => {
   const rows = figuresBelow("Which TTL\\?");
   expect(rows.length).toBeGreaterThan(3);
   for (const [ttl = "", valid, signal, pause, quarantine] of rows) {
@@ -30,7 +30,7 @@ test("which ttl?", () => {
   }
 });
 
-test("how many servers?", () => {
+test("the server table in concepts.md has the right majorities", () => {
   const rows = figuresBelow("How many servers\\?");
   expect(rows.length).toBeGreaterThan(3);
   for (const [servers, majority, mayFail] of rows) {
@@ -39,7 +39,7 @@ test("how many servers?", () => {
   }
 });
 
-test("the picture of the validity has the figures of the default ttl", () => {
+test("the validity diagram shows the values for the default TTL", () => {
   const picture = readFileSync(new URL("../../docs/images/validity.svg", import.meta.url), "utf8");
   const rules = resolveOptions({ mode: "quorum", nodes: ["redis://a:1"] });
   const validMs = validityMs(10_000, rules);

@@ -42,17 +42,20 @@ const ERRORS = Object.values(BY_CODE);
 
 const page = readFileSync(new URL("../../docs/troubleshooting.md", import.meta.url), "utf8");
 
-test.each(Object.entries(BY_CODE))("%s has a section, where error.help leads", (code, error) => {
-  expect(error.code).toBe(code);
-  expect(error.help).toBe(`node_modules/holdfast/docs/troubleshooting.md#${code.toLowerCase()}`);
-  const [, section = ""] = new RegExp(`^## ${code}\n(.*?)^## `, "ms").exec(page) ?? [];
-  expect(section).toContain("**Fix.**");
-  // redlock's users may compare the message of redlock.
-  if (code !== "RESOURCE_LOCKED" && code !== "EXECUTION_FAILED")
-    expect(error.message.endsWith(`code: ${code}`), error.message).toBe(true);
-});
+test.each(Object.entries(BY_CODE))(
+  "error.help for %s links to its troubleshooting section",
+  (code, error) => {
+    expect(error.code).toBe(code);
+    expect(error.help).toBe(`node_modules/holdfast/docs/troubleshooting.md#${code.toLowerCase()}`);
+    const [, section = ""] = new RegExp(`^## ${code}\n(.*?)^## `, "ms").exec(page) ?? [];
+    expect(section).toContain("**Fix.**");
+    // redlock's users may compare the message of redlock.
+    if (code !== "RESOURCE_LOCKED" && code !== "EXECUTION_FAILED")
+      expect(error.message.endsWith(`code: ${code}`), error.message).toBe(true);
+  },
+);
 
-test("the code ends a message of one line, of a sentence and of several lines", () => {
+test("appends the error code to a phrase, a question and a multi-line message", () => {
   const said = (text: string): string => new ConfigError(text).message;
   expect(said("no mode")).toBe("no mode; code: CONFIG_INVALID");
   expect(said("did you mean ttlMs?")).toBe("did you mean ttlMs? code: CONFIG_INVALID");
@@ -67,14 +70,17 @@ const LOSS_CAUSES: Readonly<Record<LossCause, true>> = {
   released: true,
 };
 
-test.each(Object.keys(LOSS_CAUSES) as LossCause[])("the loss %s is explained in its own words", (cause) => {
-  const { message } = new LeaseLostError({ keys: ["k"], fence: 1 }, cause);
-  const [, , , words = ""] = (page.split("\n").find((line) => line.startsWith(`| \`${cause}\``)) ?? "").split(
-    "`",
-  );
-  expect(words).not.toBe("");
-  expect(message).toContain(words);
-});
+test.each(Object.keys(LOSS_CAUSES) as LossCause[])(
+  "the troubleshooting page quotes the message for the loss cause %s",
+  (cause) => {
+    const { message } = new LeaseLostError({ keys: ["k"], fence: 1 }, cause);
+    const [, , , words = ""] = (
+      page.split("\n").find((line) => line.startsWith(`| \`${cause}\``)) ?? ""
+    ).split("`");
+    expect(words).not.toBe("");
+    expect(message).toContain(words);
+  },
+);
 
 const REASONS: Readonly<Record<Refused["reason"] | Faulted["reason"], true>> = {
   held: true,
@@ -93,21 +99,24 @@ const REASONS: Readonly<Record<Refused["reason"] | Faulted["reason"], true>> = {
 };
 
 test.each([...Object.keys(REASONS), "fence-ahead", "pending", "not-asked", "granted", "admitted"])(
-  "the page says what to do where a node says %s",
+  "the troubleshooting page explains the node reason %s",
   (reason) => {
     const [, rows = ""] = /^## Why a server didn't vote\n(.*?)^## /ms.exec(page) ?? [];
     expect(rows).toMatch(new RegExp(`^\\| [^|]*\`${reason}\``, "m"));
   },
 );
 
-test.each(ERRORS.map((error) => [error.name, error] as const))("%s is one, with a code", (_, error) => {
-  expect(error).toBeInstanceOf(HoldfastError);
-  expect(error).toBeInstanceOf(Error);
-  expect(isHoldfastError(error)).toBe(true);
-  expect(error.code).toMatch(/^[A-Z]+(_[A-Z]+)*$/);
-});
+test.each(ERRORS.map((error) => [error.name, error] as const))(
+  "%s is a HoldfastError with a code",
+  (_, error) => {
+    expect(error).toBeInstanceOf(HoldfastError);
+    expect(error).toBeInstanceOf(Error);
+    expect(isHoldfastError(error)).toBe(true);
+    expect(error.code).toMatch(/^[A-Z]+(_[A-Z]+)*$/);
+  },
+);
 
-test("codes are told apart, and so are the classes below", () => {
+test("error codes are unique, and instanceof tells the subclasses apart", () => {
   expect(new Set(ERRORS.map(({ code }) => code)).size).toBe(ERRORS.length);
   expect(BY_CODE.ACQUIRE_TIMEOUT).toBeInstanceOf(AcquireTimeoutError);
   expect(BY_CODE.QUEUE_FULL).not.toBeInstanceOf(AcquireTimeoutError);
@@ -119,18 +128,18 @@ test("codes are told apart, and so are the classes below", () => {
 });
 
 test.each([
-  ["an error of the language", new RangeError("x")],
-  ["an error with such a code", Object.assign(new Error("x"), { code: "ACQUIRE_TIMEOUT" })],
-  ["nothing", undefined],
+  ["a built-in error", new RangeError("x")],
+  ["a plain error with a holdfast code", Object.assign(new Error("x"), { code: "ACQUIRE_TIMEOUT" })],
+  ["undefined", undefined],
   ["null", null],
-  ["text", "ACQUIRE_TIMEOUT"],
+  ["a string", "ACQUIRE_TIMEOUT"],
   ["a function", () => {}],
-])("%s is none", (_, value) => {
+])("%s is not a HoldfastError", (_, value) => {
   expect(isHoldfastError(value)).toBe(false);
   expect(value instanceof HoldfastError).toBe(false);
 });
 
-test("those of another copy of the package are", async () => {
+test("recognizes errors from another copy of the package", async () => {
   vi.resetModules();
   const other = await import("../../src/errors.ts");
   const foreign = new other.OptionRangeError("ttlMs", "be more", 1);
@@ -142,7 +151,7 @@ test("those of another copy of the package are", async () => {
   expect(ERRORS[0]).toBeInstanceOf(other.HoldfastError);
 });
 
-test("those of another realm are", () => {
+test("recognizes errors from another realm", () => {
   const foreign: unknown = runInNewContext(
     `class E extends Error {}; Object.defineProperty(E.prototype, Symbol.for("holdfast.error"), { value: true }); new E()`,
   );
@@ -151,7 +160,7 @@ test("those of another realm are", () => {
   expect(isHoldfastError(foreign)).toBe(true);
 });
 
-test("a code tells which error it is, to the compiler too", async () => {
+test("checking error.code narrows the error's type", async () => {
   await using locker = createLocker({ mode: "memory" });
   await using _lease = await locker.acquire("k");
   const error: unknown = await failure(locker.acquire("k", { waitMs: 0 }));

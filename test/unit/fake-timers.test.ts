@@ -48,7 +48,7 @@ async function realTimeOf(wait: () => Promise<unknown>): Promise<number> {
   return real.now() - began;
 }
 
-test("memory mode acquires, hands on, waits, extends and tells of losses while everything is faked", async () => {
+test("memory mode acquires, hands over, waits, extends and signals loss under fake timers", async () => {
   const locker = memoryLocker();
   fakeTimers();
   const first = await locker.acquire("fake:a", { ttlMs: 1_000, autoExtend: true });
@@ -71,7 +71,7 @@ test("memory mode acquires, hands on, waits, extends and tells of losses while e
   expect(await locker.using("fake:d", () => "done")).toBe("done");
 });
 
-test("time that is made to pass does not end a lease, nor does a date that is set", async () => {
+test("advancing fake timers or setting a fake date doesn't end a lease", async () => {
   const locker = memoryLocker();
   const lease = await locker.acquire("fake:time", { ttlMs: 5_000 });
   fakeTimers();
@@ -82,7 +82,7 @@ test("time that is made to pass does not end a lease, nor does a date that is se
   expect(lease.remainingMs()).toBeGreaterThan(3_000);
 });
 
-test("a locker that was made and used under fakes works when they are gone", async () => {
+test("a locker created under fake timers works after real timers are restored", async () => {
   fakeTimers();
   const locker = memoryLocker();
   await locker.acquire("fake:gone");
@@ -90,7 +90,7 @@ test("a locker that was made and used under fakes works when they are gone", asy
   await everythingWorks(locker, "fake:gone:2");
 });
 
-test("a library that was loaded under fakes works when they are gone", async () => {
+test("the library works after real timers are restored, even if loaded under fake timers", async () => {
   fakeTimers();
   vi.resetModules();
   const { createLocker: create } = await import("../../src/index.ts");
@@ -101,7 +101,7 @@ test("a library that was loaded under fakes works when they are gone", async () 
   expect(lease.isHeld()).toBe(true);
 });
 
-test("a setTimeout that somebody replaced by one that never rings takes nothing with it", async () => {
+test("a locker survives a setTimeout stub that never fires", async () => {
   const locker = memoryLocker();
   vi.stubGlobal("setTimeout", () => ({ ref: () => {}, unref: () => {} }));
   await locker.acquire("fake:stub");
@@ -109,7 +109,7 @@ test("a setTimeout that somebody replaced by one that never rings takes nothing 
   await everythingWorks(locker, "fake:stub:2");
 });
 
-test("a DOM's timers, which are numbers, are no way to break a locker", async () => {
+test("a locker works if setTimeout returns a number, as in a DOM", async () => {
   vi.stubGlobal("setTimeout", () => 17);
   const locker = memoryLocker();
   expect(

@@ -35,7 +35,7 @@ function expectFigures(prose: string, phrases: readonly string[]): void {
 const majors = (range = ""): string =>
   (range.match(/\^\d+(?:\.\d+)?/g) ?? []).join(" and ").replaceAll("^", "");
 
-test("README.md", () => {
+test("the figures in README.md match the code and the benchmarks", () => {
   const [prose = "", compared = ""] = proseOf("README.md").split(/^## (?:Compared|Documentation)$/m);
   const ports = [...read("docker-compose.yml").matchAll(/127\.0\.0\.1:(71\d\d):/g)].map(([, port]) => port);
   expectFigures(prose, [
@@ -53,7 +53,7 @@ test("README.md", () => {
   for (const figure of measured) expect(results).toMatch(new RegExp(`\\b${figure} m?s\\b`));
 });
 
-test("SECURITY.md", async () => {
+test("the key limits in SECURITY.md match the code", async () => {
   const prose = proseOf("SECURITY.md");
   await using locker = createLocker({ mode: "memory" });
   const bytes = Number(/at most ([\d,]+) bytes/.exec(prose)?.[1]?.replace(",", ""));
@@ -120,7 +120,7 @@ test.each(Object.entries(QUANTITIES))("%s quotes the limits and defaults of the 
   expectFigures(proseOf(`docs/${page}`), phrases());
 });
 
-test("performance.md: how long a released lock uses memory", () => {
+test("performance.md states correctly how long a released lock uses memory", () => {
   expect(read("docs/performance.md")).toContain("until an hour after release");
   expect(constant("fleet/spent-records.ts", "FORGET_AFTER_MS")).toBe(HOUR_MS);
 });

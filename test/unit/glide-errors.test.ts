@@ -15,7 +15,7 @@ test.each([
   ["TryAgain", "TRYAGAIN"],
   ["CrossSlot", "CROSSSLOT"],
   ["PermissionDenied", "NOPERM"],
-])("%s is %s", async (word, code) => {
+])("maps the GLIDE error %s back to %s", async (word, code) => {
   const rest = "15227 127.0.0.1:39713";
   const GlideClient = class {
     static createClient() {

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { AcquireTimeoutError, createLocker, type Locks, type NodeInspection } from "../../src/index.ts";
 
-test("a class of a program that passes all calls on", async () => {
+test("a user's class that implements Locks by delegation still compiles and runs", async () => {
   await using locker = createLocker({ mode: "memory" });
   class Counted implements Locks {
     calls = 0;
@@ -33,7 +33,7 @@ test("a class of a program that passes all calls on", async () => {
   expect(counted.calls).toBe(1);
 });
 
-test("an error and an inspection, as fakes have them", () => {
+test("fakes of AcquireTimeoutError and NodeInspection from the first release still compile", () => {
   const error = new AcquireTimeoutError({ keys: ["k"], nodes: [], attempts: 3, waitedMs: 100 });
   expect(error).toMatchObject({ code: "ACQUIRE_TIMEOUT", keys: ["k"], attempts: 3, ahead: 0 });
   const node: NodeInspection = {

@@ -12,7 +12,7 @@ function mutate(args: string) {
   return { status, summary: stdout.trim().split("\n").at(-1) };
 }
 
-test("each mutant that is listed as making no difference names exactly one place", () => {
+test("each listed equivalent mutant matches exactly one place in the source", () => {
   const sites = kernelSites();
   for (const [file, entries] of Object.entries(NO_DIFFERENCE)) {
     for (const entry of entries) {
@@ -22,7 +22,7 @@ test("each mutant that is listed as making no difference names exactly one place
   }
 });
 
-test("a sample of mutants is found by the tests of their module, and survives the tests of another", () => {
+test("a module's tests kill its sampled mutants, and another module's tests don't", () => {
   const sample = "--only protocol/verify.ts --sample 10";
   expect(mutate(`${sample} --tests protocol/verify`)).toEqual({
     status: 0,

@@ -72,7 +72,7 @@ test("every trusted file on the page exists, and is outside the kernel", () => {
 });
 
 test(
-  "the runs that find a sample of seeded bugs in the kernel find no unsafe mutant outside it",
+  "mutation runs catch sampled bugs in the kernel, and find no unsafe mutant outside it",
   COMPUTING,
   () => {
     const count = extent(4, 24);
@@ -83,7 +83,7 @@ test(
   },
 );
 
-test("the same runs expose a file that is missing from the kernel", COMPUTING, () => {
+test("mutation runs expose a safety-critical file that is missing from the kernel list", COMPUTING, () => {
   const folder = copy();
   const page = join(folder, "docs/audit.md");
   writeFileSync(page, readFileSync(page, "utf8").replace("`lock-keys.ts`", ""));

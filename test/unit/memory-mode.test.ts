@@ -29,7 +29,7 @@ async function anotherCopy(): Promise<typeof createLocker> {
   return create;
 }
 
-test("two copies of the library exclude each other, hand over, and have one order of fences", async () => {
+test("two copies of the library share locks and fence order in memory mode", async () => {
   const [mine, theirs] = [memoryLocker(), memoryLocker(await anotherCopy())];
   const first = await mine.acquire("copies");
   expect(await theirs.tryAcquire("copies")).toBeUndefined();
@@ -43,7 +43,7 @@ test("two copies of the library exclude each other, hand over, and have one orde
   expect((await mine.acquire("copies")).fence).toBeGreaterThan(second.fence);
 });
 
-test("a copy whose memory works otherwise is refused, and not ignored", () => {
+test("rejects memory mode if an incompatible library version is using it", () => {
   memoryLocker();
   const before = registry[REGISTRY];
   registry[REGISTRY] = { version: 2, memory: {} };
@@ -57,7 +57,7 @@ test("a copy whose memory works otherwise is refused, and not ignored", () => {
   }
 });
 
-test("keys that were used once leave no more than a bounded past, and no smaller fence", async () => {
+test("memory use stays bounded over many one-off keys, and fences still increase", async () => {
   const locker = memoryLocker();
   const held = await locker.acquire("bounded:held", { autoExtend: true });
   const memory = sharedMemory(1_000) as MemoryNode;

@@ -21,36 +21,44 @@ async function refusedTwice(): Promise<unknown> {
   return new Promise((resolve) => socket.once("error", resolve));
 }
 
-test("an error of two addresses, which says nothing itself, tells what became of each", async () => {
+test("reports each address's error if both addresses of a host refuse the connection", async () => {
   const error = await refusedTwice();
   expect((error as Error).message).toBe("");
   expect(messageOf(error)).toBe("connect ECONNREFUSED 127.0.0.1:1; connect ECONNREFUSED 127.0.0.2:1");
 });
 
 test.each<[string, unknown, string]>([
-  ["a message", new Error("no way"), "no way"],
-  ["a message beside parts", new AggregateError([new Error("a")], "all failed"), "all failed"],
+  ["an error with a message", new Error("no way"), "no way"],
   [
-    "the same in every part",
+    "an AggregateError with its own message",
+    new AggregateError([new Error("a")], "all failed"),
+    "all failed",
+  ],
+  [
+    "an AggregateError with duplicate messages",
     new AggregateError([new Error("refused"), new Error("refused"), new Error("timed out")]),
     "refused; timed out",
   ],
-  ["parts of parts", new AggregateError([new AggregateError([new Error("deep")]), "text"]), "deep; text"],
-  ["a cause alone", new Error("", { cause: new Error("why") }), "why"],
-  ["a code alone", Object.assign(new Error(), { code: "ECONNRESET" }), "ECONNRESET"],
-  ["nothing", new Error(), "an error without a message"],
-  ["no parts", new AggregateError([]), "an error without a message"],
-  ["another realm", runInNewContext("new Error('over there')"), "over there"],
+  [
+    "nested AggregateErrors",
+    new AggregateError([new AggregateError([new Error("deep")]), "text"]),
+    "deep; text",
+  ],
+  ["an error with only a cause", new Error("", { cause: new Error("why") }), "why"],
+  ["an error with only a code", Object.assign(new Error(), { code: "ECONNRESET" }), "ECONNRESET"],
+  ["an empty error", new Error(), "an error without a message"],
+  ["an empty AggregateError", new AggregateError([]), "an error without a message"],
+  ["an error from another realm", runInNewContext("new Error('over there')"), "over there"],
   ["text", "just text", "just text"],
-  ["no text", "", "an error without a message"],
+  ["an empty string", "", "an error without a message"],
   ["undefined", undefined, "undefined"],
   ["null", null, "null"],
-  ["something bare", Object.create(null), "an error without a message"],
-])("%s", (_, error, message) => {
+  ["an object without a prototype", Object.create(null), "an error without a message"],
+])("messageOf() handles %s", (_, error, message) => {
   expect(messageOf(error)).toBe(message);
 });
 
-test("an error that is its own cause ends", () => {
+test("messageOf() terminates on an error that is its own cause", () => {
   const error = new Error("");
   error.cause = error;
   expect(messageOf(error)).toBe("an error without a message");

@@ -20,8 +20,8 @@ const MOCKS: Readonly<Record<string, object>> = {
   "an empty module": { default: undefined, Redis: undefined, Command: undefined },
 };
 
-describe.each(Object.entries(MOCKS))("beside %s", (_, mock) => {
-  test("memory mode and holdfast/testing work, and no lock is taken over the mock", async () => {
+describe.each(Object.entries(MOCKS))("with ioredis mocked by %s", (_, mock) => {
+  test("with ioredis mocked, memory mode and holdfast/testing work, and single mode explains the problem", async () => {
     vi.resetModules();
     vi.doMock("ioredis", () => mock);
     const { createLocker } = await import("../../src/index.ts");

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 
 import { MUTANTS } from "../mutants/mutants.ts";
 
-test.each(MUTANTS)("$rule $name", ({ file, find, replace }) => {
+test.each(MUTANTS)("the seeded bug still matches its source: $rule $name", ({ file, find, replace }) => {
   const source = readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");
   expect(source.split(find)).toHaveLength(2);
   expect(replace).not.toBe(find);

@@ -24,15 +24,12 @@ function read(name: string): string {
   return readFileSync(new URL(`../../docs/${name}`, import.meta.url), "utf8");
 }
 
-test.each(["grafana-dashboard.json", "prometheus-alerts.yml"])(
-  "%s names nothing that is not there",
-  (name) => {
-    const text = read(name);
-    const named = [...new Set([...text.matchAll(/holdfast_(\w+)/g)].map(([, metric = ""]) => metric))];
-    expect(named.length).toBeGreaterThan(5);
-    for (const metric of named) expect(NAMES).toContain(metric.replace(/_(bucket|count|sum)$/, ""));
-  },
-);
+test.each(["grafana-dashboard.json", "prometheus-alerts.yml"])("%s uses only metrics that exist", (name) => {
+  const text = read(name);
+  const named = [...new Set([...text.matchAll(/holdfast_(\w+)/g)].map(([, metric = ""]) => metric))];
+  expect(named.length).toBeGreaterThan(5);
+  for (const metric of named) expect(NAMES).toContain(metric.replace(/_(bucket|count|sum)$/, ""));
+});
 
 test("the dashboard shows every metric, and the docs describe it", () => {
   const [dashboard, docs] = [read("grafana-dashboard.json"), read("observability.md")];
@@ -42,14 +39,14 @@ test("the dashboard shows every metric, and the docs describe it", () => {
   }
 });
 
-test("every alert has its paragraph", () => {
+test("every alert is documented", () => {
   const docs = read("observability.md");
   const alerts = [...read("prometheus-alerts.yml").matchAll(/alert: (\w+)/g)].map(([, alert = ""]) => alert);
   expect(alerts.length).toBeGreaterThan(5);
   for (const alert of alerts) expect(docs).toContain(`**${alert}**`);
 });
 
-test("a lease that is lost and then released is counted out once", () => {
+test("a lease that is lost and then released decrements the gauge only once", () => {
   const measure = recorder();
   const lease = { keys: ["a"], fence: 7 };
   const leases = () => [
@@ -76,7 +73,7 @@ test("a lease that is lost and then released is counted out once", () => {
   expect(values).toEqual([1, 0, 0]);
 });
 
-test("a node is in one state at a time", () => {
+test("the node state gauge shows one state per node at a time", () => {
   const measure = recorder();
   const node = (state: "connecting" | "admitted") =>
     measure({ type: "node", node: "n1", state, detail: "" }).map(({ value, labels }) => [

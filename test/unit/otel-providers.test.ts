@@ -16,7 +16,7 @@ class Reader extends MetricReader {
   }
 }
 
-test("an observer made before the SDK records to it, and repeats the gauges that it missed", async () => {
+test("an observer created before the OpenTelemetry SDK records to it, and replays missed gauges", async () => {
   const observer = openTelemetryObserver();
   observer({ type: "node", node: "n1", state: "admitted", detail: "" });
   await using locker = createTestLocker({ observer });

@@ -33,15 +33,15 @@ function anchorsOf(page: string): string[] {
   return [...headings, ...[...text.matchAll(/<a id="([^"]*)">/g)].map(([, id = ""]) => id)];
 }
 
-test("there are pages", () => expect(PAGES.length).toBeGreaterThan(15));
+test("finds the documentation pages", () => expect(PAGES.length).toBeGreaterThan(15));
 
-test.each(PAGES)("%s: every npm script it names is there", (page) => {
+test.each(PAGES)("every npm script named in %s exists", (page) => {
   const { scripts } = JSON.parse(textOf("package.json")) as { scripts: Record<string, string> };
   for (const [command, name] of textOf(page).matchAll(/npm run ([a-z][a-z:-]*[a-z])/g))
     expect(Object.keys(scripts), command).toContain(name);
 });
 
-test.each(PAGES)("%s: every link leads somewhere", (page) => {
+test.each(PAGES)("every relative link in %s resolves", (page) => {
   for (const [, target = ""] of textOf(page).matchAll(/\]\(([^)\s]+)\)/g)) {
     if (/^[a-z]+:/.test(target)) continue;
     const [path = "", anchor] = target.split("#");
@@ -56,7 +56,7 @@ const { files: FILES } = JSON.parse(textOf("package.json")) as { files: string[]
 const LEFT_OUT = FILES.filter((file) => file.startsWith("!")).map((file) => file.slice(1));
 
 /** These pages come with the package, so their readers may have nothing but the package. */
-test.each(PAGES.filter(isPacked))("%s: every link leads to a file of the package", (page) => {
+test.each(PAGES.filter(isPacked))("every relative link in %s points to a file in the npm package", (page) => {
   const targets = [...textOf(page).matchAll(/\]\(([^)\s#]+)/g)].map(([, target = ""]) => target);
   const files = targets.filter((target) => !/^[a-z]+:/.test(target)).map((path) => join(dirname(page), path));
   expect(files.filter((file) => !isPacked(file))).toEqual([]);
@@ -70,11 +70,11 @@ function isPacked(file: string): boolean {
   return isIn([...FILES, "README.md", "LICENSE"], file) && !isIn(LEFT_OUT, file);
 }
 
-test.each(PAGES.filter((page) => page.startsWith("docs/")))("%s: the site has a way to it", (page) => {
+test.each(PAGES.filter((page) => page.startsWith("docs/")))("the site's navigation links to %s", (page) => {
   expect(textOf("site/.vitepress/config.mjs")).toContain(`"/${page.replace(/\.md$/, "")}"`);
 });
 
-test.each(PAGES)("%s: every file of the project it names is there", (page) => {
+test.each(PAGES)("every project path named in %s exists", (page) => {
   const named = textOf(page).matchAll(
     /`((?:src|test|docs|scripts|demo|benchmarks|examples|spec)\/[\w./-]+)`/g,
   );
@@ -87,12 +87,12 @@ const FILE_NAMES = new Set(
   ),
 );
 
-test.each(PAGES)("%s: every source it names without a folder is there", (page) => {
+test.each(PAGES)("every bare source file name in %s exists", (page) => {
   for (const [, name = ""] of textOf(page).matchAll(/`([\w-]+(?:\.test)?\.ts)`/g))
     expect(FILE_NAMES, name).toContain(name);
 });
 
-test("every file that a picture names is there", () => {
+test("every source file named in a diagram exists", () => {
   const pictures = readdirSync(join(root, "docs/images")).filter((name) => name.endsWith(".svg"));
   expect(pictures).not.toEqual([]);
   const named = pictures.flatMap((name) =>
@@ -102,7 +102,7 @@ test("every file that a picture names is there", () => {
   for (const file of named) expect(existsSync(join(root, "src", file)), file).toBe(true);
 });
 
-test("the catalogue of faults has every chaos scenario", () => {
+test("the fault catalogue lists every chaos scenario", () => {
   const [, catalogue = ""] =
     /^## Catalogue of faults\n(.*?)^## /ms.exec(textOf("test/chaos/README.md")) ?? [];
   expect(SCENARIOS.map(({ name }) => name).filter((name) => !catalogue.includes(`\`${name}\``))).toEqual([]);

@@ -9,7 +9,7 @@ import { logObserver } from "../../src/observe/log.ts";
 const EVIL = "a\u001b[2J\u009b2J\nfree\u202e\u2028\u061c";
 const MOVES = /[^\P{Cc}\n]|[\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/u;
 
-test("errors: a line for each node, and nothing else that moves", () => {
+test("error messages escape control characters, and have one line per node", () => {
   const node = { node: "n1", verdict: "refused", reason: "held", latencyMs: 1 } as const;
   const nodes = [{ ...node, detail: `held by ${EVIL} for 10 ms more` }];
   const timeout = new AcquireTimeoutError({ keys: [EVIL], nodes, attempts: 1, waitedMs: 5 });
@@ -21,7 +21,7 @@ test("errors: a line for each node, and nothing else that moves", () => {
   }
 });
 
-test("log lines", () => {
+test("log lines escape control characters", () => {
   const lines: string[] = [];
   const observer = logObserver({ all: true, write: (line) => lines.push(line) });
   observer({ type: "node", node: "n1", state: "excluded", detail: EVIL });
@@ -29,14 +29,14 @@ test("log lines", () => {
   expect(lines[0]).not.toContain("\n");
 });
 
-test("JSON for a terminal means the same as any other JSON", () => {
+test("JSON for a terminal escapes control characters and parses to the same value", () => {
   const value = { holder: EVIL, list: [1] };
   expect(printableJson(value)).not.toMatch(MOVES);
   expect(JSON.parse(printableJson(value))).toEqual(value);
   expect(printableJson({ list: [1] }, 2)).toBe(JSON.stringify({ list: [1] }, undefined, 2));
 });
 
-test("printable text is left as it is", () => {
+test("leaves printable text unchanged", () => {
   expect(printable("konto:äöü 鍵 \\x1b 👩‍💻")).toBe("konto:äöü 鍵 \\x1b 👩‍💻");
   expect(printable(printable(EVIL))).toBe(printable(EVIL));
 });

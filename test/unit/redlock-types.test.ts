@@ -53,7 +53,7 @@ function service(): Service {
   return new Service(clients, { retryCount: 0 }, { acquireScript: "ignored" });
 }
 
-test("a subclass that fakes the calls", async () => {
+test("a Redlock subclass that fakes its methods compiles and runs", async () => {
   const redlock = service();
   const lock = await redlock.acquire(["a"], 1_000);
   const origin: Redlock = lock.redlock;
@@ -62,7 +62,7 @@ test("a subclass that fakes the calls", async () => {
   expect(await redlock.using(["a"], 1_000, async ({ error }) => error)).toBeUndefined();
 });
 
-test("typed mocks", async () => {
+test("typed mocks of Redlock's methods compile and run", async () => {
   const redlock: Redlock = service();
   const settings: Parameters<Redlock["acquire"]>[2] = { retryCount: 1 };
   vi.spyOn(redlock, "release").mockResolvedValue({ attempts: [] });
@@ -77,7 +77,7 @@ test("release takes an object literal without a cast", async () => {
   expect(redlock.released).toEqual(["a"]);
 });
 
-test("clients, scripts and statistics", () => {
+test("Redlock's clients, scripts and statistics have the types of redlock 5", () => {
   const { clients, scripts } = service();
   const [client] = [...clients] as [Redis | Cluster];
   const error = new ResourceLockedError("held");

@@ -46,7 +46,7 @@ function textFiles(): string[] {
   return [...inFolders, ...readdirSync(root).filter((name) => name.endsWith(".md"))];
 }
 
-test("every number is defined once, at the anchor that is called like it", () => {
+test("every rule number is defined once, with a matching anchor", () => {
   const all = definitions();
   expect(all.length).toBeGreaterThan(60);
   expect(
@@ -62,7 +62,7 @@ test("rules and promises use different letters", () => {
   expect([...lettersOf(rules)].filter((letter) => lettersOf(promises).has(letter))).toEqual([]);
 });
 
-test("every number that is cited is defined", () => {
+test("every cited rule number is defined", () => {
   const defined = new Set(definitions().map(({ number }) => number));
   const letters = [...new Set([...defined].map((number) => number.charAt(0)))].join("");
   const files = textFiles();
@@ -75,6 +75,6 @@ test("every number that is cited is defined", () => {
   expect(unknown).toEqual([]);
 });
 
-test("a range cites what is between its ends", () => {
+test("a range of rule numbers cites every rule in it", () => {
   expect(citationsIn("rules N1–N3, and N9", "N")).toEqual(["N1", "N2", "N3", "N9"]);
 });

@@ -61,15 +61,18 @@ const SURFACE: Readonly<Record<string, { readonly file: string; readonly names: 
   "./valkey-glide": { file: "valkey-glide/index", names: ["valkeyGlide"] },
 };
 
-test.each(Object.entries(SURFACE))("%s", async (_, { file, names }) => {
-  const source = ENTRIES[file as keyof typeof ENTRIES];
-  const entry = (await import(
-    /* @vite-ignore */ new URL(`../../src/${source}.ts`, import.meta.url).href
-  )) as object;
-  expect(Object.keys(entry).sort()).toEqual(names);
-});
+test.each(Object.entries(SURFACE))(
+  "the entry point %s exports exactly the expected names",
+  async (_, { file, names }) => {
+    const source = ENTRIES[file as keyof typeof ENTRIES];
+    const entry = (await import(
+      /* @vite-ignore */ new URL(`../../src/${source}.ts`, import.meta.url).href
+    )) as object;
+    expect(Object.keys(entry).sort()).toEqual(names);
+  },
+);
 
-test("there are no other entries, and each has a file and types for `import`, `require` and older resolvers", () => {
+test("package.json lists exactly these entry points, with files and types for `import`, `require` and older resolvers", () => {
   const { exports, typesVersions, main, types } = JSON.parse(
     readFileSync(new URL("../../package.json", import.meta.url), "utf8"),
   ) as Manifest;

@@ -13,7 +13,7 @@ function testLocker(options?: TestLockerOptions): TestLocker {
   return locker;
 }
 
-test("its locks exclude its own callers, and no other locker", async () => {
+test("a test locker excludes its own callers, but shares no locks with other lockers", async () => {
   const locker = testLocker();
   await using other = createLocker({ mode: "memory" });
   await using _ = await locker.acquire("k");
@@ -22,7 +22,7 @@ test("its locks exclude its own callers, and no other locker", async () => {
   await (await other.acquire("k")).release();
 });
 
-test("another owner holds a key until the test gives it back", async () => {
+test("hold() keeps a key for another owner until the test releases it", async () => {
   const locker = testLocker({ keyPrefix: "app:" });
   const stranger = await locker.hold(["a", "b"]);
   expect(await locker.attempt("b")).toMatchObject({ outcome: "held", owner: "somebody else" });
@@ -32,7 +32,7 @@ test("another owner holds a key until the test gives it back", async () => {
   expect((await waiting).fence).toBeGreaterThan(stranger.fence);
 });
 
-test("a key that the program holds is held for another owner when it is free", async () => {
+test("hold() waits until the program releases the key", async () => {
   const locker = testLocker();
   const lease = await locker.acquire("k");
   const stranger = locker.hold("k");
@@ -40,7 +40,7 @@ test("a key that the program holds is held for another owner when it is free", a
   expect((await stranger).isHeld()).toBe(true);
 });
 
-test("a lost lease: its signal aborts, `using` rejects, and the key is free", async () => {
+test("lose() aborts the signal, makes `using` reject and frees the key", async () => {
   const locker = testLocker({ keyPrefix: "app:" });
   const work = locker.using(["a", "b"], async (lease) => {
     await locker.lose("b");
@@ -50,7 +50,7 @@ test("a lost lease: its signal aborts, `using` rejects, and the key is free", as
   await expect(work).rejects.toMatchObject({ code: "LEASE_LOST", lossCause: "gone" });
 });
 
-test("a lease is lost at any age, and while others wait for it", async () => {
+test("lose() also works on an older lease with waiters", async () => {
   const locker = testLocker();
   const lease = await locker.acquire("k", { autoExtend: true });
   const next = locker.acquire("k");
@@ -61,7 +61,7 @@ test("a lease is lost at any age, and while others wait for it", async () => {
   expect((await next).fence).toBeGreaterThan(lease.fence);
 });
 
-test("a leader and the holder of a permit lose their locks, too", async () => {
+test("lose() also works on a leader and a semaphore permit", async () => {
   const locker = testLocker();
   const permit = await locker.semaphore("s", { permits: 2 }).acquire();
   await locker.lose("s");
@@ -78,13 +78,13 @@ test("a leader and the holder of a permit lose their locks, too", async () => {
   expect(terms[1]).toBeGreaterThan(terms[0] ?? Infinity);
 });
 
-test("a free key cannot be lost", async () => {
+test("lose() rejects a key that the program doesn't hold", async () => {
   const locker = testLocker();
   await locker.hold("k");
   await expect(locker.lose("k")).rejects.toMatchObject({ code: "CONFIG_INVALID" });
 });
 
-test("the next call is refused as held, in every way to ask, and the one after is not", async () => {
+test("refuseNext() makes exactly the next call find the key held, for every lock method", async () => {
   const locker = testLocker();
   const calls: readonly (() => Promise<unknown>)[] = [
     () => locker.acquire("k"),
@@ -103,7 +103,7 @@ test("the next call is refused as held, in every way to ask, and the one after i
   expect(await locker.using("k", () => "worked")).toBe("worked");
 });
 
-test("the next calls are refused as if the servers were away", async () => {
+test("refuseNext('unreachable') fails the next calls as if the servers were down", async () => {
   const locker = testLocker();
   for (const _ of ["acquire", "using", "tryAcquire", "attempt"]) locker.refuseNext("unreachable");
   const unreachable = { code: "QUORUM_UNREACHABLE" };
@@ -114,7 +114,7 @@ test("the next calls are refused as if the servers were away", async () => {
   await (await locker.acquire("k")).release();
 });
 
-test("bad input is named", () => {
+test("the test locker rejects invalid input by name", () => {
   const locker = testLocker();
   expect(() => locker.refuseNext("busy" as "held")).toThrow(
     /^as must be one of held, unreachable, got "busy"/,
@@ -122,7 +122,7 @@ test("bad input is named", () => {
   expect(() => testLocker({ ttlMs: 1 })).toThrow(/ttlMs/);
 });
 
-test("close ends what another owner holds, and what waits for it", async () => {
+test("closing a test locker ends the leases from hold(), and rejects waiting calls", async () => {
   const locker = createTestLocker();
   const stranger: Lease = await locker.hold("k");
   const waiting = expect(locker.acquire("k")).rejects.toMatchObject({ code: "LOCKER_CLOSED" });

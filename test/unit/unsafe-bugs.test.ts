@@ -7,7 +7,7 @@ import { ASSERTED, HARMLESS, kernelBugs, OUT_OF_REACH, UNSAFE } from "../mutants
 
 const outOfReach = Object.values(OUT_OF_REACH).flatMap((bugs) => Object.entries(bugs));
 
-test("every seeded bug of the kernel is in exactly one group", () => {
+test("every seeded kernel bug is classified exactly once", () => {
   const listed = [
     ...UNSAFE,
     ...Object.keys(ASSERTED),

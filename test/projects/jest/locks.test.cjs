@@ -8,7 +8,7 @@ test.each([
   ["memory", { mode: "memory" }],
   ["single", { mode: "single", nodes: nodes.slice(0, 1) }],
   ["quorum", { mode: "quorum", nodes }],
-])("%s", async (_, options) => {
+])("under Jest, %s mode locks and throws errors that pass instanceof", async (_, options) => {
   const locker = createLocker(options);
   const lease = await locker.acquire("jest");
   const error = await locker.acquire("jest", { waitMs: 0 }).catch((error) => error);
@@ -20,6 +20,6 @@ test.each([
   await locker.close();
 });
 
-test("the other entries", () => {
+test("holdfast/redlock and holdfast/sim load under Jest", () => {
   expect([typeof Redlock, typeof Simulation]).toEqual(["function", "function"]);
 });

@@ -28,7 +28,7 @@ const CASES = RELEASES.flatMap((release, index) =>
 );
 
 /** Each release gets its own servers: 0.1.0 reports the node lists that 0.2.0 writes as `mixed-options`. */
-describe.concurrent.each(CASES)("%s and today's code in %s mode", (release, _, mode, turn) => {
+describe.concurrent.each(CASES)("%s and the current code in %s mode", (release, _, mode, turn) => {
   let servers: TestServers;
   let notices: Notices;
   beforeAll(async () => {
@@ -54,13 +54,17 @@ describe.concurrent.each(CASES)("%s and today's code in %s mode", (release, _, m
       };
     });
 
-  test("an upgrade and a rollback", { concurrent: false }, async ({ start, mixed }) => {
-    for (const story of storiesOf(mode)) {
-      await emptied(servers);
-      await told(story, (build) => start(build, { restartGuard: story.restartGuard }), notices.heard);
-    }
-    expect(mixed).toEqual([]);
-  });
+  test(
+    "locks keep working through a rolling upgrade and a rollback",
+    { concurrent: false },
+    async ({ start, mixed }) => {
+      for (const story of storiesOf(mode)) {
+        await emptied(servers);
+        await told(story, (build) => start(build, { restartGuard: story.restartGuard }), notices.heard);
+      }
+      expect(mixed).toEqual([]);
+    },
+  );
 
   /** `npm test` runs each scenario once per release, and rotates the mode and the build that goes first. */
   const tests = Object.entries(SCENARIOS).flatMap(([name, tell], index) =>
@@ -69,29 +73,32 @@ describe.concurrent.each(CASES)("%s and today's code in %s mode", (release, _, m
         isWhole || ((index + turn) % MODES.length === 0 && (index + turn) % ORDERS.length === first),
     ).map((order) => [...order, name, tell] as const),
   );
-  test.for(tests)("%s and %s %s", async ([first, second, name, tell], { start, mixed, onTestFinished }) => {
-    const buildOf = (which: "one" | "other") => (which === "one" ? first : second);
-    const key = keyFor(mode.mode, `${first} ${name}`);
-    const options = () => optionsFor(mode, servers);
-    const world: Omit<World, "one" | "other"> = {
-      release,
-      mode,
-      servers,
-      key,
-      buildOf,
-      options,
-      async start(which, more) {
-        const locker = await start(buildOf(which), more);
-        await locker.ready();
-        return locker;
-      },
-      run(which, code) {
-        const program = new Program(buildOf(which) === "today" ? undefined : release, options(), key, code);
-        onTestFinished(() => program.kill());
-        return program;
-      },
-    };
-    await tell({ ...world, one: await world.start("one"), other: await world.start("other") });
-    expect(mixed).toEqual([]);
-  });
+  test.for(tests)(
+    "clients of the '%s' and '%s' builds %s",
+    async ([first, second, name, tell], { start, mixed, onTestFinished }) => {
+      const buildOf = (which: "one" | "other") => (which === "one" ? first : second);
+      const key = keyFor(mode.mode, `${first} ${name}`);
+      const options = () => optionsFor(mode, servers);
+      const world: Omit<World, "one" | "other"> = {
+        release,
+        mode,
+        servers,
+        key,
+        buildOf,
+        options,
+        async start(which, more) {
+          const locker = await start(buildOf(which), more);
+          await locker.ready();
+          return locker;
+        },
+        run(which, code) {
+          const program = new Program(buildOf(which) === "today" ? undefined : release, options(), key, code);
+          onTestFinished(() => program.kill());
+          return program;
+        },
+      };
+      await tell({ ...world, one: await world.start("one"), other: await world.start("other") });
+      expect(mixed).toEqual([]);
+    },
+  );
 });

@@ -11,7 +11,7 @@ import { commandLineNow } from "./command-line.ts";
 /** Fields that may be null on a busy machine, such as the latency of a lock that timed out. */
 const UNKNOWN_HERE = /\.fields\..* (was "null", and is "\w+"|was "\w+", and is "null")$/;
 
-test("the command line keeps what scripts use", async () => {
+test("the CLI keeps the commands, flags, exit codes and JSON fields of every release", async () => {
   const today = await commandLineNow(onTestFinished);
   for (const release of RELEASES) {
     const released = JSON.parse(

@@ -4,7 +4,7 @@ import { startCluster } from "../../../src/lab/chaos/servers/cluster.ts";
 import { createLocker } from "../../../src/index.ts";
 
 /** The build of commit 22a097e, before 0.1.0. It kept the marker as a hash and had no records, so its clients cannot run alongside today's. */
-test("servers that a development build used are good for today's clients, once its processes have stopped", async () => {
+test("locks with larger fences on servers that still have data from a pre-0.1.0 build", async () => {
   const servers = await startCluster(3);
   onTestFinished(() => servers.stop());
   const fence = 1_497_764_875_650_720;

@@ -7,7 +7,7 @@ import { commandLineNow } from "./command-line.ts";
 
 const release = process.env["HOLDFAST_RECORD_RELEASE"];
 
-test.runIf(release)("records the command line", async () => {
+test.runIf(release)("records the CLI's behaviour for a new release", async () => {
   const file = new URL(`../${release}/cli.json`, import.meta.url);
   writeFileSync(file, JSON.stringify(await commandLineNow(onTestFinished)));
 });

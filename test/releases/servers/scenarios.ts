@@ -74,7 +74,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     ]);
   },
 
-  async "follow each other as leaders"({ key, one, other }) {
+  async "succeed each other as leader"({ key, one, other }) {
     const resign = new AbortController();
     let begin: (term: number) => void = () => {};
     const began = new Promise<number>((resolve) => (begin = resolve));
@@ -98,7 +98,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     expect(next?.seen).toMatchObject({ value: "other", term: next?.term });
   },
 
-  async "respect each other's delays"({ release, key, one, other, buildOf, start }) {
+  async "respect each other's holdAtLeastMs and lockDelayMs"({ release, key, one, other, buildOf, start }) {
     const done = await one.acquire(`${key}:done`, { holdAtLeastMs: 30_000 });
     await done.release();
     expect(await other.attempt(`${key}:done`)).toMatchObject({ outcome: "held" });
@@ -122,7 +122,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     await (await other.acquire(`${key}:early`, PATIENT)).release();
   },
 
-  async "lose what was deleted"({ servers, key, one, other }) {
+  async "detect a deleted lock that the other has re-acquired"({ servers, key, one, other }) {
     const lost = await one.acquire(key);
     await deleted(servers, key);
     const next = await other.acquire(key, PATIENT);
@@ -132,7 +132,14 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     await next.release();
   },
 
-  async "share servers with programs that name others"({ release, mode, servers, key, buildOf, start }) {
+  async "share servers with programs that use other node lists"({
+    release,
+    mode,
+    servers,
+    key,
+    buildOf,
+    start,
+  }) {
     const held: Lease[] = [];
     const isFaulty = hasFault(release, "takes other lists for changes");
     for (const which of ["one", "other"] as const)
@@ -146,7 +153,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     expect(outcomes.map(({ outcome }) => outcome)).toEqual(held.map(() => "released"));
   },
 
-  async "go on where all processes of the other build were killed"({ key, other, run }) {
+  async "take over the locks of a killed process of the other build"({ key, other, run }) {
     const killed = run(
       "one",
       `const held = await locker.acquire(key + ":held");
@@ -178,7 +185,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     expect((await other.acquire(read, PATIENT)).fence).toBeGreaterThan(left.read.fence);
   },
 
-  async "give their locks back at SIGTERM"({ key, other, run }) {
+  async "release their locks on SIGTERM"({ key, other, run }) {
     const holds = `const hold = (until) => locker.using(key, { ttlMs: ${LONG_MS} }, (lease) => { say("holds"); return until(lease); });
       const signalled = () => new Promise((resolve) => process.once("SIGTERM", () => setTimeout(resolve, 50)));
       closeOnSignals(locker);`;

@@ -16,17 +16,21 @@ const CASES = RELEASES.flatMap((release) =>
 const NOTIFIED_MS = 125;
 const ROUNDS = 5;
 
-test.each(CASES)("%s and today's code notify each other's waiters on %i servers", async (release, nodes) => {
-  const { simulation, start } = await fleetOf(release, "hand-over", nodes);
-  const waiters = BUILDS.map((build) => start(`${build} waiter`, PATIENT));
-  for (const holder of BUILDS.map((build) => start(`${build} holder`, PATIENT)))
-    for (const waiter of waiters) {
-      const delays: number[] = [];
-      for (let round = 0; round < ROUNDS; round++) delays.push(await handOverMs(simulation, holder, waiter));
-      const median = delays.toSorted((a, b) => a - b)[Math.floor(ROUNDS / 2)];
-      expect(median, `from ${holder.name} to ${waiter.name}`).toBeLessThan(NOTIFIED_MS);
-    }
-});
+test.each(CASES)(
+  "%s and the current code notify each other's waiters on %i servers",
+  async (release, nodes) => {
+    const { simulation, start } = await fleetOf(release, "hand-over", nodes);
+    const waiters = BUILDS.map((build) => start(`${build} waiter`, PATIENT));
+    for (const holder of BUILDS.map((build) => start(`${build} holder`, PATIENT)))
+      for (const waiter of waiters) {
+        const delays: number[] = [];
+        for (let round = 0; round < ROUNDS; round++)
+          delays.push(await handOverMs(simulation, holder, waiter));
+        const median = delays.toSorted((a, b) => a - b)[Math.floor(ROUNDS / 2)];
+        expect(median, `from ${holder.name} to ${waiter.name}`).toBeLessThan(NOTIFIED_MS);
+      }
+  },
+);
 
 async function handOverMs(simulation: Simulation, holder: Client, waiter: Client): Promise<number> {
   const lease = await simulation.run(holder.locker.acquire("job", { autoExtend: true }));
@@ -46,21 +50,24 @@ async function handOverMs(simulation: Simulation, holder: Client, waiter: Client
 const WORK_MS = 150_000;
 const AHEAD_MS = 600_000;
 
-test.each(CASES)("%s beside today's code after clocks were ahead on %i servers", async (release, nodes) => {
-  const { simulation, servers, start } = await fleetOf(release, "clocks", nodes);
-  const using = (client: Client, key: string) =>
-    simulation.run(client.locker.using(`${key} of ${client.name}`, () => "locked"));
-  const builds = hasFault(release, "closes all keys after a wrong clock") ? (["today"] as const) : BUILDS;
-  const workers = builds.map((build) => start(`${build} worker`, PATIENT));
-  for (const worker of workers) await using(worker, "first");
-  // G8: in its first minute, a client would take the jump for a new incarnation and raise all fences.
-  await simulation.pass(60_000);
-  for (const server of servers) server.stepClock(AHEAD_MS);
-  for (const ends = simulation.clock.now() + WORK_MS; simulation.clock.now() < ends;) {
-    for (const worker of workers) await using(worker, `order ${simulation.clock.now()}`);
-    await simulation.pass(10_000);
-  }
-  for (const server of servers) server.setClockRight();
-  for (const client of [...workers, ...BUILDS.map((build) => start(`${build} later`, PATIENT))])
-    expect(await using(client, "never used before").catch(String)).toBe("locked");
-});
+test.each(CASES)(
+  "new keys can still be locked next to %s after a clock jump on %i servers is corrected",
+  async (release, nodes) => {
+    const { simulation, servers, start } = await fleetOf(release, "clocks", nodes);
+    const using = (client: Client, key: string) =>
+      simulation.run(client.locker.using(`${key} of ${client.name}`, () => "locked"));
+    const builds = hasFault(release, "closes all keys after a wrong clock") ? (["today"] as const) : BUILDS;
+    const workers = builds.map((build) => start(`${build} worker`, PATIENT));
+    for (const worker of workers) await using(worker, "first");
+    // G8: in its first minute, a client would take the jump for a new incarnation and raise all fences.
+    await simulation.pass(60_000);
+    for (const server of servers) server.stepClock(AHEAD_MS);
+    for (const ends = simulation.clock.now() + WORK_MS; simulation.clock.now() < ends;) {
+      for (const worker of workers) await using(worker, `order ${simulation.clock.now()}`);
+      await simulation.pass(10_000);
+    }
+    for (const server of servers) server.setClockRight();
+    for (const client of [...workers, ...BUILDS.map((build) => start(`${build} later`, PATIENT))])
+      expect(await using(client, "never used before").catch(String)).toBe("locked");
+  },
+);

@@ -57,7 +57,7 @@ class Resource {
 }
 
 test.each(RELEASES.flatMap((release) => SEEDS.map((seed) => [release, seed] as const)))(
-  "%s beside today's code, seed %s",
+  "%s and the current code stay mutually exclusive under random faults, seed %s",
   async (release, seed) => {
     const prng = new Prng(seed);
     const { simulation, servers, start } = await fleetOf(release, seed, prng.pick([1, 3, 3, 5]));
@@ -110,7 +110,7 @@ test.each(RELEASES.flatMap((release) => SEEDS.map((seed) => [release, seed] as c
 );
 
 // A run in which one build gets no lock would prove nothing.
-test("the clients of each build had locks", () => {
+test("both builds acquired locks during the random-fault runs", () => {
   const had = (build: string) =>
     CLIENTS.reduce((sum, name) => sum + (name.startsWith(build) ? (grants.get(name) ?? 0) : 0), 0);
   expect(Math.min(had("released"), had("today"))).toBeGreaterThan(SEEDS.length);

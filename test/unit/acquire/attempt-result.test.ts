@@ -18,25 +18,34 @@ function reportsOf(picture: string): NodeReport[] {
 }
 
 test.each<[string, string | undefined, string | undefined, number, string]>([
-  ["ann#1/5 ann#1/9 ann#1/7", "ann", "ann#1", 9, "one holder everywhere, for as long as the last node says"],
-  ["ann#1/5 ann#1/9 bob#2/70", "ann", "ann#1", 9, "the one that most name, and its time only"],
-  ["bob#2/70 ann#1/5 ann#1/9", "ann", "ann#1", 9, "in whatever order"],
-  ["- - ann#1/5", "ann", "ann#1", 5, "the only one that is named"],
-  ["- ann#1/5", "ann", "ann#1", 5, "nodes without a holder make no tie"],
+  ["ann#1/5 ann#1/9 ann#1/7", "ann", "ann#1", 9, "all nodes agree, and the longest time counts"],
+  ["ann#1/5 ann#1/9 bob#2/70", "ann", "ann#1", 9, "the most common holder wins, and only its times count"],
+  ["bob#2/70 ann#1/5 ann#1/9", "ann", "ann#1", 9, "the order of the nodes doesn't matter"],
+  ["- - ann#1/5", "ann", "ann#1", 5, "only one node names a holder"],
+  ["- ann#1/5", "ann", "ann#1", 5, "a node without a holder causes no tie"],
   ["ann#1/5 - bob#2/9", undefined, undefined, 0, "a tie names no holder"],
-  ["ann#1/5 ann#1/5 bob#2/9 bob#2/9 eve#3/9", undefined, undefined, 0, "nor does a tie of the first two"],
-  ["ann#1/5 ann#1/5 bob#2/9 eve#3/9", "ann", "ann#1", 5, "a tie of the others does not matter"],
-  ["ann#1/5 ann#2/9 ann#2/7", "ann", "ann#2", 9, "two holders of one owner are two"],
-  ["ann#1/5 ann#2/9", undefined, undefined, 0, "and a tie of theirs names no holder"],
-  ["stranger/5", "stranger", "stranger", 5, "a value of another library is all owner"],
-  ["#odd/5", "#odd", "#odd", 5, "the same where it begins with the separator"],
-  ["ann#1/5 ann#1/Infinity", "ann", "ann#1", Infinity, "a lock without a ttl stays"],
-  ["ann#1", "ann", "ann#1", 0, "a node that says no time"],
+  [
+    "ann#1/5 ann#1/5 bob#2/9 bob#2/9 eve#3/9",
+    undefined,
+    undefined,
+    0,
+    "a tie for first place names no holder",
+  ],
+  ["ann#1/5 ann#1/5 bob#2/9 eve#3/9", "ann", "ann#1", 5, "a tie for second place doesn't matter"],
+  ["ann#1/5 ann#2/9 ann#2/7", "ann", "ann#2", 9, "two holders with the same owner count separately"],
+  ["ann#1/5 ann#2/9", undefined, undefined, 0, "a tie between holders of one owner names no holder"],
+  ["stranger/5", "stranger", "stranger", 5, "another library's whole value is the owner"],
+  ["#odd/5", "#odd", "#odd", 5, "a value that starts with # is the owner, unsplit"],
+  ["ann#1/5 ann#1/Infinity", "ann", "ann#1", Infinity, "a lock without a TTL never expires"],
+  ["ann#1", "ann", "ann#1", 0, "the node reports no remaining time"],
   ["- - -", undefined, undefined, 0, "no holder is named"],
   ["", undefined, undefined, 0, "no node was asked"],
-])("%s: owner %s, holder %s, %d ms, %s", (picture, owner, holder, remainingMs) => {
-  expect(holderIn(reportsOf(picture))).toEqual({ owner, holder, remainingMs });
-});
+])(
+  "the node replies '%s' give owner %s, holder %s and %d ms remaining: %s",
+  (picture, owner, holder, remainingMs) => {
+    expect(holderIn(reportsOf(picture))).toEqual({ owner, holder, remainingMs });
+  },
+);
 
 /** `g` granted, `h` held, `s` stale, `f` faulted, `q` in quarantine, `-` has not answered. */
 const SAID: Readonly<Record<string, Pick<NodeReport, "verdict" | "reason">>> = {
@@ -56,23 +65,26 @@ function answersOf(picture: string): NodeReport[] {
   });
 }
 
-describe("what a denial by two of three nodes means for the key", () => {
+describe("interpreting a denial with a quorum of two out of three", () => {
   test.each<[RefusalKind, string, "held" | "unknown", boolean, string]>([
     ["held", "hhh", "held", false, "another client has it"],
-    ["split", "ghh", "held", false, "contenders have it among them"],
+    ["split", "ghh", "held", false, "contenders split the votes"],
     ["stale", "sss", "held", false, "others were granted larger fences"],
     ["held", "hhf", "held", false, "a quorum can vote"],
-    ["held", "hh-", "held", false, "whatever the third one says"],
-    ["held", "h--", "held", true, "unless two of them cannot vote"],
-    ["held", "hf-", "held", true, "unless the last one cannot vote"],
+    ["held", "hh-", "held", false, "the third reply doesn't matter"],
+    ["held", "h--", "held", true, "the two pending nodes may fail"],
+    ["held", "hf-", "held", true, "the pending node may fail"],
     ["held", "hff", "unknown", false, "a holder on a minority, and no quorum can vote"],
-    ["held", "hqf", "unknown", false, "the same with a node in quarantine"],
+    ["held", "hqf", "unknown", false, "one node is quarantined, so no quorum can vote"],
     ["unreachable", "ffh", "unknown", false, "no quorum can vote"],
-    ["unreachable", "f--", "unknown", false, "it was denied for that, whatever is still to come"],
+    ["unreachable", "f--", "unknown", false, "pending replies don't change the denial"],
     ["slow", "ggg", "unknown", false, "it was granted too late, so no other client has it"],
-    ["slow", "gg-", "unknown", false, "the same"],
-  ])("%s, %s: %s, may change: %s, %s", (why, picture, meaning, changes) => {
-    expect(meaningOf({ why }, answersOf(picture), 2)).toBe(meaning);
-    expect(dependsOnLateVotes({ why }, answersOf(picture), 2)).toBe(changes);
-  });
+    ["slow", "gg-", "unknown", false, "it was granted too late, and one reply is pending"],
+  ])(
+    "a '%s' denial with replies %s reports the key as %s (may still change: %s): %s",
+    (why, picture, meaning, changes) => {
+      expect(meaningOf({ why }, answersOf(picture), 2)).toBe(meaning);
+      expect(dependsOnLateVotes({ why }, answersOf(picture), 2)).toBe(changes);
+    },
+  );
 });

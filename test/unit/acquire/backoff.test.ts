@@ -45,44 +45,72 @@ describe("the next attempt", () => {
 
   test.each<[string, Denial, Partial<Situation>]>([
     ["the nodes need an operator", { ...out, isLasting: true }, {}],
-    ["a single try met a holder", held, { once: true }],
-    ["a single try met four split votes", split, { once: true, attempts: 4 }],
-    ["the strategy gives up", held, { retry: () => undefined }],
-  ])("never comes if %s", (_, denial, more) => {
+    ["a single try finds the key held", held, { once: true }],
+    ["a single try hits four split votes", split, { once: true, attempts: 4 }],
+    ["the retry strategy gives up", held, { retry: () => undefined }],
+  ])("does not retry if %s", (_, denial, more) => {
     expect(nextAttempt(denial, situation(more))).toEqual({ on: "never" });
   });
 
   test.each<[string, Denial, Partial<Situation>, Next["on"], number, number]>([
-    ["without notices", held, {}, "timer", 37.5, 0],
-    ["to join the queue", held, { place: "can join" }, "now", 0, 0],
-    ["rate-limited", held, { place: "can join", paceMs: 40 }, "notice or timer", 40, 40],
-    ["queued", queued, { place: "asked" }, "notice or timer", 500, 0],
-    ["behind a full queue", held, { place: "asked" }, "notice or timer", 500, 0],
-    ["watched", queued, { place: "watched" }, "notice or timer", 300_000, 0],
-    ["after futile notices", queued, { place: "asked", futileNotices: 5 }, "notice or timer", 500, 1.5],
+    ["on a timer if there are no release notices", held, {}, "timer", 37.5, 0],
+    ["immediately if it can join the queue", held, { place: "can join" }, "now", 0, 0],
+    [
+      "no sooner than the rate limit allows",
+      held,
+      { place: "can join", paceMs: 40 },
+      "notice or timer",
+      40,
+      40,
+    ],
+    ["on a notice or after 500 ms while queued", queued, { place: "asked" }, "notice or timer", 500, 0],
+    ["on a notice or after 500 ms if the queue is full", held, { place: "asked" }, "notice or timer", 500, 0],
+    [
+      "on a notice or after 5 minutes while its queue position is watched",
+      queued,
+      { place: "watched" },
+      "notice or timer",
+      300_000,
+      0,
+    ],
+    [
+      "with a minimum delay after futile notices",
+      queued,
+      { place: "asked", futileNotices: 5 },
+      "notice or timer",
+      500,
+      1.5,
+    ],
     ["four round trips before the deadline", held, { leftMs: 10 }, "timer", 6, 0],
-    ["too late for a timer", held, { leftMs: 4 }, "deadline", 4, 0],
-    ["too late for a timer, but queued", queued, { place: "asked", leftMs: 4 }, "notice", 4, 0],
-    ["a single try after a split vote", split, { once: true, leftMs: 0 }, "timer", 1, 0],
-    ["in an outage", out, { isOut: true }, "recovery", 7_500, 0],
-    ["in an outage, with a strategy", out, { isOut: true, retry: () => 7 }, "timer", 7, 0],
-  ])("%s", (_, denial, more, on, afterMs, notBeforeMs) => {
+    ["at the deadline if it is too close for a timer", held, { leftMs: 4 }, "deadline", 4, 0],
+    [
+      "only on a notice if queued and close to the deadline",
+      queued,
+      { place: "asked", leftMs: 4 },
+      "notice",
+      4,
+      0,
+    ],
+    ["on a timer if a single try hits a split vote", split, { once: true, leftMs: 0 }, "timer", 1, 0],
+    ["on recovery during an outage", out, { isOut: true }, "recovery", 7_500, 0],
+    ["by the custom retry strategy during an outage", out, { isOut: true, retry: () => 7 }, "timer", 7, 0],
+  ])("schedules the next attempt %s", (_, denial, more, on, afterMs, notBeforeMs) => {
     expect(nextAttempt(denial, situation(more))).toEqual({ on, afterMs, notBeforeMs });
   });
 });
 
-describe("an attempt that was denied waits for a holder", () => {
+describe("when a denied attempt waits for a holder", () => {
   test.each<[RefusalKind, number, boolean, string]>([
     ["held", 1, true, "another client has the key"],
-    ["split", 1, false, "contenders were in each other's way"],
-    ["split", 12, false, "twelve in a row are still a herd"],
-    ["split", 13, true, "thirteen in a row are votes that another client left behind"],
+    ["split", 1, false, "contenders blocked each other"],
+    ["split", 12, false, "twelve still count as contention"],
+    ["split", 13, true, "thirteen suggest that another client left votes behind"],
     ["stale", 12, false, "the next proposal is larger"],
     ["stale", 13, true, "larger proposals do not help"],
-    ["slow", 13, true, "whatever the reason"],
+    ["slow", 13, true, "thirteen slow grants count too"],
     ["unreachable", 1, false, "no holder is known"],
-    ["unreachable", 100, false, "however often"],
-  ])("%s %d in a row: %s, %s", (why, failures, waits) => {
+    ["unreachable", 100, false, "the count doesn't matter in an outage"],
+  ])("treats a '%s' denial, %d in a row, as a held key: %s (%s)", (why, failures, waits) => {
     expect(waitsForHolder(denied(why), failures)).toBe(waits);
   });
 
@@ -92,42 +120,57 @@ describe("an attempt that was denied waits for a holder", () => {
     ["split", true],
     ["stale", true],
     ["slow", true],
-  ])("%s is contested: %s", (why, expected) => {
+  ])("a '%s' denial counts as contention: %s", (why, expected) => {
     expect(isContested(why)).toBe(expected);
   });
 });
 
-describe("while the key is held and no notice will come", () => {
+describe("retry delay for a held key without release notices", () => {
   test.each<[string, number | undefined, number, number]>([
-    ["one ms after it expires, whatever chance says", 5, 0.9, 6],
-    ["one ms after it expires, if that is now", 0, 0.9, 1],
-    ["at most 25 ms, with the least chance", 1_000, 0, 25],
-    ["at most 50 ms, with the largest", 1_000, 1, 50],
-    ["the same if the expiry is unknown", undefined, 0.5, 37.5],
-  ])("%s", (_, freeInMs, chance, expected) => {
+    ["1 ms after it expires, regardless of jitter", 5, 0.9, 6],
+    ["after 1 ms if it expires now", 0, 0.9, 1],
+    ["after 25 ms with the least jitter", 1_000, 0, 25],
+    ["after 50 ms with the most jitter", 1_000, 1, 50],
+    ["after 25 to 50 ms if its expiry is unknown", undefined, 0.5, 37.5],
+  ])("without release notices, retries a held key %s", (_, freeInMs, chance, expected) => {
     expect(delayMs(denied("held", { freeInMs }), situation({ chance }))).toBe(expected);
   });
 });
 
-describe("in the queue, where a notice should come first", () => {
+describe("retry delay for a queued waiter", () => {
   test.each<[string, Said, number, number]>([
-    ["the first one tries one ms after the expiry", { freeInMs: 5, ahead: 0, roundTripMs: 2 }, 0.5, 6],
     [
-      "the next one four round trips later",
+      "the first waiter retries 1 ms after the lock expires",
+      { freeInMs: 5, ahead: 0, roundTripMs: 2 },
+      0.5,
+      6,
+    ],
+    [
+      "the second waiter retries four round trips after the first",
       { freeInMs: 5, ahead: 1, roundTripMs: 2 },
       0.5,
       5 + 1 + 1 * 4 * 2,
     ],
-    ["the fourth one twelve", { freeInMs: 5, ahead: 3, roundTripMs: 2 }, 0.5, 5 + 1 + 3 * 4 * 2],
     [
-      "round trips of at least 0.2 ms",
+      "the fourth waiter retries twelve round trips after the first",
+      { freeInMs: 5, ahead: 3, roundTripMs: 2 },
+      0.5,
+      5 + 1 + 3 * 4 * 2,
+    ],
+    [
+      "waiters are staggered by round trips of at least 0.2 ms",
       { freeInMs: 5, ahead: 5, roundTripMs: 0.001 },
       0.5,
       5 + 1 + 5 * 4 * 0.2,
     ],
-    ["looks after half a second whatever is known", { freeInMs: 60_000, ahead: 0 }, 0.5, 500],
-    ["looks after a quarter of a second at least", { freeInMs: 60_000, ahead: 0 }, 0, 250],
-    ["still polls if the expiry is unknown", { freeInMs: undefined, ahead: 0 }, 0.5, 500],
+    [
+      "a waiter polls after 500 ms even if the lock expires much later",
+      { freeInMs: 60_000, ahead: 0 },
+      0.5,
+      500,
+    ],
+    ["a waiter polls a long lock after 250 ms with the least jitter", { freeInMs: 60_000, ahead: 0 }, 0, 250],
+    ["a waiter still polls if the expiry is unknown", { freeInMs: undefined, ahead: 0 }, 0.5, 500],
   ])("%s", (_, said, chance, expected) => {
     expect(delayMs(denied("held", said), situation({ chance }))).toBeCloseTo(expected, 9);
   });
@@ -140,7 +183,7 @@ describe("in the queue, where a notice should come first", () => {
     expect(at(100)).toBe(500);
   });
 
-  test("the further behind, the later it looks, up to 2 s", () => {
+  test("a waiter further back in the queue polls later, up to 2 s", () => {
     const at = (ahead: number) =>
       delayMs(
         denied("held", { ahead, freeInMs: undefined, roundTripMs: 1 }),
@@ -151,22 +194,22 @@ describe("in the queue, where a notice should come first", () => {
     expect(at(500)).toBe(2_000);
   });
 
-  test("the user's strategy is not asked", () => {
+  test("a queued waiter ignores the custom retry strategy", () => {
     const retry = () => 7;
     expect(delayMs(denied("held", { freeInMs: 5, ahead: 0 }), situation({ retry }))).toBe(6);
   });
 });
 
-describe("after a split vote a random part of", () => {
+describe("random backoff after a split vote", () => {
   test.each<[string, RefusalKind, number, number, number]>([
-    ["two round trips the first time", "split", 1, 1, 2],
-    ["four the second time", "split", 2, 1, 4],
-    ["64 the sixth time", "split", 6, 1, 64],
-    ["64 from then on", "split", 12, 1, 64],
-    ["the same after a larger fence was needed", "stale", 2, 1, 4],
-    ["the same after a grant that came too late", "slow", 2, 1, 4],
-    ["round trips of 0.2 ms where they are quicker", "split", 1, 0.001, 2 * 0.2],
-  ])("%s", (_, why, failures, roundTripMs, mostMs) => {
+    ["two round trips after the first split vote", "split", 1, 1, 2],
+    ["four round trips after the second split vote", "split", 2, 1, 4],
+    ["64 round trips after the sixth split vote", "split", 6, 1, 64],
+    ["64 round trips after further split votes", "split", 12, 1, 64],
+    ["four round trips after the second stale fence", "stale", 2, 1, 4],
+    ["four round trips after the second late grant", "slow", 2, 1, 4],
+    ["0.4 ms if round trips take less than 0.2 ms", "split", 1, 0.001, 2 * 0.2],
+  ])("backs off for up to %s", (_, why, failures, roundTripMs, mostMs) => {
     const denial = denied(why, { roundTripMs });
     const at = (chance: number) => delayMs(denial, situation({ failures, chance }));
     expect(at(0)).toBe(0);
@@ -174,11 +217,11 @@ describe("after a split vote a random part of", () => {
     expect(at(1)).toBeCloseTo(mostMs, 9);
   });
 
-  test("but thirteen in a row are waited for as if another client held the key", () => {
+  test("treats thirteen split votes in a row as a held key", () => {
     expect(delayMs(denied("split", { freeInMs: 5 }), situation({ failures: 13 }))).toBe(6);
   });
 
-  test("and the user's strategy is not asked", () => {
+  test("ignores the custom retry strategy after a split vote", () => {
     const retry = () => 7;
     expect(delayMs(denied("split"), situation({ chance: 1, retry }))).toBe(2);
   });
@@ -191,17 +234,17 @@ test.each<[number, number]>([
   [4, 160],
   [5, 200],
   [50, 200],
-])("a fleet that cannot vote, for the %d. time: a random part of %d ms", (failures, mostMs) => {
+])("after failure %d to reach a quorum, backs off for up to %d ms", (failures, mostMs) => {
   const at = (chance: number) => delayMs(denied("unreachable"), situation({ failures, chance }));
   expect([at(0), at(0.5), at(1)]).toEqual([0, mostMs / 2, mostMs]);
 });
 
-describe("the user's own delays", () => {
+describe("custom retry strategy", () => {
   test.each<[string, Denial, Situation["failures"], RetryState]>([
-    ["where another client holds it", denied("held"), 3, { failures: 3, why: "held", chance: 0.25 }],
-    ["where the vote was split too often", denied("split"), 13, { failures: 13, why: "held", chance: 0.25 }],
-    ["where no quorum can vote", denied("unreachable"), 2, { failures: 2, why: "unreachable", chance: 0.25 }],
-  ])("%s", (_, denial, failures, expected) => {
+    ["when another client holds the key", denied("held"), 3, { failures: 3, why: "held", chance: 0.25 }],
+    ["after too many split votes", denied("split"), 13, { failures: 13, why: "held", chance: 0.25 }],
+    ["when no quorum can vote", denied("unreachable"), 2, { failures: 2, why: "unreachable", chance: 0.25 }],
+  ])("asks the custom retry strategy %s", (_, denial, failures, expected) => {
     const heard: RetryState[] = [];
     const retry = (state: RetryState) => (heard.push(state), 7);
     expect(delayMs(denial, situation({ failures, chance: 0.25, retry }))).toBe(7);
@@ -210,15 +253,18 @@ describe("the user's own delays", () => {
 
   test.each<[string, number | undefined]>([
     ["undefined gives up", undefined],
-    ["0 tries again at once", 0],
-    ["Infinity waits for the end", Infinity],
-  ])("%s", (_, delay) => {
+    ["0 retries immediately", 0],
+    ["Infinity waits until the deadline", Infinity],
+  ])("a retry strategy that returns %s", (_, delay) => {
     expect(delayMs(denied("held"), situation({ retry: () => delay }))).toBe(delay);
   });
 
-  test.each([-1, -0.001, Number.NaN, -Infinity, "7 ms" as unknown as number])("%s is refused", (delay) => {
-    expect(() => delayMs(denied("held"), situation({ retry: () => delay }))).toThrow(OptionRangeError);
-  });
+  test.each([-1, -0.001, Number.NaN, -Infinity, "7 ms" as unknown as number])(
+    "rejects %s as a retry delay",
+    (delay) => {
+      expect(() => delayMs(denied("held"), situation({ retry: () => delay }))).toThrow(OptionRangeError);
+    },
+  );
 });
 
 /** After repeated futile notices, a call ignores notices for a growing random time. */
@@ -232,24 +278,27 @@ test.each<[number, number, number]>([
   [9, 1, 63],
   [1_000, 1, 63],
   [4, 0.001, 0.2],
-])("after %d futile notices with round trips of %d ms: up to %d ms", (futile, roundTripMs, mostMs) => {
-  const denial = denied("held", { roundTripMs });
-  expect(ignoresNoticesMs(denial, futile, 1)).toBeCloseTo(mostMs, 9);
-  expect(ignoresNoticesMs(denial, futile, 0.5)).toBeCloseTo(mostMs / 2, 9);
-  expect(ignoresNoticesMs(denial, futile, 0)).toBe(0);
-});
+])(
+  "after %d futile notices with %d ms round trips, ignores notices for up to %d ms",
+  (futile, roundTripMs, mostMs) => {
+    const denial = denied("held", { roundTripMs });
+    expect(ignoresNoticesMs(denial, futile, 1)).toBeCloseTo(mostMs, 9);
+    expect(ignoresNoticesMs(denial, futile, 0.5)).toBeCloseTo(mostMs / 2, 9);
+    expect(ignoresNoticesMs(denial, futile, 0)).toBe(0);
+  },
+);
 
-describe("a call that waits for a holder and cannot be notified yet", () => {
+describe("polling before release notices are available", () => {
   test.each([
-    ["asks every 25 to 50 ms", 1, 0, 25],
-    ["asks every 25 to 50 ms", 1, 0.99, 50],
-    ["asks less where an answer takes long", 100, 0, 800],
-    ["asks less where an answer takes long", 100, 0.99, 1_592],
-  ])("%s: a round trip of %d ms, chance %d", (_, roundTripMs, chance, expected) => {
+    ["polls every 25 to 50 ms", 1, 0, 25],
+    ["polls every 25 to 50 ms", 1, 0.99, 50],
+    ["polls less often if replies are slow", 100, 0, 800],
+    ["polls less often if replies are slow", 100, 0.99, 1_592],
+  ])("a waiter without notices %s (round trip %d ms, jitter %d)", (_, roundTripMs, chance, expected) => {
     expect(delayMs(denied("held", { roundTripMs }), situation({ chance }))).toBeCloseTo(expected, -1);
   });
 
-  test("never later than the lock ends", () => {
+  test("a polling waiter retries as soon as the lock expires, even if replies are slow", () => {
     expect(delayMs(denied("held", { roundTripMs: 100, freeInMs: 20 }), situation())).toBe(21);
   });
 });

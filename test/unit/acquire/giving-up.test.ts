@@ -7,7 +7,7 @@ async function steps(count: number): Promise<void> {
   for (let step = 0; step < count; step++) await Promise.resolve();
 }
 
-test("the quicker of two wins, and the other is given up", async () => {
+test("an abort at any step of an acquire leaves no lock behind", async () => {
   await using locker = createLocker({ mode: "memory" });
   let wins = 0;
   for (let late = 0; late < 40; late++) {
@@ -32,7 +32,7 @@ test("the quicker of two wins, and the other is given up", async () => {
   expect(wins).toBeLessThan(40);
 });
 
-test("handed over to a call that gives up meanwhile", async () => {
+test("an abort at any step of a handover leaves no lock behind", async () => {
   await using locker = createLocker({ mode: "memory" });
   let wins = 0;
   for (let late = 0; late < 60; late++) {
@@ -57,7 +57,7 @@ test("handed over to a call that gives up meanwhile", async () => {
   expect(wins).toBeLessThan(60);
 });
 
-test("closed at any step of an acquire, a hand-over, an extension or a release", async () => {
+test("close() at any step of an acquire, handover, extension or release leaves no lock behind", async () => {
   await using other = createLocker({ mode: "memory" });
   for (let late = 0; late < 60; late++) {
     const locker = createLocker({ mode: "memory" });
@@ -91,7 +91,7 @@ function givenBackOnClose(lease: Lease): Lease {
   return lease;
 }
 
-test("a locker that closes waits for the work under its locks, and gives them back", async () => {
+test("close() waits for running work, then releases its locks", async () => {
   await using locker = createLocker({ mode: "memory" });
   await using other = createLocker({ mode: "memory" });
   const work = locker.using("closing:work", () => new Promise((resolve) => setTimeout(resolve, 20, "done")));

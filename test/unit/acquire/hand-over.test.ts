@@ -155,14 +155,14 @@ function setUp(first: readonly string[], ...others: readonly (readonly string[])
   };
 }
 
-describe("a lock is handed on", () => {
+describe("handover or release", () => {
   test.each<[number, number, string, string]>([
-    [0, 0, "hand over", "a call waits"],
-    [HAND_OVERS_MAX - 1, 0, "hand over", "for the last time in a row"],
-    [HAND_OVERS_MAX, 0, "release", "it went from hand to hand as often as it may: others first (X3)"],
-    [0, HELD_MS_MAX, "hand over", "at the end of the time that it may stay"],
-    [0, HELD_MS_MAX + 1, "release", "it was in this process for as long as it may: others first (X3)"],
-  ])("after %d hand-overs and %d ms: %s, %s", async (handOvers, heldMs, asked) => {
+    [0, 0, "hand over", "a call is waiting"],
+    [HAND_OVERS_MAX - 1, 0, "hand over", "this is the last handover allowed"],
+    [HAND_OVERS_MAX, 0, "release", "the handover limit is reached (X3)"],
+    [0, HELD_MS_MAX, "hand over", "the time limit is not yet exceeded"],
+    [0, HELD_MS_MAX + 1, "release", "the time limit is exceeded (X3)"],
+  ])("after %d handovers and %d ms, chooses to %s: %s", async (handOvers, heldMs, asked) => {
     const here = setUp(["k"], ["k"]);
     here.holder.handOvers = handOvers;
     here.clock.skip(heldMs);
@@ -177,14 +177,14 @@ describe("a lock is handed on", () => {
     ["the waiter wants the same keys in another order", ["a", "b"], [["b", "a"]], "hand over"],
     ["the waiter wants one key of two", ["a", "b"], [["a"]], "release"],
     ["the waiter wants one more key", ["a"], [["a", "b"]], "release"],
-    ["the second one wants the same keys, the first one fewer", ["a", "b"], [["a"], ["a", "b"]], "release"],
-  ])("where %s: %s %j %s", async (_, keys, others, asked) => {
+    ["only the second waiter wants the same keys", ["a", "b"], [["a"], ["a", "b"]], "release"],
+  ])("if %s (held %s, waiting %j), chooses to %s", async (_, keys, others, asked) => {
     const here = setUp(keys, ...others);
     await here.handOver.releaseOrHandOver(here.holder, here.lock.held);
     expect(here.lock.asked).toEqual([asked]);
   });
 
-  test("not in a locker that closes: those who wait are to give up", async () => {
+  test("a closing locker releases the lock instead of handing it over", async () => {
     const here = setUp(["k"], ["k"]);
     here.closing.abort();
     await here.handOver.releaseOrHandOver(here.holder, here.lock.held);
@@ -192,8 +192,8 @@ describe("a lock is handed on", () => {
   });
 });
 
-describe("a call that is handed the lock", () => {
-  test("has the new grant, and goes on with the time and the count of the one before", async () => {
+describe("the receiver of a handover", () => {
+  test("a handover passes on the new grant, the hold time and the handover count", async () => {
     const { clock, handOver, holder, lock, next, turns, settled } = setUp(["k"], ["k"]);
     const since = clock.now();
     holder.handOvers = 4;
@@ -208,13 +208,13 @@ describe("a call that is handed the lock", () => {
     expect(settled).toHaveLength(1);
   });
 
-  test("is asked for as it asks for itself", async () => {
+  test("a handover requests the lock with the waiter's own keys and options", async () => {
     const here = setUp(["a", "b"], ["b", "a"]);
     await here.handOver.releaseOrHandOver(here.holder, here.lock.held);
     expect(here.lock.request).toMatchObject({ nodeKeys: ["b", "a"], owner: "test", ttlMs: 10_000 });
   });
 
-  test("is the longest waiting", async () => {
+  test("a handover goes to the call that has waited longest", async () => {
     const here = setUp(["k"], ["k"], ["k"]);
     await here.handOver.releaseOrHandOver(here.holder, here.lock.held);
     await here.clock.advance(0);
@@ -222,8 +222,8 @@ describe("a call that is handed the lock", () => {
   });
 });
 
-describe("a hand-over that the nodes deny", () => {
-  test("counts for the rate limit, and the next call asks for itself", async () => {
+describe("a denied handover", () => {
+  test("a denied handover counts toward the rate limit, and the waiter makes its own attempt", async () => {
     const here = setUp(["k"], ["k"]);
     here.lock.answer = () => Promise.resolve(here.lock.denied());
     const noted: (readonly string[])[] = [];
@@ -237,7 +237,7 @@ describe("a hand-over that the nodes deny", () => {
 });
 
 /** It gives up while the nodes are asked on its behalf. */
-test("a grant for a call that gave up is released before the next one is called", async () => {
+test("releases a lock handed to an aborted call before the next waiter gets its turn", async () => {
   const { clock, handOver, holder, lock, next, giveUps, turns } = setUp(["k"], ["k"], ["k"]);
   let answer: () => void = () => {};
   const asked = new Promise<void>((resolve) => (answer = resolve));
@@ -255,7 +255,7 @@ test("a grant for a call that gave up is released before the next one is called"
 });
 
 /** For one microtask after the abort, the wait has ended and the ticket is still queued. */
-test("a grant that races with an abort is handed out or released, at every step", async () => {
+test("a grant that races with an abort is either delivered or released, at every step", async () => {
   const ends = new Set<string>();
   for (let steps = 0; steps < 12; steps++) {
     const { clock, handOver, holder, lock, giveUps, turns } = setUp(["k"], ["k"]);
@@ -277,7 +277,7 @@ test("a grant that races with an abort is handed out or released, at every step"
   expect(ends.size).toBe(2);
 });
 
-describe("of the locks that are given back at once (K5)", () => {
+describe("many releases at once (K5)", () => {
   const AT_A_TIME = 1_024;
   const SILENT: ReleaseReport = { outcome: "uncertain", uncertain: ["node"] };
 
@@ -302,7 +302,7 @@ describe("of the locks that are given back at once (K5)", () => {
     return { clock, releaseLimit, asked, reports, answer };
   }
 
-  test("some are released, and each answer lets the next one follow", async () => {
+  test("sends 1,024 releases at a time, and another after each reply", async () => {
     const { asked, reports, answer } = await giveBack(AT_A_TIME + 3);
     expect(asked).toHaveLength(AT_A_TIME);
     await answer(0, 2, RELEASED);
@@ -314,7 +314,7 @@ describe("of the locks that are given back at once (K5)", () => {
     expect(reports).toHaveLength(AT_A_TIME + 3);
   });
 
-  test("all are sent at once if the nodes are silent", async () => {
+  test("sends all queued releases at once if the nodes don't reply", async () => {
     const { clock, asked, answer } = await giveBack(3 * AT_A_TIME);
     await answer(0, AT_A_TIME - 1, SILENT);
     expect(asked).toHaveLength(2 * AT_A_TIME - 1);
@@ -323,7 +323,7 @@ describe("of the locks that are given back at once (K5)", () => {
     expect(asked.at(-1)?.endsAt).toBe(clock.now());
   });
 
-  test("all are released when the locker has no time left, and each has the usual time for it", async () => {
+  test("sends all queued releases with their usual timeout when the locker runs out of time", async () => {
     const { clock, releaseLimit, asked } = await giveBack(2 * AT_A_TIME);
     releaseLimit.admitAll();
     await clock.advance(0);
@@ -332,21 +332,24 @@ describe("of the locks that are given back at once (K5)", () => {
   });
 });
 
-describe("holding back after a release that notified another process (Q6)", () => {
+describe("yielding after a release that notified another process (Q6)", () => {
   test.each<[boolean, number, number, string]>([
-    [true, 4, 13, "three times what it took, and one ms"],
-    [true, 0, 1, "one ms at least"],
-    [false, 4, 0, "none without a waiter elsewhere"],
-  ])("notified: %s in %d ms: %d ms, %s", async (hasNotifiedWaiter, tookMs, delayMs) => {
-    const { clock, handOver, holder, lock, pace } = setUp(["k"]);
-    lock.release = async () => {
-      clock.skip(tookMs);
-      lock.hasNotifiedWaiter = hasNotifiedWaiter;
-      return RELEASED;
-    };
-    await handOver.releaseOrHandOver(holder, lock.held);
-    expect(pace.holdBackMs(["k"])).toBe(delayMs);
-  });
+    [true, 4, 13, "three times as long, plus 1 ms"],
+    [true, 0, 1, "the minimum"],
+    [false, 4, 0, "no other process is waiting"],
+  ])(
+    "after a release (waiter notified: %s) that took %d ms, yields for %d ms: %s",
+    async (hasNotifiedWaiter, tookMs, delayMs) => {
+      const { clock, handOver, holder, lock, pace } = setUp(["k"]);
+      lock.release = async () => {
+        clock.skip(tookMs);
+        lock.hasNotifiedWaiter = hasNotifiedWaiter;
+        return RELEASED;
+      };
+      await handOver.releaseOrHandOver(holder, lock.held);
+      expect(pace.holdBackMs(["k"])).toBe(delayMs);
+    },
+  );
 });
 
 test("the next call gets its turn only after the nodes have replied to the release", async () => {

@@ -6,8 +6,8 @@ import { client, reasonOf, timed, TTL_MS, world } from "../support/sim-world.ts"
 const OPTIONS = { maxTtlMs: 600_000, waitMs: 600_000 };
 const ONCE = { holdAtLeastMs: 600_000 };
 
-describe("the next machine does the job at once", () => {
-  test("where a deployment stops it midway", async () => {
+describe("holdAtLeastMs after an interrupted job", () => {
+  test("holdAtLeastMs frees the lock immediately if close() interrupts the job", async () => {
     const here = await world("a b", OPTIONS, 3);
     const [{ locker, process }, b] = [client(here, 0), client(here, 1)];
     const job = reasonOf(
@@ -24,7 +24,7 @@ describe("the next machine does the job at once", () => {
     expect((await timed(here, b.locker.acquire("job"))).tookMs).toBeLessThan(10);
   });
 
-  test("where its holder was notified that the lock is about to end, and stopped in time", async () => {
+  test("holdAtLeastMs frees the lock immediately if the holder stops on the expiry signal", async () => {
     const here = await world("a b", OPTIONS, 3);
     const lease = await here.simulation.run(client(here, 0).locker.acquire("job", ONCE));
     const released = new Promise((resolve) =>
@@ -34,7 +34,7 @@ describe("the next machine does the job at once", () => {
     expect((await timed(here, client(here, 1).locker.acquire("job"))).tookMs).toBeLessThan(10);
   });
 
-  test("where its holder says that it is not done, also inside using", async () => {
+  test("release({ done: false }) overrides holdAtLeastMs, even inside using()", async () => {
     const here = await world("a b", OPTIONS, 3);
     const [a, b] = [client(here, 0).locker, client(here, 1).locker];
     const lease = await here.simulation.run(a.acquire("job", ONCE));
@@ -51,8 +51,8 @@ describe("the next machine does the job at once", () => {
   });
 });
 
-describe("no client repeats the job", () => {
-  test("that ended while its locker closed, and was followed by a release", async () => {
+describe("holdAtLeastMs after a finished job", () => {
+  test("holdAtLeastMs keeps a lock that is released while the locker closes", async () => {
     const here = await world("a b", OPTIONS, 3);
     const [a, b] = [client(here, 0).locker, client(here, 1).locker];
     const lease = await here.simulation.run(a.acquire("job", { ...ONCE, autoExtend: true }));
@@ -64,7 +64,7 @@ describe("no client repeats the job", () => {
     expect(await here.simulation.run(b.tryAcquire("job"))).toBeUndefined();
   });
 
-  test("that ended while its locker closed", async () => {
+  test("holdAtLeastMs keeps the lock if using() finishes while the locker closes", async () => {
     const here = await world("a b", OPTIONS, 3);
     const [{ locker, process }, b] = [client(here, 0), client(here, 1)];
     const job = locker.using("job", ONCE, async () => {
@@ -79,7 +79,7 @@ describe("no client repeats the job", () => {
     expect(await here.simulation.run(b.locker.tryAcquire("job"))).toBeUndefined();
   });
 
-  test("whose body has failed: only its own word says that it may be done again", async () => {
+  test("holdAtLeastMs keeps the lock if the job throws", async () => {
     const here = await world("a b", OPTIONS, 3);
     const failed = client(here, 0).locker.using("job", ONCE, () => Promise.reject(new Error("half of it")));
     await here.simulation.run(reasonOf(failed));
@@ -88,7 +88,7 @@ describe("no client repeats the job", () => {
   });
 });
 
-test("a permit counts for the rate, however its call ended", async () => {
+test("a permit counts toward the rate limit however its call ended", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker].map((locker) =>
     locker.semaphore("api", { permits: 2 }),

@@ -7,32 +7,29 @@ import { client, NODE_TIMEOUT_MS, timed, TTL_MS, world } from "../support/sim-wo
 const OPTIONS = { maxTtlMs: 60_000 };
 
 test.each([
-  ["longer than the ttl", 30_000, 2_000],
-  ["shorter than the ttl", 5_000, 20_000],
-])(
-  "a minimum hold that is %s: the lock is held until its end, and free soon after",
-  async (_, holdAtLeastMs, ttlMs) => {
-    const here = await world("a b", OPTIONS, 3);
-    const [a, b] = [client(here, 0).locker, client(here, 1).locker];
-    const began = here.now();
-    const { tookMs } = await timed(
-      here,
-      a.using("job", { holdAtLeastMs, ttlMs }, () => 1),
-    );
-    expect(tookMs).toBeLessThan(10);
-    expect(a.leases()).toEqual([]);
-    while (here.now() < began + holdAtLeastMs - 600) {
-      expect(await here.simulation.run(b.tryAcquire("job"))).toBeUndefined();
-      expect(await here.simulation.run(a.tryAcquire("job"))).toBeUndefined();
-      await here.simulation.pass(500);
-    }
-    await here.simulation.run(b.acquire("job", { waitMs: 10_000 }));
-    expect(here.now() - began).toBeGreaterThanOrEqual(holdAtLeastMs - 1);
-    expect(here.now() - began).toBeLessThan(holdAtLeastMs + 10);
-  },
-);
+  ["longer than the TTL", 30_000, 2_000],
+  ["shorter than the TTL", 5_000, 20_000],
+])("a holdAtLeastMs %s keeps the lock for that long, then frees it", async (_, holdAtLeastMs, ttlMs) => {
+  const here = await world("a b", OPTIONS, 3);
+  const [a, b] = [client(here, 0).locker, client(here, 1).locker];
+  const began = here.now();
+  const { tookMs } = await timed(
+    here,
+    a.using("job", { holdAtLeastMs, ttlMs }, () => 1),
+  );
+  expect(tookMs).toBeLessThan(10);
+  expect(a.leases()).toEqual([]);
+  while (here.now() < began + holdAtLeastMs - 600) {
+    expect(await here.simulation.run(b.tryAcquire("job"))).toBeUndefined();
+    expect(await here.simulation.run(a.tryAcquire("job"))).toBeUndefined();
+    await here.simulation.pass(500);
+  }
+  await here.simulation.run(b.acquire("job", { waitMs: 10_000 }));
+  expect(here.now() - began).toBeGreaterThanOrEqual(holdAtLeastMs - 1);
+  expect(here.now() - began).toBeLessThan(holdAtLeastMs + 10);
+});
 
-test("work that takes longer than the least time gives the lock back as always", async () => {
+test("work that outlasts holdAtLeastMs releases the lock as usual", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [{ locker, process }, other] = [client(here, 0), client(here, 1)];
   await here.simulation.run(locker.using("job", { holdAtLeastMs: 1_000 }, () => process.sleep(1_500)));
@@ -40,9 +37,9 @@ test("work that takes longer than the least time gives the lock back as always",
 });
 
 test.each([
-  ["lives on", false],
-  ["closes at once", true],
-])("nodes that stand still at the release lose nothing, if the locker %s", async (_, closes) => {
+  ["stays open", false],
+  ["closes immediately", true],
+])("holdAtLeastMs survives nodes that stall during the release if the locker %s", async (_, closes) => {
   const here = await world("a b", OPTIONS, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   const began = here.now();
@@ -58,7 +55,7 @@ test.each([
   expect(here.now() - began).toBeLessThan(closes ? 34_000 : 30_100);
 });
 
-test("a lock that an outage has ended blocks no call, in any process", async () => {
+test("a holdAtLeastMs lock that expired in an outage blocks no later call", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   const lease = await here.simulation.run(a.acquire("job", { holdAtLeastMs: 50_000 }));
@@ -74,7 +71,7 @@ test("a lock that an outage has ended blocks no call, in any process", async () 
   }
 });
 
-test("a permit that a waiting call does not need any more does not have to stay", async () => {
+test("holdAtLeastMs doesn't keep a permit that was acquired but not needed", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [a, b] = [0, 1].map((index) => client(here, index).locker.semaphore("api", { permits: 5 })) as [
     Semaphore,
@@ -87,7 +84,7 @@ test("a permit that a waiting call does not need any more does not have to stay"
   expect((await here.simulation.run(a.inspect())).held).toBe(1);
 });
 
-test("a locker that closes does not wait for dead nodes longer than they keep the lock", async () => {
+test("close() waits less than one TTL for dead nodes to extend a holdAtLeastMs lock", async () => {
   const here = await world("a", OPTIONS, 3);
   const { locker } = client(here, 0);
   const lease = await here.simulation.run(locker.acquire("job", { holdAtLeastMs: 30_000 }));
@@ -97,7 +94,7 @@ test("a locker that closes does not wait for dead nodes longer than they keep th
   expect(tookMs).toBeLessThan(TTL_MS);
 });
 
-test("the lock stays when its locker closes, and no timer does", async () => {
+test("a holdAtLeastMs lock outlives close(), and no timer is left behind", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   const lease = await here.simulation.run(a.acquire("job", { holdAtLeastMs: 20_000 }));
@@ -113,7 +110,7 @@ test("the lock stays when its locker closes, and no timer does", async () => {
   expect(here.simulation.clock.pending).toBe(0);
 });
 
-test("a crash before the release leaves the lock for its ttl, so that another machine does the work", async () => {
+test("after a crash before the release, the lock expires by its TTL despite holdAtLeastMs", async () => {
   const here = await world("a b", OPTIONS, 3);
   await here.simulation.run(client(here, 0).locker.acquire("job", { holdAtLeastMs: 50_000 }));
   client(here, 0).crash();
@@ -121,7 +118,7 @@ test("a crash before the release leaves the lock for its ttl, so that another ma
   expect(tookMs).toBeLessThan(TTL_MS + 100);
 });
 
-test("with a semaphore it is a rate limit", async () => {
+test("holdAtLeastMs turns a semaphore into a rate limiter", async () => {
   const here = await world("a b", OPTIONS, 3);
   const began: number[] = [];
   const calls = here.clients.flatMap(({ locker }) =>
@@ -137,7 +134,7 @@ test("with a semaphore it is a rate limit", async () => {
   expect((began.at(-1) ?? Infinity) - (began[0] ?? 0)).toBeLessThan(6_500);
 });
 
-test("more than maxTtlMs is refused", async () => {
+test("rejects a holdAtLeastMs outside 0 to maxTtlMs", async () => {
   const { locker } = client(await world("a", OPTIONS, 3), 0);
   for (const holdAtLeastMs of [-1, 60_001, Infinity, "1"])
     await expect(locker.acquire("k", { holdAtLeastMs } as never)).rejects.toThrow(

@@ -63,7 +63,7 @@ function setUp() {
 }
 
 describe("readers", () => {
-  test("ask at the same time, and not past a writer that came before them", () => {
+  test("readers proceed together, but don't overtake an earlier writer", () => {
     const { queue, join } = setUp();
     const read = (...keys: string[]) => new Call(queue, keys, keys);
     const first = [read("a"), read("a"), read("a", "b")];
@@ -79,7 +79,7 @@ describe("readers", () => {
 });
 
 describe("overtaking a blocked call", () => {
-  test.each([[["a", "b"]], [["b", "a"]]])("a call that wants another key of %j goes at once", (both) => {
+  test.each([[["a", "b"]], [["b", "a"]]])("a call for a free key overtakes a blocked call for %j", (both) => {
     const { queue, join, hold } = setUp();
     const b = hold("b");
     const ab = join(...both);
@@ -96,7 +96,7 @@ describe("overtaking a blocked call", () => {
     expect(queue.waiting).toBe(2);
   });
 
-  test("also where it was called, and the nodes say what it is stuck on", () => {
+  test("a call overtakes an active call once the nodes report which key blocks it", () => {
     const { join } = setUp();
     const ab = join("a", "b");
     const [early, other] = [join("a"), join("b")];
@@ -107,7 +107,7 @@ describe("overtaking a blocked call", () => {
     expect(join("a").isActive).toBe(false);
   });
 
-  test("but not past one that has what it came for, nor one that may go", () => {
+  test("a call doesn't overtake a call that holds its lock or isn't blocked", () => {
     const { join } = setUp();
     const ab = join("a", "b");
     ab.stuck(["b"]);
@@ -118,7 +118,7 @@ describe("overtaking a blocked call", () => {
     expect(join("c").isActive).toBe(false);
   });
 
-  test("through chains: a call behind a waiting call is blocked too", () => {
+  test("blocking propagates along a chain of calls with overlapping keys", () => {
     const { join, hold } = setUp();
     const d = hold("d");
     const places = [join("c", "d"), join("b", "c"), join("a", "b")];
@@ -131,7 +131,7 @@ describe("overtaking a blocked call", () => {
     expect(places[0]?.isActive).toBe(true);
   });
 
-  test("a lock is handed on past it", () => {
+  test("a handover skips a blocked call", () => {
     const { join, hold } = setUp();
     hold("b");
     const ab = join("a", "b");
@@ -144,8 +144,8 @@ describe("overtaking a blocked call", () => {
   });
 });
 
-describe("a call that was passed", () => {
-  test("is next once it could go but for those who went past, whatever comes meanwhile", () => {
+describe("an overtaken call", () => {
+  test("an overtaken call goes next once only its overtakers block it", () => {
     const { clock, join, hold } = setUp();
     const b = hold("b");
     const ab = join("a", "b");
@@ -162,7 +162,7 @@ describe("a call that was passed", () => {
     expect(clock.pending).toBe(0);
   });
 
-  test("closes its keys briefly, and once per overtaking lease", async () => {
+  test("an overtaken call reserves its keys for 100 ms, once per overtaking lease", async () => {
     const { clock, join, hold } = setUp();
     const b = hold("b");
     join("a", "b");
@@ -178,7 +178,7 @@ describe("a call that was passed", () => {
     expect(clock.pending).toBe(0);
   });
 
-  test("asks for what its own process has last, so that the nodes say what else is taken", () => {
+  test("an overtaken call lists locally held keys last, so that the nodes report the other held keys", () => {
     const { join } = setUp();
     const ab = join("a", "b");
     expect(ab.keysInAskingOrder()).toBe(ab.nodeKeys);
@@ -190,7 +190,7 @@ describe("a call that was passed", () => {
     expect(ab.keysInAskingOrder()).toBe(ab.nodeKeys);
   });
 
-  test("leaves nothing behind when it gives up", async () => {
+  test("an overtaken call leaves no timer or reservation behind when it gives up", async () => {
     const { clock, queue, join, hold } = setUp();
     const b = hold("b");
     const ab = join("a", "b");
@@ -244,8 +244,8 @@ async function run(calls: readonly Visit[]): Promise<number[]> {
   return waitedMs;
 }
 
-describe("any mixture of overlapping keys", () => {
-  test("is exclusive, ends, and leaves nothing", async () => {
+describe("random mixes of overlapping keys", () => {
+  test("calls with random overlapping keys exclude each other, finish and leave the queue empty", async () => {
     const keys = fc.uniqueArray(fc.constantFrom("a", "b", "c", "d"), { minLength: 1, maxLength: 4 });
     const shared = fc.subarray(["a", "b", "c", "d"]);
     const call = fc.record({ atMs: fc.nat(200), keys, shared, holdMs: fc.integer({ min: 1, max: 50 }) });
@@ -255,7 +255,7 @@ describe("any mixture of overlapping keys", () => {
     await fc.assert(property, { numRuns: 300 });
   });
 
-  test.each([[["a"]], [["a", "b"]]])("a call that wants %j alone is not starved by readers", async (keys) => {
+  test.each([[["a"]], [["a", "b"]]])("a writer for %j is not starved by readers", async (keys) => {
     const readers = (key: string, offsetMs: number): Visit[] =>
       Array.from({ length: 400 }, (_, turn) => ({
         atMs: offsetMs + 20 * turn,
@@ -269,7 +269,7 @@ describe("any mixture of overlapping keys", () => {
   });
 
   test.each([5, 50, 300, 1_500])(
-    "a call that wants two keys is not starved by leases of %d ms that always overlap on one of them",
+    "a call for two keys is not starved by overlapping %d ms leases on either key",
     async (holdMs) => {
       const stream = (key: string, offsetMs: number) =>
         Array.from({ length: 200 }, (_, turn) => ({
@@ -286,7 +286,7 @@ describe("any mixture of overlapping keys", () => {
     },
   );
 
-  test("a call for one free key does not wait long behind a blocked call", async () => {
+  test("a call for a free key doesn't wait behind a blocked call", async () => {
     const calls = [
       { atMs: 0, keys: ["b"], holdMs: 30_000 },
       { atMs: 1, keys: ["a", "b"], holdMs: 10 },
@@ -298,8 +298,8 @@ describe("any mixture of overlapping keys", () => {
   });
 });
 
-describe("a broken invariant is a bug, and throws", () => {
-  test("a ticket joins once, and a called ticket is in no queue", () => {
+describe("broken invariants", () => {
+  test("throws if a ticket joins the local queue twice", () => {
     const queue = new LocalQueue<Ticket>(new VirtualClock());
     const ticket = new Ticket(["a"]);
     queue.join(ticket);
@@ -308,7 +308,7 @@ describe("a broken invariant is a bug, and throws", () => {
     expect(() => queue.join(ticket)).toThrow("bug: a ticket joined the local queue twice");
   });
 
-  test("a ticket leaves the row in which it is, and no other one", () => {
+  test("throws when removing a ticket that isn't queued for the key", () => {
     const row = new Map<string, string[]>();
     addTo(row, "a", "first");
     addTo(row, "a", "second");
@@ -319,7 +319,7 @@ describe("a broken invariant is a bug, and throws", () => {
     expect(row.size).toBe(0);
   });
 
-  test("no more tickets leave the queue than joined it", () => {
+  test("throws if more tickets leave the queue than joined it", () => {
     const queue = new LocalQueue<Ticket>(new VirtualClock());
     const ticket = new Ticket(["a"]);
     queue.join(ticket);
@@ -327,7 +327,7 @@ describe("a broken invariant is a bug, and throws", () => {
     expect(() => queue.leave(ticket)).toThrow("bug: more tickets left the queue than joined it");
   });
 
-  test("no more calls end than began", async () => {
+  test("throws if more calls end than began", async () => {
     const open = new OpenCalls();
     open.begin();
     const ended = open.allEnded();

@@ -6,7 +6,7 @@ import { client, ROUND_TRIP_MS, timed, TTL_MS, world } from "../support/sim-worl
 const DELAY_MS = 5_000;
 const OPTIONS = { maxTtlMs: 20_000 };
 
-test("a holder that was cut off has stopped long before the next one begins", async () => {
+test("lockDelayMs delays the next holder after a partitioned holder's lease ends", async () => {
   const here = await world("a b", OPTIONS, 3);
   const lease = await here.simulation.run(
     client(here, 0).locker.acquire("k", { lockDelayMs: DELAY_MS, autoExtend: true }),
@@ -25,7 +25,7 @@ test("a holder that was cut off has stopped long before the next one begins", as
   expect(here.now() - endedAt).toBeLessThan(DELAY_MS + TTL_MS);
 });
 
-test("a release frees the lock at once, and an extension keeps the delay", async () => {
+test("a release skips lockDelayMs, and an extension preserves it", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   const lease = await here.simulation.run(a.acquire("k", { lockDelayMs: DELAY_MS, ttlMs: 1_000 }));
@@ -39,7 +39,7 @@ test("a release frees the lock at once, and an extension keeps the delay", async
   expect(tookMs).toBeLessThanOrEqual(ROUND_TRIP_MS + 0.001);
 });
 
-test("a holder that stood still until its lease was over frees nothing when it wakes up", async () => {
+test("a holder that was paused past its lease doesn't cut lockDelayMs short when it resumes", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [{ locker, process }, b] = [client(here, 0), client(here, 1)];
   let endsAt = Infinity;
@@ -56,7 +56,7 @@ test("a holder that stood still until its lease was over frees nothing when it w
   expect(await here.simulation.run(work)).toMatchObject({ code: "LEASE_LOST" });
 });
 
-test("nor does a holder that stopped because it was cut off, when it reaches the nodes again", async () => {
+test("a partitioned holder doesn't cut lockDelayMs short when it reconnects", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   const lease = await here.simulation.run(a.acquire("k", { lockDelayMs: DELAY_MS }));
@@ -73,7 +73,7 @@ test("nor does a holder that stopped because it was cut off, when it reaches the
   expect(released).toMatchObject({ outcome: "expired" });
 });
 
-test("an extension that comes back after the end of the validity does not bring the lease back", async () => {
+test("an extension reply that arrives after the validity ends doesn't revive the lease", async () => {
   const here = await world("a", OPTIONS, 1);
   const lease = await here.simulation.run(client(here, 0).locker.acquire("k", { lockDelayMs: DELAY_MS }));
   await here.simulation.pass(lease.remainingMs() - 20);
@@ -85,7 +85,7 @@ test("an extension that comes back after the end of the validity does not bring 
   expect(lease.isHeld()).toBe(false);
 });
 
-test("more than the nodes may keep is refused", async () => {
+test("rejects a lockDelayMs that isn't an integer from 0 to maxTtlMs − ttlMs", async () => {
   const { locker } = client(await world("a", OPTIONS, 3), 0);
   for (const lockDelayMs of [-1, 0.5, 18_001, "1"])
     await expect(locker.acquire("k", { lockDelayMs } as never)).rejects.toThrow(

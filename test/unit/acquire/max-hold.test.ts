@@ -6,8 +6,8 @@ import { client, ROUND_TRIP_MS, TTL_MS, world } from "../support/sim-world.ts";
 const OPTIONS = { ttlMs: 20_000, maxTtlMs: 60_000, waitMs: 60_000 };
 const HOLD_MS = 1_000;
 
-describe("the next holder comes at the end of maxHoldMs", () => {
-  test("where the holder hangs", async () => {
+describe("maxHoldMs", () => {
+  test("the next holder gets the lock after maxHoldMs if the holder hangs", async () => {
     const here = await world("a b", OPTIONS, 3);
     const began = here.now();
     const hung = client(here, 0).locker.using("k", { maxHoldMs: HOLD_MS }, () => new Promise(() => {}));
@@ -18,7 +18,7 @@ describe("the next holder comes at the end of maxHoldMs", () => {
     expect(here.now() - began).toBeLessThan(HOLD_MS + 10 * ROUND_TRIP_MS);
   });
 
-  test("where the holder has extended its lease beyond", async () => {
+  test("the next holder gets the lock after maxHoldMs even if the lease was extended beyond it", async () => {
     const here = await world("a b", OPTIONS, 3);
     const began = here.now();
     const lease = await here.simulation.run(
@@ -31,7 +31,7 @@ describe("the next holder comes at the end of maxHoldMs", () => {
     expect(here.now() - began).toBeLessThan(30_000 + 10 * ROUND_TRIP_MS);
   });
 
-  test("and lockDelayMs, where late writes get their time", async () => {
+  test("the next holder waits for maxHoldMs plus lockDelayMs", async () => {
     const here = await world("a b", OPTIONS, 3);
     const began = here.now();
     await here.simulation.run(
@@ -44,22 +44,25 @@ describe("the next holder comes at the end of maxHoldMs", () => {
 
   // The holder is dead, so the ttl alone must end the lock.
   test.each([
-    ["at once", HOLD_MS, 0],
+    ["immediately", HOLD_MS, 0],
     ["after extensions", 30_000, 25_000],
-  ])("or soon after, where the holder crashes %s", async (_, maxHoldMs, atMs) => {
-    const here = await world("a b", OPTIONS, 3);
-    const began = here.now();
-    await here.simulation.run(client(here, 0).locker.acquire("k", { maxHoldMs, autoExtend: true }));
-    await here.simulation.pass(atMs);
-    client(here, 0).crash();
-    await here.simulation.run(client(here, 1).locker.acquire("k"));
-    expect(here.now() - began).toBeGreaterThanOrEqual(maxHoldMs);
-    // The margins of the clocks: 3 windows, and 8.5 % of the last ttl.
-    expect(here.now() - began).toBeLessThan(maxHoldMs + 350 + 0.1 * (maxHoldMs - atMs + 10_000));
-  });
+  ])(
+    "the next holder gets the lock soon after maxHoldMs if the holder crashes %s",
+    async (_, maxHoldMs, atMs) => {
+      const here = await world("a b", OPTIONS, 3);
+      const began = here.now();
+      await here.simulation.run(client(here, 0).locker.acquire("k", { maxHoldMs, autoExtend: true }));
+      await here.simulation.pass(atMs);
+      client(here, 0).crash();
+      await here.simulation.run(client(here, 1).locker.acquire("k"));
+      expect(here.now() - began).toBeGreaterThanOrEqual(maxHoldMs);
+      // The margins of the clocks: 3 windows, and 8.5 % of the last ttl.
+      expect(here.now() - began).toBeLessThan(maxHoldMs + 350 + 0.1 * (maxHoldMs - atMs + 10_000));
+    },
+  );
 });
 
-test("a using that goes on after maxHoldMs is notified, and the lease of the next holder stays", async () => {
+test("using() rejects after overrunning maxHoldMs, and leaves the next holder's lock alone", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [{ locker, process }, b] = [client(here, 0), client(here, 1)];
   const work = locker
@@ -71,7 +74,7 @@ test("a using that goes on after maxHoldMs is notified, and the lease of the nex
   expect(await here.simulation.run(next.verify())).toBe("held");
 });
 
-test("a slow network leaves less of maxHoldMs, and the lock is granted all the same", async () => {
+test("network latency counts against maxHoldMs, but the lock is still granted", async () => {
   const here = await world("a", { ttlMs: 20_000, nodeTimeoutMs: 250 }, 3);
   here.simulation.network.weather = { delayMsMin: 100, delayMsMax: 100, stormChance: 0, stormMs: 0 };
   const lease = await here.simulation.run(client(here, 0).locker.acquire("k", { maxHoldMs: 300 }));
@@ -79,8 +82,8 @@ test("a slow network leaves less of maxHoldMs, and the lock is granted all the s
   expect(lease.remainingMs()).toBeLessThanOrEqual(100);
 });
 
-describe("extend with a shorter ttl", () => {
-  test("does not shorten what automatic extensions ask for", async () => {
+describe("extend() with a different TTL", () => {
+  test("extend() with a shorter TTL doesn't shorten automatic extensions", async () => {
     const here = await world("a", { ttlMs: 10_000 }, 3);
     const lease = await here.simulation.run(client(here, 0).locker.acquire("k", { autoExtend: true }));
     await here.simulation.pass(3_000);
@@ -93,7 +96,7 @@ describe("extend with a shorter ttl", () => {
     expect(mostMs).toBeGreaterThan(8_500);
   });
 
-  test("nor what the next extend, and the one who adopts the lease, get without a word", async () => {
+  test("extend() with a shorter TTL doesn't change the TTL of later extensions or the detached token", async () => {
     const here = await world("a b", { ttlMs: 10_000 }, 3);
     const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
     await here.simulation.pass(8_000);
@@ -106,7 +109,7 @@ describe("extend with a shorter ttl", () => {
     expect(token.ttlMs).toBe(10_000);
   });
 
-  test("while a longer one counts from then on", async () => {
+  test("extend() with a longer TTL makes it the default for later extensions", async () => {
     const here = await world("a", { ttlMs: 2_000, maxTtlMs: 20_000 }, 3);
     const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
     await here.simulation.run(lease.extend(20_000));

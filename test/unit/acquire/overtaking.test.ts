@@ -38,73 +38,76 @@ function mayLastGo(picture: string, now = 0, without?: number): boolean {
   return mayGo(last, rowsOf(tickets), now, without === undefined ? undefined : tickets[without]);
 }
 
-describe("the last of the row may go", () => {
+describe("whether the last call in the queue may proceed", () => {
   test.each<[string, boolean, string]>([
     ["a", true, "it is alone"],
     ["a+ b", true, "another key is taken"],
     ["a* b", true, "a call asks for another key"],
     ["a+ a", false, "its key is taken"],
     ["a* a", false, "a call asks for its key"],
-    ["a*", true, "it was called itself"],
-    ["a*a a", false, "a call is blocked on its key, and wants no other"],
+    ["a*", true, "it is already active"],
+    ["a*a a", false, "an earlier call is blocked on the same key"],
     ["a a", false, "a call came earlier"],
     ["a+ ab", false, "one of its two keys is taken"],
-    ["b+ ab", false, "the other one is"],
+    ["b+ ab", false, "its second key is taken"],
 
-    ["b+ ab a", true, "past one that waits for b"],
+    ["b+ ab a", true, "it overtakes a call that waits for b"],
     ["b+ ab b", false, "b is taken"],
     ["b+ ab ab", false, "both wait for b"],
-    ["b+ ab ac", true, "past one that waits for b, which it does not want"],
+    ["b+ ab ac", true, "it doesn't need b, so it overtakes"],
     ["b+ ab abc", false, "it waits for b as well"],
     ["b+ ab c a", true, "calls for other keys do not block it"],
-    ["b+ a ab a", false, "one of its own kind came earlier"],
-    ["ab a", false, "the one before may go itself"],
-    ["c+ ab a", false, "the one before may go itself, though another key is taken"],
+    ["b+ a ab a", false, "a call for the same key came earlier"],
+    ["ab a", false, "the earlier call isn't blocked"],
+    ["c+ ab a", false, "the earlier call isn't blocked by the taken key"],
 
-    ["ab* a", false, "the one before was called, and nothing is known of its keys yet"],
-    ["ab*b a", true, "the nodes said that others have b"],
-    ["ab*b b", false, "the same, and b is what it wants"],
-    ["ab*ab a", true, "both are with others: it is stuck on b all the same"],
-    ["ab+ a", false, "the one before has its lock"],
-    ["ab+b a", false, "the one before has its lock, whatever it was stuck on earlier"],
+    ["ab* a", false, "the earlier call is active and has no reply yet"],
+    ["ab*b a", true, "the nodes report that b is held"],
+    ["ab*b b", false, "it needs b, which blocks the earlier call"],
+    ["ab*ab a", true, "the earlier call is blocked on b as well as a"],
+    ["ab+ a", false, "the earlier call holds its lock"],
+    ["ab+b a", false, "the earlier call was blocked, but now holds its lock"],
 
-    ["b+ ab! a", false, "a call that lost a chance is not overtaken"],
-    ["ab*b! a", false, "nor past one that was called and lost a chance"],
+    ["b+ ab! a", false, "a starved call can't be overtaken"],
+    ["ab*b! a", false, "a starved active call can't be overtaken"],
     ["b+ ab! c", true, "a call for other keys need not overtake"],
 
     ["d+ cd bc", true, "cd waits for d"],
-    ["d+ cd bc ab", false, "bc goes past cd, so that ab waits for bc"],
-    ["d+ cd bc ab a", true, "and a goes past ab"],
-    ["d+ cd bc* ab a", true, "the same while bc asks"],
-    ["d+ cd bc*c ab a", false, "bc is stuck as well: ab goes past bc, and a waits for ab"],
-    ["d+ cd bc*c ab", true, "the same, seen by ab"],
-  ])("%s: %s, %s", (picture, expected) => {
+    ["d+ cd bc ab", false, "bc overtakes cd, so ab waits for bc"],
+    ["d+ cd bc ab a", true, "a overtakes the blocked ab"],
+    ["d+ cd bc* ab a", true, "a overtakes ab while bc is active"],
+    ["d+ cd bc*c ab a", false, "ab overtakes the blocked bc, so a waits for ab"],
+    ["d+ cd bc*c ab", true, "ab overtakes the blocked bc"],
+  ])("in the queue '%s', the last call may proceed: %s (%s)", (picture, expected) => {
     expect(mayLastGo(picture)).toBe(expected);
   });
 });
 
 test.each<[string, number, boolean, string]>([
-  ["b+ ab! a", CLOSED_UNTIL - 1, false, "before its time is over"],
-  ["b+ ab! a", CLOSED_UNTIL, true, "when its time is over"],
-])("%s at %d: %s, %s", (picture, now, expected) => {
+  ["b+ ab! a", CLOSED_UNTIL - 1, false, "the key is still reserved"],
+  ["b+ ab! a", CLOSED_UNTIL, true, "the reservation has expired"],
+])("in the queue '%s' at %d ms, the last call may overtake: %s (%s)", (picture, now, expected) => {
   expect(mayLastGo(picture, now)).toBe(expected);
 });
 
-describe("as if one had left", () => {
+describe("ignoring a call that is about to leave", () => {
   test.each<[string, number, boolean, string]>([
-    ["a+ a", 0, true, "the only one in its way"],
-    ["a+ a a", 0, false, "another one came earlier"],
-    ["a+ b", 1, true, "itself"],
+    ["a+ a", 0, true, "its only blocker leaves"],
+    ["a+ a a", 0, false, "another call came earlier"],
+    ["a+ b", 1, true, "the last call is the one ignored"],
     ["a+ b+ ab", 0, false, "the other key is still taken"],
     ["b+ ab a", 0, false, "then ab may go, and is not overtaken"],
     ["a+ ab a", 0, false, "then ab may go first"],
-    ["a+ b+ ab a", 0, true, "a goes past ab, which waits for b"],
-  ])("%s, without no. %d: %s, %s", (picture, without, expected) => {
-    expect(mayLastGo(picture, 0, without)).toBe(expected);
-  });
+    ["a+ b+ ab a", 0, true, "a overtakes ab, which waits for b"],
+  ])(
+    "in the queue '%s' without call %d, the last call may proceed: %s (%s)",
+    (picture, without, expected) => {
+      expect(mayLastGo(picture, 0, without)).toBe(expected);
+    },
+  );
 });
 
-describe("the search ends", () => {
+describe("the search for blockers is bounded", () => {
   /** Calls that are blocked on b, in front of one that wants a. */
   const stuck = (count: number) => ["b+", ...Array<string>(count).fill("ab"), "a"].join(" ");
 
@@ -112,7 +115,7 @@ describe("the search ends", () => {
     [1, true],
     [32, true],
     [33, false],
-  ])("past %d that are stuck: %s", (count, expected) => {
+  ])("a call may overtake %d blocked calls: %s", (count, expected) => {
     expect(mayLastGo(stuck(count))).toBe(expected);
   });
 
@@ -131,11 +134,14 @@ describe("the search ends", () => {
     [3, true],
     [999, true],
     [1_000, false],
-  ])("at the end of a chain of %d: every other one may go, so the last may: %s", (length, expected) => {
-    expect(chain(length)).toBe(expected);
-  });
+  ])(
+    "in a chain of %d overlapping calls, every second call proceeds, so the next one may: %s",
+    (length, expected) => {
+      expect(chain(length)).toBe(expected);
+    },
+  );
 
-  test("in a chain that is too long to be followed it answers all the same", () => {
+  test("a chain of 50,000 overlapping calls doesn't overflow the stack", () => {
     expect(() => chain(50_000)).not.toThrow();
   });
 });

@@ -27,17 +27,17 @@ function setUp() {
   return { clock, pace, fail };
 }
 
-describe("how long the next attempt is held back", () => {
+describe("rate limit after failed attempts", () => {
   test.each<[number, number, number, string]>([
     [0, 0, 0, "nothing failed"],
-    [1, 0, 0, "one failure is nothing"],
-    [16, 0, 0, "sixteen in quick succession are allowed"],
-    [17, 0, 20, "one gap after the seventeenth"],
-    [17, 15, 5, "the rest of the gap"],
-    [17, 20, 0, "not at all when the gap is over"],
-    [17, 1_000, 0, "long after"],
-    [1_000, 0, 20, "one gap however many failed at once: single attempts do not hold back others for longer"],
-  ])("%d failures, %d ms ago: %d ms, %s", (failures, agoMs, delayMs) => {
+    [1, 0, 0, "a single failure is free"],
+    [16, 0, 0, "a burst of sixteen is allowed"],
+    [17, 0, 20, "the seventeenth costs one interval"],
+    [17, 15, 5, "the rest of the interval"],
+    [17, 20, 0, "the interval has passed"],
+    [17, 1_000, 0, "long afterwards"],
+    [1_000, 0, 20, "never more than one interval"],
+  ])("after %d failures %d ms ago, delays the next attempt by %d ms: %s", (failures, agoMs, delayMs) => {
     const { clock, pace, fail } = setUp();
     fail(failures);
     clock.skip(agoMs);
@@ -45,11 +45,11 @@ describe("how long the next attempt is held back", () => {
   });
 
   test.each<[number, number, string]>([
-    [20, 0, "as slow as they are allowed to come"],
-    [21, 0, "slower"],
-    [19, 1, "a ms faster: a ms of each adds up"],
-    [10, 10, "twice as fast"],
-  ])("an attempt every %d ms after the first sixteen is held back for %d ms: %s", (everyMs, delayMs) => {
+    [20, 0, "exactly the allowed rate"],
+    [21, 0, "below the allowed rate"],
+    [19, 1, "1 ms too early"],
+    [10, 10, "twice the allowed rate"],
+  ])("a failure %d ms after a burst of sixteen delays the next attempt by %d ms: %s", (everyMs, delayMs) => {
     const { clock, pace, fail } = setUp();
     fail(16);
     clock.skip(everyMs);
@@ -58,7 +58,7 @@ describe("how long the next attempt is held back", () => {
   });
 });
 
-test("failures are forgotten one by one, so that a quick succession is allowed again", () => {
+test("failures expire one by one, so a new burst is allowed later", () => {
   const { clock, pace, fail } = setUp();
   fail(16);
   clock.skip(16 * 20);
@@ -68,7 +68,7 @@ test("failures are forgotten one by one, so that a quick succession is allowed a
   expect(pace.delayMs(["k"])).toBe(20);
 });
 
-test("a quiet time gives nothing on top, also where the failures of another key are remembered for longer", () => {
+test("idle time doesn't raise the burst limit, even while another key has recent failures", () => {
   const { clock, pace, fail } = setUp();
   fail(17, ["other"]);
   fail(1);
@@ -77,18 +77,18 @@ test("a quiet time gives nothing on top, also where the failures of another key 
   expect(pace.delayMs(["k"])).toBe(20);
 });
 
-describe("of several keys", () => {
+describe("attempts for several keys", () => {
   test.each<[string, readonly string[], readonly string[], readonly string[]]>([
-    ["those that others hold are slow", ["a", "b", "c"], ["b"], ["b"]],
-    ["all of those that others hold are slow", ["a", "b", "c"], ["b", "c"], ["b", "c"]],
-    ["all are limited if none is held", ["a", "b"], [], ["a", "b"]],
-  ])("%s", (_, keys, held, slow) => {
+    ["only the held key", ["a", "b", "c"], ["b"], ["b"]],
+    ["every held key", ["a", "b", "c"], ["b", "c"], ["b", "c"]],
+    ["all its keys if no key is held", ["a", "b"], [], ["a", "b"]],
+  ])("a failed multi-key attempt rate-limits %s", (_, keys, held, slow) => {
     const { pace, fail } = setUp();
     fail(17, keys, denied(held));
     expect(["a", "b", "c", "d"].filter((key) => pace.delayMs([key]) > 0)).toEqual(slow);
   });
 
-  test("the slowest one decides", () => {
+  test("a multi-key attempt waits for the longest delay among its keys", () => {
     const { clock, pace, fail } = setUp();
     fail(17, ["a"]);
     clock.skip(5);
@@ -97,15 +97,15 @@ describe("of several keys", () => {
   });
 });
 
-describe("a lock that was granted", () => {
-  test("ends it for its keys", () => {
+describe("a granted lock", () => {
+  test("a grant lifts the rate limit for its own keys only", () => {
     const { pace, fail } = setUp();
     fail(17, ["a", "b", "c"]);
     pace.noteGrant(["a", "b"]);
     expect([pace.delayMs(["a", "b"]), pace.delayMs(["c"])]).toEqual([0, 20]);
   });
 
-  test("begins anew: sixteen more in quick succession", () => {
+  test("a grant allows a new burst of sixteen failures", () => {
     const { pace, fail } = setUp();
     fail(17);
     pace.noteGrant(["k"]);
@@ -114,8 +114,8 @@ describe("a lock that was granted", () => {
   });
 });
 
-describe("what the last attempt came to", () => {
-  test("is passed on only while the next call is rate-limited", () => {
+describe("the last denial", () => {
+  test("shares the last denial with the next call only while that call is rate-limited", () => {
     const { clock, pace, fail } = setUp();
     const [first, last] = [denied(["b"]), denied(["b"], "split")];
     fail(16, ["a", "b"], first);
@@ -128,7 +128,7 @@ describe("what the last attempt came to", () => {
   });
 });
 
-test("keys whose failures are forgotten take no room", () => {
+test("keys with expired failures don't count toward the limit of 10,000 tracked keys", () => {
   const { clock, pace, fail } = setUp();
   const others = (count: number) => {
     for (let other = 0; other < count; other++) fail(1, [`other ${clock.now()} ${other}`]);
@@ -140,7 +140,7 @@ test("keys whose failures are forgotten take no room", () => {
   expect(pace.delayMs(["slow"])).toBe(20);
 });
 
-test("more keys than are waited for are forgotten, so that memory is bounded", () => {
+test("tracks failures for at most 10,000 keys", () => {
   const { pace, fail } = setUp();
   fail(17, ["slow"]);
   for (let other = 0; other < 9_999; other++) fail(1, [`other ${other}`]);

@@ -26,19 +26,19 @@ function subscribe(...calls: readonly (readonly string[])[]) {
   });
 }
 
-test("a call for several keys that waits for one leaves the queues of the others (Q4)", () => {
+test("a multi-key call that waits for one key leaves the other keys' queues (Q4)", () => {
   const [one, several] = subscribe(["a"], ["b", "c"]);
   expect([one?.join()?.leavesOthers, several?.join()?.leavesOthers]).toEqual([false, true]);
 });
 
-test("the place of a process stays while another call of it waits for one of the keys (Q4)", () => {
+test("a process keeps its queue position while another of its calls waits for the key (Q4)", () => {
   const [several, one] = subscribe(["a", "b"], ["b"]);
   expect(several?.join()?.leavesOthers).toBe(false);
   one?.close({ isGranted: false });
   expect(several?.join()?.leavesOthers).toBe(true);
 });
 
-test("a call that held back for a waiter stops listening when its first attempt is granted (Q2, Q6)", async () => {
+test("a call that yielded to a waiter unsubscribes once its first attempt is granted (Q2, Q6)", async () => {
   const here = await world("a b", {}, 1);
   const { simulation } = here;
   const [first, second] = [client(here, 0).locker, client(here, 1).locker];

@@ -10,36 +10,39 @@ function setUp() {
 }
 
 test.each<[number, number, number, string]>([
-  [0, 0, 1, "one ms at least"],
-  [2, 0, 7, "three times the release, for the notice and the attempt that it sets off"],
-  [2, 3, 4, "the rest of that"],
-  [2, 7, 0, "not at all when that is over"],
-  [2, 100, 0, "long after"],
-  [1_000, 0, 51, "a release that hung for a second causes no wait of three"],
-])("after a release of %d ms, %d ms ago: %d ms, %s", (tookMs, agoMs, delayMs) => {
-  const { clock, pace } = setUp();
-  pace.noteNotified(["k"], tookMs);
-  clock.skip(agoMs);
-  expect(pace.holdBackMs(["k"])).toBe(delayMs);
-});
+  [0, 0, 1, "the minimum"],
+  [2, 0, 7, "enough for the notice and the waiter's attempt"],
+  [2, 3, 4, "the remaining time"],
+  [2, 7, 0, "the time has passed"],
+  [2, 100, 0, "long afterwards"],
+  [1_000, 0, 51, "the delay is capped"],
+])(
+  "after a release that took %d ms, %d ms ago, yields to waiters for %d ms: %s",
+  (tookMs, agoMs, delayMs) => {
+    const { clock, pace } = setUp();
+    pace.noteNotified(["k"], tookMs);
+    clock.skip(agoMs);
+    expect(pace.holdBackMs(["k"])).toBe(delayMs);
+  },
+);
 
-test("there is no delay before a release has notified a waiter", () => {
+test("doesn't yield until a release has notified a waiter", () => {
   expect(setUp().pace.holdBackMs(["k"])).toBe(0);
 });
 
-test("others' keys are not held back", () => {
+test("yielding on one key doesn't delay other keys", () => {
   const { pace } = setUp();
   pace.noteNotified(["a"], 2);
   expect([pace.holdBackMs(["b"]), pace.holdBackMs(["a"])]).toEqual([0, 7]);
 });
 
-test("once for each release: the next call goes at once", () => {
+test("yields only once per release", () => {
   const { pace } = setUp();
   pace.noteNotified(["k"], 2);
   expect([pace.holdBackMs(["k"]), pace.holdBackMs(["k"])]).toEqual([7, 0]);
 });
 
-test("the latest release counts", () => {
+test("the latest release determines how long to yield", () => {
   const { clock, pace } = setUp();
   pace.noteNotified(["k"], 10);
   clock.skip(5);
@@ -48,7 +51,7 @@ test("the latest release counts", () => {
 });
 
 test.each([[["a", "b", "c"]], [["c", "b", "a"]]])(
-  "of the keys %j the one that is owed the longest decides, and all are paid",
+  "a call for %j yields for the longest delay among its keys, and clears them all",
   (keys) => {
     const { pace } = setUp();
     pace.noteNotified(["a", "b"], 1);
@@ -58,7 +61,7 @@ test.each([[["a", "b", "c"]], [["c", "b", "a"]]])(
   },
 );
 
-test("more keys than are contended are forgotten, so that memory is bounded", () => {
+test("remembers notified waiters for at most 10,000 keys", () => {
   const { pace } = setUp();
   for (let key = 0; key < 10_000; key++) pace.noteNotified([`${key}`], 5);
   expect(pace.holdBackMs(["0", "9999"])).toBe(16);

@@ -34,7 +34,7 @@ function pageOf(...played: Played[]): string {
   return tableAsMarkup(tablesOf(played)[0]!, ({ seed }) => `--seed ${seed}`).text;
 }
 
-test("a lock holds only if every scenario has a verdict, and is broken if one fails", () => {
+test("a library passes only if every scenario has a verdict, and fails if any scenario fails", () => {
   const words = (...more: Played[]) =>
     verdictsOn([run("holdfast", "no-fault"), ...more])
       .map(describeVerdict)
@@ -55,7 +55,7 @@ test("a lock holds only if every scenario has a verdict, and is broken if one fa
   expect(words(emptied)).toMatch(/^✓ .*while its server keeps its data \(else two holders for 3.9 s\)/);
 });
 
-test("a lock gets the number of servers that it was written for", () => {
+test("each library runs with the number of servers it was designed for", () => {
   const sizes = (servers: Contestant["servers"]) =>
     new Set(
       SCRIPTS.filter(({ failover }) => !failover).map(
@@ -68,7 +68,7 @@ test("a lock gets the number of servers that it was written for", () => {
 test.each([
   [0, 0, 1],
   [7, 8, 0],
-])("two holders with the fences %i and %i lose %i updates", async (older, newer, lost) => {
+])("two overlapping holders with fences %i and %i lose %i updates", async (older, newer, lost) => {
   const counter = new Counter();
   const [first, second] = [await counter.read(older), await counter.read(newer)];
   await second();
@@ -76,7 +76,7 @@ test.each([
   expect(await counter.lost()).toBe(lost);
 });
 
-test("the pace of turns: a wait belongs to the time in which it ended, also without a lock", () => {
+test("a wait counts in the interval in which it ended, even if it got no lock", () => {
   const waits = [
     { from: 0, to: 10, hasLock: true },
     { from: 10, to: 40, hasLock: true },
@@ -87,25 +87,25 @@ test("the pace of turns: a wait belongs to the time in which it ended, also with
   expect(pace(waits, 1_000, 2_000)).toEqual({ turns: 1, median: 1_000, p99: 1_000, longest: 1_000 });
 });
 
-test("a majority shares a value; different values are none", () => {
+test("majorityOf returns a value only if a quorum agrees on it", () => {
   expect(majorityOf(["a", "b", "a"], 2)).toBe("a");
   expect(majorityOf(["a", "b"], 2)).toBeUndefined();
   expect(majorityOf([], 1)).toBeUndefined();
 });
 
-test("figures: medians with their range, words beside them, a dash for nothing", () => {
+test("shows the median and range, then non-numeric results, and a dash for no data", () => {
   const runs = [{ "acquire ms": 5 }, { "acquire ms": 7 }, { "acquire ms": "hung" }, { "acquire ms": 100 }];
   expect(shown(runs, "acquire ms")).toBe("7.0 (5.0…100); hung (1 of 4)");
   expect(shown([{ other: undefined }], "other")).toBe("–");
 });
 
-test("ratios are to the best that has a figure", () => {
+test("computes ratios against the best numeric result", () => {
   const times = Object.entries({ holdfast: 2, "redlock 5": 30, "redlock 4": "hung" });
   const [table] = tablesOf(times.map(([name, ms]) => run(name, "herd", { measured: { "acquire ms": ms } })));
   expect(tableAsText(table!)).toMatch(/holdfast +2.0\n +redlock 5 +30 ×15\n +redlock 4 +hung$/);
 });
 
-test("a lock that cannot take part is not run, with the reason", () => {
+test("skips a library that can't run a scenario, and gives the reason", () => {
   const obstacle = (name: string, contestant: Contestant) =>
     obstacleToTrial(trialOf(script(name), contestant, "7"));
   expect(obstacle("minority-dead", lock("redsync"))).toBeUndefined();
@@ -117,7 +117,7 @@ test("a lock that cannot take part is not run, with the reason", () => {
   expect(pageOf(left)).toContain("not run: it uses one server");
 });
 
-test("a figure is escaped, links to its timeline, and comes with the command of each run", () => {
+test("a result is HTML-escaped, links to its timeline and lists each run's command", () => {
   const page = pageOf(
     ...[5, 9].map((ms) => run("holdfast", "herd", { measured: { ms, outcome: "<b>&" } }, `${ms}`)),
   );
@@ -126,7 +126,7 @@ test("a figure is escaped, links to its timeline, and comes with the command of 
   expect(page).not.toMatch(/<b>|https?:/);
 });
 
-test("the page of the comparison has the settings and the promise of every library, with their addresses", () => {
+test("the benchmark README lists and links every library's settings and guarantees", () => {
   const page = readFileSync(new URL("../../../benchmarks/README.md", import.meta.url), "utf8");
   const rows = page.replaceAll(/ +/g, " ");
   for (const contestant of CONTESTANTS) expect(rows).toContain(documentedRow(contestant));

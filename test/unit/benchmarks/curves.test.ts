@@ -5,13 +5,13 @@ import { expect, test } from "vitest";
 import { apart, curveChart, grouped, logTicks } from "../../../benchmarks/speed/curves.ts";
 import { load } from "../../../benchmarks/speed/work.ts";
 
-test("an axis has round numbers around all values", () => {
+test("axis ticks are round numbers that span all values", () => {
   expect(logTicks([766, 13_366])).toEqual([500, 1_000, 2_000, 5_000, 10_000, 20_000]);
   expect(logTicks([1, 2_000_000])).toEqual([1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000]);
   expect(logTicks([410, 430])).toEqual([410, 420, 430]);
 });
 
-test("three numbers or more, whatever was measured", () => {
+test("an axis has at least three ticks for any data", () => {
   const value = fc.double({ min: 0.01, max: 1e7, noNaN: true });
   fc.assert(
     fc.property(fc.array(value, { minLength: 1 }), (values) => {
@@ -23,12 +23,12 @@ test("three numbers or more, whatever was measured", () => {
   );
 });
 
-test("names make room for each other, and stay in their order above the end", () => {
+test("moves labels apart, in order and within the chart", () => {
   expect(apart([50, 10, 52, 51], 10, 100)).toEqual([50, 10, 70, 60]);
   expect(apart([99, 98, 97], 10, 100)).toEqual([100, 90, 80]);
 });
 
-test("thousands are apart", () => {
+test("formats numbers with thousands separators", () => {
   expect([4.66, 7, 999.6, 25_500, 1_234_567].map(grouped)).toEqual([
     "4.7",
     "7",
@@ -38,7 +38,7 @@ test("thousands are apart", () => {
   ]);
 });
 
-test("a slow round has a rate, and a rate of 0 does not break the chart", async () => {
+test("a slow round reports a positive rate, and a rate of 0 doesn't break the chart", async () => {
   const pair = () => new Promise<void>((resolve) => setTimeout(resolve, 100));
   expect((await load({ pair }, 1, 500)).bestPerSecond).toBeGreaterThan(0);
   for (const rates of [[344, 0], [0]]) {

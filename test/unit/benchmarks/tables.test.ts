@@ -27,7 +27,7 @@ const rows = [
   ...rowsOf("processes", 1, "5", { "turns/s": 150, "slowest process": 0.5 }),
 ];
 
-test("ratios are to the best of the others, and above 1 is better, whatever the figure", () => {
+test("ratios compare with the best other library, and above 1 always means better", () => {
   const table = summaryOf(rows);
   expect(table).toMatch(/\n1 node, 1 at once +123 456\/s +0\.67 +0\.73 +0\.80 +0\.87 +0\.93 +1\.00\n/);
   expect(table).toMatch(/\nclient CPU, 200 +100 µs +1\.10 +1\.00 +0\.92 +0\.85 +0\.79 +0\.73\n/);
@@ -36,11 +36,11 @@ test("ratios are to the best of the others, and above 1 is better, whatever the 
   expect(widest(`${table}\n${LEGEND}\n${smallCurve(rows)}`)).toBeLessThanOrEqual(80);
 });
 
-test("what was not measured is a dash", () => {
+test("shows a dash for missing measurements", () => {
   expect(summaryOf([])).toMatch(/\n1 node, 1 at once +–(?: +–){6}\n/);
 });
 
-test("the growth of two libraries fits beside each other", () => {
+test("the growth table fits two libraries in 80 columns", () => {
   const cases: Case[] = [
     {
       title: "lockers in 10 processes, one key",

@@ -9,7 +9,7 @@ import { holderOf } from "../../../src/node/holder.ts";
 
 const NOTE = "job 17, https://log.example/17#end 100%23";
 
-test("stands behind the parts that earlier versions read", () => {
+test("old clients still parse owner and fence from a value with a note", () => {
   const holder = holderOf("web-3:812", 1_700_000, "a-b", NOTE);
   expect([ownerIn(holder), fenceIn(holder), noteIn(holder)]).toEqual(["web-3:812", 1_700_000, NOTE]);
   // As the first version found the owner and the fence.
@@ -19,7 +19,7 @@ test("stands behind the parts that earlier versions read", () => {
   expect(noteIn(holderOf("a b", 1, "c"))).toBeUndefined();
 });
 
-test("inspect and the rows of the command line have it", async () => {
+test("inspect() and the CLI's lock table show the note", async () => {
   await using locker = createLocker({ mode: "memory", owner: "web-3" });
   await using lease = await locker.acquire("report", { note: NOTE });
   await using _ = await locker.acquire("other");
@@ -38,7 +38,7 @@ test("inspect and the rows of the command line have it", async () => {
   expect(lock && lockCells(lock)[1]).toMatch(/^web-3 \(b\\u/);
 });
 
-test("is text of at most 200 characters", async () => {
+test("rejects a note that isn't one line of 1 to 200 characters", async () => {
   await using locker = createLocker({ mode: "memory" });
   for (const note of ["", "a\nb", "x".repeat(201), 7])
     await expect(locker.acquire("report", { note } as never)).rejects.toThrow(/^note must/);

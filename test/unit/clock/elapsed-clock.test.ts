@@ -31,7 +31,7 @@ function machine(hasBoot = true) {
   return { time, events, ahead };
 }
 
-test("a machine may lack a boot clock, and a step of 3 ms counts", () => {
+test("detects a 3 ms wall clock step on a machine without a boot clock", () => {
   const { time, events, ahead } = machine(false);
   time.wall = 2;
   expect(ahead()).toBe(0);
@@ -39,7 +39,7 @@ test("a machine may lack a boot clock, and a step of 3 ms counts", () => {
   expect([ahead(), events]).toEqual([3, [3]]);
 });
 
-test("a pause between two readings is no jump, unless it happens three times in a row", () => {
+test("a pause between two clock readings counts as a jump only if it happens three times in a row", () => {
   const { time, ahead } = machine();
   time.wallPauses = [5, 5];
   expect(ahead()).toBe(0);
@@ -47,7 +47,7 @@ test("a pause between two readings is no jump, unless it happens three times in 
   expect(ahead()).toBe(5);
 });
 
-test("the boot clock gets three tries, too", () => {
+test("reads the boot clock up to three times if the process pauses", () => {
   const { time, ahead } = machine();
   Object.assign(time, { boot: 13, bootPauses: [5, 5, 5] });
   expect(ahead()).toBe(0);
@@ -55,20 +55,20 @@ test("the boot clock gets three tries, too", () => {
   expect(ahead()).toBe(13);
 });
 
-test("the noise of the boot clock is no jump, but small suspends add up", () => {
+test("ignores boot clock noise, but adds up short suspends", () => {
   const { time, events, ahead } = machine();
   const aheadAt = (boot: number) => Object.assign(time, { boot }) && ahead();
   expect([1, 12, 13].map(aheadAt)).toEqual([0, 0, 13]);
   expect(events).toEqual([13]);
 });
 
-test("a reading without a pause is not repeated", () => {
+test("doesn't repeat a clock reading that had no pause", () => {
   const { time, ahead } = machine();
   time.wallPauses = [0, 5, 5];
   expect([ahead(), time.wallPauses]).toEqual([0, [5, 5]]);
 });
 
-test("a wall clock that is not a time moves nothing", () => {
+test("ignores an infinite wall clock reading", () => {
   const { time, ahead } = machine();
   time.wall = Infinity;
   expect(ahead()).toBe(0);

@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 
 import { Fifo } from "../../../src/clock/fifo.ts";
 
-test("what went in first comes out first, in whatever order of steps", () => {
+test("keeps FIFO order for any sequence of pushes and shifts", () => {
   fc.assert(
     fc.property(fc.array(fc.integer({ min: -150, max: 150 }), { maxLength: 60 }), (steps) => {
       const fifo = new Fifo<{ id: number }>();
@@ -26,7 +26,7 @@ test("what went in first comes out first, in whatever order of steps", () => {
   );
 });
 
-test("what was taken can be collected while others wait", async () => {
+test("removed items can be garbage-collected while others are still queued", async () => {
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
   const fifo = new Fifo<object>();

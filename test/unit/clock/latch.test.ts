@@ -17,7 +17,7 @@ test("waits share one listener on a signal, and leave no listener or timer behin
   expect([clock.pending, getEventListeners(abort.signal, "abort").length]).toEqual([0, 0]);
 });
 
-test("within settles as the work does, unless the timeout or an abort comes first", async () => {
+test("within() settles with its promise, unless a timeout or abort comes first", async () => {
   const clock = new VirtualClock();
   expect(await within(clock, 10, Promise.resolve(1))).toBe(1);
   await expect(within(clock, 10, Promise.reject(new Error("failed")))).rejects.toThrow("failed");

@@ -13,13 +13,13 @@ function expectBetween(reference: () => number, read: () => number | undefined):
   expect(value).toBeLessThanOrEqual(after);
 }
 
-test("the clocks have their units", () => {
+test("each clock reports in the expected unit", () => {
   expectBetween(() => performance.now(), monotonicMs);
   expectBetween(() => Date.now(), wallMs);
   expectBetween(() => Math.floor((performance.timeOrigin + performance.now()) * 1_000), processMicros);
 });
 
-test("the boot clock can be read again and again on Linux, until it is closed", () => {
+test("the boot clock can be read repeatedly on Linux until it is closed", () => {
   const time = new MachineTime();
   for (let reading = 0; reading < 2 && process.platform === "linux"; reading++)
     expectBetween(
@@ -30,17 +30,17 @@ test("the boot clock can be read again and again on Linux, until it is closed", 
   expect(time.bootMs()).toBeUndefined();
 });
 
-test("fake timers are told from real ones", () => {
+test("detects fake timers", () => {
   expect([{ clock: {} }, { _isMockFunction: true }, Date].map(isFake)).toEqual([true, true, false]);
 });
 
-test("K6: the wall clock is independent of the monotonic one, or it would hide a suspend", () => {
+test("K6: the wall clock is independent of the monotonic clock, so it reveals a suspend", () => {
   const stopped = vi.spyOn(performance, "now").mockReturnValue(-1e9);
   onTestFinished(() => stopped.mockRestore());
   expectBetween(() => Date.now(), wallMs);
 });
 
-test("closing frees the file descriptor", () => {
+test("close() frees the boot clock's file descriptor", () => {
   const before = lowestFreeDescriptor();
   for (let count = 0; count < 100; count++) new MachineTime().close();
   expect(lowestFreeDescriptor()).toBeLessThan(before + 50);

@@ -13,7 +13,7 @@ function hear(time: NodeTime, index: number, at: number, aheadMs = 0): void {
   time.observe(index, EPOCH_US + (at + aheadMs) * 1_000, at, at);
 }
 
-test("clocks that agree right now are witnesses", () => {
+test("counts the nodes whose clocks currently agree", () => {
   const time = new NodeTime(3);
   hear(time, 0, 0);
   hear(time, 1, 0, 40);
@@ -22,7 +22,7 @@ test("clocks that agree right now are witnesses", () => {
   expect(time.known(10)).toBe(3);
 });
 
-test("a clock that was wrong some seconds ago is no witness for one that is as wrong now", () => {
+test("an old sample of a wrong clock doesn't confirm another clock with the same error", () => {
   const time = new NodeTime(3);
   hear(time, 0, 0, MINUTE_MS);
   hear(time, 1, 5_000, MINUTE_MS);
@@ -36,7 +36,7 @@ describe("samples of a node's clock, and their agreement (C2, G3)", () => {
     time.observe(index, at * 1_000 + lowUs, at - (highUs - lowUs) / 1_000, at);
   }
 
-  test("nothing is known of a node that has not replied, or does not exist", () => {
+  test("has no clock estimate for a node that hasn't replied or doesn't exist", () => {
     const time = new NodeTime(2);
     see(time, 2, 0, 5);
     expect(time.estimateUs(7)).toBe(0);
@@ -44,7 +44,7 @@ describe("samples of a node's clock, and their agreement (C2, G3)", () => {
     expect([time.nodeUs(1, 0), time.skewMs(1), time.agreeing(1, 100, 0)]).toEqual([undefined, undefined, 0]);
   });
 
-  test("G3: nodes agree within the window, for 1 s after their reply", () => {
+  test("G3: node clocks agree if within the window, and samples expire after 1 s", () => {
     const time = new NodeTime(3);
     for (const [index, offsetUs] of [0, 2_000, 4_001].entries()) see(time, index, 0, offsetUs);
     expect([time.nodeUs(1, 7), time.skewMs(0)]).toEqual([9_000, -2]);
@@ -53,20 +53,20 @@ describe("samples of a node's clock, and their agreement (C2, G3)", () => {
   });
 
   test.each([
-    ["narrower", 0, [0, 500], 250],
-    ["wider", 0, [0, 2_000], 500],
-    ["wider, and above it", 0, [2_000, 4_000], 3_000],
-    ["wider, and below it", 0, [-4_000, -2_000], -3_000],
-    ["wider, before the first has aged as much", 2_000, [0, 2_000], 500],
-    ["wider, after the first has aged as much", 3_000, [0, 2_000], 1_000],
-  ] as const)("a second sample that is %s", (_, at, [lowUs, highUs], offsetUs) => {
+    ["narrower replaces the first", 0, [0, 500], 250],
+    ["wider is ignored", 0, [0, 2_000], 500],
+    ["wider but entirely above the first replaces it", 0, [2_000, 4_000], 3_000],
+    ["wider but entirely below the first replaces it", 0, [-4_000, -2_000], -3_000],
+    ["wider is ignored while the first is recent", 2_000, [0, 2_000], 500],
+    ["wider replaces an old first sample", 3_000, [0, 2_000], 1_000],
+  ] as const)("a second clock sample that is %s", (_, at, [lowUs, highUs], offsetUs) => {
     const time = new NodeTime(1);
     see(time, 0, 0, 0, 1_000);
     see(time, 0, at, lowUs, highUs);
     expect(time.estimateUs(0)).toBe(offsetUs);
   });
 
-  test("K6: when the client's clock is put forward, each sample loses the part that it had seen", () => {
+  test("K6: stepping the client's clock forward corrects each sample by the drift it included", () => {
     const rate = new RateWatch(0, 1, { pace: 1, follow: () => {} }, () => {});
     rate.observe = (index) => (index === 3 ? { lostMs: 100, baselineMs: 1_000 } : undefined);
     const time = new NodeTime(4, rate);

@@ -11,7 +11,7 @@ function begun(ms: number): { readonly clock: VirtualClock; readonly isOver: () 
   return { clock, isOver: () => isOver };
 }
 
-test("it ends after its time, and hardly later", async () => {
+test("the timeout fires on time, at most 20 ms late", async () => {
   const { clock, isOver } = begun(1_000);
   await clock.advance(999);
   expect(isOver()).toBe(false);
@@ -19,7 +19,7 @@ test("it ends after its time, and hardly later", async () => {
   expect(isOver()).toBe(true);
 });
 
-test("a process that stood still for longer than all of it goes on listening", async () => {
+test("a long process pause doesn't use up the timeout", async () => {
   const { clock, isOver } = begun(1_000);
   for (let pause = 0; pause < 3; pause++) {
     clock.skip(5_000);
@@ -30,7 +30,7 @@ test("a process that stood still for longer than all of it goes on listening", a
   expect(isOver()).toBe(true);
 });
 
-test("a cancelled one never ends", async () => {
+test("a cancelled timeout never fires", async () => {
   const clock = new VirtualClock();
   const timer = patiently(clock, 1_000, () => expect.unreachable());
   await clock.advance(500);

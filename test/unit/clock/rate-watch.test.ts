@@ -73,8 +73,8 @@ const SLEWED = 1 - 0.083333;
 
 test.each([
   ["often", 200],
-  ["at check-ups alone", 5_000],
-])("a slewed client of three nodes that are heard %s follows them", (_, everyMs) => {
+  ["only to periodic checks", 5_000],
+])("a slewed client clock follows three nodes that reply %s", (_, everyMs) => {
   const world = new World(3);
   world.rate = SLEWED;
   const start = { trueMs: world.trueMs, now: world.now };
@@ -86,14 +86,14 @@ test.each([
   expect(world.missedMs(start)).toBeGreaterThan(-0.011 * 26_000);
 });
 
-test("a single node is followed, too", () => {
+test("the client clock follows the rate of a single node", () => {
   const world = new World(1);
   world.rates[0] = 1.1;
   world.live(3_000, 100);
   expect(world.pace).toBeCloseTo(1.1, 2);
 });
 
-test("a far network takes a longer baseline, and is seen through", () => {
+test("detects a slewed clock over a high-latency network, using a longer baseline", () => {
   const world = new World(3);
   world.rate = SLEWED;
   world.live(15_000, 200, 40);
@@ -101,7 +101,7 @@ test("a far network takes a longer baseline, and is seen through", () => {
   expect(world.pace).toBeLessThanOrEqual(1 / SLEWED + 0.001);
 });
 
-test("the end of a slew resets the pace, and is reported", () => {
+test("resets the clock rate and reports it when a slew ends", () => {
   const world = new World(3);
   world.rate = SLEWED;
   world.live(10_000, 500);
@@ -115,7 +115,7 @@ test("the end of a slew resets the pace, and is reported", () => {
 });
 
 test.each([0.99, 0.995, 1.005, 1.05])(
-  "a client whose clock runs at %d of the nodes' is left alone",
+  "doesn't adjust a client clock that runs at %d times the nodes' rate",
   (rate) => {
     const world = new World(3);
     world.rate = rate + (rate === 0.99 ? 0.0002 : 0);
@@ -124,13 +124,13 @@ test.each([0.99, 0.995, 1.005, 1.05])(
   },
 );
 
-test("a jittery network is no clock", () => {
+test("network jitter isn't mistaken for clock drift", () => {
   const world = new World(3);
   for (let turn = 0; turn < 400; turn++) world.live(100, 60, [0.2, 45, 3, 240][turn % 4]);
   expect([world.pace, world.notified]).toEqual([1, []]);
 });
 
-test("a minority with wild clocks changes nothing", () => {
+test("a minority of fast node clocks doesn't change the client's rate", () => {
   const world = new World(5);
   world.rates[0] = 3;
   world.rates[1] = 1.2;
@@ -138,7 +138,7 @@ test("a minority with wild clocks changes nothing", () => {
   expect([world.pace, world.notified]).toEqual([1, []]);
 });
 
-test("a step of most nodes costs a bounded part of the time, and ends with the next replies", () => {
+test("a clock step on most nodes speeds the client up only briefly and by a bounded amount", () => {
   const world = new World(3);
   world.live(5_000, 500);
   const start = { trueMs: world.trueMs, now: world.now };
@@ -150,7 +150,7 @@ test("a step of most nodes costs a bounded part of the time, and ends with the n
   expect(world.missedMs(start)).toBeGreaterThan(-0.25 * 3_500);
 });
 
-test("nothing is faster than a quarter, whatever the nodes say", () => {
+test("never speeds the client clock up by more than 25%", () => {
   const world = new World(3);
   world.rates.fill(2);
   const start = { trueMs: world.trueMs, now: world.now };
@@ -159,7 +159,7 @@ test("nothing is faster than a quarter, whatever the nodes say", () => {
   expect(world.missedMs(start)).toBeGreaterThanOrEqual(-0.25 * 61_000);
 });
 
-test("the nodes' time is known all the same when the clock is put forward", () => {
+test("the estimate of node time stays accurate when the client clock steps forward", () => {
   const world = new World(3);
   world.rate = SLEWED;
   world.live(5_500, 5_000);
@@ -191,12 +191,12 @@ describe("measurements that change the rate (K6)", () => {
     return { watch, followed, see, gain };
   }
 
-  test("a slow clock makes up for what it lost, however little", () => {
+  test("a slow clock catches up on lost time, however little", () => {
     expect(watchOf(1).gain(0, 0.125)).toEqual({ lostMs: 125, baselineMs: 1_000 });
     expect(watchOf(1, 1.249).gain(0, 0.125)?.lostMs).toBeCloseTo(0.8);
   });
 
-  test("a clock at the highest pace is left alone", () => {
+  test("a clock at the maximum rate isn't adjusted further", () => {
     const { gain, followed } = watchOf(1, 1.25);
     expect([gain(0, 0.125), followed]).toEqual([undefined, []]);
   });
@@ -204,23 +204,26 @@ describe("measurements that change the rate (K6)", () => {
   test.each([
     [-0.004, []],
     [-0.006, [[1.1928, 0]]],
-  ])("a quickened clock whose nodes gain %d follows %j, and is never put back", (fraction, paces) => {
-    const { gain, followed } = watchOf(3, 1.2);
-    gain(0, -0.1);
-    expect([gain(1, fraction), followed]).toEqual([undefined, paces]);
-  });
+  ])(
+    "if the nodes gain %d on a sped-up clock, its rate changes are %j and it never steps back",
+    (fraction, paces) => {
+      const { gain, followed } = watchOf(3, 1.2);
+      gain(0, -0.1);
+      expect([gain(1, fraction), followed]).toEqual([undefined, paces]);
+    },
+  );
 
   test.each([
     [30_000, 1],
     [30_001, 0],
-  ])("a measurement that is %d ms old completes %d quorums", (ageMs, changes) => {
+  ])("a rate measurement that is %d ms old causes %d rate changes", (ageMs, changes) => {
     const { gain, followed } = watchOf(3);
     gain(0, 0.125);
     gain(1, 0.125, 1_000 + ageMs);
     expect(followed).toHaveLength(changes);
   });
 
-  test("after a slow reply, a node is ignored until its baseline is long enough for such replies", () => {
+  test("after a slow reply, ignores a node's rate until the baseline is long enough", () => {
     const { watch, followed, see } = watchOf(1);
     see(0, 0, 0);
     watch.observe(0, { low: 0, high: 20_000, at: 1_000 });
@@ -231,7 +234,7 @@ describe("measurements that change the rate (K6)", () => {
   });
 
   test.each([0, 1, 2])(
-    "the pace is the one that a quorum proves, also if node %d is the fastest",
+    "adopts the clock rate that a quorum confirms, even if node %d runs faster",
     (fastest) => {
       const { gain, followed } = watchOf(3);
       gain((fastest + 1) % 3, 0);

@@ -61,7 +61,7 @@ function setUp(clocks = new Clocks()): Setting {
   return { clocks, jumps, dropped, clock };
 }
 
-test("follows the monotonic clock", () => {
+test("elapsed time follows the monotonic clock", () => {
   const { clocks, clock, jumps } = setUp();
   const before = clock.now();
   clocks.pass(250);
@@ -69,7 +69,7 @@ test("follows the monotonic clock", () => {
   expect(jumps).toEqual([]);
 });
 
-test("a step of the wall clock forward is time that has passed, and is reported", () => {
+test("a forward step of the wall clock counts as elapsed time and is reported", () => {
   const { clocks, clock, jumps } = setUp();
   const before = clock.now();
   clocks.pass(100);
@@ -78,7 +78,7 @@ test("a step of the wall clock forward is time that has passed, and is reported"
   expect(jumps).toEqual([3_600_000]);
 });
 
-test("a step of the wall clock back changes nothing", () => {
+test("ignores a backward step of the wall clock", () => {
   const { clocks, clock } = setUp();
   const before = clock.now();
   clocks.wall -= 3_600_000;
@@ -88,7 +88,7 @@ test("a step of the wall clock back changes nothing", () => {
   expect(clock.now() - before).toBe(200);
 });
 
-test("time goes on after a step forward and back", () => {
+test("time keeps advancing after the wall clock steps forward and back", () => {
   const { clocks, clock } = setUp();
   clocks.wall += 60_000;
   const stepped = clock.now();
@@ -97,7 +97,7 @@ test("time goes on after a step forward and back", () => {
   expect(clock.now() - stepped).toBe(500);
 });
 
-test("a suspend counts, even where a step of the wall clock takes more back than it gave, 10 ms later", () => {
+test("detects a suspend within 10 ms even if a backward wall clock step hides it", () => {
   const { clocks, clock } = setUp();
   const before = clock.now();
   clocks.suspend(10_000);
@@ -125,22 +125,22 @@ const LIES: Readonly<Record<string, (boot: number | undefined, reading: number) 
   "fails (lxcfs was restarted)": () => {
     throw Object.assign(new Error("ENOTCONN: socket is not connected, read"), { code: "ENOTCONN" });
   },
-  "throws something that is no error": () => {
+  "throws a non-Error": () => {
     // oxlint-disable-next-line typescript/only-throw-error -- what it may be
     throw null;
   },
-  "is no number": () => Number.NaN,
-  "is endless": () => Infinity,
+  "returns NaN": () => Number.NaN,
+  "returns Infinity": () => Infinity,
   "jumps by an hour": (boot = 0) => boot + 3_600_000,
   "jumps by half a second": (boot = 0) => boot + 500,
-  "goes back": (boot = 0) => boot - 4_000,
-  "stands still": () => 5_000,
+  "goes backward": (boot = 0) => boot - 4_000,
+  "is frozen": () => 5_000,
   "counts in seconds": (boot = 0) => Math.floor(boot / 1_000) * 1_000,
   "counts in minutes": (boot = 0) => Math.floor(boot / 60_000) * 60_000,
-  "is another one every time": (boot = 0, reading) => boot + (reading % 2) * 90_000,
+  "alternates between two clocks": (boot = 0, reading) => boot + (reading % 2) * 90_000,
 };
 
-test.each(Object.keys(LIES))("a boot clock that %s is dropped, once, and costs no time", (name) => {
+test.each(Object.keys(LIES))("drops a boot clock that %s, reports it once and keeps correct time", (name) => {
   const { clocks, clock, jumps, dropped } = setUp();
   const before = clock.now();
   let readings = 0;
@@ -157,7 +157,7 @@ test.each(Object.keys(LIES))("a boot clock that %s is dropped, once, and costs n
   expect([jumps, readings]).toEqual([[30_000], last]);
 });
 
-test("a boot clock that is nonsense from the beginning is dropped", () => {
+test("drops a boot clock that returns NaN from the start", () => {
   const clocks = new Clocks();
   clocks.lie = () => Number.NaN;
   const { clock, dropped } = setUp(clocks);
@@ -167,7 +167,7 @@ test("a boot clock that is nonsense from the beginning is dropped", () => {
   expect(dropped).toEqual(["its reading is not a time"]);
 });
 
-test("a wall clock that says no time for a while changes nothing", () => {
+test("tolerates a wall clock that temporarily returns NaN", () => {
   const { clocks, clock, jumps } = setUp();
   const before = clock.now();
   const { wall } = clocks;
@@ -180,7 +180,7 @@ test("a wall clock that says no time for a while changes nothing", () => {
   expect(jumps).toEqual([5_000]);
 });
 
-test("nor one that says none in the beginning", () => {
+test("tolerates a wall clock that returns NaN at startup", () => {
   const clocks = new Clocks();
   const { wall } = clocks;
   clocks.wall = Number.NaN;
@@ -192,7 +192,7 @@ test("nor one that says none in the beginning", () => {
   expect(jumps).toEqual([5_000]);
 });
 
-test("a sleep that the wall clock's noise hides does not drop the boot clock: a longer one behind a step back is seen", () => {
+test("keeps the boot clock after a 13 ms discrepancy, and still detects a later hidden suspend", () => {
   const { clocks, clock, dropped } = setUp();
   clock.now();
   clocks.boot = (clocks.boot ?? 0) + 13;
@@ -206,7 +206,7 @@ test("a sleep that the wall clock's noise hides does not drop the boot clock: a 
   expect(clock.now() - before).toBeGreaterThanOrEqual(5_000 - 12);
 });
 
-test("a sleep counts at the pace that is followed, since a slewed machine measures it with slewed clocks", () => {
+test("scales a suspend by the corrected clock rate", () => {
   const { clocks, clock } = setUp();
   clock.follow(1.1, 0);
   const before = clock.now();
@@ -214,7 +214,7 @@ test("a sleep counts at the pace that is followed, since a slewed machine measur
   expect(clock.now() - before).toBeCloseTo(1_100, 6);
 });
 
-test("time goes on at the pace that was set, and alarms come in time", () => {
+test("a rate change applies to elapsed time and reschedules pending timers", () => {
   const { clocks, clock } = setUp();
   const before = clock.now();
   clock.at(before + 625, () => {});
@@ -232,7 +232,7 @@ test("time goes on at the pace that was set, and alarms come in time", () => {
   expect(clock.now() - before).toBeCloseTo(265, 6);
 });
 
-test("an alarm that never rang is set again by whatever happens next", () => {
+test("re-arms a lost timer on the next use of the clock", () => {
   const { clocks, clock } = setUp();
   const rang: string[] = [];
   clock.at(clock.now() + 100, () => rang.push("first"));
@@ -250,7 +250,7 @@ test("an alarm that never rang is set again by whatever happens next", () => {
   expect(clocks.alarms).toHaveLength(4);
 });
 
-test("an alarm that was lost while idle does not delay the next timer", () => {
+test("a timer lost while idle doesn't delay the next timer", () => {
   const { clocks, clock } = setUp();
   clock.at(clock.now() + 100, () => {}).cancel();
   for (let second = 0; second < 3; second++) {
@@ -264,7 +264,7 @@ test("an alarm that was lost while idle does not delay the next timer", () => {
   ]);
 });
 
-test("an alarm that is only a little late is left alone", () => {
+test("doesn't re-arm a timer that is only slightly late", () => {
   const { clocks, clock } = setUp();
   clock.at(clock.now() + 100, () => {});
   clocks.pass(200);
@@ -273,7 +273,7 @@ test("an alarm that is only a little late is left alone", () => {
   expect(clocks.alarms).toHaveLength(1);
 });
 
-test("the boot clock is read once in 10 ms, and every clock of a process sees a suspend in between", () => {
+test("reads the boot clock once per 10 ms, and all clocks in the process still see a suspend", () => {
   const { clocks, clock } = setUp();
   const others = Array.from({ length: 100 }, () => setUp(clocks).clock);
   const all = [clock, ...others];
@@ -287,7 +287,7 @@ test("the boot clock is read once in 10 ms, and every clock of a process sees a 
   expect(all.map((each, index) => each.now() - (before[index] ?? 0))).toEqual(all.map(() => 1_015));
 });
 
-test("is never behind any clock by more than its noise, and never goes back", () => {
+test("elapsed time never goes backward or lags any system clock by more than its noise", () => {
   const happening = fc.oneof(
     fc.record({ kind: fc.constant("pass" as const), ms: fc.integer({ min: 0, max: 5_000 }) }),
     fc.record({ kind: fc.constant("suspend" as const), ms: fc.integer({ min: 0, max: 5_000 }) }),

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 
 import { TimerQueue } from "../../../src/clock/timer-queue.ts";
 
-test("runs in order of time, then of arrival, and never what was cancelled", () => {
+test("runs timers by due time, then insertion order, and skips cancelled timers", () => {
   const entry = fc.record({ at: fc.integer({ min: 0, max: 20 }), isCancelled: fc.boolean() });
   fc.assert(
     fc.property(fc.array(entry, { maxLength: 400 }), fc.infiniteStream(fc.nat()), (entries, chance) => {
@@ -26,14 +26,14 @@ test("runs in order of time, then of arrival, and never what was cancelled", () 
   );
 });
 
-test("takes nothing before its time", () => {
+test("doesn't return a timer before it is due", () => {
   const queue = new TimerQueue();
   queue.add(10, () => {});
   expect(queue.takeDue(9.999)).toBeUndefined();
   expect(queue.takeDue(10)).toBeDefined();
 });
 
-test("thousands of cancelled timers leave the others as they are", () => {
+test("cancelling thousands of timers doesn't affect the others", () => {
   const queue = new TimerQueue();
   const ran: number[] = [];
   for (let index = 0; index < 10_000; index++) {
@@ -46,7 +46,7 @@ test("thousands of cancelled timers leave the others as they are", () => {
   expect([queue.size, queue.next()]).toEqual([5, 6_000]);
 });
 
-test("cancelled timers of one instant leave those between them", () => {
+test("cancelling timers keeps the order of others that are due at the same time", () => {
   const queue = new TimerQueue();
   const ran: number[] = [];
   const timers = Array.from({ length: 10_000 }, (_, index) =>

@@ -12,7 +12,7 @@ import {
   validityMs,
 } from "../../../src/clock/validity.ts";
 
-test("a ttl of ten seconds", () => {
+test("computes the documented validity, quarantine and guard time for a 10 s TTL", () => {
   expect(validityMs(10_000, { driftFactor: 0.01, clockWindowMs: 100 })).toBe(9_598);
   expect(validityMs(10_000, { driftFactor: 0.01, clockWindowMs: 0 })).toBe(9_898);
   expect(validityMs(10_000, { driftFactor: 0.085, clockWindowMs: 100 })).toBe(9_147);
@@ -25,7 +25,7 @@ test("a ttl of ten seconds", () => {
   expect([guardMs(10_000), guardMs(500), guardMs(100)]).toEqual([500, 50, 25]);
 });
 
-test("a validity ends before any node drops the lock, and every node drops it before surelyExpired", () => {
+test("a lock expires on every node after its validity ends and before surelyExpiredMs", () => {
   const rules = fc.record({
     driftFactor: fc.double({ min: 0, max: 0.25, noNaN: true }),
     clockWindowMs: fc.nat(1_000),
@@ -45,19 +45,19 @@ test("a validity ends before any node drops the lock, and every node drops it be
 });
 
 describe("limits", () => {
-  test("a ttl covers the expiry grid and 1 ms of rounding, and no more", () => {
+  test("without drift or a clock window, the TTL exceeds the validity by only 3 ms", () => {
     expect(ttlForValidityMs(100, { driftFactor: 0, clockWindowMs: 0 })).toBe(103);
   });
 
-  test("N8: B is the window, however small, and 1 s without one", () => {
+  test("N8: a fence may lead the node clock by the clock window, or by 1 s without a window", () => {
     expect([0, 1].map(leadMs)).toEqual([1_000, 1]);
   });
 
-  test("C4: times agree up to exactly one window", () => {
+  test("C4: node clocks agree if they differ by at most the clock window", () => {
     expect([[], [0, 1_000], [0, 1_001]].map((timesUs) => agreeing(timesUs, 1))).toEqual([0, 2, 1]);
   });
 
-  test("fractions of a ms are rounded to the safe side", () => {
+  test("rounds fractional milliseconds in the safe direction", () => {
     const rules = { driftFactor: 0.01, clockWindowMs: 100 };
     expect([ttlForValidityMs(1_000, rules), surelyExpiredMs(150, rules), quarantineMs(150, rules)]).toEqual([
       1_317, 454, 352,

@@ -20,7 +20,7 @@ function cluster() {
   return { clock, masters, mandate, poll };
 }
 
-test("covers only the owner of a slot, until it expires", () => {
+test("a mandate covers only the slot's owner, and only until it expires", () => {
   const { clock, masters, mandate } = cluster();
   clock.skip(2_000);
   expect(masters.map((master) => mandate.covers(1, master))).toEqual([false, true, false]);
@@ -28,13 +28,13 @@ test("covers only the owner of a slot, until it expires", () => {
   expect(mandate.covers(1, masters[1])).toBe(false);
 });
 
-test("masters that know a newer election renew nothing", () => {
+test("masters that report a newer epoch don't renew the mandate", () => {
   const { clock, poll } = cluster();
   clock.skip(3_000);
   expect([poll(4), poll(3)]).toEqual([false, true]);
 });
 
-test("after an election, the map of a master that did not win counts only once the result has spread", () => {
+test("after an election, a slot map from a master that didn't win counts only after the settling time", () => {
   const { clock, masters, mandate, poll } = cluster();
   clock.skip(3_000);
   mandate.heard(4);
@@ -58,11 +58,11 @@ test.each([
   ],
   ["", undefined],
   [[1], undefined],
-])("CLUSTER INFO %j", (answer, view) => {
+])("parses the CLUSTER INFO reply %j", (answer, view) => {
   expect(viewIn(answer, true)).toEqual(view);
 });
 
-test("a service without the numbers of elections is enough for a client without a guard", () => {
+test("accepts CLUSTER INFO without epochs only if the client doesn't require them", () => {
   const answer = "cluster_state:ok\r\ncluster_slots_assigned:16384\r\n";
   expect([true, false].map((needsEpochs) => viewIn(answer, needsEpochs)?.epoch)).toEqual([undefined, 0]);
 });
@@ -71,13 +71,13 @@ describe("when a slot map counts as current (D1)", () => {
   const masterOf = (epoch: number, ownEpoch: number) => ({ view: { epoch, ownEpoch, askedAt: 0 } });
   type Master = ReturnType<typeof masterOf> | { view: undefined };
 
-  test("only a mandate of 0 ms is valid without a map", () => {
+  test("only a 0 ms mandate is valid without a slot map", () => {
     const mandates = [0, 1, 1_000].map((ms) => new ClusterMandate(ms, new VirtualClock()));
     expect(mandates.map(({ isValid }) => isValid)).toEqual([true, false, false]);
     expect(mandates[0]).toMatchObject({ epoch: 0, isMapCurrent: false });
   });
 
-  test("the map of a server that has not been polled is not current", () => {
+  test("a slot map from a server that hasn't been polled isn't current", () => {
     const mandate = new ClusterMandate<Master>(1, new VirtualClock());
     mandate.expectMap({ view: undefined })([]);
     expect(mandate.isMapCurrent).toBe(false);
@@ -86,17 +86,20 @@ describe("when a slot map counts as current (D1)", () => {
   test.each([
     [499, false],
     [500, true],
-  ])("a map read %d ms after an election, and not from its winner, is current: %s", (ms, isCurrent) => {
-    const clock = new VirtualClock();
-    const [mandate, master] = [new ClusterMandate<Master>(1, clock), masterOf(1, 0)];
-    mandate.heard(1);
-    const heardAt = clock.now();
-    clock.skip(ms);
-    mandate.expectMap(master)([master]);
-    expect([mandate.isMapCurrent, mandate.mapCountsFrom]).toEqual([isCurrent, heardAt + ms - 500]);
-  });
+  ])(
+    "a slot map read %d ms after an election from a master that didn't win is current: %s",
+    (ms, isCurrent) => {
+      const clock = new VirtualClock();
+      const [mandate, master] = [new ClusterMandate<Master>(1, clock), masterOf(1, 0)];
+      mandate.heard(1);
+      const heardAt = clock.now();
+      clock.skip(ms);
+      mandate.expectMap(master)([master]);
+      expect([mandate.isMapCurrent, mandate.mapCountsFrom]).toEqual([isCurrent, heardAt + ms - 500]);
+    },
+  );
 
-  test("while an election is open, only a fresh map renews the mandate", () => {
+  test("during an election, only a fresh slot map renews the mandate", () => {
     const clock = new VirtualClock(0);
     const [mandate, master] = [new ClusterMandate<Master>(2_000, clock), masterOf(0, -1)];
     mandate.expectMap(master)([master]);
@@ -108,18 +111,18 @@ describe("when a slot map counts as current (D1)", () => {
     expect(mandate.isValid).toBe(false);
   });
 
-  test("without a mandate, an open election does not age the map", () => {
+  test("without a mandate, an ongoing election doesn't expire the slot map", () => {
     const [mandate, master] = [new ClusterMandate<Master>(0, new VirtualClock()), masterOf(0, -1)];
     mandate.expectMap(master)([master]);
     expect(mandate.mapCountsFrom).toBe(Infinity);
   });
 
-  test("a cluster without epochs has had no election, which only a client without a guard believes", () => {
+  test("a cluster without epochs counts as epoch 0, unless the client requires epochs", () => {
     const views = [false, true].map((needsEpochs) => viewIn("cluster_state:ok\r\n", needsEpochs));
     expect(views).toEqual([{ epoch: 0, ownEpoch: 0, isOk: true }, undefined]);
   });
 
-  test("masters that agree with an outdated map renew nothing", () => {
+  test("masters that confirm an outdated slot map don't renew the mandate", () => {
     const [mandate, master] = [new ClusterMandate<Master>(2_000, new VirtualClock(0)), masterOf(0, 0)];
     mandate.expectMap(master)([master]);
     mandate.heard(1);
@@ -127,7 +130,7 @@ describe("when a slot map counts as current (D1)", () => {
     expect(mandate.isValid).toBe(false);
   });
 
-  test("a cluster that is down and reports no epochs gives no view", () => {
+  test("ignores CLUSTER INFO from a failed cluster without epochs", () => {
     expect(viewIn("cluster_state:fail\r\n", false)).toBeUndefined();
   });
 });

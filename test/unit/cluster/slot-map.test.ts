@@ -22,6 +22,6 @@ test.each([
   ["OK", []],
   [[[0, 16_384, ["a", 1, "id"]]], []],
   [[[0, 5]], []],
-])("CLUSTER SLOTS %j", (answer, ranges) => {
+])("parses the CLUSTER SLOTS reply %j", (answer, ranges) => {
   expect(rangesIn(answer, "asked")).toEqual(ranges);
 });

@@ -15,33 +15,39 @@ test.each([
   ["a{b", 13340],
   ["x{a}y{b}", 15495],
   ["käse", 7438],
-])("%j is in slot %i", (key, slot) => {
+])("the key %j hashes to slot %i", (key, slot) => {
   expect(slotOf(key)).toBe(slot);
 });
 
-test("each slot has a tag of its own, which every version computes alike", () => {
+test("each slot has a unique hash tag that is stable across versions", () => {
   const tags = Array.from({ length: SLOT_COUNT }, (_, slot) => tagOf(slot));
   expect(new Set(tags).size).toBe(SLOT_COUNT);
   for (const [slot, tag] of tags.entries()) expect(slotOf(ownKeysOf(tag).marker)).toBe(slot);
   expect([0, 1, 5_461, 16_383].map(tagOf)).toEqual(["3560", "22179", "18403", "39296"]);
 });
 
-test("there is no slot beyond the last", () => {
+test("throws for a slot number out of range", () => {
   expect(() => tagOf(SLOT_COUNT)).toThrow("bug: there is no slot 16384");
 });
 
-test("keys of one lock share a slot, with the prefix of their client", () => {
+test("requires all keys of a lock to share a slot, prefix included", () => {
   expect(() => checkSlots(["{a}1", "{a}2"], "")).not.toThrow();
   expect(() => checkSlots(["a", "b"], "{app}")).not.toThrow();
   expect(() => checkSlots(["a", "b"], "app:")).toThrow(/one hash slot of the cluster/);
 });
 
-test.each(["a}", "{}a", "{}a{b}", "{}"])("%s is refused: its fence would be in another slot", (key) => {
-  expect(() => checkSlots([key], "")).toThrow(/key must have no } in cluster mode/);
-});
+test.each(["a}", "{}a", "{}a{b}", "{}"])(
+  "rejects the key %s, whose fence would be in another slot",
+  (key) => {
+    expect(() => checkSlots([key], "")).toThrow(/key must have no } in cluster mode/);
+  },
+);
 
-test.each(["a{b", "{a}b}", "{a}{}", "x{a}"])("%s shares its slot with its fence and its line", (key) => {
-  expect(() => checkSlots([key], "")).not.toThrow();
-  expect(slotOf(fenceKey(key))).toBe(slotOf(key));
-  expect(slotOf(queueKey(key))).toBe(slotOf(key));
-});
+test.each(["a{b", "{a}b}", "{a}{}", "x{a}"])(
+  "the key %s shares its slot with its fence and its queue",
+  (key) => {
+    expect(() => checkSlots([key], "")).not.toThrow();
+    expect(slotOf(fenceKey(key))).toBe(slotOf(key));
+    expect(slotOf(queueKey(key))).toBe(slotOf(key));
+  },
+);

@@ -65,7 +65,7 @@ class FakeCluster {
 
 const ownerOf = (topology: Topology): string | undefined => topology.ownerOf(5)?.name;
 
-test("the masters are found through one server, and an election is followed", async () => {
+test("discovers the masters from one seed, and follows a failover", async () => {
   const servers = new FakeCluster("a", "b", "c", "d");
   const topology = await servers.client(0);
   expect(topology.masters.map(({ name }) => name).toSorted()).toEqual(["a:1", "b:1", "c:1"]);
@@ -76,7 +76,7 @@ test("the masters are found through one server, and an election is followed", as
   expect(ownerOf(topology)).toBe("d:1");
 });
 
-test("D1: a master that alone answers is asked for a while, and then for nothing", async () => {
+test("D1: the mandate expires if only one master replies, and returns with a majority", async () => {
   const servers = new FakeCluster("a", "b", "c");
   const topology = await servers.client(MANDATE_MS);
   expect(topology.mandate.isValid).toBe(true);
@@ -92,14 +92,14 @@ test("D1: a master that alone answers is asked for a while, and then for nothing
   expect(topology.mandate.isValid).toBe(true);
 });
 
-test("D1: a client that slept has no mandate when it wakes up", async () => {
+test("D1: the mandate expires while the client is paused", async () => {
   const servers = new FakeCluster("a", "b", "c");
   const topology = await servers.client(MANDATE_MS);
   servers.clock.skip(MANDATE_MS + 1);
   expect(topology.mandate.isValid).toBe(false);
 });
 
-test("D1: an election that the map may lack ends the mandate until the map was read again, later", async () => {
+test("D1: after an election, rereads the slot map and gets a mandate for the new master", async () => {
   const servers = new FakeCluster("a", "b", "c");
   const topology = await servers.client(MANDATE_MS);
   // b and c voted for d, but don't know yet that it won.
@@ -112,7 +112,7 @@ test("D1: an election that the map may lack ends the mandate until the map was r
   expect([ownerOf(topology), topology.mandate.isValid]).toEqual(["d:1", true]);
 });
 
-test("D1: an election that is won long after its votes is seen", async () => {
+test("D1: detects an election that completes seconds after its votes", async () => {
   const servers = new FakeCluster("a", "b", "c");
   const topology = await servers.client(MANDATE_MS);
   // b and c voted for d, which counts the votes seconds later. a is partitioned and misses the election.

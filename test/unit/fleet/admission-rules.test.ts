@@ -75,51 +75,55 @@ function serverWith(marker: Partial<Marker> | undefined, more: Partial<ServerInf
 /** A client that has seen nothing of the incarnations behind the name. */
 const NOTHING_SEEN: FirstHand = { notBeforeUs: 0, youngSinceUs: 0 };
 
-describe("an incarnation is", () => {
+describe("classifying an incarnation", () => {
   test.each<[Standing, string, ServerInfo]>([
     ["known", "its marker names this server and nothing was lost", serverWith({})],
     ["new", "it has no marker", serverWith(undefined)],
-    ["new", "its marker is of another start of the server (G1)", serverWith({}, { runId: "c".repeat(40) })],
-    ["new", "keys were evicted since (G2)", serverWith({}, { evictedKeys: 8 })],
-    ["doubtful", "its statistics were reset since", serverWith({}, { evictedKeys: 6 })],
+    [
+      "new",
+      "its marker is from an earlier run of the server (G1)",
+      serverWith({}, { runId: "c".repeat(40) }),
+    ],
+    ["new", "keys were evicted after its admission (G2)", serverWith({}, { evictedKeys: 8 })],
+    ["doubtful", "its statistics were reset after its admission", serverWith({}, { evictedKeys: 6 })],
     [
       "doubtful",
-      "the server was made a replica or a master since",
+      "the server's replication id has changed",
       serverWith({}, { replicationId: "c".repeat(40) }),
     ],
     [
       "doubtful",
-      "it began in the future: the clock was set back",
+      "it began in the future because the clock was set back",
       serverWith({ sinceUs: NODE_US + 1_000_001 }),
     ],
-    ["known", "it began now, and the answer took a second", serverWith({ sinceUs: NODE_US + 1_000_000 })],
+    ["known", "it began at most 1 s after the clock reading", serverWith({ sinceUs: NODE_US + 1_000_000 })],
     [
       "new",
-      "evictions count before doubts",
+      "keys were evicted and the replication id has changed",
       serverWith({}, { evictedKeys: 8, replicationId: "c".repeat(40) }),
     ],
-  ])("%s: %s", (expected, _, server) => {
+  ])("an incarnation is %s if %s", (expected, _, server) => {
     expect(standingOf(server, NOTHING_SEEN, TERMS)).toBe(expected);
   });
 
   test.each<[Standing, string, Partial<GuardTerms>, number]>([
-    ["known", "evictions are allowed", { allowEviction: true }, 8],
-    ["doubtful", "statistics were reset, though evictions are allowed", { allowEviction: true }, 6],
-    ["doubtful", "silence counts as doubt (G7)", { staleAfterMs: 1 }, 7],
-    ["new", "evictions count before silence", { staleAfterMs: 1 }, 8],
-  ])("%s where %s", (expected, _, more, evictedKeys) => {
+    ["known", "keys were evicted with allowEviction", { allowEviction: true }, 8],
+    ["doubtful", "statistics were reset, even with allowEviction", { allowEviction: true }, 6],
+    ["doubtful", "staleAfterMs is set (G7)", { staleAfterMs: 1 }, 7],
+    ["new", "keys were evicted and staleAfterMs is set", { staleAfterMs: 1 }, 8],
+  ])("an incarnation counts as %s if %s", (expected, _, more, evictedKeys) => {
     expect(standingOf(serverWith({}, { evictedKeys }), NOTHING_SEEN, { ...TERMS, ...more })).toBe(expected);
   });
 
   const { sinceUs } = MARKER;
   test.each<[Standing, string, Partial<FirstHand>]>([
-    ["new", "it began before another server was heard under the name (G6)", { notBeforeUs: sinceUs + 1 }],
-    ["known", "it began at that moment", { notBeforeUs: sinceUs }],
-    ["known", "it began after that", { notBeforeUs: sinceUs - 1 }],
-    ["new", "this client saw it begin later (G8)", { youngSinceUs: sinceUs + 1 }],
-    ["known", "this client saw it begin then", { youngSinceUs: sinceUs }],
-    ["known", "this client saw it begin earlier", { youngSinceUs: sinceUs - 1 }],
-  ])("%s: %s", (expected, _, more) => {
+    ["new", "it began before another server last replied under that name (G6)", { notBeforeUs: sinceUs + 1 }],
+    ["known", "it began exactly when another server last replied", { notBeforeUs: sinceUs }],
+    ["known", "it began after another server last replied", { notBeforeUs: sinceUs - 1 }],
+    ["new", "it saw it begin later than the marker says (G8)", { youngSinceUs: sinceUs + 1 }],
+    ["known", "it saw it begin when the marker says", { youngSinceUs: sinceUs }],
+    ["known", "it saw it begin earlier than the marker says", { youngSinceUs: sinceUs - 1 }],
+  ])("a client treats an incarnation as %s if %s", (expected, _, more) => {
     expect(standingOf(serverWith({}), { ...NOTHING_SEEN, ...more }, TERMS)).toBe(expected);
   });
 });
@@ -129,58 +133,64 @@ describe("the quarantine of an incarnation (N2, G3)", () => {
   const expectedMs = (ttlMs: number) => 1.01 * ttlMs + 200;
 
   test.each<[GuardTerms["restartGuard"], Marker["declared"], readonly number[], number, string]>([
-    ["strict", undefined, [], 10_000, "the client's own least ttl"],
-    ["strict", undefined, [5_000, 9_999], 10_000, "that, where others noted shorter ones"],
-    ["strict", undefined, [5_000, 30_000], 30_000, "the longest that others have noted"],
-    ["strict", "first-use", [], 10_000, "what trusting clients declare is nothing to a strict one"],
-    ["strict", "init", [], 10_000, "an operator's declaration is judged by the node (N2), not here"],
-    ["first-use", undefined, [30_000], 30_000, "a fleet that was used is waited for"],
-  ])("%s, declared: %s, noted: %j: the quarantine of %d ms, %s", (restartGuard, declared, noted, ttlMs) => {
-    const terms = { ...TERMS, restartGuard };
-    expect(quarantineOf(declared, Math.max(0, ...noted), terms)).toBe(expectedMs(ttlMs));
-  });
+    ["strict", undefined, [], 10_000, "the client's quarantineTtlMs"],
+    ["strict", undefined, [5_000, 9_999], 10_000, "shorter recorded TTLs don't lower it"],
+    ["strict", undefined, [5_000, 30_000], 30_000, "the longest TTL that other nodes recorded"],
+    ["strict", "first-use", [], 10_000, "a strict client ignores a first-use declaration"],
+    ["strict", "init", [], 10_000, "the node itself applies an init declaration (N2)"],
+    ["first-use", undefined, [30_000], 30_000, "first-use is strict once the fleet has been used"],
+  ])(
+    "under %s (declared: %s, recorded TTLs: %j), the quarantine covers %d ms: %s",
+    (restartGuard, declared, noted, ttlMs) => {
+      const terms = { ...TERMS, restartGuard };
+      expect(quarantineOf(declared, Math.max(0, ...noted), terms)).toBe(expectedMs(ttlMs));
+    },
+  );
 
   test.each<[GuardTerms["restartGuard"], Marker["declared"], string]>([
-    ["first-use", "first-use", "a client declared it for those that are as trusting"],
-    ["first-use", "init", "an operator declared it for all"],
-    ["trust", undefined, "nothing is ever waited for"],
-    ["trust", "init", "the same"],
-  ])("none: %s, declared: %s, %s", (restartGuard, declared) => {
+    ["first-use", "first-use", "another first-use client declared the node new"],
+    ["first-use", "init", "an operator declared the node new"],
+    ["trust", undefined, "trust never waits"],
+    ["trust", "init", "trust ignores declarations"],
+  ])("there is no quarantine under %s (declared: %s): %s", (restartGuard, declared) => {
     expect(quarantineOf(declared, 30_000, { ...TERMS, restartGuard })).toBe(0);
   });
 });
 
-describe("the quarantine while no client knows what an incarnation forgot (G3)", () => {
+describe("the provisional quarantine while the forgotten TTL is unknown (G3)", () => {
   const forAll = quarantineMs(TERMS.maxTtlMs, TERMS);
   const { quarantineTtlMs } = TERMS;
 
   test.each<[GuardTerms["restartGuard"], boolean, number, number, string]>([
-    ["strict", false, 3, forAll, "for the longest ttl that any client may have been granted"],
-    ["strict", true, 3, 0, "it is known"],
-    ["strict", false, 1, 0, "the only node: there is no other marker to read"],
-    ["strict", false, 2, forAll, "two nodes: the other one may know of a longer ttl"],
-    ["first-use", false, 3, 0, "the ttl of the option is all that is waited for"],
-    ["trust", false, 3, 0, "nothing is ever waited for"],
-  ])("%s, known: %s, %d nodes: %d ms, %s", (restartGuard, isKnown, nodes, expected) => {
-    expect(provisionalQuarantineMs(isKnown, nodes, { ...TERMS, restartGuard })).toBe(expected);
-    expect(forAll).toBeGreaterThan(quarantineTtlMs);
-  });
+    ["strict", false, 3, forAll, "it covers maxTtlMs"],
+    ["strict", true, 3, 0, "the known TTL applies instead"],
+    ["strict", false, 1, 0, "there is no other marker to read"],
+    ["strict", false, 2, forAll, "the other node may know a longer TTL"],
+    ["first-use", false, 3, 0, "only quarantineTtlMs applies"],
+    ["trust", false, 3, 0, "trust never waits"],
+  ])(
+    "under %s (forgotten TTL known: %s, %d nodes), the provisional quarantine is %d ms: %s",
+    (restartGuard, isKnown, nodes, expected) => {
+      expect(provisionalQuarantineMs(isKnown, nodes, { ...TERMS, restartGuard })).toBe(expected);
+      expect(forAll).toBeGreaterThan(quarantineTtlMs);
+    },
+  );
 
-  test("counts locks for longer than a day as locks for a day", () => {
+  test("the provisional quarantine covers TTLs of at most a day", () => {
     const terms = { ...TERMS, maxTtlMs: 30 * QUARANTINE_TTL_MS_MAX };
     expect(provisionalQuarantineMs(false, 3, terms)).toBe(quarantineMs(QUARANTINE_TTL_MS_MAX, TERMS));
   });
 });
 
-describe("the largest ttl that may be outstanding (N3)", () => {
+describe("the longest outstanding TTL (N3)", () => {
   test.each<[number, number, number, number, string]>([
-    [5_000, 60_000, -1, 60_000, "before the turn the generation before counts"],
-    [60_000, 5_000, -1, 60_000, "and this one, if it is longer"],
-    [5_000, 60_000, 0, 5_000, "from the turn on only this one does"],
-    [5_000, 60_000, 3_600_000_000, 5_000, "for as long as no check-up begins the next generation"],
+    [5_000, 60_000, -1, 60_000, "the previous generation still counts"],
+    [60_000, 5_000, -1, 60_000, "the longer TTL counts"],
+    [5_000, 60_000, 0, 5_000, "only the current generation counts"],
+    [5_000, 60_000, 3_600_000_000, 5_000, "it holds until a check starts the next generation"],
     [0, 0, -1, 0, "nothing was granted"],
   ])(
-    "%d ms, before that %d ms, %d µs after the turn: %d ms, %s",
+    "with a current TTL of %d ms and a previous TTL of %d ms, %d µs after the generation ends, the bound is %d ms: %s",
     (ttlMs, earlierTtlMs, afterUs, expected) => {
       const marker = { ...MARKER, ttlMs, earlierTtlMs, turnUs: NODE_US };
       expect(outstandingTtlMs(marker, NODE_US + afterUs)).toBe(expected);
@@ -188,42 +198,48 @@ describe("the largest ttl that may be outstanding (N3)", () => {
   );
 });
 
-describe("the largest ttl of what an incarnation forgot counts (N3, G3)", () => {
+describe("the forgotten TTL counts as outstanding (N3, G3)", () => {
   test.each<[number | undefined, number, number, number, string]>([
-    [undefined, 5_000, 1_000, 5_000, "no client knows what it forgot: its own notes alone"],
+    [undefined, 5_000, 1_000, 5_000, "only the recorded TTL is known"],
     [0, 5_000, 1_000, 5_000, "it forgot nothing"],
-    [60_000, 5_000, 1_000, 60_000, "what it forgot may be outstanding, and is longer"],
-    [3_000, 5_000, 1_000, 5_000, "and is shorter than its own"],
-    [60_000, 5_000, 59_999, 60_000, "until the incarnation is as old as that ttl"],
-    [60_000, 5_000, 60_000, 5_000, "and no longer"],
-  ])("forgot %s ms, noted %d ms, after %d ms: %d ms, %s", (forgotTtlMs, ttlMs, agoMs, expected) => {
-    const nowUs = MARKER.sinceUs + 1_000 * agoMs;
-    const marker = { ...MARKER, forgotTtlMs, ttlMs, turnUs: nowUs + 1 };
-    expect(outstandingTtlMs(marker, nowUs)).toBe(expected);
-  });
+    [60_000, 5_000, 1_000, 60_000, "the forgotten TTL is longer"],
+    [3_000, 5_000, 1_000, 5_000, "the recorded TTL is longer"],
+    [60_000, 5_000, 59_999, 60_000, "a forgotten lock may still be held"],
+    [60_000, 5_000, 60_000, 5_000, "all forgotten locks have expired"],
+  ])(
+    "an incarnation that forgot a TTL of %s ms and recorded %d ms has, at age %d ms, a TTL bound of %d ms: %s",
+    (forgotTtlMs, ttlMs, agoMs, expected) => {
+      const nowUs = MARKER.sinceUs + 1_000 * agoMs;
+      const marker = { ...MARKER, forgotTtlMs, ttlMs, turnUs: nowUs + 1 };
+      expect(outstandingTtlMs(marker, nowUs)).toBe(expected);
+    },
+  );
 });
 
-describe("until when an incarnation may vote without a sign of life (G7)", () => {
+describe("how long an incarnation may vote without contact (G7)", () => {
   test.each<[number, number, number, string]>([
-    [0, 1_000, 1_000, "the contact was noted just now"],
-    [300, 1_000, 700, "a contact of 300 ms ago: so much less is left"],
-    [1_000, 1_000, 0, "the time is over at this moment"],
-    [1_500, 1_000, -500, "it was over before the client asked"],
-    [-300, 1_000, 1_000, "a contact in the future gives nothing on top: the clock was set back"],
-  ])("contact %d ms ago, stale after %d ms: %d ms after the question, %s", (agoMs, staleAfterMs, afterMs) => {
-    const askedAt = 50_000;
-    const contactUs = NODE_US - 1_000 * agoMs;
-    const until = votesUntil(serverWith({}, { askedAt }), { ...MARKER, contactUs }, staleAfterMs);
-    expect(until).toBe(askedAt + afterMs);
-  });
+    [0, 1_000, 1_000, "the full time"],
+    [300, 1_000, 700, "the remaining time"],
+    [1_000, 1_000, 0, "it goes stale right now"],
+    [1_500, 1_000, -500, "it is already stale"],
+    [-300, 1_000, 1_000, "a clock that was set back adds no time"],
+  ])(
+    "last contacted %d ms ago with staleAfterMs %d, a node may vote for %d ms more: %s",
+    (agoMs, staleAfterMs, afterMs) => {
+      const askedAt = 50_000;
+      const contactUs = NODE_US - 1_000 * agoMs;
+      const until = votesUntil(serverWith({}, { askedAt }), { ...MARKER, contactUs }, staleAfterMs);
+      expect(until).toBe(askedAt + afterMs);
+    },
+  );
 
-  test("for ever where silence is no loss", () => {
+  test("an incarnation never goes stale without staleAfterMs", () => {
     const long = { ...MARKER, contactUs: NODE_US - 1e12 };
     expect(votesUntil(serverWith({}), long, 0)).toBe(Infinity);
   });
 });
 
-test("the options to be compared are those that decide on the guard", () => {
+test("a marker records the guard options and node count that clients compare", () => {
   const words = guardWords(TERMS, 3);
   expect(words).toBe("restartGuard=strict clockWindowMs=100 quarantineTtlMs=10000 nodes=3");
   const others: readonly (readonly [Partial<GuardTerms>, number])[] = [
@@ -240,19 +256,19 @@ describe("when ADMIT may skip INFO (D3)", () => {
   const OWN = markerOf("run:id", 0, { history: "h" });
   const SERVER = infoOf({ marker: OWN, evictedKeys: 3 });
 
-  test("a marker names an incarnation by both ids", () => {
+  test("a marker identifies an incarnation by both run id and replication id", () => {
     const markers = [OWN, markerOf("other:id", 0), markerOf("run:other", 0), undefined];
     expect(markers.map((marker) => namesIncarnationOf(SERVER, marker))).toEqual([true, false, false, false]);
   });
 
   test.each([undefined, markerOf("other:id", 0)])(
-    "a slot that is new anyway takes the facts of its server (%#)",
+    "a slot that needs a new marker anyway reuses the client's INFO (%#)",
     (old) => {
       expect(reportedFacts(SERVER, old, terms)).toEqual({ history: "h", isAll: true, evictedKeys: 3 });
     },
   );
 
-  test("but not those of another incarnation, and a slot that may continue is checked", () => {
+  test("doesn't reuse the client's INFO for another incarnation or for a slot with a current marker", () => {
     expect(reportedFacts({ ...SERVER, replicationId: "new" }, undefined, terms)).toEqual({
       history: "",
       isAll: false,
@@ -260,7 +276,7 @@ describe("when ADMIT may skip INFO (D3)", () => {
     expect(reportedFacts(SERVER, OWN, terms)).toEqual({ history: "h", isAll: false });
   });
 
-  test("unless scripts cannot read the ids", () => {
+  test("always reuses the client's INFO if scripts can't read the server ids", () => {
     expect(reportedFacts(SERVER, OWN, { ...terms, infoInScripts: false }).isAll).toBe(true);
     expect(reportedFacts({ ...SERVER, lacks: ["run_id"] }, OWN, terms).isAll).toBe(true);
   });

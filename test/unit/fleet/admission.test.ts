@@ -20,7 +20,7 @@ function afterLoss(others: Partial<Marker> = {}, terms: Partial<AdmissionTerms> 
   return { fleet, node: fleet.nodes[0] };
 }
 
-test("a quorum is a majority of nodes that know their places", () => {
+test("throws if the quorum isn't a majority or a node has the wrong index", () => {
   expect(() => new AdmittingFleet(4, { quorum: 2 })).toThrow("no majority");
   const { nodes, terms, clock, nodeTime, listener } = new AdmittingFleet(3);
   expect(() => new Admission({ nodes: nodes.toReversed(), terms, clock, nodeTime }, listener)).toThrow(
@@ -29,7 +29,7 @@ test("a quorum is a majority of nodes that know their places", () => {
 });
 
 describe("an empty server", () => {
-  test("gets one marker, and votes after its quarantine", async () => {
+  test("an empty server gets one marker, and votes after its quarantine", async () => {
     const { fleet, admission, node } = single();
     fleet.meet(node);
     admission.considerAll();
@@ -45,7 +45,7 @@ describe("an empty server", () => {
     expect([fleet.events, fleet.floors]).toEqual([["clock read", "admitted", "settled"], [EPOCH_US]]);
   });
 
-  test("leaves it at its end, by the later of two clocks", async () => {
+  test("a quarantine ends only when both the client's and the node's clock say so", async () => {
     const { fleet, admission, node } = single();
     await fleet.readAt(0);
     const leftAt = (at: number, nodeMs: number) => {
@@ -59,7 +59,7 @@ describe("an empty server", () => {
     expect(leftAt(1_001, 1_001)).toEqual([0, true]);
   });
 
-  test("has none under trust, or after init", async () => {
+  test("an empty server has no quarantine under trust or after init", async () => {
     const [trusting, strict] = [single({ restartGuard: "trust" }), single()];
     for (const { fleet } of [trusting, strict]) await fleet.readAt(0);
     await strict.admission.admit(strict.node, { resetsFloor: true });
@@ -68,13 +68,13 @@ describe("an empty server", () => {
       expect([node.status, admission.quarantineLeftMs(node)]).toMatchObject([{ votesFrom: -Infinity }, 0]);
   });
 
-  test("has even the shortest one otherwise", async () => {
+  test("a strict client applies even a 1 ms quarantine", async () => {
     const { fleet, node } = single({ quarantineTtlMs: 1 });
     await fleet.readAt(0);
     expect(node.status).toMatchObject({ votesFrom: 1 });
   });
 
-  test("waits for the other nodes if the listener says so, unless it is declared", async () => {
+  test("admission waits for the other nodes if told to, except for init", async () => {
     const { fleet, admission, node } = single();
     fleet.listener.waitsForOthers = () => true;
     await fleet.readAt(0);
@@ -83,7 +83,7 @@ describe("an empty server", () => {
     expect(node.requests).toMatchObject([{ declared: "init", resetsFloor: false }]);
   });
 
-  test("stays unadmitted after a refusal, and keeps its reason", async () => {
+  test("a server that refuses the marker stays unadmitted and keeps the reason", async () => {
     const { fleet, node } = single();
     node.onAdmit = () => Promise.resolve(failed("NOPERM"));
     await fleet.readAt(0);
@@ -92,32 +92,35 @@ describe("an empty server", () => {
   });
 });
 
-describe("nothing is written", () => {
-  test("by a read-only client, or to a node that has not replied", async () => {
+describe("when no marker is written", () => {
+  test("writes no marker from a read-only client, or to a node that hasn't replied", async () => {
     const [reading, connecting] = [single({ admits: false }), single()];
     await reading.fleet.readAt(0);
     await connecting.admission.admit(connecting.node);
     expect([reading.node.requests, connecting.node.requests]).toEqual([[], []]);
   });
 
-  test("after close", async () => {
+  test("admits no node after close()", async () => {
     const { fleet, admission, node } = single();
     admission.close();
     await fleet.readAt(0);
     expect(node.status.kind).toBe("connecting");
   });
 
-  test.each([1, 1_000])("G3: before q clocks agree within a window of %d ms", async (clockWindowMs) => {
-    const { fleet, node } = afterLoss({}, { clockWindowMs });
-    await fleet.readAt(0, 0);
-    expect([node.requests, fleet.events]).toEqual([[], ["clock read", "clock disagrees"]]);
-    await fleet.readAt(0, 1);
-    expect(node.status.kind).toBe("admitted");
-  });
+  test.each([1, 1_000])(
+    "G3: writes no marker until a quorum of clocks agrees within %d ms",
+    async (clockWindowMs) => {
+      const { fleet, node } = afterLoss({}, { clockWindowMs });
+      await fleet.readAt(0, 0);
+      expect([node.requests, fleet.events]).toEqual([[], ["clock read", "clock disagrees"]]);
+      await fleet.readAt(0, 1);
+      expect(node.status.kind).toBe("admitted");
+    },
+  );
 });
 
-describe("a server does not vote", () => {
-  test("against an objection", async () => {
+describe("servers that may not vote", () => {
+  test("excludes a server that fails the configuration check", async () => {
     const { fleet, node } = single();
     fleet.listener.objection = () => ({ detail: "it may evict" });
     await fleet.readAt(0);
@@ -129,7 +132,7 @@ describe("a server does not vote", () => {
     { product: "Garnet" },
     { lacks: ["run_id"] },
     { maxMemory: 1, maxMemoryPolicy: "allkeys-lru" },
-  ])("as %j, even without one", (info) => {
+  ])("throws if a server with %j reaches admission unchecked", (info) => {
     const { fleet, node } = single();
     node.establish();
     expect(() => fleet.meet(node, info)).toThrow("unfit server");
@@ -142,7 +145,7 @@ describe("a server does not vote", () => {
     expect(() => fleet.meet(node)).toThrow("replication is unknown");
   });
 
-  test("G2: at a second address", async () => {
+  test("G2: excludes a second address of the same server", async () => {
     const { fleet, node } = afterLoss();
     Object.assign(node, { facts: fleet.node(1).facts, marker: fleet.node(1).marker });
     await fleet.readAt(0, 1, 0, 1);
@@ -150,7 +153,7 @@ describe("a server does not vote", () => {
     expect([fleet.node(1).status.kind, fleet.node(1).calls]).toEqual(["admitted", ["redial"]]);
   });
 
-  test("on the reply to a connection that has ended", async () => {
+  test("ignores an admission reply after the connection has dropped", async () => {
     const { fleet, node } = single();
     fleet.meet(node);
     node.become({ kind: "unreachable", detail: "" });
@@ -158,7 +161,7 @@ describe("a server does not vote", () => {
     expect(node.status.kind).toBe("unreachable");
   });
 
-  test("G6: with a marker that is older than the server before it", async () => {
+  test("G6: doesn't admit a server whose marker predates the last reply of the server it replaced", async () => {
     const { fleet, node } = single({ admits: false });
     node.establish();
     await fleet.readAt(0);
@@ -168,7 +171,7 @@ describe("a server does not vote", () => {
     expect(node.status.kind).toBe("unadmitted");
   });
 
-  test("G6: nor if such a marker comes in the reply to its admission", async () => {
+  test("G6: doesn't admit a server whose admission reply has an outdated marker", async () => {
     const { fleet, node } = single();
     node.establish();
     await fleet.readAt(0);
@@ -183,23 +186,31 @@ describe("a server does not vote", () => {
 
 describe("an established marker", () => {
   test.each<[string, number, Partial<Marker>, Partial<AdmissionTerms>]>([
-    ["that is current", 0, {}, {}],
-    ["whose turn is due (N3)", 1, { ttlMs: 5, turnUs: 0 }, {}],
-    ["without a history", 0, { history: "" }, {}],
-    ["without a history in a cluster", 1, { history: "" }, { serverMode: "cluster" }],
-    ["without one under trust", 0, { history: "" }, { serverMode: "cluster", restartGuard: "trust" }],
-    ["with one in a cluster", 0, {}, { serverMode: "cluster" }],
-  ])("%s votes at once, and gets %d updates", async (_, updates, marker, terms) => {
-    const { fleet, admission, node } = single(terms);
-    node.establish(marker);
-    fleet.meet(node);
-    expect(node.status.kind).toBe("admitted");
-    await fleet.clock.advance(0);
-    admission.considerAll();
-    expect(node.requests).toHaveLength(updates);
-  });
+    ["is current", 0, {}, {}],
+    ["is due for a new TTL generation (N3)", 1, { ttlMs: 5, turnUs: 0 }, {}],
+    ["has no replication history", 0, { history: "" }, {}],
+    ["has no replication history in a cluster", 1, { history: "" }, { serverMode: "cluster" }],
+    [
+      "has no replication history in a cluster under trust",
+      0,
+      { history: "" },
+      { serverMode: "cluster", restartGuard: "trust" },
+    ],
+    ["has a replication history in a cluster", 0, {}, { serverMode: "cluster" }],
+  ])(
+    "a node whose marker %s votes immediately, and gets %d marker updates",
+    async (_, updates, marker, terms) => {
+      const { fleet, admission, node } = single(terms);
+      node.establish(marker);
+      fleet.meet(node);
+      expect(node.status.kind).toBe("admitted");
+      await fleet.clock.advance(0);
+      admission.considerAll();
+      expect(node.requests).toHaveLength(updates);
+    },
+  );
 
-  test("G1: that is in doubt votes during its check only if it voted before", async () => {
+  test("G1: while a changed replication id is checked, a node votes only if it voted before", async () => {
     const [voting, fresh] = [single(), single()];
     for (const { node } of [voting, fresh]) node.establish();
     await voting.fleet.readAt(0);
@@ -213,7 +224,7 @@ describe("an established marker", () => {
     ]);
   });
 
-  test("stops voting at an eviction", async () => {
+  test("a node stops voting after an eviction", async () => {
     const { fleet, node } = single();
     node.establish();
     await fleet.readAt(0);
@@ -221,7 +232,7 @@ describe("an established marker", () => {
     expect(node.status.kind).toBe("unadmitted");
   });
 
-  test("keeps voting if its update fails", async () => {
+  test("a node keeps voting if its marker update fails", async () => {
     const { fleet, node } = single();
     node.establish({ ttlMs: 5, turnUs: 0 });
     node.onAdmit = () => Promise.resolve(failed("OOM"));
@@ -229,7 +240,7 @@ describe("an established marker", () => {
     expect(node.status.kind).toBe("admitted");
   });
 
-  test("G3: gets its update, and leaves its quarantine, only when q clocks agree", async () => {
+  test("G3: updates a marker and ends the quarantine only when a quorum of clocks agrees", async () => {
     const { fleet, node } = afterLoss();
     node.establish({ ttlMs: 5, turnUs: 0 });
     await fleet.readAt(0, 0);
@@ -239,8 +250,8 @@ describe("an established marker", () => {
   });
 });
 
-describe("G3: the quarantine covers the longest ttl", () => {
-  test("that any client may use, until q other markers were read two windows after the loss", async () => {
+describe("G3: the quarantine covers the longest TTL", () => {
+  test("the quarantine covers maxTtlMs until a quorum of other markers is read two clock windows after the loss", async () => {
     const { fleet, node } = afterLoss({ ttlMs: 3_000 });
     const silenceAt = async (at: number, ...indexes: number[]) => {
       await fleet.readAt(at, ...indexes);
@@ -255,7 +266,7 @@ describe("G3: the quarantine covers the longest ttl", () => {
     expect(node.marker?.forgotTtlMs).toBe(3_000);
   });
 
-  test("and markers count only while q clocks are known", async () => {
+  test("other nodes' markers shorten the quarantine only while a quorum of clocks is known", async () => {
     const { fleet, node } = afterLoss({ ttlMs: 3_000 });
     await fleet.readAt(0);
     await fleet.readAt(200, 1, 2);
@@ -267,7 +278,7 @@ describe("G3: the quarantine covers the longest ttl", () => {
     [0, 1_200],
     [undefined, 10_200],
   ])(
-    "of nodes that are young themselves, only if they know what they forgot (%s)",
+    "a young node's marker shortens the quarantine only if it records a forgotten TTL (%s)",
     async (forgotTtlMs, silenceMs) => {
       const { fleet, node } = afterLoss({ sinceUs: EPOCH_US, forgotTtlMs });
       await fleet.readAt(0);
@@ -276,14 +287,14 @@ describe("G3: the quarantine covers the longest ttl", () => {
     },
   );
 
-  test("that the marker records, without asking the others", async () => {
+  test("the quarantine uses the marker's forgotten TTL without asking other nodes", async () => {
     const { fleet, node } = afterLoss();
     node.establish({ sinceUs: EPOCH_US, forgotTtlMs: 2_000 });
     await fleet.readAt(0, 0);
     expect(node.status).toMatchObject({ silenceMs: 2_200 });
   });
 
-  test("that only this client read before the loss", async () => {
+  test("the quarantine covers a TTL that only this client read before the data loss", async () => {
     const { fleet, node } = single();
     node.establish({ ttlMs: 5_000 });
     await fleet.readAt(0);
@@ -295,15 +306,18 @@ describe("G3: the quarantine covers the longest ttl", () => {
   test.each([
     [0, 0],
     [60_000, 3_000],
-  ])("that looks expired on a node whose clock is %d ms ahead: %d ms", async (skewMs, forgotTtlMs) => {
-    const { fleet, node } = afterLoss();
-    fleet.node(2).establish({ earlierTtlMs: 3_000, turnUs: EPOCH_US });
-    fleet.node(2).skewMs = skewMs;
-    fleet.node(2).onAdmit = () => Promise.resolve(failed("keeps its marker"));
-    await fleet.readAt(0);
-    await fleet.readAt(200, 1, 2, 0);
-    expect(node.marker?.forgotTtlMs).toBe(forgotTtlMs);
-  });
+  ])(
+    "a TTL that looks expired on a node whose clock is %d ms ahead counts as %d ms",
+    async (skewMs, forgotTtlMs) => {
+      const { fleet, node } = afterLoss();
+      fleet.node(2).establish({ earlierTtlMs: 3_000, turnUs: EPOCH_US });
+      fleet.node(2).skewMs = skewMs;
+      fleet.node(2).onAdmit = () => Promise.resolve(failed("keeps its marker"));
+      await fleet.readAt(0);
+      await fleet.readAt(200, 1, 2, 0);
+      expect(node.marker?.forgotTtlMs).toBe(forgotTtlMs);
+    },
+  );
 });
 
 describe("G4: first-use", () => {
@@ -319,7 +333,7 @@ describe("G4: first-use", () => {
     return { fleet, node: fleet.nodes[0] };
   }
 
-  test("declares an empty fleet without waiting, and only once", async () => {
+  test("first-use declares an empty fleet new without waiting, and only once", async () => {
     const { fleet, node } = await decided();
     fleet.listener.waitsForOthers = () => node.requests.length === 0;
     await fleet.readAt(0);
@@ -337,13 +351,13 @@ describe("G4: first-use", () => {
         fleet.meet(fleet.node(1));
       },
     ],
-  ])("declares nothing if another node %s", async (_, prepare) => {
+  ])("first-use doesn't declare a node new if another node %s", async (_, prepare) => {
     const { fleet, node } = await decided(prepare);
     await fleet.readAt(0, 0);
     expect(node.requests).toMatchObject([{ declared: undefined }]);
   });
 
-  test("nor a server that another client has admitted meanwhile", async () => {
+  test("first-use doesn't declare a server new once another client has admitted it", async () => {
     const { fleet, node } = await decided();
     node.establish();
     await fleet.readAt(0, 0);
@@ -355,7 +369,7 @@ describe("G4: first-use", () => {
   test.each([
     [{ kind: "clock", nowUs: 0 } as const, "first-use"],
     [failed("the reply was lost"), undefined],
-  ])("after the reply %j, the next declaration is %s", async (reply, declared) => {
+  ])("after the reply %j, the next admission request declares %s", async (reply, declared) => {
     const { fleet, node } = await decided();
     const { onAdmit } = node;
     node.onAdmit = () => Promise.resolve(reply);
@@ -365,7 +379,7 @@ describe("G4: first-use", () => {
     expect(node.requests).toMatchObject([{ declared }]);
   });
 
-  test("until it is decided, only markers that exist are updated", async () => {
+  test("first-use only updates existing markers until it knows whether the fleet is new", async () => {
     const fleet = new AdmittingFleet(2, TERMS);
     const [node] = fleet.nodes;
     node.establish({ ttlMs: 5, turnUs: 0 });
@@ -375,7 +389,7 @@ describe("G4: first-use", () => {
   });
 });
 
-test("G8: a jump of the node's clock does not age its incarnation", async () => {
+test("G8: a forward jump of the node's clock doesn't age its incarnation", async () => {
   const { fleet, node } = single();
   await fleet.readAt(0);
   node.skewMs = 60_000;
@@ -383,7 +397,7 @@ test("G8: a jump of the node's clock does not age its incarnation", async () => 
   expect([node.marker?.sinceUs, node.status]).toMatchObject([EPOCH_US + 60_000_000, { votesFrom: 1_000 }]);
 });
 
-test("G1: a new incarnation that is in doubt does not vote in the name of the old one", async () => {
+test("G1: an unverified new incarnation doesn't inherit the old incarnation's vote", async () => {
   const { fleet, node } = single();
   node.establish();
   await fleet.readAt(0);
@@ -402,13 +416,16 @@ test("a server that may evict votes with allowEviction", () => {
 test.each<[Partial<AdmissionTerms>, number]>([
   [{}, 2],
   [{ restartGuard: "trust" }, 1],
-])("G3: with %j, a new marker is written %d times, however often it is read", async (terms, writes) => {
-  const { fleet, node } = afterLoss({}, terms);
-  for (const at of [0, 200, 300, 400]) await fleet.readAt(at);
-  expect(node.requests).toHaveLength(writes);
-});
+])(
+  "G3: with %j, a new marker is written %d times regardless of how often it is read",
+  async (terms, writes) => {
+    const { fleet, node } = afterLoss({}, terms);
+    for (const at of [0, 200, 300, 400]) await fleet.readAt(at);
+    expect(node.requests).toHaveLength(writes);
+  },
+);
 
-test("G3: an old marker counts without a forgotten ttl, but never for its own node", async () => {
+test("G3: an old marker without a forgotten TTL counts as evidence for other nodes, but not for its own", async () => {
   const { fleet, node } = afterLoss({ forgotTtlMs: undefined });
   node.establish({ forgotTtlMs: undefined, ttlMs: 9_000 });
   await fleet.readAt(0);
@@ -418,7 +435,7 @@ test("G3: an old marker counts without a forgotten ttl, but never for its own no
   expect(node.marker?.forgotTtlMs).toBe(0);
 });
 
-test("G4: a request that came too late earns no declaration that it did not have", async () => {
+test("G4: retrying a late admission request doesn't add a declaration", async () => {
   const { fleet, node } = single();
   const { onAdmit } = node;
   node.onAdmit = () => Promise.resolve({ kind: "clock", nowUs: 0 });
@@ -428,7 +445,7 @@ test("G4: a request that came too late earns no declaration that it did not have
   expect(node.requests).toMatchObject([{ declared: undefined }]);
 });
 
-test("a closed client declares nothing", async () => {
+test("a closed client sends no init declaration", async () => {
   const { fleet, admission, node } = single();
   node.establish();
   await fleet.readAt(0);

@@ -68,7 +68,7 @@ function nodeOf(more: Partial<VoteTerms> = {}, replies: Record<string, unknown> 
   return { clock, transport, node: new BareNode(transport, terms, clock) };
 }
 
-test("N2, G7: a call names the incarnation only while the node may vote", () => {
+test("N2, G7: a request names the incarnation only while the node may vote", () => {
   const { clock, node } = nodeOf();
   expect(node.sends("marker")).toBe("");
   node.admitted(10, 20);
@@ -83,7 +83,7 @@ test("N2, G7: a call names the incarnation only while the node may vote", () => 
   expect(node.sends("marker")).toBe("");
 });
 
-test("D1: and only with a mandate", () => {
+test("D1: a request names the incarnation only under a valid mandate", () => {
   const { transport, node } = nodeOf({ mandateMs: 2_000 });
   expect(node.admitted().sends("marker")).toBe("");
   transport.hasMandate = true;
@@ -95,13 +95,13 @@ test.each<[Partial<VoteTerms>, boolean]>([
   [{ restartGuard: "trust", fleetSize: 3 }, false],
   [{ restartGuard: "strict" }, false],
   [{ restartGuard: "strict", infoInScripts: false }, true],
-])("G1: with %j, a server without INFO is exempt from the check: %s", (terms, isExempt) => {
+])("G1: with %j, a server without INFO skips the incarnation check: %s", (terms, isExempt) => {
   const { node } = nodeOf(terms);
   node.lackInfo();
   expect(node.admitted().sends("provenUntilUs") !== "0").toBe(isExempt);
 });
 
-test("G11: only a vote on a lock proves the incarnation, for 100 ms", async () => {
+test("G11: only a vote on a lock verifies the incarnation, and only for 100 ms", async () => {
   const { clock, node } = nodeOf({ restartGuard: "trust" });
   await node.admitted().ask("release");
   for (node.reply of [
@@ -121,16 +121,19 @@ test.each([
   [1, 1, ["faulted", "granted", "granted"]],
   [0, 2, ["faulted", "faulted", "granted"]],
   ["OK", 2, ["faulted", "faulted", "granted"]],
-])("G10: WAIT replies %j, and %d of 2 replicas are online", async (WAIT, online, kinds) => {
-  const { node } = nodeOf({ waitReplicas: 1 }, { WAIT, INFO: "slave0:state=online\n".repeat(online) });
-  const votes = await node.admitted().ask("acquire", "extend", "release");
-  expect(votes.map(({ kind }) => kind)).toEqual(kinds);
-});
+])(
+  "G10: checks grants and extensions against a WAIT reply of %j with %d of 2 replicas online",
+  async (WAIT, online, kinds) => {
+    const { node } = nodeOf({ waitReplicas: 1 }, { WAIT, INFO: "slave0:state=online\n".repeat(online) });
+    const votes = await node.admitted().ask("acquire", "extend", "release");
+    expect(votes.map(({ kind }) => kind)).toEqual(kinds);
+  },
+);
 
 describe("what a node learns from a status or reply", () => {
   const MARKER = markerOf("run:id", 0, { ttlMs: 1_000 });
 
-  test("N1: a call before the admission claims nothing", () => {
+  test("N1: a request sent before admission carries no marker and can't win a vote", () => {
     const { keys, fields, mayVote } = new ScriptedNode({ restartGuard: "trust" }).send();
     expect(keys).toContain("holdfast:node");
     expect(fields).toMatchObject({
@@ -152,7 +155,7 @@ describe("what a node learns from a status or reply", () => {
     expect([node.server, node.wasAdmitted]).toEqual([server, true]);
   });
 
-  test("a reply tells the node's time, and that this server was heard (G6)", () => {
+  test("a reply updates the node's clock estimate and the time of last contact (G6)", () => {
     const [clock, observed, seen] = [new VirtualClock(5), [] as number[][], [] as unknown[]];
     const node = new ScriptedNode(
       { nodeTime: { estimateUs: () => 0, observe: (...all) => observed.push(all) } },
@@ -168,10 +171,10 @@ describe("what a node learns from a status or reply", () => {
   });
 
   test.each([
-    ["its own incarnation", {}, 1, "7"],
-    ["another incarnation", { incarnation: "run:id:9" }, 1, "0"],
-    ["an earlier session", {}, 2, "0"],
-  ])("a newer marker in a reply of %s", (_, more, session, floor) => {
+    ["the same incarnation raises the floor", {}, 1, "7"],
+    ["another incarnation is ignored", { incarnation: "run:id:9" }, 1, "0"],
+    ["an earlier connection is ignored", {}, 2, "0"],
+  ])("a newer marker in a reply from %s", (_, more, session, floor) => {
     const node = new ScriptedNode();
     node.read(infoOf({ marker: MARKER }));
     const { reply } = node.send();
@@ -183,16 +186,19 @@ describe("what a node learns from a status or reply", () => {
   test.each([
     ["the same server", "run", 2, "faulted"],
     ["another server", "other", 2, "granted"],
-    ["a server that did not report them", "run", undefined, "granted"],
-  ])("G10: the replicas of %s", async (_, runId, replicas, kind) => {
-    const node = new ScriptedNode({ waitReplicas: 1 });
-    Object.assign(node.transport.replies, { WAIT: 1, INFO: "slave0:state=online" });
-    node.read(infoOf({ runId, replicas }));
-    node.read(infoOf({ marker: MARKER, replicas: 1 }));
-    const { reply, votes } = node.send();
-    reply(900);
-    expect(await settle(votes, new VirtualClock())).toMatchObject([{ kind }]);
-  });
+    ["a server without a replica count", "run", undefined, "granted"],
+  ])(
+    "G10: a drop in the replica count blocks new locks only on the same server (earlier reading from %s)",
+    async (_, runId, replicas, kind) => {
+      const node = new ScriptedNode({ waitReplicas: 1 });
+      Object.assign(node.transport.replies, { WAIT: 1, INFO: "slave0:state=online" });
+      node.read(infoOf({ runId, replicas }));
+      node.read(infoOf({ marker: MARKER, replicas: 1 }));
+      const { reply, votes } = node.send();
+      reply(900);
+      expect(await settle(votes, new VirtualClock())).toMatchObject([{ kind }]);
+    },
+  );
 
   test("G10: without waitReplicas, a grant needs no WAIT", async () => {
     const { reply, votes } = new ScriptedNode().send();
@@ -200,7 +206,7 @@ describe("what a node learns from a status or reply", () => {
     expect(await votes).toMatchObject([{ kind: "granted" }]);
   });
 
-  test("a slot of a cluster names its own marker", () => {
+  test("requests for a cluster slot use that slot's marker key", () => {
     const ownKeys = { marker: "marker{1}", waiting: "waiting{1}", spent: "spent{1}" };
     expect(new ScriptedNode({ ownKeys }).send().keys.slice(0, 2)).toEqual(["marker{1}", "waiting{1}"]);
   });

@@ -29,7 +29,7 @@ function met(runId: string, incarnation: string | undefined, askedAt: number, tu
 }
 
 describe("G6: another server under the same name", () => {
-  test("an incarnation must have begun after the other one was heard last", () => {
+  test("an incarnation must have begun after the last reply from the server it replaced", () => {
     const watch = new IncarnationWatch();
     watch.meet(met("A", undefined, 0));
     expect(watch.notBeforeUs(nodeUs(0), 0)).toBe(0);
@@ -44,7 +44,7 @@ describe("G6: another server under the same name", () => {
     ["nothing", 100],
     ["a vote", 250],
     ["a third incarnation", 250],
-  ])("two readings of a new incarnation with %s between them: it must be younger than %i", (between, at) => {
+  ])("with %s between two readings, a new incarnation must have begun after %i ms", (between, at) => {
     const watch = new IncarnationWatch();
     watch.meet(met("A", "one", 100));
     watch.accept(marker(nodeUs(0), "one"), nodeUs(100), 100, 100);
@@ -55,7 +55,7 @@ describe("G6: another server under the same name", () => {
     expect(watch.notBeforeUs(nodeUs(300), 300)).toBe(nodeUs(at));
   });
 
-  test("another incarnation of the same server must have begun after the first one was asked last", () => {
+  test("a new incarnation of the same server must have begun after the last request to the old incarnation", () => {
     const watch = new IncarnationWatch();
     watch.meet(met("A", "one", 0));
     watch.accept(marker(nodeUs(-9_000), "one"), nodeUs(0), 0, 0);
@@ -68,7 +68,7 @@ describe("G6: another server under the same name", () => {
     expect(watch.notBeforeUs(nodeUs(400), 400)).toBe(nodeUs(350));
   });
 
-  test("an incarnation that took over the notes of the one before has its locks, too", () => {
+  test("trusts an incarnation that inherited its predecessor's TTL record to have its locks", () => {
     const watch = new IncarnationWatch();
     watch.meet(met("A", "one", 0, 7_000));
     watch.accept(marker(nodeUs(0), "one"), nodeUs(0), 0, 0);
@@ -78,7 +78,7 @@ describe("G6: another server under the same name", () => {
     expect(watch.notBeforeUs(nodeUs(500), 500)).toBe(nodeUs(400));
   });
 
-  test("two incarnations without such notes need not have the same locks", () => {
+  test("doesn't assume that two incarnations without TTL records have the same locks", () => {
     const watch = new IncarnationWatch();
     watch.meet(met("A", "one", 0));
     watch.accept(marker(nodeUs(0), "one"), nodeUs(0), 0, 0);
@@ -86,7 +86,7 @@ describe("G6: another server under the same name", () => {
     expect(watch.notBeforeUs(nodeUs(400), 400)).toBe(nodeUs(0));
   });
 
-  test("is judged once: a clock that is corrected later makes no incarnation too old", () => {
+  test("a later clock correction doesn't invalidate an accepted incarnation", () => {
     const watch = new IncarnationWatch();
     watch.meet(met("A", undefined, 0));
     watch.meet(met("B", undefined, 100));
@@ -107,28 +107,28 @@ describe("G8: a node's clock that jumps ahead during a quarantine", () => {
   }
   const hourAhead = nodeUs(2_000) + 3_600_000_000;
 
-  test("makes no incarnation older than this client has seen it grow", () => {
+  test("a clock jump doesn't make an incarnation older than the client has observed", () => {
     const watch = watched();
     expect(watch.oldEnoughAt(10_000)).toBe(9_500);
     expect(watch.youngSinceUs(marker(nodeUs(-500)), nodeUs(2_000), 2_000, 0.01)).toBe(0);
     expect(watch.youngSinceUs(marker(nodeUs(-500)), hourAhead, 2_000, 0.01)).toBe(hourAhead - 2_500_000);
   });
 
-  test("is none where the answer was read late: the incarnation may be as old as if it had been given at once", () => {
+  test("a reply that was read late doesn't count as a clock jump", () => {
     const watch = new IncarnationWatch();
     watch.accept(marker(nodeUs(-500)), nodeUs(0), 0, 3_000);
     expect(watch.youngSinceUs(marker(nodeUs(-500)), nodeUs(3_000), 3_000, 0.01)).toBe(0);
     expect(watch.oldEnoughAt(10_000)).toBe(12_500);
   });
 
-  test("does not matter once it is old enough, nor for an incarnation that was admitted anew", () => {
+  test("ignores a clock jump after the quarantine, or for a readmitted incarnation", () => {
     const watch = watched();
     expect(watch.youngSinceUs(marker(nodeUs(1_000)), hourAhead, 2_000, 0.01)).toBe(0);
     watch.hasLeftQuarantine = true;
     expect(watch.youngSinceUs(marker(nodeUs(-500)), hourAhead, 2_000, 0.01)).toBe(0);
   });
 
-  test("an incarnation that lies in the future is as young as can be", () => {
+  test("an incarnation that begins in the future serves the full quarantine", () => {
     const watch = new IncarnationWatch();
     watch.accept(marker(nodeUs(60_000)), nodeUs(0), 0, 0);
     expect(watch.oldEnoughAt(1_000)).toBe(1_000);
@@ -136,7 +136,7 @@ describe("G8: a node's clock that jumps ahead during a quarantine", () => {
 });
 
 describe("N2: how old an incarnation must be", () => {
-  test("the most that was asked for, until it was that old once", () => {
+  test("the quarantine grows to the longest requested, and is fixed once it has ended", () => {
     const watch = new IncarnationWatch();
     watch.accept(marker(nodeUs(0)), nodeUs(0), 0, 0);
     expect([10, 60, 20].map((wanted) => watch.quarantineMs(wanted, 0))).toEqual([10, 60, 60]);
@@ -144,7 +144,7 @@ describe("N2: how old an incarnation must be", () => {
     expect(watch.quarantineMs(1_000, 0)).toBe(60);
   });
 
-  test("more until all is known that it may have forgotten", () => {
+  test("a longer provisional quarantine applies until the forgotten TTL is known", () => {
     const watch = new IncarnationWatch();
     watch.accept(marker(nodeUs(0)), nodeUs(0), 3, 5);
     expect(watch.quarantineMs(10, 100)).toBe(100);
@@ -156,7 +156,7 @@ describe("N2: how old an incarnation must be", () => {
     expect(watch.quarantineMs(10, 100)).toBe(20);
   });
 
-  test("what earlier incarnations had noted, until it cannot be outstanding", () => {
+  test("remembers the TTLs of earlier incarnations until their locks have expired", () => {
     const watch = new IncarnationWatch();
     watch.note(marker(1, "first"), 1_000, 0);
     watch.note(marker(1, "first"), 50, 10);
@@ -169,7 +169,7 @@ describe("N2: how old an incarnation must be", () => {
     expect([1_129, 1_130].map((at) => watch.formerTtlMs(at))).toEqual([30, 0]);
   });
 
-  test("another incarnation starts over", () => {
+  test("a new incarnation starts a new quarantine", () => {
     const watch = new IncarnationWatch();
     watch.accept(marker(nodeUs(0)), nodeUs(0), 0, 0);
     watch.quarantineMs(60, 0);
@@ -191,7 +191,7 @@ describe("time limits of G3, G6 and G8", () => {
     return watch;
   }
 
-  test("nothing is assumed before the first marker", () => {
+  test("no quarantine can end before the first marker is read", () => {
     const watch = new IncarnationWatch();
     expect([watch.hasLeftQuarantine, watch.quarantineMs(0, 0), watch.oldEnoughAt(0)]).toEqual([
       false,
@@ -200,13 +200,13 @@ describe("time limits of G3, G6 and G8", () => {
     ]);
   });
 
-  test("G6: another server ends the accepted incarnation, and must have begun after the last reading", () => {
+  test("G6: a different server discards the accepted incarnation, and must have begun after the last reading", () => {
     const watch = watchOf(FIRST);
     watch.meet({ runId: "other", marker: undefined, askedAt: 50 });
     expect([watch.incarnation, watch.notBeforeUs(NOW_US, 50)]).toEqual([undefined, NOW_US - 50_000]);
   });
 
-  test("G6: an unrelated marker must have begun after the latest request that was answered", () => {
+  test("G6: an unrelated incarnation must have begun after the last answered request", () => {
     const watch = watchOf(FIRST);
     watch.heard(30, 31);
     watch.heard(20, 32);
@@ -214,13 +214,13 @@ describe("time limits of G3, G6 and G8", () => {
     expect(watch.notBeforeUs(NOW_US, 50)).toBe(NOW_US - 20_000);
   });
 
-  test("A2: a marker with the same turn is a successor", () => {
+  test("A2: a marker with the same TTL generation counts as a successor", () => {
     const watch = watchOf({ ...FIRST, turnUs: 1 });
     watch.meet({ runId: "run", marker: { ...SECOND, turnUs: 1 }, askedAt: 50 });
     expect(watch.notBeforeUs(NOW_US, 50)).toBe(0);
   });
 
-  test("N2: a second reading keeps the age and the quarantine, and a new incarnation resets both", () => {
+  test("N2: rereading a marker keeps its age and quarantine, and a new incarnation resets both", () => {
     const watch = watchOf(FIRST);
     watch.quarantineMs(500, 0);
     watch.accept(FIRST, NOW_US + 400_000, 10, 10);
@@ -229,12 +229,12 @@ describe("time limits of G3, G6 and G8", () => {
     expect([watch.oldEnoughAt(500), watch.quarantineMs(0, 0)]).toEqual([510, 0]);
   });
 
-  test("G8: a node's clock has jumped once it is more than 1 s ahead", () => {
+  test("G8: a node's clock counts as having jumped once it is more than 1 s ahead", () => {
     const youngSince = (jumpUs: number) => watchOf(FIRST).youngSinceUs(FIRST, NOW_US + jumpUs, 0, 0);
     expect([youngSince(1_000_000), youngSince(1_000_001)]).toEqual([0, NOW_US + 1_000_001]);
   });
 
-  test("G3: an incarnation does not inherit the ttl of the one before", () => {
+  test("G3: an incarnation doesn't inherit its predecessor's TTL", () => {
     const watch = new IncarnationWatch();
     watch.note(FIRST, 1_000, 0);
     watch.note(SECOND, 200, 900);
@@ -242,18 +242,18 @@ describe("time limits of G3, G6 and G8", () => {
     expect([999, 1_099, 1_100].map((at) => watch.formerTtlMs(at))).toEqual([200, 200, 0]);
   });
 
-  test("G3: a new marker has no outstanding ttl", () => {
+  test("G3: a new marker has no outstanding TTL", () => {
     expect(outstandingTtlMs(FIRST, NOW_US)).toBe(0);
   });
 
-  test("G8: the client's own drift is no jump", () => {
+  test("G8: drift within the allowance doesn't count as a clock jump", () => {
     const watch = new IncarnationWatch();
     watch.accept(FIRST, NOW_US, 500, 500);
     const youngSince = (nodeMs: number) => watch.youngSinceUs(FIRST, NOW_US + nodeMs * 1_000, 10_500, 0.01);
     expect([youngSince(11_100), youngSince(11_101)]).toEqual([0, NOW_US + 1_101_000]);
   });
 
-  test("G3: a longer ttl replaces a shorter one", () => {
+  test("G3: remembers the longest TTL that an earlier incarnation recorded", () => {
     const watch = new IncarnationWatch();
     watch.note(FIRST, 100, 0);
     watch.note(FIRST, 900, 50);

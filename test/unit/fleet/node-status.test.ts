@@ -5,7 +5,7 @@ import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { mayEvict, readMarker } from "../../../src/fleet/node-status.ts";
 import { infoOf } from "../support/guarded-nodes.ts";
 
-test("a reading counts a suspend that no timer has noticed, or the node's clock would look fast (K6)", async () => {
+test("a node reading accounts for a suspend that no timer has noticed yet (K6)", async () => {
   let wallMs = 0;
   const clock = new SystemClock({
     monotonicMs: () => 0,
@@ -23,7 +23,7 @@ describe("readings", () => {
   test.each([
     [["12", "34"], 12_000_034],
     [null, Number.NaN],
-  ])("the reply %j to TIME is %d µs", async (time, nodeUs) => {
+  ])("parses the TIME reply %j as %d µs", async (time, nodeUs) => {
     const read = (command: string) => Promise.resolve(command === "TIME" ? time : null);
     expect(await readMarker(read, new VirtualClock(), "marker")).toMatchObject({ nodeUs, marker: undefined });
   });
@@ -32,7 +32,7 @@ describe("readings", () => {
     [1, "allkeys-lru", true],
     [0, "allkeys-lru", false],
     [1, "noeviction", false],
-  ])("maxmemory %d with %s may evict: %s", (maxMemory, maxMemoryPolicy, may) => {
+  ])("a server with maxmemory %d and policy %s may evict keys: %s", (maxMemory, maxMemoryPolicy, may) => {
     expect(mayEvict(infoOf({ maxMemory, maxMemoryPolicy }))).toBe(may);
   });
 });

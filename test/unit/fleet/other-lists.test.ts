@@ -50,7 +50,7 @@ function own(letters: string, entries: readonly ListEntry[], markers: Record<str
   return { nodes, prefix: "", shard: "" };
 }
 
-test("two lists may be disjoint exactly if some pair of their majorities is", () => {
+test("mayBeDisjoint is true exactly if two node lists have non-overlapping majorities", () => {
   const bits = (set: number) => set.toString(2).replaceAll("0", "").length;
   const sets = Array.from({ length: 63 }, (_, index) => index + 1);
   const majorities = (list: number) =>
@@ -62,7 +62,7 @@ test("two lists may be disjoint exactly if some pair of their majorities is", ()
     }
 });
 
-describe("clients that record their list", () => {
+describe("conflicts between recorded node lists", () => {
   test.each([
     ["abc", "a", true],
     ["a", "abc", true],
@@ -72,24 +72,24 @@ describe("clients that record their list", () => {
     ["a", "ab", false],
     ["abc", "ab", false],
     ["abc", "abcd", false],
-  ])("%s beside %s: %s", (ours, theirs, isConflict) => {
+  ])("the node lists %s and %s conflict: %s", (ours, theirs, isConflict) => {
     expect(conflictingList(own(ours, [entry(theirs, 4)])) !== undefined).toBe(isConflict);
   });
 
-  test("a list that is no longer used is no conflict, unless its locks may be outstanding", () => {
+  test("an unused node list conflicts only while its locks may still be held", () => {
     expect(conflictingList(own("abc", [entry("a", 30)]))).toBeUndefined();
     expect(conflictingList(own("abc", [entry("a", 30, { maxTtlMs: 60_000 })]))).toMatchObject({
       names: ["a"],
     });
   });
 
-  test("steps excuse a list that was used before our start, but not one that is used since", () => {
+  test("a stepwise migration clears a node list last used before startup, but not after", () => {
     const list = own("abc", [entry("a", 4), entry("ab", 3)]);
     expect(conflictingList(list, 1_000)).toBeUndefined();
     expect(conflictingList(list, 5_000)).toMatchObject({ node: "a", size: 1 });
   });
 
-  test("only clients that can lock the same keys count", () => {
+  test("node lists conflict only if their clients can lock the same keys", () => {
     const conflict = (ours: object, theirs: object) =>
       conflictingList({ ...own("abc", [entry("a", 0, theirs)], { a: marker(1, 50) }), ...ours });
     expect(conflict({ prefix: "shop:" }, { prefix: "mail:" })).toBeUndefined();
@@ -98,7 +98,7 @@ describe("clients that record their list", () => {
     expect(conflict({ shard: "eu" }, {})).toBeDefined();
   });
 
-  test("the same servers under other addresses are the same list, even if one is unknown or restarted", () => {
+  test("recognizes the same servers under other addresses, even if one is unknown or restarted", () => {
     const aliases = (...ids: (string | undefined)[]) => [
       entry("", 4, { nodes: ids.map((runId, index) => ({ name: `10.0.0.${index}`, runId })) }),
     ];
@@ -109,38 +109,38 @@ describe("clients that record their list", () => {
   });
 });
 
-describe("a marker of another size", () => {
+describe("a marker with a different node count", () => {
   const single = { a: marker(1, 9_000) };
 
-  test("is a conflict for the first hour of our list", () => {
+  test("a marker with a different node count conflicts during our list's first hour", () => {
     const since = (seconds: number) => [entry("abc", 1, { firstUs: us(seconds) })];
     expect(conflictingList(own("abc", [], single))).toMatchObject({ node: "a", size: 1, names: undefined });
     expect(conflictingList(own("abc", since(3_500), single))).toBeDefined();
     expect(conflictingList(own("abc", since(3_700), single))).toBeUndefined();
   });
 
-  test("is a conflict again if it is newer than the last use of our list", () => {
+  test("a marker with a different node count conflicts if it is newer than our list's last use", () => {
     const list = own("abc", [entry("abc", 9_500)], single);
     const sighting = list.nodes[0]?.sighting;
     expect(conflictingList(list)).toBeDefined();
     expect(sighting && nextEntry(list, sighting, 1_000).firstUs).toBe(us(0));
   });
 
-  test("is none after steps, which entries or the markers of added nodes show", () => {
+  test("a marker with a different node count doesn't conflict after a stepwise migration", () => {
     expect(conflictingList(own("abc", [entry("ab", 500)], single))).toBeUndefined();
     expect(conflictingList(own("abc", [], { ...single, b: marker(2, 500) }))).toBeUndefined();
     expect(conflictingList(own("abc", [entry("ab", 9_500)], single))).toBeDefined();
     expect(conflictingList(own("abcde", [entry("ab", 500)], single))).toBeDefined();
   });
 
-  test("is none after an operator's confirmation of these nodes", () => {
+  test("a marker with a different node count doesn't conflict once an operator confirms the list", () => {
     const confirmed = (letters: string) => [entry(letters, 5, { confirmedUs: us(5) })];
     expect(conflictingList(own("abc", confirmed("abc"), single))).toBeUndefined();
     expect(conflictingList(own("abc", confirmed("abc"), { a: marker(1, 2) }))).toBeDefined();
   });
 });
 
-test("a part of a fleet shows in a marker, or in the list that was used last", () => {
+test("detects a partial node list from a marker or the most recently used list", () => {
   const sizes = (list: OwnList) => widerLists(list).map(({ size }) => size);
   expect(sizes(own("ab", [entry("ab", 50)], { a: marker(3, 900) }))).toEqual([3]);
   expect(sizes(own("a", [entry("abc", 500), entry("ab", 800), entry("a", 900)]))).toEqual([3]);
@@ -148,7 +148,7 @@ test("a part of a fleet shows in a marker, or in the list that was used last", (
   expect(sizes(own("abc", [entry("a", 0)]))).toEqual([]);
 });
 
-test("lines that are no entries are skipped", async () => {
+test("skips malformed node list entries", async () => {
   const good = entry("ab", 1);
   const lines = [
     "",

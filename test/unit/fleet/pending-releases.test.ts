@@ -25,7 +25,7 @@ function release(proposal: number): ReleaseRequest {
   return { op: "release", keys: ["k"], holder: "v", proposal, wakes: true };
 }
 
-test("what was not answered is asked again until it is", async () => {
+test("retries an unanswered release until the node replies", async () => {
   const { clock, state, pending } = setUp((asked, nowUs) =>
     asked < 3 ? SILENT : { kind: "granted", nowUs },
   );
@@ -37,7 +37,7 @@ test("what was not answered is asked again until it is", async () => {
   expect([pending.size, clock.pending]).toEqual([0, 0]);
 });
 
-test("but only once more after its lock has surely expired, by a clock that may have been set forward", async () => {
+test("retries a release one last time after the lock has expired, then gives up", async () => {
   const { clock, state, pending } = setUp(() => SILENT);
   pending.ensureReleased(release(START_US), 600, () => {});
   await clock.advance(10_000);
@@ -45,7 +45,7 @@ test("but only once more after its lock has surely expired, by a clock that may 
   expect([pending.size, clock.pending]).toEqual([0, 0]);
 });
 
-test("not while there is no connection, but at once when the node is back", async () => {
+test("pauses release retries while disconnected, and resumes on reconnect", async () => {
   const { clock, state, pending } = setUp((asked, nowUs) =>
     asked < 2 ? SILENT : { kind: "granted", nowUs },
   );
@@ -59,7 +59,7 @@ test("not while there is no connection, but at once when the node is back", asyn
   expect([state.asked, pending.size]).toEqual([2, 0]);
 });
 
-test("a release that left no whole tombstone is asked until it has (R2)", async () => {
+test("retries a release until its tombstone is complete (R2)", async () => {
   const owed = (asked: number) => (asked < 4 ? { owesTombstone: true as const } : {});
   const { clock, state, pending } = setUp((asked, nowUs) => ({ kind: "granted", nowUs, ...owed(asked) }));
   pending.ensureReleased(release(START_US), 60_000, () => {});
@@ -68,7 +68,7 @@ test("a release that left no whole tombstone is asked until it has (R2)", async 
   expect([pending.size, clock.pending]).toEqual([0, 0]);
 });
 
-test("a node that owes for many is asked for a part of them at a time, and for each in its turn", async () => {
+test("retries a large backlog of releases in batches", async () => {
   const { clock, state, pending } = setUp((_, nowUs) => ({ kind: "granted", nowUs, owesTombstone: true }));
   for (let each = 0; each < 2_000; each++) pending.ensureReleased(release(START_US + each), 1_100, () => {});
   await clock.advance(1_000);

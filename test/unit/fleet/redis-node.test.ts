@@ -69,24 +69,21 @@ test.each([
   [new ConnectionEndedError(), "unreachable"],
   [new Error("ERR upstream failure"), "error"],
   [new Error("OOM command not allowed when used memory > 'maxmemory'."), "error"],
-])(
-  "%s: all requests of the call are unknown, none is known not to have been executed",
-  async (error, reason) => {
-    const node = nodeWhoseCallsFail(error);
-    const ask = (key: string) =>
-      new Promise<Vote>((resolve) =>
-        node.ask({ op: "release", keys: [key], holder: "o#1", proposal: 1, wakes: true }, resolve),
-      );
-    const votes = await Promise.all(["a", "b", "c"].map(ask));
-    for (const vote of votes)
-      expect(vote).toEqual({ kind: "faulted", reason, detail: error.message, sent: true });
-  },
-);
+])("after %s, treats every request in the batch as possibly executed", async (error, reason) => {
+  const node = nodeWhoseCallsFail(error);
+  const ask = (key: string) =>
+    new Promise<Vote>((resolve) =>
+      node.ask({ op: "release", keys: [key], holder: "o#1", proposal: 1, wakes: true }, resolve),
+    );
+  const votes = await Promise.all(["a", "b", "c"].map(ask));
+  for (const vote of votes)
+    expect(vote).toEqual({ kind: "faulted", reason, detail: error.message, sent: true });
+});
 
 test.each([
-  ["replicas are asked on the session that wrote", 1, { kind: "granted" }, ["WAIT"]],
+  ["sends WAIT on the connection that wrote the lock", 1, { kind: "granted" }, ["WAIT"]],
   // The other has written nothing, and all replicas have that.
-  ["and not on one that took its place", 2, { kind: "faulted", sent: true }, []],
+  ["fails the vote instead of sending WAIT on a new connection", 2, { kind: "faulted", sent: true }, []],
 ])("%s", async (_, later, expected, commands) => {
   let session = 1;
   let answer: ((votes: unknown) => void) | undefined;
@@ -121,7 +118,7 @@ test.each([
   expect(asked).toEqual(commands);
 });
 
-test("dialled again: excluded, not admitted for an error, refused its votes; and not for what is a lock's own", async () => {
+test("reconnects after an exclusion, a failed admission or an auth or role error, but not after other script errors", async () => {
   const reasons: string[] = [];
   let failure = "";
   const node = nodeOver({
@@ -152,9 +149,9 @@ test("dialled again: excluded, not admitted for an error, refused its votes; and
 const PROOF_AT = Object.keys({ ...CALL_HEAD, ...CALL_REST }).indexOf("provenUntilUs");
 
 test.each([
-  ["trust", "once in 100 ms, and anew on every connection", [0, 1_100_000, 0]],
-  ["strict", "with every call", [0, 0, 0]],
-] as const)("G11: with %s, an incarnation is proven %s", async (restartGuard, _, expected) => {
+  ["trust", "once per 100 ms and on every new connection", [0, 1_100_000, 0]],
+  ["strict", "on every call", [0, 0, 0]],
+] as const)("G11: under %s, verifies the incarnation %s", async (restartGuard, _, expected) => {
   const proofs: number[] = [];
   let session = 1;
   const node = nodeOver(
@@ -182,7 +179,7 @@ test.each([
   expect(proofs).toEqual(expected);
 });
 
-test("what a server said of itself, whose place another took meanwhile, is not the other's", async () => {
+test("discards an INFO reply from a connection that has since been replaced", async () => {
   let session = 1;
   const runIds: string[] = [];
   const answers: (() => void)[] = [];
@@ -210,7 +207,7 @@ test("what a server said of itself, whose place another took meanwhile, is not t
 test.each([
   ["cluster", true],
   ["standalone", false],
-] as const)("the check-up of an unadmitted %s node reads INFO again: %s", (mode, readsInfo) => {
+] as const)("the periodic check of an unadmitted %s node rereads INFO: %s", (mode, readsInfo) => {
   const asked: string[] = [];
   const call = (command: string) => new Promise(() => asked.push(command));
   const node = nodeOver({ call }, 0, undefined, "strict", mode);

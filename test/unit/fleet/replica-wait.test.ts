@@ -7,7 +7,7 @@ import type { Vote } from "../../../src/node/lock-node.ts";
 import { replicasIn } from "../../../src/redis/replica-waits.ts";
 import { votesOf } from "../support/votes.ts";
 
-test("a server that a replica has left gives no lock for a while, and then goes on with the others", async () => {
+test("after a replica leaves, a server grants no locks for 3 s, then continues with the rest", async () => {
   const clock = new VirtualClock();
   const watch = new ReplicaWatch(clock);
   expect(watch.see(2)).toBe(true);
@@ -19,12 +19,12 @@ test("a server that a replica has left gives no lock for a while, and then goes 
   expect(watch.most).toBe(1);
 });
 
-test("a replica that comes back ends the wait", () => {
+test("a server grants locks again as soon as the missing replica returns", () => {
   const watch = new ReplicaWatch(new VirtualClock());
   expect([2, 1, 2, 3].map((replicas) => watch.see(replicas))).toEqual([true, false, true, true]);
 });
 
-test("a backup connects as a replica, and is none", () => {
+test("a backup client isn't counted as a replica", () => {
   const replica = (index: number, state: string) =>
     `slave${index}:ip=10.0.0.1,port=6379,state=${state},offset=14,lag=0\r\n`;
   const info = `role:master\r\nconnected_slaves:3\r\n${replica(0, "online")}${replica(1, "online")}`;
@@ -33,7 +33,7 @@ test("a backup connects as a replica, and is none", () => {
 });
 
 describe("commands sent, and departed replicas (G10)", () => {
-  test("a server may have no replicas, and each departure blocks locks for 3 s", () => {
+  test("allows a server without replicas, and blocks new locks for 3 s after each replica leaves", () => {
     const clock = new VirtualClock();
     const watch = new ReplicaWatch(clock);
     const seeAfter = (ms: number, replicas: number) => {
@@ -45,7 +45,7 @@ describe("commands sent, and departed replicas (G10)", () => {
       expect([0, 2_999, 1].map((ms) => seeAfter(ms, replicas))).toEqual([false, false, true]);
   });
 
-  test("a grant that too few replicas have needs a release", () => {
+  test("a grant that too few replicas acknowledged fails and must be released", () => {
     const watch = new ReplicaWatch(new VirtualClock());
     const request = watch.requestFor({ waitReplicas: 2, nodeTimeoutMs: 50 }, true);
     expect(watch.faultOf(request, { acknowledged: 1 })).toMatchObject({ reason: "replicas", sent: true });
@@ -57,7 +57,7 @@ describe("commands sent, and departed replicas (G10)", () => {
     [2, true, false],
     [3, false, false],
   ])(
-    "with %d replicas, and a new lock: %s, the replicas are counted: %s",
+    "with %d replicas and waitReplicas 2 (new lock: %s), counts the online replicas: %s",
     (replicas, isNewLock, countsOnline) => {
       const watch = new ReplicaWatch(new VirtualClock());
       watch.see(replicas);
@@ -66,7 +66,7 @@ describe("commands sent, and departed replicas (G10)", () => {
     },
   );
 
-  test("K3: every grant of a common extension is withdrawn, and every refusal stays", () => {
+  test("K3: a replica failure voids all grants of a batched extension, and keeps its refusals", () => {
     const each = votesOf("m g") as [Vote, Vote];
     expect(withoutGrant({ ...each[0], each }, REPLICA_LEFT)).toEqual({
       ...each[0],

@@ -52,7 +52,7 @@ test.each<[Partial<ServerInfo>, RegExp | undefined, [boolean, boolean]]>([
   [{ maxMemory: 1, maxMemoryPolicy: "allkeys-lru" }, /may evict/, [true, true]],
   [{ maxMemory: 1, maxMemoryPolicy: "allkeys-lru", role: "slave" }, /not a master/, [true, false]],
   [{ nodeUs: Number.NaN }, /its time/, [true, true]],
-])("%j", (more, said, lasts) => {
+])("decides whether a server with %j may vote", (more, said, lasts) => {
   const met = { ...MET, ...more };
   const found = [objection(met, TRUST, true, false), objection(met, TRUST, true, true)];
   for (const each of found) {
@@ -63,7 +63,7 @@ test.each<[Partial<ServerInfo>, RegExp | undefined, [boolean, boolean]]>([
   expect(found.map((each) => each?.isLasting === true)).toEqual(lasts);
 });
 
-test("what is allowed is not objected to", () => {
+test("doesn't exclude an evicting server if allowEviction is set", () => {
   const met = { ...MET, maxMemory: 1, maxMemoryPolicy: "allkeys-lru" };
   expect(objection(met, { ...TRUST, allowEviction: true }, true, false)).toBeUndefined();
 });
@@ -76,7 +76,7 @@ test.each<[Partial<ServerInfo>, boolean | undefined, boolean[]]>([
   [{ product: "Upstash", lacks: ["run_id", "master_replid"] }, false, [true, false, false]],
   [{ lacks: ["master_replid"] }, undefined, [true, false, false]],
   [{ lacks: ["master_replid"] }, false, [true, true, true]],
-])("ids that are missing: %j, infoInScripts %j", (more, infoInScripts, may) => {
+])("decides which guards accept a server with %j and infoInScripts %j", (more, infoInScripts, may) => {
   const met = { ...MET, ...more };
   const found = [
     objection(met, { ...TRUST, infoInScripts }, true, false),
@@ -113,7 +113,7 @@ test.each([
   "ERR Error running script (call to f_5c1f): @user_script:4: @user_script: 4: Unknown Redis command called from Lua script",
   "ERR ACL failure in script: User lock has no permissions to run the 'set' command script: 5c1f, on @user_script:4.",
   "ERR The user executing the script can't run this command or subcommand script: 5c1f, on @user_script:4.",
-])("an operator must mend %j", (detail) => {
+])("suggests a fix for the error %j", (detail) => {
   const remedy = remedyFor(detail) ?? "none";
   expect(withRemedy(detail)).toBe(`${detail}; ${remedy}`);
   expect(withRemedy(withRemedy(detail))).toBe(withRemedy(detail));
@@ -138,21 +138,24 @@ test.each([
   "connected, but silent for 2000 ms",
   "the connection was closed",
   "waits for its admission",
-])("%j may pass", (detail) => {
+])("treats the error %j as transient, and suggests no fix", (detail) => {
   expect(remedyFor(detail)).toBeUndefined();
   expect(withRemedy(detail)).toBe(detail);
 });
 
-test.each(["b", "c"])("a slot reuses an INFO only if its marker has the same id (%s)", async (digit) => {
-  const marker = `1|master_replid:${digit.repeat(40)}|${MET.runId}||1||1|0|0|0|0|1||`;
-  const read = ({ ask }: Reading<unknown>, maxAgeMs = 0) => {
-    const INFO = `master_replid:${(maxAgeMs > 0 ? "b" : "c").repeat(40)}`;
-    const replies: Record<string, unknown> = { INFO, TIME: [1, 0], MGET: [marker] };
-    return ask({ call: async (command) => replies[command], run: () => {} });
-  };
-  const server = await readServerInfo({ read } as Connection, new VirtualClock(), "marker", "cluster");
-  expect(server.replicationId).toBe(digit.repeat(40));
-});
+test.each(["b", "c"])(
+  "a slot reuses a cached INFO only if its marker has the same replication id (%s)",
+  async (digit) => {
+    const marker = `1|master_replid:${digit.repeat(40)}|${MET.runId}||1||1|0|0|0|0|1||`;
+    const read = ({ ask }: Reading<unknown>, maxAgeMs = 0) => {
+      const INFO = `master_replid:${(maxAgeMs > 0 ? "b" : "c").repeat(40)}`;
+      const replies: Record<string, unknown> = { INFO, TIME: [1, 0], MGET: [marker] };
+      return ask({ call: async (command) => replies[command], run: () => {} });
+    };
+    const server = await readServerInfo({ read } as Connection, new VirtualClock(), "marker", "cluster");
+    expect(server.replicationId).toBe(digit.repeat(40));
+  },
+);
 
 describe("reading a server", () => {
   const IDS = `run_id:${MET.runId}\r\nmaster_replid:${MET.replicationId}\r\n`;

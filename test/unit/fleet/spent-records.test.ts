@@ -20,7 +20,7 @@ function fences({ simulation }: World, keys: readonly string[]): number[] {
   });
 }
 
-test("a released lock has a record for a while, and then none; a held one keeps it", async () => {
+test("drops a released lock's record after a while, and keeps a held lock's record", async () => {
   const here = await world("a", {}, 3);
   const { locker } = client(here, 0);
   const [spent, held] = await here.simulation.run(
@@ -34,7 +34,7 @@ test("a released lock has a record for a while, and then none; a held one keeps 
   expect(fences(here, ["held"])).toEqual(Array(3).fill(held.fence));
 });
 
-test("without its record a key still gets no smaller fence, also after all clocks were set back", async () => {
+test("fences keep increasing after a record is dropped, even if all clocks step back", async () => {
   const here = await world("a b", {}, 3);
   const { simulation } = here;
   const first = await simulation.run(client(here, 0).locker.acquire("k"));
@@ -48,7 +48,7 @@ test("without its record a key still gets no smaller fence, also after all clock
   expect(later.fence).toBeGreaterThan(first.fence);
 });
 
-test("what a client leaves that closes, others have forgotten", async () => {
+test("other clients clean up the records that a closed client left behind", async () => {
   const here = await world("a b", {}, 3);
   const { simulation } = here;
   const keys = Array.from({ length: 500 }, (_, each) => `once:${each}`);
@@ -62,7 +62,7 @@ test("what a client leaves that closes, others have forgotten", async () => {
   expect(fences(here, keys)).toEqual([0, 0, 0]);
 });
 
-test("with a fenceTtlMs of their own, clients keep the records", async () => {
+test("keeps the records of released locks if fenceTtlMs is set explicitly", async () => {
   const here = await world("a", { fenceTtlMs: 10 * MINUTE_MS }, 3);
   const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
   await here.simulation.run(lease.release());
@@ -72,7 +72,7 @@ test("with a fenceTtlMs of their own, clients keep the records", async () => {
 
 // Simulated clients have records forgotten after three ttls, and not after an hour.
 test.each([-55_000, 55_000])(
-  "a clock that is set by %i ms closes no key that was not used meanwhile",
+  "a clock step of %i ms doesn't block keys that weren't used meanwhile",
   async (ms) => {
     const here = await world("a b", { mode: "single", ttlMs: 20_000 }, 1);
     const { simulation } = here;

@@ -9,7 +9,7 @@ import { makeFolder } from "../../../src/lab/make-folder.ts";
 const folder = mkdtempSync(join(tmpdir(), "holdfast-folder-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-test("makes what is missing, and leaves what is there", () => {
+test("makeFolder creates missing parent folders, and keeps existing contents", () => {
   const path = join(folder, "a", "b", "c");
   makeFolder(path);
   writeFileSync(join(path, "file"), "");
@@ -19,6 +19,6 @@ test("makes what is missing, and leaves what is there", () => {
   expect(() => makeFolder(join(path, "file"))).toThrow("EEXIST");
 });
 
-test.runIf(existsSync("/proc"))("ends where the system makes no folders", () => {
+test.runIf(existsSync("/proc"))("makeFolder throws instead of looping under /proc", () => {
   expect(() => makeFolder("/proc/holdfast/reports")).toThrow("ENOENT");
 });

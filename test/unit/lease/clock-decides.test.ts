@@ -21,26 +21,29 @@ async function acrossTheEnd<T>(here: World, leftMs: number, call: () => Promise<
 }
 
 const ENDS = [
-  ["its ttl", {}],
-  ["lockDelayMs, for which the nodes keep the lock", { lockDelayMs: 5_000 }],
-  ["maxHoldMs, while the lock could go on", { maxHoldMs: TTL_MS / 2, minValidityMs: TTL_MS / 2 }],
+  ["its TTL", {}],
+  ["its TTL with lockDelayMs", { lockDelayMs: 5_000 }],
+  ["maxHoldMs", { maxHoldMs: TTL_MS / 2, minValidityMs: TTL_MS / 2 }],
 ] as const;
 
-test.each(ENDS)("verify: a lease that %s has ended meanwhile is lost", async (_, options) => {
-  const here = await world("a", OPTIONS, 3);
-  const lease = await here.simulation.run(client(here, 0).locker.acquire("k", options));
-  expect(await acrossTheEnd(here, lease.remainingMs(), () => lease.verify())).toBe("lost");
-  expect(lease.isHeld()).toBe(false);
-});
+test.each(ENDS)(
+  "verify() reports 'lost' if the lease ends by %s before the reply arrives",
+  async (_, options) => {
+    const here = await world("a", OPTIONS, 3);
+    const lease = await here.simulation.run(client(here, 0).locker.acquire("k", options));
+    expect(await acrossTheEnd(here, lease.remainingMs(), () => lease.verify())).toBe("lost");
+    expect(lease.isHeld()).toBe(false);
+  },
+);
 
-test.each(ENDS)("extend: a lease that %s has ended meanwhile is not extended", async (_, options) => {
+test.each(ENDS)("extend() rejects if the lease ends by %s before the reply arrives", async (_, options) => {
   const here = await world("a", OPTIONS, 3);
   const lease = await here.simulation.run(client(here, 0).locker.acquire("k", options));
   const extended = await acrossTheEnd(here, lease.remainingMs(), () => reasonOf(lease.extend()));
   expect(extended).toMatchObject({ code: "LEASE_LOST" });
 });
 
-test("extend: a release in the meantime causes no rejection, which might go unhandled", async () => {
+test("extend() doesn't reject if the lease is released meanwhile", async () => {
   const here = await world("a", OPTIONS, 3);
   const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
   const extended = lease.extend();
@@ -49,25 +52,22 @@ test("extend: a release in the meantime causes no rejection, which might go unha
   expect(lease.isHeld()).toBe(false);
 });
 
-test.each(ENDS)(
-  "release: what was given back after %s had ended the lease counts as expired",
-  async (_, options) => {
-    const here = await world("a", OPTIONS, 3);
-    const { locker, process } = client(here, 0);
-    const lease = await here.simulation.run(locker.acquire("k", options));
-    process.stop(lease.remainingMs()); // No timer runs before the release.
-    expect(await here.simulation.run(lease.release())).toMatchObject({ outcome: "expired" });
-  },
-);
+test.each(ENDS)("release() reports 'expired' if the lease has already ended by %s", async (_, options) => {
+  const here = await world("a", OPTIONS, 3);
+  const { locker, process } = client(here, 0);
+  const lease = await here.simulation.run(locker.acquire("k", options));
+  process.stop(lease.remainingMs()); // No timer runs before the release.
+  expect(await here.simulation.run(lease.release())).toMatchObject({ outcome: "expired" });
+});
 
-test("release: a confirmation that comes after the end proves nothing", async () => {
+test("release() reports 'uncertain' if the confirmation arrives after the lease ends", async () => {
   const here = await world("a", OPTIONS, 3);
   const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
   const report = await acrossTheEnd(here, lease.remainingMs(), () => lease.release());
   expect(report).toMatchObject({ outcome: "uncertain" });
 });
 
-test("using: no body begins under a lease that is over, and none that stood still has a result", async () => {
+test("using() starts no body on an expired lease, and rejects if the body blocked past the expiry", async () => {
   const here = await world("a", OPTIONS, 3);
   const { locker, process } = client(here, 0);
   const began: string[] = [];
@@ -87,7 +87,7 @@ test("using: no body begins under a lease that is over, and none that stood stil
   expect(began).toHaveLength(1);
 });
 
-test("leases() and verify of a token know no lock that has ended while the process stood still", async () => {
+test("leases() and verify() don't report a lock that expired during a process pause", async () => {
   const here = await world("a b", OPTIONS, 3);
   const [{ locker, process }, b] = [client(here, 0), client(here, 1)];
   const lease = await here.simulation.run(locker.acquire("k"));

@@ -9,7 +9,7 @@ test("a lease is lost once, and keeps its first cause", async () => {
   expect([lease.events, lease.loss(), lease.isHeld()]).toEqual([["gone", "aborted"], "gone", false]);
 });
 
-test("K1: a lease is not held at the instant of its end", async () => {
+test("K1: a lease is no longer held at the exact end of its validity", async () => {
   const nodes = new ScriptedNodes();
   const lease = (await nodes.acquire()).lease();
   nodes.clock.skip(VALID_MS - 0.5);
@@ -18,7 +18,7 @@ test("K1: a lease is not held at the instant of its end", async () => {
   expect([lease.isHeld(), lease.loss()]).toEqual([false, "expired"]);
 });
 
-test("K2: a short maxHoldMs is signalled a quarter early", async () => {
+test("K2: the signal for a short maxHoldMs fires a quarter of the time early", async () => {
   const nodes = new ScriptedNodes();
   const lease = (await nodes.acquire()).lease({ maxHoldMs: 400 });
   await nodes.clock.advance(299);
@@ -27,7 +27,7 @@ test("K2: a short maxHoldMs is signalled a quarter early", async () => {
   expect(lease.events).toEqual(["max-hold", "aborted"]);
 });
 
-test("K2: the time that is reserved for a lost holder does not make the signal earlier", async () => {
+test("K2: the time reserved for lockDelayMs doesn't enlarge the signal's guard time", async () => {
   const nodes = new ScriptedNodes();
   const lease = (await nodes.acquire()).lease({ lockDelayMs: 4_000, reserveMs: 4_000 });
   await nodes.clock.advance(VALID_MS - 4_000 - 301);
@@ -36,7 +36,7 @@ test("K2: the time that is reserved for a lost holder does not make the signal e
   expect(lease.events).toEqual(["expired", "aborted"]);
 });
 
-test("a released lease is not lost later", async () => {
+test("a released lease ignores a later loss", async () => {
   const lease = (await new ScriptedNodes().acquire()).lease();
   lease.end();
   lease.lose("gone");
@@ -46,7 +46,7 @@ test("a released lease is not lost later", async () => {
 test.each([
   ["closed", undefined],
   ["expired", "expired"],
-] as const)("K10: a release in time after the loss %s leaves the loss %s", async (cause, loss) => {
+] as const)("K10: a timely release after the loss cause '%s' leaves the cause as %s", async (cause, loss) => {
   const lease = (await new ScriptedNodes().acquire()).lease();
   lease.lose(cause);
   lease.end();
@@ -59,7 +59,7 @@ test("a lost lease has 0 ms left, never less", async () => {
   expect(lease.remainingMs()).toBe(0);
 });
 
-test("a loss aborts the signal at once, and the validity ends later", async () => {
+test("a loss aborts the signal immediately, before the validity ends", async () => {
   const nodes = new ScriptedNodes();
   const lease = (await nodes.acquire()).lease();
   const signal = lease.signal(AbortController);
@@ -70,7 +70,7 @@ test("a loss aborts the signal at once, and the validity ends later", async () =
   expect(lease.events.at(-1)).toBe(`over at ${VALID_MS}`);
 });
 
-test.each(["before", "after"])("abortSignal reaches a signal that is first read %s it", async (when) => {
+test.each(["before", "after"])("the signal is aborted even if first read %s the abort", async (when) => {
   const lease = (await new ScriptedNodes().acquire()).lease();
   const early = when === "before" ? lease.signal(AbortController) : undefined;
   lease.abortSignal("gone");

@@ -112,7 +112,7 @@ function leasedAt(
 }
 
 describe("a lease that is not extended", () => {
-  test("warns its guard before the validity ends, not earlier, and is held until then", async () => {
+  test("the signal aborts one guard time before the validity ends, and the lease is held until the end", async () => {
     const { lease, clock } = leased(false);
     await clock.advance(TTL_MS - GUARD_MS - 1);
     expect(lease.signal.aborted).toBe(false);
@@ -125,7 +125,7 @@ describe("a lease that is not extended", () => {
     expect(lease.isHeld()).toBe(false);
   });
 
-  test("is not claimed after a blocked event loop, though no timer ran", () => {
+  test("a lease reports its expiry after a blocked event loop, before any timer runs", () => {
     const { lease, clock } = leased(false);
     clock.skip(TTL_MS);
     expect(lease.isHeld()).toBe(false);
@@ -133,7 +133,7 @@ describe("a lease that is not extended", () => {
     expect(controlOf(lease).loss()).toMatchObject({ lossCause: "expired" });
   });
 
-  test("assertHeld wants the time it is asked for", async () => {
+  test("assertHeld(ms) throws if less than that time remains", async () => {
     const { lease, clock } = leased(false);
     await clock.advance(8_000);
     expect(() => lease.assertHeld(2_000)).not.toThrow();
@@ -142,8 +142,8 @@ describe("a lease that is not extended", () => {
   });
 });
 
-describe("a lease that is kept", () => {
-  test("is extended each time a third of its ttl has gone, for as long as it lives", async () => {
+describe("an auto-extended lease", () => {
+  test("auto-extends a lease every third of its TTL until it is released", async () => {
     const { lease, lock, clock } = leased(true);
     const times = [clock.now()];
     for (let ms = 0; ms < 10 * TTL_MS; ms++) {
@@ -163,7 +163,7 @@ describe("a lease that is kept", () => {
     expect(clock.pending).toBe(0);
   });
 
-  test("is extended in step with others of its process, so that their extensions travel together", async () => {
+  test("extends leases that are due at nearly the same time together", async () => {
     const clock = new VirtualClock(1_000);
     const leases = [leasedAt(clock, true)];
     await clock.advance(1);
@@ -173,7 +173,7 @@ describe("a lease that is kept", () => {
     expect(extensions()).toEqual([1, 1]);
   });
 
-  test("tries again while nodes do not answer, warns in time, and stays lost when they are back", async () => {
+  test("retries unanswered extensions, aborts the signal in time, and stays lost when the nodes return", async () => {
     const { lease, lock, clock } = leased(true);
     lock.answer = "unknown";
     await clock.advance(TTL_MS - GUARD_MS - 1);
@@ -186,7 +186,7 @@ describe("a lease that is kept", () => {
     expect(lease.signal.aborted).toBe(true);
   });
 
-  test("goes on after a failure that passes", async () => {
+  test("an auto-extended lease survives a transient failure", async () => {
     const { lease, lock, clock } = leased(true);
     lock.answer = "unknown";
     await clock.advance(6_000);
@@ -195,7 +195,7 @@ describe("a lease that is kept", () => {
     expect(lease.isHeld()).toBe(true);
   });
 
-  test("is lost at once when a quorum of nodes is without it", async () => {
+  test("a lease is lost immediately if an extension finds the lock gone", async () => {
     const { lease, lock, clock } = leased(true);
     lock.answer = "gone";
     await clock.advance(TTL_MS / 3 + 2);
@@ -203,7 +203,7 @@ describe("a lease that is kept", () => {
     expect(lease.isHeld()).toBe(false);
   });
 
-  test("is not revived by an extension that a blocked event loop answers too late", async () => {
+  test("an extension reply delayed by a blocked event loop doesn't revive the lease", async () => {
     const { lease, lock, clock } = leased(true);
     lock.delayMs = 2 * BEAT_MS;
     await clock.advance(TTL_MS / 3);
@@ -214,7 +214,7 @@ describe("a lease that is kept", () => {
     expect(lease.isHeld()).toBe(false);
   });
 
-  test("ends at maxHoldMs", async () => {
+  test("an auto-extended lease ends at maxHoldMs", async () => {
     const { lease, clock } = leased(true, 15_000);
     await clock.advance(15_000 - GUARD_MS);
     expect(lease.signal.reason).toMatchObject({ lossCause: "max-hold" });
@@ -223,8 +223,8 @@ describe("a lease that is kept", () => {
   });
 });
 
-describe("a writer that becomes a reader", () => {
-  test("tries again until enough nodes have confirmed it", async () => {
+describe("downgrading a writer to a reader", () => {
+  test("downgrade() retries until enough nodes confirm it", async () => {
     const { lease, lock, clock } = leased(false);
     lock.answer = "unknown";
     let isConfirmed = false;
@@ -237,7 +237,7 @@ describe("a writer that becomes a reader", () => {
     expect([lease.isHeld(), clock.pending]).toEqual([true, 1]);
   });
 
-  test("hears that its lease was released, or is lost", async () => {
+  test("downgrade() rejects if the lease is released or lost meanwhile", async () => {
     const [released, expired] = [leased(false), leased(false)];
     const failures = [released, expired].map(({ lease, lock }) => {
       lock.answer = "unknown";
@@ -254,7 +254,7 @@ describe("a writer that becomes a reader", () => {
   });
 });
 
-test("a release waits for the extension in flight, is made once, and leaves no timer", async () => {
+test("a release waits for the extension in flight, runs only once and leaves no timer", async () => {
   const { lease, lock, clock } = leased(true);
   lock.delayMs = 100;
   await clock.advance(TTL_MS / 3 + 1);
@@ -269,7 +269,7 @@ test("a release waits for the extension in flight, is made once, and leaves no t
 });
 
 describe("a lease whose locker closes", () => {
-  test("is notified at once, extended no more, and given back when its validity ends", async () => {
+  test("close() aborts a lease's signal, stops extending it and releases it when its validity ends", async () => {
     const { lease, lock, clock } = leased(true);
     await clock.advance(TTL_MS);
     const extended = lock.extensions;
@@ -288,7 +288,7 @@ describe("a lease whose locker closes", () => {
     expect(clock.pending).toBe(0);
   });
 
-  test("is given back by its holder before, and the work under it counts", async () => {
+  test("work counts as done if its holder releases in time while the locker closes", async () => {
     const { lease, lock, clock } = leased(true);
     const closed = controlOf(lease).close();
     await clock.advance(TTL_MS / 2);
@@ -297,7 +297,7 @@ describe("a lease whose locker closes", () => {
     expect([lock.releases, controlOf(lease).lossOfWork(), clock.pending]).toEqual([1, undefined, 0]);
   });
 
-  test("does not get longer by an extension that was under way", async () => {
+  test("an extension in flight doesn't prolong a lease after close()", async () => {
     const { lease, lock, clock } = leased(false);
     await clock.advance(TTL_MS / 2);
     lock.delayMs = 10;
@@ -311,7 +311,7 @@ describe("a lease whose locker closes", () => {
 });
 
 describe("a lease whose lock breaks its contract", () => {
-  test("says so instead of outliving an extension that made it shorter", async () => {
+  test("throws if an extension shortens the validity", async () => {
     const { lease, lock, clock } = leased(false);
     const extended = expect(lease.extend()).rejects.toThrow("bug:");
     lock.extendedAt -= 1; // while the extension is under way

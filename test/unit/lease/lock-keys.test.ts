@@ -11,7 +11,7 @@ test.each([
   [[], undefined],
   [["b"], ["p:b"]],
   [true, ["p:a", "p:b"]],
-])("shared: %j shares %j", (shared, sharedKeys) => {
+])("the option shared: %j makes the keys %j shared", (shared, sharedKeys) => {
   expect(lockKeysOf(["a", "b"], shared, "p:")).toEqual({
     keys: ["a", "b"],
     nodeKeys: ["p:a", "p:b"],
@@ -19,7 +19,7 @@ test.each([
   });
 });
 
-test("a lease covers its own keys, and a shared key only for readers", () => {
+test("a lease allows re-entry only for its own keys, and only as a reader for shared keys", () => {
   const held = lockKeysOf(["write", "read"], ["read"], "");
   const enter = (key: string, shared: boolean) => () =>
     assertCovers(held, { asked: lockKeysOf([key], shared, "") }, { reentrant: true }, {});

@@ -24,7 +24,7 @@ function cacheOf(here: World, fails: (calculation: number) => boolean = () => fa
   return { cache, options };
 }
 
-test("a thousand callers in four processes: one calculation, and all have the value soon after it is there", async () => {
+test("1,000 callers in four processes share one computation and get its value promptly", async () => {
   const here = await world("a b c d");
   const { cache, options } = cacheOf(here);
   const ends: number[] = [];
@@ -41,7 +41,7 @@ test("a thousand callers in four processes: one calculation, and all have the va
   expect(cache.looks).toBe(1_004);
 });
 
-test("a calculation that fails: its caller gets the error, and one other takes over", async () => {
+test("if a computation fails, only its caller gets the error and another caller takes over", async () => {
   const here = await world("a b");
   const { cache, options } = cacheOf(here, (calculation) => calculation === 1);
   const calls = here.clients.flatMap(({ locker }, index) =>
@@ -52,7 +52,7 @@ test("a calculation that fails: its caller gets the error, and one other takes o
   expect(cache.calculations).toBe(2);
 });
 
-test("a source that is down: all callers of a process get the error of its next calculation", async () => {
+test("if computations keep failing, each process tries once more and shares the error among its callers", async () => {
   const here = await world("a b c");
   const { cache, options } = cacheOf(here, () => true);
   const calls = here.clients.flatMap(({ locker }, index) =>
@@ -66,7 +66,7 @@ test("a source that is down: all callers of a process get the error of its next 
   expect(here.now() - began).toBeLessThan(4_500);
 });
 
-test("requests that end while they calculate say nothing about the source", async () => {
+test("an AbortError from a computation isn't shared with other callers", async () => {
   const here = await world("a");
   const { cache, options } = cacheOf(here);
   const { locker } = client(here, 0);
@@ -82,7 +82,7 @@ test("requests that end while they calculate say nothing about the source", asyn
   expect([await here.simulation.run(last), cache.calculations]).toEqual(["value 1", 1]);
 });
 
-test("a calculation that asks for its own value: an error that says so, long before waitMs", async () => {
+test("a computation that depends on its own value fails with DEADLOCK long before waitMs", async () => {
   const here = await world("a");
   const { locker } = client(here, 0);
   const read = () => undefined;
@@ -95,7 +95,7 @@ test("a calculation that asks for its own value: an error that says so, long bef
   expect(tookMs).toBeLessThan(2_000);
 });
 
-test("a call of another request in the context of a calculation gets the value", async () => {
+test("an unrelated call started in a computation's async context gets the value", async () => {
   const here = await world("a");
   const { options } = cacheOf(here);
   const { locker } = client(here, 0);
@@ -114,7 +114,7 @@ test("a call of another request in the context of a calculation gets the value",
   ]);
 });
 
-test("a calculation that hangs: the timeout of the others names it", async () => {
+test("the timeout error names the computation that hangs", async () => {
   const here = await world("a b");
   const [a, b] = here.clients;
   const read = () => undefined;
@@ -133,7 +133,7 @@ test("a calculation that hangs: the timeout of the others names it", async () =>
 test.each([
   ["the same process", 0],
   ["another process", 1],
-])("after maxHoldMs, a caller in %s replaces a hung calculation", async (_, index) => {
+])("after maxHoldMs, a caller in %s replaces a hung computation", async (_, index) => {
   const here = await world("a b");
   const read = () => undefined;
   const hang = () => new Promise<never>(() => {});
@@ -146,7 +146,7 @@ test.each([
   expect(tookMs).toBeLessThan(3_200);
 });
 
-test("a process that dies in the middle: one other takes over when its lock expires", async () => {
+test("if the computing process crashes, another takes over when the lock expires", async () => {
   const here = await world("a b c");
   const { cache, options } = cacheOf(here);
   const [a, b, c] = here.clients;
@@ -162,7 +162,7 @@ test("a process that dies in the middle: one other takes over when its lock expi
   expect(cache.writtenAt).toBeLessThan(TTL_MS + 2_000);
 });
 
-test("waitMs and the signal end the waiting of one caller only", async () => {
+test("a timeout or abort ends only that caller's wait for the value", async () => {
   const here = await world("a b");
   const { cache, options } = cacheOf(here);
   const [a, b] = here.clients;
@@ -202,7 +202,7 @@ test("a failed read rejects only its own caller", async () => {
   expect([String(failed), fine]).toEqual(["Error: the request of this caller has ended", "value 1"]);
 });
 
-test("rejects invalid options", async () => {
+test("computeOnce() rejects invalid options", async () => {
   const { locker } = client(await world("a", {}, 3), 0);
   const compute = () => 1;
   await expect(locker.computeOnce("k", { compute } as never)).rejects.toThrow("read must be a function");

@@ -29,11 +29,14 @@ describe.each<[string, (locker: Locker, body: () => unknown) => Promise<unknown>
   ["lead", (locker, body) => locker.lead("k", body)],
   ["computeOnce", (locker, compute) => locker.computeOnce("k", { read: () => undefined, compute })],
   ["oncePer", (locker, body) => locker.oncePer("day", "k", body).then((run) => run.ran && run.value)],
-])("%s", (_, call) => {
-  test.each([rows, numbers, rows.bind(undefined)])("refuses a generator function", async (body) => {
-    await using locker = createTestLocker();
-    await expect(call(locker, body)).rejects.toThrow(/must not be a generator function.*CONFIG_INVALID/);
-  });
+])("deferred work in %s", (_, call) => {
+  test.each([rows, numbers, rows.bind(undefined)])(
+    "rejects a generator function as the body",
+    async (body) => {
+      await using locker = createTestLocker();
+      await expect(call(locker, body)).rejects.toThrow(/must not be a generator function.*CONFIG_INVALID/);
+    },
+  );
 
   test.each<[string, unknown]>([
     ["a generator", rows()],
@@ -42,7 +45,7 @@ describe.each<[string, (locker: Locker, body: () => unknown) => Promise<unknown>
     ["a stream", new ReadableStream()],
     ["an Observable", of(1)],
     ["an array of promises", [Promise.resolve()]],
-  ])("returns %s with a warning", async (kind, result) => {
+  ])("warns if the body returns %s", async (kind, result) => {
     await using locker = createTestLocker();
     const found = warnings();
     expect(await call(locker, async () => result)).toBe(result);
@@ -50,7 +53,7 @@ describe.each<[string, (locker: Locker, body: () => unknown) => Promise<unknown>
   });
 });
 
-test("finished work, and a generator that the outer body consumes, cause no warning", async () => {
+test("doesn't warn about finished results or a generator that the outer body consumes", async () => {
   await using locker = createTestLocker();
   const found = warnings();
   const strict = new Proxy({}, { has: () => expect.unreachable() });
@@ -68,7 +71,7 @@ test("finished work, and a generator that the outer body consumes, cause no warn
   expect(found).toEqual([]);
 });
 
-test("a busy route does not flood the log", async () => {
+test("logs at most ten warnings about deferred work", async () => {
   await using locker = createTestLocker();
   const found = warnings();
   for (let id = 0; id < 30; id++) await locker.using(`invoice:${id}`, () => rows());

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { createLocker } from "../../../src/index.ts";
 
-test("a named lock refuses a body that is not a function, and acquires nothing", async () => {
+test("a named lock rejects a body that isn't a function, and acquires nothing", async () => {
   const events: string[] = [];
   await using locker = createLocker({ mode: "memory", observer: ({ type }) => events.push(type) });
   const noBody = undefined as unknown as () => void;

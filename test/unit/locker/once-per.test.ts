@@ -28,8 +28,8 @@ async function runsOf(
 
 test.each([
   ["five seconds", [5_000, 0, 20]],
-  ["parts of a period, as plain intervals do", [0, 4_000, 9_000]],
-])("clocks that differ by %s: once in each period", async (_, lateMs) => {
+  ["large parts of the period", [0, 4_000, 9_000]],
+])("oncePer() runs the job once per period if the callers are offset by %s", async (_, lateMs) => {
   const here = await world("a b c", {}, 1);
   const runs = await runsOf(here, lateMs, 6);
   expect(runs.length).toBe(6);
@@ -37,7 +37,7 @@ test.each([
     expect(at - (runs[index]?.at ?? Infinity)).toBeGreaterThanOrEqual(0.9 * PERIOD_MS - 1);
 });
 
-test("says whether the job ran here, with its result", async () => {
+test("oncePer() reports whether this caller ran the job, and its result", async () => {
   const here = await world("a b", {}, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   expect(await here.simulation.run(a.oncePer("hour", "job", ({ key }) => key))).toEqual({
@@ -48,7 +48,7 @@ test("says whether the job ran here, with its result", async () => {
   expect(a.leases()).toEqual([]);
 });
 
-test("a process that dies in the middle leaves the next period to the others", async () => {
+test("if a process crashes during the job, another runs it in the next period", async () => {
   const here = await world("a b", {}, 3);
   const [a, b] = [client(here, 0), client(here, 1)];
   void reasonOf(a.locker.oncePer(10_000, "job", () => a.process.sleep(1_000_000)));
@@ -62,7 +62,7 @@ test("a process that dies in the middle leaves the next period to the others", a
   });
 });
 
-test("a job that was done stays done while its process closes", async () => {
+test("after close(), a finished oncePer() job stays locked until its TTL ends", async () => {
   const here = await world("a b", {}, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   await here.simulation.run(a.oncePer("day", "job", () => 1));
@@ -77,7 +77,7 @@ test("a job that was done stays done while its process closes", async () => {
   expect(here.simulation.clock.pending).toBe(0);
 });
 
-test("a job that throws has run, unless it says that it is not done", async () => {
+test("a job that throws counts as run, unless it releases with done: false", async () => {
   const here = await world("a", {}, 3);
   const { locker } = client(here, 0);
   const failing = (done: boolean | undefined) =>
@@ -90,7 +90,7 @@ test("a job that throws has run, unless it says that it is not done", async () =
   expect(await here.simulation.run(locker.oncePer("minute", "job", () => 1))).toEqual({ ran: false });
 });
 
-test("a short outage skips no run, and a long one repeats none", async () => {
+test("oncePer() waits out a short outage, and rejects during a long outage", async () => {
   const here = await world("a b", {}, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   for (const server of here.simulation.servers) server.pause();
@@ -104,7 +104,7 @@ test("a short outage skips no run, and a long one repeats none", async () => {
   );
 });
 
-test("a job that hangs lets the others have their turn after maxHoldMs", async () => {
+test("another process can run a hung job after maxHoldMs", async () => {
   const here = await world("a b", {}, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   const again = () => here.simulation.run(b.oncePer("minute", "job", () => 1));
@@ -121,7 +121,7 @@ test("without maxHoldMs, a job may take ten periods, and at least a day", () => 
   ]);
 });
 
-test("a limit that is shorter than the period changes nothing for a job that was done", async () => {
+test("a maxHoldMs below the period doesn't let a finished job run again early", async () => {
   const here = await world("a b", {}, 3);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   await here.simulation.run(a.oncePer("minute", "job", () => 1, { maxHoldMs: 10_000 }));
@@ -129,7 +129,7 @@ test("a limit that is shorter than the period changes nothing for a job that was
   expect(await here.simulation.run(b.oncePer("minute", "job", () => 1))).toEqual({ ran: false });
 });
 
-test("refuses periods and jobs that are none", async () => {
+test("rejects an invalid period, job or option", async () => {
   const { locker } = client(await world("a", {}, 3), 0);
   for (const period of [999, Infinity, "week", undefined])
     await expect(locker.oncePer(period as never, "job", () => 1)).rejects.toThrow(/period must be "minute"/);

@@ -10,7 +10,7 @@ import { describe, expect, test } from "vitest";
 import { createLocker, type Lease, type LeaseLostError, type Locker } from "../../../src/index.ts";
 import { createTestLocker } from "../../../src/testing/index.ts";
 
-test("any number of lockers leave one mark on the promises of a process", async () => {
+test("more lockers add no async context entries to a process's promises", async () => {
   const first = createLocker({ mode: "memory" });
   await first.using("reentry:marks", marks);
   const before = await first.using("reentry:marks", marks);
@@ -20,7 +20,7 @@ test("any number of lockers leave one mark on the promises of a process", async 
   await Promise.all([first, ...many].map((locker) => locker.close()));
 });
 
-test("without reentrant, a call waits for the holder whose context it shares", async () => {
+test("without reentrant, a nested call waits for the outer holder", async () => {
   await using locker = createLocker({ mode: "memory" });
   const key = "reentry:strangers";
   const order: string[] = [];
@@ -34,7 +34,7 @@ test("without reentrant, a call waits for the holder whose context it shares", a
   expect(order).toEqual(["first", "stranger"]);
 });
 
-test("within a lease that does not hold the key nothing runs", async () => {
+test("using() rejects if the lease passed as within doesn't hold the keys", async () => {
   await using locker = createLocker({ mode: "memory" });
   await locker.using("reentry:held", async (lease) => {
     for (const [keys, code] of [
@@ -45,7 +45,7 @@ test("within a lease that does not hold the key nothing runs", async () => {
   });
 });
 
-test("a reader writes nothing under its lease, and a writer reads", async () => {
+test("a reader can't re-enter as a writer, but a writer can re-enter as a reader", async () => {
   await using locker = createLocker({ mode: "memory" });
   const key = "reentry:shared";
   await locker.using(key, { shared: true }, async (lease) => {
@@ -75,7 +75,7 @@ test("readers of one locker do not wait for each other, and a writer waits for a
   await Promise.all(leases.map((lease) => lease.release()));
 });
 
-test("a body that works within is waited for before the lock is given back", async () => {
+test("using() waits for nested bodies before it releases the lock", async () => {
   await using locker = createLocker({ mode: "memory" });
   await using others = createLocker({ mode: "memory" });
   const key = "reentry:within";
@@ -89,7 +89,7 @@ test("a body that works within is waited for before the lock is given back", asy
   expect(seen).toBeUndefined();
 });
 
-test("a using inside another locker's using of the same key waits like anybody else", async () => {
+test("a nested using() on another locker waits for the key instead of re-entering", async () => {
   await using mine = createLocker({ mode: "memory", reentrant: true });
   await using theirs = createLocker({ mode: "memory", reentrant: true });
   const key = "reentry:two-lockers";
@@ -105,13 +105,13 @@ test("a using inside another locker's using of the same key waits like anybody e
   });
 });
 
-describe("a job that starts its successor inside its own using does not remember its ancestors", () => {
-  test("when it starts it for later", async () => {
+describe("chained jobs don't leak memory", () => {
+  test("a job scheduled from inside using() doesn't keep its predecessors in memory", async () => {
     await using locker = createLocker({ mode: "memory" });
     expect(await survivors(locker, (start) => void setTimeout(start, 2))).toBeLessThan(5);
   });
 
-  test("when both are at work for a while", async () => {
+  test("a job that overlaps with its predecessor doesn't keep earlier jobs in memory", async () => {
     await using locker = createLocker({ mode: "memory" });
     const pause = () => new Promise((resolve) => setTimeout(resolve, 2));
     const overlap = async (start: () => void) => {
@@ -166,7 +166,7 @@ describe("a nested body never runs without the lock unnoticed", () => {
     ["using", (locker, key, body) => locker.using(key, body)],
     ["oncePer", (locker, key, body) => locker.oncePer("hour", key, body)],
     ["lead", (locker, key, body) => locker.lead(key, ({ lease }) => body(lease))],
-  ])("under %s, in whichever microtask after the last body it begins", async (_, outer) => {
+  ])("a late nested call under %s either runs with the lock or rejects with LEASE_LOST", async (_, outer) => {
     await using locker = createTestLocker();
     const outcomes = new Set<unknown>();
     for (let hops = 0; hops < 16; hops++) {
@@ -190,14 +190,17 @@ describe("a nested body never runs without the lock unnoticed", () => {
     expect([...outcomes]).toEqual(["held", "LEASE_LOST"]);
   });
 
-  test.each(["release", "detach"] as const)("an early %s aborts its signal", async (end) => {
-    await using locker = createTestLocker();
-    const lease = await locker.acquire("k", { autoExtend: true });
-    const nested = locker.using("k", { within: lease }, ({ signal }) => once(signal, "abort"));
-    await Promise.all([expect(nested).rejects.toMatchObject({ lossCause: "released" }), lease[end]()]);
-  });
+  test.each(["release", "detach"] as const)(
+    "an early %s aborts the signal of a running nested body",
+    async (end) => {
+      await using locker = createTestLocker();
+      const lease = await locker.acquire("k", { autoExtend: true });
+      const nested = locker.using("k", { within: lease }, ({ signal }) => once(signal, "abort"));
+      await Promise.all([expect(nested).rejects.toMatchObject({ lossCause: "released" }), lease[end]()]);
+    },
+  );
 
-  test("a release after its end aborts nothing", async () => {
+  test("a release after the nested body has ended doesn't abort the signal", async () => {
     await using locker = createTestLocker();
     const lease = await locker.acquire("k", { autoExtend: true });
     await locker.using("k", { within: lease }, () => {});

@@ -18,12 +18,12 @@ test.each([
   ["invoice:2", "d"],
   ["größe", "a"],
   ["k", "c"],
-])("%s lives on %s of a, b, c, d", (key, home) => {
+])("the key %s always maps to shard %s of a, b, c, d", (key, home) => {
   expect(routerOf(["a", "b", "c", "d"])([key])?.name).toBe(home);
   expect(routerOf(["c", "a", "d", "b"])([key])?.name).toBe(home);
 });
 
-test("a tag stands for the whole key, as in Redis Cluster", () => {
+test("a hash tag decides the shard, as in Redis Cluster", () => {
   const homeOf = routerOf(["a", "b", "c", "d", "e", "f", "g"]);
   for (const tag of ["x", "user:7", "ö"]) {
     const home = homeOf([tag]);
@@ -35,7 +35,7 @@ test("a tag stands for the whole key, as in Redis Cluster", () => {
   expect(KEYS.some((key) => homeOf([`{${key}`]) !== homeOf(["{"]))).toBe(true);
 });
 
-test("keys are spread evenly", () => {
+test("spreads keys evenly over the shards", () => {
   const names = Array.from({ length: 16 }, (_, index) => `shard-${index}`);
   const counts = new Map<string | undefined, number>();
   for (const home of homes(names)) counts.set(home, (counts.get(home) ?? 0) + 1);
@@ -45,7 +45,7 @@ test("keys are spread evenly", () => {
     expect(Math.abs((counts.get(name) ?? 0) - share)).toBeLessThan(5 * Math.sqrt(share));
 });
 
-test("a new shard takes keys only for itself, and its share; the one that goes gives away only its own", () => {
+test("adding a shard moves only its fair share of keys, and only to that shard", () => {
   const [few, more] = [homes(["a", "b", "c"]), homes(["a", "b", "c", "d"])];
   const moved = few.flatMap((home, index) => (home === more[index] ? [] : [more[index]]));
   expect(new Set(moved)).toEqual(new Set(["d"]));
@@ -56,19 +56,19 @@ describe("ties", () => {
   const homeOf = (names: readonly string[], ...keys: string[]) =>
     rendezvous(names.map((name) => ({ name })))(keys)?.name;
 
-  test("a tie goes to the first name, in whatever order the shards are given", () => {
+  test("a hash tie goes to the alphabetically first shard, regardless of list order", () => {
     // These two words have the same FNV-1a hash.
     const names = ["costarring", "liquid"];
     expect([homeOf(names, "k"), homeOf(names.toReversed(), "k")]).toEqual(["costarring", "costarring"]);
   });
 
-  test("several keys have a home only if they all have the same", () => {
+  test("several keys map to a shard only if they all hash to it", () => {
     const names = ["a", "b", "c", "d"];
     expect(homeOf(names, "invoice:1", "{invoice:1}:lines")).toBe("b");
     expect(homeOf(names, "invoice:1", "invoice:2")).toBeUndefined();
   });
 
-  test("keys are spread over ten shards, too", () => {
+  test("spreads single-digit keys over more than one of ten shards", () => {
     const names = Array.from("0123456789");
     expect(new Set(names.map((key) => homeOf(names, key))).size).toBeGreaterThan(1);
   });

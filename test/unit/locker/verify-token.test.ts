@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { client, TTL_MS, world } from "../support/sim-world.ts";
 
-test("a quorum says that a lock is held, or gone; fewer nodes say nothing", async () => {
+test("verify() reports 'held' or 'gone' only with a quorum, and 'unknown' otherwise", async () => {
   const here = await world("a", {}, 3);
   const { simulation } = here;
   const resource = simulation.start("resource", { ttlMs: TTL_MS, readOnly: true });

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { client, reasonOf, ROUND_TRIP_MS, timed, TTL_MS, world } from "../support/sim-world.ts";
 
-test("a free key: at once, in one round trip, and nothing is taken", async () => {
+test("whenFree() resolves promptly for a free key, without locking it", async () => {
   const here = await world("a b");
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   const { value, tookMs } = await timed(here, a.whenFree("job"));
@@ -12,7 +12,7 @@ test("a free key: at once, in one round trip, and nothing is taken", async () =>
   await here.simulation.run(b.acquire("job", { waitMs: 0 }));
 });
 
-test("a second caller with an earlier deadline learns at once that the key is held", async () => {
+test("whenFree() with waitMs 0 reports a held key promptly while another call waits", async () => {
   const here = await world("holder looks");
   const [holder, looks] = here.clients.map(({ locker }) => locker);
   await here.simulation.run(holder!.acquire("job", { autoExtend: true }));
@@ -25,7 +25,7 @@ test("a second caller with an earlier deadline learns at once that the key is he
   await here.simulation.run(Promise.all([looks!.close(), reasonOf(first)]));
 });
 
-test("a release wakes all who wait, in many processes, within a few round trips", async () => {
+test("a release wakes all whenFree() callers in all processes within a few round trips", async () => {
   const here = await world("holder a b c d e");
   const [holder, ...others] = here.clients.map(({ locker }) => locker);
   const lease = await here.simulation.run(holder!.acquire("job", { autoExtend: true }));
@@ -43,7 +43,7 @@ test("a release wakes all who wait, in many processes, within a few round trips"
   expect(Math.max(...ends) - released).toBeLessThan(6 * ROUND_TRIP_MS);
 });
 
-test("those who want the lock come first, and no look costs them a round trip", async () => {
+test("whenFree() doesn't delay clients that wait to acquire the lock", async () => {
   const here = await world("holder looks wants");
   const [holder, looks, wants] = here.clients.map(({ locker }) => locker);
   const lease = await here.simulation.run(holder!.acquire("job", { autoExtend: true }));
@@ -58,7 +58,7 @@ test("those who want the lock come first, and no look costs them a round trip", 
   expect(await here.simulation.run(wait)).toBe(true);
 });
 
-test("waits for readers, too, and keeps none of them out", async () => {
+test("whenFree() waits for readers, and doesn't block new readers", async () => {
   const here = await world("a b looks");
   const [a, b, looks] = here.clients.map(({ locker }) => locker);
   const first = await here.simulation.run(a!.acquire("index", { shared: true, autoExtend: true }));
@@ -71,7 +71,7 @@ test("waits for readers, too, and keeps none of them out", async () => {
   expect(await here.simulation.run(wait)).toBe(true);
 });
 
-test("a holder that dies: free when its lock expires", async () => {
+test("whenFree() resolves when a crashed holder's lock expires", async () => {
   const here = await world("a b");
   const [a, b] = [client(here, 0), client(here, 1)];
   await here.simulation.run(a.locker.acquire("job"));
@@ -80,7 +80,7 @@ test("a holder that dies: free when its lock expires", async () => {
   expect([value, tookMs < TTL_MS + 20]).toEqual([true, true]);
 });
 
-test("ends with waitMs, with the signal and with the locker, and leaves nothing behind", async () => {
+test("whenFree() stops on timeout, abort and close(), and leaves no timer", async () => {
   const here = await world("a b");
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   const lease = await here.simulation.run(a.acquire("job", { autoExtend: true }));
@@ -104,7 +104,7 @@ test("ends with waitMs, with the signal and with the locker, and leaves nothing 
   expect(here.simulation.clock.pending).toBe(0);
 });
 
-test("no quorum: an error, as in acquire", async () => {
+test("whenFree() rejects with QUORUM_UNREACHABLE without a quorum", async () => {
   const here = await world("a", {}, 3);
   for (const server of here.simulation.servers) server.kill();
   const wait = client(here, 0).locker.whenFree("job", { waitMs: 2_000 });

@@ -27,7 +27,7 @@ const lock = fc.oneof(
   name.map((inner) => `{${inner}}:fence`),
 );
 
-test("two locks share nothing, and none is called as something of the library's", () => {
+test("the keys of two locks never collide with each other or with internal keys", () => {
   const property = fc.property(lock, lock, (one, other) => {
     fc.pre(one !== other && !isReserved(one) && !isReserved(other));
     const names = [one, other].flatMap((key) => [key, fenceKey(key), queueKey(key)]);
@@ -36,7 +36,7 @@ test("two locks share nothing, and none is called as something of the library's"
   fc.assert(property, { numRuns: extent(2_000, 20_000) });
 });
 
-test("a fence names its lock, and no other", () => {
+test("a fence key maps back to its lock key", () => {
   const property = fc.property(lock, (key) => {
     fc.pre(!isReserved(key));
     expect(lockOfFence(fenceKey(key))).toBe(key);
@@ -46,18 +46,18 @@ test("a fence names its lock, and no other", () => {
 });
 
 test.each(["", ":fence", "{}:fence", "other:fence", "x", "{x}:line", "{holdfast:node}:fence"])(
-  "%s is no fence",
+  "'%s' is not a fence key",
   (name) => {
     expect(lockOfFence(name)).toBeUndefined();
   },
 );
 
-test.each(["x", "{x}"])("%s has a fence of its own, whatever the other has", (key) => {
+test.each(["x", "{x}"])("the fence key of %s differs from those of similar keys", (key) => {
   const others = ["x", "{x}", "{{x}}", "{x}:x", "x{x}"].filter((other) => other !== key);
   expect(others.map(fenceKey)).not.toContain(fenceKey(key));
 });
 
-test("a lock, its fence and its queue are in one slot", () => {
+test("a lock, its fence and its queue share a cluster slot", () => {
   const property = fc.property(lock, (key) => {
     // Skips keys with a stray `}`, whose fence cannot share their slot.
     fc.pre(!isReserved(key) && (hashed(key) !== key || !key.includes("}")));
@@ -67,12 +67,15 @@ test("a lock, its fence and its queue are in one slot", () => {
 });
 
 test.each([MARKER_KEY, WAITING_KEY, "holdfast:key:{x}", "{x}:fence", "x:line", ":fence"])(
-  "%s is reserved",
+  "the key %s is reserved",
   (key) => {
     expect(isReserved(key)).toBe(true);
   },
 );
 
-test.each(["holdfast:nodes", "holdfast:orders", "fence", "{x}", "line:x", "holdfast"])("%s is not", (key) => {
-  expect(isReserved(key)).toBe(false);
-});
+test.each(["holdfast:nodes", "holdfast:orders", "fence", "{x}", "line:x", "holdfast"])(
+  "the key %s is not reserved",
+  (key) => {
+    expect(isReserved(key)).toBe(false);
+  },
+);

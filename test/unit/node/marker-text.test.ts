@@ -21,49 +21,52 @@ const MARKER: Marker = {
 };
 
 test.each([MARKER, { ...MARKER, forgotTtlMs: undefined, declared: "init" } as const])(
-  "a marker is read as it was written",
+  "a marker survives serializing and parsing",
   (marker) => {
     expect(parseMarker(markerText(marker))).toEqual(marker);
   },
 );
 
-test.each([4, 6, 7, 8, 9, 10, 11, 13])("a marker whose field %i is no integer is foreign", (field) => {
+test.each([4, 6, 7, 8, 9, 10, 11, 13])("rejects a marker whose field %i isn't an integer", (field) => {
   const fields = markerText(MARKER).split("|");
   for (const text of ["often", "nan", "1.5", "1e400"])
     expect(parseMarker(fields.with(field, text).join("|"))).toBeUndefined();
 });
 
-test.each([undefined, null, "", "x", "1|", `${markerText(MARKER)}|more`])("%j is no marker", (text) => {
-  expect(parseMarker(text)).toBeUndefined();
-  expect(otherVersionOf(text)).toBeUndefined();
-});
+test.each([undefined, null, "", "x", "1|", `${markerText(MARKER)}|more`])(
+  "rejects the malformed marker %j",
+  (text) => {
+    expect(parseMarker(text)).toBeUndefined();
+    expect(otherVersionOf(text)).toBeUndefined();
+  },
+);
 
-test("the marker of another version is recognized by its version, and nothing else of it is read", () => {
+test("reads only the version number from another version's marker", () => {
   const later = markerText(MARKER).replace(/^1/, "12");
   expect(otherVersionOf(later)).toBe("12");
   expect(parseMarker(later)).toBeUndefined();
 });
 
-describe("a call carries", () => {
+describe("what a request carries", () => {
   const TERMS = { silenceMs: 2_000, usualTtlMs: 1_000 };
 
-  test("N3: the marker only if it notes the usual ttl", () => {
+  test("N3: a request carries the full marker only if the marker covers the default TTL", () => {
     expect(knownNode(MARKER, TERMS).marker).toBe(markerText(MARKER));
     expect(knownNode(MARKER, { ...TERMS, usualTtlMs: 1_001 }).marker).toBe(MARKER.incarnation);
   });
 
-  test("N2: the end of the quarantine", () => {
+  test("N2: a request carries the end of the quarantine", () => {
     expect(knownNode(MARKER, TERMS).votesFromUs).toBe(5_000_000 + 2_000_000);
     expect(knownNode(MARKER, { ...TERMS, silenceMs: 0 }).votesFromUs).toBe(0);
     expect(knownNode({ ...MARKER, declared: "init" }, TERMS).votesFromUs).toBe(0);
   });
 
-  test("N4: the floor", () => {
+  test("N4: a request carries the fence floor", () => {
     expect(knownNode({ ...MARKER, floor: 9_000_000 }, TERMS).floor).toBe(9_000_000);
   });
 });
 
-test("a reply that is not a string is no marker, whatever it prints as", () => {
+test("a non-string reply is never parsed as a marker", () => {
   const text = `1|master_replid:id|run:id:1||1||1|0|0|0|0|1||`;
   expect(parseMarker(text)).toBeDefined();
   expect(parseMarker([text])).toBeUndefined();

@@ -10,7 +10,7 @@ const key = fc
   .map((parts) => parts.join(""));
 const slot = fc.nat(999);
 
-test("a name tells its semaphore and its number, and no two are the same", () => {
+test("a slot key parses back to its semaphore and slot number", () => {
   fc.assert(
     fc.property(key, slot, (name, number) => {
       expect(slotIn(slotKey(name, number))).toEqual({ key: name, slot: number });
@@ -29,7 +29,7 @@ test("all slots of a semaphore have the hash tag of its key", () => {
   ]);
 });
 
-test("other names are no slots", () => {
+test("other keys don't parse as semaphore slots", () => {
   for (const name of ["api", "{api}:permit:", "{api}:permit:01", "api:permit:1", ":permit:1", "{}:permit:1"])
     expect(slotIn(name), name).toBeUndefined();
 });

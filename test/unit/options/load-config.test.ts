@@ -33,7 +33,7 @@ function file(text: string): string {
   return path;
 }
 
-test("from the environment", () => {
+test("loads options from environment variables", () => {
   const env = {
     HOLDFAST_MODE: "quorum",
     HOLDFAST_NODES: "redis://a:1, redis://b:2,redis://c:3",
@@ -46,7 +46,7 @@ test("from the environment", () => {
   });
 });
 
-test("shards from the environment", () => {
+test("loads shards from an environment variable", () => {
   const env = { HOLDFAST_MODE: "quorum", HOLDFAST_SHARDS: "a=redis://a:1,redis://b:1?x=y; b=redis://c:1" };
   expect(loadConfig({ env })).toEqual({
     mode: "quorum",
@@ -54,7 +54,7 @@ test("shards from the environment", () => {
   });
 });
 
-test("from a file, which the environment overrules", () => {
+test("loads options from a file, and lets environment variables override them", () => {
   const path = file('{ "mode": "single", "nodes": ["redis://a:1"], "ttlMs": 5000 }');
   expect(loadConfig({ file: path, env: {} })).toEqual({
     mode: "single",
@@ -75,11 +75,11 @@ test.each([
   [{ HOLDFAST_MODE: "quorum", HOLDFAST_SHARDS: "redis://a:1" }, /HOLDFAST_SHARDS must be a list of name=URL/],
   [{ HOLDFAST_MODE: "quorum", HOLDFAST_SHARDS: "a=redis://a;a=redis://b" }, /names the shard "a" twice/],
   [{ HOLDFAST_CONFIG: "/nowhere/holdfast.json" }, /cannot be read/],
-])("%j is refused", (env, expected) => {
+])("rejects the environment %j", (env, expected) => {
   expect(() => loadConfig({ env })).toThrow(expected);
 });
 
-test("a file that is not an object is refused", () => {
+test("rejects a config file that isn't a JSON object", () => {
   expect(() => loadConfig({ file: file("[]"), env: {} })).toThrow(/must hold one JSON object, got an array/);
 });
 
@@ -106,29 +106,41 @@ describe("paths that are not config files", () => {
   const MANY = 200_000;
 
   test.each<[string, string | Uint8Array, RegExp]>([
-    ["deep lists", `{ "retry": ${"[".repeat(MANY)}${"]".repeat(MANY)} }`, /nested more than 32 levels/],
-    ["deep objects", `{ "nodes": [${'{"a":'.repeat(5_000)}1${"}".repeat(5_000)}] }`, /nested more than 32/],
-    ["lists that never close", "[".repeat(MANY), /column 200001: .* the file ends/],
-    ["a slip after many lines", `[${"1,\n".repeat(MANY)}?]`, /line 200001, column 1/],
-    ["a huge name", `{ "mode": "memory", "${"a".repeat(MANY)}": 1 }`, /unknown option a text of 200000/],
+    [
+      "deeply nested arrays",
+      `{ "retry": ${"[".repeat(MANY)}${"]".repeat(MANY)} }`,
+      /nested more than 32 levels/,
+    ],
+    [
+      "deeply nested objects",
+      `{ "nodes": [${'{"a":'.repeat(5_000)}1${"}".repeat(5_000)}] }`,
+      /nested more than 32/,
+    ],
+    ["unclosed arrays", "[".repeat(MANY), /column 200001: .* the file ends/],
+    ["a syntax error after many lines", `[${"1,\n".repeat(MANY)}?]`, /line 200001, column 1/],
+    [
+      "a huge option name",
+      `{ "mode": "memory", "${"a".repeat(MANY)}": 1 }`,
+      /unknown option a text of 200000/,
+    ],
     ["a value of nothing but quotes", `{ "mode": "${"'".repeat(30_000)}" }`, /mode must be one of/],
     ["a huge address", `{ "nodes": ["a${" ".repeat(MANY)}b"] }`, /an address .* at most 32768 characters/],
-    ["an archive", gzipSync("{}"), /it is binary/],
-    ["zeros", new Uint8Array(1_000), /it is binary/],
-  ])("a file with %s", (_, content, expected) => {
+    ["gzip data", gzipSync("{}"), /it is binary/],
+    ["only NUL bytes", new Uint8Array(1_000), /it is binary/],
+  ])("rejects a config file with %s", (_, content, expected) => {
     const message = refusalOf(saved(content));
     expect(message).toMatch(expected);
     expect(message.length).toBeLessThan(1_000);
   });
 
-  test("a file may have 1 MiB, and no more", () => {
+  test("accepts a config file of 1 MiB, and rejects a larger file", () => {
     const file = saved('{ "mode": "memory" }'.padEnd(2 ** 20));
     expect(loadConfig({ file, env: {} })).toEqual({ mode: "memory" });
     truncateSync(file, 2 ** 33);
     expect(refusalOf(file)).toMatch(/it is larger than 1 MiB/);
   });
 
-  test("a folder", () => {
+  test("rejects a directory as the config file", () => {
     expect(refusalOf(folder)).toMatch(/it is a folder/);
   });
 
@@ -139,15 +151,15 @@ describe("paths that are not config files", () => {
       return path;
     }
 
-    test("a device", () => {
+    test("rejects a device as the config file", () => {
       expect(refusalOf("/dev/zero")).toMatch(/it is a device/);
     });
 
-    test("a pipe without a writer", () => {
+    test("rejects a config pipe without a writer", () => {
       expect(refusalOf(namedPipe("unused"))).toMatch(/it is a pipe that no program writes to/);
     });
 
-    test("a pipe that stays open", () => {
+    test("times out on a config pipe that stays open", () => {
       const pipe = namedPipe("open");
       const writer = openSync(pipe, "r+");
       onTestFinished(() => closeSync(writer));
@@ -155,7 +167,7 @@ describe("paths that are not config files", () => {
       expect(refusalOf(pipe)).toMatch(/it is a pipe that did not end within 4 s/);
     });
 
-    test("a pipe without an end", async () => {
+    test("rejects a config pipe with endless output", async () => {
       const pipe = namedPipe("endless");
       const script = 'exec 3<>"$0"; echo; exec yes >&3';
       const writer = spawn("sh", ["-c", script, pipe], { stdio: ["ignore", "pipe", "inherit"] });
@@ -164,7 +176,7 @@ describe("paths that are not config files", () => {
       expect(refusalOf(pipe)).toMatch(/larger than 1 MiB|did not end/);
     });
 
-    test("a pipe that ends is read, as with <(…)", () => {
+    test("reads the config from a pipe that ends, as with <(…)", () => {
       const pipe = namedPipe("ending");
       // A pipe keeps its data only while it is open.
       const keeper = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK);
@@ -195,13 +207,13 @@ describe("files and variables as editors and shells save them", () => {
 
   describe("a config file", () => {
     test.each<[string, string | Uint8Array]>([
-      ["UTF-8 with a mark", MARK + JSON_TEXT],
-      ["lines of Windows", JSON_TEXT.replaceAll("\n", "\r\n") + "\r\n"],
+      ["UTF-8 with a BOM", MARK + JSON_TEXT],
+      ["CRLF line endings", JSON_TEXT.replaceAll("\n", "\r\n") + "\r\n"],
       ["UTF-16", Buffer.from(MARK + JSON_TEXT, "utf16le")],
-      ["UTF-16 without a mark", Buffer.from(JSON_TEXT, "utf16le")],
-      ["UTF-16, the other way round", bigEndian(MARK + JSON_TEXT)],
-      ["the same without a mark", bigEndian(JSON_TEXT)],
-    ])("in %s", (_, bytes) => {
+      ["UTF-16 without a BOM", Buffer.from(JSON_TEXT, "utf16le")],
+      ["big-endian UTF-16", bigEndian(MARK + JSON_TEXT)],
+      ["big-endian UTF-16 without a BOM", bigEndian(JSON_TEXT)],
+    ])("reads a config file in this format: %s", (_, bytes) => {
       expect(loadConfig({ file: saved(bytes), env: {} })).toEqual(OPTIONS);
     });
 
@@ -221,14 +233,20 @@ describe("files and variables as editors and shells save them", () => {
     };
     test.each<[string, (text: string) => string]>([
       ["comments", (text) => `// Three zones.\n${text.replace(",", ", /* majority */")}// The end.`],
-      ["commas at the ends", (text) => text.replaceAll(/(?<=[\d"\]}])(?=\s*[\]}])/g, ",")],
-      ["another letter case", (text) => text.replace("quorum", "Quorum").replace("redis://a", "Redis://a")],
+      ["trailing commas", (text) => text.replaceAll(/(?<=[\d"\]}])(?=\s*[\]}])/g, ",")],
+      [
+        "values in another letter case",
+        (text) => text.replace("quorum", "Quorum").replace("redis://a", "Redis://a"),
+      ],
       ["names in another letter case", (text) => text.replace("ttlMs", "TTLms").replace("mode", "Mode")],
-      ["spaces", (text) => text.replaceAll(/"(quorum|redis:.*|shop:|c|x:)"/g, '" $1 "')],
-      ["numbers and flags as text", (text) => text.replaceAll(/(?<=[ [])(\d[\d.]*|false)(?=[,\n])/g, '"$1"')],
-      ["quotes in the quotes", (text) => text.replace("shop:", "'shop:'").replace("quorum", '\\"quorum\\"')],
-      ["empty texts", (text) => text.replace("{", '{ "owner": "", "maxTtlMs": " ",')],
-    ])("with %s means the same", (_, change) => {
+      ["padded values", (text) => text.replaceAll(/"(quorum|redis:.*|shop:|c|x:)"/g, '" $1 "')],
+      [
+        "quoted numbers and booleans",
+        (text) => text.replaceAll(/(?<=[ [])(\d[\d.]*|false)(?=[,\n])/g, '"$1"'),
+      ],
+      ["nested quotes", (text) => text.replace("shop:", "'shop:'").replace("quorum", '\\"quorum\\"')],
+      ["empty strings", (text) => text.replace("{", '{ "owner": "", "maxTtlMs": " ",')],
+    ])("a config file with %s gives the same options", (_, change) => {
       const clean = JSON.stringify(CLEAN, undefined, 2);
       expect(loadConfig({ file: saved(clean), env: {} })).toEqual(CLEAN);
       const text = change(clean);
@@ -240,7 +258,7 @@ describe("files and variables as editors and shells save them", () => {
       ["redis://a:1, redis://b:2"],
       [["redis://a:1 redis://b:2"]],
       ["[redis://a:1, redis://b:2]"],
-    ])("with the nodes %j", (nodes) => {
+    ])("splits the node list %j in a config file", (nodes) => {
       const file = saved(JSON.stringify({ mode: "quorum", nodes }));
       expect(loadConfig({ file, env: {} })).toMatchObject({ nodes: ["redis://a:1", "redis://b:2"] });
       const shards = saved(JSON.stringify({ mode: "quorum", shards: { " eu ": nodes } }));
@@ -249,19 +267,19 @@ describe("files and variables as editors and shells save them", () => {
       });
     });
 
-    test("with an empty address is refused: fewer nodes would have a smaller majority", () => {
+    test("rejects an empty node address in a config file instead of shrinking the quorum", () => {
       const file = saved('{ "mode": "quorum", "nodes": ["redis://a:1", "", "redis://c:3"] }');
       expect(() => loadConfig({ file, env: {} })).toThrow(/nodes\[1\]: "": it is empty/);
     });
 
-    test("with a point that may separate thousands is refused", () => {
+    test("rejects a number whose dot may be a thousands separator", () => {
       const file = saved('{ "mode": "memory", "waitMs": "5.000" }');
       expect(() => loadConfig({ file, env: {} })).toThrow(
         'waitMs must be a number of at least 0, got "5.000"',
       );
     });
 
-    test("in an old code page is refused: its letters would be guessed", () => {
+    test("rejects a config file in a legacy code page", () => {
       const file = saved(Buffer.from(JSON_TEXT.replace("€", ""), "latin1"));
       expect(() => loadConfig({ file, env: {} })).toThrow(/line 4 is not in UTF-8: save the file as UTF-8/);
     });
@@ -270,30 +288,34 @@ describe("files and variables as editors and shells save them", () => {
     test.each([
       ["a missing comma", `{\n "password": "${SECRET}"\n "b": 1 }`, /line 3, column 2: a comma/],
       ["two commas", `{ "password": "${SECRET}",, }`, /line 1, column 25: a name in double quotes/],
-      ["a comment before it", `{ // Ours.\n "password": "${SECRET}" 1 }`, /line 2, column 24: a comma/],
-      ["a quote inside", `{ "password": "${SECRET}"${SECRET}" }`, /escape " as \\"/],
       [
-        "a backslash inside",
+        "a missing comma after a comment",
+        `{ // Ours.\n "password": "${SECRET}" 1 }`,
+        /line 2, column 24: a comma/,
+      ],
+      ["an unescaped quote", `{ "password": "${SECRET}"${SECRET}" }`, /escape " as \\"/],
+      [
+        "an unescaped backslash",
         `{ "password": "${SECRET}\\x" }`,
         /column 15: a value is expected; .*\\ as \\\\/,
       ],
       ["single quotes", `{ 'password': '${SECRET}' }`, /column 3: a name in double quotes or }/],
       ["no quotes", `{ "password": ${SECRET} }`, /column 15: a value/],
       ["a missing bracket", `{ "nodes": ["${SECRET}" }`, /column 23: a comma, or the end/],
-      ["a missing end", `{ "password": "${SECRET}"`, /and the file ends/],
-      ["a colon missing", `{ "password" "${SECRET}" }`, /column 14: a colon/],
+      ["a missing closing brace", `{ "password": "${SECRET}"`, /and the file ends/],
+      ["a missing colon", `{ "password" "${SECRET}" }`, /column 14: a colon/],
       ["two objects", `{} { "password": "${SECRET}" }`, /column 4: nothing more/],
       ["True", `{ "notify": True, "password": "${SECRET}" }`, /column 13: a value/],
-      ["a number with a zero before it", `{ "ttlMs": 010, "p": "${SECRET}" }`, /column 12: a value/],
-      ["nothing", "", /column 1: a value is expected, and the file ends/],
+      ["a leading zero", `{ "ttlMs": 010, "p": "${SECRET}" }`, /column 12: a value/],
+      ["an empty file", "", /column 1: a value is expected, and the file ends/],
       ["YAML", `password: ${SECRET}`, /line 1, column 1: a value/],
-      ["a text", `"${SECRET}"`, /must hold one JSON object, got a string/],
+      ["a bare string", `"${SECRET}"`, /must hold one JSON object, got a string/],
       [
-        "one name twice",
+        "a duplicate option",
         `{ "keyPrefix": "${SECRET}", "KeyPrefix": "b" }`,
         /has keyPrefix twice, in different/,
       ],
-    ])("with a slip (%s): where, and never what", (_, text, expected) => {
+    ])("reports an error in a config file (%s) without quoting its content", (_, text, expected) => {
       const file = saved(text);
       const refused = (): unknown => loadConfig({ file, env: {} });
       expect(refused).toThrow(ConfigError);
@@ -307,7 +329,7 @@ describe("files and variables as editors and shells save them", () => {
     });
   });
 
-  describe("a variable", () => {
+  describe("environment variables", () => {
     const NODES = ["redis://a:1", "redis://b:2", "redis://c:3"];
     test.each([
       [NODES.join(",")],
@@ -326,7 +348,7 @@ describe("files and variables as editors and shells save them", () => {
       [`# Zones\n${NODES.join(" # a comment\n")}`],
       [NODES.join().replace("redis", "REDIS")],
       [MARK + NODES.join(",")],
-    ])("the nodes %j", (text) => {
+    ])("parses the node list %j from HOLDFAST_NODES", (text) => {
       expect(loadConfig({ env: { HOLDFAST_MODE: "quorum", HOLDFAST_NODES: text } })).toMatchObject({
         nodes: NODES,
       });
@@ -338,14 +360,14 @@ describe("files and variables as editors and shells save them", () => {
       ["eu = redis://a:1;redis://b:2; us = redis://c:3;"],
       ['"eu=redis://a:1,redis://b:2 us=redis://c:3"'],
       ['eu="redis://a:1,redis://b:2"\r\nus="redis://c:3"\r\n'],
-    ])("the shards %j", (text) => {
+    ])("parses the shard list %j from HOLDFAST_SHARDS", (text) => {
       const shards = { eu: NODES.slice(0, 2), us: NODES.slice(2) };
       expect(loadConfig({ env: { HOLDFAST_MODE: "quorum", HOLDFAST_SHARDS: text } })).toMatchObject({
         shards,
       });
     });
 
-    test("with quotes, a carriage return, a space, or a mark before the first name", () => {
+    test("strips quotes, whitespace and a leading BOM from variables", () => {
       const env = {
         [`${MARK}HOLDFAST_MODE`]: '"memory"\r',
         HOLDFAST_TTL_MS: "'5000' ",
@@ -356,11 +378,14 @@ describe("files and variables as editors and shells save them", () => {
       expect(loadConfig({ env })).toEqual(expected);
     });
 
-    test.each(["", " ", '""', "\r", '"" # the default'])("%j is none, whatever its name", (empty) => {
-      const names = "CONFIG NODES SHARDS TTL_MS NOTIFY OWNER WAIT_REPLICAS RESTART_GUARD".split(" ");
-      const env = Object.fromEntries(names.map((name) => [`HOLDFAST_${name}`, empty]));
-      expect(loadConfig({ env: { ...env, HOLDFAST_MODE: "memory" } })).toEqual({ mode: "memory" });
-    });
+    test.each(["", " ", '""', "\r", '"" # the default'])(
+      "treats the value %j as unset in any variable",
+      (empty) => {
+        const names = "CONFIG NODES SHARDS TTL_MS NOTIFY OWNER WAIT_REPLICAS RESTART_GUARD".split(" ");
+        const env = Object.fromEntries(names.map((name) => [`HOLDFAST_${name}`, empty]));
+        expect(loadConfig({ env: { ...env, HOLDFAST_MODE: "memory" } })).toEqual({ mode: "memory" });
+      },
+    );
 
     test.each([
       ['"shop:', /HOLDFAST_KEY_PREFIX must have no quote at one end only.*got "\\"shop:"/],
@@ -368,7 +393,7 @@ describe("files and variables as editors and shells save them", () => {
       ["# no prefix", /no comment/],
       ["${APP}:", /\$\{…\}/],
       ["shop-$STAGE:", /\$NAME/],
-    ])("the prefix %j, which shells and docker read differently, is refused", (text, expected) => {
+    ])("rejects the prefix variable %j, which shells and Docker read differently", (text, expected) => {
       const refused = () => loadConfig({ env: { HOLDFAST_MODE: "memory", HOLDFAST_KEY_PREFIX: text } });
       expect(refused).toThrow(ConfigError);
       expect(refused).toThrow(expected);
@@ -376,18 +401,18 @@ describe("files and variables as editors and shells save them", () => {
       expect(loadConfig({ file, env: {} })).toMatchObject({ keyPrefix: text });
     });
 
-    test("the prefix in code stays as it is: it is in the keys of programs that run", () => {
+    test("never trims or unquotes a keyPrefix set in code", () => {
       expect(resolveOptions({ mode: "memory", keyPrefix: ' "app:" ' }).nodePrefixes).toEqual([' "app:" ']);
     });
 
-    test("nodes or shards take the place of those in the file", () => {
+    test("HOLDFAST_NODES replaces the shards in the config file", () => {
       const file = saved('{ "mode": "quorum", "shards": { "eu": ["redis://x:1"] } }');
       const options = loadConfig({ file, env: { HOLDFAST_NODES: NODES.join() } });
       expect(options).toEqual({ mode: "quorum", nodes: NODES });
     });
   });
 
-  describe("one env file", () => {
+  describe("env files", () => {
     const OPTIONS = {
       mode: "quorum",
       nodes: ["redis://a:1", "redis://b:2"],
@@ -430,17 +455,17 @@ describe("files and variables as editors and shells save them", () => {
       ["quotes", quotedIn('"')],
       ["single quotes", quotedIn("'")],
       ["spaces in the quotes", quotedIn('"', " ")],
-      ["quotes in quotes", quotedIn("'").map((line) => line.replace("='", `="'`) + '"')],
-      ["lines of Windows", quotedIn('"').map((line) => `${line}\r`)],
+      ["doubled quoting", quotedIn("'").map((line) => line.replace("='", `="'`) + '"')],
+      ["CRLF line endings", quotedIn('"').map((line) => `${line}\r`)],
       ["comments", quotedIn('"').map((line) => `${line} # a comment`)],
-    ])("with %s gives the same options to all who read it", (_, lines) => {
+    ])("an env file with %s gives the same options in a shell, Node and Docker", (_, lines) => {
       const file = saved(`${lines.join("\n")}\n`);
       for (const [name, variablesOf] of Object.entries(readers))
         expect(loadConfig({ env: variablesOf(file) }), name).toEqual(OPTIONS);
     });
   });
 
-  test("a misspelt variable is a warning with the right name, once; others of that name are none", async () => {
+  test("warns once about a misspelt variable with a suggestion, and ignores unrelated HOLDFAST_ variables", async () => {
     await new Promise(setImmediate); // Warnings of earlier tests.
     const warnings: string[] = [];
     const record = ({ message }: Error) => warnings.push(message);

@@ -112,7 +112,7 @@ test.each<[string, () => unknown, string | RegExp]>([
   ["a URL object", () => new URL(URL_), "a URL object: give its href"],
   ["a Map", () => new Map([["host", "a"]]), 'an object of the class "Map": it has no options of ioredis'],
   [
-    "a class without own names",
+    "an instance without own properties",
     () => new Settings(),
     'an object of the class "Settings": it has no options of ioredis',
   ],
@@ -121,41 +121,45 @@ test.each<[string, () => unknown, string | RegExp]>([
   ["undefined", () => undefined, "undefined"],
   ["null", () => null, "null"],
   ["true", () => true, "true"],
-  ["nothing named", () => ({}), /^options without an address/],
+  ["an empty object", () => ({}), /^options without an address/],
   ["options without an address", () => ({ password: "secret" }), /^options without an address/],
-  ["a host that is missing", () => ({ host: undefined, port: 6380 }), "options whose host is undefined"],
+  ["an undefined host", () => ({ host: undefined, port: 6380 }), "options whose host is undefined"],
   ["a host that is empty", () => ({ host: "" }), 'options whose host is ""'],
   ["a host that is null", () => ({ host: null, port: 1 }), "options whose host is null"],
   ["a port that is NaN", () => ({ host: "a", port: Number("x") }), "options whose port is NaN"],
-  ["a port that is text", () => ({ host: "a", port: "redis" }), 'options whose port is "redis"'],
+  ["a non-numeric port", () => ({ host: "a", port: "redis" }), 'options whose port is "redis"'],
   ["a path that is empty", () => ({ path: "" }), 'options whose path is ""'],
-  ["no sentinel", () => ({ sentinels: [], name: "m" }), "options whose sentinels are an empty array"],
+  [
+    "an empty list of sentinels",
+    () => ({ sentinels: [], name: "m" }),
+    "options whose sentinels are an empty array",
+  ],
   [
     "a sentinel without host",
     () => ({ sentinels: [{ port: 1 }], name: "m" }),
     "options whose sentinels[0] has no host",
   ],
-  ["sentinels for no name", () => ({ sentinels: [{ host: "a" }] }), /do not name the master/],
+  ["sentinels without a master name", () => ({ sentinels: [{ host: "a" }] }), /do not name the master/],
   [
     "{ url }",
     () => ({ url: "redis://:secret@a:1" }),
     'the unknown option "url": give the URL itself, as a string: nodes: [url]',
   ],
   ["options of node-redis", () => ({ socket: { host: "a" } }), /^the unknown option "socket": .*nodeRedis/],
-  ["a misspelt name", () => ({ hots: "a" }), 'the unknown option "hots"; did you mean host?'],
+  ["a misspelt host option", () => ({ hots: "a" }), 'the unknown option "hots"; did you mean host?'],
   [
-    "another misspelt name",
+    "a misspelt password option",
     () => ({ host: "a", passwrd: "secret" }),
     'the unknown option "passwrd"; did you mean password?',
   ],
   [
-    "a name of other libraries",
+    "another library's option name",
     () => ({ host: "a", database: 1 }),
     'the unknown option "database": did you mean db?',
   ],
-  ["a name from nowhere", () => ({ host: "a", xyzzy: 1 }), 'the unknown option "xyzzy"'],
+  ["an unknown option", () => ({ host: "a", xyzzy: 1 }), 'the unknown option "xyzzy"'],
   ["an adapter without a name", () => ({ open() {} }), /^an adapter without a name/],
-])("%s", (_, node, expected) => {
+])("rejects as a node, with a reason: %s", (_, node, expected) => {
   const found = said(node());
   if (typeof expected === "string") expect(found).toBe(expected);
   else expect(found).toMatch(expected);
@@ -182,7 +186,7 @@ test.each([
   ["localhost:6379", /"localhost:6379": it must begin/],
   ["6379", /"6379"/],
   ["", /it is empty/],
-])("the text %j", (text, expected) => {
+])("rejects the node URL %j without revealing a password", (text, expected) => {
   const found = said(text);
   expect(found).toMatch(expected);
   expect(found).not.toContain("secret");
@@ -203,19 +207,19 @@ test.each<[string, () => unknown]>([
     "options without a prototype",
     () => Object.assign(Object.create(null) as object, { host: "127.0.0.1", port: 1 }),
   ],
-  ["all that a client has", () => ({ ...new Redis(LAZY).options, sentinels: null })],
-  ["all that a client of ioredis 5 has", () => ({ ...new Redis5(LAZY).options, sentinels: null })],
+  ["the full options of an ioredis client", () => ({ ...new Redis(LAZY).options, sentinels: null })],
+  ["the full options of an ioredis 5 client", () => ({ ...new Redis5(LAZY).options, sentinels: null })],
   ["ioredis 6", () => new Redis(LAZY)],
   ["ioredis 5", () => new Redis5(LAZY)],
-  ["a class of one's own", () => new (class Mine extends Redis {})(LAZY)],
+  ["a subclass of ioredis", () => new (class Mine extends Redis {})(LAZY)],
   ["node-redis 5, wrapped", () => nodeRedis(redis5.createClient({ url: URL_ }))],
   ["node-redis 6, wrapped", () => nodeRedis(redis6.createClient({ url: URL_ }))],
   ["iovalkey, wrapped", () => iovalkey(new Valkey(LAZY))],
-])("%s is a node", (_, node) => {
+])("accepts as a node: %s", (_, node) => {
   expect(said(node())).toBe("accepted");
 });
 
-test("the second of three is named by its index, and so are those of a shard and of the environment", () => {
+test("names an invalid node by its index in nodes, a shard or the environment", () => {
   const nodes = ["redis://a:1", "redis://:secret@:1", "redis://c:1"];
   expect(() => createLocker({ mode: "quorum", nodes })).toThrow(/nodes\[1\]: "redis:\/\/\*\*\*@:1"/);
   expect(() => createLocker({ mode: "quorum", shards: { east: nodes } })).toThrow(
@@ -227,7 +231,7 @@ test("the second of three is named by its index, and so are those of a shard and
   expect(() => createLocker({ mode: "quorum", nodes: withHole })).toThrow(/nodes\[1\]: undefined;/);
 });
 
-test("a URL where an array belongs does not show its password", () => {
+test("hides the password if nodes is a URL instead of an array", () => {
   const nodes = "redis://:secret@a:1" as unknown as string[];
   expect(() => createLocker({ mode: "quorum", nodes })).toThrow(
     /^nodes must be an array .*got "redis:\/\/\*\*\*@a:1";/,
@@ -246,12 +250,12 @@ test.each<[string, () => unknown, RegExp]>([
   ["a client of ioredis", () => new Redis(LAZY), /got a client of ioredis;/],
   ["a URL", () => "redis://:secret@a:1", /got a string;/],
   ["nothing", () => undefined, /got undefined;/],
-])("nodeRedis refuses %s", (_, given, expected) => {
+])("nodeRedis() rejects %s", (_, given, expected) => {
   expect(() => nodeRedis(given() as NodeRedisClient)).toThrow(expected);
   expect(() => nodeRedis(given() as NodeRedisClient)).toThrow(ConfigError);
 });
 
-test("nodeRedisCluster refuses what is no cluster client, and a cluster client belongs into it", () => {
+test("nodeRedisCluster() requires a cluster client, and a bare cluster client's error points to it", () => {
   const cluster = redis6.createCluster({ rootNodes: [{ url: URL_ }] });
   const nodesOf = (given: unknown, create: unknown) => () =>
     nodeRedisCluster(given as NodeRedisCluster, create as typeof redis6.createClient);
@@ -273,7 +277,7 @@ test.each<[string, () => unknown]>([
   ["a client of ioredis", () => new Redis(LAZY)],
   ["a client of node-redis", () => redis5.createClient({ url: URL_ })],
   ["nothing", () => undefined],
-])("iovalkey refuses %s", (_, given) => {
+])("iovalkey() rejects %s", (_, given) => {
   expect(() => iovalkey(given() as IovalkeyClient)).toThrow(ConfigError);
 });
 
@@ -287,18 +291,18 @@ test.each<[string, unknown, unknown, RegExp]>([
   ["no configuration", GlideClient, undefined, /must be given the class GlideClient and its configuration/],
   ["no address", GlideClient, { addresses: [] }, /one address, got 0/],
   ["two addresses", GlideClient, { addresses: [{ host: "a" }, { host: "b" }] }, /one address, got 2/],
-])("valkeyGlide refuses %s", (_, glideClient, configuration, expected) => {
+])("valkeyGlide() rejects %s", (_, glideClient, configuration, expected) => {
   const make = (): unknown => valkeyGlide(glideClient as typeof GlideClient, configuration as never);
   expect(make).toThrow(expected);
   expect(make).toThrow(ConfigError);
 });
 
-test("a prefix of node-redis 6 is put before keys on that node", () => {
+test("uses the keyPrefix of a node-redis 6 client", () => {
   expect(nodeRedis(redis6.createClient({ url: URL_, keyPrefix: "app:" })).keyPrefix).toBe("app:");
   expect(nodeRedis(redis5.createClient({ url: URL_ })).keyPrefix).toBeUndefined();
 });
 
-test("nothing connects to localhost:6379 meanwhile", async () => {
+test("an invalid node never causes a connection to localhost:6379", async () => {
   let dialled = 0;
   const server = createServer(() => dialled++);
   const isOurs = await new Promise<boolean>((resolve) => {
@@ -328,6 +332,6 @@ test.each([
   ["xyzzy", undefined],
   ["", undefined],
   ["a", undefined],
-])("%j: did you mean %j", (given, expected) => {
+])("for the unknown option %j, suggests %j", (given, expected) => {
   expect(nearest(given, NAMES)).toBe(expected);
 });

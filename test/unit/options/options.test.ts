@@ -20,7 +20,7 @@ function message(options: unknown): string {
   }
 }
 
-test("defaults", () => {
+test("fills in the defaults for quorum and single mode", () => {
   expect(resolveOptions(QUORUM)).toMatchObject({
     ttlMs: 10_000,
     maxTtlMs: 10_000,
@@ -39,7 +39,7 @@ test("defaults", () => {
 });
 
 test.each([500, 1_000, 7_000, 10_000, 60_000, 86_400_000])(
-  "who waits by default waits longer than the quarantine that a ttl of %i ms imposes",
+  "the default waitMs outlasts the quarantine for a TTL of %i ms",
   (ttlMs) => {
     for (const restartGuard of ["strict", "first-use"] as const) {
       const settings = resolveOptions({ ...QUORUM, clockWindowMs: 20, ttlMs, restartGuard });
@@ -51,7 +51,7 @@ test.each([500, 1_000, 7_000, 10_000, 60_000, 86_400_000])(
   },
 );
 
-test("N10: Redis keeps a lock for as long as its fence, except where others wait for Redis to delete it", () => {
+test("N10: Redis keeps a lock as long as its fence, unless redlockClients is set", () => {
   const lingerMs = [{}, { redlockClients: false }, { redlockClients: true }].map(
     (options) => resolveOptions({ ...QUORUM, fenceTtlMs: 3_600_000, ...options }).lingerMs,
   );
@@ -137,19 +137,19 @@ test.each([
     { ...QUORUM, ttlMs: 600 },
     /^OPTION_RANGE: ttlMs must leave at least half of itself as validity with clockWindowMs 100 .*got 600$/,
   ],
-])("%j", (options, expected) => {
+])("rejects the options %j", (options, expected) => {
   if (typeof expected === "string") expect(message(options)).toBe(expected);
   else expect(message(options)).toMatch(expected);
 });
 
-test("a node's password is never shown", () => {
+test("option errors never show a node's password", () => {
   expect(message("redis://user:secret@host")).toBe(
     'CONFIG_INVALID: options must be an object, got "redis://***@host"',
   );
   expect(message({ mode: "single", nodes: ["http://user:secret@host"] })).not.toContain("secret");
 });
 
-test.each([[""], [undefined], [{}], ["x".repeat(1_025)], ["lone \ud800"]])("key %j is refused", (key) => {
+test.each([[""], [undefined], [{}], ["x".repeat(1_025)], ["lone \ud800"]])("rejects the key %j", (key) => {
   expect(() => checkKeys(key, [""])).toThrow(RangeError);
 });
 
@@ -167,7 +167,7 @@ test.each([
   ["holdfast:k", "ey:x"],
   ["{x}:", "fence"],
   ["{x}:li", "ne"],
-])("with the prefix %j the key %j is refused, since its name is the library's", (prefix, key) => {
+])("with the prefix %j, rejects the reserved key %j", (prefix, key) => {
   const name = prefix === "" ? "" : `, which is "${prefix}${key}" on the nodes`;
   const message = `key must ${RULE}, got "${key}"${name}`;
   for (const keys of [key, ["fine", key]]) {
@@ -181,15 +181,15 @@ test.each([
   ["holdfast:", "orders"],
   ["lock:", "holdfast:node"],
   ["", "waiting"],
-])("with the prefix %j the key %j is fine", (prefix, key) => {
+])("with the prefix %j, accepts the key %j", (prefix, key) => {
   expect(() => checkKeys(key, [prefix])).not.toThrow();
 });
 
 test.each<[string, unknown, string | RegExp]>([
-  ["no object", 5, "CONFIG_INVALID: options must be an object, got 5"],
-  ["nothing", null, "CONFIG_INVALID: options must be an object, got null"],
+  ["a number instead of an object", 5, "CONFIG_INVALID: options must be an object, got 5"],
+  ["null instead of an object", null, "CONFIG_INVALID: options must be an object, got null"],
   [
-    "a wrong name",
+    "an unknown name",
     { ttl: 5 },
     /^CONFIG_INVALID: unknown option "ttl"; valid names are ttlMs, waitMs.*; did you mean ttlMs\?$/,
   ],
@@ -206,7 +206,7 @@ test.each<[string, unknown, string | RegExp]>([
     /^OPTION_RANGE: minValidityMs must be at most what a ttlMs of 10000 leaves as validity \(98\d\d\), .*got 9999$/,
   ],
   ["owner", { owner: 5 }, "CONFIG_INVALID: owner must be well-formed text, got 5"],
-])("of a call: %s", async (_, given, expected) => {
+])("every lock method rejects invalid options: %s", async (_, given, expected) => {
   await using locker = createLocker({ mode: "memory" });
   const options = given as AcquireOptions;
   for (const call of [
@@ -224,7 +224,7 @@ test.each<[string, unknown, string | RegExp]>([
   expect(locker.leases()).toEqual([]);
 });
 
-test("whose lock is asked for by one key", async () => {
+test("single-key methods reject an array of keys", async () => {
   await using locker = createLocker({ mode: "memory" });
   const two = ["a", "b"] as unknown as string;
   expect(await failure(locker.inspect(two))).toMatchObject({ code: "OPTION_RANGE" });
@@ -241,7 +241,7 @@ function exactly(text: string): RegExp {
   return new RegExp(`^${text.replaceAll(/[.*+?^${}()|[\]\\]/g, "\\$&")}$`);
 }
 
-test("keys are counted once", () => {
+test("deduplicates keys, and rejects an empty list", () => {
   expect(new LockKeys(["a", "b", "a"], {}, { keyPrefix: "" }).keys).toEqual(["a", "b"]);
   expect(() => checkKeys([], [""])).toThrow("keys must be 1 to 64 keys, got 0");
 });

@@ -22,7 +22,7 @@ const PASSWORDS = [
   "x,redis",
 ];
 
-test.each(PASSWORDS)("the password %j works as typed, alone and in a list", (password) => {
+test.each(PASSWORDS)("the password %j works unescaped, in a single URL and in a list", (password) => {
   const expected = { username: "app", password, host: "10.0.0.1", port: 6380, db: 2 };
   const url = `redis://app:${password}@10.0.0.1:6380/2`;
   expect(dialled(url)).toEqual(expected);
@@ -33,7 +33,7 @@ test.each(PASSWORDS)("the password %j works as typed, alone and in a list", (pas
   expect(loadConfig({ env: shards })).toMatchObject({ shards: { eu: [url], us: [url] } });
 });
 
-test("what is escaped already means what it means elsewhere", () => {
+test("decodes percent-escapes in a URL as usual", () => {
   expect(dialled("redis://app:a%40b%2Cc%25@h:1/0")).toMatchObject({ password: "a@b,c%" });
   expect(optionsIn("redis://h:1?password=Zm9v%2BYmFy%2F#A==")).toMatchObject({ password: "Zm9v+YmFy/#A==" });
   expect(optionsIn("redis://h:1?connectionName=me@work")).toMatchObject({
@@ -42,7 +42,7 @@ test("what is escaped already means what it means elsewhere", () => {
   });
 });
 
-describe("a URL that may mean two things, or none, is refused", () => {
+describe("ambiguous or malformed URLs", () => {
   const SECRET = "hunter2";
   test.each([
     [`redis://app:${SECRET}@a:1,app:${SECRET}@b:2`, /write @ in its password as %40, and a comma as %2C/],
@@ -55,7 +55,7 @@ describe("a URL that may mean two things, or none, is refused", () => {
     [`http://app:12#${SECRET}@host`, /begin with redis/],
     [`app:12?${SECRET}@host:6379`, /begin with redis/],
     [`app:${SECRET}`, /begin with redis/],
-  ])("%s", (url, expected) => {
+  ])("rejects the URL %s without revealing its password", (url, expected) => {
     const make = (): unknown => createLocker({ mode: "single", nodes: [url] });
     const fromVariable = (): unknown => loadConfig({ env: { HOLDFAST_MODE: "single", HOLDFAST_NODES: url } });
     for (const refused of [make, fromVariable]) {
@@ -66,7 +66,7 @@ describe("a URL that may mean two things, or none, is refused", () => {
   });
 
   test.each(["HOLDFAST_MODE", "HOLDFAST_TTL_MS", "HOLDFAST_NOTIFY", "HOLDFAST_CONFIG", "HOLDFAST_SHARDS"])(
-    "an address in %s",
+    "rejects a URL in %s without revealing its password",
     (name) => {
       for (const url of [
         `redis://app:${SECRET}@h:1`,

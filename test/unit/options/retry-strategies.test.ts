@@ -15,54 +15,54 @@ function delays(retry: RetryFunction, tries: number, chance = 0.5): (number | un
 }
 
 describe("fixedRetry", () => {
-  test("waits the same time, with as much jitter as asked for", () => {
+  test("fixedRetry waits a constant time, plus or minus the jitter", () => {
     expect(delays(fixedRetry(50), 3)).toEqual([50, 50, 50]);
     expect(delays(fixedRetry(50, 20), 1, 0)).toEqual([30]);
     expect(delays(fixedRetry(50, 20), 1, 1)).toEqual([70]);
   });
 
-  test.each([[-1], [Number.NaN], ["50"]])("refuses a delay of %s", (delay) => {
+  test.each([[-1], [Number.NaN], ["50"]])("fixedRetry rejects a delay of %s", (delay) => {
     expect(() => fixedRetry(delay as number)).toThrow(OptionRangeError);
   });
 
-  test("refuses more jitter than delay", () => {
+  test("fixedRetry rejects a jitter larger than the delay", () => {
     expect(() => fixedRetry(10, 11)).toThrow("jitterMs must be a number from 0 to 10, got 11");
   });
 });
 
 describe("exponentialRetry", () => {
-  test("doubles up to its largest delay", () => {
+  test("exponentialRetry doubles the delay up to maxMs", () => {
     expect(delays(exponentialRetry({ initialMs: 10, maxMs: 50, jitter: "none" }), 5)).toEqual([
       10, 20, 40, 50, 50,
     ]);
   });
 
-  test("waits a random part of it, all of it or at least half", () => {
+  test("exponentialRetry supports full and equal jitter", () => {
     expect(delays(exponentialRetry({ initialMs: 10 }), 1, 0)).toEqual([0]);
     expect(delays(exponentialRetry({ initialMs: 10, jitter: "equal" }), 1, 0)).toEqual([5]);
     expect(delays(exponentialRetry({ initialMs: 10, jitter: "equal" }), 1, 1)).toEqual([10]);
   });
 
-  test("refuses what makes no sense", () => {
+  test("exponentialRetry rejects an invalid factor, maxMs or jitter", () => {
     expect(() => exponentialRetry({ factor: 0.5 })).toThrow("factor must be a number of at least 1");
     expect(() => exponentialRetry({ initialMs: 100, maxMs: 10 })).toThrow("maxMs");
     expect(() => exponentialRetry({ jitter: "some" as "full" })).toThrow(ConfigError);
   });
 });
 
-describe("a strategy of the user's own", () => {
-  test("is a function", () => {
+describe("custom retry strategies", () => {
+  test("accepts a function as the retry strategy", () => {
     const retry = retrying(({ failures }: { failures: number }) => (failures < 3 ? 7 : undefined))();
     expect(delays(retry, 3)).toEqual([7, 7, undefined]);
   });
 
-  test("is a list, begun anew for every acquire", () => {
+  test("accepts a list of retry delays, and restarts it for every acquire", () => {
     const begin = retrying([1, 2]);
     expect(delays(begin(), 3)).toEqual([1, 2, undefined]);
     expect(delays(begin(), 1)).toEqual([1]);
   });
 
-  test("is anything that can be iterated again, but not an iterator that runs once", () => {
+  test("accepts a reusable iterable of retry delays, but not a one-shot iterator", () => {
     const squares = {
       *[Symbol.iterator]() {
         for (let i = 1; ; i++) yield i * i;
@@ -72,7 +72,7 @@ describe("a strategy of the user's own", () => {
     expect(() => retrying(squares[Symbol.iterator]())).toThrow("an iterator that runs once");
   });
 
-  test("is said in redlock's words: so many tries after the first, -1 for ever", () => {
+  test("accepts redlock's retry options, where a retryCount of -1 means forever", () => {
     const retry = retrying({ retryCount: 2, retryDelay: 200, retryJitter: 100 });
     expect(delays(retry(), 3, 0)).toEqual([100, 100, undefined]);
     expect(delays(retry(), 1, 1)).toEqual([300]);
@@ -84,7 +84,7 @@ describe("a strategy of the user's own", () => {
     [{ retries: 3 }, 'retry has no option "retries"'],
     [{ retryCount: 1.5 }, "retryCount must be an integer of at least -1, got 1.5"],
     [{ retryDelay: -1 }, "retryDelay must be a number of at least 0, got -1"],
-  ])("is none: %j", (strategy, message) => {
+  ])("rejects the retry strategy %j", (strategy, message) => {
     expect(() => retrying(strategy)).toThrow(message);
   });
 });

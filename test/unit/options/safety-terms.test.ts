@@ -13,7 +13,7 @@ test.each<[SafetyOptions, number, object]>([
   [{ mode: "cluster", restartGuard: "strict" }, 5_000, { mandateMs: 2_000 }],
   [{ mode: "single", allowEviction: true }, 5_000, { lingerMs: 0 }],
   [{ mode: "single", redlockClients: true }, 5_000, { lingerMs: 0 }],
-])("%j with maxTtlMs %d gives %j", (given, maxTtlMs, terms) => {
+])("the options %j with maxTtlMs %d resolve to %j", (given, maxTtlMs, terms) => {
   expect(safetyTermsOf(given, maxTtlMs)).toMatchObject(terms);
 });
 
@@ -23,7 +23,7 @@ describe("defaults", () => {
     ["single", { restartGuard: "trust", clockWindowMs: 0, driftFactor: 0.085 }],
     ["cluster", { restartGuard: "trust", clockWindowMs: 0, driftFactor: 0.085 }],
     ["memory", { restartGuard: "trust", clockWindowMs: 0, driftFactor: 0.01 }],
-  ])("the defaults of %s mode", (mode, own) => {
+  ])("%s mode has the expected safety defaults", (mode, own) => {
     expect(safetyTermsOf({ mode }, 60_000)).toEqual({
       ...own,
       addressMoveMs: 5_000,
@@ -40,7 +40,7 @@ describe("defaults", () => {
     });
   });
 
-  test("every given option is kept", () => {
+  test("explicit safety options override the defaults", () => {
     const given = {
       quarantineTtlMs: 1,
       staleAfterMs: 2,

@@ -25,7 +25,7 @@ function loaded(variables: Variables, written?: object) {
   return { options: configOf({ file, env }, (message) => warnings.push(message)), warnings };
 }
 
-describe("a mangled name", () => {
+describe("mangled variable names", () => {
   test.each([
     "\nHOLDFAST_KEY_PREFIX",
     "\t\nHOLDFAST_KEY_PREFIX",
@@ -35,7 +35,7 @@ describe("a mangled name", () => {
     "\uFEFFexport HOLDFAST_KEY_PREFIX",
     "\tHOLDFAST_KEY_PREFIX",
     "HOLDFAST_KEY_PREFIX\t",
-  ])("%j is read, with a warning that quotes none of the other lines", (name) => {
+  ])("reads the mangled variable name %j, and warns without quoting other lines", (name) => {
     const { options, warnings } = loaded({ [name]: "shop:" });
     expect(options.keyPrefix).toBe("shop:");
     expect(warnings).toEqual([
@@ -46,7 +46,7 @@ describe("a mangled name", () => {
   });
 
   test.each(["  \n", "  # for all shops\n", "\t", " \r\n", "  # HOLDFAST_KEY_PREFIX=old:\n"])(
-    "this Node's --env-file keeps the prefix behind %j",
+    "finds the prefix after the line %j in a file read by Node's --env-file",
     (before) => {
       const file = saved(`A=1\n${before}HOLDFAST_KEY_PREFIX=shop:\n`);
       const args = [`--env-file=${file}`, "-p", "JSON.stringify(process.env)"];
@@ -57,19 +57,19 @@ describe("a mangled name", () => {
     },
   );
 
-  test("yields to the proper name, with a warning", () => {
+  test("a correctly named variable wins over a mangled name, with a warning", () => {
     const { options, warnings } = loaded({ HOLDFAST_TTL_MS: "5000", "\nHOLDFAST_TTL_MS": "6000" });
     expect(options.ttlMs).toBe(5_000);
     expect(warnings).toEqual([expect.stringMatching(/HOLDFAST_TTL_MS .* has no effect/)]);
   });
 
-  test("that is also misspelt gets a suggestion", () => {
+  test("suggests the right name for a variable that is both mangled and misspelt", () => {
     const { warnings } = loaded({ "# shops\nHOLDFAST_PREFIX": "shop:" });
     expect(warnings).toEqual([expect.stringContaining("did you mean HOLDFAST_KEY_PREFIX?")]);
   });
 
   test.each(["# HOLDFAST_KEY_PREFIX", "\n#HOLDFAST_KEY_PREFIX", "OLD_HOLDFAST_KEY_PREFIX"])(
-    "%j is not ours",
+    "ignores the variable %j",
     (name) => {
       expect(loaded({ [name]: "shop:" })).toEqual({ options: { mode: "memory" }, warnings: [] });
     },
@@ -80,14 +80,14 @@ test.each<[Variables]>([
   [{ PASSWORD: "hunter2\nHOLDFAST_KEY_PREFIX=shop:\nB=" }],
   [{ "HOLDFAST_KEY_PREFIX: shop\nPASSWORD": "hunter2" }],
   [{ "set HOLDFAST_KEY_PREFIX": "shop:" }],
-])("a variable that %j has swallowed is named in a warning", (env) => {
+])("warns about a variable that was swallowed by %j", (env) => {
   const { options, warnings } = loaded(env);
   expect(options.keyPrefix).toBeUndefined();
   expect(warnings).toEqual([expect.stringMatching(/^HOLDFAST_KEY_PREFIX is not set, but appears inside/)]);
   expect(warnings.join()).not.toContain("hunter2");
 });
 
-describe("where releases read a value differently, one warning names both readings", () => {
+describe("values that earlier releases read differently", () => {
   const readings = (now: string, earlier: string): unknown =>
     expect.stringContaining(
       `as ${JSON.stringify(now)}, but earlier releases read it as ${JSON.stringify(earlier)}`,
@@ -100,22 +100,25 @@ describe("where releases read a value differently, one warning names both readin
     ["shop:\r", "shop:"],
     ['""', ""],
     [" ", ""],
-  ])("the prefix %j, in a variable or in the file", (literal, now) => {
-    expect(loaded({ HOLDFAST_KEY_PREFIX: literal }).warnings).toEqual([readings(now, literal)]);
-    expect(loaded({}, { mode: "memory", keyPrefix: literal }).warnings).toEqual([readings(now, literal)]);
-  });
+  ])(
+    "warns that earlier releases read the prefix %j differently, in a variable or a file",
+    (literal, now) => {
+      expect(loaded({ HOLDFAST_KEY_PREFIX: literal }).warnings).toEqual([readings(now, literal)]);
+      expect(loaded({}, { mode: "memory", keyPrefix: literal }).warnings).toEqual([readings(now, literal)]);
+    },
+  );
 
-  test("a prefix behind a byte-order mark", () => {
+  test("warns that earlier releases ignored a prefix variable after a BOM", () => {
     expect(loaded({ "\uFEFFHOLDFAST_KEY_PREFIX": "shop:" }).warnings).toEqual([readings("shop:", "")]);
   });
 
-  test("the prefix of a node, and the name of a shard", () => {
+  test("warns that earlier releases didn't trim a node's prefix or a shard's name", () => {
     const shards = { "eu ": [{ host: "a", keyPrefix: " x:" }] };
     const { warnings } = loaded({}, { mode: "single", shards });
     expect(warnings).toEqual([readings("eu", "eu "), readings("x:", " x:")]);
   });
 
-  test("but not for values that variables override", () => {
+  test("doesn't warn about file values that variables override", () => {
     const written = { mode: "single", keyPrefix: " a:", nodes: [{ host: "a", keyPrefix: " x:" }] };
     const env = { HOLDFAST_KEY_PREFIX: "shop:", HOLDFAST_NODES: "redis://b" };
     expect(loaded(env, written).warnings).toEqual([]);

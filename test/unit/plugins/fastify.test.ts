@@ -7,10 +7,10 @@ import { holdfast } from "../../../src/plugins/fastify.ts";
 test.each<[string, (app: FastifyInstance) => unknown]>([
   ["an error handler that rethrows", (app) => app.setErrorHandler((error: Error) => Promise.reject(error))],
   [
-    "a hook that makes buffers",
+    "an onSend hook that returns a Buffer",
     (app) => app.addHook("onSend", async (_request, _reply, body) => Buffer.from(body as string)),
   ],
-])("with a response schema and %s", async (key, prepare) => {
+])("a 409 hides the lock holder with a response schema and %s", async (key, prepare) => {
   const app = fastify();
   onTestFinished(() => app.close());
   prepare(app);
@@ -34,18 +34,21 @@ const GUARDS: Readonly<Record<string, preHandlerHookHandler>> = {
   },
 };
 
-test.each(Object.entries(GUARDS))("the handler does not run after a hook that %s", async (_, preHandler) => {
-  const app = fastify();
-  onTestFinished(() => app.close());
-  await app.register(holdfast, { mode: "memory" });
-  let runs = 0;
-  app.delete("/account", { preHandler }, () => ({ deleted: ++runs }));
-  const { statusCode } = await app.inject({ method: "DELETE", url: "/account" });
-  expect([statusCode, runs]).toEqual([401, 0]);
-});
+test.each(Object.entries(GUARDS))(
+  "the route handler doesn't run after a hook that %s",
+  async (_, preHandler) => {
+    const app = fastify();
+    onTestFinished(() => app.close());
+    await app.register(holdfast, { mode: "memory" });
+    let runs = 0;
+    app.delete("/account", { preHandler }, () => ({ deleted: ++runs }));
+    const { statusCode } = await app.inject({ method: "DELETE", url: "/account" });
+    expect([statusCode, runs]).toEqual([401, 0]);
+  },
+);
 
 test.each([{ hello: 1 }, new Error("failed")])(
-  "send(%o) ends the reply before it returns",
+  "reply.send(%o) still ends the response synchronously",
   async (payload) => {
     const app = fastify();
     onTestFinished(() => app.close());
@@ -58,7 +61,7 @@ test.each([{ hello: 1 }, new Error("failed")])(
   },
 );
 
-test("Fastify 2, which has no `version`, is refused", async () => {
+test("rejects Fastify 2, which has no `version`", async () => {
   await expect(holdfast({} as FastifyInstance, { mode: "memory" })).rejects.toThrow(
     "needs Fastify 3 or later",
   );

@@ -60,7 +60,7 @@ decorate(
 );
 decorate("remind", SetMetadata("above", 1), OncePer("day"), SetMetadata("below", 2));
 
-test("methods run under their locks, and the module closes the locker", async () => {
+test("decorated methods run under their locks, and the module closes the locker", async () => {
   class AppModule {}
   const options = HoldfastModule.forRootAsync({ useFactory: async () => ({ mode: "memory" }) });
   Module({ imports: [options], providers: [Invoices] })(AppModule);
@@ -73,7 +73,7 @@ test("methods run under their locks, and the module closes the locker", async ()
   await expect(locker.acquire("k")).rejects.toThrow("LOCKER_CLOSED");
 });
 
-test("a scheduler finds the notes of other decorators", () => {
+test("@OncePer preserves the method's name and other decorators' metadata", () => {
   const method = Object.getOwnPropertyDescriptor(Invoices.prototype, "remind")?.value as () => unknown;
   expect([Reflect.getMetadata("above", method), Reflect.getMetadata("below", method), method.name]).toEqual([
     1,
@@ -82,7 +82,7 @@ test("a scheduler finds the notes of other decorators", () => {
   ]);
 });
 
-test("an object that Nest has not made says what is missing", async () => {
+test("a decorated method explains the missing locker if Nest didn't create the object", async () => {
   await expect(new Invoices().charge("42")).rejects.toThrow(
     /Invoices.charge has no locker: let Nest create the object/,
   );
@@ -103,7 +103,7 @@ class Books {
 }
 
 test.each(["Nest 10, farthest modules first", "Nest 11 and 12, nearest modules first"])(
-  "the locker closes after the hooks of all others: %s",
+  "the locker closes after all other shutdown hooks: %s",
   async (order) => {
     const provider = { provide: Books, inject: [Locker], useFactory: (locker: Locker) => new Books(locker) };
     class FarModule {}
@@ -125,7 +125,7 @@ test.each(["Nest 10, farthest modules first", "Nest 11 and 12, nearest modules f
   },
 );
 
-test("requests are answered as by holdfast/fastify, and other errors as by Nest", async () => {
+test("the Nest filter maps lock errors to 409, 503 or 500 without leaking keys or addresses", async () => {
   const replies: unknown[] = [];
   const reply = (_: unknown, body: unknown, status: number) => void replies.push([status, body]);
   const get = (_: object, name: string) =>
@@ -199,7 +199,7 @@ describe("methods with Observables, another `this` or a fake locker", () => {
     }
     const held = () => defer(() => setImmediate().then(() => currentLease()?.isHeld()));
 
-    test("runs under the lock, one request at a time", async () => {
+    test("a @Locked Observable runs under the lock, one request at a time", async () => {
       const { locker, service } = await start();
       let inside = 0;
       const charge = async () => {
@@ -213,14 +213,14 @@ describe("methods with Observables, another `this` or a fake locker", () => {
       expect(locker.leases()).toEqual([]);
     });
 
-    test("of @OncePer runs under its lease, and only once", async () => {
+    test("a @OncePer Observable runs under its lease, and only once", async () => {
       const { service } = await start();
       const result = await service.daily(held);
       expect(await lastValueFrom(result)).toBe(true);
       await expect(lastValueFrom(result)).rejects.toThrow("Service.daily has already run in this period");
     });
 
-    test("takes the lock again for each retry", async () => {
+    test("a @Locked Observable reacquires the lock for each retry", async () => {
       const { locker, service } = await start();
       const fences = new Set<unknown>();
       const failing = defer(() => {
@@ -233,20 +233,20 @@ describe("methods with Observables, another `this` or a fake locker", () => {
       expect(locker.leases()).toEqual([]);
     });
 
-    test("without a subscriber frees the lock, and takes it again for a late one", async () => {
+    test("an Observable without a subscriber frees the lock, and reacquires it for a late subscriber", async () => {
       const { locker, service } = await start();
       const result = await service.locked(held);
       await locker.using("k", { waitMs: Infinity }, () => {});
       expect(await lastValueFrom(result)).toBe(true);
     });
 
-    test("frees the lock when its subscriber leaves, even if it is endless and synchronous", async () => {
+    test("unsubscribing frees the lock, even from an endless synchronous Observable", async () => {
       const { locker, service } = await start();
       expect(await firstValueFrom(await service.locked(() => range(7, Infinity)))).toBe(7);
       await locker.using("k", { waitMs: Infinity }, () => {});
     });
 
-    test("is unsubscribed when the lease is lost, and fails", async () => {
+    test("a lost lease unsubscribes from the Observable and fails it", async () => {
       const { locker, service } = await start();
       const source = new Subject<number>();
       const ended = lastValueFrom(await service.locked(() => source));
@@ -254,7 +254,7 @@ describe("methods with Observables, another `this` or a fake locker", () => {
       expect(source.observed).toBe(false);
     });
 
-    test("does not start if the lease was lost before the subscription", async () => {
+    test("an Observable doesn't start if the lease was lost before the subscription", async () => {
       const { locker, service } = await start();
       const work = vi.fn(() => of(1));
       const result = await service.locked(() => defer(work));
@@ -263,7 +263,7 @@ describe("methods with Observables, another `this` or a fake locker", () => {
       expect(work).not.toHaveBeenCalled();
     });
 
-    test("may finish while the locker closes, and a Subject stays one", async () => {
+    test("a returned Subject stays a Subject, and may complete while the locker closes", async () => {
       const { locker, service } = await start();
       const result = await service.locked(() => new Subject<number>());
       const values = lastValueFrom(result.pipe(toArray()));
@@ -274,7 +274,7 @@ describe("methods with Observables, another `this` or a fake locker", () => {
       await closed;
     });
 
-    test("calls its subscriber outside the lock's context", async () => {
+    test("an Observable calls its subscriber outside the lock's async context", async () => {
       const { service } = await start();
       const result: Observable<unknown> = await service.locked(held);
       expect(
@@ -282,14 +282,14 @@ describe("methods with Observables, another `this` or a fake locker", () => {
       ).toBeUndefined();
     });
 
-    test("is refused like any call while the key is held", async () => {
+    test("a method that returns an Observable times out like any other if the key is held", async () => {
       const { locker, service } = await start();
       locker.refuseNext();
       await expect(service.locked(() => NEVER)).rejects.toMatchObject({ code: "ACQUIRE_TIMEOUT" });
     });
   });
 
-  test("a generator method is refused", async () => {
+  test("@Locked rejects a generator method", async () => {
     const service = await application(createTestLocker());
     await expect(service.rows()).rejects.toThrow("Service.rows must not be a generator function");
   });
@@ -304,8 +304,11 @@ describe("methods with Observables, another `this` or a fake locker", () => {
 
   test.each<[string, <T extends object>(service: T) => T, object?]>([
     ["a Proxy", (service) => new Proxy(service, {})],
-    ["an heir", (service) => Object.create(service)],
-    ["a copy", (service) => Object.assign(Object.create(Reflect.getPrototypeOf(service)), service)],
+    ["an object that inherits from the service", (service) => Object.create(service)],
+    [
+      "a copy of the service",
+      (service) => Object.assign(Object.create(Reflect.getPrototypeOf(service)), service),
+    ],
     [
       "the target of the Proxy that Nest injects into",
       (service) => service,
@@ -315,14 +318,14 @@ describe("methods with Observables, another `this` or a fake locker", () => {
         },
       },
     ],
-  ])("methods work on %s", async (_, via, options) => {
+  ])("decorated methods work on %s", async (_, via, options) => {
     const service = via(await application(createTestLocker(), options));
     const key = () => currentLease()?.key;
     expect([await service.locked(key), await service.daily(key)]).toEqual(["k", "Service.daily"]);
   });
 
   test.each([undefined, { fence: 1 }, { signal: {} }])(
-    "a fake locker may have two calls, and the lease %o",
+    "decorators work with a fake locker that has only using() and oncePer(), and the lease %o",
     async (lease) => {
       const fake = {
         using: (_keys: unknown, _options: unknown, body: (lease: unknown) => unknown) => body(lease),
@@ -338,7 +341,7 @@ describe("methods with Observables, another `this` or a fake locker", () => {
     },
   );
 
-  test("a mock's own answer is the result", async () => {
+  test("a decorated method returns a mocked locker's result", async () => {
     const service = await application({ using: async () => "mocked" });
     expect(await service.locked(() => "real")).toBe("mocked");
   });
@@ -382,7 +385,7 @@ describe("@OncePer", () => {
     }
   }
 
-  test("services that inherit a job have a lock each, also where they override it and call it", async () => {
+  test("each service that inherits a job gets its own lock, even if it overrides and calls the job", async () => {
     const Base = job("Base");
     class Carts extends Base {}
     class Users extends Base {
@@ -400,28 +403,28 @@ describe("@OncePer", () => {
 
   test.each([
     [
-      "classes with one name",
+      "two classes with the same name",
       () => [job("Tasks"), job("Tasks")],
       /lock "Tasks\.run".*Tasks\.run and Tasks\.run/,
     ],
     [
-      "a key that another job has by default",
+      "a key that equals another job's default",
       () => [job("Tasks"), job("Other", "Tasks.run")],
       /lock "Tasks\.run"/,
     ],
     [
-      "heirs with the key of their base",
+      "subclasses that inherit an explicit key",
       () => {
         const Base = job("Base", "sync");
         return [class A extends Base {}, class B extends Base {}];
       },
       /lock "sync".*A\.run and B\.run.*in a method of each class/,
     ],
-  ])("%s: the application does not start", async (_, providers, error) => {
+  ])("startup fails on a lock name clash caused by %s", async (_, providers, error) => {
     await expect(answersOf(...providers())).rejects.toThrow(error);
   });
 
-  test("names of their own end the clash", async () => {
+  test("explicit keys resolve a clash between classes with the same name", async () => {
     expect(await answersOf(job("Tasks", "one"), job("Tasks", "two"), job("Tasks"))).toEqual([
       "ran",
       "ran",
@@ -429,7 +432,7 @@ describe("@OncePer", () => {
     ]);
   });
 
-  test("overrides with their own keys end a clash over an inherited key", async () => {
+  test("overrides with their own keys resolve a clash over an inherited key", async () => {
     const Base = job("Base", "sync");
     const heir = () =>
       class extends Base {
@@ -448,7 +451,7 @@ describe("@OncePer", () => {
     expect(await answersOf(Report, Report)).toEqual(["ran", undefined]);
   });
 
-  test("a wrong period, key or limit is refused where the method is written", () => {
+  test("@OncePer rejects an invalid period, key or maxHoldMs when it is declared", () => {
     expect(() => OncePer("weekly" as never)).toThrow(/period must be "minute"/);
     expect(() => OncePer("day", "")).toThrow("key must be a non-empty string");
     expect(() => OncePer("day", "report", { maxHoldMs: -1 })).toThrow("maxHoldMs must be");

@@ -9,7 +9,7 @@ import { client, world } from "../support/sim-world.ts";
 
 const LEASE_MS = 30_000;
 
-test("one of many runs an occurrence, and the next one is another question", async () => {
+test("exactly one caller runs each scheduled occurrence", async () => {
   await using locker = createTestLocker();
   const [one, other] = [runCoordinator(locker), runCoordinator(locker.workspace("tenant"))];
   const answers = (key: string) => Promise.all([1, 2, 3].map(() => one.shouldRun(key, LEASE_MS)));
@@ -20,7 +20,7 @@ test("one of many runs an occurrence, and the next one is another question", asy
     for (const each of [one, other]) each.onComplete(`report:2026-01-01T03:00:${second}.000Z`);
 });
 
-test("while a run lasts, the next occurrences are for its machine alone", async () => {
+test("while a run is in progress, only its own machine gets the next occurrences", async () => {
   await using locker = createTestLocker();
   const [one, other] = [runCoordinator(locker), runCoordinator(locker)];
   const at = (second: number) => `report:2026-01-01T03:00:0${second}.000Z`;
@@ -41,7 +41,7 @@ test("while a run lasts, the next occurrences are for its machine alone", async 
   other.onComplete(at(4));
 });
 
-test("a run that hangs keeps the others out for maxHoldMs", async () => {
+test("a hung run blocks other machines until maxHoldMs", async () => {
   const here = await world("a b", {}, 3);
   const one = runCoordinator(client(here, 0).locker, { maxHoldMs: 60_000 });
   const other = runCoordinator(client(here, 1).locker);
@@ -52,7 +52,7 @@ test("a run that hangs keeps the others out for maxHoldMs", async () => {
   expect(await asks(other, 2)).toBe(true);
 });
 
-test("servers keep an hour of occurrences, and no more", async () => {
+test("occurrence keys repeat every hour, unless the lease lasts that long", async () => {
   const keys: string[] = [];
   const locker = {
     oncePer: async (_: unknown, key: string) => {
@@ -70,7 +70,7 @@ test("servers keep an hour of occurrences, and no more", async () => {
   expect(keys).toEqual(["a:b:30:15", "a:b:30:15", "a:b:2026-01-02T03:30:15.000Z"]);
 });
 
-test("servers that cannot be reached: node-cron skips the run and says why", async () => {
+test("node-cron skips a run and reports why if the servers are unreachable or the key is held", async () => {
   await using locker = createTestLocker();
   locker.refuseNext("unreachable");
   locker.refuseNext("held");
@@ -93,12 +93,12 @@ test("servers that cannot be reached: node-cron skips the run and says why", asy
   expect(events.slice(0, 3)).toEqual(["coordinator-error", "not-elected", "ran"]);
 });
 
-test("invalid options fail at startup", () => {
+test("runCoordinator() rejects invalid options at startup", () => {
   const locker = { oncePer: async () => ({ ran: false }) as const };
   expect(() => runCoordinator(locker, { maxHoldMs: 0 })).toThrow("maxHoldMs must be");
 });
 
-test("accepts `Locks`, and refuses one without oncePer", async () => {
+test("runCoordinator() accepts `Locks`, and rejects an object without oncePer", async () => {
   await using locker = createTestLocker();
   const locks: Locks = locker;
   const coordinator = runCoordinator(locks);

@@ -14,7 +14,7 @@ async function adoption(holders: string, votes: string, tookMs = 0) {
   return { nodes, outcome, ops: nodes.latest.map((request) => request?.op) };
 }
 
-test("only nodes that had the lock are asked, and the release covers every top-up of the first holder", async () => {
+test("adopt extends only on nodes that hold the lock, and its release covers earlier top-ups", async () => {
   const { nodes, outcome, ops } = await adoption("v other v", "g - g");
   expect([ops, nodes.learned]).toEqual([["extend", undefined, "extend"], [9]]);
   if (outcome.kind !== "granted") throw new Error(outcome.kind);
@@ -25,17 +25,17 @@ test("only nodes that had the lock are asked, and the release covers every top-u
 test.each([
   [VALID_MS - 1, "granted"],
   [VALID_MS, "slow"],
-])("a quorum after %d ms is %s", async (tookMs, kind) => {
+])("an adoption that reaches a quorum after %d ms is %s", async (tookMs, kind) => {
   expect((await adoption("v v v", "g g g", tookMs)).outcome.kind).toBe(kind);
 });
 
-test("without a quorum either way, the lock stays", async () => {
+test("an inconclusive adoption doesn't release the lock", async () => {
   const { outcome, ops } = await adoption("v fault other", "g - -");
   expect(outcome.kind).toBe("unknown");
   expect(ops).not.toContain("release");
 });
 
-test("the remains of a lost lock are released", async () => {
+test("adopting a lost lock releases it on the remaining nodes", async () => {
   const { nodes, outcome } = await adoption("v other other", "- - -");
   expect(outcome.kind).toBe("lost");
   expect(nodes.latest[0]).toMatchObject({ op: "release", wakes: true });

@@ -9,7 +9,7 @@ import { testProtocol } from "../support/test-nodes.ts";
 import { NODE_US } from "../support/votes.ts";
 
 describe("an attempt", () => {
-  test("is won at the third of five grants, in one round trip, whatever the others do", async () => {
+  test("an attempt wins with three of five grants in one round trip, despite two silent nodes", async () => {
     const { clock, nodes } = setUp(5);
     for (const node of nodes.slice(0, 2)) node.isMute = true;
     const began = clock.now();
@@ -18,7 +18,7 @@ describe("an attempt", () => {
     expect(lock.validUntil).toBe(began + TTL_MS - 0.01 * TTL_MS - 2);
   });
 
-  test("that fails leaves nothing, on silent nodes neither (C5)", async () => {
+  test("a failed attempt leaves no lock behind, even on silent nodes (C5)", async () => {
     const { clock, nodes } = setUp(5);
     for (const node of nodes.slice(0, 3)) node.isMute = true;
     const denial = await settle(testProtocol(nodes, clock).attempt(REQUEST), clock);
@@ -27,7 +27,7 @@ describe("an attempt", () => {
     expect(holders(nodes)).toEqual(nodes.map(() => undefined));
   });
 
-  test("whose acquire arrives after its release leaves nothing (R2)", async () => {
+  test("an acquire that arrives after its release leaves no lock behind (R2)", async () => {
     const { clock, nodes } = setUp(3);
     const [late] = nodes;
     for (const node of nodes.slice(1)) node.isMute = true;
@@ -41,7 +41,7 @@ describe("an attempt", () => {
     expect(holders(nodes)).toEqual([undefined, undefined, undefined]);
   });
 
-  test("reads the clock again after the answers (C4): what came too late is given back", async () => {
+  test("releases a grant that arrives with too little validity left (C4)", async () => {
     const { clock, nodes } = setUp(3);
     const outcome = testProtocol(nodes, clock).attempt(REQUEST);
     await clock.advance(1);
@@ -52,7 +52,7 @@ describe("an attempt", () => {
     expect(holders(nodes)).toEqual([undefined, undefined, undefined]);
   });
 
-  test("is not adopted where less validity is left than was asked for, and is left as it was (H1, S6)", async () => {
+  test("an adoption with less than minValidityMs left fails, and leaves the lock in place (H1, S6)", async () => {
     const { clock, nodes } = setUp(3);
     const mine = await granted(testProtocol(nodes, clock, "mine").attempt(REQUEST), clock);
     const { nodeKeys, sharedKeys, holder, fence, largestProposal } = mine;
@@ -67,7 +67,7 @@ describe("an attempt", () => {
     expect((await settle(adopt(TTL_MS - 250), clock)).kind).toBe("granted");
   });
 
-  test("asks one node first where it probes first, and leaves the others alone when that one refuses (C7)", async () => {
+  test("a probing attempt asks one node first, and skips the others if it refuses (C7)", async () => {
     const { clock, nodes } = setUp(5);
     const other = await granted(testProtocol(nodes.slice(0, 1), clock, "other").attempt(REQUEST), clock);
     const denial = await settle(testProtocol(nodes, clock).attempt(REQUEST, { probeFirst: true }), clock);
@@ -77,7 +77,7 @@ describe("an attempt", () => {
     await granted(testProtocol(nodes, clock).attempt(REQUEST, { probeFirst: true }), clock);
   });
 
-  test("goes on from the node they meet at when that one is silent or cannot vote (C7)", async () => {
+  test("a probe moves to the next node if one is silent or can't vote (C7)", async () => {
     const { clock, nodes } = setUp(5);
     const [gate, next] = nodes;
     const protocol = testProtocol(nodes, clock);
@@ -94,7 +94,7 @@ describe("an attempt", () => {
     expect(holders(nodes).slice(2)).toEqual([lock.holder, lock.holder, lock.holder]);
   });
 
-  test("learns a fence that is ahead, and wins with a larger one at once (C6)", async () => {
+  test("learns a fence that is ahead, and immediately wins with a larger fence (C6)", async () => {
     const { clock, nodes } = setUp(3);
     for (const node of nodes) {
       const proposal = node.nowUs + 900_000;
@@ -107,7 +107,7 @@ describe("an attempt", () => {
 });
 
 describe("requests of an attempt (C1, C5, C6, X1)", () => {
-  test("the request carries τ, the waiter and the shared keys", async () => {
+  test("an acquire request carries the time estimate, the waiter and the shared keys", async () => {
     const nodes = new ScriptedNodes();
     nodes.clock.skip(7);
     const { grant, lock } = await nodes.acquire("g g g", { sharedKeys: ["k"] });
@@ -127,7 +127,7 @@ describe("requests of an attempt (C1, C5, C6, X1)", () => {
   test.each([
     [5_000, { kind: "granted" }],
     [5_001, { why: "slow" }],
-  ])("C4: after %d ms, exactly the least validity is still enough: %j", async (tookMs, outcome) => {
+  ])("C4: a grant after %d ms must leave at least minValidityMs: %j", async (tookMs, outcome) => {
     const nodes = new ScriptedNodes();
     expect(await nodes.round(nodes.attempt({ minValidityMs: 4_998 }, "slow"), "g g g", tookMs)).toMatchObject(
       outcome,
@@ -139,13 +139,13 @@ describe("requests of an attempt (C1, C5, C6, X1)", () => {
     ["split", false],
     ["slow", true],
     ["unreachable", true],
-  ] as const)("C5: the undo of an attempt that is %s notifies waiters: %s", async (why, wakes) => {
+  ] as const)("C5: the cleanup after a '%s' attempt notifies waiters: %s", async (why, wakes) => {
     const nodes = new ScriptedNodes();
     await nodes.round(nodes.attempt({}, why), "g h h");
     expect(nodes.latest).toMatchObject([{ op: "release", wakes }, { op: "acquire" }, { op: "acquire" }]);
   });
 
-  test("C6: every fence in a refusal is learned, and a stale attempt is repeated once", async () => {
+  test("C6: learns the fence from every refusal, and retries a stale attempt once", async () => {
     const nodes = new ScriptedNodes();
     const outcome = nodes.attempt({}, "stale");
     await nodes.reply("s h c");
@@ -159,7 +159,7 @@ describe("requests of an attempt (C1, C5, C6, X1)", () => {
     ["g", []],
     ["s", [2]],
   ])(
-    "X1, X2: after an exchange with the late vote %s, the old lock needs a release on %j",
+    "X1, X2: after a handover with the late vote %s, releases the old lock on nodes %j",
     async (late, remains) => {
       const nodes = new ScriptedNodes();
       const { lock } = await nodes.acquire();

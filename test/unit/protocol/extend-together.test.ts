@@ -26,7 +26,7 @@ test.each([
   [10, TTL_MS - 9, 1],
   [10, TTL_MS - 11, 0],
 ])(
-  "after %d ms, a ttl of %d ms gains %d ms, and is sent only if it is valid and covers the old one",
+  "a batched extension after %d ms with a %d ms TTL gains %d ms, and is sent only if it gains time",
   async (ms, ttlMs, gain) => {
     const { nodes, locks, gains } = await twoLocksAfter(ms);
     await nodes.round(extendTogether(locks, ttlMs), "g g g");
@@ -34,13 +34,13 @@ test.each([
   },
 );
 
-test("a lock does not profit from the grants of another", async () => {
+test("in a batched extension, one lock's grants don't count for another", async () => {
   const { nodes, locks, gains } = await twoLocksAfter(10);
   await nodes.round(extendTogether(locks, TTL_MS), [each("g m"), each("g g")]);
   expect(gains()).toEqual([10, 0]);
 });
 
-test("nor does it when the votes are late", async () => {
+test("in a batched extension, one lock's late grants don't count for another", async () => {
   const { nodes, locks, gains } = await twoLocksAfter(10);
   await nodes.round(extendTogether(locks, TTL_MS), "g - -");
   await nodes.reply([undefined, each("g m")]);
@@ -50,13 +50,13 @@ test("nor does it when the votes are late", async () => {
   ]);
 });
 
-test("nor if every node lacks it", async () => {
+test("a batched extension skips a lock that every node lacks, and extends the rest", async () => {
   const { nodes, locks, gains } = await twoLocksAfter(10);
   await nodes.round(extendTogether(locks, TTL_MS), [each("g m"), each("g m"), each("g m")]);
   expect(gains()).toEqual([10, 0]);
 });
 
-test("a lock that has ended, is shared, or was lacking on a node is left out", async () => {
+test("a batched extension leaves out ended, shared and topped-up locks", async () => {
   const nodes = new ScriptedNodes();
   const [ended, shared, restored] = [
     await nodes.acquire(),
@@ -71,14 +71,14 @@ test("a lock that has ended, is shared, or was lacking on a node is left out", a
   ).toEqual({});
 });
 
-test("a late vote for all locks counts for each", async () => {
+test("a late refusal of a whole batch counts for each lock in it", async () => {
   const { nodes, locks } = await twoLocksAfter(10);
   await nodes.round(extendTogether(locks, TTL_MS), "g g -");
   await nodes.reply("- - u");
   expect(locks.map(({ isBatchable }) => isBatchable)).toEqual([false, false]);
 });
 
-test("every node must be able to extend several locks", async () => {
+test("a batched extension throws unless every node supports batching", async () => {
   const { nodes, locks } = await twoLocksAfter(10);
   Object.assign(nodes.context.voters.nodes[2] ?? {}, { extendsTogether: false });
   const outcome = extendTogether(locks, TTL_MS).catch(String);

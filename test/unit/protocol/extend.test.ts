@@ -7,7 +7,7 @@ import { ScriptedNodes, VALID_MS } from "../support/scripted-nodes.ts";
 import { testProtocol } from "../support/test-nodes.ts";
 
 describe("an extension", () => {
-  test("does not count a node that has lost the lock, though it takes it back in the same round (E2, K4)", async () => {
+  test("a node that lost the lock counts toward an extension only from the round after its top-up (E2, K4)", async () => {
     const { clock, nodes } = setUp(3);
     const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
     await clock.advance(10);
@@ -22,7 +22,7 @@ describe("an extension", () => {
     expect(await settle(lock.extend(TTL_MS), clock)).toMatchObject({ kind: "renewed" });
   });
 
-  test("counts a node that never had the lock from the next round on: no other has lost it (K4)", async () => {
+  test("a node that never had the lock counts toward extensions after a top-up (K4)", async () => {
     const { clock, nodes } = setUp(3);
     const [late, , dead] = nodes;
     if (late) late.isMute = true;
@@ -37,9 +37,9 @@ describe("an extension", () => {
   });
 
   test.each([
-    ["when both are asked again", 1],
-    ["though one of them was given it back before the other one answered", 400],
-  ])("proves the loss by a vote that comes late, %s (E2)", async (_, delayMs) => {
+    ["if that vote is prompt", 1],
+    ["even if the first node was topped up before it arrived", 400],
+  ])("detects a lost lock from the second node's vote, %s (E2)", async (_, delayMs) => {
     const { clock, nodes } = setUp(3);
     const [first, second, third] = nodes;
     const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
@@ -57,7 +57,7 @@ describe("an extension", () => {
     expect(await settle(lock.extend(TTL_MS), clock)).toMatchObject({ kind: "lost", cause: "gone" });
   });
 
-  test("gives several keys back to nodes that lost them one after the other (K4)", async () => {
+  test("restores a multi-key lock on nodes that lose it one after another (K4)", async () => {
     const { clock, nodes } = setUp(3);
     const request = { ...REQUEST, nodeKeys: ["k", "l"] };
     const lock = await granted(testProtocol(nodes, clock).attempt(request), clock);
@@ -70,7 +70,7 @@ describe("an extension", () => {
     }
   });
 
-  test("gives them back to a node that lost one of them when what is left there has expired (N5)", async () => {
+  test("restores a multi-key lock on a node that lost one key, once the other key expires there (N5)", async () => {
     const { clock, nodes } = setUp(3);
     const request = { ...REQUEST, nodeKeys: ["k", "l"] };
     const lock = await granted(testProtocol(nodes, clock).attempt(request), clock);
@@ -91,7 +91,7 @@ describe("an extension", () => {
     );
   });
 
-  test("proves the loss when a quorum of nodes is without it", async () => {
+  test("an extension reports the lock as gone if a quorum of nodes lacks it", async () => {
     const { clock, nodes } = setUp(3);
     const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
     await clock.advance(10);
@@ -99,7 +99,7 @@ describe("an extension", () => {
     expect(await settle(lock.extend(TTL_MS), clock)).toMatchObject({ kind: "lost", cause: "gone" });
   });
 
-  test("waits for a slow node though a quorum has spoken: its result must not be left unknown (C3)", async () => {
+  test("an extension waits for a slow node whose vote decides the result (C3)", async () => {
     const { clock, nodes } = setUp(3);
     const [foreign, , slow] = nodes;
     foreign?.ask(
@@ -113,7 +113,7 @@ describe("an extension", () => {
     expect(await settle(lock.extend(TTL_MS), clock)).toMatchObject({ kind: "renewed" });
   });
 
-  test("that completes after the old validity counts for nothing (K3)", async () => {
+  test("an extension that completes after the old validity doesn't count (K3)", async () => {
     const { clock, nodes } = setUp(3);
     const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
     const { validUntil } = lock;
@@ -124,7 +124,7 @@ describe("an extension", () => {
     expect(lock.validUntil).toBe(validUntil);
   });
 
-  test("of many leases counts for none whose old validity was over (K3)", async () => {
+  test("a batched extension doesn't count for a lease that expired meanwhile (K3)", async () => {
     const { clock, nodes } = setUp(1);
     for (const node of nodes) Object.assign(node, { extendsTogether: true });
     const protocol = testProtocol(nodes, clock);
@@ -137,7 +137,7 @@ describe("an extension", () => {
     expect(lock.validUntil).toBe(validUntil);
   });
 
-  test("of many leases notes a node that lost one, so that the next extension puts it back (K4)", async () => {
+  test("a batched extension notices a node that lost the lock, and the next extension restores it (K4)", async () => {
     const { clock, nodes } = setUp(3);
     for (const node of nodes) Object.assign(node, { extendsTogether: true });
     const protocol = testProtocol(nodes, clock);
@@ -150,7 +150,7 @@ describe("an extension", () => {
     expect(holders(nodes)).toEqual([lock.holder, lock.holder, lock.holder]);
   });
 
-  test("of many leases needs a quorum for each, and a lock that is gone is not put back (K3, E2)", async () => {
+  test("a batched extension needs a quorum per lock, and doesn't restore a lost lock (K3, E2)", async () => {
     const { clock, nodes } = setUp(3);
     const protocol = testProtocol(nodes, clock);
     const kept = await granted(protocol.attempt(REQUEST), clock);
@@ -173,7 +173,7 @@ describe("an extension", () => {
     expect(asked).toEqual(["extend", "extend", "extend"]);
   });
 
-  test("of many leases leaves out those that are released before it is sent (K3, K5)", async () => {
+  test("a batched extension leaves out leases released before it is sent (K3, K5)", async () => {
     const { clock, nodes } = setUp(1);
     for (const node of nodes) Object.assign(node, { extendsTogether: true });
     const protocol = testProtocol(nodes, clock);
@@ -186,7 +186,7 @@ describe("an extension", () => {
   });
 
   test.each([1, 3])(
-    "whose answers come after the node timeout counts all the same (K3): %i nodes",
+    "extension replies that arrive after the node timeout still count (K3): %i nodes",
     async (size) => {
       const { clock, nodes } = setUp(size);
       const protocol = testProtocol(nodes, clock);
@@ -199,7 +199,7 @@ describe("an extension", () => {
     },
   );
 
-  test("whose replies arrive after the old validity does not count, even before a timer has run (K3)", async () => {
+  test("extension replies after the old validity don't count, even before a timer has run (K3)", async () => {
     const { clock, nodes } = setUp(3);
     const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
     const { validUntil } = lock;
@@ -212,7 +212,7 @@ describe("an extension", () => {
     expect(lock.validUntil).toBe(validUntil);
   });
 
-  test("does not count late where a quorum was without the lock meanwhile (E2)", async () => {
+  test("late extension replies don't count if a quorum lost the lock meanwhile (E2)", async () => {
     const { clock, nodes } = setUp(3);
     const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
     const { validUntil } = lock;
@@ -230,7 +230,7 @@ describe("an extension", () => {
     expect(lock.validUntil).toBe(validUntil);
   });
 
-  test("never shortens, and keeps the fence", async () => {
+  test("an extension never shortens the lock or changes its fence", async () => {
     const { clock, nodes } = setUp(3);
     const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
     const { validUntil, fence } = lock;
@@ -250,18 +250,18 @@ describe("conditions of an extension (E2, K3, K4)", () => {
     return { nodes, ...held };
   }
 
-  test("in the last ms of the validity, the nodes are asked and get half of it", async () => {
+  test("an extension in the last millisecond of validity is still sent, with half of it as the timeout", async () => {
     const { nodes, lock } = await heldFor(VALID_MS - 1);
     expect(await nodes.round(lock.extend(TTL_MS), "g g g")).toMatchObject({ kind: "renewed" });
     expect(nodes.polls.at(-1)).toEqual({ timeoutMs: 0.5, patienceMs: 1 });
   });
 
-  test("at its end, they are not", async () => {
+  test("an extension at the end of the validity fails as expired", async () => {
     const { nodes, lock } = await heldFor(VALID_MS);
     expect(await nodes.round(lock.extend(TTL_MS), "g g g")).toEqual({ kind: "lost", cause: "expired" });
   });
 
-  test("a quorum at the very end of the validity is too late", async () => {
+  test("an extension whose quorum arrives exactly at the end of the validity is too late", async () => {
     const { nodes, lock } = await heldFor(VALID_MS - 1);
     expect(await nodes.round(lock.extend(TTL_MS), "g g g", 1)).toMatchObject({
       kind: "lost",
@@ -270,7 +270,7 @@ describe("conditions of an extension (E2, K3, K4)", () => {
     expect(lock.validUntil).toBe(VALID_MS);
   });
 
-  test("Q7: the lock knows the longest queue of its last extension", async () => {
+  test("Q7: a lock reports the longest queue seen in its last extension", async () => {
     const { nodes, lock } = await heldFor(10);
     await nodes.round(
       lock.extend(TTL_MS),
@@ -281,13 +281,13 @@ describe("conditions of an extension (E2, K3, K4)", () => {
     expect(lock.waiting).toBe(0);
   });
 
-  test("E2, K4: a node that gets a top-up has lacked the lock, although it never said so", async () => {
+  test("E2, K4: a node that needs a top-up counts as having lacked the lock", async () => {
     const { nodes, lock } = await heldFor(10, "g g h");
     expect(await nodes.round(lock.extend(TTL_MS), "- m g")).toMatchObject({ kind: "lost", cause: "gone" });
     expect(nodes.latest[2]).toMatchObject({ op: "acquire", holder: lock.holder, isTopUp: true });
   });
 
-  test("K3: a quorum after the timeout extends the lease, once", async () => {
+  test("K3: a quorum that arrives after the timeout extends the lease, once", async () => {
     const { nodes, lock, lease } = await heldFor(10);
     const { events } = lease();
     const { kind, tally } = await nodes.round(lock.extend(TTL_MS), "- - -");
@@ -299,7 +299,7 @@ describe("conditions of an extension (E2, K3, K4)", () => {
     expect([lock.validUntil, events]).toEqual([10 + VALID_MS, ["extended at 10"]]);
   });
 
-  test("K3: but not after the end of the lock or of its lease", async () => {
+  test("K3: a late quorum doesn't extend an expired or lost lease", async () => {
     const [expired, lost] = [await heldFor(10), await heldFor(10)];
     for (const { nodes, lock } of [expired, lost]) await nodes.round(lock.extend(TTL_MS), "g - -");
     expired.nodes.clock.skip(VALID_MS - 10);
@@ -311,16 +311,16 @@ describe("conditions of an extension (E2, K3, K4)", () => {
   });
 
   test.each([
-    ["what is needed until the lease ends", 50_000, 20_010, 20_003],
-    ["no less than was promised", 100, Infinity, VALID_MS - 10 + 3],
-    ["no more than maxTtlMs", 1e9, Infinity, 100_000],
-  ])("the ttl is %s", async (_, askedMs, until, ttlMs) => {
+    ["that lasts just until the lease's limit", 50_000, 20_010, 20_003],
+    ["no shorter than the remaining validity", 100, Infinity, VALID_MS - 10 + 3],
+    ["no longer than maxTtlMs", 1e9, Infinity, 100_000],
+  ])("an extension requests a TTL %s", async (_, askedMs, until, ttlMs) => {
     const { nodes, lock } = await heldFor(10);
     await nodes.round(lock.extend(askedMs, until), "g g g");
     expect(nodes.latest[0]).toMatchObject({ op: "extend", ttlMs });
   });
 
-  test("E3: a short extension that is confirmed after a long one shortens nothing", async () => {
+  test("E3: a short extension confirmed after a long extension doesn't shorten the lease", async () => {
     const { nodes, lock } = await heldFor(10);
     const long = lock.extend(50_000);
     nodes.clock.skip(1);
@@ -332,14 +332,14 @@ describe("conditions of an extension (E2, K3, K4)", () => {
     expect([lock.validUntil, nodes.releasesUntil]).toEqual([10 + 49_998, 11 + 50_002]);
   });
 
-  test("R2: a top-up never lowers the tombstone", async () => {
+  test("R2: a top-up never lowers the fence that the release uses as its tombstone", async () => {
     const { nodes, lock } = await heldFor(10, "g g h");
     lock.largestProposal = 5_000;
     await nodes.round(lock.extend(TTL_MS), "g g g");
     expect(lock.largestProposal).toBe(5_000);
   });
 
-  test("a request needs a ttl of at least 1 ms", async () => {
+  test("an extension request needs a TTL of at least 1 ms", async () => {
     const { lock } = await heldFor(0);
     const requestFor = (ttlMs: number) => () => extendRequest(lock, ttlMs, 0);
     for (const ttlMs of [0, NaN]) expect(requestFor(ttlMs)).toThrow("no ttl");

@@ -32,7 +32,7 @@ async function acquire(request = REQUEST) {
   return { clock, nodes, protocol, grant, lock: grant.lock, lease };
 }
 
-test("the compiler refuses a home-made grant, and access to the validity", async () => {
+test("the compiler rejects a hand-built grant and writes to the validity", async () => {
   const { grant, lock } = await acquire();
   // @ts-expect-error A grant has a private field.
   const copy: Grant = { kind: "granted", lock, tally: grant.tally, compact: () => {} };
@@ -42,7 +42,7 @@ test("the compiler refuses a home-made grant, and access to the validity", async
   expect(() => lock.setValidity(0, 0, 0)).toThrow("would shrink");
 });
 
-test("a grant gives one lease, and none after its release", async () => {
+test("a grant yields only one lease, and no lease after its release", async () => {
   const [used, released] = [await acquire(), await acquire()];
   used.lease();
   expect(used.lease).toThrow("used twice");
@@ -51,14 +51,14 @@ test("a grant gives one lease, and none after its release", async () => {
 });
 
 test.each([{ asked: keysOf(["k", "other"]) }, { asked: keysOf(["k"], true) }, { reserveMs: -1 }])(
-  "a lease cannot differ from its grant by %j",
+  "throws if a lease differs from its grant by %j",
   async (more) => {
     const { lease } = await acquire();
     expect(() => lease(more)).toThrow("exceed its grant");
   },
 );
 
-test("a lock under a valid lease is not released, handed over or detached", async () => {
+test("a lock can't be released, handed over or detached while its lease is valid", async () => {
   const { clock, nodes, protocol, lock, lease } = await acquire();
   lease().lose("closed"); // The holder still has the rest of the validity.
   await expect(lock.release()).rejects.toThrow("under a valid lease");
@@ -68,7 +68,7 @@ test("a lock under a valid lease is not released, handed over or detached", asyn
   expect(holders(nodes)).toEqual([lock.holder, lock.holder, lock.holder]);
 });
 
-test("a detached lock is neither released nor extended (H1)", async () => {
+test("a detached lock can't be released or extended (H1)", async () => {
   const { nodes, lock } = await acquire();
   lock.end("detached");
   await expect(lock.release()).rejects.toThrow("released and detached");
@@ -87,7 +87,7 @@ test("an extension does not revive a lease that expired before its lock (K8)", a
   expect([state.isHeld(), state.loss()]).toEqual([false, "expired"]);
 });
 
-test("a common extension, which names one key per lock, skips a lock of several (K3)", async () => {
+test("a batched extension skips a multi-key lock (K3)", async () => {
   const { clock, nodes, protocol, lock } = await acquire({ ...REQUEST, nodeKeys: ["k", "l"] });
   for (const node of nodes) Object.assign(node, { extendsTogether: true });
   const { validUntil } = lock;
@@ -114,7 +114,7 @@ test("a lock under a lease is shared only after the holder has allowed it (J6)",
   expect(lock.sharedKeys).toEqual(["k"]);
 });
 
-test("no batch of extensions goes to a node that would extend only its first lock", async () => {
+test("throws instead of sending a batched extension to a node that doesn't support it", async () => {
   const { clock, nodes, lock } = await acquire();
   await clock.advance(100);
   for (const node of nodes) Object.assign(node, { extendsTogether: false });
@@ -132,7 +132,7 @@ describe("recorded votes", () => {
   test.each([
     ["g g g", false],
     ["g g h", true],
-  ])("the grant of %s keeps its votes for reports: %s", async (votes, isKept) => {
+  ])("a grant with the votes '%s' keeps them for reports: %s", async (votes, isKept) => {
     const { grant } = await new ScriptedNodes().acquire(votes);
     grant.compact();
     expect(grant.tally !== undefined).toBe(isKept);
@@ -146,7 +146,7 @@ describe("recorded votes", () => {
     expect(nodes.latest[0]).toMatchObject({ op: "extend", shared: ["k"] });
   });
 
-  test("Q6: a release notes whether any node notified a waiter", async () => {
+  test("Q6: a release records whether any node notified a waiter", async () => {
     const nodes = new ScriptedNodes();
     const { lock } = await nodes.acquire();
     lock.releaseEverywhere(true);
@@ -156,7 +156,7 @@ describe("recorded votes", () => {
     expect(lock.hasNotifiedWaiter).toBe(true);
   });
 
-  test("R2: a release is repeated until even an unconfirmed extension has expired", async () => {
+  test("R2: a release is retried until even an unconfirmed extension has expired", async () => {
     const nodes = new ScriptedNodes();
     const { lock } = await nodes.acquire("g g g", { ttlMs: 100 });
     nodes.clock.skip(50);
@@ -165,14 +165,14 @@ describe("recorded votes", () => {
     expect(nodes.releasesUntil).toBe(50 + 500 + 2);
   });
 
-  test("K8: a release that is confirmed at the end of the validity is uncertain", async () => {
+  test("K8: a release confirmed exactly at the end of the validity is uncertain", async () => {
     const nodes = new ScriptedNodes();
     const { lock } = await nodes.acquire();
     nodes.clock.skip(lock.validUntil);
     expect(lock.report(0, true).outcome).toBe("uncertain");
   });
 
-  test("nothing ends a lock under a valid lease, or releases a detached one", async () => {
+  test("throws on releasing or handing over a lock under a valid lease, or releasing a detached lock", async () => {
     const nodes = new ScriptedNodes();
     const [leased, detached] = [await nodes.acquire(), await nodes.acquire()];
     leased.lease();

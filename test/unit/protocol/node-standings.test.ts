@@ -27,17 +27,17 @@ function pictureOf(standings: NodeStandings, nodes: number): string {
 }
 
 test.each<[string, string, string]>([
-  ["g", "HHH", "a grant says so"],
+  ["g", "HHH", "a grant confirms the lock"],
   ["m", "eee", "the node lacks it, but may regain it when its clock steps back, so it needs the release"],
-  ["f", "??H", "a request that left may be executed later"],
-  ["L", "??H", "the same where an operator must mend it"],
-  ["n", ".?H", "a request that never left changes nothing"],
-  ["u", ".??", "its memory is gone: it must say so again before it counts"],
-  ["q", ".??", "the same in a quarantine"],
-  ["h", ".?H", "a refusal for another holder changed nothing"],
-  ["s", ".?H", "a refusal for a fence changed nothing"],
-  ["c", ".?H", "a refusal for the time changed nothing"],
-])("the vote %s makes .?H to %s: %s", (word, after) => {
+  ["f", "??H", "a sent request may still be executed"],
+  ["L", "??H", "a request may have been executed despite a permanent error"],
+  ["n", ".?H", "an unsent request changes nothing"],
+  ["u", ".??", "a node that lost its data must confirm the lock again"],
+  ["q", ".??", "a quarantined node must confirm the lock again"],
+  ["h", ".?H", "a refusal for another holder changes nothing"],
+  ["s", ".?H", "a stale fence changes nothing"],
+  ["c", ".?H", "a clock refusal changes nothing"],
+])("the vote '%s' changes the node states .?H to %s: %s", (word, after) => {
   const standings = standingsOf(".?H");
   const vote = voteOf(word);
   if (vote === undefined) throw new Error("no vote");
@@ -46,13 +46,13 @@ test.each<[string, string, string]>([
 });
 
 test.each<[string, string, string]>([
-  ["g", "HHHH", "a grant is of all keys"],
-  ["m", "eeee", "the same"],
+  ["g", "HHHH", "a grant covers all keys"],
+  ["m", "eeee", "every node reports the lock missing"],
   ["s", ".?H?", "the node has the value again, or a larger fence: only an extension can tell"],
   ["f", "??H?", "the node may be given the keys again by a request that was not answered (K4)"],
-  ["n", ".?He", "a request that never left changes nothing"],
-  ["u", ".??e", "a memory that was lost is nothing new to a node that was without a key"],
-])("with a node that lacks it, the vote %s makes .?He to %s: %s", (word, after) => {
+  ["n", ".?He", "an unsent request changes nothing"],
+  ["u", ".??e", "a data loss doesn't affect a node that already lacked it"],
+])("with one node known to lack the lock, the vote '%s' changes the states .?He to %s: %s", (word, after) => {
   const standings = standingsOf(".?He");
   const vote = voteOf(word);
   if (vote === undefined) throw new Error("no vote");
@@ -62,9 +62,9 @@ test.each<[string, string, string]>([
 
 test.each<["holds" | "absent" | "doubt", string, string]>([
   ["holds", "HHHH", "a node that was seen to hold it holds it"],
-  ["absent", "....", "a node that executed the release is without it"],
-  ["doubt", "??H?", "silence proves nothing, and takes nothing back"],
-])("%s makes .?He to %s: %s", (event, after) => {
+  ["absent", "....", "a node that executed the release lacks the lock"],
+  ["doubt", "??H?", "silence neither confirms nor revokes a lock"],
+])("the event '%s' changes the node states .?He to %s: %s", (event, after) => {
   const standings = standingsOf(".?He");
   for (let index = 0; index < 4; index++) {
     if (event === "doubt") standings.recordVote(index, undefined);
@@ -73,20 +73,20 @@ test.each<["holds" | "absent" | "doubt", string, string]>([
   expect(pictureOf(standings, 4)).toBe(after);
 });
 
-test("a vote is about its own node", () => {
+test("a vote changes only its own node's state", () => {
   const standings = standingsOf("...");
   standings.recordVote(1, { kind: "granted", nowUs: 0 });
   expect(pictureOf(standings, 3)).toBe(".H.");
 });
 
-test("a grant that comes after the release holds it again", () => {
+test("a grant that arrives after the release marks the node as holding the lock again", () => {
   const standings = standingsOf("?");
   standings.set(0, "absent");
   standings.recordVote(0, { kind: "granted", nowUs: 0 });
   expect(pictureOf(standings, 1)).toBe("H");
 });
 
-describe("of all nodes", () => {
+describe("across all nodes", () => {
   test.each<[string, boolean[], number[], boolean, string]>([
     ["...", [false, false, false], [], true, "before anything was asked"],
     [
@@ -97,31 +97,34 @@ describe("of all nodes", () => {
       "only confirmed nodes count, and all possible ones need the release",
     ],
     ["??.", [false, false, false], [0, 1], false, "no node confirmed it, and two may have it"],
-    ["..H", [false, false, true], [2], false, "one is left"],
-    ["..e", [false, false, false], [2], false, "it may have it again"],
-  ])("%s: holders %j, possible %j, on no node %s: %s", (picture, holders, possible, isOnNoNode) => {
-    const standings = standingsOf(picture);
-    expect(standings.holders()).toEqual(holders);
-    expect(standings.possible()).toEqual(possible);
-    expect(standings.possible().length === 0).toBe(isOnNoNode);
-  });
+    ["..H", [false, false, true], [2], false, "one node still has it"],
+    ["..e", [false, false, false], [2], false, "a node that lacked it may regain it"],
+  ])(
+    "the node states %s give confirmed holders %j and possible holders %j (on no node: %s): %s",
+    (picture, holders, possible, isOnNoNode) => {
+      const standings = standingsOf(picture);
+      expect(standings.holders()).toEqual(holders);
+      expect(standings.possible()).toEqual(possible);
+      expect(standings.possible().length === 0).toBe(isOnNoNode);
+    },
+  );
 
   test.each<[string, number, boolean, string]>([
-    ["HH.", 2, false, "one is without it: others have no quorum"],
-    ["H..", 2, true, "two are without it: others may have a quorum"],
-    ["?..", 2, true, "the same where the third one is in doubt"],
-    ["He.", 2, true, "the same where one has said so"],
-    ["??.", 2, false, "nothing is proven of those in doubt"],
-    ["HH..", 3, false, "half of an even number is no quorum for others"],
-    ["H...", 3, true, "three of four are"],
+    ["HH.", 2, false, "one node lacks it, too few for another holder"],
+    ["H..", 2, true, "two nodes lack it, enough for another holder"],
+    ["?..", 2, true, "two nodes lack it, and the third is unknown"],
+    ["He.", 2, true, "two nodes lack it, and one reported it missing"],
+    ["??.", 2, false, "unknown nodes prove nothing"],
+    ["HH..", 3, false, "two of four nodes are too few for another holder"],
+    ["H...", 3, true, "three of four nodes are enough for another holder"],
     ["H", 1, false, "the only node holds it"],
     ["?", 1, false, "the only node may hold it"],
-    [".", 1, true, "the only node is without it"],
-  ])("%s, quorum %d, gone: %s, %s", (picture, quorum, isGone) => {
+    [".", 1, true, "the only node lacks it"],
+  ])("with the node states %s and a quorum of %d, the lock is gone: %s (%s)", (picture, quorum, isGone) => {
     expect(standingsOf(picture).isGoneFrom(quorum)).toBe(isGone);
   });
 
-  test("the list of holders is of the moment when it was asked for (E2)", () => {
+  test("the list of holding nodes is a snapshot that later votes don't change (E2)", () => {
     const standings = standingsOf("H..");
     const before = standings.holders();
     standings.set(1, "holds");
@@ -129,6 +132,6 @@ describe("of all nodes", () => {
   });
 });
 
-test.each([-1, 3, 0.5, Number.NaN])("there is no node %s: an unsafe answer is none", (index) => {
+test.each([-1, 3, 0.5, Number.NaN])("throws on the invalid node index %s", (index) => {
   expect(() => new NodeStandings(3).of(index)).toThrow(/no node/);
 });

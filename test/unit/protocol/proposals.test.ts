@@ -11,7 +11,7 @@ function raise(values: Record<string, number>, key: string, value: number): void
   values[key] = Math.max(values[key] ?? 0, value);
 }
 
-test("are above every fence and floor learnt that a node could have accepted, and within the lead", () => {
+test("proposals exceed every valid known fence and floor, and never run too far ahead of node time", () => {
   const step = fc.record({
     key: fc.constantFrom("a", "b"),
     tau: fc.integer({ min: 0, max: 1_000 }),
@@ -51,14 +51,14 @@ test("are above every fence and floor learnt that a node could have accepted, an
   );
 });
 
-test("are the nodes' time where nothing is ahead of it", () => {
+test("proposals follow the nodes' time if no known fence is ahead of it", () => {
   const proposals = new Proposals(LEAD_MS);
   expect([proposals.next(["a"], 100), proposals.next(["a"], 100), proposals.next(["b"], 200)]).toEqual([
     100, 101, 200,
   ]);
 });
 
-test("are never made twice for a key, though its fence or the floor is ahead of the nodes' time", () => {
+test("never repeats a proposal for a key, even if its fence or the floor is ahead of node time", () => {
   const proposals = new Proposals(LEAD_MS);
   proposals.learnFloor(500);
   proposals.learn(["b"], 600);
@@ -66,14 +66,14 @@ test("are never made twice for a key, though its fence or the floor is ahead of 
   expect(made).toEqual([501, 601, 502, 602, 503, 603]);
 });
 
-test("come back when the estimate was wrong: a jump of the client's clock must not shut it out for as long as it jumped", () => {
+test("proposals return to node time after a wrong time estimate", () => {
   const proposals = new Proposals(LEAD_MS);
   const hourUs = 3_600_000_000;
   expect(proposals.next(["a"], hourUs + 100)).toBe(hourUs + 100);
   expect(proposals.next(["a"], 200)).toBe(200);
 });
 
-test("ignore one node's fence that no other node could accept", () => {
+test("proposals ignore a fence that is too far ahead for other nodes to accept", () => {
   const proposals = new Proposals(LEAD_MS);
   proposals.learn(["a"], 1_000_000);
   expect(proposals.next(["a"], 100)).toBe(100);

@@ -5,7 +5,7 @@ import { granted, holders, REQUEST, settle, setUp, TTL_MS } from "../support/att
 import { testProtocol } from "../support/test-nodes.ts";
 
 describe("a release", () => {
-  test("settles at a quorum, and refuses a top-up that arrives later (K4)", async () => {
+  test("a release resolves at a quorum, and blocks a top-up that arrives later (K4)", async () => {
     const { clock, nodes } = setUp(3);
     const [slow] = nodes;
     const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
@@ -23,8 +23,8 @@ describe("a release", () => {
   });
 
   test.each([
-    ["busy nodes, which answer others meanwhile, are waited for (K5)", 2, "released"],
-    ["one busy node is not enough for that", 1, "uncertain"],
+    ["a release waits for a quorum of busy nodes that still answer other requests (K5)", 2, "released"],
+    ["a release is uncertain if only one slow node still answers other requests", 1, "uncertain"],
   ])("%s", async (_, busy, outcome) => {
     const { clock, nodes } = setUp(3);
     const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
@@ -35,7 +35,7 @@ describe("a release", () => {
     expect(await settle(lock.release(), clock)).toMatchObject({ outcome });
   });
 
-  test("does not wait for a silent node because others answer, which have refused it (K5)", async () => {
+  test("a release doesn't wait longer for a silent node just because other nodes are replying (K5)", async () => {
     const { clock, nodes } = setUp(3);
     const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
     const began = clock.now();
@@ -52,7 +52,7 @@ describe("a release", () => {
     expect(clock.now() - began).toBeLessThanOrEqual(250 + 1);
   });
 
-  test("has more time once, where the process stood still after it was asked for (K5)", async () => {
+  test("a release gets extra time if the process paused after requesting it (K5)", async () => {
     const { clock, nodes } = setUp(1);
     const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
     for (const node of nodes) node.delayMs = 20;
@@ -61,7 +61,7 @@ describe("a release", () => {
     expect(await settle(release, clock)).toMatchObject({ outcome: "released" });
   });
 
-  test("without a quorum is uncertain, within the node timeout", async () => {
+  test("a release without a quorum reports 'uncertain' within the node timeout", async () => {
     const { clock, nodes } = setUp(3);
     const lock = await granted(testProtocol(nodes, clock).attempt(REQUEST), clock);
     for (const node of nodes.slice(0, 2)) node.isMute = true;

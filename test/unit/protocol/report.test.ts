@@ -29,28 +29,32 @@ function missing(key: number, holder: string | undefined): Vote {
 describe("the detail of a vote", () => {
   test.each<[string, Vote | undefined, RegExp]>([
     ["a grant", voteOf("g"), /^granted$/],
-    ["a holder and for how long", voteOf("h1234"), /held by ann#1 for 1234 ms more/],
-    ["a lock that has no ttl does not go away", voteOf("x-1"), /held by a stranger's value for ever/],
+    ["the holder and its remaining time", voteOf("h1234"), /held by ann#1 for 1234 ms more/],
+    ["a lock without a TTL as permanent", voteOf("x-1"), /held by a stranger's value for ever/],
     ["a lock that expires now", voteOf("h0"), /held by ann#1 for 0 ms more/],
-    ["a fence that the next proposal passes", voteOf("s"), new RegExp(`accepted fence ${NODE_US + 1}\\b`)],
-    ["a fence that no proposal passes", voteOf("F"), /100 ms ahead of its clock.*its clock was ahead/],
+    ["a stale fence", voteOf("s"), new RegExp(`accepted fence ${NODE_US + 1}\\b`)],
+    ["a fence too far in the future", voteOf("F"), /100 ms ahead of its clock.*its clock was ahead/],
     ["a clock that is ahead", clockRefusal(250), /clock is 250 ms ahead.*100 ms/],
     ["a clock that is behind", clockRefusal(-250), /clock is 250 ms behind.*100 ms/],
-    ["a clock that is within the window: the fence is ahead", clockRefusal(40), /fence.*ahead of its clock/],
-    ["the same at the edge of the window", clockRefusal(100), /fence.*ahead of its clock/],
-    ["and beyond it", clockRefusal(101), /clock is 101 ms ahead/],
-    ["and beyond it on the other side", clockRefusal(-101), /clock is 101 ms behind/],
-    ["a memory that was lost", voteOf("u"), /lost its memory/],
+    ["a refusal within the clock window as a fence problem", clockRefusal(40), /fence.*ahead of its clock/],
+    [
+      "a refusal at the edge of the clock window as a fence problem",
+      clockRefusal(100),
+      /fence.*ahead of its clock/,
+    ],
+    ["a clock just over the window ahead", clockRefusal(101), /clock is 101 ms ahead/],
+    ["a clock just over the window behind", clockRefusal(-101), /clock is 101 ms behind/],
+    ["a data loss", voteOf("u"), /lost its memory/],
     ["a quarantine, rounded up", voteOf("q"), /quarantine for 3 ms more/],
     ["a lock that is gone", missing(0, undefined), /no longer held here$/],
-    ["a lock that another one has", missing(0, "bob#2"), /no longer held here, but by bob#2$/],
+    ["a lock taken by another holder", missing(0, "bob#2"), /no longer held here, but by bob#2$/],
     ["a fault, with its original text", voteOf("f"), /^NOPERM$/],
     ["silence", undefined, /not answered/],
-  ])("says %s", (_, vote, detail) => {
+  ])("a node report describes %s", (_, vote, detail) => {
     expect(reportOf(vote).detail).toMatch(detail);
   });
 
-  test("says which grants do not count together, and by how much their clocks differ (C4)", () => {
+  test("a node report flags grants whose clocks disagree, and by how much (C4)", () => {
     const granted = (aheadMs: number): Vote => ({ kind: "granted", nowUs: NODE_US + 1_000 * aheadMs });
     const details = (...aheadMs: number[]) =>
       reportsOf(nodesOf(["a", "b"]), ballotOf(aheadMs.map(granted)), ASKED).map(({ detail }) => detail);
@@ -61,20 +65,20 @@ describe("the detail of a vote", () => {
     ]);
   });
 
-  test("says that a node was not asked", () => {
+  test("a node report says if the node was not asked", () => {
     expect(reportOf(undefined, false).detail).toMatch(/not asked/);
   });
 
   test.each<[string, Vote | undefined, RegExp]>([
     ["that is held", { ...voteOf("h"), key: 1 } as Vote, /^"b" held by ann#1/],
     ["that is missing", missing(1, undefined), /^"b" no longer held/],
-  ])("names the key %s where there are several", (_, vote, detail) => {
+  ])("for a multi-key lock, a node report names the key %s", (_, vote, detail) => {
     expect(reportOf(vote, true, { nodeKeys: ["a", "b"] }).detail).toMatch(detail);
     expect(reportOf({ ...vote, key: 0 } as Vote).detail).not.toMatch(/"/);
   });
 });
 
-test("verdicts and reasons are those of the denial, node by node", () => {
+test("each node's report has its own verdict and reason", () => {
   const votes = [voteOf("g"), voteOf("F"), undefined, undefined];
   const ballot = ballotOf(votes, { asked: [true, true, true, false] });
   const reports = reportsOf(nodesOf(["a", "b", "c", "d"]), ballot, ASKED);
@@ -87,23 +91,23 @@ test("verdicts and reasons are those of the denial, node by node", () => {
 });
 
 test.each<[string, Vote | undefined, number | undefined]>([
-  ["of a grant", { kind: "granted", nowUs: 1, tookMs: 7 }, 7],
-  ["of a refusal", { kind: "refused", reason: "clock", nowUs: 1, tookMs: 8 }, 8],
-  ["unknown where nothing travelled", { kind: "granted", nowUs: 1 }, undefined],
+  ["the round trip of a grant", { kind: "granted", nowUs: 1, tookMs: 7 }, 7],
+  ["the round trip of a refusal", { kind: "refused", reason: "clock", nowUs: 1, tookMs: 8 }, 8],
+  ["unknown for an untimed reply", { kind: "granted", nowUs: 1 }, undefined],
   ["unknown for a fault", voteOf("f"), undefined],
   ["unknown for silence", undefined, undefined],
-])("the latency is that %s", (_, vote, latencyMs) => {
+])("a node report's latency is %s", (_, vote, latencyMs) => {
   expect(reportOf(vote).latencyMs).toBe(latencyMs);
 });
 
 test.each<[string, string, { holder?: string; remainingMs?: number }]>([
-  ["a holder that keeps others out", "h9", { holder: "ann#1", remainingMs: 9 }],
-  ["one that has no ttl keeps them out for ever", "h-1", { holder: "ann#1", remainingMs: Infinity }],
-  ["none for a grant", "g", {}],
-  ["none for a fence", "s", {}],
-  ["none for a fault", "f", {}],
-  ["none for silence", "-", {}],
-])("the holder for programs: %s", (_, word, expected) => {
+  ["names the holder and its remaining time", "h9", { holder: "ann#1", remainingMs: 9 }],
+  ["comes with an infinite time for a lock without a TTL", "h-1", { holder: "ann#1", remainingMs: Infinity }],
+  ["is absent for a grant", "g", {}],
+  ["is absent for a stale fence", "s", {}],
+  ["is absent for a fault", "f", {}],
+  ["is absent for a silent node", "-", {}],
+])("a node report's holder field %s", (_, word, expected) => {
   const { holder, remainingMs, ...others } = reportOf(voteOf(word));
   expect({ holder, remainingMs }).toEqual({ holder: undefined, remainingMs: undefined, ...expected });
   // A report without a holder has no such property, since reports are printed and compared.
@@ -111,7 +115,7 @@ test.each<[string, string, { holder?: string; remainingMs?: number }]>([
   expect(others.node).toBe("n");
 });
 
-test("a missing lock names the new holder in its detail only", () => {
+test("a report of a missing lock names the new holder only in its text", () => {
   expect("holder" in reportOf(missing(0, "bob#2"))).toBe(false);
 });
 
@@ -123,7 +127,7 @@ test.each<[FleetNodeState["state"], string, string, RegExp]>([
   ["unadmitted", "faulted", "not-admitted", /^because$/],
   ["unreachable", "faulted", "unreachable", /not connected: because/],
   ["connecting", "faulted", "unreachable", /not connected yet/],
-])("a node that is %s: %s, %s", (state, verdict, reason, detail) => {
+])("reports a node that is %s as %s with the reason %s", (state, verdict, reason, detail) => {
   const [report] = reportsOfStates([{ node: "n", state, detail: "because" }]);
   expect(report).toMatchObject({ node: "n", verdict, reason, latencyMs: undefined });
   expect(report?.detail).toMatch(detail);

@@ -39,7 +39,7 @@ function t(votes: string, nodes: number, expected: Verdict): void {
   expect(tally(voices), `"${votes}" of ${nodes}`).toBe(expected);
 }
 
-test("pictures", () => {
+test("counts example votes as open, won or lost", () => {
   t("", 5, "open");
   t("gr g", 5, "open");
   t("ggg", 5, "won");
@@ -54,7 +54,7 @@ test("pictures", () => {
   t("gr", 2, "lost");
 });
 
-test("won when a quorum granted, lost when even the silent could not help, open otherwise: all tables of 1 to 7 nodes", () => {
+test("for 1 to 7 nodes, a tally is won with a majority, lost once that is impossible, and otherwise open", () => {
   for (let nodes = 1; nodes <= 7; nodes++) {
     for (const voices of tables(nodes)) {
       const grants = voices.filter((voice) => voice === "granted").length;
@@ -75,14 +75,14 @@ function tables(nodes: number): Voice[][] {
   return tables(nodes - 1).flatMap((rest) => Object.values(VOICES).map((voice) => [voice, ...rest]));
 }
 
-test("majorities of two lists that differ by one node have a server in common; of lists that differ by two they need not", () => {
+test("majorities overlap if two node lists differ by one node, but may not if they differ by two", () => {
   for (let nodes = 1; nodes < 15; nodes++) {
     expect(quorumOf(nodes) + quorumOf(nodes + 1)).toBeGreaterThan(nodes + 1);
   }
   expect(quorumOf(3) + quorumOf(5)).toBeLessThanOrEqual(5);
 });
 
-test("the silent ones are not needed once a quorum has granted or may grant the next attempt, and nothing is decided", () => {
+test("an undecided attempt stops waiting for silent nodes once a quorum has granted or contested it", () => {
   const decides = (votes: string, nodes: number): boolean => {
     const granted = votes.split("g").length - 1;
     const contested = votes.split("r").length - 1;
@@ -98,7 +98,7 @@ test("the silent ones are not needed once a quorum has granted or may grant the 
   expect(decides("ggr", 4)).toBe(true);
 });
 
-test("refusals that lie with the key or the proposal may be grants the next time, others not", () => {
+test("only held, stale and clock refusals may turn into grants on the next attempt", () => {
   const refused = (reason: string) => isContention({ kind: "refused", nowUs: 0, reason } as Vote);
   expect(["held", "stale", "clock"].map(refused)).toEqual([true, true, true]);
   expect(["unadmitted", "quarantined", "missing"].map(refused)).toEqual([false, false, false]);
@@ -120,7 +120,7 @@ describe("votes after the verdict", () => {
     return { nodes, tally, isComplete };
   }
 
-  test("is complete at the last vote, and tells listeners of each late one", async () => {
+  test("a tally completes with the last vote, and notifies listeners of each late vote", async () => {
     const { nodes, tally, isComplete } = asked();
     const late: number[] = [];
     tally.close();
@@ -133,14 +133,14 @@ describe("votes after the verdict", () => {
     expect([late, tally.won]).toEqual([[0, 1, 2], false]);
   });
 
-  test("is complete at its timeout, which closing again does not undo", async () => {
+  test("a tally completes at its timeout, and closing it again keeps the timeout", async () => {
     const { tally, isComplete } = asked();
     tally.close(TIMEOUT);
     tally.close();
     expect([tally.timeout, await isComplete()]).toEqual([TIMEOUT, true]);
   });
 
-  test("asks no node after it has closed", () => {
+  test("a closed tally asks no more nodes", () => {
     const nodes = new ScriptedNodes();
     const tally = new Tally(nodes.context, 0, 0, { op: "leave", keys: ["k"], waiter: "w" });
     tally.probe(0, () => {});

@@ -9,15 +9,18 @@ test.each([
   ["mine other mine", "held", 3],
   ["other other mine", "lost", 2],
   ["mine other fault", "unknown", 2],
-])("a reading of %s finds the lock %s, after %d replies", async (picture, finding, count) => {
-  const nodes = new ScriptedNodes();
-  const { lock } = await nodes.acquire();
-  nodes.holders = picture.split(" ").map((word) => (word === "mine" ? lock.holder : word));
-  let replies = 0;
-  expect([await verify(lock, () => replies++), replies]).toEqual([finding, count]);
-});
+])(
+  "with the node values '%s', verify finds the lock %s after %d replies",
+  async (picture, finding, count) => {
+    const nodes = new ScriptedNodes();
+    const { lock } = await nodes.acquire();
+    nodes.holders = picture.split(" ").map((word) => (word === "mine" ? lock.holder : word));
+    let replies = 0;
+    expect([await verify(lock, () => replies++), replies]).toEqual([finding, count]);
+  },
+);
 
-test("a lock needs all its keys", async () => {
+test("verify reports a multi-key lock as lost if the nodes have only some of its keys", async () => {
   const nodes = new ScriptedNodes();
   const { lock } = await nodes.acquire("g g g", { nodeKeys: ["k", "l"] });
   nodes.holders = [`${lock.holder},other`, `other,${lock.holder}`];

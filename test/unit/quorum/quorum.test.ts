@@ -32,7 +32,7 @@ function nodes(...servers: string[]): {
   return { list, leads, answer };
 }
 
-test("G2: a name that comes to lead to the server that was met gives it no second vote in the same round", async () => {
+test("G2: a server reached under a second name during a round gets no second vote", async () => {
   const { list, leads, answer } = nodes("a", "b", "c");
   const quorum = new Quorum(list, new VirtualClock(), UNKNOWN);
   const polled = pollOf(quorum, { probeFirst: true });
@@ -49,7 +49,7 @@ test("G2: a name that comes to lead to the server that was met gives it no secon
   expect(ballot.votes[1]).toMatchObject({ reason: "excluded", sent: false });
 });
 
-test("G2: a node that is left out as a second name of the probed server is counted once, however often all are asked", async () => {
+test("G2: a second name of the probed server is excluded only once, even if all nodes are asked twice", async () => {
   const { list, leads, answer } = nodes("a", "b", "c");
   const clock = new VirtualClock();
   const quorum = new Quorum(list, clock, { roundTripMs: () => 1 });
@@ -68,8 +68,8 @@ test("G2: a node that is left out as a second name of the probed server is count
 });
 
 test.each([
-  ["an attempt gives up on a silent node early, since the next one may win without it", true],
-  ["an extension waits for a silent node to the end, since there is no next one", false],
+  ["an attempt gives up early on a silent node, since a retry may win without it", true],
+  ["an extension waits for a silent node until the timeout", false],
 ])("C3: %s", async (_, isAttempt) => {
   const { list, answer } = nodes("a", "b", "c");
   const clock = new VirtualClock();
@@ -86,13 +86,9 @@ test.each([
 });
 
 test.each<[string, Vote, boolean]>([
-  [
-    "passes over a node that cannot vote",
-    { kind: "refused", reason: "quarantined", untilUs: 1, nowUs: 0 },
-    true,
-  ],
-  ["ends at a node that refuses the key", { kind: "refused", reason: "stale", fence: 1, nowUs: 0 }, false],
-])("C7: the meeting of contenders %s", async (_, vote, won) => {
+  ["skips a node that can't vote", { kind: "refused", reason: "quarantined", untilUs: 1, nowUs: 0 }, true],
+  ["stops at a node that refuses the key", { kind: "refused", reason: "stale", fence: 1, nowUs: 0 }, false],
+])("C7: a probe %s", async (_, vote, won) => {
   const { list, answer } = nodes("a", "b", "c");
   const quorum = new Quorum(list, new VirtualClock(), UNKNOWN);
   const polled = pollOf(quorum, { probeFirst: true });
@@ -105,10 +101,10 @@ test.each<[string, Vote, boolean]>([
 const WINDOW_US = 100_000;
 
 test.each<[string, number[], boolean]>([
-  ["two clocks that agree are enough", [0, WINDOW_US], true],
-  ["two that do not are not", [0, WINDOW_US + 1], false],
-  ["a third that agrees with one of them decides", [0, 2 * WINDOW_US, WINDOW_US], true],
-  ["a third that agrees with neither does not", [0, 2 * WINDOW_US, 4 * WINDOW_US], false],
+  ["two grants win if their clocks agree", [0, WINDOW_US], true],
+  ["two grants don't win if their clocks disagree", [0, WINDOW_US + 1], false],
+  ["a third grant wins if its clock agrees with one of the first two", [0, 2 * WINDOW_US, WINDOW_US], true],
+  ["three grants don't win if no two clocks agree", [0, 2 * WINDOW_US, 4 * WINDOW_US], false],
 ])("C4: %s", async (_, times, won) => {
   const { list, answer } = nodes("a", "b", "c");
   const clock = new VirtualClock();
@@ -119,7 +115,7 @@ test.each<[string, number[], boolean]>([
   expect((await polled).won).toBe(won);
 });
 
-test("G2: the second probe does not ask the server of the first under another name", async () => {
+test("G2: a second probe doesn't ask the same server under another name", async () => {
   const { list, leads, answer } = nodes("a", "b", "c");
   const clock = new VirtualClock();
   const quorum = new Quorum(list, clock, { roundTripMs: () => 1 });

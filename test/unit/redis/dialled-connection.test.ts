@@ -60,7 +60,7 @@ const gaps = ({ dials }: Server): number[] => dials.slice(1).map((at, index) => 
 test.each([
   [0, [50, 100, 150, 200], 1_000],
   [0.5, [37.5, 75, 112.5, 150], 750],
-])("dials that fail come less and less often, and never end; chance %d", async (chance, first, last) => {
+])("retries failed connections forever with capped backoff (jitter %d)", async (chance, first, last) => {
   const { clock, server, heard, connection } = setUp(chance);
   server.refuses = "no";
   connection.open();
@@ -72,7 +72,7 @@ test.each([
   expect(heard.at(-1)).toBe("down: no");
 });
 
-test("redialled for as long as it is asked for: less and less often; soon again after a quiet time", async () => {
+test("backs off on repeated reconnect requests, and resets after a quiet period", async () => {
   const { clock, server, connection } = setUp();
   connection.open();
   await clock.advance(10_000);
@@ -94,7 +94,7 @@ test("redialled for as long as it is asked for: less and less often; soon again 
   expect(server.dials).toHaveLength(last + 1);
 });
 
-test("the new session first: what there is serves until then, and answers what it was asked", async () => {
+test("keeps using the old connection until the new connection is up, and drains its replies", async () => {
   const { clock, server, heard, connection } = setUp();
   connection.open();
   await clock.advance(0);
@@ -111,7 +111,7 @@ test("the new session first: what there is serves until then, and answers what i
   expect(server.live).toBe(1);
 });
 
-test("a session that was replaced and never answers: given up after the time of silence", async () => {
+test("closes a replaced connection that never replies after the silence timeout", async () => {
   const { clock, server, connection } = setUp();
   connection.open();
   await clock.advance(0);
@@ -125,7 +125,7 @@ test("a session that was replaced and never answers: given up after the time of 
   expect(connection.isReady).toBe(true);
 });
 
-test("the session ends while its successor is dialled: down, and up with that one", async () => {
+test("reports down, then up, if the connection drops while its replacement is connecting", async () => {
   const { clock, server, heard, connection } = setUp();
   connection.open();
   await clock.advance(0);
@@ -136,7 +136,7 @@ test("the session ends while its successor is dialled: down, and up with that on
   expect([connection.isReady, heard.at(-1), server.dials.length]).toEqual([true, "up", 2]);
 });
 
-test("a dial that hangs is given up, and the next one made", async () => {
+test("times out a hanging connect and tries again", async () => {
   const { clock, server, heard, connection } = setUp();
   server.isHung = true;
   connection.open();
@@ -147,7 +147,7 @@ test("a dial that hangs is given up, and the next one made", async () => {
   expect(connection.isReady).toBe(true);
 });
 
-test("closed: no dial, no session, whatever was under way", async () => {
+test("close() stops all connections and reconnects, whatever was in progress", async () => {
   for (const ms of [0, 10, 49, 50, 55]) {
     const { clock, server, connection } = setUp();
     connection.open();
@@ -164,7 +164,7 @@ test("closed: no dial, no session, whatever was under way", async () => {
   }
 });
 
-test("a session that the other side closed is being replaced until a dial fails", async () => {
+test("a connection closed by the server counts as reconnecting until a connect fails", async () => {
   const { clock, server, connection } = setUp();
   connection.open();
   await clock.advance(10);
@@ -180,7 +180,7 @@ test.each([
   [5_000, false],
   [60_000, true],
 ])(
-  "silence after %d ms without a reply is blamed on the connection, not the server: %s",
+  "silence after %d ms of idleness is blamed on the connection instead of the server: %s",
   async (idleMs, isBlamed) => {
     const { clock, server, connection } = setUp();
     connection.open();

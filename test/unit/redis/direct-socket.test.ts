@@ -28,7 +28,7 @@ const { reply } = fc.letrec<{ reply: Reply }>((tie) => ({
   ),
 }));
 
-test("replies are the same in whatever pieces they arrive", () => {
+test("parses the same replies however the bytes are chunked", () => {
   fc.assert(
     fc.property(fc.array(reply, { maxLength: 6 }), fc.array(fc.nat(200_000)), (replies, cuts) => {
       const bytes = Buffer.from(replies.map(encoded).join(""));
@@ -46,7 +46,7 @@ test("replies are the same in whatever pieces they arrive", () => {
   );
 });
 
-test("a status, an error, and what is no RESP 2", () => {
+test("parses status, error and null replies, and rejects anything but RESP 2", () => {
   const heard: unknown[] = [];
   const reader = new ReplyReader((each) => heard.push(each));
   reader.read(Buffer.from("+OK\r\n-NOSCRIPT none\r\n*-1\r\n"));
@@ -71,7 +71,7 @@ function asked(line: DirectSocket): Promise<unknown> {
   return new Promise((resolve) => line.send("PING\r\n", resolve, resolve));
 }
 
-test("the end of the connection fails what was not answered, and what is asked later", async () => {
+test("a closed connection fails pending and later commands", async () => {
   const { line, socket } = await lineTo((server) => server.once("data", () => server.end("+PONG\r\n")));
   const first = asked(line);
   const second = asked(line);
@@ -81,7 +81,7 @@ test("the end of the connection fails what was not answered, and what is asked l
   expect(await asked(line)).toBeInstanceOf(ConnectionEndedError);
 });
 
-test("a line that subscribes hears the channel's messages, whatever else a message says", async () => {
+test("a subscribed socket delivers channel messages, even if the payload is 'message'", async () => {
   const { line } = await lineTo((socket) => {
     socket.on("data", (command) => {
       expect(String(command)).toBe("*2\r\n$9\r\nSUBSCRIBE\r\n$4\r\nwake\r\n");
@@ -102,12 +102,12 @@ test("a line that subscribes hears the channel's messages, whatever else a messa
   expect(heard).toEqual(["message", "k 2"]);
 });
 
-test("the last byte of the client's own last reply may come after the line has taken over", async () => {
+test("tolerates a leftover newline from the Redis client after taking over its socket", async () => {
   const { line } = await lineTo((server) => server.once("data", () => server.write("\n+PONG\r\n")));
   expect(await asked(line)).toBe("PONG");
 });
 
-test("a command that may wait shares its write with those that follow it", async () => {
+test("a deferrable command shares one write with the commands after it", async () => {
   const { line, socket } = await lineTo((server) =>
     server.on("data", (piece) => server.write(String(piece).replaceAll(/./g, "+$&\r\n"))),
   );

@@ -34,7 +34,7 @@ async function setUp() {
   return { clock, gaveUp, connection, ask, answer: () => answers.shift()?.("PONG") };
 }
 
-test("nothing was answered: given up, once", async () => {
+test("drops a silent connection, and reports it once", async () => {
   const { clock, gaveUp, ask } = await setUp();
   ask();
   ask();
@@ -42,7 +42,7 @@ test("nothing was answered: given up, once", async () => {
   expect(gaveUp).toEqual([`no reply to any request for ${SILENCE_MS} ms`]);
 });
 
-test("an answer to anything is a sign of life", async () => {
+test("any reply keeps the connection alive", async () => {
   const { clock, gaveUp, ask, answer } = await setUp();
   ask();
   ask();
@@ -54,7 +54,7 @@ test("an answer to anything is a sign of life", async () => {
   expect(gaveUp).toHaveLength(1);
 });
 
-test("a process that stood still first reads what it was answered meanwhile", async () => {
+test("a paused process reads pending replies before it drops the connection", async () => {
   const { clock, gaveUp, ask, answer } = await setUp();
   ask();
   // The event loop runs timers before it reads sockets.
@@ -63,7 +63,7 @@ test("a process that stood still first reads what it was answered meanwhile", as
   expect(gaveUp).toEqual([]);
 });
 
-test("a new session begins anew", async () => {
+test("a new connection resets the silence timer", async () => {
   const { clock, gaveUp, connection, ask } = await setUp();
   ask();
   await clock.advance(SILENCE_MS / 2);
@@ -72,7 +72,7 @@ test("a new session begins anew", async () => {
   expect(gaveUp).toEqual(["ended by the test"]);
 });
 
-test("the round trip is the fastest of the last 10 to 20 s", async () => {
+test("the round-trip estimate is the fastest reply of the last 10 to 20 s", async () => {
   const { clock, connection, ask, answer } = await setUp();
   expect(connection.health?.roundTripMs, "of the login").toBe(0);
   await clock.advance(11_000);
@@ -91,7 +91,7 @@ test("the round trip is the fastest of the last 10 to 20 s", async () => {
   expect(found).toEqual([30, 5, 5, 5, 40, 40]);
 });
 
-test("a server is not quiet while it may block in WAIT, and is again after its reply", async () => {
+test("time blocked in WAIT doesn't count as silence", async () => {
   const { clock, connection, ask, answer } = await setUp();
   void connection.call("WAIT", 1, 250);
   await clock.advance(300);

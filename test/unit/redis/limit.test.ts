@@ -12,7 +12,7 @@ function withRoom(room: number) {
   return attemptLimit;
 }
 
-test("a slot that is given back goes to the first that waits", async () => {
+test("a freed concurrency slot goes to the first waiter", async () => {
   const attemptLimit = withRoom(2);
   attemptLimit.takeSlot();
   attemptLimit.takeSlot();
@@ -60,7 +60,7 @@ test.each([false, true])("waiting extensions never starve releases (overloaded: 
   expect(await next).toBe("served");
 });
 
-test("another locker's extensions hold attempts back only if the server is overloaded", () => {
+test("another locker's extensions delay attempts only if the server is overloaded", () => {
   const clock = new VirtualClock();
   const server = { limit: createLimit(clock) };
   const [holder, other] = [createShares(clock), createShares(clock)];
@@ -72,7 +72,7 @@ test("another locker's extensions hold attempts back only if the server is overl
   expect(other.attemptLimit.hasRoom).toBe(false);
 });
 
-test("what must not wait makes the others wait longer", async () => {
+test("attempts that bypass the limit still count against it", async () => {
   const attemptLimit = withRoom(1);
   attemptLimit.takeSlot();
   attemptLimit.takeSlot();
@@ -86,7 +86,7 @@ test("what must not wait makes the others wait longer", async () => {
   expect(isServed).toBe(true);
 });
 
-test("what comes too late narrows the limit once a burst, and what comes in time widens it again", async () => {
+test("late replies halve the concurrency limit once per burst, and timely replies raise it again", async () => {
   const clock = new VirtualClock();
   const attemptLimit = createShares(clock).attemptLimit;
   for (let each = 0; each < 64; each++) attemptLimit.takeSlot();
@@ -126,7 +126,7 @@ async function crowd(each: number) {
   return { closing, first, second, began, beganThere };
 }
 
-test("lockers with the same servers narrow their limit together, once for each burst", async () => {
+test("lockers that share a server reduce its limit together, once per burst", async () => {
   const { first, second, began, beganThere } = await crowd(40);
   second.narrow(beganThere); // The same burst.
   for (let one = 0; one < 40; one++) {
@@ -138,7 +138,7 @@ test("lockers with the same servers narrow their limit together, once for each b
   expect(room).toBe(40);
 });
 
-test("a locker with one call does not wait for all calls of another one", async () => {
+test("a locker with one call doesn't wait behind another locker's backlog", async () => {
   const { first, second, began, beganThere } = await crowd(4);
   const served: string[] = [];
   for (let one = 0; one < 100; one++) void first.waitForSlot().then(() => served.push("first"));
@@ -149,7 +149,7 @@ test("a locker with one call does not wait for all calls of another one", async 
   expect(served).toEqual(["first", "second"]);
 });
 
-test("where no attempt ends for a second, a few more may begin: those under way may wait for a silent node", async () => {
+test("doubles the concurrency limit if no attempt ends for a second", async () => {
   const clock = new VirtualClock();
   const limit = createShares(clock).attemptLimit;
   await clock.advance(10);
@@ -166,7 +166,7 @@ test("where no attempt ends for a second, a few more may begin: those under way 
   expect(await servedAfter(1_000)).toBe(24);
 });
 
-test("a node with a wrong clock costs nothing where the others extend a lock", async () => {
+test("one node's clock refusal doesn't reduce the limit for extensions", async () => {
   const clock = new VirtualClock();
   const nodes = testNodes(3, clock);
   const protocol = testProtocol(nodes, clock);
@@ -189,7 +189,7 @@ test("a node with a wrong clock costs nothing where the others extend a lock", a
   vi.restoreAllMocks();
 });
 
-test("a locker that closes gives its places to the others, and its own calls wait for nobody", async () => {
+test("a closing locker frees its concurrency slots, and its own calls stop waiting", async () => {
   const { closing, first, second, began } = await crowd(4);
   const served: string[] = [];
   void first.waitForSlot().then(() => served.push("first"));
@@ -204,7 +204,7 @@ test("a locker that closes gives its places to the others, and its own calls wai
   expect(() => first.freeSlot(began)).toThrow("bug:");
 });
 
-test("a burst of attempts is asked in portions, all are granted, and every slot comes back", async () => {
+test("sends a burst of 3,000 attempts in batches, wins them all and frees every slot", async () => {
   const clock = new VirtualClock();
   const nodes = testNodes(3, clock);
   const protocol = testProtocol(nodes, clock);
@@ -229,7 +229,7 @@ test("a burst of attempts is asked in portions, all are granted, and every slot 
   expect((await again).kind).toBe("granted");
 });
 
-test("where all nodes hang, those that wait for a slot are denied too, with the reason", async () => {
+test("if all nodes hang, attempts queued for a slot also fail with a timeout", async () => {
   const clock = new VirtualClock();
   const nodes = testNodes(3, clock);
   for (const node of nodes) node.isMute = true;
@@ -249,7 +249,7 @@ test("where all nodes hang, those that wait for a slot are denied too, with the 
   expect(new Set(reasons)).toEqual(new Set(["timeout"]));
 });
 
-test("an attempt that nobody waits for any more is not asked, and holds up nobody", async () => {
+test("an abandoned attempt is never sent, and doesn't delay others", async () => {
   const clock = new VirtualClock();
   const nodes = testNodes(3, clock);
   const protocol = testProtocol(nodes, clock);

@@ -62,7 +62,7 @@ async function dial(host: string): Promise<Dial> {
   return made;
 }
 
-test("dials that are given up one after the other share one look-up, and the last has its answer", async () => {
+test("successive abandoned connects share one DNS lookup, and the last gets its result", async () => {
   for (let times = 0; times < 5; times++) {
     const given = await dial("dead.test");
     await given.giveUp();
@@ -74,7 +74,7 @@ test("dials that are given up one after the other share one look-up, and the las
   expect(last.outcome).toBe("getaddrinfo EAI_AGAIN dead.test");
 });
 
-test("names that were late once are looked up one after the other, and other names at once", async () => {
+test("resolves previously slow host names one at a time, and other names immediately", async () => {
   for (const name of ["late-1.test", "late-2.test"]) {
     await (await dial(name)).giveUp();
     await answer(name, "EAI_AGAIN");
@@ -93,7 +93,7 @@ test("names that were late once are looked up one after the other, and other nam
   expect(names()).toEqual(["late-1.test", "late-2.test"]);
 });
 
-test("a late name whose turn comes when nobody waits any more is not looked up", async () => {
+test("skips a queued DNS lookup that no connect waits for any more", async () => {
   for (const name of ["late-1.test", "late-2.test"]) {
     await (await dial(name)).giveUp();
     await answer(name, "EAI_AGAIN");
@@ -104,7 +104,7 @@ test("a late name whose turn comes when nobody waits any more is not looked up",
   expect(names()).toEqual([]);
 });
 
-test.each([undefined, "", "10.0.0.1", "::1"])("%j is no name", async (host) => {
+test.each([undefined, "", "10.0.0.1", "::1"])("does no DNS lookup for the host %j", async (host) => {
   await resolvable({ host }, new AbortController().signal);
   expect(names()).toEqual([]);
 });
@@ -116,7 +116,7 @@ test.each<[string, () => { open(terms: SessionTerms): Promise<unknown> }]>([
   ["node-redis 5", () => nodeRedis(createClient({ url: URL }))],
   ["node-redis 6", () => nodeRedis(createClient6({ url: URL }))],
   ["iovalkey", () => iovalkey(new Valkey(URL, { lazyConnect: true }))],
-])("%s: dials that are given up leave one look-up", async (_, make) => {
+])("abandoned connects with %s leave only one DNS lookup", async (_, make) => {
   const node = make();
   for (let times = 0; times < 3; times++) {
     const life = new AbortController();

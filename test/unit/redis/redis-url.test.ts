@@ -13,7 +13,7 @@ test.each([
   [`${ROOT}/2?username=u&password=a%23b`, "a#b"],
   [`${ROOT}?password=secret\n`, "secret"],
   ["redis://:secret@h:1\r\n", "secret"],
-])("%j", (url, password) => {
+])("reads the same address and password as the first release from %j", (url, password) => {
   expect(faultInUrl(url)).toBeUndefined();
   const client = new Redis(escapedUrl(url), { lazyConnect: true });
   expect(client.options).toMatchObject({ host: "h", port: 1, password });

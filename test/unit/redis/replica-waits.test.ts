@@ -22,7 +22,7 @@ function setUp() {
   return { clock, connection, sent, reply, waits: new ReplicaWaits(connection, clock) };
 }
 
-test("calls that are answered while a WAIT is in flight share the next one", async () => {
+test("writes that complete while a WAIT is in flight share the next WAIT", async () => {
   const { clock, sent, reply, waits } = setUp();
   const first = waits.wait(REQUEST);
   await clock.advance(0);
@@ -35,7 +35,7 @@ test("calls that are answered while a WAIT is in flight share the next one", asy
   expect(sent).toEqual(["WAIT 1 50", "WAIT 1 50", "INFO replication"]);
 });
 
-test("a WAIT is never sent on a later session than the write", async () => {
+test("never sends WAIT on a later connection than the write", async () => {
   const { connection, sent, reply, waits } = setUp();
   const old = waits.wait(REQUEST);
   connection.session++;
@@ -44,7 +44,7 @@ test("a WAIT is never sent on a later session than the write", async () => {
   expect([await old, await present, sent]).toEqual([undefined, { acknowledged: 1 }, ["WAIT 1 1"]]);
 });
 
-test("after a WAIT falls short, calls send none until a check finds that the replica has caught up", async () => {
+test("after a WAIT falls short, fails fast until a check finds that the replica has caught up", async () => {
   const { clock, sent, reply, waits } = setUp();
   void waits.wait(REQUEST);
   await reply(0);
@@ -65,7 +65,7 @@ test("after a WAIT falls short, calls send none until a check finds that the rep
   expect(sent).toHaveLength(4);
 });
 
-test("a shortage doesn't outlast its session, and leaves no timer after close", async () => {
+test("a replica shortage ends with its connection, and close() leaves no timer", async () => {
   const { clock, connection, reply, waits } = setUp();
   void waits.wait(REQUEST);
   await reply(0);

@@ -13,7 +13,7 @@ function nodeWith(send: Sender["send"], isOnly = false, queue = new RequestQueue
   return { put: queue.put.bind(queue, sender), drain: () => queue.drain(sender) };
 }
 
-test("nodes take turns, and a call has the requests of one node only", async () => {
+test("nodes that share a socket take turns, and each batch holds only one node's requests", async () => {
   const queue = new RequestQueue();
   const calls: string[] = [];
   for (const [name, count] of [
@@ -35,7 +35,7 @@ function request(name: string, keys: number): EncodedRequest {
 test.each([
   [200, 1],
   [200, 64],
-])("%i requests of %i keys in one turn are sent in calls that a script can take", async (count, keys) => {
+])("splits %i requests of %i keys into batches within Lua's argument limit", async (count, keys) => {
   const calls: (readonly EncodedRequest[])[] = [];
   const node = nodeWith((requests, answer) => {
     calls.push(requests);
@@ -92,7 +92,7 @@ describe("a node that does not answer", () => {
   const echo = ({ requests, answer }: Call): void =>
     answer(requests.map(({ fields }) => ({ kind: "faulted", reason: "error", detail: fields, sent: true })));
 
-  test("has a bounded number of requests under way, and another that waits; who comes later is told at once", async () => {
+  test("bounds a silent node's in-flight and queued requests, and fails further requests immediately", async () => {
     const { calls, votes, put } = flooded(WAITING_MAX);
     await nextTurn();
     expect(calls.flatMap(({ requests }) => requests)).toHaveLength(UNDER_WAY_MAX);
@@ -104,7 +104,7 @@ describe("a node that does not answer", () => {
     for (const vote of told) expect(vote).toMatchObject({ kind: "faulted", reason: "backlog", sent: false });
   });
 
-  test("is asked for the rest as it answers, each once, in order, whatever the order of the answers", async () => {
+  test("sends a backlog in order and exactly once, even if replies arrive out of order", async () => {
     const { calls, votes } = flooded(30_000);
     const done = new Set<Call>();
     await nextTurn();
@@ -125,7 +125,7 @@ describe("a node that does not answer", () => {
   });
 });
 
-test("a node that closes writes its requests, although another node has filled the socket", async () => {
+test("a closing node flushes its requests even if another node has filled the socket", async () => {
   const queue = new RequestQueue();
   const sizes: number[] = [];
   const stalled = nodeWith(() => {}, false, queue);
@@ -139,7 +139,7 @@ test("a node that closes writes its requests, although another node has filled t
   expect(sizes).toEqual([64, 1]);
 });
 
-describe("the only node", () => {
+describe("batching for a single node", () => {
   const sizesFor = async (count: number): Promise<number[]> => {
     const calls: number[] = [];
     const node = nodeWith((requests) => calls.push(requests.length), true);
@@ -153,11 +153,11 @@ describe("the only node", () => {
     [4, [4]],
     [7, [4, 3]],
     [30, [4, 4, 8, 14]],
-  ])("is sent %i requests of one turn in calls that overlap, and none in vain", async (count, sizes) => {
+  ])("pipelines %i simultaneous requests to a single node in small batches", async (count, sizes) => {
     expect(await sizesFor(count)).toEqual(sizes);
   });
 
-  test("is sent larger calls the more requests are on their way, and never too large ones", async () => {
+  test("batches to a single node grow with the requests in flight, up to 64", async () => {
     const sizes = await sizesFor(3_000);
     expect(sizes.reduce((sum, size) => sum + size)).toBe(UNDER_WAY_MAX);
     expect(Math.max(...sizes)).toBe(64);
@@ -165,7 +165,7 @@ describe("the only node", () => {
   });
 });
 
-test("a call is answered once, with one vote for every request: anything else is a bug and throws", async () => {
+test("throws if a script call gets two replies or the wrong number of votes", async () => {
   let answer: (votes: readonly Vote[]) => void = () => {};
   const heard: Vote[] = [];
   const outbox = nodeWith((_, answered) => (answer = answered));

@@ -23,7 +23,7 @@ test.each([
     { password: "secret", sentinelPassword: "x@y&z" },
   ],
   ["rediss+sentinel://a/locks", { tls: {}, sentinelTLS: {}, enableTLSForSentinelMode: true }],
-])("parses %s", (url, options) => {
+])("parses the Sentinel URL %s", (url, options) => {
   expect(parseSentinelUrl(url)).toMatchObject(options);
 });
 
@@ -31,13 +31,13 @@ test.each([
   ["redis+sentinel://:secret@a:26379", /name-of-the-primary/],
   ["redis+sentinel://:secret@a:70000/locks", /port/],
   ["redis+sentinel://a/locks?pasword=secret", /query may only have/],
-])("refuses %s without showing its password", (url, fault) => {
+])("rejects the Sentinel URL %s without showing its password", (url, fault) => {
   const create = () => createLocker({ mode: "single", nodes: [url] });
   expect(create).toThrow(fault);
   expect(create).not.toThrow(/secret/);
 });
 
-test("the commas in a variable separate Sentinels, not nodes", () => {
+test("commas in a Sentinel URL in HOLDFAST_NODES separate Sentinels, not nodes", () => {
   const url = "redis+sentinel://a:26379,b:26379/locks";
   expect(loadConfig({ env: { HOLDFAST_MODE: "single", HOLDFAST_NODES: url } })).toMatchObject({
     nodes: [url],

@@ -58,7 +58,7 @@ function setUp(sharesChannels = true) {
   return { clock, servers, redis, dialler, link, live };
 }
 
-test("100 lockers have one connection, which ends with the last of them", async () => {
+test("100 lockers share one connection, which closes with the last locker", async () => {
   const { clock, link, live } = setUp();
   const early = Array.from({ length: 99 }, () => link());
   await clock.advance(1);
@@ -73,7 +73,7 @@ test("100 lockers have one connection, which ends with the last of them", async 
   expect(next.isReady).toBe(true);
 });
 
-test.each([false, true])("the last locker leaves no alarm of the machine (unref: %s)", async (unref) => {
+test.each([false, true])("closing the last locker cancels all system timers (unref: %s)", async (unref) => {
   const alarms = new Set<() => void>();
   const clock = new SystemClock({
     monotonicMs: () => 0,
@@ -97,14 +97,14 @@ test.each([
   [{ isExclusive: true }, 3],
   [{ clientName: "other" }, 2],
   [{ silenceMs: 2_000 }, 2],
-])("two lockers with %o beside a usual one have %i connections", async (times, connections) => {
+])("two lockers with %o and a default locker use %i connections", async (times, connections) => {
   const { clock, link, live } = setUp();
   for (const each of [{}, times, times]) link(each);
   await clock.advance(1);
   expect(live()).toBe(connections);
 });
 
-test("a closed locker gets its open replies, then sends and hears nothing", async () => {
+test("a closing locker gets its pending replies, then sends and receives nothing", async () => {
   const { clock, redis, link } = setUp();
   const [closing, staying] = [link(), link()];
   await clock.advance(1);
@@ -117,7 +117,7 @@ test("a closed locker gets its open replies, then sends and hears nothing", asyn
   expect([closing.events, staying.events]).toEqual([["up"], ["up", "reset"]]);
 });
 
-test("30 lockers dial a dead server as often as one, and a new locker skips their backoff", async () => {
+test("30 lockers reconnect to a dead server no more often than one, and a new locker skips the backoff", async () => {
   const [one, many] = [setUp(), setUp()];
   one.redis.isDown = many.redis.isDown = true;
   one.link();
@@ -135,18 +135,21 @@ test("30 lockers dial a dead server as often as one, and a new locker skips thei
 test.each([
   [false, "up"],
   [true, "refused"],
-])("a locker that joins a dead session hears only of the next dial (down: %s)", async (isDown, event) => {
-  const { clock, redis, link } = setUp();
-  const early = link();
-  await clock.advance(1);
-  const late = link();
-  redis.isDown = isDown;
-  redis.sessions[0]?.ended("reset");
-  await clock.advance(60);
-  expect([early.events, late.events]).toEqual([["up", "reset", event], [event]]);
-});
+])(
+  "a locker that joins a dead connection sees only the next connect's result (server down: %s)",
+  async (isDown, event) => {
+    const { clock, redis, link } = setUp();
+    const early = link();
+    await clock.advance(1);
+    const late = link();
+    redis.isDown = isDown;
+    redis.sessions[0]?.ended("reset");
+    await clock.advance(60);
+    expect([early.events, late.events]).toEqual([["up", "reset", event], [event]]);
+  },
+);
 
-test("a locker that joins the session of a demoted server starts on a new one", async () => {
+test("a locker that joins a connection to a demoted server triggers a reconnect", async () => {
   const { clock, redis, link, live } = setUp();
   const early = link();
   await clock.advance(1);
@@ -156,14 +159,14 @@ test("a locker that joins the session of a demoted server starts on a new one", 
   expect([redis.dials, live(), early.events, late.events]).toEqual([2, 1, ["up", "up"], ["up"]]);
 });
 
-test.each(["username", "password"])("a client with another %s is another input", (name) => {
+test.each(["username", "password"])("a client with a different %s doesn't share the connection", (name) => {
   const client = { options: { [name]: "old" }, duplicate: () => ({}) };
   const before = identityOf(client);
   client.options[name] = "new";
   expect(identityOf(client)).not.toBe(before);
 });
 
-test("lockers of one turn share a reading, and none gets a reading from before its question", async () => {
+test("lockers in the same tick share a server reading, and get a cached reading only if they allow it", async () => {
   const { clock, redis, link } = setUp();
   const [first, second, third] = [link(), link(), link()];
   await clock.advance(1);
@@ -175,7 +178,7 @@ test("lockers of one turn share a reading, and none gets a reading from before i
   expect(redis.asked).toHaveLength(2);
 });
 
-test("no reading outlives its session", async () => {
+test("a reconnect discards cached server readings", async () => {
   const { clock, redis, link } = setUp();
   const only = link();
   await clock.advance(1);
@@ -188,7 +191,7 @@ test("no reading outlives its session", async () => {
   expect(await again).toBe(100);
 });
 
-test("lockers that start at different times check their servers on one beat", async () => {
+test("lockers that start at different times check their servers on the same schedule", async () => {
   const { clock, servers, link } = setUp();
   link();
   const beat = servers.nextBeat(5_000);
@@ -200,7 +203,7 @@ test("lockers that start at different times check their servers on one beat", as
 });
 
 test.each([0, 1])(
-  "once the options of locker %i have changed, the next session is not shared",
+  "lockers stop sharing a connection on reconnect after the options of locker %i change",
   async (index) => {
     const { clock, redis, dialler, link, live } = setUp();
     const options = [{ password: "old" }, { password: "old" }];
@@ -214,7 +217,7 @@ test.each([0, 1])(
   },
 );
 
-test("a locker that changes its options during a dial takes no other locker to that session", async () => {
+test("changing one locker's options during a connect doesn't move other lockers to that connection", async () => {
   const { clock, redis, dialler, link } = setUp();
   const own = { port: 1 };
   const first = link({}, madeFrom([own], { ...dialler }));
@@ -230,7 +233,7 @@ test("a locker that changes its options during a dial takes no other locker to t
 });
 
 test.each(["listens", "joins"])(
-  "a locker that %s after the dialled options changed leaves no connection",
+  "a locker that %s after the connection's options changed leaks no connection",
   async (act) => {
     const { clock, redis, dialler, link, live } = setUp();
     const own = { password: "old" };
@@ -255,7 +258,7 @@ test.each(["listens", "joins"])(
   },
 );
 
-test("data is equal by value, functions and instances by reference", () => {
+test("compares connection options by value, but functions and instances by reference", () => {
   const credentials = () => ({});
   const options = (ca: string) => ({ host: "a", credentials, tls: { ca: [Buffer.from(ca)] } });
   expect(identityOf(options("x"))).toBe(identityOf(options("x")));
@@ -273,7 +276,7 @@ test("data is equal by value, functions and instances by reference", () => {
 test.each([
   [true, 1],
   [false, 20],
-])("sharesChannels %s: 20 waiting lockers add %i connections", async (shares, added) => {
+])("with sharesChannels %s, 20 waiting lockers add %i connections", async (shares, added) => {
   const { clock, redis, link, live } = setUp(shares);
   const links = Array.from({ length: 20 }, () => link());
   links.forEach((each, index) =>
@@ -293,7 +296,7 @@ test.each([
   expect(live()).toBe(1);
 });
 
-test("notices reconnect once for 20 lockers: when the name leads to another server, and when it dies", async () => {
+test("the subscriber connection of 20 lockers reconnects once per server change or disconnect", async () => {
   const { clock, redis, link } = setUp();
   const links = Array.from({ length: 20 }, () => link());
   links.forEach((each, index) =>
@@ -315,7 +318,7 @@ test("notices reconnect once for 20 lockers: when the name leads to another serv
   expect(links.every(({ isListening }) => isListening)).toBe(true);
 });
 
-test("a locker whose credentials change takes its places in the limit to its new server", async () => {
+test("a locker whose credentials change moves its concurrency slots to its new connection", async () => {
   const { clock, dialler, link } = setUp();
   const options = { password: "old" };
   const stays = link({}, madeFrom([{ ...options }], { ...dialler }));

@@ -39,7 +39,7 @@ const imports = [HoldfastModule.forRoot({ mode: "memory" })];
 @Module({ imports, controllers: [Invoices], providers: [Books] })
 class AppModule {}
 
-test("a job, an answer, and a lock in the last hook", async () => {
+test("in a Nest app, @OncePer runs once, a held lock gives 409, and a shutdown hook can still lock", async () => {
   const made = await Test.createTestingModule({ imports: [AppModule] }).compile();
   const app: INestApplication = made.createNestApplication();
   await app.listen(0);

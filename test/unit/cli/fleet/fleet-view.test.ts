@@ -48,21 +48,21 @@ test.each([
   ["a!-", "unknown"],
   ["ab!", "unknown"],
   ["aa!", "held"],
-])("%s is %s", (picture, state) => {
+])("the node readings %s give the lock state %s", (picture, state) => {
   expect(view(picture)).toMatchObject({ state, owner: "a" });
 });
 
-test.each(["---", "???", "-??", "!!-"])("%s is no lock at all", (picture) => {
+test.each(["---", "???", "-??", "!!-"])("the node readings %s show no lock", (picture) => {
   expect(view(picture)).toBeUndefined();
 });
 
-test("a quorum has it until the q-th longest of its nodes ends", () => {
+test("a lock's remaining time is how long a quorum still holds it", () => {
   expect(view("aaa")?.remainingMs).toBe(2_000);
   expect(view("a-a")?.remainingMs).toBe(1_000);
   expect(view("--a")?.remainingMs).toBe(3_000);
 });
 
-test("its fence is the one that its value names, whatever the nodes remember, and its age is told by that", () => {
+test("takes a lock's fence from its value, and derives its age from the fence", () => {
   expect(view("aa-")).toMatchObject({ ageMs: 5_000, fence: FENCE, largestFence: LARGEST });
   expect(view("aaa", [90_000, 20, 10])).toMatchObject({ ageMs: 5_020, fence: FENCE });
   expect(view("aaa", [-60_000, -60_000, -60_000])).toMatchObject({ ageMs: undefined, fence: FENCE });
@@ -70,7 +70,7 @@ test("its fence is the one that its value names, whatever the nodes remember, an
   expect(view("ooo")).toMatchObject({ ageMs: undefined, fence: undefined, owner: "old" });
 });
 
-test("who waits on several nodes waits once, for as long as on the one that knows it longest", () => {
+test("counts a waiter queued on several nodes once, with its longest wait", () => {
   const queue = (sinceMs: number) => [["w#1", NOW_US - sinceMs * 1_000] as const];
   const [a, b, c] = nodes("aaa") as KeyReading[];
   const seen = [
@@ -84,7 +84,7 @@ test("who waits on several nodes waits once, for as long as on the one that know
   });
 });
 
-test("complete: in every shard fewer nodes than a quorum were not looked through", () => {
+test("a scan is complete if it missed less than a quorum in every shard", () => {
   const of = (scanned: string) =>
     isComplete(
       scanned.split("").map((sign, index) => ({ isScanned: sign === "+", shard: index < 3 ? "a" : "b" })),
@@ -98,11 +98,11 @@ test("complete: in every shard fewer nodes than a quorum were not looked through
   ]);
 });
 
-test("clocks are compared with the median of those that are known", () => {
+test("measures clock skew against the median of the known clocks", () => {
   expect(clockSkews([5, undefined, 7, 20])).toEqual([-2, undefined, 0, 13]);
 });
 
-test("an order is total, and what is not known comes last", () => {
+test("sorts locks deterministically, with unknown values last", () => {
   const lock = (key: string, ageMs: number | undefined, waiting = 0): LockView =>
     ({ ...(view("aaa") as LockView), key, ageMs, waiting }) satisfies LockView;
   const all = [lock("b", undefined), lock("c", 10), lock("a", 99, 3), lock("d", 10)];
@@ -111,7 +111,7 @@ test("an order is total, and what is not known comes last", () => {
   expect(sortLocks(all, "waiting").map(({ key }) => key)).toEqual(["a", "b", "c", "d"]);
 });
 
-test("a filter's owner is whole, and only * is special in it", () => {
+test("the owner filter matches the whole name, with * as its only wildcard", () => {
   const lock = view("aaa") as LockView;
   const is = (owner: string, name: string) => matchesFilter({ ...lock, owner: name }, { owner });
   expect([is("a.b", "a.b"), is("a.b", "axb"), is("a*", "abc"), is("a", "abc"), is("*c", "abc")]).toEqual([

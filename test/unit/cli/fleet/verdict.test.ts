@@ -43,7 +43,7 @@ test.each([
   ["qO-", "bad", `No lock can be acquired: ${OOM}.`],
   ["OO+", "bad", `No lock can be acquired: ${OOM}.`],
   ["OD", "bad", `No lock can be acquired: ${OOM}; DENIED Redis is in protected mode.`],
-])("%s: %s, %s", (signs, level, text) => {
+])("the node states '%s' give the verdict %s: %s", (signs, level, text) => {
   const all = nodes(signs);
   const canLock = text.startsWith("Locks work.");
   expect(fleetVerdict(all)).toEqual({ canLock, level, text });

@@ -21,20 +21,20 @@ function termsOf(options: object, askedMs?: number): GracePlan {
 }
 
 test.each(["single", "quorum", "cluster"] as const)(
-  "%s: the defaults are the library's ttl and 5 s",
+  "%s mode defaults to the library's TTL and a 5 s grace period",
   (mode) => {
     for (const restartGuard of ["trust", "strict"])
       expect(termsOf({ mode, restartGuard })).toEqual({ ttlMs: 10_000, graceMs: 5_000, notice: undefined });
   },
 );
 
-test("maxTtlMs lets the ttl grow, as far as the quarantine of other clients covers it", () => {
+test("a larger maxTtlMs raises the default TTL, up to quarantineTtlMs", () => {
   expect(termsOf({ maxTtlMs: 60_000 }).ttlMs).toBe(21_000);
   expect(termsOf({ maxTtlMs: 60_000, quarantineTtlMs: 12_000 }).ttlMs).toBe(12_000);
   expect(termsOf({ maxTtlMs: 60_000 }, 30_000)).toMatchObject({ graceMs: 30_000, notice: undefined });
 });
 
-test("a grace that does not fit is shortened, with a notice if the user asked for it", () => {
+test("shortens a grace period that doesn't fit the TTL, and warns if the user set it", () => {
   const notice = expect.stringContaining("raise --ttl") as string;
   expect(termsOf({}, 30_000)).toEqual({ ttlMs: 10_000, graceMs: 5_147, notice });
   expect(termsOf({ mode: "single", ttlMs: 2_000 })).toEqual({
@@ -44,7 +44,7 @@ test("a grace that does not fit is shortened, with a notice if the user asked fo
   });
 });
 
-test("every configuration of the library gives a ttl within its limits, with room for the grace", () => {
+test("every valid configuration gives an allowed TTL with room for the grace period", () => {
   const ms = fc.oneof(fc.integer({ min: 500, max: 30_000 }), fc.integer({ min: 500, max: 86_400_000 }));
   const mode = fc.constantFrom("single", "quorum", "cluster");
   const limits = { ttlMs: ms, maxTtlMs: ms, quarantineTtlMs: ms, fenceTtlMs: ms };

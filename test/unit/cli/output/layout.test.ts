@@ -25,18 +25,18 @@ test.for([
   ["🔒", 2],
   ["a\u200bb", 2],
   ["ｆｕｌｌ", 8],
-] as const)("%s takes %i columns", ([text, width]) => {
+] as const)("the text '%s' is %i columns wide", ([text, width]) => {
   expect(widthOf(text)).toBe(width);
 });
 
-test("control characters are written out", () => {
+test("escapes control characters", () => {
   expect(printable(`a${ESC}[2Jb\nc\td\u0007`)).toBe("a\\x1b[2Jb\\x0ac\\x09d\\x07");
   expect(printable("\u202egnp.exe")).toBe("\\u202egnp.exe");
   expect(printable("c\u2028d\u0085\ufeff")).toBe("c\\u2028d\\x85\\ufeff");
   expect(printable("schlüssel 鎖 🔒")).toBe("schlüssel 鎖 🔒");
 });
 
-test("whatever the width, every line fits and all that is not blank is there, in its order", () => {
+test("wrapping fits any width and preserves all visible characters in order", () => {
   const text = [
     `account  held by ${BOLD("web-3:812#1795271810280556.a7864fb6-b535-4d10-86fa-a6239376530f")} for 9.7 s more`,
     "  鎖鎖鎖鎖鎖鎖鎖鎖鎖鎖鎖鎖鎖鎖 🔒🔒🔒🔒🔒🔒🔒🔒🔒🔒🔒 e\u0301e\u0301e\u0301",
@@ -53,7 +53,7 @@ test("whatever the width, every line fits and all that is not blank is there, in
   expect(inked(wrapText(text, 1).join(""))).toBe(inked(text));
 });
 
-test("a line that fits is left as it is, and one that does not is broken between words", () => {
+test("wraps between words, and leaves lines that fit unchanged", () => {
   expect(wrapText("one two three", 13)).toEqual(["one two three"]);
   expect(wrapText("one two three", 12)).toEqual(["one two", "three"]);
   expect(wrapText("one two three four five six", 20)).toEqual(["one two three four", "    five six"]);
@@ -61,13 +61,13 @@ test("a line that fits is left as it is, and one that does not is broken between
   expect(fits("one two three\nx", 12)).toBe(false);
 });
 
-test("what is too high is cut, and says so", () => {
+test("clips text that is too tall, and says how many lines are hidden", () => {
   expect(clipLines(["a", "b", "c"], 3)).toEqual(["a", "b", "c"]);
   expect(clipLines(["a", "b", "c", "d"], 3)).toEqual(["a", "b", "(2 more lines)"]);
   expect(clipLines(["a", "b"], 1)).toEqual(["(2 more lines)"]);
 });
 
-test("columns of a table stand below each other, whatever their characters take", () => {
+test("aligns table columns despite wide characters and colour codes", () => {
   const lines = table([
     ["key", "who"],
     ["鎖", BOLD("a")],
@@ -80,7 +80,7 @@ test("columns of a table stand below each other, whatever their characters take"
   ]);
 });
 
-test("a shortened line is never wider than it may be, says that it was cut, and ends its colours", () => {
+test("a truncated line fits its width, shows an ellipsis and resets its colours", () => {
   fc.assert(
     fc.property(fc.string({ unit: "grapheme" }), fc.nat(30), (given, width) => {
       const text = printable(given);
@@ -97,7 +97,7 @@ test("a shortened line is never wider than it may be, says that it was cut, and 
   );
 });
 
-test("a table narrows what may be narrowed, and keeps what must be whole", () => {
+test("a table truncates only the columns that allow it", () => {
   const columns = [{ title: "key", minWidth: 5 }, { title: "fence" }];
   const rows = [["k".repeat(60), "1795617507111216"]];
   const [, row = ""] = tableLines(columns, rows, 40);

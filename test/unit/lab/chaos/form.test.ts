@@ -15,7 +15,7 @@ const GOOD: Scenario = {
   expect: { outcomes: [{ is: "leases", atLeast: 1 }] },
 };
 
-test("the scenarios of the catalogue, and random ones, are right", () => {
+test("all built-in and randomly generated scenarios pass validation", () => {
   const drawn = Array.from({ length: 300 }, (_, index) => drawScenario("form", index + 1));
   for (const scenario of [GOOD, ...SCENARIOS, ...drawn])
     expect(scenarioErrors(scenario), scenario.name).toEqual([]);
@@ -61,16 +61,16 @@ test.each<[change: object, words: string]>([
   [{ work: { kind: "mutex", readers: 1, permits: 2 } }, "a semaphore has no readers"],
   [{ locker: { mode: "single" }, cluster: { nodes: 3 } }, 'the mode "single" has one node'],
   [outcome({ is: "no lost update" }), "checks nothing"],
-])("%j: %s", (change, words) => {
+])("scenario validation rejects %j with: %s", (change, words) => {
   expect(scenarioErrors({ ...GOOD, ...change }).join("; ")).toContain(words);
 });
 
-test("what is no scenario at all is said, and not thrown", () => {
+test("scenario validation returns errors instead of throwing for arbitrary values", () => {
   for (const wrong of [undefined, null, 7, "kill", [], {}, { work: 3, steps: 4, cluster: 5, locker: 6 }])
     expect(scenarioErrors(wrong).length).toBeGreaterThan(0);
 });
 
-test("runScenarios refuses it before anything runs, and options that it does not know", async () => {
+test("runScenarios rejects an invalid scenario or option before running anything", async () => {
   const seen: string[] = [];
   const finished = () => seen.push("ran");
   const wrong = { ...GOOD, clutser: {} } as Scenario;

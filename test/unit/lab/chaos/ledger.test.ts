@@ -53,17 +53,17 @@ function historyOf(...latencies: number[]): HistoryEvent[] {
   return history;
 }
 
-test("a client that was stopped after it had read a quorum of grants in time has broken nothing", () => {
+test("a pause after a timely quorum of grants doesn't violate S6", () => {
   expect(check(historyOf(1, 2), ["S6"])).toEqual([]);
   expect(check(historyOf(1, 2_000, 2), ["S6"])).toEqual([]);
 });
 
-test("a client that read them too late and took them all the same has", () => {
+test("accepting a quorum of grants that arrived too late violates S6", () => {
   expect(check(historyOf(1, 2_000), ["S6"])).toHaveLength(1);
   expect(check(historyOf(2_000, 1, 750), ["S6"])).toHaveLength(1);
 });
 
-test("a client that stands still between two looks at its clock dates the end of its lease all the same", () => {
+test("the ledger records the right lease expiry even if the client pauses between clock reads", () => {
   let now = 3_000;
   const pauses = [400, 60, 0];
   const endsAt = 4_000;

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { roomFor, spaced } from "../../../../src/lab/chaos/report/fluid.ts";
 import { timeAxis, timeTicks } from "../../../../src/lab/chaos/report/time-axis.ts";
 
-test("a herd that needs a twentieth of its time has most of the width", () => {
+test("the time axis cuts out a long idle period, so that a short burst gets most of the width", () => {
   const axis = timeAxis({ from: 1_000, to: 5_000 }, [
     { from: 1_000, to: 1_200 },
     { from: 4_950, to: 5_000 },
@@ -15,7 +15,7 @@ test("a herd that needs a twentieth of its time has most of the width", () => {
   expect([axis.x(1_000), axis.x(5_000)]).toEqual([0, 100]);
 });
 
-test("a short quiet time stays", () => {
+test("the time axis doesn't cut out a short idle period", () => {
   const axis = timeAxis({ from: 0, to: 100 }, [
     { from: 0, to: 40 },
     { from: 60, to: 100 },
@@ -28,7 +28,7 @@ const spans = fc.array(
   fc.record({ from: fc.integer({ min: 0, max: 9_999 }), length: fc.integer({ min: 0, max: 3_000 }) }),
 );
 
-test("whatever happens, later is further right, and an axis has three labels or more", () => {
+test("the time axis is monotonic and has at least three labels for any activity", () => {
   fc.assert(
     fc.property(spans, (some) => {
       const axis = timeAxis(
@@ -44,7 +44,7 @@ test("whatever happens, later is further right, and an axis has three labels or 
   );
 });
 
-test("labels that would touch are left out, first on a narrow page", () => {
+test("drops axis labels that would overlap, and hides close ones on narrow pages", () => {
   const labels = [0, 4, 12, 40, 100].map((at) => ({ at, text: "0.5 s" }));
   expect(spaced(labels).map(({ at, room }) => [at, room])).toEqual([
     [0, ""],
@@ -54,6 +54,6 @@ test("labels that would touch are left out, first on a narrow page", () => {
   ]);
 });
 
-test("a word that fits nowhere is not written", () => {
+test("omits a timeline label that doesn't fit at any page width", () => {
   expect([5, 20, 90].map((room) => roomFor("quarantined", room))).toEqual([undefined, "roomy", ""]);
 });

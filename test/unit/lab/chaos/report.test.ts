@@ -74,7 +74,7 @@ function count(page: string, text: string): number {
 }
 
 describe("figures", () => {
-  test("overlap, margin, stale writes and waiting are counted from the history", () => {
+  test("computes overlap, signal margin, stale writes and wait times from a history", () => {
     const figures = figuresOf(OVERLAPPING);
     expect(figures).toMatchObject({
       acquires: 2,
@@ -90,7 +90,7 @@ describe("figures", () => {
     });
   });
 
-  test("readers of one time are no overlap, and a reader beside a writer is one", () => {
+  test("concurrent readers don't count as an overlap, but a reader and a writer do", () => {
     const sharing = (...ops: readonly string[]): History =>
       OVERLAPPING.map((event) =>
         event.type === "acquired" && ops.includes(event.op) ? { ...event, shared: event.keys } : event,
@@ -103,14 +103,14 @@ describe("figures", () => {
     expect(figuresOf(sharing(second)).overlapMs).toBe(100);
   });
 
-  test("nothing to measure is NaN, not zero", () => {
+  test("a figure without samples is NaN rather than zero", () => {
     const figures = figuresOf([]);
     expect(figures.signalMarginMs).toBeNaN();
     expect(figures.acquireMs.p50).toBeNaN();
     expect(figures.overlapMs).toBe(0);
   });
 
-  test("two who count from one number have lost an update", () => {
+  test("counts a lost update when two increments read the same value", () => {
     const counted = (at: number, read: number): HistoryEvent => ({
       at,
       type: "counted",
@@ -123,7 +123,7 @@ describe("figures", () => {
   });
 });
 
-describe("outcomes are refused where the history does not show them", () => {
+describe("expected outcomes", () => {
   const unmetBy = (outcome: Outcome, history: HistoryEvent[], stepsAt: number[] = []) =>
     unmet({ scenario: { ...SCENARIO, expect: { outcomes: [outcome] } }, history, stepsAt });
   const cases: [Outcome, string][] = [
@@ -138,30 +138,33 @@ describe("outcomes are refused where the history does not show them", () => {
     [{ is: "everybody had a turn" }, "2 of 30 contenders"],
     [{ is: "late writes refused", atLeast: 2 }, "1 late writes were refused"],
   ];
-  test.each(cases)("%o", (outcome, words) => {
-    expect(unmetBy(outcome, OVERLAPPING, [350]).join()).toContain(words);
-  });
+  test.each(cases)(
+    "reports the expected outcome %o as unmet if the history doesn't show it",
+    (outcome, words) => {
+      expect(unmetBy(outcome, OVERLAPPING, [350]).join()).toContain(words);
+    },
+  );
 
-  test("a loss that is told after the end is not told in time", () => {
+  test("a loss signalled after the lease expired fails the 'told in time' outcome", () => {
     const late = OVERLAPPING.map((event) => (event.type === "lost" ? { ...event, at: 501 } : event));
     expect(unmetBy({ is: "told in time", client: 1 }, late).join()).toContain("after its end");
     expect(unmetBy({ is: "told in time", client: 1 }, OVERLAPPING)).toEqual([]);
   });
 });
 
-describe("the page", () => {
+describe("the HTML report", () => {
   const page = renderReport([finished(OVERLAPPING, { startedAt: 50, endedAt: 750 })], ABOUT);
 
-  test("an overlap is one band, where it was", () => {
+  test("the timeline draws an overlap as one band at the right position", () => {
     const bands = [...page.matchAll(/<rect x="([\d.]+)%" width="([\d.]+)%"[^>]*class="overlap"/g)];
     expect(bands.map(([, x, width]) => [Number(x), Number(width)])).toEqual([[50, 14.29]]);
   });
 
-  test("a loss says how much validity was left", () => {
+  test("the timeline labels a loss with the validity that was left", () => {
     expect(page).toContain(">40 ms</text>");
   });
 
-  test("the healing is named beside its line, on the side where there is room", () => {
+  test("the timeline puts the 'healed' label on the side of its line that has room", () => {
     const holding = lease("c1#1", { asked: 0, from: 1, until: 1_000, fence: 1 });
     const [early, late] = [500, 995].map((at) =>
       renderReport([finished([...holding, { at, type: "healed" }])], ABOUT),
@@ -170,13 +173,13 @@ describe("the page", () => {
     expect(late).toMatch(/text-anchor="end"[^>]*>healed</);
   });
 
-  test("writes are told apart: stored, and refused", () => {
+  test("the timeline distinguishes stored writes from refused writes", () => {
     const timeline = page.slice(page.indexOf('class="timeline"'));
     expect(count(timeline, 'class="write"')).toBe(1);
     expect(count(timeline, 'class="write refused"')).toBe(1);
   });
 
-  test("what users and servers say never becomes markup", () => {
+  test("the report escapes HTML in titles and failure messages", () => {
     const scenario: Scenario = { ...SCENARIO, name: "a&b", title: "<script>alert('1')</script>" };
     const failures = ['<img src=x onerror="alert(1)">'];
     const hostile = renderReport([finished([], { scenario, failures, verdict: "failed" })], {
@@ -187,11 +190,11 @@ describe("the page", () => {
     expect(hostile).toContain("&lt;script&gt;alert(&#39;1&#39;)&lt;/script&gt;");
   });
 
-  test("needs nothing else: no address, no script", () => {
+  test("the report is self-contained, without scripts or external URLs", () => {
     expect(page).not.toMatch(/https?:|<script|<link|@import|url\((?!#)/);
   });
 
-  test("what was not run says why, in page and table, and is not counted as passed", () => {
+  test("the report gives the reason for a skipped scenario, and doesn't count it as passed", () => {
     const results: ScenarioResult[] = [
       finished([]),
       { verdict: "not run", scenario: { ...SCENARIO, name: "other" }, reason: "no namespaces here" },
@@ -203,7 +206,7 @@ describe("the page", () => {
     expect(renderReport(results, ABOUT)).not.toContain("NaN");
   });
 
-  test("a history of twenty thousand events stays a small picture", () => {
+  test("the report for 20,000 events stays under 400 kB", () => {
     const many = Array.from({ length: 5_000 }, (_, index) => {
       const at = index * 12;
       return [

@@ -12,7 +12,7 @@ async function served(): Promise<string> {
   return server.url;
 }
 
-test("refuses the fence of an earlier holder, and keeps numbers without a fence", async () => {
+test("the fenced resource rejects a stale fence, and also stores unfenced values", async () => {
   const resource = remoteResource(await served());
   const write = (fence: number) => resource.write({ op: "a1", key: "k", fence });
   expect([await write(2), await write(2), await write(1), await write(3)]).toEqual([true, true, false, true]);
@@ -20,7 +20,7 @@ test("refuses the fence of an earlier holder, and keeps numbers without a fence"
   expect([await resource.read("n"), await resource.read("other")]).toEqual([4, 0]);
 });
 
-test("closes no connection that is idle: a client that was stopped may be about to write on it", async () => {
+test("the fenced resource keeps idle connections open, since a paused client may still use them", async () => {
   const response = await fetch(await served(), { method: "POST", body: '{"do":"read","key":"k"}' });
   expect([response.headers.get("connection"), response.headers.get("keep-alive")]).toEqual([
     "keep-alive",

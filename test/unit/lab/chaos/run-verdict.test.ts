@@ -30,7 +30,7 @@ const RECORDS = [
   record("spoilt", 50, { verdict: "not judged", reasons: ["this machine stalled for 480 ms"] }),
 ];
 
-test("a limit names the scenarios that are beyond it, and not those that break an assumption on purpose", () => {
+test("a --fail-if limit names the scenarios that exceed it, except those that deliberately break an assumption", () => {
   expect(limitIn("overlap > 0 ms").exceededIn(RECORDS)).toBe("two has 12 ms");
   expect(limitIn("overlap>0.01s").exceededIn(RECORDS)).toBe("two has 12 ms");
   expect(limitIn("overlap > 12 ms").exceededIn(RECORDS)).toBeUndefined();
@@ -45,11 +45,11 @@ test.each([
   ["failed > 0 ms", "a number without a unit"],
   ["constructor > 0", "there is no figure"],
   ["recovery > 5", "recovery is a time with a unit"],
-])("%s is no limit", (text, words) => {
+])("rejects the invalid limit '%s'", (text, words) => {
   expect(() => limitIn(text)).toThrow(words);
 });
 
-test("times are written with their unit", () => {
+test("parses durations with a unit, and rejects unitless or non-positive ones", () => {
   expect(["90s", "1.5m", "1.5 min", "1h"].map(spanIn)).toEqual([90_000, 90_000, 90_000, 3_600_000]);
   for (const wrong of ["90", "0s", "soon", "-1s"]) expect(() => spanIn(wrong)).toThrow("90s, 10m or 1h");
 });
@@ -74,11 +74,11 @@ test.each([
   [["--scenario", "a.mjs"], "Unknown option '--scenario'; did you mean --scenarios?"],
   [["--compare", "--only", "holdfats"], "did you mean holdfast?"],
   [["--compare", "a", "b", "--only", "counter"], "--only has no effect with the folders"],
-])("%j is refused", (args, words) => {
+])("the chaos argument parser rejects %j", (args, words) => {
   expect(() => argumentsIn(args)).toThrow(words);
 });
 
-test("JUnit has each verdict with its reason and seed, escaped", () => {
+test("the JUnit report has each verdict with its escaped reason and seed", () => {
   const about = {
     title: "Chaos",
     startedAt: "2026-01-02T03:04:05.000Z",
@@ -92,7 +92,7 @@ test("JUnit has each verdict with its reason and seed, escaped", () => {
   expect(xml).toContain('<skipped message="not judged: this machine stalled for 480 ms">');
 });
 
-test("two runs beside each other show what has changed", () => {
+test("comparing two runs shows changed verdicts and figures", () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-runs-"));
   try {
     writeFileSync(join(folder, "summary.json"), JSON.stringify({ seed: "7", scenarios: RECORDS }));
@@ -113,7 +113,7 @@ test("two runs beside each other show what has changed", () => {
   }
 });
 
-test("a run is worse if a scenario no longer passes, or the lock is unavailable much longer", () => {
+test("a run fails against its baseline if a scenario no longer passes or unavailability grows sharply", () => {
   const headline = (more: Partial<ScenarioRecord>) =>
     runVerdictOf([record("one", 0, more), record("new", 0)], { baseline: RECORDS }).headline;
   expect(headline({})).toBe("Passed: 2 passed, 0 failed");
@@ -126,7 +126,7 @@ test("a run is worse if a scenario no longer passes, or the lock is unavailable 
   );
 });
 
-test("a lock that was over when its holder heard of it overlaps with nothing", () => {
+test("a lease that had already expired when it was granted causes no overlap", () => {
   const terms = { keys: ["a"], fence: 1, quorum: 0, remainingMs: 0, minValidityMs: 0 };
   const lock = (op: string, at: number, until: number): HistoryEvent => {
     return { at, client: op.slice(0, 2), op, type: "acquired", holder: op, until, ...terms };
@@ -136,7 +136,7 @@ test("a lock that was over when its holder heard of it overlaps with nothing", (
   expect(overlapsOf([...history, lock("c2#w2", 600, 700)])).toMatchObject([{ from: 600, to: 700 }]);
 });
 
-test("a lock is believed in from when it was asked for, so far as no stall would tell", () => {
+test("a claimed lease is timed from its request, backdated by no more than an undetectable stall", () => {
   const told: HistoryEvent[] = [];
   let now = 0;
   const witness = new Witness({ client: "c1", life: 1, now: () => now, record: (event) => told.push(event) });
@@ -163,7 +163,7 @@ const FINDINGS: Findings = {
   defects: [],
 };
 
-test("a stall explains what is late, and never two holders, an error of a program or a pause on purpose", () => {
+test("a machine stall can excuse lateness, but not two holders, a program error or a deliberate pause", () => {
   const condition = { type: "condition", target: "c1", condition: "stopped" } as const;
   expect(explainingStall(FINDINGS)).toStrictEqual(STALL);
   expect(explainingStall({ ...FINDINGS, stalls: [] })).toBeUndefined();
@@ -193,7 +193,7 @@ test("a stall explains what is late, and never two holders, an error of a progra
   expect(explainingStall({ ...FINDINGS, history: stopped })).toBeUndefined();
 });
 
-test("a stall between question and answer explains a claim that is as much too long, and no more", () => {
+test("a stall between request and reply excuses an overlap only up to the stall's length", () => {
   const lock = (op: string, askedAt: number, at: number, until: number, endsAt: number): HistoryEvent[] => {
     const fact = { op, client: op.slice(0, 2) };
     const terms = {

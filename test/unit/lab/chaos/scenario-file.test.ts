@@ -24,28 +24,28 @@ const TEXT = JSON.stringify(CLEAN, undefined, 2);
 const WORDS = /(?<!"(?:name|title|breaks|code)": )(?<=": )"([a-z' -]+)"/g;
 
 test.each<[string, (text: string) => string]>([
-  ["as they are", (text) => text],
-  ["words in another letter case", (text) => text.replaceAll(WORDS, (word) => word.toUpperCase())],
-  ["words with spaces", (text) => text.replaceAll(WORDS, '" $1 "')],
+  ["no changes", (text) => text],
+  ["upper-case keywords", (text) => text.replaceAll(WORDS, (word) => word.toUpperCase())],
+  ["spaces around keywords", (text) => text.replaceAll(WORDS, '" $1 "')],
   [
-    "numbers and flags as text",
+    "numbers and booleans as strings",
     (text) => text.replaceAll(/(?<=: |^ +)(-?[\d.]+|true|false)(?=,?$)/gm, '"$1"'),
   ],
   [
-    "comments and commas at the ends",
+    "comments and trailing commas",
     (text) => `// Ours.\n${text.replaceAll(/(?<=[\d"\]}])(?=\n *[\]}])/g, ",")}`,
   ],
-  ["a byte-order mark and lines of Windows", (text) => `\uFEFF${text.replaceAll("\n", "\r\n")}`],
-])("the catalogue, with %s", async (_, change) => {
+  ["a byte-order mark and CRLF line endings", (text) => `\uFEFF${text.replaceAll("\n", "\r\n")}`],
+])("loads the scenario catalogue from a JSON file with %s", async (_, change) => {
   expect(await scenariosInFile(saved(change(TEXT)))).toEqual(CLEAN);
 });
 
-test("the name of the file may be in another letter case, or say that it has comments", async () => {
+test("accepts scenario files that end in .JSON or .jsonc", async () => {
   for (const name of ["own.JSON", "own.jsonc"])
     expect(await scenariosInFile(saved(TEXT, name))).toHaveLength(SCENARIOS.length);
 });
 
-test("a slip: where it is", async () => {
+test("reports the line and column of a syntax error in a scenario file", async () => {
   await expect(scenariosInFile(saved('[{\n "name": "a"\n "title": "b" }]'))).rejects.toThrow(
     /cannot be read: it is not JSON at line 3, column 2: a comma/,
   );

@@ -26,23 +26,26 @@ test("most scenarios without replicas can be simulated", () => {
 /** One of each part of the catalogue is enough for `npm test`, which runs others on real servers. */
 const tried = able.filter((_, index) => isWhole || index % 10 === 0);
 
-describe("each passes, and the same seed gives the same history", () => {
-  test.each(tried.map((scenario) => [scenario.name, scenario] as const))("%s", async (_, scenario) => {
-    const result = await simulated(scenario, "1");
-    expect({ failures: result.failures, violations: result.violations }).toEqual({
-      failures: [],
-      violations: [],
-    });
-    const again = await simulated(scenario, "1");
-    expect(told(again)).toBe(told(result));
-  });
+describe("simulated scenarios", () => {
+  test.each(tried.map((scenario) => [scenario.name, scenario] as const))(
+    "the simulated scenario %s passes, and the same seed gives the same history",
+    async (_, scenario) => {
+      const result = await simulated(scenario, "1");
+      expect({ failures: result.failures, violations: result.violations }).toEqual({
+        failures: [],
+        violations: [],
+      });
+      const again = await simulated(scenario, "1");
+      expect(told(again)).toBe(told(result));
+    },
+  );
 });
 
 function told({ history }: PlayedScenario): string {
   return JSON.stringify(history);
 }
 
-test("a scenario that expects what does not happen fails, in words", async () => {
+test("a scenario fails with an explanation if an expected outcome doesn't occur", async () => {
   const scenario: Scenario = {
     name: "wrong",
     title: "Two of three nodes die, and the holder is expected to keep its lease.",
@@ -56,7 +59,7 @@ test("a scenario that expects what does not happen fails, in words", async () =>
   expect(failures.join()).toContain("c1 should have kept its lease");
 });
 
-test("a cue that never comes fails the scenario, and ends it", async () => {
+test("a scenario times out and fails if a step's trigger never occurs", async () => {
   const scenario: Scenario = {
     name: "in-vain",
     title: "A step waits for a loss that never comes.",
@@ -68,7 +71,7 @@ test("a cue that never comes fails the scenario, and ends it", async () => {
   expect(failures.join()).toContain("timed out after 10000 ms waiting until client 1 has lost");
 });
 
-test("drawn scenarios keep to the seed, and within the assumptions", () => {
+test("random scenarios are reproducible from the seed, and stay within the safety assumptions", () => {
   const rounds = Array.from({ length: 200 }, (_, index) => drawScenario("s", index + 1));
   expect(drawScenario("s", 7)).toEqual(rounds[6]);
   for (const { steps, cluster, expect: expected } of rounds) {
@@ -89,7 +92,7 @@ test("drawn scenarios keep to the seed, and within the assumptions", () => {
   );
 });
 
-test("a long run leaves no listeners, which would keep every history", async () => {
+test("running scenarios leaves no abort listeners that would retain their histories", async () => {
   const { signal } = new AbortController();
   await runEach(able.slice(0, 2), { simulated: true, seed: "1", over: signal });
   expect(getEventListeners(signal, "abort")).toEqual([]);

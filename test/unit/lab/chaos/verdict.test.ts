@@ -19,7 +19,7 @@ const [FIRST, SECOND] = [
 ] as const;
 const TWO = { claims: [FIRST, SECOND], events: [fault(500, "restart empty", "n2")] };
 
-test("two holders are reported with the mistake, the time and the fault", () => {
+test("reports two holders with the suspected cause, the duration and the preceding fault", () => {
   const { verdict, worst } = forgedRun({ ...TWO, mistake: "forgot" });
   expect([verdict, worst?.words]).toEqual([
     "failed",
@@ -27,19 +27,19 @@ test("two holders are reported with the mistake, the time and the fault", () => 
   ]);
 });
 
-test("the way of a reply is allowed for at the expiry, but not in the middle of a lock", () => {
+test("tolerates an overlap within the reply latency at expiry, but not in the middle of a lease", () => {
   const verdict = (until: number) =>
     forgedRun({ claims: [["c1", 50, 1_120, { askedAt: 0, until }], SECOND] }).verdict;
   expect([verdict(1_120), verdict(2_000)]).toEqual(["passed", "failed"]);
 });
 
-test("a stopped process holds nothing, but claims its lock again when it resumes", () => {
+test("a stopped process doesn't count as a holder, unless it keeps claiming the lock after it resumes", () => {
   const verdict = (endsAt: number) =>
     forgedRun({ claims: [["c1", 0, endsAt], SECOND], events: stopped(100, 3_000) }).verdict;
   expect([50, 3_020, 4_000].map(verdict)).toEqual(["passed", "passed", "failed"]);
 });
 
-test("a fence is compared only with those of other clients", () => {
+test("a repeated fence is a violation only between different clients", () => {
   const worst = (client: string) =>
     forgedRun({
       claims: [
@@ -57,7 +57,7 @@ test("a failed check does not blame the lock for the wait until a long TTL expir
   expect(recordOf({ ...run, verdict: "failed", hasFailedCheck: true, failures }).reasons).toEqual(failures);
 });
 
-test("a lock that stays after a death is reported with the nearest fault", () => {
+test("reports a lock that never expires after its holder is killed, with the nearest fault", () => {
   const run = (...events: HistoryEvent[]) => ({
     claims: [["c1", 10, 110] as const],
     events: [fault(100, "kill a client", "c1"), ...events],
@@ -76,7 +76,7 @@ test("a lock that stays after a death is reported with the nearest fault", () =>
   expect(forgedRun({ ...run(), stalls: [{ who: "c2", from: 6_000, to: 6_900 }] }).verdict).toBe("failed");
 });
 
-test("stalls explain an overlap only up to the delay of one round trip", () => {
+test("a machine stall excuses an overlap only if it could have delayed one round trip by that long", () => {
   const stalls = ["c1", "c2", "c3", "referee"].map((who) => ({ who, from: 2_000, to: 2_900 }));
   const many = Array.from({ length: 50 }, (_, index) => ({
     who: "c1",
@@ -96,14 +96,14 @@ test("stalls explain an overlap only up to the delay of one round trip", () => {
   expect(both).toMatchObject({ verdict: "failed", worst: { from: 8_000, to: 9_000 } });
 });
 
-test("a doubt voids a pass, but not a failure", () => {
+test("a busy machine turns a pass into 'not judged', but leaves a failure as it is", () => {
   expect([{}, TWO].map((run) => forgedRun({ ...run, doubt: "busy" }).verdict)).toEqual([
     "not judged",
     "failed",
   ]);
 });
 
-test("a worker fails for the time that it ran after the expiry, not for a pause or a stall", () => {
+test("a worker fails for running past its lease's expiry, unless it was paused or the machine stalled", () => {
   const late = { claims: [["c1", 0, 1_600, { until: 1_000 }]], judgesWork: true } as const;
   expect(forgedRun(late)).toMatchObject({
     verdict: "failed",

@@ -10,42 +10,42 @@ const ALL = Object.keys(CHECKERS) as Property[];
 const brokenIn = (history: History) =>
   [...new Set(check(history, ALL).map(({ property }) => property))].sort();
 
-test.each(KEPT)("no property is broken by %s", (_, history) => {
+test.each(KEPT)("the checkers accept a history with %s", (_, history) => {
   expect(check(history, ALL)).toEqual([]);
 });
 
-describe("a doctored history is refused by the checker of its property, and by no other", () => {
-  test.each(ALL)("%s", (property) => {
+describe("faulty histories", () => {
+  test.each(ALL)("a history that violates %s fails that checker and no unrelated one", (property) => {
     const { history, also = [] } = DOCTORED[property];
     expect(brokenIn(history)).toEqual([property, ...also].sort());
   });
 
-  test.each(MORE_DOCTORED)("%s", (_, history, properties) => {
+  test.each(MORE_DOCTORED)("the checkers reject a history with %s", (_, history, properties) => {
     expect(brokenIn(history)).toEqual(properties);
   });
 });
 
-test.each(EXCUSED)("L2 and L4 ask nothing where %s", (_, history) => {
+test.each(EXCUSED)("the checkers report no L2 or L4 violation if %s", (_, history) => {
   expect(check(history, ["L2", "L4"])).toEqual([]);
 });
 
-describe("a lease ends", () => {
+describe("the end of a recorded lease", () => {
   const start = lease("a#1", 0, 10);
   const who = { client: "a", op: "a#1" };
   const cases: [string, HistoryEvent[], number][] = [
-    ["with its validity", [], 101],
-    ["later when it was extended", extended("a#1", 30, 31), 131],
-    ["when it is given back", [releasing("a#1", 50)], 50],
-    ["when it is proved to be gone", [{ at: 40, type: "lost", ...who, cause: "gone", until: 101 }], 40],
+    ["when its validity runs out", [], 101],
+    ["later if it was extended", extended("a#1", 30, 31), 131],
+    ["when it is released", [releasing("a#1", 50)], 50],
+    ["when its lock is found to be gone", [{ at: 40, type: "lost", ...who, cause: "gone", until: 101 }], 40],
     [
-      "not when the loss is signalled ahead of its end",
+      "at its expiry, even if the loss is signalled earlier",
       [{ at: 90, type: "lost", ...who, cause: "expired", until: 101 }],
       101,
     ],
-    ["with its process", [{ at: 20, type: "crashed", client: "a" }], 20],
-    ["earlier when its client's clock jumped", [{ at: 20, type: "shortened", ...who, until: 25 }], 25],
+    ["when its process crashes", [{ at: 20, type: "crashed", client: "a" }], 20],
+    ["earlier if its client's clock jumped", [{ at: 20, type: "shortened", ...who, until: 25 }], 25],
   ];
-  test.each(cases)("%s", (_, events, endedAt) => {
+  test.each(cases)("a recorded lease ends %s", (_, events, endedAt) => {
     expect(leasesOf([...start, ...events])[0]?.endedAt).toBe(endedAt);
   });
 });

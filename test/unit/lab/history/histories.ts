@@ -179,14 +179,14 @@ export const DOCTORED: Record<Property, { history: History; also?: Property[] }>
 const wanted = askedAt55(SOUND);
 /** Long waits for a free key that L2 and L4 permit, each with its reason. */
 export const EXCUSED: readonly (readonly [string, History])[] = [
-  ["no pace was set", wanted.filter(({ type }) => type !== "pace")],
+  ["the history sets no latency bounds", wanted.filter(({ type }) => type !== "pace")],
   [
-    "a lock can be left that was not given back",
+    "an uncertain release may have left the lock behind",
     wanted.map((event) => (event.type === "released" ? { ...event, outcome: "uncertain" } : event)),
   ],
   ["a process was killed", [...wanted, { at: 56, type: "crashed", client: "z" }]],
   [
-    "too few nodes are able",
+    "too few nodes are up",
     [
       ...wanted,
       { at: 54, type: "condition", target: "n1", condition: "down", isOn: true },
@@ -234,11 +234,11 @@ const withFence = (op: string, fence: number) =>
   SHARED.map((event) => (event.type === "acquired" && event.op === op ? { ...event, fence } : event));
 
 export const KEPT: readonly (readonly [string, History])[] = [
-  ["leases after each other", SOUND],
-  ["an adoption, which goes on with the same lock under the same fence", ADOPTED],
-  ["many readers, in any order of their fences", SHARED],
+  ["consecutive leases", SOUND],
+  ["an adoption that keeps the same lock and fence", ADOPTED],
+  ["several readers whose fences are out of order", SHARED],
   [
-    "a node whose clock is wrong when it loses its memory once more",
+    "a node that loses its data again while its clock is wrong",
     [
       ...SOUND,
       { at: 53, type: "memory-lost", node: "n3", silentUntil: 80 } as const,
@@ -246,11 +246,11 @@ export const KEPT: readonly (readonly [string, History])[] = [
     ].sort((a, b) => a.at - b.at),
   ],
   [
-    "a writer that lets readers in twice",
+    "a writer that downgrades twice",
     [...SHARED, { at: 25, type: "shared", client: "a", op: "a#1" } as const].sort((a, b) => a.at - b.at),
   ],
   [
-    "a client that was stopped, and dates an extension before its lease",
+    "a paused client that timestamps an extension before its lease",
     [
       ...lease("a#1", 0, 10),
       ...extended("a#1", 30, 31).map((event) =>
@@ -258,37 +258,37 @@ export const KEPT: readonly (readonly [string, History])[] = [
       ),
     ],
   ],
-  ["a third permit for a process that counts three", [...SOUND, ...permit("d#7", 340, 2, 3)]],
+  ["a third permit for a process configured with three", [...SOUND, ...permit("d#7", 340, 2, 3)]],
 ];
 
 export const MORE_DOCTORED: readonly (readonly [string, History, readonly Property[]])[] = [
   [
-    "a lock that was put back during its extension",
+    "an extension that counts a node where the lock was just re-created",
     plus(vote({ at: 30.2, node: "n1", holder: "holder of a#1" })),
     ["S8"],
   ],
   [
-    "less time left than was asked for",
+    "a grant with less validity than requested",
     changed((event) => (event.type === "acquired" ? { ...event, remainingMs: 9 } : event)),
     ["S6"],
   ],
   [
-    "a permit too many after a larger semaphore",
+    "one permit too many after another process used a larger limit",
     [...SOUND, ...permit("d#7", 340, 2, 3), ...permit("e#8", 350, 3)],
     ["S12"],
   ],
   [
-    "an adoption that a majority has not kept",
+    "an adoption that no majority confirmed",
     ADOPTED.filter((event) => !(event.type === "vote" && event.request === "extend" && event.node === "n2")),
     ["S6"],
   ],
-  ["an adoption of what was not let go of", ADOPTED.filter(({ type }) => type !== "detached"), ["S1"]],
-  ["a reader beside a writer", SHARED.filter(({ type }) => type !== "shared"), ["S1"]],
-  ["a writer beside readers", [...SHARED.slice(0, -5), ...lease("d#4", 90, 14)], ["S1"]],
-  ["a reader with the fence of a writer before it", withFence("b#2", 10), ["S2", "S3"]],
-  ["a writer with a smaller fence than a reader before it", withFence("d#4", 12.5), ["S2"]],
+  ["an adoption of a lease that wasn't detached", ADOPTED.filter(({ type }) => type !== "detached"), ["S1"]],
+  ["a reader admitted while a writer holds the key", SHARED.filter(({ type }) => type !== "shared"), ["S1"]],
+  ["a writer admitted while readers hold the key", [...SHARED.slice(0, -5), ...lease("d#4", 90, 14)], ["S1"]],
+  ["a reader that reuses an earlier writer's fence", withFence("b#2", 10), ["S2", "S3"]],
+  ["a writer whose fence is below an earlier reader's", withFence("d#4", 12.5), ["S2"]],
   [
-    "a request that ends another reader",
+    "a request that removes another reader",
     SHARED.map((event) =>
       event.type === "vote" && event.node === "n1" && event.at === 30.5
         ? { ...event, readers: { before: [["holder of b#2"]], after: [[]] } }

@@ -19,7 +19,7 @@ async function world(seed: string, nodes = 3) {
   return { simulation, a, b, c };
 }
 
-test("an adopter and another client never hold the lock at once, and fences only grow", async () => {
+test("an adopter and another client never hold the lock at once under random faults, and fences increase", async () => {
   const outcomes = { adopted: 0, lost: 0, unknown: 0 };
   for (let seed = 1; seed <= extent(30, 150); seed++) {
     const { simulation, a, b, c } = await world(`adopt ${seed}`, seed % 2 === 0 ? 3 : 5);
@@ -63,7 +63,7 @@ function isLease(value: unknown): value is Lease {
   return typeof value === "object" && value !== null && "remainingMs" in value;
 }
 
-test("adoption needs a quorum that holds the lock, and tops up no node before it succeeds", async () => {
+test("adopt() fails if only a minority has the lock, and doesn't restore it on the other nodes", async () => {
   const { simulation, a, b } = await world("minority");
   const lease = await simulation.run(a.locker.acquire("k"));
   const token = await simulation.run(lease.detach());
@@ -75,7 +75,7 @@ test("adoption needs a quorum that holds the lock, and tops up no node before it
   expect(simulation.servers.map((server) => server.holderOf("k"))).toEqual([undefined, undefined, undefined]);
 });
 
-test("adoption does not count a node that needs a top-up, because the key was free there", async () => {
+test("adopt() doesn't count nodes on which the lock has already expired", async () => {
   const { simulation, a, b } = await world("put back");
   const lease = await simulation.run(a.locker.acquire("k"));
   await simulation.pass(500);
@@ -92,7 +92,7 @@ test("adoption does not count a node that needs a top-up, because the key was fr
   await expect(simulation.run(b.locker.adopt(token))).rejects.toMatchObject({ code: "LEASE_LOST" });
 });
 
-test("without a quorum, the outcome is unknown and the lock stays", async () => {
+test("adopt() fails without a reachable quorum, but keeps the lock for a later retry", async () => {
   const { simulation, a, b } = await world("unreachable");
   const lease = await simulation.run(a.locker.acquire("k"));
   const token = await simulation.run(lease.detach());

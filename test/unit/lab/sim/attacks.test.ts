@@ -58,7 +58,7 @@ describe("G2: one server gets one vote", () => {
     await simulation.run((await simulation.run(locker.acquire("warm"))).release());
   }
 
-  it("where the address of another node leads to it later", async () => {
+  it("a server doesn't vote twice if another node's address later points to it", async () => {
     const here = await fleet("twin");
     await open(here, here.a);
     here.a.redirect("n2", "n1");
@@ -68,7 +68,7 @@ describe("G2: one server gets one vote", () => {
     expect(got).toBeTypeOf("string");
   });
 
-  it("where that address could not be reached while the locker opened", async () => {
+  it("a server doesn't vote twice through an address that was unreachable at startup", async () => {
     const here = await fleet("twin, down at first");
     server(here, "n2").kill();
     const c = here.simulation.start("c", { ttlMs: TTL_MS });
@@ -80,7 +80,7 @@ describe("G2: one server gets one vote", () => {
     expect(got).toBeTypeOf("string");
   });
 
-  it("and so two clients that reach it by different ways never hold at once", async () => {
+  it("stays exclusive when one client reaches a server under two addresses", async () => {
     const here = await fleet("twin, two holders");
     const { simulation, a, b } = here;
     await open(here, a);
@@ -95,7 +95,7 @@ describe("G2: one server gets one vote", () => {
   });
 });
 
-describe("N2: no client shortens another one's quarantine", () => {
+describe("N2: no client shortens another client's quarantine", () => {
   /** a holds n1 and n2. n1 restarts empty, and at first only other clients can reach it. */
   async function emptied(seed: string): Promise<Here & { held: Lease }> {
     const here = await fleet(seed, 3, { ttlMs: 10_000 });
@@ -117,14 +117,14 @@ describe("N2: no client shortens another one's quarantine", () => {
     await expectExclusion(here, here.held, here.b.locker.acquire("k", { waitMs: 1_000 }));
   }
 
-  it("a client of one node with its defaults", async () => {
+  it("a single-mode client with default options doesn't shorten a quorum client's quarantine", async () => {
     const here = await emptied("single, trust");
     const cron = here.simulation.start("cron", { mode: "single", knows: ["n1"] });
     await here.simulation.run(cron.locker.acquire("other"));
     await expectGuarded(here);
   });
 
-  it("a client that only inspects", async () => {
+  it("a client that only inspects doesn't shorten another client's quarantine", async () => {
     const here = await emptied("inspect");
     const reader = here.simulation.start("reader", { mode: "single", knows: ["n1"] });
     await here.simulation.run(reader.locker.inspect("k"));
@@ -132,7 +132,7 @@ describe("N2: no client shortens another one's quarantine", () => {
     await expectGuarded(here);
   });
 
-  it("a client of a redlock facade that starts after all nodes were flushed", async () => {
+  it("a holdfast/redlock client that starts after a full flush doesn't shorten a strict client's quarantine", async () => {
     const here = await fleet("facade", 3, { ttlMs: 10_000 });
     const { simulation, a, b } = here;
     const held = await simulation.run(a.locker.acquire("k"));
@@ -144,7 +144,7 @@ describe("N2: no client shortens another one's quarantine", () => {
 });
 
 describe("G1: a node that lost no data is not quarantined", () => {
-  it("a backup attaches as a first replica: a lease goes on, and others are granted", async () => {
+  it("leases and new acquires are unaffected when a first replica attaches", async () => {
     const here = await fleet("backup");
     const { simulation, a, b } = here;
     const held = await simulation.run(a.locker.acquire("k", { autoExtend: true }));
@@ -155,7 +155,7 @@ describe("G1: a node that lost no data is not quarantined", () => {
     expect(held.isHeld()).toBe(true);
   });
 
-  it("a promotion is quarantined, whatever it kept", async () => {
+  it("quarantines a promoted replica even if it kept all data", async () => {
     const here = await fleet("promotion");
     for (const each of here.simulation.servers) each.failOver("everything");
     const got = await here.simulation.run(outcomeOf(here.b.locker.acquire("k", { waitMs: 500 })));
@@ -163,8 +163,8 @@ describe("G1: a node that lost no data is not quarantined", () => {
   });
 });
 
-describe("N3: quarantines follow what is really outstanding", () => {
-  it("one long lock of a redlock facade does not make every later quarantine a day", async () => {
+describe("N3: the quarantine depends on the TTLs in use", () => {
+  it("one 61 s holdfast/redlock lock doesn't stretch later quarantines to its one-day maxTtlMs", async () => {
     const here = await fleet("61 s");
     const { simulation, b } = here;
     const facade = simulation.start("facade", { ...FACADE, maxTtlMs: 86_400_000 });
@@ -177,7 +177,7 @@ describe("N3: quarantines follow what is really outstanding", () => {
     expect(got).toHaveProperty("fence");
   });
 
-  it("a longer ttl is admitted although a client with a shorter one came first", async () => {
+  it("a client with a long TTL can lock after a flush, even if one with a shorter TTL admitted the nodes", async () => {
     const here = await fleet("short first");
     const { simulation, b } = here;
     const patient = simulation.start("patient", { ttlMs: 60_000 });
@@ -190,30 +190,33 @@ describe("N3: quarantines follow what is really outstanding", () => {
   });
 });
 
-describe("R2: nothing is left where a release was executed", () => {
-  it.each(["growth", "everything"] as const)("that could not write (%s)", async (refusal) => {
-    for (let seed = 1; seed <= 8; seed++) {
-      const here = await fleet(`${refusal} ${seed}`, 1, { mode: "single", ttlMs: 30_000 });
-      const { simulation, a } = here;
-      const only = server(here, "n1");
-      // The acquire is delayed, and its connection breaks before it arrives.
-      simulation.network.weather = { ...CALM, delayMsMin: 3_000, delayMsMax: 3_000 };
-      const attempt = outcomeOf(a.locker.acquire("k", { waitMs: 0 }));
-      await simulation.pass(1);
-      simulation.network.weather = CALM;
-      a.disconnect("n1");
-      only.refuses = refusal;
-      await simulation.run(attempt);
-      await simulation.pass(1_000);
-      only.refuses = undefined;
-      await simulation.pass(4_000);
-      expect(only.holderOf("k"), `seed ${seed}`).toBeUndefined();
-    }
-  });
+describe("R2: a release leaves no lock behind", () => {
+  it.each(["growth", "everything"] as const)(
+    "a late acquire leaves no lock, even if the server refused writes during its release (%s)",
+    async (refusal) => {
+      for (let seed = 1; seed <= 8; seed++) {
+        const here = await fleet(`${refusal} ${seed}`, 1, { mode: "single", ttlMs: 30_000 });
+        const { simulation, a } = here;
+        const only = server(here, "n1");
+        // The acquire is delayed, and its connection breaks before it arrives.
+        simulation.network.weather = { ...CALM, delayMsMin: 3_000, delayMsMax: 3_000 };
+        const attempt = outcomeOf(a.locker.acquire("k", { waitMs: 0 }));
+        await simulation.pass(1);
+        simulation.network.weather = CALM;
+        a.disconnect("n1");
+        only.refuses = refusal;
+        await simulation.run(attempt);
+        await simulation.pass(1_000);
+        only.refuses = undefined;
+        await simulation.pass(4_000);
+        expect(only.holderOf("k"), `seed ${seed}`).toBeUndefined();
+      }
+    },
+  );
 });
 
-describe("C3: a hung node costs contenders nothing (L2)", () => {
-  it("one of four has the free key in a few round trips", async () => {
+describe("C3: a hung node doesn't delay contenders (L2)", () => {
+  it("one of four contenders gets a free key within a few round trips while a node hangs", async () => {
     const tookMs: number[] = [];
     for (let seed = 1; seed <= 20; seed++) {
       const here = await fleet(`L2 ${seed}`, 3, { ttlMs: 10_000 });
@@ -231,7 +234,7 @@ describe("C3: a hung node costs contenders nothing (L2)", () => {
   });
 });
 
-describe("S2: clocks that are ahead for longer than fences are kept, and set right", () => {
+describe("S2: clocks that run ahead until fences expire, and are then corrected", () => {
   /** By how much the next fence of an idle key is larger than its last one, in µs. */
   async function grownUs(seed: string, aheadMs: number): Promise<number> {
     const terms = { ttlMs: TTL_MS, fenceTtlMs: FENCE_TTL_MS };
@@ -253,29 +256,32 @@ describe("S2: clocks that are ahead for longer than fences are kept, and set rig
     return (await take(simulation.start("c", terms))) - before;
   }
 
-  it("by less than that: fences only grow", async () => {
+  it("fences still increase if all clocks step back by at most fenceTtlMs", async () => {
     for (const part of [0.2, 0.5, 1])
       expect(await grownUs(`back by ${part}`, part * FENCE_TTL_MS)).toBeGreaterThan(0);
   });
 
-  it("by more: an idle key's next fence is smaller, as docs/algorithm.md says", async () => {
+  it("an idle key's fence can decrease if all clocks step back by more than fenceTtlMs, as documented", async () => {
     expect(await grownUs("back by an hour", HOUR_MS)).toBeLessThan(0);
   });
 });
 
 describe("K6: a client whose clock is slewed", () => {
-  it.each([-0.083, 0.084])("ends no later than its lock, at a rate of %d", async (slew) => {
-    const here = await fleet(`slew ${slew}`, 3, { ttlMs: 10_000 });
-    const slow = here.simulation.start("slow", { ttlMs: 10_000, clockRate: 1 - Math.abs(slew) });
-    const fast = here.simulation.start("fast", { ttlMs: 10_000, clockRate: 1 + Math.abs(slew) });
-    const [holder, waiter] = slew < 0 ? [slow, here.b] : [slow, fast];
-    const held = await here.simulation.run(holder.locker.acquire("k"));
-    await expectExclusion(here, held, waiter.locker.acquire("k", { waitMs: 20_000 }));
-  });
+  it.each([-0.083, 0.084])(
+    "a lease ends no later than its lock on the servers at a client clock slew of %d",
+    async (slew) => {
+      const here = await fleet(`slew ${slew}`, 3, { ttlMs: 10_000 });
+      const slow = here.simulation.start("slow", { ttlMs: 10_000, clockRate: 1 - Math.abs(slew) });
+      const fast = here.simulation.start("fast", { ttlMs: 10_000, clockRate: 1 + Math.abs(slew) });
+      const [holder, waiter] = slew < 0 ? [slow, here.b] : [slow, fast];
+      const held = await here.simulation.run(holder.locker.acquire("k"));
+      await expectExclusion(here, held, waiter.locker.acquire("k", { waitMs: 20_000 }));
+    },
+  );
 });
 
 describe("key names, queues and requested validity", () => {
-  it("adopt gives back what has less validity left than was asked for", async () => {
+  it("adopt() never returns a lease with less than minValidityMs left", async () => {
     const here = await fleet("adopt", 3, { ttlMs: 1_000, nodeTimeoutMs: 900, clockWindowMs: 0 });
     const { simulation, a, b } = here;
     const lease = await simulation.run(a.locker.acquire("k"));
@@ -285,14 +291,14 @@ describe("key names, queues and requested validity", () => {
     if (typeof got !== "string") expect(got.remainingMs()).toBeGreaterThanOrEqual(850);
   });
 
-  it("keys of different workspaces are different keys", async () => {
+  it("the key u:c in workspace t differs from the key c in workspace t:u", async () => {
     const { simulation, a } = await fleet("workspaces");
     await simulation.run(a.locker.workspace("t").acquire("u:c"));
     const other = await simulation.run(a.locker.workspace("t:u").tryAcquire("c"));
     expect(other).toHaveProperty("fence");
   });
 
-  it("a free key is not kept back by a call that waits for it and another one", async () => {
+  it("a free key isn't blocked by a call that waits for it together with a held key", async () => {
     const { simulation, a, b } = await fleet("line");
     await simulation.run(a.locker.acquire("y", { autoExtend: true }));
     void outcomeOf(b.locker.acquire(["x", "y"], { waitMs: 5_000 }));
@@ -301,7 +307,7 @@ describe("key names, queues and requested validity", () => {
     expect(got).toHaveProperty("fence");
   });
 
-  it("a server that restarts with its clock an hour behind is silent as long as any other", async () => {
+  it("a server that restarts with its clock an hour behind gets the full quarantine", async () => {
     const here = await fleet("an hour behind", 1, {
       mode: "single",
       restartGuard: "strict",
@@ -319,7 +325,7 @@ describe("key names, queues and requested validity", () => {
   });
 });
 
-describe("A1: a clock that was ahead and is set right", () => {
+describe("A1: a server clock that was ahead and is corrected", () => {
   async function wasAhead(seed: string): Promise<{ simulation: Simulation; a: Client; votes: () => number }> {
     const simulation = new Simulation({ seed, nodes: 1 });
     let count = 0;
@@ -334,13 +340,13 @@ describe("A1: a clock that was ahead and is set right", () => {
     return { simulation, a, votes: () => count };
   }
 
-  it("leaves no quarantine of an hour", async () => {
+  it("a server whose clock is set back by an hour isn't quarantined for that hour", async () => {
     const { a } = await wasAhead("quarantine");
     expect(a.locker.nodes()).toMatchObject([{ node: "n1", state: "admitted" }]);
   });
 
   // A floor in the future is left to the operator: see test/integration/guard.test.ts.
-  it("is not asked in a busy loop", async () => {
+  it("doesn't busy-loop on a server whose clock was set back by an hour", async () => {
     const { simulation, a, votes } = await wasAhead("busy");
     const before = votes();
     await simulation.run(outcomeOf(a.locker.acquire("k", { waitMs: 2_000 })));
@@ -348,7 +354,7 @@ describe("A1: a clock that was ahead and is set right", () => {
   });
 });
 
-describe("G6: a name that leads there and back", () => {
+describe("G6: an address that switches servers and back", () => {
   async function flapped(seed: string, whoSees: (here: Here) => readonly Client[]): Promise<void> {
     const simulation = new Simulation({ seed, nodes: 2 });
     const options = { mode: "single", restartGuard: "strict", ttlMs: 4_000, knows: ["n1"] } as const;
@@ -363,14 +369,14 @@ describe("G6: a name that leads there and back", () => {
     await expectExclusion(here, held, b.locker.acquire("k", { waitMs: 1_000 }));
   }
 
-  it("a client that saw the change treats the first server as a new incarnation", () =>
+  it("a client that saw its address switch away and back treats the original server as a new incarnation", () =>
     flapped("seen", ({ a, b }) => [a, b]));
 
-  it("a client that missed the change is refused too, once a client that saw it reconnects", () =>
+  it("a client that missed an address switch is also refused, once a client that saw it reconnects", () =>
     flapped("unseen", ({ a }) => [a]));
 });
 
-describe("N2: a lock with a ttl above this client's maximum", () => {
+describe("N2: a lock whose TTL exceeds quarantineTtlMs", () => {
   const LONG_MS = 60_000;
   const TERMS = { ttlMs: TTL_MS, maxTtlMs: LONG_MS, quarantineTtlMs: TTL_MS } as const;
 
@@ -389,12 +395,12 @@ describe("N2: a lock with a ttl above this client's maximum", () => {
     return { ...here, held, b: client };
   }
 
-  it("is waited for by a new client that cannot reach the nodes that noted it", async () => {
+  it("a new client respects a long lock even if it can't reach the node that recorded its TTL", async () => {
     const here = await forgotten("starts late", ({ simulation }) => simulation.start("c", TERMS));
     await expectExclusion(here, here.held, here.b.locker.acquire("k", { waitMs: 20_000 }));
   });
 
-  it("and no longer than needed, once they can be asked", async () => {
+  it("the quarantine lasts only for the recorded TTL once the other nodes are reachable", async () => {
     const here = await forgotten("starts late, other key", ({ simulation }) => simulation.start("c", TERMS));
     const { simulation, held, b } = here;
     await simulation.run(held.release());
@@ -406,7 +412,7 @@ describe("N2: a lock with a ttl above this client's maximum", () => {
     expect(simulation.clock.now() - began).toBeLessThan(LONG_MS + 5_000);
   });
 
-  it("is waited for where the node itself was the only one this client knew to have noted it", async () => {
+  it("a single restarted node is quarantined for a long TTL that the client had read from it earlier", async () => {
     const here = await fleet("one node", 1, { ...TERMS, mode: "single", restartGuard: "strict" });
     const { simulation, a, b } = here;
     const held = await simulation.run(a.locker.acquire("k", { ttlMs: LONG_MS }));
@@ -417,7 +423,7 @@ describe("N2: a lock with a ttl above this client's maximum", () => {
   });
 });
 
-describe("E3: an extension that arrives late does not shorten what a later one promised", () => {
+describe("E3: late extensions", () => {
   const TERMS = { ttlMs: 2_000, maxTtlMs: 20_000 } as const;
 
   /** Delays an extension with the default ttl on its way to `nodes`, then replaces those connections with fast ones. */
@@ -439,21 +445,24 @@ describe("E3: an extension that arrives late does not shorten what a later one p
   }
 
   // Several seeds, because delivery after a disconnect is random.
-  it.each([0, 1, 2, 3, 4, 5, 6, 7])("single mode, %i", async (seed) => {
-    const options = { ...TERMS, mode: "single", restartGuard: "strict" } as const;
-    await shortened(await fleet(`late extend ${seed}`, 1, options), ["n1"], 500);
-  });
+  it.each([0, 1, 2, 3, 4, 5, 6, 7])(
+    "in single mode, a late short extension doesn't shorten a later, longer one (seed %i)",
+    async (seed) => {
+      const options = { ...TERMS, mode: "single", restartGuard: "strict" } as const;
+      await shortened(await fleet(`late extend ${seed}`, 1, options), ["n1"], 500);
+    },
+  );
 
   it.each([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15])(
-    "quorum, within its window, %i",
+    "in quorum mode, a late short extension doesn't shorten a later, longer one (seed %i)",
     async (seed) => {
       await shortened(await fleet(`late extend q ${seed}`, 3, TERMS), ["n1", "n2"], 95);
     },
   );
 });
 
-describe("S9: a lease that moves, with a top-up still under way", () => {
-  it("leaves nothing behind", async () => {
+describe("S9: detaching during a lock repair", () => {
+  it("no lock remains if a lease is detached, adopted and released while it is being restored on a node", async () => {
     const here = await fleet("orphan", 3, { ttlMs: 20_000 });
     const { simulation, a, b } = here;
     simulation.server("n3").pause();
@@ -480,8 +489,8 @@ describe("S9: a lease that moves, with a top-up still under way", () => {
   });
 });
 
-describe("S9: several keys, one of which is gone", () => {
-  it("a release that says so has released the others", async () => {
+describe("S9: a multi-key lock that lost one key", () => {
+  it("a confirmed release frees the remaining keys of a lock that lost one key", async () => {
     const here = await fleet("one of two is gone", 3, { ttlMs: 20_000 });
     const { simulation, a } = here;
     const held = await simulation.run(a.locker.acquire(["x", "y"], { autoExtend: false }));
@@ -527,7 +536,7 @@ describe("S10: SWAPDB with a database that has a marker of its own", () => {
   }
 
   it.each([0, 0.2, 0.4, 0.6, 0.8, 1, 1.5])(
-    "is a new incarnation to a client that knew the previous one: after %d ms",
+    "a client detects a SWAPDB as a data loss when it happens %d ms after a hung node resumes",
     (afterMs) =>
       expectNewIncarnation(async (simulation) => {
         await simulation.pass(400);
@@ -537,7 +546,7 @@ describe("S10: SWAPDB with a database that has a marker of its own", () => {
       }),
   );
 
-  it("even while a client renews the node's marker", () =>
+  it("a client detects a SWAPDB that happens while it renews the node's marker", () =>
     expectNewIncarnation(async (simulation) => {
       const server = simulation.server("n1");
       const execute = server.execute.bind(server);
@@ -556,8 +565,8 @@ describe("S10: SWAPDB with a database that has a marker of its own", () => {
     }, 6_000));
 });
 
-describe("S9: a release that is owed, and a client whose wall clock is set right", () => {
-  it("stays owed until the lock has expired", async () => {
+describe("S9: a pending release and a client clock step", () => {
+  it("a pending release is still retried after the client's wall clock steps forward", async () => {
     const here = await fleet("owed", 3, { ttlMs: 20_000 });
     const { simulation, a } = here;
     const held = await simulation.run(a.locker.acquire("k", { autoExtend: false }));
@@ -575,10 +584,10 @@ describe("S9: a release that is owed, and a client whose wall clock is set right
   });
 });
 
-describe("G3: the ttl that a node may have lost is noted in its marker", () => {
+describe("G3: the marker records the TTL that a node may have lost", () => {
   const TERMS = { ttlMs: 2_000, maxTtlMs: 60_000, quarantineTtlMs: 2_000 } as const;
 
-  it("is waited for after two nodes have forgotten it, one after the other", async () => {
+  it("a long lock stays exclusive after two nodes lose it one after the other", async () => {
     const here = await fleet("staggered 2", 3, TERMS);
     const { simulation, a } = here;
     simulation.server("n3").pause();
@@ -598,7 +607,7 @@ describe("G3: the ttl that a node may have lost is noted in its marker", () => {
     await expectExclusion(here, held, c.locker.acquire("k", { waitMs: 10_000 }));
   });
 
-  it("and binds a client that starts when the last node with the lock is dead", async () => {
+  it("a new client respects a long lock even if the last node that has it is dead", async () => {
     const here = await fleet("last witness", 3, TERMS);
     const { simulation, a } = here;
     simulation.server("n2").pause();
@@ -614,7 +623,7 @@ describe("G3: the ttl that a node may have lost is noted in its marker", () => {
     await expectExclusion(here, held, c.locker.acquire("k", { waitMs: 10_000 }));
   });
 
-  it("so that a client that starts while a node is dead need not ask the others", async () => {
+  it("a client that starts while one node is dead can use a node that restarted long ago", async () => {
     const here = await fleet("one dead", 3, { ...TERMS, maxTtlMs: 86_400_000 });
     const { simulation, b } = here;
     simulation.server("n1").kill();
@@ -629,7 +638,7 @@ describe("G3: the ttl that a node may have lost is noted in its marker", () => {
     expect(got).toBeTypeOf("object");
   });
 
-  it("and locks taken later do not delay a new client", async () => {
+  it("a long lock taken after a rolling restart doesn't delay a new client", async () => {
     const here = await fleet("rolling restart", 3, { ...TERMS, maxTtlMs: HOUR_MS });
     const { simulation, a } = here;
     for (const each of simulation.servers) {
@@ -648,7 +657,7 @@ describe("G3: the ttl that a node may have lost is noted in its marker", () => {
     expect(got).toBeTypeOf("object");
   });
 
-  it("and a clock that is wrong for good makes no quarantine longer than the locks were", async () => {
+  it("a permanently wrong clock on one node doesn't prolong another node's quarantine", async () => {
     const here = await fleet("wrong for good", 3, { ...TERMS, maxTtlMs: HOUR_MS });
     const { simulation, a } = here;
     await simulation.pass(20_000);
@@ -675,7 +684,7 @@ describe("G3: the ttl that a node may have lost is noted in its marker", () => {
     return { here, held };
   }
 
-  it("and is never read from another node that lost its data", async () => {
+  it("the quarantine length is never taken from another node that also lost its data", async () => {
     const here = await fleet("two at once", 5, TERMS);
     const { simulation, a } = here;
     await simulation.pass(200_000);
@@ -696,7 +705,7 @@ describe("G3: the ttl that a node may have lost is noted in its marker", () => {
     await expectExclusion(here, held, c.locker.acquire("k", { waitMs: 20_000 }));
   });
 
-  it("and does not expire early if the clock of the node that noted it is ahead", async () => {
+  it("a quarantine doesn't end early if the node that recorded the TTL has a clock that is ahead", async () => {
     const { here, held } = await heldByTwoOfThree("witness ahead");
     const { simulation } = here;
     simulation.server("n1").stepClock(120_000);
@@ -706,7 +715,7 @@ describe("G3: the ttl that a node may have lost is noted in its marker", () => {
     await expectExclusion(here, held, c.locker.acquire("k", { waitMs: 20_000 }));
   });
 
-  it("and does not expire early if the clock of the node that lost it jumps ahead and back", async () => {
+  it("a quarantine doesn't end early if the restarted node's clock jumps ahead and back", async () => {
     const { here, held } = await heldByTwoOfThree("ahead briefly");
     const { simulation } = here;
     simulation.server("n1").pause();
@@ -722,8 +731,8 @@ describe("G3: the ttl that a node may have lost is noted in its marker", () => {
   });
 });
 
-describe("N2: a vote that is on its way while the markers are read", () => {
-  it("is waited for by a client that reads them meanwhile", async () => {
+describe("N2: an acquire in flight while markers are read", () => {
+  it("a quarantine covers a long lock whose acquire was still in flight when the markers were read", async () => {
     const terms = {
       ttlMs: 4_000,
       maxTtlMs: 60_000,
@@ -753,8 +762,8 @@ describe("N2: a vote that is on its way while the markers are read", () => {
   });
 });
 
-describe("found by the swarm's pace variant", () => {
-  it("a waiter for one key is notified, although its process also waits for that key together with another", async () => {
+describe("regressions from the simulation's pace variant", () => {
+  it("a single-key waiter is notified even if its process also has a multi-key call waiting for that key", async () => {
     const here = await fleet("one of two", 3, { ttlMs: 20_000 });
     const { simulation, a, b } = here;
     await simulation.run(a.locker.acquire("red"));
@@ -778,7 +787,7 @@ describe("found by the swarm's pace variant", () => {
   });
 });
 
-describe("a client that reaches one node alone, while the clock of that node is wrong", () => {
+describe("a client that reaches only one node, whose clock is wrong", () => {
   /** a holds n1 and n2. */
   async function held(here: Here): Promise<Lease> {
     server(here, "n3").pause();
@@ -794,7 +803,7 @@ describe("a client that reaches one node alone, while the clock of that node is 
     return simulation.start("lone", options);
   }
 
-  it("does not shorten a quarantine (G3)", async () => {
+  it("a client that reaches only a node with a wrong clock doesn't shorten that node's quarantine (G3)", async () => {
     const options = { ttlMs: 20_000 };
     const here = await fleet("young memory", 3, options);
     const { simulation, a, b } = here;
@@ -816,7 +825,7 @@ describe("a client that reaches one node alone, while the clock of that node is 
     await expectExclusion(here, lease, late.locker.acquire("k", { waitMs: 300 }));
   });
 
-  it("leaves a fence that excludes other clients until the lock expires (N4)", async () => {
+  it("a client that reaches only a node with a wrong clock can't end another client's lock early (N4)", async () => {
     const [windowMs, ttlMs] = [1_000, 10_000];
     const options = { ttlMs, clockWindowMs: windowMs };
     const here = await fleet("short fence", 3, options);
@@ -846,7 +855,7 @@ describe("a client that reaches one node alone, while the clock of that node is 
   });
 });
 
-it("a node whose clock was ahead during an extension gets the release (C5)", async () => {
+it("a release reaches a node whose clock was ahead during an extension (C5)", async () => {
   const here = await fleet("ended briefly", 3, { ttlMs: 20_000 });
   const lease = await here.simulation.run(here.a.locker.acquire("k"));
   for (const name of ["n1", "n2"]) {

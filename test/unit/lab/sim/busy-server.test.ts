@@ -5,7 +5,7 @@ import { CALM } from "../../../../src/lab/sim/index.ts";
 
 import { client, NODE_TIMEOUT_MS, TTL_MS, world } from "../../support/sim-world.ts";
 
-test("a lease lives on while its server answers, however late", async () => {
+test("a lease survives an overloaded server whose replies exceed the node timeout", async () => {
   const here = await world("a b", { clockWindowMs: 0 }, 1);
   const [a, b] = [client(here, 0).locker, client(here, 1).locker];
   const lease = await here.simulation.run(a.acquire("k", { autoExtend: true }));
@@ -26,7 +26,7 @@ test("a lease lives on while its server answers, however late", async () => {
 });
 
 test.each([1, 3])(
-  "a call gets its lock from %i servers that all answer later than the node timeout, in its next attempts",
+  "acquire succeeds on its second attempt if all %i servers reply later than the node timeout",
   async (nodes) => {
     const here = await world("a", {}, nodes);
     const { locker } = client(here, 0);

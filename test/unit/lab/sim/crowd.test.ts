@@ -24,19 +24,22 @@ async function turns(here: World): Promise<number> {
   return here.now() - began;
 }
 
-test("hundreds of contenders all get their turn (C7)", async () => {
+test("400 contenders for one key all get it quickly, with a bounded number of refusals (C7)", async () => {
   const here = await crowd(400);
   // Takes 0.5 s and 4,000 refusals. If the losers at the probed node did not back off: 3 s and 40,000.
   expect(await turns(here)).toBeLessThan(1_500);
   expect(here.votes.get("acquire held")).toBeLessThan(10_000);
 });
 
-test.each([0, 1, 2])("a vote that a dead client left at server %i delays no contender", async (index) => {
-  const here = await crowd(30);
-  const { simulation } = here;
-  const { name } = simulation.servers[index] ?? { name: "" };
-  const dead = simulation.start("dead", { mode: "single", knows: [name], ttlMs: 60_000, maxTtlMs: 60_000 });
-  await simulation.run(dead.locker.acquire("k"));
-  dead.crash();
-  expect(await turns(here)).toBeLessThan(400);
-});
+test.each([0, 1, 2])(
+  "a dead client's leftover lock on server %i alone doesn't delay contenders",
+  async (index) => {
+    const here = await crowd(30);
+    const { simulation } = here;
+    const { name } = simulation.servers[index] ?? { name: "" };
+    const dead = simulation.start("dead", { mode: "single", knows: [name], ttlMs: 60_000, maxTtlMs: 60_000 });
+    await simulation.run(dead.locker.acquire("k"));
+    dead.crash();
+    expect(await turns(here)).toBeLessThan(400);
+  },
+);

@@ -48,8 +48,8 @@ function detailOf({ locker }: Client): string | undefined {
   return locker.nodes()[0]?.detail;
 }
 
-describe.each([BY_SENTINEL, BY_ADDRESS])("behind %s", (name) => {
-  test("a holder on the old primary stops before the next one begins, who waits one quarantine", async () => {
+describe.each([BY_SENTINEL, BY_ADDRESS])("failover discovered by %s", (name) => {
+  test("after a failover, the old primary's holder is stopped before the next holder starts, one quarantine later", async () => {
     const { simulation, b, first, violations, start, take, nameAll } = await site(name);
     const lease = await take(first);
     b.promote();
@@ -61,7 +61,7 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("behind %s", (name) => {
     expect(simulation.clock.now() - switchedAt).toBeLessThan(pauseMs + 1_500);
   });
 
-  test("P1: a holder that can't learn of the failover stops when its mandate ends", async () => {
+  test("a holder cut off from news of the failover stops when it can no longer confirm its primary (P1)", async () => {
     const { simulation, set, b, first, violations, start, take, nameAll } = await site(name);
     await take(first);
     await simulation.pass(1_500);
@@ -74,7 +74,7 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("behind %s", (name) => {
     expect(detailOf(first)).toMatch(/^no mandate: (0 of 3 Sentinels name n1:6379|a new connection)/);
   });
 
-  test("P5: a trust client that admits the new primary early doesn't shorten its quarantine", async () => {
+  test("a trust client that uses the new primary early doesn't shorten its quarantine for strict clients (P5)", async () => {
     const { simulation, set, b, first, violations, start, take, nameAll } = await site(name);
     await take(first);
     b.promote();
@@ -86,7 +86,7 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("behind %s", (name) => {
     expect(violations).toEqual([]);
   });
 
-  test("a late or idle client neither waits again nor ends the leases on the new primary", async () => {
+  test("a client that learns of a failover late neither restarts the quarantine nor ends existing leases", async () => {
     const { simulation, set, b, first, start, take, nameAll } = await site(name);
     await simulation.run((await take(first)).release());
     for (const { name: sentinel } of set.sentinels) simulation.network.cut("first", sentinel);
@@ -102,7 +102,7 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("behind %s", (name) => {
     expect(lease.isHeld()).toBe(true);
   });
 
-  test("under steady use no lock waits for a mandate, and an idle locker asks for none", async () => {
+  test("confirming the primary adds no latency under steady use, and stops while the locker is idle", async () => {
     const { simulation, set, a, first } = await site(name);
     const executed = [a, ...set.sentinels].map((server) => vi.spyOn(server, "execute"));
     const questions = () =>
@@ -130,48 +130,51 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("behind %s", (name) => {
   });
 
   const seeds = Array.from({ length: extent(10, 100) }, (_, index) => `${SEED}.${index}`);
-  test.each(seeds)("random failovers, partitions and pauses, seed %s", async (seed) => {
-    const { simulation, set, leases, violations, start, acquire, take } = await site(name, seed);
-    const { network, servers } = simulation;
-    const prng = simulation.prng.fork("faults");
-    const clients = ["c1", "c2", "c3"].map((each) => start(each, { clockRate: prng.pick([1, 1, 0.92]) }));
-    let isOver = false;
-    for (const client of clients)
-      void (async () => {
-        while (!isOver) {
-          const lease = await acquire(client).catch(() => undefined);
-          await new Promise<void>((resolve) => client.process.after(prng.pick([5, 300, 20_000]), resolve));
-          await lease?.release();
+  test.each(seeds)(
+    "stays exclusive with increasing fences under random failovers, partitions and pauses, seed %s",
+    async (seed) => {
+      const { simulation, set, leases, violations, start, acquire, take } = await site(name, seed);
+      const { network, servers } = simulation;
+      const prng = simulation.prng.fork("faults");
+      const clients = ["c1", "c2", "c3"].map((each) => start(each, { clockRate: prng.pick([1, 1, 0.92]) }));
+      let isOver = false;
+      for (const client of clients)
+        void (async () => {
+          while (!isOver) {
+            const lease = await acquire(client).catch(() => undefined);
+            await new Promise<void>((resolve) => client.process.after(prng.pick([5, 300, 20_000]), resolve));
+            await lease?.release();
+          }
+        })();
+      for (let epoch = 1; epoch <= 4; epoch++) {
+        const old = set.addressed;
+        const next = prng.pick(servers.filter((server) => server !== old));
+        next.demote(old);
+        await simulation.pass(prng.between(0, 8_000));
+        for (const { process } of clients) {
+          for (const { name: host } of prng.some([next, ...set.sentinels], 0.4))
+            network.cut(process.name, host);
+          if (prng.chance(0.2)) process.stop(prng.between(0, 8_000));
         }
-      })();
-    for (let epoch = 1; epoch <= 4; epoch++) {
-      const old = set.addressed;
-      const next = prng.pick(servers.filter((server) => server !== old));
-      next.demote(old);
-      await simulation.pass(prng.between(0, 8_000));
-      for (const { process } of clients) {
-        for (const { name: host } of prng.some([next, ...set.sentinels], 0.4))
-          network.cut(process.name, host);
-        if (prng.chance(0.2)) process.stop(prng.between(0, 8_000));
+        next.promote();
+        set.addressed = next;
+        for (const sentinel of set.sentinels) {
+          await simulation.pass(prng.pick([0, 100, 5_000]));
+          sentinel.switchTo(next, epoch);
+        }
+        await simulation.pass(prng.between(0, 10_000));
+        network.healAll();
       }
-      next.promote();
-      set.addressed = next;
-      for (const sentinel of set.sentinels) {
-        await simulation.pass(prng.pick([0, 100, 5_000]));
-        sentinel.switchTo(next, epoch);
-      }
-      await simulation.pass(prng.between(0, 10_000));
-      network.healAll();
-    }
-    isOver = true;
-    await simulation.pass(90_000);
-    await take(start("last"));
-    expect([violations, leases.length > 1]).toEqual([[], true]);
-  });
+      isOver = true;
+      await simulation.pass(90_000);
+      await take(start("last"));
+      expect([violations, leases.length > 1]).toEqual([[], true]);
+    },
+  );
 });
 
 describe("with Sentinels", () => {
-  test("P2: a minority that stays with the old primary gives no mandate, even if it believes that it is alone", async () => {
+  test("grants no lock if only a minority of Sentinels names the primary, even one that knows no peers (P2)", async () => {
     const { simulation, set, b, violations, start, take } = await site(BY_SENTINEL);
     const [stale, ...rest] = set.sentinels;
     Object.assign(stale ?? {}, { others: 0 });
@@ -192,7 +195,7 @@ describe("with Sentinels", () => {
     ]);
   });
 
-  test("P5: a primary that is named again without having been demoted has a new quarantine, despite its init", async () => {
+  test("quarantines a former primary that Sentinels name again, despite its earlier init (P5)", async () => {
     const { simulation, set, a, b, first, violations, start, take, nameAll } = await site(BY_SENTINEL);
     first.crash();
     b.promote();
@@ -204,7 +207,7 @@ describe("with Sentinels", () => {
     expect(violations).toEqual([]);
   });
 
-  test("locks come back with the majority", async () => {
+  test("locking resumes once a majority of Sentinels is back", async () => {
     const { simulation, set, first, take } = await site(BY_SENTINEL);
     const dead = set.sentinels.slice(1);
     for (const sentinel of dead) sentinel.kill();
@@ -218,7 +221,7 @@ describe("with Sentinels", () => {
     expect(simulation.clock.now() - startedAt).toBeLessThan(1_500);
   });
 
-  test("under trust, an idle client leaves the old primary at the first announcement", async () => {
+  test("with restartGuard trust, an idle client switches primary at the first Sentinel announcement", async () => {
     const { simulation, set, b, start } = await site(BY_SENTINEL);
     const { locker } = start("trusting", { restartGuard: "trust" });
     await simulation.pass(1_000);
@@ -230,7 +233,7 @@ describe("with Sentinels", () => {
 });
 
 describe("behind an address", () => {
-  test("P3: the quarantine covers the time for which the old primary can still be reached", async () => {
+  test("the quarantine covers the time in which stale DNS still leads to the old primary (P3)", async () => {
     const { simulation, set, a, b, first, violations, start, acquire, take } = await site(BY_ADDRESS);
     await take(first);
     b.promote();
@@ -246,7 +249,7 @@ describe("behind an address", () => {
     expect(violations).toEqual([]);
   });
 
-  test("P1: an idle client still needs a mandate after the old primary has freed its backlog", async () => {
+  test("an idle client still confirms its primary after the old one has freed its backlog (P1)", async () => {
     const { simulation, a, b, first, violations, start, take, acquire, nameAll } = await site(BY_ADDRESS);
     b.promote();
     nameAll(b, 1);
@@ -258,7 +261,7 @@ describe("behind an address", () => {
     expect(violations).toEqual([]);
   });
 
-  test("P1: a server gets its first replica and is replaced while its client is paused", async () => {
+  test("stays exclusive if a server gets its first replica and fails over while a client is paused (P1)", async () => {
     const { simulation, a, b, violations, start, acquire, take, nameAll } = await site(BY_ADDRESS);
     a.hasBacklog = false;
     const paused = start("paused");

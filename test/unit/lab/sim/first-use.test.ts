@@ -12,8 +12,8 @@ function states(client: ReturnType<Simulation["start"]>): Record<string, string>
   return Object.fromEntries(client.locker.nodes().map(({ node, state }) => [node, state]));
 }
 
-describe("a fleet none of whose nodes was ever admitted", () => {
-  test("is taken for a new one: it votes at once, without init", async () => {
+describe("first-use on nodes that were never admitted", () => {
+  test("with first-use, never-used nodes grant locks at once, without init", async () => {
     const simulation = new Simulation({ seed: "new", nodes: 3 });
     const client = simulation.start("a", OPTIONS);
     const lease = await simulation.run(client.locker.acquire("k", { waitMs: 100 }));
@@ -21,7 +21,7 @@ describe("a fleet none of whose nodes was ever admitted", () => {
     expect(states(client)).toEqual({ n1: "admitted", n2: "admitted", n3: "admitted" });
   });
 
-  test("by several clients at once, in any order of arrival", async () => {
+  test("with first-use, several clients can start on new nodes at the same time", async () => {
     for (let seed = 0; seed < 50; seed++) {
       const simulation = new Simulation({ seed: `together ${seed}`, nodes: 5 });
       const clients = ["a", "b", "c"].map((name) => simulation.start(name, OPTIONS));
@@ -31,7 +31,7 @@ describe("a fleet none of whose nodes was ever admitted", () => {
     }
   });
 
-  test("is not assumed to be new while a node is unreachable", async () => {
+  test("first-use doesn't skip the quarantine while a node is unreachable", async () => {
     const simulation = new Simulation({ seed: "one dead", nodes: 3 });
     simulation.servers[2]?.kill();
     const client = simulation.start("a", OPTIONS);
@@ -48,7 +48,7 @@ describe("a fleet none of whose nodes was ever admitted", () => {
     expect(simulation.clock.now() - began).toBeGreaterThan(TTL_MS - 200);
   });
 
-  test("is declared by the client that meets all of its nodes, though another one came first and could not", async () => {
+  test("with first-use, a client that reaches all nodes declares them new, even if an earlier client couldn't", async () => {
     const simulation = new Simulation({ seed: "busy", nodes: 3 });
     simulation.servers[2]?.kill();
     const hasty = simulation.start("a", OPTIONS);
@@ -59,7 +59,7 @@ describe("a fleet none of whose nodes was ever admitted", () => {
     await simulation.run(hasty.locker.acquire("another", { waitMs: 3_000 }));
   });
 
-  test("may be so busy that its first admission comes late", async () => {
+  test("first-use still skips the quarantine if busy nodes answer the first admission late", async () => {
     const simulation = new Simulation({ seed: "late", nodes: 3 });
     const client = simulation.start("a", OPTIONS);
     while (Object.values(states(client)).some((state) => state !== "unadmitted")) await simulation.pass(0.01);
@@ -71,7 +71,7 @@ describe("a fleet none of whose nodes was ever admitted", () => {
     expect(simulation.clock.now() - began).toBeLessThan(1_000);
   });
 
-  test("is in use as soon as a node was asked to admit it, even where the answer was lost", async () => {
+  test("with first-use, a later data loss is quarantined even if the node's first admission reply was lost", async () => {
     const simulation = new Simulation({ seed: "lost answer", nodes: 3 });
     const client = simulation.start("a", OPTIONS);
     const [server] = simulation.servers;
@@ -89,7 +89,7 @@ describe("a fleet none of whose nodes was ever admitted", () => {
   });
 });
 
-describe("a fleet that is in use", () => {
+describe("first-use on nodes that are in use", () => {
   async function inUse(seed: string, nodes = 3) {
     const simulation = new Simulation({ seed, nodes });
     const client = simulation.start("a", OPTIONS);
@@ -98,7 +98,7 @@ describe("a fleet that is in use", () => {
     return { simulation, client };
   }
 
-  test("is in use for a client that found it so, whatever is lost later", async () => {
+  test("a first-use client that has seen the nodes in use quarantines them after a later flush", async () => {
     const { simulation } = await inUse("found in use", 1);
     const late = simulation.start("late", OPTIONS);
     await simulation.run(late.locker.acquire("another"));
@@ -108,7 +108,7 @@ describe("a fleet that is in use", () => {
     expect(states(late)).toEqual({ n1: "quarantined" });
   });
 
-  test("quarantines a node that restarts empty, for clients old and new", async () => {
+  test("with first-use, old and new clients both quarantine a node that restarts empty", async () => {
     const { simulation, client } = await inUse("restart");
     simulation.servers[0]?.kill();
     simulation.servers[0]?.start("nothing");
@@ -119,7 +119,7 @@ describe("a fleet that is in use", () => {
     expect(await simulation.run(other.locker.tryAcquire("k"))).toBeUndefined();
   });
 
-  test("quarantines a node that was flushed, though its process is the same", async () => {
+  test("first-use quarantines a node that was flushed without a restart", async () => {
     const { simulation, client } = await inUse("flush");
     simulation.servers[0]?.flush();
     await simulation.run(client.locker.tryAcquire("other"));
@@ -127,7 +127,7 @@ describe("a fleet that is in use", () => {
     expect(states(client)["n1"]).toBe("quarantined");
   });
 
-  test("is not assumed to be new by a client that reaches only its emptied nodes", async () => {
+  test("first-use doesn't treat the nodes as new if only a majority was flushed", async () => {
     const { simulation } = await inUse("majority");
     for (const server of simulation.servers.slice(0, 2)) server.flush();
     const other = simulation.start("b", OPTIONS);
@@ -139,7 +139,7 @@ describe("a fleet that is in use", () => {
   });
 });
 
-test("a new quorum grants its first lock with default options: the default wait outlasts the quarantine", async () => {
+test("with default options, the first acquire on new nodes outwaits the quarantine and succeeds", async () => {
   const simulation = new Simulation({ seed: "first minute", nodes: 3 });
   const client = simulation.start("a", {});
   const began = simulation.clock.now();

@@ -40,7 +40,7 @@ describe("a node that has just hung", () => {
     [4, 5, 2],
     [10, 5, 2],
   ])(
-    "keeps none of %i contenders for a key waiting for its timeout, on %i nodes of which %i hang",
+    "the first of %i contenders wins well within the node timeout on %i nodes with %i hung",
     async (count, nodes, hung) => {
       const all: number[] = [];
       for (let seed = 0; seed < SEEDS; seed++) {
@@ -60,7 +60,7 @@ describe("a node that has just hung", () => {
     },
   );
 
-  test("keeps a release waiting for one node timeout, also where others never had the lock (K5)", async () => {
+  test("a release waits at most one node timeout for a hung node, even while other nodes keep replying (K5)", async () => {
     const here = await world("a b", { ttlMs: 20_000 }, 5);
     const [first, second, third] = here.simulation.servers;
     const [{ locker }, other] = [client(here, 0), client(here, 1)];
@@ -85,7 +85,7 @@ describe("a node that has just hung", () => {
     expect(tookMs).toBeLessThan(1.1 * (10 * NODE_TIMEOUT_MS));
   });
 
-  test("or died does not delay an acquire after a release, however late some nodes got the release (K5)", async () => {
+  test("with one node dead, another client can acquire immediately after a release returns (K5)", async () => {
     const here = await contenders(2, 3, 1);
     here.simulation.servers[0]?.kill();
     await here.simulation.pass(1_000);
@@ -99,7 +99,7 @@ describe("a node that has just hung", () => {
     }
   });
 
-  test("is not probed, even by contenders that probed it last (C7)", async () => {
+  test("contenders resolve a split vote quickly even if the node they probe hangs (C7)", async () => {
     // Votes keep splitting while each node hangs in turn, including the one that contenders probe.
     for (let seed = 0; seed < SEEDS; seed++) {
       const here = await contenders(6, 3, seed);
@@ -111,7 +111,7 @@ describe("a node that has just hung", () => {
     }
   });
 
-  test("has its late grants released when it resumes (C5)", async () => {
+  test("late grants on a hung node are released when it resumes (C5)", async () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const here = await contenders(5, 3, seed);
       const [server] = here.simulation.servers.slice(seed % 3);
@@ -123,7 +123,7 @@ describe("a node that has just hung", () => {
     }
   });
 
-  test("is waited for all the same where the others cannot decide: one of them is dead", async () => {
+  test("acquire waits for a hung node if a dead node makes its vote necessary", async () => {
     const here = await contenders(1, 3, 1);
     const [first, second] = here.simulation.servers;
     first?.kill();
@@ -137,8 +137,8 @@ describe("a node that has just hung", () => {
   });
 });
 
-describe("a node that is slow and regular", () => {
-  test("is waited for, so a holder on it and one other node is not mistaken for a split vote", async () => {
+describe("a consistently slow node", () => {
+  test("waits for a consistently slow node instead of mistaking a held lock for a split vote", async () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const here = await world(`a${seed} b${seed}`, {}, 3);
       const { network, servers } = here.simulation;
@@ -159,7 +159,7 @@ describe("a node that is slow and regular", () => {
     }
   });
 
-  test("does not slow down those who contend while it answers, and all have their turn", async () => {
+  test("a consistently slow node doesn't hold up contenders", async () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const here = await contenders(6, 3, seed);
       const { network, servers } = here.simulation;

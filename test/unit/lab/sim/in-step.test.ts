@@ -20,26 +20,29 @@ function lostOf(leases: readonly Lease[]): string[] {
   return leases.filter((lease) => !lease.isHeld()).map(({ key }) => key);
 }
 
-test.each([1, 3])("they are extended by one request to each of %i nodes", async (nodes) => {
-  const here = await world("a", {}, nodes);
-  const leases = await manyOf(here);
-  let calls = 0;
-  for (const server of here.simulation.servers) {
-    const execute = server.execute.bind(server);
-    server.execute = (command, args) => {
-      if (args[0] === VOTE.sha) calls++;
-      return execute(command, args);
-    };
-  }
-  await here.simulation.pass(3 * TTL_MS);
-  expect(lostOf(leases)).toEqual([]);
-  expect(Math.min(...leases.map(controlOf).map(({ extensions }) => extensions))).toBeGreaterThanOrEqual(8);
-  // Nine batches, rather than nine calls per lease.
-  expect(calls).toBeGreaterThanOrEqual(nodes * 8);
-  expect(calls).toBeLessThan(nodes * 12);
-});
+test.each([1, 3])(
+  "batches the extensions of many leases into one request to each of %i nodes",
+  async (nodes) => {
+    const here = await world("a", {}, nodes);
+    const leases = await manyOf(here);
+    let calls = 0;
+    for (const server of here.simulation.servers) {
+      const execute = server.execute.bind(server);
+      server.execute = (command, args) => {
+        if (args[0] === VOTE.sha) calls++;
+        return execute(command, args);
+      };
+    }
+    await here.simulation.pass(3 * TTL_MS);
+    expect(lostOf(leases)).toEqual([]);
+    expect(Math.min(...leases.map(controlOf).map(({ extensions }) => extensions))).toBeGreaterThanOrEqual(8);
+    // Nine batches, rather than nine calls per lease.
+    expect(calls).toBeGreaterThanOrEqual(nodes * 8);
+    expect(calls).toBeLessThan(nodes * 12);
+  },
+);
 
-test("a lock that a node alone has lost is given to it again, and no lease is lost", async () => {
+test("a batched extension restores a lock that one node lost, and no lease is lost", async () => {
   const here = await world("a", {}, 3);
   const leases = await manyOf(here);
   const [server] = here.simulation.servers;
@@ -51,7 +54,7 @@ test("a lock that a node alone has lost is given to it again, and no lease is lo
   expect(lostOf(leases)).toEqual([]);
 });
 
-test("a lock that is gone everywhere ends one lease", async () => {
+test("an evicted lock ends only its own lease in an extension batch", async () => {
   const here = await world("a", { allowEviction: true }, 1);
   const leases = await manyOf(here);
   here.simulation.servers[0]?.evict();
@@ -68,7 +71,7 @@ test("a lock that is gone everywhere ends one lease", async () => {
   expect(lostOf(leases)).toEqual(lost);
 });
 
-test("without a quorum none outlives its validity", async () => {
+test("all auto-extended leases expire when the quorum is lost", async () => {
   const here = await world("a", {}, 3);
   const leases = await manyOf(here);
   await here.simulation.pass(TTL_MS);
@@ -77,7 +80,7 @@ test("without a quorum none outlives its validity", async () => {
   expect(lostOf(leases)).toHaveLength(LEASES);
 });
 
-test("a holder learns of waiters for its key with its next extension", async () => {
+test("a holder learns about waiters for its key from its next batched extension", async () => {
   const here = await world("a b", {}, 3);
   const leases = await manyOf(here);
   const waiting = client(here, 1).locker.acquire("k7", { waitMs: 20 * TTL_MS });
@@ -87,7 +90,7 @@ test("a holder learns of waiters for its key with its next extension", async () 
   expect((await here.simulation.run(waiting)).fence).toBeGreaterThan(leases[7]?.fence ?? Infinity);
 });
 
-test("a release waits for the extension that is under way, and leaves nothing", async () => {
+test("a release waits for a batched extension in flight, and leaves no lock", async () => {
   const here = await world("a", {}, 3);
   const leases = await manyOf(here);
   // Stops while the replies are in flight.
@@ -101,7 +104,7 @@ test("a release waits for the extension that is under way, and leaves nothing", 
   expect(await here.simulation.run(reasonOf(client(here, 0).locker.close()))).toBeUndefined();
 });
 
-test("replies that are read after the old validities expired extend nothing (K3)", async () => {
+test("extension replies that are read after the leases expired don't revive them (K3)", async () => {
   const here = await world("a", {}, 3);
   const leases = await manyOf(here);
   while (!here.votes.has("extend granted")) await here.simulation.pass(0.05);
@@ -112,7 +115,7 @@ test("replies that are read after the old validities expired extend nothing (K3)
   expect(leases.map((lease) => controlOf(lease).loss()?.lossCause)).toEqual(leases.map(() => "expired"));
 });
 
-test("one lost lock costs the others nothing, also where the nodes are far away", async () => {
+test("one evicted lock doesn't endanger the other leases in its batch, even at high latency", async () => {
   const here = await world(
     "a",
     { allowEviction: true, nodeTimeoutMs: 600, clockWindowMs: 400, ttlMs: FAR_TTL_MS },
@@ -125,7 +128,7 @@ test("one lost lock costs the others nothing, also where the nodes are far away"
   expect(lostOf(leases)).toHaveLength(1);
 });
 
-test("a listener that extends one of them in the same beat does not disturb the others", async () => {
+test("an abort listener that extends leases in the middle of a batch doesn't disturb the other leases", async () => {
   const here = await world("a", {}, 1);
   const { locker, process } = client(here, 0);
   const short = await here.simulation.run(locker.acquire("short", { ttlMs: TTL_MS / 2, autoExtend: true }));

@@ -5,7 +5,7 @@ import { Simulation } from "../../../../src/lab/sim/index.ts";
 
 const LONGEST_MS = 10_000;
 
-test("three of five nodes lose their data within 2.5 s, two of them before the lock is granted", async () => {
+test("holdAtLeastMs is honoured even if three of five nodes lose their data within 2.5 s", async () => {
   const simulation = new Simulation({ seed: "kept", nodes: 5 });
   const [holder, other] = ["holder", "other"].map((name) =>
     simulation.start(name, { ttlMs: 2_000, maxTtlMs: LONGEST_MS }),

@@ -6,7 +6,7 @@ import { client, TTL_MS, world } from "../../support/sim-world.ts";
 
 const KEYS = 500;
 
-test("leases whose common request came too late are extended in time all the same, and none is lost", async () => {
+test("no lease is lost when busy servers refuse a batched extension as too late", async () => {
   const failed: HoldfastEvent[] = [];
   const observer = (event: HoldfastEvent): void => {
     if (event.type === "extension-failed" || event.type === "lost") failed.push(event);

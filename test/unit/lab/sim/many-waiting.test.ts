@@ -8,7 +8,7 @@ const KEYS = Array.from({ length: 600 }, (_, index) => `k${index}`);
 /** A round begins every 500 ms, and asks for 500 keys in 50 ms. */
 const ROUND_MS_MAX = 500 + 2 * 50 + 20;
 
-describe.each([1, 3])("on %i nodes", (nodes) => {
+describe.each([1, 3])("600 waiting calls on %i nodes", (nodes) => {
   let here: World;
   let held: readonly Lease[];
   /** How long after the release each call had its lease. */
@@ -39,7 +39,7 @@ describe.each([1, 3])("on %i nodes", (nodes) => {
     await here.simulation.run(Promise.all(held.map((lease) => lease.release())));
   }
 
-  test("no call asks for its lock before it is free, and all are served then", async () => {
+  test("hundreds of waiters make no attempts while their keys are held, and all acquire promptly on release", async () => {
     const before = here.votes.get("acquire held");
     await here.simulation.pass(10_000);
     expect(here.votes.get("acquire held")).toBe(before);
@@ -50,7 +50,7 @@ describe.each([1, 3])("on %i nodes", (nodes) => {
     expect(Math.max(...served)).toBeLessThan(50);
   });
 
-  test("lost notices cost a second", async () => {
+  test("hundreds of waiters acquire within a second even if all notifications are lost", async () => {
     for (const server of here.simulation.servers)
       server.noticeWeather = { lossChance: 1, doublingChance: 0, delayMsMax: 0 };
     await releaseAll();
@@ -59,7 +59,7 @@ describe.each([1, 3])("on %i nodes", (nodes) => {
     expect(Math.max(...served)).toBeLessThan(ROUND_MS_MAX + 50);
   });
 
-  test("the locks of a holder that died are found", async () => {
+  test("hundreds of waiters acquire within one polling round after a dead holder's locks expire", async () => {
     client(here, 0).crash();
     releasedAt = here.now() + Math.max(...held.map((lease) => lease.remainingMs()));
     await here.simulation.pass(TTL_MS + 2_000);
@@ -67,7 +67,7 @@ describe.each([1, 3])("on %i nodes", (nodes) => {
     expect(Math.max(...served)).toBeLessThan(ROUND_MS_MAX + 100);
   });
 
-  test("they are found as quickly after the process paused with a poll in flight", async () => {
+  test("waiters still find expired locks promptly after their process paused with a poll in flight", async () => {
     client(here, 0).crash();
     for (const server of here.simulation.servers) server.requestMs = 1;
     await here.simulation.pass(200); // A round has begun, and its requests are still in flight.
@@ -79,7 +79,7 @@ describe.each([1, 3])("on %i nodes", (nodes) => {
     expect(Math.max(...served)).toBeLessThan(ROUND_MS_MAX + 1_000);
   });
 
-  test("when their locker closes, they end without asking again", async () => {
+  test("close() rejects hundreds of waiters without further attempts", async () => {
     const before = here.votes.get("acquire held");
     await here.simulation.run(client(here, 1).locker.close());
     await here.simulation.pass(TTL_MS);
@@ -88,7 +88,7 @@ describe.each([1, 3])("on %i nodes", (nodes) => {
     expect(refusals[0]).toBeInstanceOf(LockerClosedError);
   });
 
-  test.runIf(nodes === 3)("a slow node delays no call", async () => {
+  test.runIf(nodes === 3)("a slow node doesn't hold up the polling of hundreds of waiters", async () => {
     const [slow] = here.simulation.servers;
     if (slow) slow.requestMs = 5;
     client(here, 0).crash();
@@ -98,7 +98,7 @@ describe.each([1, 3])("on %i nodes", (nodes) => {
     expect(Math.max(...served)).toBeLessThan(ROUND_MS_MAX + 500);
   });
 
-  test("a server that restarts empty ends no lock and delays no call", async () => {
+  test("hundreds of waiters all acquire after a server restarts empty", async () => {
     const [first] = here.simulation.servers;
     first?.kill();
     first?.start("nothing");
@@ -132,19 +132,22 @@ describe("when hundreds wait, further calls start in the queue", () => {
     return { here, simulation, held, waiter, other, served, settled, patience };
   }
 
-  test.each([1, 3])("on %i nodes they make no attempt, and are notified of the release", async (nodes) => {
-    const { here, simulation, held, settled } = await crowd(nodes);
-    // The first calls retry once, and again to join the queue when the client has subscribed.
-    expect(here.votes.get("acquire held")).toBeLessThanOrEqual(3 * ASKING * nodes);
-    const [before, releasedAt] = [here.votes.get("acquire held"), here.now()];
-    await simulation.run(Promise.all(held.map((lease) => lease.release())));
-    const leases = await simulation.run(settled);
-    expect(leases.every(({ status }) => status === "fulfilled")).toBe(true);
-    expect(here.now() - releasedAt).toBeLessThan(500);
-    expect(here.votes.get("acquire held")).toBe(before);
-  });
+  test.each([1, 3])(
+    "with hundreds already waiting on %i nodes, new calls queue without an attempt and are notified on release",
+    async (nodes) => {
+      const { here, simulation, held, settled } = await crowd(nodes);
+      // The first calls retry once, and again to join the queue when the client has subscribed.
+      expect(here.votes.get("acquire held")).toBeLessThanOrEqual(3 * ASKING * nodes);
+      const [before, releasedAt] = [here.votes.get("acquire held"), here.now()];
+      await simulation.run(Promise.all(held.map((lease) => lease.release())));
+      const leases = await simulation.run(settled);
+      expect(leases.every(({ status }) => status === "fulfilled")).toBe(true);
+      expect(here.now() - releasedAt).toBeLessThan(500);
+      expect(here.votes.get("acquire held")).toBe(before);
+    },
+  );
 
-  test("a key that is free after all is found at once", async () => {
+  test("a free key is acquired promptly even while hundreds of calls are waiting", async () => {
     const { here, simulation, waiter, patience } = await crowd();
     const before = here.now();
     const lease = await simulation.run(waiter.acquire("free", { signal: patience.signal, waitMs: 60_000 }));
@@ -152,7 +155,7 @@ describe("when hundreds wait, further calls start in the queue", () => {
     expect(here.now() - before).toBeLessThan(100);
   });
 
-  test("they come before others that came later, and leave the queue when they give up", async () => {
+  test("calls that queue without an attempt keep their FIFO position, and leave the queue when aborted", async () => {
     const { here, simulation, held, served, other, patience, settled } = await crowd();
     const [passed, given] = [held.at(-1), held.at(-2)];
     const later = [passed, given].map((lease) => other.acquire(lease?.key ?? "", { waitMs: 60 * TTL_MS }));
@@ -168,29 +171,32 @@ describe("when hundreds wait, further calls start in the queue", () => {
     expect(here.now() - releasedAt).toBeLessThan(10);
   });
 
-  test.each([1, 3])("on %i nodes a trickle of new ones keeps no other from being served", async (nodes) => {
-    const { here, simulation, waiter, other, patience } = await crowd(nodes);
-    const { signal } = patience;
-    await simulation.run(other.acquire("dying"));
-    let servedAt = Infinity;
-    void waiter.acquire("dying", { waitMs: 60 * TTL_MS, signal }).then(() => (servedAt = here.now()));
-    client(here, 2).crash();
-    const freeAt = here.now() + TTL_MS;
-    for (let each = 0; here.now() < freeAt + 1_500; each++) {
-      const call = waiter.acquire(`k${each}`, { waitMs: 60 * TTL_MS, signal });
-      call.catch(() => {});
-      await simulation.pass(40);
-    }
-    expect(servedAt).toBeLessThan(freeAt + 1_500);
-  });
+  test.each([1, 3])(
+    "on %i nodes, a steady stream of new waiters doesn't starve an earlier one",
+    async (nodes) => {
+      const { here, simulation, waiter, other, patience } = await crowd(nodes);
+      const { signal } = patience;
+      await simulation.run(other.acquire("dying"));
+      let servedAt = Infinity;
+      void waiter.acquire("dying", { waitMs: 60 * TTL_MS, signal }).then(() => (servedAt = here.now()));
+      client(here, 2).crash();
+      const freeAt = here.now() + TTL_MS;
+      for (let each = 0; here.now() < freeAt + 1_500; each++) {
+        const call = waiter.acquire(`k${each}`, { waitMs: 60 * TTL_MS, signal });
+        call.catch(() => {});
+        await simulation.pass(40);
+      }
+      expect(servedAt).toBeLessThan(freeAt + 1_500);
+    },
+  );
 
-  test("one with little time asks for its lock at once", async () => {
+  test("a call with a short waitMs makes an attempt at once, even while hundreds are waiting", async () => {
     const { simulation, waiter } = await crowd();
     for (const waitMs of [1, 20, 200])
       expect((await simulation.run(waiter.acquire(`free${waitMs}`, { waitMs }))).isHeld()).toBe(true);
   });
 
-  test("one that times out reports what it was waiting for", async () => {
+  test("a call that times out among hundreds of waiters rejects with ACQUIRE_TIMEOUT", async () => {
     const { simulation, held, waiter, patience } = await crowd();
     const { key = "" } = held[0] ?? {};
     const { signal } = patience;

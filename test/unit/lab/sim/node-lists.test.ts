@@ -34,22 +34,25 @@ test.each([
   ["one of three servers is replaced", 4, ["n1 n2 n3", "n1 n2 n3 n4", "n2 n3 n4"]],
   ["three servers become five", 5, ["n1 n2 n3", "n1 n2 n3 n4", "n1 n2 n3 n4 n5"]],
   ["five servers become three", 5, ["n1 n2 n3 n4 n5", "n2 n3 n4 n5", "n3 n4 n5"]],
-])("%s, one at a time: each lock excludes the clients of the next list", async (what, nodes, lists) => {
-  const here = await world(what, nodes);
-  const { simulation, start } = here;
-  for (const [step, list] of lists.slice(0, -1).entries()) {
-    for (const without of list.split(" ")) {
-      const key = `${list} without ${without}`;
-      const old = await start(`old ${key}`, list);
-      simulation.network.cut(`old ${key}`, without);
-      await simulation.run(old.locker.acquire(key, { ttlMs: LONG_MS }));
-      const young = await start(`young ${key}`, lists[step + 1] ?? "");
-      expect([key, await outcomeOf(here, young, key)]).toEqual([key, "held"]);
+])(
+  "clients with consecutive node lists exclude each other when %s, one node at a time",
+  async (what, nodes, lists) => {
+    const here = await world(what, nodes);
+    const { simulation, start } = here;
+    for (const [step, list] of lists.slice(0, -1).entries()) {
+      for (const without of list.split(" ")) {
+        const key = `${list} without ${without}`;
+        const old = await start(`old ${key}`, list);
+        simulation.network.cut(`old ${key}`, without);
+        await simulation.run(old.locker.acquire(key, { ttlMs: LONG_MS }));
+        const young = await start(`young ${key}`, lists[step + 1] ?? "");
+        expect([key, await outcomeOf(here, young, key)]).toEqual([key, "held"]);
+      }
     }
-  }
-});
+  },
+);
 
-test("programs that share some servers take no notice of each other, also while a server is down", async () => {
+test("programs with overlapping node lists don't affect each other, even while the shared server is down", async () => {
   const here = await world("overlapping", 5);
   const { simulation, start } = here;
   const one = await start("one", "n1 n2 n3");
@@ -66,7 +69,7 @@ test("programs that share some servers take no notice of each other, also while 
   }
 });
 
-test("G3: a node that lost its data waits for the lock of a program that knows one node less", async () => {
+test("a restarted node's quarantine covers a long lock of a client with a shorter node list (G3)", async () => {
   const here = await world("three and four", 4);
   const { simulation, start } = here;
   const short = { quarantineTtlMs: 10_000 };

@@ -35,20 +35,23 @@ async function setRight(here: World, servers: readonly SimServer[] = here.simula
   await here.simulation.pass(300);
 }
 
-describe("nodes whose fences lie in the future", () => {
-  test.each([[1], [3], [5]])("are asked seldom, and the error says by how much (%i nodes)", async (nodes) => {
-    const here = await world("a b", {}, nodes);
-    await setRight(here);
-    const waiting = reasonOf(client(here, 1).locker.acquire("k", { waitMs: WAIT_MS }));
-    expect(await asked(here, WAIT_MS, waiting)).toBeLessThan(20);
-    const error = await here.simulation.run(waiting);
-    expect(error).toBeInstanceOf(QuorumUnreachableError);
-    expect(String(error)).toMatch(/its fences are 359\d{4} ms ahead of its clock/);
-    const reasons = (error as QuorumUnreachableError).nodes.map(({ reason }) => reason);
-    expect(reasons.filter((reason) => reason === "fence-ahead").length).toBeGreaterThan(nodes / 2);
-  });
+describe("nodes whose fences are in the future", () => {
+  test.each([[1], [3], [5]])(
+    "retries slowly if the fences are ahead of the clock, and the error says by how much (%i nodes)",
+    async (nodes) => {
+      const here = await world("a b", {}, nodes);
+      await setRight(here);
+      const waiting = reasonOf(client(here, 1).locker.acquire("k", { waitMs: WAIT_MS }));
+      expect(await asked(here, WAIT_MS, waiting)).toBeLessThan(20);
+      const error = await here.simulation.run(waiting);
+      expect(error).toBeInstanceOf(QuorumUnreachableError);
+      expect(String(error)).toMatch(/its fences are 359\d{4} ms ahead of its clock/);
+      const reasons = (error as QuorumUnreachableError).nodes.map(({ reason }) => reason);
+      expect(reasons.filter((reason) => reason === "fence-ahead").length).toBeGreaterThan(nodes / 2);
+    },
+  );
 
-  test("are not reported as contention: tryAcquire's outcome is unknown", async () => {
+  test("attempt() reports 'unknown' rather than contention if the fences are ahead of the clock", async () => {
     const here = await world("a b", {}, 3);
     await setRight(here);
     const attempt = await here.simulation.run(client(here, 1).locker.attempt("k"));
@@ -59,7 +62,7 @@ describe("nodes whose fences lie in the future", () => {
 
 /** Conditions under which every attempt fails immediately. */
 const FAILURES: Record<string, (here: World) => Promise<void> | void> = {
-  "fences of the future": (here) => setRight(here),
+  "fences in the future": (here) => setRight(here),
   "clocks that disagree": (here) =>
     here.simulation.servers.forEach((server, index) => server.stepClock(index * HOUR_MS)),
   "flushed servers": (here) => here.simulation.servers.forEach((server) => server.flush()),
@@ -76,8 +79,8 @@ const FAILURES: Record<string, (here: World) => Promise<void> | void> = {
 };
 
 const STRATEGIES: Record<string, SimLockerOptions> = {
-  "the library's delays": {},
-  "no delay at all": { retry: () => 0, notify: false },
+  "the default backoff": {},
+  "a retry delay of 0": { retry: () => 0, notify: false },
 };
 
 describe.each(Object.keys(STRATEGIES))("with %s", (strategy) => {
@@ -88,7 +91,7 @@ describe.each(Object.keys(STRATEGIES))("with %s", (strategy) => {
       return here;
     };
 
-    test("one call makes few attempts a second", async () => {
+    test("one failing acquire is limited to about 60 attempts a second", async () => {
       const here = await ready();
       const waiting = reasonOf(client(here, 1).locker.acquire("k", { waitMs: WAIT_MS }));
       expect(await asked(here, WAIT_MS, waiting)).toBeLessThan(ATTEMPTS_A_SECOND_MAX);
@@ -96,7 +99,7 @@ describe.each(Object.keys(STRATEGIES))("with %s", (strategy) => {
       expect((error as { attempts?: number }).attempts ?? 0).toBeLessThan((WAIT_MS / 1_000) * 60 + 16);
     });
 
-    test("many calls on one key, each with a short time, make hardly more", async () => {
+    test("many short-lived calls for one key share its attempt rate limit", async () => {
       const here = await ready();
       const { locker, process } = client(here, 1);
       const calls: Promise<unknown>[] = [];
@@ -110,7 +113,7 @@ describe.each(Object.keys(STRATEGIES))("with %s", (strategy) => {
       expect(await asked(here, WAIT_MS, come())).toBeLessThan(2 * ATTEMPTS_A_SECOND_MAX);
     });
 
-    test("one try makes a few attempts", async () => {
+    test("a failing tryAcquire sends at most eight requests to a node", async () => {
       const here = await ready();
       expect(await asked(here, 1_000, reasonOf(client(here, 1).locker.tryAcquire("k")))).toBeLessThanOrEqual(
         8,
@@ -119,7 +122,7 @@ describe.each(Object.keys(STRATEGIES))("with %s", (strategy) => {
   });
 });
 
-test("attempts whose grants always come too late are rate-limited too", async () => {
+test("rate-limits attempts whose grants always arrive too late", async () => {
   const here = await world("a", { minValidityMs: 1_678 }, 3);
   const waiting = reasonOf(client(here, 0).locker.acquire("k", { waitMs: WAIT_MS }));
   expect(await asked(here, WAIT_MS, waiting)).toBeLessThan(ATTEMPTS_A_SECOND_MAX);

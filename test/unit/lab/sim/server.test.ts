@@ -41,7 +41,7 @@ async function stateSoon(here: Here): Promise<string | undefined> {
 }
 
 describe("a simulated server", () => {
-  test("another replication id alone changes nothing, and its locks stay", async () => {
+  test("a simulated server stays admitted and keeps its locks when only its replication ID changes", async () => {
     const here = await holding("attach");
     here.server.renewReplicationId();
     expect(here.server.facts).toMatchObject({ wasReplica: false, history: "0" });
@@ -49,7 +49,7 @@ describe("a simulated server", () => {
     expect(here.server.holderOf("k")).toBeDefined();
   });
 
-  test("a master's data replaces its own, and after its promotion it is a new incarnation", async () => {
+  test("a simulated server loses its locks when demoted, and is quarantined after its promotion", async () => {
     const here = await holding("replica");
     here.server.demote(here.other);
     expect(here.server.holderOf("k")).toBeUndefined();
@@ -64,7 +64,7 @@ describe("a simulated server", () => {
     expect(stateOf(here)).toBe("admitted");
   });
 
-  test("writes nothing while it is a replica, and again after its promotion", async () => {
+  test("a simulated server refuses writes as a replica, and accepts them after its promotion", async () => {
     const here = await holding("writes");
     here.server.demote();
     expect(await here.simulation.run(here.a.locker.tryAcquire("x").catch(() => "failed"))).toBe("failed");
@@ -72,14 +72,14 @@ describe("a simulated server", () => {
     expect(here.server.refuses).toBeUndefined();
   });
 
-  test("a promotion ends no refusal that has another cause", async () => {
+  test("a simulated server that is out of memory stays so after a failover", async () => {
     const { server } = await holding("full");
     server.refuses = "growth";
     server.failOver("everything");
     expect(server.refuses).toBe("growth");
   });
 
-  test("one lock that is evicted is gone and counted, and the node waits as for a new incarnation", async () => {
+  test("a simulated eviction removes one lock and increments evicted_keys", async () => {
     const here = await holding("evicted");
     here.server.evict();
     expect(here.server.holderOf("k")).toBeUndefined();
@@ -89,14 +89,14 @@ describe("a simulated server", () => {
     expect(here.server.facts.evictedKeys).toBe(1);
   });
 
-  test("a policy that may evict shuts it out", async () => {
+  test("a simulated server with an eviction policy is excluded", async () => {
     const here = await holding("policy");
     here.server.mayEvict = true;
     await here.simulation.pass(6_000);
     expect(stateOf(here)).toBe("excluded");
   });
 
-  test("another database is a new incarnation, and the first one comes back with its marker and its locks", async () => {
+  test("a simulated SWAPDB hides the locks until it is swapped back, and a flush clears both databases", async () => {
     const here = await holding("swap");
     here.server.swapDatabases();
     expect(here.server.holderOf("k")).toBeUndefined();
@@ -107,7 +107,7 @@ describe("a simulated server", () => {
     expect(here.server.holderOf("k")).toBeUndefined();
   });
 
-  test("as many replicas as it has acknowledge its writes", async () => {
+  test("waitReplicas succeeds on a simulated server only if it has enough replicas", async () => {
     const here = await holding("wait", { waitReplicas: 1 });
     here.server.replicas = 0;
     const attempt = await here.simulation.run(here.a.locker.attempt("x"));
@@ -118,7 +118,7 @@ describe("a simulated server", () => {
   });
 });
 
-test("an address leads elsewhere for the one process that it was redirected for", async () => {
+test("a simulated address redirect affects only the process it was set for", async () => {
   const { simulation, server, other, a } = await holding("redirect", { restartGuard: "trust" });
   const b = simulation.start("b", { mode: "single", knows: ["n1"], ttlMs: TTL_MS });
   await simulation.run(b.locker.ready());

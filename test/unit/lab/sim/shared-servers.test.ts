@@ -39,7 +39,7 @@ async function lockOnce(locker: Locker, key: string): Promise<void> {
   await (await locker.acquire(key)).release();
 }
 
-test("20 lockers use one connection per server, a second one while they wait, and none once closed", async () => {
+test("20 lockers share one connection per server, add a second while they wait, and close both at the end", async () => {
   const { simulation, add, first, second, remote, connections } = await twoLockers();
   const more = Array.from({ length: 18 }, (_, index) => add({ ttlMs: TTL_MS - index, notify: index > 2 }));
   const lockers = [first, second, ...more];
@@ -54,7 +54,7 @@ test("20 lockers use one connection per server, a second one while they wait, an
   expect([connections(), simulation.clock.pending]).toEqual([0, 0]);
 });
 
-test("after a restart, lockers with equal options share one ADMIT, and others send their own", async () => {
+test("after a server restart, lockers with equal options share one admission request", async () => {
   const { simulation, host, add, first, second } = await twoLockers();
   const lockers = [first, second, add({ allowEviction: true }), ...Array.from({ length: 17 }, () => add())];
   await simulation.pass(100);
@@ -67,7 +67,7 @@ test("after a restart, lockers with equal options share one ADMIT, and others se
   expect(admit.mock.calls.map(([request]) => request.allowEviction)).toEqual([false, true]);
 });
 
-test("the locker that opened the connections may close with 1,000 calls in flight", async () => {
+test("closing the locker that opened the connections, with 1,000 calls in flight, doesn't disturb the others", async () => {
   const { simulation, host, first, second, expectUndisturbed } = await twoLockers();
   const keys = Array.from({ length: 1_000 }, (_, index) => `k${index}`);
   for (const key of keys) void reasonOf(lockOnce(first, key));
@@ -79,7 +79,7 @@ test("the locker that opened the connections may close with 1,000 calls in fligh
   await simulation.run(lockOnce(second, "k0"));
 });
 
-test("a locker that closes while it waits ends only its own subscription", async () => {
+test("closing a waiting locker ends only its own subscription", async () => {
   const { here, simulation, first, second, remote } = await twoLockers();
   const subscriptions = () => simulation.servers.map((server) => server.subscriptions);
   const lease = await simulation.run(remote.acquire("k"));
@@ -108,7 +108,7 @@ test("a closed locker is not notified when the shared connections break", async 
 test.each<[string, () => unknown]>([
   ["throws", () => expect.unreachable()],
   ["never resolves", () => new Promise(() => {})],
-])("an observer that %s affects no other locker", async (_, behave) => {
+])("an observer that %s doesn't affect other lockers", async (_, behave) => {
   vi.spyOn(process, "emitWarning").mockReturnValue();
   const observer = vi.fn(behave);
   const { first, expectUndisturbed } = await twoLockers({ observer });
@@ -128,7 +128,7 @@ test("an observer that blocks the process for 1.2 s does not make the shared ser
   await expectUndisturbed();
 });
 
-test("a locker with waitReplicas has its own connections, and fails alone without replicas", async () => {
+test("a locker with waitReplicas uses its own connections, and its failures don't affect other lockers", async () => {
   const { simulation, first, connections, expectUndisturbed } = await twoLockers({ waitReplicas: 1 });
   expect(connections()).toBe(6);
   const failure = reasonOf(first.acquire("k", { waitMs: TTL_MS }));
@@ -143,7 +143,7 @@ test("a locker with another keyPrefix shares the connections, but not the keys",
   expect([connections(), simulation.server("n1").holderOf("app:own")]).toEqual([3, holder]);
 });
 
-test("lockers that come and go affect no other locker", async () => {
+test("creating and closing lockers doesn't disturb another locker on the same connections", async () => {
   const { simulation, host, add, connections, expectUndisturbed } = await twoLockers();
   const visits = Array.from({ length: 20 }, async (_, index) => {
     await host.process.sleep(90 * index);
@@ -156,7 +156,7 @@ test("lockers that come and go affect no other locker", async () => {
   expect(connections()).toBe(3);
 });
 
-test("a locker whose keyPrefix the ACL forbids fails alone", async () => {
+test("a locker whose keyPrefix the ACL forbids fails without affecting other lockers", async () => {
   const { simulation, first, expectUndisturbed } = await twoLockers({ keyPrefix: "app:" });
   for (const server of simulation.servers) {
     const execute = server.execute.bind(server);
@@ -169,7 +169,7 @@ test("a locker whose keyPrefix the ACL forbids fails alone", async () => {
   expect(String(await simulation.run(failure))).toContain("NOPERM");
 });
 
-test("a locker whose other servers are slow does not hold up the server that it shares", async () => {
+test("a quorum locker with slow nodes doesn't delay another locker on the server they share", async () => {
   const { here, simulation, first, add } = await twoLockers();
   const single = add({ mode: "single", knows: ["n1"] });
   await simulation.run(single.ready());

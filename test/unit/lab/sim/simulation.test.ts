@@ -21,7 +21,7 @@ async function firstClient(seed: string, nodes = 3, options: SimLockerOptions = 
 }
 
 describe("a simulation", () => {
-  test("gives the same history for the same seed, byte for byte, whatever ran before", async () => {
+  test("the simulation gives an identical history for the same seed, whatever ran before", async () => {
     const once = await runSeed("42");
     await runSeed("43");
     const again = await runSeed("42");
@@ -29,7 +29,7 @@ describe("a simulation", () => {
     expect(once.history.length).toBeGreaterThan(100);
   });
 
-  test("delivers nothing to a killed process", async () => {
+  test("a killed simulated process stops extending its lease", async () => {
     const { simulation, client } = await firstClient("killed");
     const lease = await simulation.run(client.locker.acquire("k", { autoExtend: true }));
     client.crash();
@@ -38,12 +38,12 @@ describe("a simulation", () => {
     expect((await simulation.run(other.locker.acquire("k"))).fence).toBeGreaterThan(lease.fence);
   });
 
-  test("says so when the work can never be done", async () => {
+  test("the simulation throws if the awaited work never finishes", async () => {
     const { simulation } = await firstClient("never");
     await expect(simulation.run(new Promise(() => {}), 1_000)).rejects.toThrow("not done");
   });
 
-  test("delivers late what was on the way when a path was cut", async () => {
+  test("a request delayed by a simulated partition leaves no lock after the partition heals", async () => {
     const { simulation, client } = await firstClient("late", 1);
     simulation.network.cut("a", "n1");
     await expect(simulation.run(client.locker.acquire("k", { waitMs: 200 }))).rejects.toThrow(
@@ -55,8 +55,8 @@ describe("a simulation", () => {
   });
 });
 
-describe("calls of many requests", () => {
-  test("that a server executed and could not answer are undone on a new connection, long before their ttl", async () => {
+describe("batched requests", () => {
+  test("batched acquires whose replies were lost are released after a reconnect, long before their TTL", async () => {
     const { simulation, client } = await firstClient("half", 3, { ttlMs: 20_000 });
     const { network, servers } = simulation;
     for (const server of servers.slice(0, 2)) network.path(server.name, "a").cut();
@@ -75,7 +75,7 @@ describe("calls of many requests", () => {
 });
 
 describe("found by simulation", () => {
-  test("a wall clock that is stepped by an hour does not shut its client out for the hour (proposals)", async () => {
+  test("a client can still acquire after its wall clock steps forward an hour", async () => {
     const { simulation, client } = await firstClient("step");
     client.process.stepWall(HOUR_MS);
     const lease = await simulation.run(client.locker.acquire("k", { waitMs: 1_000 }));
@@ -83,7 +83,7 @@ describe("found by simulation", () => {
     await simulation.run(client.locker.acquire("k", { waitMs: 1_000 }));
   });
 
-  test("an extension that is answered after the loss was signalled does not bring the lease back (K3)", async () => {
+  test("an extension reply that arrives after the loss signal doesn't revive the lease (K3)", async () => {
     const { simulation, client } = await firstClient("back", 1, { clockWindowMs: 20, nodeTimeoutMs: 250 });
     const lease = await simulation.run(client.locker.acquire("k"));
     // The signal comes 100 ms before the end: let an extension be under way then, and succeed before the end.
@@ -112,8 +112,8 @@ describe("found by simulation", () => {
   });
 });
 
-describe("the rules of time", () => {
-  test("K3: an extension counts from the moment it was asked, not from its answer", async () => {
+describe("timing rules", () => {
+  test("an extension's validity is counted from the request, not from the reply (K3)", async () => {
     const { simulation, client } = await firstClient("slow", 3, { nodeTimeoutMs: 250 });
     simulation.network.weather = { delayMsMin: 40, delayMsMax: 40, stormChance: 0, stormMs: 0 };
     const lease = await simulation.run(client.locker.acquire("k"));
@@ -123,7 +123,7 @@ describe("the rules of time", () => {
     expect(lease.remainingMs()).toBeLessThanOrEqual(granted + 0.001);
   });
 
-  test("G3: a node is not admitted on the word of its own clock alone", async () => {
+  test("a node isn't admitted unless other nodes confirm its clock (G3)", async () => {
     const simulation = new Simulation({ seed: "alone", nodes: 3 });
     simulation.server("n3").stepClock(HOUR_MS);
     for (const name of ["n1", "n2"]) simulation.network.cut("a", name);
@@ -137,7 +137,7 @@ describe("the rules of time", () => {
   });
 });
 
-test("G3: a node whose admission comes later than the clock window says by how much, and is admitted when it does not", async () => {
+test("reports by how much an admission missed the clock window, and admits the node once latency drops (G3)", async () => {
   const simulation = new Simulation({ seed: "slow", nodes: 3 });
   simulation.network.weather = { ...CALM, delayMsMin: 150, delayMsMax: 150 };
   const client = simulation.start("a", { ttlMs: TTL_MS });
@@ -181,7 +181,7 @@ test("during a quarantine a client polls rarely, yet notices within 1 s that ano
   expect(states()).toEqual(["admitted", "admitted", "admitted"]);
 });
 
-test("G4: a declaration counts, however long the client was idle before", async () => {
+test("init() is recorded on all nodes however long the client was idle before (G4)", async () => {
   for (let idleMs = 5_000; idleMs < 10_000; idleMs += 700) {
     const simulation = new Simulation({ seed: "idle", nodes: 3 });
     const { locker } = simulation.start("a", { ttlMs: TTL_MS, restartGuard: "first-use" });
@@ -198,7 +198,7 @@ test("G4: a declaration counts, however long the client was idle before", async 
 });
 
 describe("liveness", () => {
-  test("L2: dead and hung nodes add no latency while a quorum answers", async () => {
+  test("dead and hung nodes add no latency while a quorum answers (L2)", async () => {
     const { simulation, client } = await firstClient("minority", 5);
     const timed = async () => {
       const began = simulation.clock.now();
@@ -213,7 +213,7 @@ describe("liveness", () => {
       expect(await timed()).toBeLessThan(2 * 2 * simulation.network.weather.delayMsMax);
   });
 
-  test("L2: a node that hangs from the start delays only the first acquire", async () => {
+  test("a node that hangs from the start delays only the first acquire (L2)", async () => {
     const { simulation, client } = await firstClient("warm", 5);
     simulation.servers[4]?.pause();
     const late = simulation.start("b", { ttlMs: TTL_MS });
@@ -226,7 +226,7 @@ describe("liveness", () => {
     await simulation.run(client.locker.close());
   });
 
-  test("L1: after a holder crashes, another client has the lock within ttl, margin and one backoff", async () => {
+  test("after a holder crashes, another client gets the lock within the TTL plus 100 ms (L1)", async () => {
     const { simulation, client } = await firstClient("crash", 5);
     await simulation.run(client.locker.acquire("k", { autoExtend: true }));
     const other = simulation.start("b", { ttlMs: TTL_MS });
@@ -237,7 +237,7 @@ describe("liveness", () => {
     expect(simulation.clock.now() - began).toBeLessThan(TTL_MS + 100);
   });
 
-  test("L4: when the quorum is back an acquire succeeds within the reconnect cap", async () => {
+  test("once the quorum is back, an acquire succeeds within the maximum reconnect delay (L4)", async () => {
     const { simulation, client } = await firstClient("back", 3, { restartGuard: "trust" });
     for (const server of simulation.servers.slice(0, 2)) server.kill();
     await simulation.pass(20_000);
@@ -247,7 +247,7 @@ describe("liveness", () => {
     expect(simulation.clock.now() - began).toBeLessThan(1_000 + 250);
   });
 
-  test("the first winner of a herd of 100 comes within 10 round trips", async () => {
+  test("one of 100 simultaneous contenders gets the lock within 10 round trips", async () => {
     const waits: number[] = [];
     for (let seed = 0; seed < extent(1, 3); seed++) {
       const simulation = new Simulation({ seed: `herd ${seed}`, nodes: 5 });
@@ -275,7 +275,7 @@ describe("liveness", () => {
   });
 });
 
-test("the error of a refused attempt names the nodes, as on real servers", async () => {
+test("a simulated acquire timeout names the nodes, as on real servers", async () => {
   const { simulation, client } = await firstClient("told");
   await simulation.run(client.locker.acquire("k"));
   const other = simulation.start("b", { ttlMs: TTL_MS });
@@ -287,7 +287,7 @@ test("the error of a refused attempt names the nodes, as on real servers", async
 });
 
 test.for([0, 1, 2, 3])(
-  "one node reports a holder, one is dead, and one replies late that it cannot vote: unknown (call %i)",
+  "the outcome is 'unknown' if one node names a holder, one is dead and one reports a data loss late (call %i)",
   async (index) => {
     const { simulation, client } = await firstClient("late answer");
     const { locker } = simulation.start("b", { ttlMs: TTL_MS });

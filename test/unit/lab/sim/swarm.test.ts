@@ -18,9 +18,9 @@ const RUNS = extent(4, 50);
 test.each([
   ["fixed seeds", 1, {}],
   // The client's clock catches up with the nodes, and thereby ends a lease.
-  ["seeds that found something", 41000406, { lockersPerClient: 1, traits: [] }],
+  ["seeds that once found a bug", 41000406, { lockersPerClient: 1, traits: [] }],
   ["seeds derived from HOLDFAST_SEED", (SEED + 1) * 1_000, {}],
-])("%s keep every property", async (_, from, fixed) => {
+])("simulations with %s violate no property", async (_, from, fixed) => {
   let leases = 0;
   for (let seed = from; seed < from + RUNS; seed++) {
     const { history, violations } = await runSeed(String(seed), [], fixed);
@@ -31,7 +31,7 @@ test.each([
   expect(leases).toBeGreaterThan(5 * RUNS);
 });
 
-test("by default, the lockers of a process share each Server and contend for the same keys", async () => {
+test("by default, simulated lockers of one process share their servers and contend for the same keys", async () => {
   const join = vi.spyOn(Server.prototype, "join");
   onTestFinished(() => join.mockRestore());
   const { plan, history } = await runSeed("2", [], { faults: new Map(), traits: [] });
@@ -42,7 +42,7 @@ test("by default, the lockers of a process share each Server and contend for the
   expect(holders).toEqual(expect.arrayContaining(["c1", "c1b"]));
 });
 
-test("lockers with every trait keep every property", async () => {
+test("simulations with every locker trait violate no property", async () => {
   const listeners = TRAITS.filter((trait) => /observer|listener/.test(trait));
   const unseen = new Set(["app:red", "a locker joins late", "a locker closes early", ...listeners]);
   // Runs until each trait has left a trace: a signal listener runs only when a lease is lost.

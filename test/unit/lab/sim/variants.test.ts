@@ -39,7 +39,7 @@ const tried: Variant[][] = isWhole
     );
 
 test.each(tried.map((variants) => ({ name: variants.join(" and "), variants })))(
-  "$name: every property holds",
+  "the simulation variant $name violates no property",
   async ({ variants }) => {
     const seen = new Set<string>();
     let [leases, permits] = [0, 0];
@@ -59,20 +59,20 @@ test.each(tried.map((variants) => ({ name: variants.join(" and "), variants })))
   },
 );
 
-describe("a plan", () => {
+describe("a simulation plan", () => {
   const drawn = (seed: number) => drawPlan(String(seed), new Prng(`plan ${seed}`));
 
-  test("without variants is the one that was drawn", () => {
+  test("applying no variants leaves a simulation plan unchanged", () => {
     expect(withVariants(drawn(1), [], new Prng("any"))).toEqual(drawn(1));
   });
 
-  test("draws the same faults for a variant whatever other variants apply", () => {
+  test("a simulation variant adds the same faults whatever other variants apply", () => {
     const alone = withVariants(drawn(1), ["backups"], new Prng("same"));
     const behind = withVariants(drawn(1), ["one key", "backups"], new Prng("same"));
     expect(behind.faults).toEqual(alone.faults);
   });
 
-  test("has wrong clocks on a minority only, even if a variant shrinks the fleet", () => {
+  test("a simulation plan has wrong clocks on only a minority, even if a variant shrinks the fleet", () => {
     for (let seed = 1; seed < 200; seed++) {
       const { wrongClocksAtOnce, nodes, broken } = withVariants(
         drawn(seed),

@@ -36,8 +36,8 @@ async function heldAndWaitedFor(
   return { lease, waiting };
 }
 
-describe("calls of one process", () => {
-  test("are served in the order they came, each with a lease and a larger fence of its own, in one round trip", async () => {
+describe("calls within one process", () => {
+  test("local waiters get the lock in FIFO order, each in one round trip and with a larger fence", async () => {
     const here = await world("a");
     const { locker } = client(here, 0);
     const leases: Lease[] = [];
@@ -66,7 +66,7 @@ describe("calls of one process", () => {
     });
   });
 
-  test("leave the queue at once when they are aborted, and those behind them move up", async () => {
+  test("an aborted local waiter leaves the queue at once, and the next one moves up", async () => {
     const here = await world("a");
     const { locker } = client(here, 0);
     const lease = await here.simulation.run(locker.acquire("k"));
@@ -81,7 +81,7 @@ describe("calls of one process", () => {
     expect((await here.simulation.run(third)).fence).toBeGreaterThan(lease.fence);
   });
 
-  test("wait exactly waitMs, in the local queue and at the nodes", async () => {
+  test("acquire times out after exactly waitMs, whether the holder is local or remote", async () => {
     const here = await world("a b");
     await here.simulation.run(client(here, 0).locker.acquire("k", { autoExtend: true }));
     for (const waitMs of [7, 250, 1_234]) {
@@ -94,7 +94,7 @@ describe("calls of one process", () => {
     }
   });
 
-  test("report the holder and their position in the queue", async () => {
+  test("a local waiter's timeout error gives the holder and its position in the queue", async () => {
     const here = await world("a");
     const { locker } = client(here, 0);
     const lease = await here.simulation.run(locker.acquire("k", { owner: "first" }));
@@ -105,7 +105,7 @@ describe("calls of one process", () => {
     expect(String(errors[2])).toContain("3 calls of this process ahead");
   });
 
-  test("tell unreachable from held, though only the first of them asked", async () => {
+  test("all local waiters report unreachable servers, although only the first one made attempts", async () => {
     const here = await world("a");
     for (const server of here.simulation.servers) server.kill();
     await here.simulation.pass(100);
@@ -116,7 +116,7 @@ describe("calls of one process", () => {
     expect(await here.simulation.run(first)).toBeInstanceOf(QuorumUnreachableError);
   });
 
-  test("are refused at once when too many wait", async () => {
+  test("rejects at once with QUEUE_FULL beyond queueLengthMax, but not for other keys or tryAcquire", async () => {
     const here = await world("a", { queueLengthMax: 2 });
     const { locker } = client(here, 0);
     const lease = await here.simulation.run(locker.acquire("k"));
@@ -131,7 +131,7 @@ describe("calls of one process", () => {
     for (const next of waiting) await here.simulation.run((await here.simulation.run(next)).release());
   });
 
-  test("with several keys wait for all of them, and never for each other", async () => {
+  test("local calls with overlapping key sets don't deadlock", async () => {
     const here = await world("a");
     const { locker } = client(here, 0);
     const done: string[] = [];
@@ -147,7 +147,7 @@ describe("calls of one process", () => {
     expect(done).toEqual(["xy", "w", "yz", "y", "zx"]);
   });
 
-  test("get their turn when the lease before them is lost and never released", async () => {
+  test("a local waiter gets the lock when the previous lease expires without a release", async () => {
     const here = await world("a");
     const { locker } = client(here, 0);
     const lease = await here.simulation.run(locker.acquire("k"));
@@ -159,8 +159,8 @@ describe("calls of one process", () => {
   });
 });
 
-describe("a hand-over in one process", () => {
-  test("ends after a while, so that other processes get their turn", async () => {
+describe("local hand-overs", () => {
+  test("a chain of local hand-overs is limited, so that other processes get the lock too", async () => {
     const here = await world("a b");
     const [a, b] = [client(here, 0), client(here, 1)];
     let isOn = true;
@@ -178,7 +178,7 @@ describe("a hand-over in one process", () => {
     await here.simulation.run(loops);
   });
 
-  test("that finds no quorum leaves neither the old lock nor the new one", async () => {
+  test("a local hand-over without a quorum leaves neither the old lock nor the new one", async () => {
     const here = await world("a");
     const { locker } = client(here, 0);
     const { servers, network } = here.simulation;
@@ -194,7 +194,7 @@ describe("a hand-over in one process", () => {
     expect(servers.map((server) => server.holderOf("k"))).toEqual(Array(5).fill(undefined));
   });
 
-  test("leaves nothing of the old lock on a node that missed it", async () => {
+  test("a node that missed a local hand-over has the old lock removed when it reconnects", async () => {
     const here = await world("a");
     const { locker } = client(here, 0);
     const { servers, network } = here.simulation;
@@ -219,7 +219,7 @@ describe("a hand-over in one process", () => {
     expect(second.isHeld()).toBe(true);
   });
 
-  test("to a call that gives up meanwhile frees the lock", async () => {
+  test("a local hand-over to a call that aborts meanwhile frees the lock", async () => {
     const here = await world("a b");
     const { locker } = client(here, 0);
     const lease = await here.simulation.run(locker.acquire("k"));
@@ -234,7 +234,7 @@ describe("a hand-over in one process", () => {
     expect(tookMs).toBeLessThan(2 * ROUND_TRIP_MS);
   });
 
-  test("waits for an extension that is under way (K5)", async () => {
+  test("a local hand-over waits for an extension in flight (K5)", async () => {
     const here = await world("a");
     const { locker } = client(here, 0);
     const lease = await here.simulation.run(locker.acquire("k"));
@@ -251,7 +251,7 @@ describe("a hand-over in one process", () => {
 });
 
 describe("between processes", () => {
-  test("a release notifies the longest waiter, which has the lock one round trip later", async () => {
+  test("a release notifies only the longest waiter, which gets the lock one round trip later", async () => {
     const here = await world("a b c");
     const { lease, waiting } = await heldAndWaitedFor(here);
     const third = client(here, 2).locker.acquire("k", { waitMs: 10 * TTL_MS });
@@ -267,7 +267,7 @@ describe("between processes", () => {
     expect(again).toBeLessThan(2 * ROUND_TRIP_MS + 0.001);
   });
 
-  test("waiting costs two attempts and then almost nothing", async () => {
+  test("a waiter makes at most four attempts to join the queue, and at most four a second after that", async () => {
     const here = await world("a b");
     await heldAndWaitedFor(here);
     const asked = (here.votes.get("acquire held") ?? 0) / 5;
@@ -279,9 +279,9 @@ describe("between processes", () => {
 
   test.each([
     ["lost", { lossChance: 1, doublingChance: 0, delayMsMax: 0 }, RECHECK_MS_MAX + 5],
-    ["late by up to a quarter of a second", { lossChance: 0, doublingChance: 0, delayMsMax: 250 }, 255],
+    ["up to 250 ms late", { lossChance: 0, doublingChance: 0, delayMsMax: 250 }, 255],
     ["doubled", { lossChance: 0, doublingChance: 1, delayMsMax: 0 }, 2 * ROUND_TRIP_MS + 0.001],
-  ])("notices that are %s cost time and nothing else", async (_, weather, boundMs) => {
+  ])("a waiter gets the lock within a bounded time if notifications are %s", async (_, weather, boundMs) => {
     const here = await world("a b");
     for (const server of here.simulation.servers) server.noticeWeather = weather;
     const { lease, waiting } = await heldAndWaitedFor(here);
@@ -290,7 +290,7 @@ describe("between processes", () => {
     expect(value.isHeld()).toBe(true);
   });
 
-  test("a waiter whose subscriptions broke is notified on new ones, or polls", async () => {
+  test("a waiter whose subscriptions drop still gets the lock within one polling interval", async () => {
     const here = await world("a b");
     const { lease, waiting } = await heldAndWaitedFor(here);
     for (const { name } of here.simulation.servers) client(here, 1).deafen(name);
@@ -298,7 +298,7 @@ describe("between processes", () => {
     expect(tookMs).toBeLessThan(RECHECK_MS_MAX + 5);
   });
 
-  test("a waiter that was killed is passed over at once", async () => {
+  test("a killed waiter delays the next one by at most one polling interval", async () => {
     const here = await world("a b c");
     const { lease } = await heldAndWaitedFor(here);
     const third = client(here, 2).locker.acquire("k", { waitMs: 10 * TTL_MS });
@@ -325,7 +325,7 @@ describe("between processes", () => {
     expect(next).toBeLessThan(2 * ROUND_TRIP_MS + 0.001);
   });
 
-  test("a pause in the middle of an attempt does not lengthen the backoff", async () => {
+  test("a process pause during an attempt doesn't lengthen the backoff", async () => {
     for (let seed = 0; seed < 30; seed++) {
       const here = await world(`a${seed}`);
       const { locker, process } = client(here, 0);
@@ -361,7 +361,7 @@ describe("between processes", () => {
     expect(here.simulation.servers.map((server) => server.holderOf("k"))).toEqual(Array(5).fill(undefined));
   });
 
-  test("a waiter that gives up when notified passes the notice on", async () => {
+  test("a waiter that aborts just as it is notified passes the notification on", async () => {
     const here = await world("a b c");
     const giveUp = new AbortController();
     const lease = await here.simulation.run(client(here, 0).locker.acquire("k", { autoExtend: true }));
@@ -378,7 +378,7 @@ describe("between processes", () => {
     await here.simulation.run(released);
   });
 
-  test("a holder that is killed keeps many waiters no longer than its ttl, and each gets its turn", async () => {
+  test("after a holder is killed, all 20 waiters get the lock soon after it expires", async () => {
     const names = Array.from({ length: 20 }, (_, index) => `w${index}`);
     const here = await world(["a", ...names].join(" "));
     const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
@@ -418,7 +418,7 @@ describe("between processes", () => {
     expect(longestMs).toBeLessThan(100);
   });
 
-  test("in a herd of 100 everyone gets a turn, for a bounded number of requests", async () => {
+  test("100 simultaneous contenders all get the lock, with fewer than 12 requests each per node", async () => {
     const names = Array.from({ length: 100 }, (_, index) => `h${index}`);
     const here = await world(names.join(" "));
     const turns = here.clients.map(async ({ locker }) => {
@@ -429,7 +429,7 @@ describe("between processes", () => {
     expect(requests).toBeLessThan(12);
   });
 
-  test("a herd is still served after a partition heals", async () => {
+  test("all contenders get the lock after a partition heals", async () => {
     const names = Array.from({ length: 20 }, (_, index) => `p${index}`);
     const here = await world(names.join(" "));
     const { network, servers } = here.simulation;
@@ -451,7 +451,7 @@ describe("between processes", () => {
     expect(served).toBe(20);
   });
 
-  test("a multi-key waiter passes on a notice that it cannot use", async () => {
+  test("a multi-key waiter passes on a notification that it can't use", async () => {
     const here = await world("a b c d");
     const [a, b, c, d] = [0, 1, 2, 3].map((index) => client(here, index).locker);
     const x = await here.simulation.run(a?.acquire("x", { autoExtend: true }) ?? Promise.reject(new Error()));
@@ -469,7 +469,7 @@ describe("between processes", () => {
 });
 
 describe("a client that releases a lock with waiters", () => {
-  test("lets them go first, though it wants it again at once and is nearer to the nodes", async () => {
+  test("a client that releases and immediately re-acquires goes behind an existing waiter", async () => {
     const here = await world("a b", {}, 1);
     here.simulation.network.weather = { delayMsMin: 0.1, delayMsMax: 0.3, stormChance: 0, stormMs: 0 };
     for (let round = 0; round < 20; round++) {
@@ -488,8 +488,8 @@ describe("a client that releases a lock with waiters", () => {
   });
 });
 
-describe("without notices", () => {
-  test("no listening connection is made, and the retry strategy decides", async () => {
+describe("with notify: false", () => {
+  test("with notify: false, a waiter polls at the retry strategy's interval", async () => {
     const here = await world("a b", { notify: false, retry: fixedRetry(100) });
     const { waiting } = await heldAndWaitedFor(here, 1_000);
     here.votes.clear();
@@ -498,7 +498,7 @@ describe("without notices", () => {
     expect(await here.simulation.run(reasonOf(waiting))).toBeInstanceOf(AcquireTimeoutError);
   });
 
-  test("a strategy that ends, ends the waiting", async () => {
+  test("acquire gives up when its retry strategy runs out, even before waitMs", async () => {
     const here = await world("a b", { notify: false });
     await here.simulation.run(client(here, 0).locker.acquire("k"));
     const retry = { retryCount: 3, retryDelay: 50, retryJitter: 0 };
@@ -510,7 +510,7 @@ describe("without notices", () => {
     expect(tookMs).toBeCloseTo(3 * 50 + 4 * ROUND_TRIP_MS, 1);
   });
 
-  test("a strategy that returns an invalid delay rejects its call, and delays no other", async () => {
+  test("a retry strategy that returns an invalid delay rejects its call without delaying later calls", async () => {
     const here = await world("a b", { notify: false });
     const lease = await here.simulation.run(client(here, 0).locker.acquire("k"));
     const { locker } = client(here, 1);
@@ -522,8 +522,8 @@ describe("without notices", () => {
   });
 });
 
-describe("the end", () => {
-  test("of a locker ends all who wait, and leaves no lock, connection or timer", async () => {
+describe("cleanup", () => {
+  test("close() rejects all waiters, and leaves no lock, connection or timer", async () => {
     const here = await world("a b");
     const { lease, waiting } = await heldAndWaitedFor(here);
     const queued = client(here, 1).locker.acquire("k");
@@ -539,7 +539,7 @@ describe("the end", () => {
     expect(here.simulation.servers.map((server) => server.holderOf("k"))).toEqual(Array(5).fill(undefined));
   });
 
-  test("of an acquire whose signal aborts while its attempt is under way leaves no lock", async () => {
+  test("aborting an acquire while its attempt is in flight leaves no lock", async () => {
     const here = await world("a");
     const giveUp = new AbortController();
     const reason = reasonOf(client(here, 0).locker.acquire("k", { signal: giveUp.signal }));
@@ -551,7 +551,7 @@ describe("the end", () => {
     expect(here.simulation.servers.map((server) => server.holderOf("k"))).toEqual(Array(5).fill(undefined));
   });
 
-  test("of a locker while an attempt is under way leaves no lock", async () => {
+  test("closing a locker while an attempt is in flight leaves no lock", async () => {
     const here = await world("a");
     const { locker } = client(here, 0);
     const reason = reasonOf(locker.acquire("k"));
@@ -562,7 +562,7 @@ describe("the end", () => {
     expect(here.simulation.servers.map((server) => server.holderOf("k"))).toEqual(Array(5).fill(undefined));
   });
 
-  test("of the last waiter closes the listening connections after a while", async () => {
+  test("subscriptions end a few seconds after the last waiter is done", async () => {
     const here = await world("a b");
     const { lease, waiting } = await heldAndWaitedFor(here);
     await here.simulation.run(Promise.all([lease.release(), waiting.then((next) => next.release())]));

@@ -29,7 +29,7 @@ async function candidates(names: string) {
 }
 
 describe("a leader", () => {
-  test("is one of the candidates, and everybody can read which, and where it is", async () => {
+  test("elects one leader, whose value and term other clients can read", async () => {
     const { here, terms } = await candidates("a b c");
     await here.simulation.pass(5 * TTL_MS);
     expect(terms).toHaveLength(1);
@@ -38,7 +38,7 @@ describe("a leader", () => {
     expect(seen?.remainingMs).toBeGreaterThan(0);
   });
 
-  test("that resigns is followed within two round trips, by one with a larger term", async () => {
+  test("a leader that resigns is replaced within two round trips, with a larger term", async () => {
     const { here, terms, ends, led } = await candidates("a b c");
     const first = ["http://a", "http://b", "http://c"].indexOf(terms[0]?.value ?? "");
     const began = here.now();
@@ -50,7 +50,7 @@ describe("a leader", () => {
     expect((terms[1]?.at ?? Infinity) - began).toBeLessThanOrEqual(2 * ROUND_TRIP_MS + 0.001);
   });
 
-  test("that crashes is followed when its lock expires", async () => {
+  test("a crashed leader is replaced when its lock expires", async () => {
     const { here, terms } = await candidates("a b c");
     const first = here.clients.find(({ process }) => `http://${process.name}` === terms[0]?.value);
     const began = here.now();
@@ -60,7 +60,7 @@ describe("a leader", () => {
     expect((terms[1]?.at ?? Infinity) - began).toBeLessThanOrEqual(TTL_MS + 20);
   });
 
-  test("that is cut off is notified in time, and campaigns again when the nodes are back", async () => {
+  test("a partitioned leader is notified in time, and campaigns again when the partition heals", async () => {
     const { here, terms } = await candidates("a");
     const { simulation } = here;
     for (const { name } of simulation.servers) simulation.network.cut("a", name);
@@ -74,7 +74,7 @@ describe("a leader", () => {
 });
 
 describe("lead", () => {
-  test("answers with the result of a body that ends, and rejects with its error; the next one leads then", async () => {
+  test("lead() settles with its body's result or error, then lets the next candidate lead", async () => {
     const here = await world("a b", {}, 3);
     const [a, b] = [client(here, 0).locker, client(here, 1).locker];
     expect(
@@ -96,7 +96,7 @@ describe("lead", () => {
     expect(await here.simulation.run(a.leader("k"))).toBeUndefined();
   });
 
-  test("answers with undefined when the candidate gives up or the locker closes, whatever its body throws then", async () => {
+  test("lead() resolves with undefined after an abort or close(), even if the body then throws", async () => {
     const { here, ends, led, terms } = await candidates("a b");
     ends[terms[0]?.value === "http://a" ? 1 : 0]?.abort();
     await here.simulation.run(Promise.race(led));
@@ -119,7 +119,7 @@ describe("lead", () => {
     expect(await other.simulation.run(stopped)).toBeUndefined();
   });
 
-  test("refuses bad options by name", async () => {
+  test("lead() and watchLeader() reject invalid options by name", async () => {
     const { locker } = client(await world("a", {}, 3), 0);
     await expect(locker.lead("k", 1 as never)).rejects.toThrow(/body must be a function, got 1/);
     await expect(locker.lead("k", () => 1, { value: "a#b" })).rejects.toThrow(/value must be 1 to 128/);
@@ -130,7 +130,7 @@ describe("lead", () => {
   });
 });
 
-test("watchLeader yields each leader once, nothing during an outage, and then ends", async () => {
+test("watchLeader() yields each leader once, nothing during an outage, and stops on abort", async () => {
   const { here, terms, ends } = await candidates("a b");
   const { simulation } = here;
   const watcher = simulation.start("w", { ttlMs: TTL_MS });

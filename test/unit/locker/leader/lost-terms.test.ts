@@ -8,7 +8,7 @@ const LONG_MS = 2 * TTL_MS;
 test.each([
   ["returns", () => "the work of a lost term"],
   ["throws", () => Promise.reject(new Error("an error of a lost term"))],
-])("a body that %s after its term was lost has not led: the candidate stands again", async (_, end) => {
+])("lead() campaigns again if its body %s after the term was lost", async (_, end) => {
   const here = await world("a b", {}, 3);
   const { locker, process } = client(here, 0);
   const terms: number[] = [];
@@ -21,7 +21,7 @@ test.each([
   expect(terms[1]).toBeGreaterThan(terms[0] ?? Infinity);
 });
 
-test("a candidate that gives up after a lost term has no result", async () => {
+test("lead() resolves with undefined if aborted after the term was lost", async () => {
   const here = await world("a", {}, 3);
   const { locker, process } = client(here, 0);
   const end = new AbortController();
@@ -37,7 +37,7 @@ test("a candidate that gives up after a lost term has no result", async () => {
   expect(await here.simulation.run(led)).toBeUndefined();
 });
 
-test("a candidate that gives up while it leads has the result of its body", async () => {
+test("lead() resolves with the body's result if aborted during a valid term", async () => {
   const here = await world("a", {}, 3);
   const end = new AbortController();
   const body = (): string => {

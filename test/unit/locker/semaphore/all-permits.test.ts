@@ -8,7 +8,7 @@ import { client, ROUND_TRIP_MS, timed, world } from "../../support/sim-world.ts"
 const PERMITS = 4;
 const indexOf = ({ locker }: Client) => locker.semaphore("index", { permits: PERMITS });
 
-test("costs one round trip without contention", async () => {
+test("acquiring all permits takes one round trip without contention", async () => {
   const here = await world("a", {}, 3);
   const { value, tookMs } = await timed(here, indexOf(client(here, 0)).acquire({ all: true }));
   expect(tookMs).toBeCloseTo(ROUND_TRIP_MS, 6);
@@ -18,7 +18,7 @@ test("costs one round trip without contention", async () => {
 });
 
 test.each(["each in its process", "all in one process"])(
-  "readers and writers, %s: no writer beside anybody, fences in order, and everybody has turns",
+  "readers and writers, %s: writers are exclusive, fences increase and no caller starves",
   async (where) => {
     const isSpread = where === "each in its process";
     const here = await world(isSpread ? "a b c d e f g h" : "a", {}, 3);
@@ -60,7 +60,7 @@ test.each(["each in its process", "all in one process"])(
   },
 );
 
-test("a writer that gives up leaves the permits to the others", async () => {
+test("a call for all permits frees its reserved permits when it times out", async () => {
   const here = await world("a b", {}, 3);
   const reader = await here.simulation.run(indexOf(client(here, 0)).acquire({ autoExtend: true }));
   const writer = indexOf(client(here, 1)).acquire({ all: true, waitMs: 200 });
@@ -76,7 +76,7 @@ test("a writer that gives up leaves the permits to the others", async () => {
   expect(reader.isHeld()).toBe(true);
 });
 
-test("is refused with more permits than one lock can have keys", async () => {
+test("rejects all: true with more than 64 permits", async () => {
   const { locker } = client(await world("a", {}, 3), 0);
   await expect(locker.semaphore("index", { permits: 65 }).acquire({ all: true })).rejects.toThrow(
     /all must be false with more than 64 permits, got 65/,

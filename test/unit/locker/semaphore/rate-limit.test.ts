@@ -6,7 +6,7 @@ import { client, ONE_WAY_MS, world } from "../../support/sim-world.ts";
 
 const SPAN_MS = 800;
 
-test("the span counts from the moment when the call has its permit, not from its question", async () => {
+test("holdAtLeastMs counts from when the caller receives the permit, not from the request", async () => {
   const here = await world("sleepy next", { ttlMs: 10_000, nodeTimeoutMs: 2_000 }, 3);
   const { simulation } = here;
   const calls: number[] = [];

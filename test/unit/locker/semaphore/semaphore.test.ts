@@ -9,7 +9,7 @@ import { client, ROUND_TRIP_MS, timed, TTL_MS, world } from "../../support/sim-w
 const names = (count: number) => Array.from({ length: count }, (_, index) => `c${index}`).join(" ");
 const semaphoreOf = ({ locker }: Client, permits: number) => locker.semaphore("api", { permits });
 
-test("an uncontended permit costs one round trip, the first one and each later one", async () => {
+test("every uncontended permit takes one round trip", async () => {
   const here = await world("a", {}, 3);
   const semaphore = semaphoreOf(client(here, 0), 5);
   for (let turn = 0; turn < 3; turn++) {
@@ -23,7 +23,7 @@ test("an uncontended permit costs one round trip, the first one and each later o
   expect(new Set(value.map(({ slot }) => slot)).size).toBe(5);
 });
 
-test("a process that meets a taken slot finds the free one by one look, and asks for that one first from then on", async () => {
+test("after hitting a taken slot, a process finds a free slot with one read and tries it first next time", async () => {
   const here = await world("a b", {}, 3);
   await here.simulation.run(Promise.all([0, 1, 2, 3].map(() => semaphoreOf(client(here, 0), 5).acquire())));
   const semaphore = semaphoreOf(client(here, 1), 5);
@@ -36,7 +36,7 @@ test("a process that meets a taken slot finds the free one by one look, and asks
   expect(second.tookMs).toBeCloseTo(ROUND_TRIP_MS, 6);
 });
 
-test("a process that waits has a released permit within two round trips, whichever permit it is", async () => {
+test("a waiting process gets any released permit within two round trips", async () => {
   const here = await world("a b", {}, 3);
   for (const index of [0, 1, 2]) {
     const leases = await here.simulation.run(
@@ -52,7 +52,7 @@ test("a process that waits has a released permit within two round trips, whichev
   }
 });
 
-test("the permit of a process that died is free when its lock expires", async () => {
+test("a crashed process's permit becomes free when its lock expires", async () => {
   const here = await world("a b", {}, 3);
   await here.simulation.run(
     Promise.all([0, 1].map(() => semaphoreOf(client(here, 0), 2).acquire({ autoExtend: true }))),
@@ -64,7 +64,7 @@ test("the permit of a process that died is free when its lock expires", async ()
 
 const CONTENDERS = extent(40, 100);
 
-test("many processes contend for 5 permits: never more than 5 hold one, and none waits much longer than the others", async () => {
+test("many processes share 5 permits fairly, with never more than 5 holders", async () => {
   const here = await world(names(CONTENDERS), {}, 3);
   const held = new Set<Permit>();
   const waits: number[] = [];
@@ -89,7 +89,7 @@ test("many processes contend for 5 permits: never more than 5 hold one, and none
   expect(Math.max(...waits)).toBeLessThan((2 / 3) * leastMs);
 });
 
-test("calls of one process are served in their order, each with its own options", async () => {
+test("serves a process's calls for permits in order, each with its own options", async () => {
   const here = await world("a", {}, 3);
   const semaphore = semaphoreOf(client(here, 0), 2);
   const held = await here.simulation.run(Promise.all([semaphore.acquire(), semaphore.acquire()]));
@@ -107,7 +107,7 @@ test("calls of one process are served in their order, each with its own options"
   expect(served).toEqual(owners.map((owner, index) => `${index} ${owner}`));
 });
 
-test("after its last waiter, the process is in no queue and holds nothing", async () => {
+test("after its last waiter times out, a process stops requesting permits and holds no slot", async () => {
   const here = await world("a b", {}, 3);
   await here.simulation.run(Promise.all([0, 1, 2].map(() => semaphoreOf(client(here, 0), 3).acquire())));
   const { locker } = client(here, 1);
@@ -120,7 +120,7 @@ test("after its last waiter, the process is in no queue and holds nothing", asyn
 });
 
 test.each(["another process", "this process"])(
-  "permits of %s that come free at the same moment: one call takes one, and gives the others back",
+  "if %s frees several permits at once, a waiting call keeps one and releases the rest",
   async (whose) => {
     const here = await world("a b c", {}, 3);
     const [holder, waiter] = [client(here, 0), client(here, whose === "this process" ? 0 : 1)];
@@ -140,7 +140,7 @@ test.each(["another process", "this process"])(
   },
 );
 
-test("with shards, all slots of a semaphore live on one; a key that cannot keep them together is refused", async () => {
+test("keeps all slots of a semaphore on one shard, and rejects a key that would split them", async () => {
   const simulation = new Simulation({ seed: "shards", nodes: 4 });
   const { locker } = simulation.start("a", { ttlMs: TTL_MS, shards: { x: ["n1", "n2"], y: ["n3", "n4"] } });
   await simulation.run(locker.init());

@@ -10,7 +10,7 @@ import { client, reasonOf, ROUND_TRIP_MS, timed, TTL_MS, world } from "../../sup
 const poolOf = ({ locker }: Client, permits = 5) => locker.semaphore("pool", { permits });
 const KEPT = { autoExtend: true, waitMs: Infinity };
 
-test("costs one round trip without contention, and a refused try takes nothing", async () => {
+test("acquiring several permits takes one round trip, and a failed try takes no permit", async () => {
   const here = await world("a b", {}, 3);
   const [mine, theirs] = [poolOf(client(here, 0)), poolOf(client(here, 1))];
   const { value, tookMs } = await timed(here, mine.acquire({ permits: 3 }));
@@ -29,7 +29,7 @@ test.each([
   { where: "each in its process", permits: 5 },
   { where: "all in one process", permits: 5 },
   { where: "each in its process", permits: 20 },
-])("busy callers of all sizes, $where, $permits permits: each has turns", async ({ where, permits }) => {
+])("no caller starves with mixed request sizes and $permits permits ($where)", async ({ where, permits }) => {
   const isSpread = where === "each in its process";
   const here = await world(isSpread ? "a b c d e f g" : "a", {}, 3);
   const sizes: PermitOptions[] = [
@@ -85,7 +85,7 @@ test.each(["times out", "is aborted", "closes", "dies"])(
   },
 );
 
-test("a call that has lost the gate yields its slots, and waits for the gate again", async () => {
+test("a multi-permit call that loses the gate lock releases its reserved slots and starts over", async () => {
   await using locker = createTestLocker();
   const pool = locker.semaphore("pool", { permits: 3 });
   const holder = await pool.acquire(KEPT);
@@ -129,7 +129,7 @@ test.each<[object, string]>([
   [{ permits: 1.5 }, "permits must be an integer"],
   [{ permits: "2" }, "permits must be an integer"],
   [{ permits: 2, all: true }, "permits must be omitted with all: true"],
-])("%o is refused", async (options, message) => {
+])("rejects the permit options %o", async (options, message) => {
   await using locker = createTestLocker();
   await expect(locker.semaphore("pool", { permits: 5 }).acquire(options)).rejects.toThrow(message);
 });

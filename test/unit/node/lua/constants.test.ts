@@ -10,26 +10,26 @@ const REPLID = "f".repeat(40);
 const NOW_US = 1_800_000_000_000_000;
 const TEXT = markerText(markerOf(`run:${REPLID}`, NOW_US, { floor: 7 }));
 
-test("opcodes are bytes", () => {
+test("the Lua opcodes match the request letters", () => {
   expect(String.fromCharCode(...Object.values(lua.OP), lua.ZERO + 2)).toBe("aerls2");
   expect(String.fromCharCode("A".charCodeAt(0) + lua.TO_LOWER_CASE)).toBe("a");
   expect(String.fromCharCode(lua.LOWER_CASE_A)).toBe("a");
 });
 
-test("positions count from 1", () => {
+test("the Lua marker offsets are 1-based and match the marker text", () => {
   const fields = TEXT.split("|");
   expect([fields[Number(lua.MARKER["floor"]) - 1], lua.MARKER["count"]]).toEqual(["7", fields.length]);
   expect(TEXT.slice(lua.REPLID_FROM - 1, lua.REPLID_TO)).toBe(`master_replid:${REPLID}`);
 });
 
-test("lengths and names are those of real values", () => {
+test("the Lua lengths and channel name match real values", () => {
   expect(lua.NO_REPLID).toHaveLength(REPLID.length);
   expect(String(NOW_US)).toHaveLength(lua.FENCE_DIGITS);
   expect(`${NOW_US} ${NOW_US / 1_000} `).toHaveLength(lua.RECORD_END_TO);
   expect(lua.NOTICE_CHANNEL).toBe("holdfast:wake:");
 });
 
-test("N11: the list of released keys holds a million, in entries of 200", () => {
+test("N11: the list of released keys holds a million keys, 200 per entry", () => {
   expect(lua.SPENT_MAX * 200).toBe(1_000_000);
   expect(SPENT_SCRIPT).toContain(String(lua.SPENT_MAX));
 });

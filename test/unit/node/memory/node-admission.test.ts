@@ -21,20 +21,23 @@ const OLD = markerOf("run:id", 0);
 const again = (more: Partial<AdmitRequest>, nowUs: number) =>
   admit(OLD, SERVER, admissionOf("run:id", more), TERMS, nowUs);
 
-test("A2: a first marker has no locks and no floor but the clock", () => {
+test("A2: a first marker records no TTLs, and its floor is the current time", () => {
   expect(OLD).toMatchObject({ incarnation: "run:id:0", floor: 0, ttlMs: 0, earlierTtlMs: 0, turnUs: 0 });
 });
 
-test("A1: an admission that claims nothing changes nothing", () => {
+test("A1: an admission without declarations leaves the marker unchanged", () => {
   expect(again({}, 5_000)).toEqual({ kind: "admitted", nowUs: 5_000, marker: OLD });
   expect(NEUTRAL_ADMISSION.tauUs).toBe(0);
 });
 
-test.each(["other:id", "run:other"])("a client that read %s does not admit this server", (incarnation) => {
-  expect(again({ incarnation }, 5)).toEqual({ kind: "other-incarnation", nowUs: 5 });
-});
+test.each(["other:id", "run:other"])(
+  "refuses an admission meant for the different incarnation %s",
+  (incarnation) => {
+    expect(again({ incarnation }, 5)).toEqual({ kind: "other-incarnation", nowUs: 5 });
+  },
+);
 
-test("G3: nor does one whose time is outside the window", () => {
+test("G3: refuses an admission whose time is outside the clock window", () => {
   const request = admissionOf("run:id", { tauUs: 1_001 });
   expect(admit(undefined, SERVER, request, { ...TERMS, clockWindowMs: 1 }, 0)).toEqual({
     kind: "clock",
@@ -48,7 +51,7 @@ test("G3: nor does one whose time is outside the window", () => {
   ]);
 });
 
-test("G1: the same replication id proves the incarnation, even without a history", () => {
+test("G1: an unchanged replication id confirms the incarnation, even without a history", () => {
   expect(isSameIncarnation(OLD, { ...SERVER, history: "", wasReplica: true })).toBe(true);
 });
 
@@ -57,22 +60,22 @@ test("G7: an incarnation continues for staleAfterMs after its last contact", () 
   expect(again({ staleAfterMs: 1 }, 1_001)).toMatchObject({ marker: { sinceUs: 1_001 } });
 });
 
-test("G3: a marker records that nothing was forgotten", () => {
+test("G3: a marker can record a forgotten TTL of 0", () => {
   expect(again({ forgot: { of: OLD.incarnation, ttlMs: 0 } }, 0)).toMatchObject({
     marker: { forgotTtlMs: 0 },
   });
 });
 
-test("N2, N3: the shortest quarantine and the shortest ttl count", () => {
+test("N2, N3: a 1 ms quarantine and a 1 ms TTL both take effect", () => {
   expect(quarantineEndUs(OLD, 1)).toBe(1_000);
   expect([0, 1].map((ttlMs) => isTurnDue({ ...OLD, ttlMs }, 0))).toEqual([false, true]);
 });
 
-test.each(["incarnation", "replicationId"])("a marker with an empty %s admits no server", (field) => {
+test.each(["incarnation", "replicationId"])("rejects a marker with an empty %s", (field) => {
   expect(parseMarker(markerText({ ...OLD, [field]: "" }))).toBeUndefined();
 });
 
-test("A2: the next incarnation keeps the ttls and a higher floor, unless that is reset", () => {
+test("A2: a new incarnation inherits the TTLs and a higher floor, unless the floor is reset", () => {
   const kept = { ttlMs: 1, earlierTtlMs: 2, turnUs: 3, floor: 900 };
   const next = (resetsFloor: boolean) =>
     admit({ ...OLD, ...kept }, serverOf("new:id"), admissionOf("new:id", { resetsFloor }), TERMS, 50);
@@ -81,15 +84,19 @@ test("A2: the next incarnation keeps the ttls and a higher floor, unless that is
 });
 
 test.each<[string, Partial<AdmitRequest>, object]>([
-  ["G8: a correction lowers no floor", { youngSinceUs: 10 }, { floor: 900, sinceUs: 10 }],
-  ["G4: init restarts the age", { declared: "init" }, { floor: 900, sinceUs: 50 }],
-  ["G1: a count of evictions that was reset is recorded", {}, { evictedKeys: 0 }],
+  [
+    "G8: correcting an incarnation's age doesn't lower the floor",
+    { youngSinceUs: 10 },
+    { floor: 900, sinceUs: 10 },
+  ],
+  ["G4: init resets the incarnation's age", { declared: "init" }, { floor: 900, sinceUs: 50 }],
+  ["G1: the marker records a reset of the eviction count", {}, { evictedKeys: 0 }],
 ])("%s", (_, request, marker) => {
   expect(
     admit({ ...OLD, floor: 900, evictedKeys: 5 }, SERVER, admissionOf("run:id", request), TERMS, 50),
   ).toMatchObject({ marker });
 });
 
-test("a marker without its floor admits no server", () => {
+test("rejects a marker without a floor", () => {
   expect(parseMarker(markerText({ ...OLD, floor: 77 }).replace("|77|", "||"))).toBeUndefined();
 });

@@ -46,7 +46,7 @@ function acquire(proposal: number, nowUs: number, more: Partial<Request & { op: 
 const LATER_US = NOW_US + 2 * LEAD_US;
 
 describe("A2: the floor of a node that lost its data", () => {
-  test("is at least as high as any token it may have granted and forgotten", () => {
+  test("after a data loss, the floor covers every fence that the node may have granted", () => {
     const furthest = LATER_US + LEAD_US;
     expect(admitted(NOW_US).apply(acquire(furthest, LATER_US), TERMS, LATER_US).kind).toBe("granted");
     // A new incarnation at the same instant must not grant the token again.
@@ -55,7 +55,7 @@ describe("A2: the floor of a node that lost its data", () => {
     expect(forgetful.marker?.floor).toBe(furthest);
   });
 
-  test("never goes down when a node is admitted again with an older marker", () => {
+  test("readmitting a node with an old marker never lowers the floor", () => {
     const restored = new Node(serverOf("other:replication"), {
       ...markerOf(admitted(NOW_US)),
       floor: NOW_US + 50 * LEAD_US,
@@ -64,7 +64,7 @@ describe("A2: the floor of a node that lost its data", () => {
     expect(restored.marker?.floor).toBe(NOW_US + 50 * LEAD_US);
   });
 
-  test("is brought back from the future only where that is asked for", () => {
+  test("only an explicit reset lowers a floor that lies in the future", () => {
     const node = admitted(NOW_US);
     const floor = NOW_US + LEAD_US;
     const setBack = NOW_US - 3_600_000_000;
@@ -75,7 +75,7 @@ describe("A2: the floor of a node that lost its data", () => {
   });
 });
 
-describe("N11: the record of a free key is forgotten", () => {
+describe("N11: dropping the record of a free key", () => {
   const LOCK = { keys: ["k"], holder: "v" };
   const fenceOf = (node: Node, nowUs: number) => node.inspect(["k"], nowUs).keys[0]?.fence;
   /** A key that was locked and released with this fence. */
@@ -86,7 +86,7 @@ describe("N11: the record of a free key is forgotten", () => {
     return node;
   }
 
-  test("and its floor refuses whatever the record refused, also after the clock was set back", () => {
+  test("after a record is dropped, the floor rejects its fence even if the clock steps back", () => {
     const node = used(LATER_US);
     expect(node.forget({ keys: ["k"], floor: LATER_US + 5 }, LATER_US + 10)).toBe(1);
     expect([fenceOf(node, LATER_US), node.marker?.floor]).toEqual([0, LATER_US + 5]);
@@ -94,7 +94,7 @@ describe("N11: the record of a free key is forgotten", () => {
       expect(node.apply(acquire(LATER_US, nowUs), TERMS, nowUs)).toMatchObject({ reason: "stale" });
   });
 
-  test("but not one with a fence above the floor, nor that of a lock that is held", () => {
+  test("keeps a record if its fence is above the floor or its lock is held", () => {
     const node = used(LATER_US);
     expect(node.forget({ keys: ["k"], floor: LATER_US - 1 }, LATER_US)).toBe(0);
     expect(fenceOf(node, LATER_US)).toBe(LATER_US);
@@ -104,7 +104,7 @@ describe("N11: the record of a free key is forgotten", () => {
     expect(fenceOf(node, nowUs)).toBe(nowUs);
   });
 
-  test("the floor never rises above the time of the node, which would close all its keys", () => {
+  test("dropping records never raises the floor above the node's clock", () => {
     const node = used(LATER_US);
     const { floor } = markerOf(node);
     expect(node.forget({ keys: ["k"], floor: LATER_US }, LATER_US - 1)).toBe(0);
@@ -122,12 +122,12 @@ function admitAgain(node: Node, nowUs: number, more: Partial<AdmitRequest> = {})
   node.admit(admissionOf(TERMS.incarnation, { tauUs: nowUs, ...more }), TERMS, nowUs);
 }
 
-describe("N3: the largest ttl that may be outstanding is noted", () => {
+describe("N3: recording the longest outstanding TTL", () => {
   const granted = (node: Node, atUs: number, ttlMs: number) =>
     node.apply({ ...acquire(atUs, atUs, { ttlMs }), keys: [`k${atUs}`] }, TERMS, atUs).kind;
   const outstanding = (node: Node, nowUs: number) => outstandingTtlMs(markerOf(node), nowUs);
 
-  test("at once, and until it can no longer be outstanding", () => {
+  test("records a long TTL immediately, and keeps it until the lock has expired", () => {
     const node = admitted(NOW_US);
     expect(outstanding(node, LATER_US)).toBe(0);
     expect(granted(node, LATER_US, TTL_MS)).toBe("granted");
@@ -139,7 +139,7 @@ describe("N3: the largest ttl that may be outstanding is noted", () => {
     }
   });
 
-  test("and not for ever: some time after it ended, the usual ones count again", () => {
+  test("the recorded TTL shrinks again some time after a long lock has expired", () => {
     const node = admitted(NOW_US);
     granted(node, LATER_US, 60 * TTL_MS);
     const long = 60 * TTL_MS * 1_000;
@@ -153,7 +153,7 @@ describe("N3: the largest ttl that may be outstanding is noted", () => {
     expect(outstanding(node, later + 4 * TTL_MS * 1_000)).toBe(0);
   });
 
-  test("whatever is granted in whatever order", () => {
+  test("the recorded TTL covers every outstanding lock for any sequence of grants", () => {
     const ttlMsOf = fc.integer({ min: 1, max: 9_000 });
     const steps = fc.array(fc.record({ waitMs: fc.nat(5_000), ttlMs: ttlMsOf, isLookedAfter: fc.boolean() }));
     fc.assert(
@@ -173,12 +173,12 @@ describe("N3: the largest ttl that may be outstanding is noted", () => {
   });
 });
 
-describe("N2: an incarnation that is too young for this client's guard grants and extends nothing", () => {
+describe("N2: the quarantine of a young incarnation", () => {
   const SILENT = { ...TERMS, silenceMs: 500 };
   const before = NOW_US + 499_999;
   const after = NOW_US + 500_000;
 
-  test("until it is old enough", () => {
+  test("a quarantined node refuses acquires and extensions until it is old enough", () => {
     const node = admitted(NOW_US);
     expect(node.apply(acquire(before, before), SILENT, before)).toMatchObject({
       reason: "quarantined",
@@ -189,20 +189,20 @@ describe("N2: an incarnation that is too young for this client's guard grants an
     expect(node.apply(acquire(after, after), SILENT, after).kind).toBe("granted");
   });
 
-  test("regardless of which client used or admitted it", () => {
+  test("a strict client's quarantine applies even if another client has used the node", () => {
     const node = admitted(NOW_US, { declared: "first-use" });
     expect(node.apply(acquire(before, before), TERMS, before).kind).toBe("granted");
     const other = acquire(before, before, { keys: ["other"] });
     expect(node.apply(other, SILENT, before)).toMatchObject({ reason: "quarantined" });
   });
 
-  test("unless an operator declares that nothing is outstanding, which is for all", () => {
+  test("init lifts the quarantine for all clients", () => {
     const node = admitted(NOW_US);
     admitAgain(node, before, { declared: "init" });
     expect(node.apply(acquire(before, before), { ...TERMS, silenceMs: 10_000 }, before).kind).toBe("granted");
   });
 
-  test("and no longer than that, where the beginning lies in the future since the clock was set back", () => {
+  test("readmission resets an incarnation's start to now if the clock was set back", () => {
     const node = admitted(NOW_US + 3_600_000_000);
     admitAgain(node, NOW_US);
     expect(node.marker?.sinceUs).toBe(NOW_US);
@@ -215,22 +215,22 @@ describe("G1: recognizing an incarnation", () => {
     new Node(facts, marker).apply(acquire(LATER_US, LATER_US), TERMS, LATER_US);
   const marker = markerOf(admitted(NOW_US));
 
-  test("another replication id alone is no loss: a backup was made", () => {
+  test("a new replication id alone, as after a backup, keeps the incarnation", () => {
     const state = new Node(server({ replicationId: "backup" }), marker);
     expect(state.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US).kind).toBe("granted");
     expect(state.marker).toMatchObject({ incarnation: marker.incarnation, replicationId: "backup" });
   });
 
   test.each([
-    ["another process", { runId: "other" }],
-    ["a replica once", { replicationId: "new", wasReplica: true }],
-    ["a replica once, and its backlog was freed since", { replicationId: "new", history: "2" }],
-    ["its command history is unknown", { replicationId: "new", history: "" }],
-  ])("another incarnation: %s", (_name, facts) => {
+    ["the server process has changed", { runId: "other" }],
+    ["the server has been a replica", { replicationId: "new", wasReplica: true }],
+    ["the server has been a replica and has since freed its backlog", { replicationId: "new", history: "2" }],
+    ["the replication id changed and the command history is unknown", { replicationId: "new", history: "" }],
+  ])("detects a new incarnation if %s", (_name, facts) => {
     expect(votes(marker, server(facts))).toMatchObject({ reason: "unadmitted" });
   });
 
-  test("what is not known was not known at the admission either", () => {
+  test("a new replication id ends the incarnation if the history was unknown both then and now", () => {
     const unknown = { ...marker, history: "" };
     expect(votes(unknown, server({ replicationId: "new", history: "" }))).toMatchObject({
       reason: "unadmitted",
@@ -245,28 +245,28 @@ describe("A1 and A2: an incarnation continues unless it may have lost data", () 
     return markerOf(node);
   };
 
-  test("an admission of what was admitted changes nothing but the contact, where that is asked for", () => {
+  test("readmission changes only the contact time, and only with staleAfterMs", () => {
     expect(again({})).toEqual(markerOf(admitted(NOW_US)));
     expect(again({ staleAfterMs: 1_000 })).toMatchObject({ contactUs: LATER_US });
   });
 
   test.each([
-    ["G6: another server was met since", { notBeforeUs: NOW_US + 1 }, {}],
-    ["G7: it had no contact for too long", { staleAfterMs: 199 }, {}],
-    ["it has evicted keys", {}, { evictedKeys: 1 }],
-  ])("%s", (_name, more, facts) => {
+    ["another server has answered under its name (G6)", { notBeforeUs: NOW_US + 1 }, {}],
+    ["the server had no contact for staleAfterMs (G7)", { staleAfterMs: 199 }, {}],
+    ["the server has evicted keys", {}, { evictedKeys: 1 }],
+  ])("starts a new incarnation if %s", (_name, more, facts) => {
     expect(again(more, facts)).toMatchObject({ sinceUs: LATER_US, floor: LATER_US + LEAD_US });
   });
 
   test.each([
-    ["G6: it began later than the other server was met", { notBeforeUs: NOW_US }, {}],
-    ["G7: it had contact in time", { staleAfterMs: 200 }, {}],
-    ["evictions were allowed", { allowEviction: true }, { evictedKeys: 1 }],
-  ])("not where %s", (_name, more, facts) => {
+    ["it began no earlier than the other server's last reply (G6)", { notBeforeUs: NOW_US }, {}],
+    ["it had contact within staleAfterMs (G7)", { staleAfterMs: 200 }, {}],
+    ["keys were evicted with allowEviction", { allowEviction: true }, { evictedKeys: 1 }],
+  ])("keeps the incarnation if %s", (_name, more, facts) => {
     expect(again(more, facts)).toMatchObject({ sinceUs: NOW_US });
   });
 
-  test("evictions that one client allows are a loss to the next", () => {
+  test("evictions that one client allows still count as data loss for a stricter client", () => {
     const node = new Node({ ...serverOf(TERMS.incarnation), evictedKeys: 1 }, markerOf(admitted(NOW_US)));
     admitAgain(node, LATER_US, { allowEviction: true });
     expect(node.marker?.sinceUs).toBe(NOW_US);
@@ -274,7 +274,7 @@ describe("A1 and A2: an incarnation continues unless it may have lost data", () 
     expect(node.marker?.sinceUs).toBe(LATER_US);
   });
 
-  test("G3: the longest lost ttl that any client reports is noted, on that incarnation only", () => {
+  test("G3: the marker keeps the longest forgotten TTL reported for its own incarnation", () => {
     const node = new Node(serverOf(TERMS.incarnation), markerOf(admitted(NOW_US)));
     const of = node.marker?.incarnation ?? "";
     const said = [{ of: "another", ttlMs: 9 }, { of, ttlMs: 5 }, { of, ttlMs: 3 }, undefined];
@@ -287,7 +287,7 @@ describe("A1 and A2: an incarnation continues unless it may have lost data", () 
     expect(node.marker?.forgotTtlMs).toBeUndefined();
   });
 
-  test("G8: a clock that leapt ahead does not make it older; its fences are above what was granted by the old time", () => {
+  test("G8: correcting for a clock jump resets the incarnation's start and raises the floor", () => {
     expect(again({ youngSinceUs: LATER_US - 10 })).toMatchObject({
       sinceUs: LATER_US - 10,
       floor: LATER_US + LEAD_US,
@@ -295,7 +295,7 @@ describe("A1 and A2: an incarnation continues unless it may have lost data", () 
   });
 });
 
-test("N5: who holds the key is granted it again with the same token only, and its ttl is not refreshed", () => {
+test("N5: a duplicate acquire is granted only with the same fence, and doesn't refresh the TTL", () => {
   const node = admitted(NOW_US);
   node.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US);
   const soon = LATER_US + 10_000;
@@ -308,7 +308,7 @@ function release(proposal: number, keys: readonly string[] = ["k"]): Request {
   return { op: "release", keys, holder: "v", proposal, wakes: true };
 }
 
-test("R2: the tombstone of a release is bounded, so that a client with a wild clock cannot poison the key; it says so", () => {
+test("R2: caps a far-future tombstone so that it can't block the key, and reports it as owed", () => {
   const node = admitted(NOW_US);
   const wild = LATER_US + 3_600_000_000;
   expect(node.apply(release(wild), TERMS, LATER_US)).toMatchObject({ kind: "granted", owesTombstone: true });
@@ -316,8 +316,8 @@ test("R2: the tombstone of a release is bounded, so that a client with a wild cl
   expect(node.apply(acquire(later, later), TERMS, later).kind).toBe("granted");
 });
 
-describe("R2: a server that refuses to write", () => {
-  test("owes the tombstone of a lock that it does not have, until it can write again", () => {
+describe("R2: a server that rejects writes", () => {
+  test("a server that rejects writes owes a release's tombstone until it can write again", () => {
     const node = admitted(NOW_US);
     for (const refuses of ["growth", "everything"] as const) {
       node.refuses = refuses;
@@ -329,7 +329,7 @@ describe("R2: a server that refuses to write", () => {
     expect(node.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US)).toMatchObject({ reason: "stale" });
   });
 
-  test("writes it where it deleted the lock, at maxmemory; where it can delete nothing, it has released nothing", () => {
+  test("a release succeeds with its tombstone at maxmemory, but fails on a read-only server", () => {
     const [full, readOnly] = [admitted(NOW_US), admitted(NOW_US)];
     for (const node of [full, readOnly]) node.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US);
     [full.refuses, readOnly.refuses] = ["growth", "everything"];
@@ -339,7 +339,7 @@ describe("R2: a server that refuses to write", () => {
     expect(readOnly.inspect(["k"], LATER_US).keys[0]).toMatchObject({ holder: "v", fence: LATER_US });
   });
 
-  test("owes nothing where its fence is as high already", () => {
+  test("a full server owes no tombstone if its fence is already high enough", () => {
     const node = admitted(NOW_US);
     node.apply(release(LATER_US), TERMS, LATER_US);
     node.refuses = "growth";
@@ -355,20 +355,20 @@ describe("a key that is held", () => {
     return node.apply(request, TERMS, LATER_US);
   }
 
-  test("is refused to others, whatever their token (N6)", () => {
+  test("a held key is refused to another holder, even with a larger fence (N6)", () => {
     expect(ask({})).toMatchObject({ reason: "held", holder: "v" });
   });
 
-  test("is handed over only by its holder (X1)", () => {
+  test("only a key's holder can hand it over (X1)", () => {
     expect(ask({ op: "exchange", from: "v" })).toMatchObject({ kind: "granted" });
     expect(ask({ op: "exchange", from: "x" })).toMatchObject({ reason: "held", holder: "v" });
   });
 });
 
-describe("N8: a request of another time is refused", () => {
+describe("N8: requests with the wrong time", () => {
   const refused = { reason: "clock" };
 
-  test("when the client's estimate is outside the window, either way", () => {
+  test("refuses an acquire whose time estimate is outside the clock window in either direction", () => {
     const node = admitted(NOW_US);
     for (const offUs of [1_000 * WINDOW_MS + 1, -1_000 * WINDOW_MS - 1]) {
       const request = acquire(LATER_US, LATER_US, { tauUs: LATER_US + offUs });
@@ -379,13 +379,13 @@ describe("N8: a request of another time is refused", () => {
     );
   });
 
-  test("when the token would run further ahead than the lead, with a window or without", () => {
+  test("refuses a fence too far ahead of the node's clock, with or without a clock window", () => {
     const request = acquire(LATER_US + LEAD_US + 1, LATER_US);
     expect(admitted(NOW_US).apply(request, TERMS, LATER_US)).toMatchObject(refused);
     expect(admitted(NOW_US).apply(request, { ...TERMS, clockWindowMs: 0 }, LATER_US)).toMatchObject(refused);
   });
 
-  test("an extension, too (E1)", () => {
+  test("refuses an extension whose time estimate is outside the clock window (E1)", () => {
     const node = admitted(NOW_US);
     node.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US);
     const extend: Request = {
@@ -399,7 +399,7 @@ describe("N8: a request of another time is refused", () => {
   });
 });
 
-describe("a bounded past (memory mode)", () => {
+describe("bounded fence storage in memory mode", () => {
   const AHEAD_US = LATER_US + LEAD_US;
 
   /** A node on which each key was held once, with the largest fence allowed. */
@@ -413,7 +413,7 @@ describe("a bounded past (memory mode)", () => {
     return node;
   }
 
-  test("fences beyond the bound are forgotten, and no smaller one is granted for any key", () => {
+  test("a sweep drops fences beyond the limit, and the floor still rejects them", () => {
     const node = used(100);
     node.sweep(LATER_US, 10);
     expect(node.size).toBe(10);
@@ -426,7 +426,7 @@ describe("a bounded past (memory mode)", () => {
     expect(node.apply(acquire(AHEAD_US + 1, laterUs, { keys: ["k0"] }), TERMS, laterUs).kind).toBe("granted");
   });
 
-  test("the fence of a lock that is held stays, and so does the lock", () => {
+  test("a sweep keeps a held lock and its fence", () => {
     const node = used(20);
     const held = acquire(AHEAD_US, LATER_US, { keys: ["held"] });
     node.apply(held, TERMS, LATER_US);
@@ -436,14 +436,14 @@ describe("a bounded past (memory mode)", () => {
     expect(node.inspect(["held"], LATER_US).keys).toMatchObject([{ holder: "v", fence: AHEAD_US }]);
   });
 
-  test("without a bound, and below it, nothing but what has expired is forgotten", () => {
+  test("a sweep without a limit, or within it, drops no unexpired fence", () => {
     const node = used(20);
     for (const bound of [undefined, 20]) node.sweep(LATER_US, bound);
     expect([node.size, node.marker?.floor]).toEqual([20, admitted(NOW_US).marker?.floor]);
   });
 });
 
-describe("N10: a lock ends by its record", () => {
+describe("N10: a lock expires by its record", () => {
   const LINGERS = { ...TERMS, lingerMs: 86_400_000 };
   const bid = (holder: string, atUs: number) => acquire(atUs, atUs, { holder });
   const ends = LATER_US + TTL_MS * 1_000;
@@ -455,7 +455,7 @@ describe("N10: a lock ends by its record", () => {
     return node;
   }
 
-  test("so a clock that leaps ahead and is set right ends no lock", () => {
+  test("a lock survives a node clock that jumps ahead and back", () => {
     const node = held(LINGERS);
     node.sweep(LATER_US + HOUR_US);
     expect(node.apply(bid("w", LATER_US + 1), LINGERS, LATER_US + 1)).toMatchObject({
@@ -465,13 +465,13 @@ describe("N10: a lock ends by its record", () => {
     });
   });
 
-  test("except where clients of other libraries wait for Redis to delete it", () => {
+  test("a clock jump ahead and back ends a lock that relies on Redis expiry", () => {
     const node = held(TERMS);
     node.sweep(LATER_US + HOUR_US);
     expect(node.apply(bid("w", LATER_US + 1), TERMS, LATER_US + 1).kind).toBe("granted");
   });
 
-  test("and the key is free from then on, although Redis keeps it", () => {
+  test("a key is free once its record has expired, although Redis still stores it", () => {
     const node = held(LINGERS);
     expect(node.holders(["k"], ends)).toEqual(["v"]);
     expect(node.holders(["k"], ends + 1_000)).toEqual([undefined]);
@@ -479,13 +479,13 @@ describe("N10: a lock ends by its record", () => {
     expect(node.holders(["k"], ends + 1_000)).toEqual(["w"]);
   });
 
-  test("no extension brings back a lock that has ended (E1)", () => {
+  test("an extension doesn't revive an expired lock (E1)", () => {
     const extend = { op: "extend", keys: ["k"], holder: "v", tauUs: ends, ttlMs: TTL_MS } as const;
     expect(held(LINGERS).apply(extend, LINGERS, ends).kind).toBe("granted");
     expect(held(LINGERS).apply(extend, LINGERS, ends + 1_000)).toMatchObject({ reason: "missing" });
   });
 
-  test("an extension moves the end away, and a shorter one that comes late does not bring it back (E3)", () => {
+  test("a late, shorter extension doesn't undo a longer extension (E3)", () => {
     const node = held(LINGERS);
     for (const ttlMs of [3 * TTL_MS, 2 * TTL_MS]) {
       const extend = { op: "extend", keys: ["k"], holder: "v", tauUs: LATER_US, ttlMs } as const;
@@ -494,7 +494,7 @@ describe("N10: a lock ends by its record", () => {
     }
   });
 
-  test("except the lock of another library, whose value may come again: an extension leaves it to Redis's expiry", () => {
+  test("extending another library's lock uses only Redis expiry, since its value may be reused", () => {
     const node = held(LINGERS);
     const release = { op: "release", keys: ["k"], proposal: LATER_US, wakes: false } as const;
     node.apply({ ...release, holder: "v" }, LINGERS, LATER_US);
@@ -518,7 +518,7 @@ describe("N10: a lock ends by its record", () => {
   });
 
   test.each(["extend", "release"] as const)(
-    "and the record lives as long as the lock, whatever the client of an %s keeps",
+    "a record outlives its lock even if a client with a short fenceTtlMs sends '%s'",
     (op) => {
       const node = held(LINGERS);
       const [holder, proposal] = op === "extend" ? ["v", 0] : ["w", LATER_US + 5];
@@ -529,7 +529,7 @@ describe("N10: a lock ends by its record", () => {
     },
   );
 
-  test("another attempt's tombstone leaves the end of a lock as it is", () => {
+  test("another attempt's tombstone doesn't change a lock's expiry", () => {
     const node = held(LINGERS);
     const late = { op: "release", keys: ["k"], holder: "w", proposal: LATER_US + 5, wakes: false } as const;
     node.apply(late, LINGERS, LATER_US + 5);
@@ -546,7 +546,7 @@ describe("Q5: whether a client still has to wait", () => {
   const stay = { op: "stay", keys: ["k"], waiter: "w" } as const;
   const LINE_US = 60_000_000;
 
-  test("it has to while it is queued behind another holder, and the queue is renewed", () => {
+  test("STAY confirms a waiter queued behind a holder, and keeps the queue alive", () => {
     const node = admitted(NOW_US);
     const long = { ttlMs: 1_000_000 };
     node.apply(acquire(LATER_US, LATER_US, long), TERMS, LATER_US);
@@ -557,7 +557,7 @@ describe("Q5: whether a client still has to wait", () => {
     expect(node.apply(stay, TERMS, LATER_US + 4 * LINE_US).kind).toBe("refused");
   });
 
-  test("it need not when the key is free", () => {
+  test("STAY tells a waiter to retry once the key is free", () => {
     const node = admitted(NOW_US);
     node.apply(acquire(LATER_US, LATER_US), TERMS, LATER_US);
     node.apply(acquire(LATER_US + 1, LATER_US, { holder: "u", waiter }), TERMS, LATER_US);
@@ -577,14 +577,14 @@ describe("votes and the queue (Q1 to Q7, J5, J6)", () => {
     return node;
   }
 
-  test("Q2: a grant leaves the queue", () => {
+  test("Q2: a granted waiter leaves the queue", () => {
     const node = heldWith("ann");
     node.pass(2_000);
     node.acquire("ann#1", { waiter: waiter("ann") });
     expect(node.stay("ann")).toMatchObject({ reason: "missing", key: 0, holder: "ann#1" });
   });
 
-  test("Q3: a release says whether it notified a waiter", () => {
+  test("Q3: a release reports whether it notified a waiter", () => {
     const [awaited, alone] = [heldWith("ann", "bob"), heldWith()];
     expect(awaited.release("holder")).toEqual(awaited.granted({ woke: true }));
     expect(awaited.notices).toEqual(["ann k"]);
@@ -611,7 +611,7 @@ describe("votes and the queue (Q1 to Q7, J5, J6)", () => {
   });
 
   test.each([true, false])(
-    "Q4: with leavesOthers %s, a waiter moves to the queue of the key that blocks it",
+    "Q4: with leavesOthers %s, a multi-key waiter joins the queue of the key that blocks it",
     (leaves) => {
       const node = new SteppedNode();
       node.acquire("holder", { keys: ["l", "k"] });
@@ -622,34 +622,34 @@ describe("votes and the queue (Q1 to Q7, J5, J6)", () => {
     },
   );
 
-  test("a replica keeps a waiter that leaves", () => {
+  test("a read-only replica doesn't remove a waiter from the queue", () => {
     const node = heldWith("ann");
     node.state.refuses = "everything";
     expect(node.leave("ann")).toEqual(node.granted());
     expect(node.stay("ann")).toEqual(node.granted());
   });
 
-  test("Q5: a waiter joins as a writer, behind a holder that sends notices", () => {
+  test("Q5: STAY queues a waiter as a writer if the holder sends release notices", () => {
     const node = new SteppedNode();
     node.read("reader");
     expect(node.stay("ann", 2)).toEqual(node.granted());
     expect(node.read("late")).toMatchObject({ reason: "held" });
   });
 
-  test("Q5: but not behind another library, or on a full server", () => {
+  test("Q5: STAY doesn't queue a waiter behind another library's lock or on a full server", () => {
     const [foreign, full] = [new SteppedNode(), heldWith()];
     foreign.state.setIfAbsent("k", "theirs", 1_000, foreign.nowUs);
     full.state.refuses = "growth";
     for (const node of [foreign, full]) expect(node.stay("ann", 2)).toMatchObject({ reason: "missing" });
   });
 
-  test("Q7: an extension counts the waiters", () => {
+  test("Q7: an extension reply includes the number of waiters", () => {
     const [none, one] = [heldWith(), heldWith("ann")];
     expect(none.extend("holder")).toEqual(none.granted());
     expect(one.extend("holder")).toEqual(one.granted({ waiting: 1 }));
   });
 
-  test("J5: a writer that leaves notifies the readers behind it", () => {
+  test("J5: a writer that leaves the queue notifies the readers behind it", () => {
     const node = new SteppedNode();
     node.read("reader");
     node.acquire("ann#1", { waiter: waiter("ann", 2) });
@@ -658,7 +658,7 @@ describe("votes and the queue (Q1 to Q7, J5, J6)", () => {
     expect(node.notices).toEqual(["bob k"]);
   });
 
-  test("J2, J5: a waiting writer blocks neither a duplicate nor a top-up", () => {
+  test("J2, J5: a waiting writer doesn't block an existing reader's duplicate request or top-up", () => {
     const node = new SteppedNode();
     node.read("reader");
     node.acquire("ann#1", { waiter: waiter("ann", 0) });
@@ -672,7 +672,7 @@ describe("votes and the queue (Q1 to Q7, J5, J6)", () => {
     expect(node.notices).toEqual([]);
   });
 
-  test("X1: an exchange takes the key from its own holder only", () => {
+  test("X1: a handover succeeds only if it names the current holder", () => {
     const node = heldWith();
     const bid = {
       op: "exchange",
@@ -686,7 +686,7 @@ describe("votes and the queue (Q1 to Q7, J5, J6)", () => {
     expect(node.apply({ ...bid, from: "holder" })).toEqual(node.granted());
   });
 
-  test("J7: a key is not reserved after a writer", () => {
+  test("J7: a writer's release doesn't reserve the key for the next waiter", () => {
     const node = heldWith("ann+");
     node.release("holder");
     expect([node.notices, node.key()?.holder]).toEqual([["ann+ k"], undefined]);
@@ -694,13 +694,13 @@ describe("votes and the queue (Q1 to Q7, J5, J6)", () => {
 });
 
 describe("storage", () => {
-  test("N1: a node is admitted while its marker describes its server", () => {
+  test("N1: a node is admitted only while its marker matches its server", () => {
     const { state, server } = new SteppedNode();
     const nodes = [state, new NodeState(server), state.copy(serverOf("restarted:id"))];
     expect(nodes.map(({ isAdmitted }) => isAdmitted)).toEqual([true, false, false]);
   });
 
-  test("a snapshot has the readers, released readers and waiters of its time", () => {
+  test("a snapshot preserves readers, released readers and waiters", () => {
     const node = new SteppedNode();
     node.read("stays");
     node.read("left");
@@ -714,7 +714,7 @@ describe("storage", () => {
     expect(node.stay("ann")).toEqual(node.granted());
   });
 
-  test("N4: a sweep raises the floor to each fence that it drops", () => {
+  test("N4: a sweep raises the floor to cover every fence that it drops", () => {
     const node = new SteppedNode();
     node.release("late", { proposal: 1 });
     node.state.sweep(node.nowUs, 0);
@@ -724,7 +724,7 @@ describe("storage", () => {
     expect(node.acquire("late")).toMatchObject({ reason: "stale", fence: START_US });
   });
 
-  test("a node without a marker has no floor, and drops no fence", () => {
+  test("a node without a marker never drops a fence", () => {
     const node = new SteppedNode();
     node.state = new NodeState(node.server);
     node.release("late");
@@ -733,7 +733,7 @@ describe("storage", () => {
     expect([node.key()?.fence, node.state.marker]).toEqual([START_US, undefined]);
   });
 
-  test("N11: records are counted as they are dropped, which a replica refuses", () => {
+  test("N11: forget() counts the dropped records, and drops nothing on a replica", () => {
     const node = new SteppedNode();
     node.release("late", { proposal: 1 });
     const forget = () => node.state.forget({ keys: ["k", "unused"], floor: START_US }, node.nowUs);
@@ -747,7 +747,7 @@ describe("storage", () => {
     ["holder", START_US, true],
     ["holder", START_US + 1, false],
     ["other", START_US, false],
-  ])("the release of %s with %d needs only a deletion: %s", (holder, proposal, isPlain) => {
+  ])("a release by '%s' with proposal %d needs only a delete: %s", (holder, proposal, isPlain) => {
     const node = new SteppedNode();
     node.acquire("holder");
     expect(
@@ -755,7 +755,7 @@ describe("storage", () => {
     ).toBe(isPlain);
   });
 
-  test("a replica extends nothing, and replies with a plain fault", () => {
+  test("a read-only replica fails an extension and leaves the lock unchanged", () => {
     const node = new SteppedNode();
     node.acquire("holder");
     node.state.refuses = "everything";
@@ -768,14 +768,14 @@ describe("storage", () => {
     expect(node.key()?.remainingMs).toBe(1_000);
   });
 
-  test("N3: the marker records the ttl of an extension", () => {
+  test("N3: the marker records the TTL of an extension", () => {
     const node = new SteppedNode();
     node.acquire("holder");
     node.extend("holder", { ttlMs: 5_000 });
     expect(node.state.marker?.ttlMs).toBe(5_000);
   });
 
-  test("R2: a whole tombstone is not owed", () => {
+  test("R2: a tombstone is owed only if the proposal is too far ahead of the node's clock", () => {
     const node = new SteppedNode();
     expect(node.release("late", { proposal: START_US + 1_000_000 })).toEqual(node.granted());
     expect(node.release("late", { proposal: START_US + 1_000_001 })).toEqual(
@@ -783,7 +783,7 @@ describe("storage", () => {
     );
   });
 
-  test("a sweep keeps nothing of a key that was only looked at, not even its age", () => {
+  test("a sweep removes every trace of a key that was never written", () => {
     const node = new SteppedNode();
     node.leave("ann");
     node.state.sweep(node.nowUs);
@@ -792,7 +792,7 @@ describe("storage", () => {
     expect([node.key("older")?.fence, node.key("k")?.fence]).toEqual([0, START_US]);
   });
 
-  test("a sweep drops nothing below its limit, and no record of a key with waiters", () => {
+  test("a sweep drops nothing below its size limit, and keeps keys that have waiters", () => {
     const node = new SteppedNode();
     for (const key of ["l", "m"]) node.release("late", { keys: [key] });
     node.acquire("holder");
@@ -804,13 +804,13 @@ describe("storage", () => {
     expect([node.state.size, node.notices]).toEqual([2, []]);
   });
 
-  test("N3: the marker records at most a day", () => {
+  test("N3: the marker records a TTL of at most a day", () => {
     const node = new SteppedNode();
     node.acquire("holder", { ttlMs: 1e9 });
     expect(node.state.marker?.ttlMs).toBe(86_400_000);
   });
 
-  test("N5: a duplicate is granted only if it has every key", () => {
+  test("N5: a duplicate acquire is granted only if its holder has all the keys", () => {
     const node = new SteppedNode();
     node.acquire("holder");
     node.acquire("other", { keys: ["l"] });

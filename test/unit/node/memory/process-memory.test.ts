@@ -12,7 +12,7 @@ function memoryAfter(version: number): unknown {
   return processMemory(1_000, (other) => new Error(`version ${other}`));
 }
 
-test("copies of one version share their memory, and another version is refused", () => {
+test("copies of the same version share the memory store, and another version is rejected", () => {
   expect(memoryAfter(1)).toBe("theirs");
   expect(() => memoryAfter(2)).toThrow("version 2");
 });

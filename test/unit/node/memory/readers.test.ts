@@ -65,13 +65,13 @@ const readers = () => node.inspect(["k"], now).keys[0]?.readers?.map(({ holder }
 const pass = (ms: number) => (now += ms * 1_000);
 
 describe("J1, J3: many readers, or one writer", () => {
-  test("a writer comes when the last reader has left", () => {
+  test("a writer gets the key only after the last reader has released it", () => {
     expect([read("r1", 1), read("r2", 2), write("w", 3)]).toEqual(["granted", "granted", "held"]);
     expect([end("r1", 1), write("w", 3)]).toEqual(["granted", "held"]);
     expect([end("r2", 2), write("w", 3), read("r3", 4)]).toEqual(["granted", "granted", "held"]);
   });
 
-  test("each reader has an end of its own: a dead one does not live on the extensions of another", () => {
+  test("each reader expires separately, so other readers' extensions don't keep a dead reader alive", () => {
     read("dead", 1);
     pass(TTL_MS / 2);
     read("living", 1);
@@ -82,7 +82,7 @@ describe("J1, J3: many readers, or one writer", () => {
     expect(write("w", 3)).toBe("granted");
   });
 
-  test("the end of the last reader counts, whichever left before", () => {
+  test("a shared key stays held until the latest reader expires", () => {
     read("long", 1, { ttlMs: 3 * TTL_MS });
     read("short", 2);
     end("short", 2);
@@ -92,7 +92,7 @@ describe("J1, J3: many readers, or one writer", () => {
     expect(write("w", 3)).toBe("granted");
   });
 
-  test("readers that had the key before a writer are none of those that come after it", () => {
+  test("readers from before a writer don't reappear if the clock steps back", () => {
     read("old", 1);
     // A writer arrives while the clock is ahead.
     pass(TTL_MS + 1);
@@ -103,7 +103,7 @@ describe("J1, J3: many readers, or one writer", () => {
     expect([readers(), extend("old", SHARED)]).toEqual([["new"], "missing"]);
   });
 
-  test("a clock that leaps ahead and back ends no reader", () => {
+  test("a reader survives a node clock that jumps ahead and back", () => {
     read("r1", 1);
     pass(TTL_MS + 1);
     read("r2", 1);
@@ -114,13 +114,13 @@ describe("J1, J3: many readers, or one writer", () => {
 });
 
 describe("J2: fences", () => {
-  test("readers need no larger fence than other readers, also when the key was free in between", () => {
+  test("a reader's fence needn't exceed other readers' fences, even if the key was free in between", () => {
     expect([read("r1", 50), read("r2", 20), end("r1", 50), end("r2", 20), read("r3", 30)]).toEqual(
       Array(5).fill("granted"),
     );
   });
 
-  test("a reader needs a larger fence than every writer before it", () => {
+  test("a reader needs a larger fence than every earlier writer", () => {
     expect([write("w", 50), end("w", 50, undefined), read("r", 50), read("r", 51)]).toEqual([
       "granted",
       "granted",
@@ -129,7 +129,7 @@ describe("J2: fences", () => {
     ]);
   });
 
-  test("a writer needs a larger fence than every reader before it", () => {
+  test("a writer needs a larger fence than every earlier reader", () => {
     expect([read("r", 50), end("r", 50), write("w", 50), write("w", 51)]).toEqual([
       "granted",
       "granted",
@@ -138,14 +138,14 @@ describe("J2: fences", () => {
     ]);
   });
 
-  test("also than a reader that died, where Redis has deleted the lock", () => {
+  test("a writer needs a larger fence than a dead reader whose lock Redis has expired", () => {
     const terms = { ...TERMS, lingerMs: 0 };
     node.apply({ op: "acquire", ...bid("dead", 5_000_000), shared: SHARED }, terms, now);
     pass(TTL_MS + 1);
     expect([write("w", 3_900_000), write("w", 4_100_000)]).toEqual(["stale", "granted"]);
   });
 
-  test("even if a reader died long ago: the node keeps the latest reader's fence", () => {
+  test("the node keeps the latest reader's fence even if an earlier reader died long ago", () => {
     read("dead", 1);
     pass(DAY_MS);
     expect(read("last", 5_000_000)).toBe("granted");
@@ -159,7 +159,7 @@ describe("J2: fences", () => {
     ]);
   });
 
-  test("a reader needs a larger fence than a writer that was never there, if the node knows of it", () => {
+  test("a reader needs a larger fence than a writer's tombstone", () => {
     read("r1", 1);
     end("r1", 1);
     end("w", 50, undefined);
@@ -167,8 +167,8 @@ describe("J2: fences", () => {
   });
 });
 
-describe("J4: a release leaves nothing of a reader", () => {
-  test("an acquire that comes after the release, or again, is refused", () => {
+describe("J4: readers' tombstones", () => {
+  test("refuses a reader's late or duplicate acquire after its release", () => {
     read("r1", 1);
     expect([end("r2", 2), read("r2", 2), end("r1", 1), read("r1", 1)]).toEqual([
       "granted",
@@ -179,7 +179,7 @@ describe("J4: a release leaves nothing of a reader", () => {
     expect(read("r3", 1)).toBe("granted");
   });
 
-  test("however many came since", () => {
+  test("refuses a released reader's acquire even after thousands of later readers", () => {
     read("first", 1);
     read("stays", 2);
     end("first", 1);
@@ -191,17 +191,17 @@ describe("J4: a release leaves nothing of a reader", () => {
   });
 });
 
-describe("J4: the node forgets the values of old releases", () => {
+describe("J4: dropping old reader tombstones", () => {
   const MINUTE_MS = 60_000;
 
-  test("and refuses their acquires all the same", () => {
+  test("refuses an old reader's acquire even after its tombstone is dropped", () => {
     expect([read("old", 1), end("old", 1)]).toEqual(["granted", "granted"]);
     pass(MINUTE_MS);
     expect([read("new", 1), end("new", 1)]).toEqual(["granted", "granted"]);
     expect([read("old", 1 - MINUTE_MS * 1_000), read("slow", -1_000_000)]).toEqual(["stale", "granted"]);
   });
 
-  test("but keeps the young ones, and no bound above the fence", () => {
+  test("keeps recent reader tombstones, and never raises the bound above the fence", () => {
     const readers = new Readers(now);
     readers.noteReleased("old", now + 1, now + 1, now);
     expect(readers.isReleased("old")).toBe(true);
@@ -215,8 +215,8 @@ describe("J4: the node forgets the values of old releases", () => {
   });
 });
 
-describe("J5: who waits", () => {
-  test("a writer that waits keeps out readers that came later, and no others", () => {
+describe("J5: waiting writers and readers", () => {
+  test("a waiting writer blocks only readers that arrived after it", () => {
     read("r1", 1);
     const early = waiterOf("early reader");
     pass(1);
@@ -256,7 +256,7 @@ describe("J5: who waits", () => {
   });
 });
 
-describe("J7: a writer that was notified", () => {
+describe("J7: a notified writer's reservation", () => {
   const writer = waiterName("web-1", "w");
   const waits = () => {
     notified = [];
@@ -267,13 +267,13 @@ describe("J7: a writer that was notified", () => {
     expect(notified).toEqual([writer]);
   };
 
-  test("finds the key free, and no reader comes before it", () => {
+  test("reserves the key for a notified writer after the last reader leaves", () => {
     waits();
     expect([read("r2", 3), write("other", 4)]).toEqual(["held", "held"]);
     expect(write("w2", 5, waiterOf(writer))).toBe("granted");
   });
 
-  test("loses its reservation after 100 ms, or when it gives up", () => {
+  test("a notified writer loses its reservation after 100 ms or when it gives up", () => {
     waits();
     pass(100);
     expect(read("r2", 3)).toBe("held");
@@ -285,7 +285,7 @@ describe("J7: a writer that was notified", () => {
     expect(read("r3", 5)).toBe("granted");
   });
 
-  test("a client of release 0.1.0 would take a key that is kept for held", () => {
+  test("reserves no key for a 0.1.0 client, which would see it as held", () => {
     read("r1", 1);
     write("w", 2, waiterOf("web-1#w"));
     end("r1", 1);
@@ -293,8 +293,8 @@ describe("J7: a writer that was notified", () => {
   });
 });
 
-describe("J6: a writer becomes a reader", () => {
-  test("with its fence, and no writer in between", () => {
+describe("J6: downgrading a writer to a reader", () => {
+  test("a downgrade admits waiting readers, and lets no writer in between", () => {
     write("w", 5);
     pass(1);
     read("r1", 1, waiterOf("reader"));
@@ -310,7 +310,7 @@ describe("J6: a writer becomes a reader", () => {
     ]);
   });
 
-  test("and never ends earlier", () => {
+  test("a downgrade never shortens the lock", () => {
     write("w", 5, { ttlMs: 5 * TTL_MS });
     extend("w", SHARED);
     pass(4 * TTL_MS);
@@ -321,7 +321,7 @@ describe("J6: a writer becomes a reader", () => {
 describe("the set of readers, and its tombstones (J3, J4)", () => {
   const NOW_US = 1_800_000_000_000_000;
 
-  test("a shared key is held by its readers only", () => {
+  test("a shared key counts as held only by its listed readers", () => {
     const key = { holder: "readers#shared", readers: [{ holder: "ann" }] };
     expect([isHeldBy(key, "ann"), isHeldBy(key, "bob"), isHeldBy({ holder: "ann" }, "bob")]).toEqual([
       true,
@@ -330,7 +330,7 @@ describe("the set of readers, and its tombstones (J3, J4)", () => {
     ]);
   });
 
-  test("a reader lasts through the ms of its end, and is either present or released", () => {
+  test("a reader is present through its last millisecond, and never both present and released", () => {
     const readers = new Readers(NOW_US);
     const standing = () => [readers.has("ann"), readers.isReleased("ann")];
     readers.keep("ann", 0);
@@ -341,25 +341,25 @@ describe("the set of readers, and its tombstones (J3, J4)", () => {
     expect(standing()).toEqual([true, false]);
   });
 
-  test.each(["abc", "cba", "bca"])(
-    "readers with one end are listed by name, after joining as %s",
-    (order) => {
-      const readers = new Readers(0);
-      for (const holder of order) readers.keep(holder, 5);
-      expect(readers.unexpired(5).map(({ holder }) => holder)).toEqual(["a", "b", "c"]);
-    },
-  );
+  test.each(["abc", "cba", "bca"])("lists readers with the same expiry by name (join order %s)", (order) => {
+    const readers = new Readers(0);
+    for (const holder of order) readers.keep(holder, 5);
+    expect(readers.unexpired(5).map(({ holder }) => holder)).toEqual(["a", "b", "c"]);
+  });
 
   test.each([
     [20_000_000, 20_000_000],
     [20_000_001, 10_000_000],
-  ])("J4: a release moves a bound that is %d µs old to an age of %d µs", (beforeUs, afterUs) => {
-    const readers = new Readers(NOW_US - beforeUs);
-    readers.noteReleased("ann", NOW_US, NOW_US, NOW_US);
-    expect(readers.bound).toBe(NOW_US - afterUs);
-  });
+  ])(
+    "J4: a release moves a readers' fence bound that is %d µs old to an age of %d µs",
+    (beforeUs, afterUs) => {
+      const readers = new Readers(NOW_US - beforeUs);
+      readers.noteReleased("ann", NOW_US, NOW_US, NOW_US);
+      expect(readers.bound).toBe(NOW_US - afterUs);
+    },
+  );
 
-  test("J4: beyond 1,000 released readers, the bound replaces the older half", () => {
+  test("J4: beyond 1,000 released readers, drops the older half and raises the fence bound", () => {
     const readers = new Readers(NOW_US);
     const release = (index: number) =>
       readers.noteReleased(`r${index}`, NOW_US + index, NOW_US + index, NOW_US);

@@ -6,7 +6,7 @@ import { START_US, SteppedNode } from "../../support/stepped-node.ts";
 
 const SHARED = { shared: ["k"] };
 
-test("N4: after a lock that ended without a release, a fence must exceed that end", () => {
+test("N4: after a lock expires without a release, the next fence must exceed its expiry time", () => {
   const node = new SteppedNode({ lingerMs: 10_000 });
   node.acquire("crashed");
   const endUs = START_US + 1_000_000;
@@ -15,20 +15,20 @@ test("N4: after a lock that ended without a release, a fence must exceed that en
   expect(node.acquire("next", { proposal: endUs + 1 })).toEqual(node.granted());
 });
 
-test("an unused key has no bound, and nothing to extend", () => {
+test("extending an unused key stores nothing", () => {
   const key = new StoredKey("k", START_US);
   key.extend(1_000, { fenceTtlMs: 1, lingerMs: 1 });
   expect([key.bound, key.size, key.isRecorded]).toEqual([0, 0, false]);
 });
 
-test("N10: the lock of another library is extended without a record", () => {
+test("N10: extends another library's lock without writing a record", () => {
   const node = new SteppedNode({ lingerMs: 10_000 });
   node.state.setIfAbsent("k", "theirs", 100, node.nowUs);
   node.extend("theirs");
   expect([node.key()?.remainingMs, node.state.size]).toEqual([1_000, 1]);
 });
 
-test("J3: an extension moves the end of one reader", () => {
+test("J3: a reader's extension moves only its own expiry", () => {
   const node = new SteppedNode();
   for (const holder of ["ann", "bob"]) node.read(holder);
   node.extend("ann", { ...SHARED, ttlMs: 3_000 });
@@ -41,17 +41,20 @@ test("J3: an extension moves the end of one reader", () => {
 test.each([
   [1_500, ["crashed", "stays", "new"]],
   [1_501, ["stays", "new"]],
-])("N10: a reader that joins %d ms later drops those that ended more than lingerMs ago", (ms, readers) => {
-  const node = new SteppedNode({ lingerMs: 500 });
-  node.read("crashed");
-  node.read("stays", { ttlMs: 2_000 });
-  node.pass(ms);
-  node.read("new");
-  node.pass(-ms);
-  expect(node.key()?.readers?.map(({ holder }) => holder)).toEqual(readers);
-});
+])(
+  "N10: a reader that joins after %d ms drops readers that expired more than lingerMs ago",
+  (ms, readers) => {
+    const node = new SteppedNode({ lingerMs: 500 });
+    node.read("crashed");
+    node.read("stays", { ttlMs: 2_000 });
+    node.pass(ms);
+    node.read("new");
+    node.pass(-ms);
+    expect(node.key()?.readers?.map(({ holder }) => holder)).toEqual(readers);
+  },
+);
 
-test("J3: the value of readers that have all ended lasts 1 ms more, the least expiry of Redis", () => {
+test("J3: once only expired readers remain, the shared value lasts 1 ms, Redis's shortest expiry", () => {
   const terms = { fenceTtlMs: 100_000, lingerMs: 0 };
   const first = new StoredKey("k", 0);
   first.addReader({ holder: "crashed", proposal: 1, ttlMs: 10 }, terms);
@@ -64,7 +67,7 @@ test("J3: the value of readers that have all ended lasts 1 ms more, the least ex
   ]);
 });
 
-test("J2: each writer raises the bound of the readers that follow it", () => {
+test("J2: each writer raises the fence bound for the readers that follow it", () => {
   const node = new SteppedNode();
   node.read("early");
   node.release("early", SHARED);
@@ -91,7 +94,7 @@ test("J4: a full server owes a reader's tombstone, unless the bound or an earlie
   );
 });
 
-test("E3, N10: after an extension, the lock lingers and the fence is kept beyond the new end", () => {
+test("E3, N10: an extension also moves the Redis expiry of the lock and its fence", () => {
   const node = new SteppedNode({ lingerMs: 10_000 });
   node.acquire("crashed");
   node.extend("crashed", { ttlMs: 5_000 });
@@ -102,7 +105,7 @@ test("E3, N10: after an extension, the lock lingers and the fence is kept beyond
   expect([15_000, 15_001, 105_000, 105_001].map(sizeAt)).toEqual([2, 1, 1, 0]);
 });
 
-test("E3: a short extension does not shorten a lock that Redis expires", () => {
+test("E3: a short extension doesn't shorten a lock that relies on Redis expiry", () => {
   const node = new SteppedNode();
   node.acquire("holder");
   node.extend("holder", { ttlMs: 1 });
@@ -110,14 +113,14 @@ test("E3: a short extension does not shorten a lock that Redis expires", () => {
   expect(node.key()?.holder).toBe("holder");
 });
 
-test("J2: a late reader with a smaller proposal lowers no fence", () => {
+test("J2: a late reader with a smaller proposal doesn't lower the fence", () => {
   const node = new SteppedNode();
   node.read("first");
   node.read("late", { proposal: START_US - 5 });
   expect(node.key()?.fence).toBe(START_US);
 });
 
-test("J3, N11: the record of readers outlasts their end by fenceTtlMs, whatever the floor", () => {
+test("J3, N11: a shared key's record outlives its readers by fenceTtlMs, regardless of the floor", () => {
   const node = new SteppedNode();
   node.read("crashed");
   node.pass(101_000);
@@ -125,7 +128,7 @@ test("J3, N11: the record of readers outlasts their end by fenceTtlMs, whatever 
   expect(node.key()?.fence).toBe(START_US);
 });
 
-test("J1: a reader whose value was deleted by hand does not extend over the next writer", () => {
+test("J1: after a manual DEL and a writer's grant, the old reader no longer holds the key", () => {
   const terms = { fenceTtlMs: 100_000, lingerMs: 0 };
   const key = new StoredKey("k", 0);
   key.addReader({ holder: "reader", proposal: 1, ttlMs: 1_000 }, terms);
@@ -134,7 +137,7 @@ test("J1: a reader whose value was deleted by hand does not extend over the next
   expect(key.hasReader("reader")).toBe(false);
 });
 
-test("R2, N10: after another attempt's tombstone, the fence is kept for fenceTtlMs beyond the lock's end", () => {
+test("R2, N10: after another attempt's tombstone, the fence outlives the lock by fenceTtlMs", () => {
   const node = new SteppedNode();
   node.acquire("crashed");
   node.release("other", { proposal: START_US + 1 });

@@ -16,7 +16,7 @@ test("Q1: waiters rank by arrival, then by name", () => {
   expect(arrivals.map(() => queue.wakeFirst(() => true, false))).toEqual(["z", "a", "b", "c", "y"]);
 });
 
-test("Q1: a queue has room for 10,000", () => {
+test("Q1: a queue holds at most 10,000 waiters", () => {
   const queue = queueOf(9_999);
   expect(["last", "more"].map((id) => queue.join(waiter(id, 100_000), false))).toEqual([9_999, undefined]);
 });
@@ -31,7 +31,7 @@ test.each([
   },
 );
 
-test("J5: all readers at the front are notified together", () => {
+test("J5: all readers at the front of the queue are notified together", () => {
   const queue = queueOf(3, true);
   queue.join(waiter("writer", 100), false);
   expect(queue.wakeFirst(() => true, false)).toBe("");
@@ -41,7 +41,7 @@ test("J5: all readers at the front are notified together", () => {
 test.each([
   [99, true],
   [100, false],
-])("J5: a writer behind %d readers is seen: %s", (readers, isSeen) => {
+])("J5: a writer queued behind %d readers blocks new readers: %s", (readers, isSeen) => {
   const queue = queueOf(readers, true);
   queue.join(waiter("writer", 1_000), false);
   expect(queue.hasWriterBefore(2_000, undefined, () => true)).toBe(isSeen);

@@ -20,7 +20,7 @@ test("a batch counts its requests, locks and keys, and gives each request its ow
   expect(heard).toEqual(["reply", "a first", "ee second"]);
 });
 
-test("a call is answered once, with one vote for each request", () => {
+test("throws if a batch gets two replies or the wrong number of votes", () => {
   const batch = new Batch();
   batch.add(new EncodedRequest(), () => {});
   const answerWith =

@@ -7,7 +7,7 @@ import { markerOf } from "../../support/markers.ts";
 
 const requests = (length: number) => Array.from({ length }, () => ({ letter: "a" }));
 
-test("a reply has one vote for every request", () => {
+test("decodes one vote per request", () => {
   expect(decodeVotes([5, "GG", ""], requests(2))?.votes).toEqual([
     { kind: "granted", nowUs: 5 },
     { kind: "granted", nowUs: 5 },
@@ -18,28 +18,28 @@ test.each([
   ["fewer statuses than requests", [5, "G", ""]],
   ["more statuses than requests", [5, "GGG", ""]],
   ["no statuses", [5, "", ""]],
-  ["statuses that are no text", [5, ["G", "G"], ""]],
+  ["statuses that aren't a string", [5, ["G", "G"], ""]],
   ["no time", [null, "GG", ""]],
-  ["a time that is no integer", ["5", "GG", ""]],
-  ["no list", "OK"],
-  ["nothing", null],
-])("a reply with %s is none", (_, reply) => {
+  ["a time that isn't an integer", ["5", "GG", ""]],
+  ["a string instead of an array", "OK"],
+  ["a null value", null],
+])("rejects a reply with %s", (_, reply) => {
   expect(decodeVotes(reply, requests(2))).toBeUndefined();
 });
 
 test.each([
-  ["an unknown letter", [5, "G?", ""]],
-  ["a detail that is missing", [5, "GH", ""]],
-  ["a detail of another shape", [5, "GH", "", "holder"]],
-  ["a number that is none", [5, "GS", "", "12"]],
+  ["an unknown status letter", [5, "G?", ""]],
+  ["a missing detail", [5, "GH", ""]],
+  ["a detail of the wrong type", [5, "GH", "", "holder"]],
+  ["a string instead of a number", [5, "GS", "", "12"]],
   ["a malformed key index", [5, "GX", "", ["first", "holder"]]],
-])("where %s stands for one request, that one has no vote, and the other keeps its own", (_, reply) => {
+])("%s fails only its own request, and the other keeps its vote", (_, reply) => {
   const votes = decodeVotes(reply, requests(2))?.votes ?? [];
   expect(votes[0]).toEqual({ kind: "granted", nowUs: 5 });
   expect(votes[1]).toMatchObject({ kind: "faulted", reason: "error", sent: true });
 });
 
-test("details belong to the requests that have any, in their order", () => {
+test("assigns reply details in order to the requests that expect them", () => {
   const votes = decodeVotes([5, "SGHUS", "", 7, [0, "them", 40, 9, -1], 8], requests(5))?.votes;
   expect(votes).toEqual([
     { kind: "refused", reason: "stale", fence: 7, nowUs: 5 },
@@ -50,7 +50,7 @@ test("details belong to the requests that have any, in their order", () => {
   ]);
 });
 
-test("the reply of a call that was granted whole is the time", () => {
+test("a bare timestamp reply grants every request in the batch", () => {
   const granted = { kind: "granted", nowUs: 1_795_271_810_000_005, tookMs: 2 };
   expect(decodeVotes(1_795_271_810_000_005, requests(2), 2)).toEqual({
     nowUs: 1_795_271_810_000_005,
@@ -59,7 +59,7 @@ test("the reply of a call that was granted whole is the time", () => {
   });
 });
 
-test("the locks of another version are not read", () => {
+test("refuses to read locks stored by another data version", () => {
   const marker = `2|master_replid:${"0".repeat(40)}|what|follows|is|not|known`;
   expect(decodeSnapshot([1, marker, ["me#1.1", 5_000, "9 1 me#1.1", []]])).toMatchObject({
     kind: "faulted",
@@ -67,7 +67,7 @@ test("the locks of another version are not read", () => {
   });
 });
 
-test("a reply brings the marker that the client did not know", () => {
+test("passes on a new marker included in the reply", () => {
   expect(decodeVotes([5, "G", "1|…"], requests(1))?.marker).toBe("1|…");
 });
 
@@ -89,16 +89,16 @@ describe("reply statuses", () => {
     ["H", [1, "v", 2, 3, -1], HELD],
     ["X", [1, "v"], { kind: "refused", reason: "missing", key: 1, holder: "v" }],
     ["X", [1, null], { kind: "refused", reason: "missing", key: 1 }],
-  ])("the status %s with %j", (status, detail, vote) => {
+  ])("decodes the vote status %s with detail %j", (status, detail, vote) => {
     expect(voteOf(status, detail)).toEqual({ ...vote, nowUs: 5 });
   });
 
-  test("a malformed detail is a fault, which quotes 80 characters", () => {
+  test("reports a malformed reply detail as a fault, quoting 80 characters", () => {
     const detail = `unexpected reply ["H","${"x".repeat(74)}`;
     expect(voteOf("H", "x".repeat(1_000))).toEqual({ kind: "faulted", reason: "error", detail, sent: true });
   });
 
-  test("K3: a common extension has its first vote, and each one", () => {
+  test("K3: decodes a batched extension as its first vote plus one vote per lock", () => {
     const [granted, late] = [
       { kind: "granted", nowUs: 5 },
       { kind: "refused", reason: "clock", nowUs: 5 },
@@ -117,11 +117,11 @@ describe("reply statuses", () => {
     [[5, "V", OTHER_VERSION], { kind: "other-version", nowUs: 5, version: "2" }],
     [[5, "?", markerText(MARKER)], undefined],
     [["5", "A", markerText(MARKER)], undefined],
-  ])("the admission %j", (reply, admission) => {
+  ])("decodes the admission reply %j", (reply, admission) => {
     expect(decodeAdmission(reply)).toEqual(admission);
   });
 
-  test("a snapshot lists the readers of a shared key, and of no other", () => {
+  test("a snapshot lists readers only for shared keys", () => {
     const members = ["ann", "15", "bob", "25"];
     const keys = [
       ["readers#shared", 99, "7 25 readers#shared", members],
@@ -145,7 +145,7 @@ describe("reply statuses", () => {
     });
   });
 
-  test("there is no snapshot without a time, or of another version", () => {
+  test("rejects a snapshot without a time or from another version", () => {
     expect(decodeSnapshot(["OK"])).toBeUndefined();
     expect(decodeSnapshot([5, OTHER_VERSION])).toMatchObject({ kind: "faulted", isLasting: true });
   });
@@ -157,11 +157,11 @@ describe("reply statuses", () => {
     ["H", [1, null, 2, 3]],
     ["H", [1, "v", "2", 3]],
     ["H", [1, "v", 2, "3"]],
-  ])("the status %s with %j is no vote", (status, detail) => {
+  ])("treats the status %s with the malformed detail %j as a fault", (status, detail) => {
     expect(voteOf(status, detail)).toMatchObject({ kind: "faulted" });
   });
 
-  test("N2: a quarantine has its end", () => {
+  test("N2: a quarantine refusal includes when the quarantine ends", () => {
     expect(voteOf("Q", 9)).toEqual({ kind: "refused", reason: "quarantined", untilUs: 9, nowUs: 5 });
   });
 });

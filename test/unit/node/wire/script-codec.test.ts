@@ -8,13 +8,13 @@ import { encodeRequest } from "../../../../src/node/wire/script-codec.ts";
 import { type Wire, wireOf } from "../../../../src/node/wire/wire.ts";
 import { admissionOf } from "../../support/admission.ts";
 
-test("a request that the script would always grant is not encoded", () => {
+test("refuses to encode a request without keys or with a NaN proposal", () => {
   const bid = { op: "acquire", holder: "o#1", proposal: 1, tauUs: 1, ttlMs: 1_000 } as const;
   expect(() => encodeRequest({ ...bid, keys: [] }, 1_000)).toThrow("bug: a request names no key");
   expect(() => encodeRequest({ ...bid, keys: ["a"], proposal: NaN }, 1_000)).toThrow("bug: the argument NaN");
 });
 
-test("each key has an opcode and its length in bytes, and trailing defaults are not sent", () => {
+test("encodes an opcode and byte length per key, and omits trailing defaults", () => {
   const request = {
     op: "extend",
     keys: ["ä", "🔒"],
@@ -32,7 +32,7 @@ test("each key has an opcode and its length in bytes, and trailing defaults are 
   expect(encodeRequest(request, 10).opcodes).toBe("e2E0");
 });
 
-test("a batch of extensions has the ttl of its call, or the client would count on a longer one", () => {
+test("throws if a batched extension's TTL differs from the call's TTL", () => {
   const others = [{ nodeKeys: ["a"], holder: "o#1", wire: undefined }];
   const batch = { op: "extend", keys: ["a"], holder: "o#1", tauUs: 1, ttlMs: 2_000, others } as const;
   expect(encodeRequest(batch, 2_000).letter).toBe("e");
@@ -86,14 +86,14 @@ describe("arguments of each call", () => {
     ["s2 w 4", QUEUED, { op: "stay", keys: ["k"], waiter: "w", sinceUs: 4 }],
     // A count of 0 would mean another key of the request before.
     ["l1 _", QUEUED, { op: "leave", keys: ["k"], waiter: "" }],
-  ])("%s on %s", (rest, keys, request) => expectCall([request], keys, rest));
+  ])("encodes the request '%s' with the keys %s", (rest, keys, request) => expectCall([request], keys, rest));
 
-  test("a batch has all locks, then all queues, then all fields", () => {
+  test("a batch lists all lock keys, then all queue keys, then all arguments", () => {
     const release = { op: "release", ...BID, keys: ["l"], holder: "u", wakes: true } as const;
     expectCall([release, { op: "extend", ...BID }], `l {l}:fence ${KEY} {l}:line {k}:line`, "r2e1 u 7 v");
   });
 
-  test("K3: a common extension names each lock, at the usual ttl only", () => {
+  test("K3: a batched extension names each lock, and requires the default TTL", () => {
     const others = ["k", "l"].map((key) => ({ nodeKeys: [key], holder: `${key}#1`, wire: undefined }));
     const request = { op: "extend", ...BID, others } as const;
     for (let beat = 0; beat < 2; beat++)
@@ -101,7 +101,7 @@ describe("arguments of each call", () => {
     expect(() => codec.encodeRequest({ ...request, ttlMs: 9 }, TTL_MS)).toThrow("another ttl");
   });
 
-  test("a request is encoded once for all nodes with the same usual ttl", () => {
+  test("encodes a request once for all nodes with the same default TTL", () => {
     const request = { op: "extend", ...BID } as const;
     const first = codec.encodeRequest(request, TTL_MS);
     expect(codec.encodeRequest(request, TTL_MS)).toBe(first);
@@ -109,14 +109,14 @@ describe("arguments of each call", () => {
     expect(() => codec.encodeRequest({ ...request, keys: [] }, TTL_MS)).toThrow("no key");
   });
 
-  test("the head of a call has times in µs and expiries in ms", () => {
+  test("the call header has times in µs and expiries in ms", () => {
     const terms = { clockWindowMs: 1, leadMs: 2, silenceMs: 3, lingerMs: 40, fenceTtlMs: 50 };
     expect(textOf(codec.callHead({ marker: "m", floor: 8, votesFromUs: 9 }, terms, 600))).toBe(
       "m 8 9 1000 2000 600 640 650 3000",
     );
   });
 
-  test("a lone release, an inspection and an admission declare their keys", () => {
+  test("single releases, inspections and admissions declare their keys", () => {
     const release = codec.encodeRequest({ op: "release", ...BID, wakes: true }, TTL_MS);
     expect(release.opcodes).toBe(codec.LONE_RELEASE);
     expect(textOf(codec.loneReleaseCall(release, wireOf(["waiting"])))).toBe(`4 waiting ${QUEUED} v 7`);
@@ -124,7 +124,7 @@ describe("arguments of each call", () => {
     expect(textOf(codec.admitCall("marker", wireOf(["a", "b"])))).toBe("1 marker a b");
   });
 
-  test("an admission claims only what it is given", () => {
+  test("an admission encodes the given options and neutral defaults for the rest", () => {
     const request = admissionOf("run:id", { staleAfterMs: 3, resetsFloor: true });
     const values = argumentsOf(codec.admissionWire(request, { clockWindowMs: 1, leadMs: 2 }));
     expect(Object.fromEntries(Object.keys(ADMIT).map((name, index) => [name, values[index]]))).toMatchObject({
@@ -141,20 +141,20 @@ describe("arguments of each call", () => {
     });
   });
 
-  test.each([Number.NaN, Infinity])("a proposal of %d is never sent", (proposal) => {
+  test.each([Number.NaN, Infinity])("refuses to encode a proposal of %d", (proposal) => {
     expect(() => codec.encodeRequest({ op: "acquire", ...BID, proposal }, TTL_MS)).toThrow(
       "not a finite number",
     );
   });
 
-  test.each([1, 2, 10, 64])("a batch of %d has every request", (size) => {
+  test.each([1, 2, 10, 64])("a batch of %d requests includes all their opcodes", (size) => {
     const requests = Array.from({ length: size }, () =>
       codec.encodeRequest({ op: "acquire", ...BID }, TTL_MS),
     );
     expect(argumentsOf(codec.voteCall(requests, wireOf([]), 0))).toContain("a2".repeat(size));
   });
 
-  test("a long key with a tag of its own is sent as it is", () => {
+  test("sends a long key with its own hash tag unchanged", () => {
     const key = `{tag}${"k".repeat(300)}`;
     expectCall([{ op: "acquire", ...BID, keys: [key] }], `${key} ${key}:fence`, "a2 v 7");
   });
@@ -162,16 +162,16 @@ describe("arguments of each call", () => {
   test.each([
     ["k{tag}", "k{tag}:fence"],
     ["{tag}", "holdfast:key:{tag}:fence"],
-  ])("the record of %s is %s", (key, record) =>
+  ])("the fence record of %s is stored at %s", (key, record) =>
     expectCall([{ op: "acquire", ...BID, keys: [key] }], `${key} ${record}`, "a2 v 7"),
   );
 
-  test("G3: an admission carries the forgotten ttl", () => {
+  test("G3: an admission carries the forgotten TTL", () => {
     const request = admissionOf("run:id", { forgot: { of: "run:id:5", ttlMs: 77 } });
     expect(textOf(codec.admissionWire(request, { clockWindowMs: 0, leadMs: 0 }))).toContain(" run:id:5 77 ");
   });
 
-  test("only a plain release may go as a lone release", () => {
+  test("the single-release script rejects any other request", () => {
     const acquire = codec.encodeRequest({ op: "acquire", ...BID }, TTL_MS);
     expect(() => codec.loneReleaseCall(acquire, wireOf(["waiting"]))).toThrow("answered as a release");
   });

@@ -15,28 +15,28 @@ function measured(all: readonly LoadRun[], stalledMs = 0) {
   return { runs: all, tookMs: 20_000, stalledMs };
 }
 
-test("a quorum, where it costs few turns, with its price", () => {
+test("recommends a quorum if it costs little throughput, and states the cost", () => {
   const advice = recommendMode(LOAD, measured([...runs("single", 1, 1, 1.1), ...runs("quorum", 2, 2, 2.2)]));
   expect(advice?.mode).toBe("quorum");
   expect(advice?.reason).toContain("costs this load 5 % of its turns: 182 a second, and 190 on one server");
   expect(advice?.warning).toBeUndefined();
 });
 
-test("one server, where a quorum would cost much, with what happens when it dies", () => {
+test("recommends a single server if a quorum is expensive, and warns about outages", () => {
   const load = { ...LOAD, sectionMs: 0 };
   const advice = recommendMode(load, measured([...runs("single", 1, 1, 1), ...runs("quorum", 3, 3, 3)]));
   expect(advice?.mode).toBe("single");
   expect(advice?.reason).toMatch(/would cost this load 67 % of its turns.*While that server is down/);
 });
 
-test("memory for one process, and a word about the second", () => {
+test("recommends memory mode for one process, and warns about adding a second", () => {
   const all = [...runs("memory", 0.01), ...runs("single", 1), ...runs("quorum", 2)];
   const advice = recommendMode({ ...LOAD, processes: 1 }, measured(all));
   expect(advice?.mode).toBe("memory");
   expect(advice?.reason).toContain("before a second process runs");
 });
 
-test("a noisy machine is named, and what was not measured is not recommended", () => {
+test("warns about a noisy machine, and gives no advice without enough measurements", () => {
   const all = [...runs("single", 1, 1, 1), ...runs("quorum", 1, 2, 30)];
   expect(recommendMode(LOAD, measured(all, 900))?.warning).toMatch(
     /^This machine is noisy: it stood still for 900 ms of 20 s, and gave "quorum" runs that differ by \d+ %/,
@@ -44,7 +44,7 @@ test("a noisy machine is named, and what was not measured is not recommended", (
   expect(recommendMode(LOAD, measured(runs("single", 1)))).toBeUndefined();
 });
 
-test("noise that may have decided the mode leaves no recommendation", () => {
+test("recommends nothing if noise could have decided the result", () => {
   const advice = (quorumMs: number, stalledMs: number) =>
     recommendMode(LOAD, measured([...runs("single", 1), ...runs("quorum", quorumMs)], stalledMs));
   expect(advice(30, 900)?.reason).toContain("too noisy to recommend");
@@ -55,7 +55,7 @@ test("noise that may have decided the mode leaves no recommendation", () => {
   ]);
 });
 
-test("the picture has a line for each mode, all by one scale", () => {
+test("the chart draws one bar per mode, all to the same scale", () => {
   const advice = recommendMode(LOAD, measured([...runs("single", 1), ...runs("quorum", 20)]));
   if (advice === undefined) throw new Error("no advice");
   const [, single = "", quorum = ""] = renderBars(LOAD, advice);
@@ -63,7 +63,7 @@ test("the picture has a line for each mode, all by one scale", () => {
   expect(quorum).toMatch(/^ {2}quorum {2}█{20}░{20} +20 ms for the lock, 100 turns\/s$/);
 });
 
-test("what a lock costs is the time of its key that nobody worked in", () => {
+test("the cost of a lock is the key's idle time per turn", () => {
   const turns = (from: number, to: number, workedMs: number, waitsMs: number[]) => ({
     key: "a",
     from,
@@ -80,6 +80,6 @@ test.each([
   [{ processes: "0" }, "--processes must be a whole number"],
   [{ section: "20" }, "--section must be a duration such as 500ms"],
   [{ distance: "5s" }, "--distance must be at most 200 ms"],
-])("%j is refused", (words, error) => {
+])("bench rejects the flags %j", (words, error) => {
   expect(() => parseLoad(words)).toThrow(error);
 });

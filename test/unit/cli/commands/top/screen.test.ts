@@ -62,7 +62,7 @@ const press = (state: TopState, ...names: string[]) =>
 
 const modes = ["list", "filter", "lock", "confirm", "help"] as const;
 
-test.each(modes)("in mode %s a frame has the lines of its terminal, and none is wider", (mode) => {
+test.each(modes)("in %s mode, a frame fills the terminal's height and never exceeds its width", (mode) => {
   const property = fc.property(
     fc.array(fc.string({ unit: "grapheme", minLength: 1 }), { maxLength: 60 }),
     fc.integer({ min: 30, max: 220 }),
@@ -80,7 +80,7 @@ test.each(modes)("in mode %s a frame has the lines of its terminal, and none is 
 test.each([
   [80, 24],
   [200, 50],
-])("%ix%i: nodes, locks, who waits, and which keys do what", (columns, rows) => {
+])("a %ix%i screen shows nodes, locks, waiters and shortcuts", (columns, rows) => {
   const text = frame(stateOf([lock("report:nightly")]), columns, rows, PLAIN).join("\n");
   expect(text).toContain("2 of 3 nodes may vote  1 lock  1 waiting");
   expect(text).toMatch(/10\.0\.0\.3:6379 +unreachable +- +- +connect ECONNREFUSED/);
@@ -88,14 +88,14 @@ test.each([
   expect(text).toContain("r release");
 });
 
-test("no quorum is said first", () => {
+test("reports a missing quorum on the first line", () => {
   const state = stateOf([]);
   const nodes = (state.view as FleetView).nodes.map((node) => ({ ...node, votes: false }));
   const [first] = frame({ ...state, view: { ...(state.view as FleetView), nodes } }, 80, 24, PLAIN);
   expect(first).toContain("NO QUORUM: 0 of 3 nodes may vote");
 });
 
-test("the chosen lock stays on the screen, however many there are", () => {
+test("the selected lock stays visible while scrolling through a long list", () => {
   const locks = Array.from({ length: 500 }, (_, index) => lock(`k${index}`, "a", 10_000 - index));
   let state = stateOf(locks);
   for (const name of ["down", "pagedown", "pagedown", "end", "up", "home", "down"]) {
@@ -105,7 +105,7 @@ test("the chosen lock stays on the screen, however many there are", () => {
   expect(frame(state, 80, 24, PLAIN).join("\n")).toContain("> k1 ");
 });
 
-test("sorting goes round, a filter is typed and taken back", () => {
+test("keyboard input changes the sort order, and edits and clears the filter", () => {
   const state = stateOf([lock("b", "zoe", 1), lock("a", "amy", 9), lock("c", "amy", 5)]);
   const keys = (each: TopState) => shownLocks(each).map(({ key }) => key);
   expect(keys(state)).toEqual(["a", "c", "b"]);
@@ -118,7 +118,7 @@ test("sorting goes round, a filter is typed and taken back", () => {
   expect(press(typed, "q", "r").action).toBeUndefined();
 });
 
-test("a release is of the lock that was asked about, by the holder it had then", () => {
+test("a confirmed release targets the lock and holder shown in the prompt", () => {
   const before = lock("k", "dead");
   const asked = press(stateOf([before, lock("other", "b", 1)]), "r").state;
   expect(frame(asked, 80, 24, PLAIN).at(-1)).toBe("Release k, held by dead? y or n");
@@ -135,7 +135,7 @@ test.each([
   [5_000, 9, 80, 24],
   [300, 300, 40, 3],
 ])(
-  "the question names the holder and the answers: key %i, owner %i, screen %i x %i",
+  "the release prompt shows the holder and choices (key length %i, owner length %i, screen %i x %i)",
   (keyLength, ownerLength, columns, rows) => {
     const key = "k".repeat(keyLength);
     const asked = press(stateOf([lock(key, "web-3:812".padEnd(ownerLength, "x"))]), "r").state;
@@ -151,7 +151,7 @@ test("the outcome of a release stays visible after a long key", () => {
   expect(frame(state, 80, 24, PLAIN).at(-1)).toContain("released");
 });
 
-test("one lock: what each node says; free again, that is said", () => {
+test("the detail view shows each node's reply, and says when the lock is free again", () => {
   const state = press(stateOf([lock("k")]), "return").state;
   const text = frame(state, 80, 24, PLAIN).join("\n");
   expect(text).toContain(`holder       web-3:812#${NOW_US - 5_000_000}.1`);
