@@ -271,7 +271,8 @@ export class RedisFleet implements Fleet {
   #changed(): void {
     if (this.#admission.learnWhetherUsed()) this.#admission.considerAll();
     for (const each of this.#waiting) each.settle();
-    if (this.#terms.admits && !this.#closed) this.lists?.consider();
+    // G13: each failed dial of a dead node comes here, and the old markers of a quiet locker still show its last lock.
+    if (this.#terms.admits && !this.#closed && !this.activity.isQuiet) this.lists?.consider();
     const states = this.#states();
     const changed = states.filter(({ state }, index) => this.#lastStates[index] !== state);
     for (const { node, state, detail } of changed)
