@@ -75,6 +75,8 @@ export class RedisNode extends GuardedNode implements LockNode {
   #readingOn: number | undefined;
   /** Settles when the latest reading of INFO has been judged. */
   #reading: Promise<unknown> | undefined;
+  /** The session on which a quiet time ended, until its server has proved fit or the next session has been read. */
+  #wokeOn: number | undefined;
   #refusal: Refusal | undefined;
   #refusesInfo = false;
 
@@ -158,6 +160,7 @@ export class RedisNode extends GuardedNode implements LockNode {
   get isReconnecting(): boolean {
     const { status } = this;
     const { server, session, isReady } = this.#connection;
+    if (status.kind === "excluded") return this.#isReplacedAfterQuietTime;
     if (status.kind !== "admitted" && status.kind !== "unreachable") return false;
     if (server?.connection.isReconnecting === true) return true;
     const isBeingRead = isReady && this.#readingOn === session;
@@ -165,6 +168,15 @@ export class RedisNode extends GuardedNode implements LockNode {
     return (
       isBeingRead && (status.kind === "unreachable" || now > status.votesUntil || this.isReadingOldAt(now))
     );
+  }
+
+  /** G14: a primary that was demoted during a quiet time keeps its connections, but its address may lead to the new one. */
+  get #isReplacedAfterQuietTime(): boolean {
+    const { server, session, isReady } = this.#connection;
+    if (this.#wokeOn === undefined || !isReady) return false;
+    return session === this.#wokeOn
+      ? server?.connection.isBeingReplaced === true
+      : this.#readingOn === session;
   }
 
   get isFlushed(): boolean {
@@ -272,6 +284,7 @@ export class RedisNode extends GuardedNode implements LockNode {
 
   /** Ends a quiet time, in which the server may have changed and the connection may have been dropped (G14). */
   wake(): void {
+    this.#wokeOn = this.#connection.session;
     this.outdateReading();
     this.#connection.server?.connection.health?.endQuietTime();
     this.meet();
@@ -397,6 +410,8 @@ export class RedisNode extends GuardedNode implements LockNode {
     this.noteReading(server);
     this.#connection.server?.identify(server.runId);
     this.#events.met(this, server);
+    if (this.status.kind !== "excluded" || this.#connection.session !== this.#wokeOn)
+      this.#wokeOn = undefined;
     if (this.#refusal?.probe !== undefined) this.#send([this.#refusal.probe], () => {});
     this.#pendingReleases.collect();
     this.#spent.collect();

@@ -55,6 +55,8 @@ export interface DialEvents extends ConnectionEvents {
 export class DialledConnection {
   /** Counts the sessions. */
   session = 0;
+  /** From `redial` until the next dial has succeeded or failed. */
+  isBeingReplaced = false;
   readonly #dialler: Dialler;
   readonly #times: ConnectionTimes & { readonly chance: () => number };
   readonly #clock: Clock;
@@ -108,6 +110,7 @@ export class DialledConnection {
 
   /** Replaces a session whose server refuses requests, without a gap. It will probably refuse again, so the backoff doubles. */
   redial(): void {
+    this.isBeingReplaced = true;
     this.#planDial(2 * this.#failures);
   }
 
@@ -224,6 +227,7 @@ export class DialledConnection {
     [this.#former, this.#current, this.#next] = [former, dial, undefined];
     void former?.health.drained().then(() => end(former));
     this.session++;
+    this.isBeingReplaced = false;
     this.#events.up(dial.greeting);
   }
 
@@ -246,6 +250,7 @@ export class DialledConnection {
     this.#isFirstRedial = dial === this.#current && (!dial.health.isDead || dial.health.mayBeDropped);
     if (dial === this.#current) this.#current = undefined;
     else this.#next = undefined;
+    this.isBeingReplaced = false;
     this.#planDial(this.#failures + 1);
     if (this.#current === undefined) this.#events.down(reason);
   }
