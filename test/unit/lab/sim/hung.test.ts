@@ -29,6 +29,14 @@ async function turns(here: World): Promise<{ readonly firstMs: number; readonly 
   return { firstMs: Math.min(...at), lastMs: Math.max(...at) };
 }
 
+/** Lets several check-ups measure the round trips. Without a call, the lockers would become quiet (G13). */
+async function measureRoundTrips({ clients, simulation }: World): Promise<void> {
+  for (let checkups = 0; checkups < 8; checkups++) {
+    for (const { locker } of clients) locker.nodes();
+    await simulation.pass(5_000);
+  }
+}
+
 function sorted(values: readonly number[]): number[] {
   return [...values].sort((a, b) => a - b);
 }
@@ -144,7 +152,7 @@ describe("a consistently slow node", () => {
       const { network, servers } = here.simulation;
       [1, 1.5, 20].forEach((ms, index) => network.distanceMs.set(servers[index]?.name ?? "", ms));
       network.weather = { delayMsMin: 0.2, delayMsMax: 1, stormChance: 0, stormMs: 0 };
-      await here.simulation.pass(40_000); // Lets several check-ups measure its round trip.
+      await measureRoundTrips(here);
       const [a, b] = here.clients;
       network.cut(`a${seed}`, "n2");
       const lease = await here.simulation.run(
@@ -164,7 +172,7 @@ describe("a consistently slow node", () => {
       const here = await contenders(6, 3, seed);
       const { network, servers } = here.simulation;
       [1, 1.5, 20].forEach((ms, index) => network.distanceMs.set(servers[index]?.name ?? "", ms));
-      await here.simulation.pass(40_000);
+      await measureRoundTrips(here);
       const { lastMs } = await turns(here);
       expect(lastMs).toBeLessThan(1_500);
     }
