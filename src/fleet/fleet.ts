@@ -46,6 +46,8 @@ const JUST_NOW_MS = 500;
 const LAGGARDS_MS = 50;
 /** How often a reconnection is looked at: a late reply ends the doubt about a session, and changes no state. */
 const RECONNECTION_MS = 50;
+/** K7: how long `close` waits for a new connection that can take unconfirmed releases. */
+const LAST_DIAL_MS = 2_000;
 
 export class RedisFleet implements Fleet {
   readonly nodes: readonly RedisNode[];
@@ -197,6 +199,8 @@ export class RedisFleet implements Fleet {
   }
 
   async close(): Promise<void> {
+    const canRetrySoon = (node: RedisNode) => node.hasPendingReleases && node.isReconnecting;
+    if (this.nodes.some(canRetrySoon)) await this.#waitWhile(canRetrySoon, LAST_DIAL_MS);
     this.#closed = true;
     this.#admission.close();
     this.#checkups.close();

@@ -179,6 +179,10 @@ export class RedisNode extends GuardedNode implements LockNode {
       : this.#readingOn === session;
   }
 
+  get hasPendingReleases(): boolean {
+    return this.#pendingReleases.size > 0;
+  }
+
   get isFlushed(): boolean {
     return this.#connection.isReady && this.#sender.unwritten === 0;
   }

@@ -143,6 +143,23 @@ describe.each([1, 3])("awaitRelease: false on %i servers", (size) => {
     expect(await reportedAtClose).toEqual(["released"]);
   });
 
+  test("close() reconnects to repeat a release that was lost with its connection", async () => {
+    const { locker, nodes, proxies } = await behindProxies(size);
+    await locker.using("key", async ({ holder }) => {
+      for (const node of nodes)
+        await waitFor(async () => (await node.cli("GET", "key")) === holder, { what: "the lock is there" });
+      for (const proxy of proxies) proxy.drop("up");
+    });
+
+    for (const proxy of proxies) {
+      proxy.cut();
+      proxy.pass();
+    }
+    await locker.close();
+
+    await untilFree(nodes, "key");
+  });
+
   test("an unawaited release that is lost with its connection is reported as uncertain and retried", async () => {
     const { locker, nodes, proxies, releases } = await behindProxies(size);
     await locker.using("key", async ({ holder }) => {
