@@ -51,15 +51,20 @@ function sharedKeysOf({ keys, nodeKeys }: LockKeys, shared: unknown): SharedKeys
   return sharedKeys.length === 0 ? undefined : sharedKeys;
 }
 
-/** Re-entry gives a call an existing lease. The call or its locker must opt in, and the lease must hold what the call asks for. */
+/**
+ * Re-entry gives a call an existing lease. The call or its locker must opt in, and the lease must hold what the call asks for. It must
+ * also be of the same locker: another locker's lease may hold the same names on other servers.
+ */
 export function assertCovers(
-  held: NodeKeys,
+  lease: { readonly lock: NodeKeys; readonly asked: LockKeys },
   { asked }: { readonly asked: LockKeys },
   options: Reentry,
   locker: Reentry,
 ): void {
   const isWanted = options.within !== undefined || (options.reentrant ?? locker.reentrant) === true;
   assert(isWanted, "a call would re-enter a lease unasked");
+  assert(lease.asked.configuration === asked.configuration, "a call would re-enter another locker's lease");
+  const held = lease.lock;
   for (const key of asked.nodeKeys) {
     const isEnough = held.sharedKeys?.includes(key) !== true || asked.sharedKeys?.includes(key) === true;
     assert(held.nodeKeys.includes(key) && isEnough, "a call would re-enter a lease that does not cover it");

@@ -135,7 +135,7 @@ export function outerLeaseOf(
   const { sharedKeys } = controlOf(outer).lock;
   const shared = nodeKeys.filter((key) => isShared(sharedKeys, key) && !isShared(call.sharedKeys, key));
   if (shared.length > 0) throw new UpgradeError(keys, namesOf(shared));
-  assertCovers(controlOf(outer).lock, call, options, settings);
+  assertCovers(controlOf(outer), call, options, settings);
   call.signal?.throwIfAborted();
   return outer;
 }
