@@ -5,6 +5,8 @@ import { Admission, type AdmissionTerms } from "../../../src/fleet/admission.ts"
 import type { ServerInfo } from "../../../src/fleet/node-status.ts";
 import { failed } from "../../../src/node/faults.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";
+import { type MandateRecord, recordMandate } from "../../../src/node/mandate-record.ts";
+import type { Confirmation } from "../../../src/redis/mandate.ts";
 import { serverOf } from "../support/admission.ts";
 import { AdmittingFleet, EPOCH_US } from "../support/admitting-fleet.ts";
 
@@ -452,4 +454,82 @@ test("a closed client sends no init declaration", async () => {
   admission.close();
   await admission.admit(node, { resetsFloor: false });
   expect(node.requests).toEqual([]);
+});
+
+test("G1: under trust, a server without a run id may vote alone, but not in a quorum", () => {
+  const meet = (size: number) => {
+    const fleet = new AdmittingFleet(size, { restartGuard: "trust" });
+    fleet.nodes[0].establish();
+    fleet.meet(fleet.nodes[0], { lacks: ["run_id"] });
+    return fleet.nodes[0].status.kind;
+  };
+  expect(meet(1)).toBe("admitted");
+  expect(() => meet(3)).toThrow("unfit server");
+});
+
+describe("P4, P5: a primary behind Sentinel", () => {
+  function named(reply: Confirmation) {
+    const { fleet, admission, node } = single();
+    const sentinels = { reply, meanwhile: () => {} };
+    const confirm = () => {
+      sentinels.meanwhile();
+      return Promise.resolve(sentinels.reply);
+    };
+    node.transport.authority = { kind: "sentinel", confirm };
+    let record: MandateRecord | undefined;
+    node.onMandate = (incarnation, epoch) => {
+      record = recordMandate(record, incarnation, epoch, EPOCH_US + fleet.clock.now() * 1_000);
+      return Promise.resolve(record);
+    };
+    return { fleet, admission, node, sentinels };
+  }
+
+  test("the first primary votes at once with an old marker", async () => {
+    const { fleet, admission, node } = named({ epoch: 0 });
+    node.establish();
+    await fleet.readAt(0);
+    expect([node.status.kind, admission.quarantineLeftMs(node)]).toEqual(["admitted", 0]);
+  });
+
+  test("a new primary waits 2 s longer from its first mandate, however old its marker is", async () => {
+    const { fleet, admission, node } = named({ epoch: 1 });
+    node.establish();
+    await fleet.readAt(0);
+    expect(admission.quarantineLeftMs(node)).toBe(3_000);
+  });
+
+  test("it isn't admitted without a mandate", async () => {
+    const { fleet, node } = named({ fault: "no majority" });
+    node.establish();
+    await fleet.readAt(0);
+    expect(node.status).toMatchObject({ kind: "unadmitted", detail: "no mandate: no majority" });
+  });
+
+  test("it isn't admitted if its connection drops during the question", async () => {
+    const { fleet, node, sentinels } = named({ epoch: 0 });
+    sentinels.meanwhile = () => node.become({ kind: "unreachable", detail: "" });
+    await fleet.readAt(0);
+    expect(node.status.kind).toBe("unreachable");
+  });
+
+  test("at another epoch it stops voting and restarts its quarantine, despite an earlier declaration", async () => {
+    const { fleet, admission, node, sentinels } = named({ epoch: 0 });
+    node.establish({ declared: "init" });
+    await fleet.readAt(0);
+    await fleet.readAt(10);
+    expect(node.watch.hasLeftQuarantine).toBe(true);
+    sentinels.reply = { epoch: 2 };
+    await node.mandate.renew("run0");
+    const meanwhile: string[] = [];
+    sentinels.meanwhile = () => void meanwhile.push(node.status.kind);
+    await admission.admit(node);
+    expect([meanwhile, admission.quarantineLeftMs(node)]).toEqual([["unadmitted"], 3_000]);
+  });
+
+  test("G4: a declaration ends the quarantine of a new primary", async () => {
+    const { fleet, node } = named({ epoch: 1 });
+    node.establish({ declared: "init" });
+    await fleet.readAt(0);
+    expect(node.status).toMatchObject({ kind: "admitted", votesFrom: -Infinity });
+  });
 });

@@ -184,6 +184,45 @@ test.each([BY_SENTINEL, BY_ADDRESS])(
   },
 );
 
+describe("G14: after the primary behind an address was demoted during a quiet time", () => {
+  async function demoted() {
+    const { simulation, set, locker } = await quietLocker(1, {}, BY_ADDRESS);
+    if (set === undefined) throw new Error("there is no replica set");
+    const promoted = simulation.server("n2");
+    promoted.promote();
+    simulation.server("n1").demote(promoted);
+    return { simulation, set, locker, promoted };
+  }
+
+  test("a single attempt gets its lock from the new primary", async () => {
+    const { simulation, set, locker, promoted } = await demoted();
+    set.addressed = promoted;
+    const { holder } = await simulation.run(locker.acquire("k", { waitMs: 0 }));
+    expect(promoted.holderOf("k")).toBe(holder);
+  });
+
+  test("a read gets its reply from the new primary", async () => {
+    const { simulation, set, locker, promoted } = await demoted();
+    set.addressed = promoted;
+    const { nodes } = await simulation.run(locker.inspect("k"));
+    expect(nodes.map(({ state }) => state)).toEqual(["admitted"]);
+  });
+
+  test.each(["the demoted server", "a dead server"])(
+    "a single attempt fails after one new connection if the address leads to %s",
+    async (target) => {
+      const { simulation, set, locker, promoted } = await demoted();
+      if (target === "a dead server") {
+        promoted.kill();
+        set.addressed = promoted;
+      }
+      const began = simulation.clock.now();
+      expect((await simulation.run(locker.attempt("k"))).outcome).toBe("unknown");
+      expect(simulation.clock.now() - began).toBeLessThan(250);
+    },
+  );
+});
+
 test("the rare check finds a demotion", async () => {
   const states: string[] = [];
   const { simulation } = await quietLocker(1, {

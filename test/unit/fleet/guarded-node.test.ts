@@ -10,6 +10,7 @@ import { markerText } from "../../../src/node/marker-text.ts";
 import { argumentsOf } from "../../../src/node/wire/commands.ts";
 import { encodeRequest } from "../../../src/node/wire/script-codec.ts";
 import type { Wire } from "../../../src/node/wire/wire.ts";
+import type { Confirmation } from "../../../src/redis/mandate.ts";
 import { settle } from "../support/attempts.ts";
 import { FIELDS, infoOf, ScriptedNode, TIMES, transportOf } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";
@@ -319,5 +320,90 @@ describe("G14: a grant for a request that was sent more than 6 s after the last 
     clock.skip(7_000);
     expect(await node.ask("release")).toMatchObject([{ kind: "granted" }]);
     expect(await node.ask("release", "extend")).toMatchObject([{ kind: "granted" }, UNCOUNTED]);
+  });
+});
+
+describe("P1: a grant from a server that needs a mandate", () => {
+  const marker = markerOf("run:id", 0);
+
+  /** The address gives these answers in turn, and confirms the server afterwards. */
+  function behindAddress(replicas: number, ...answers: Confirmation[]) {
+    const clock = new VirtualClock(0);
+    const node = new ScriptedNode({ restartGuard: "strict" }, clock);
+    const asked: string[] = [];
+    const confirm = (runId: string) => {
+      asked.push(runId);
+      return Promise.resolve(answers.shift() ?? { epoch: 0 });
+    };
+    node.transport.authority = { kind: "address", confirm };
+    node.read(infoOf({ marker, replicas }));
+    const vote = async (answer: unknown = 900) => {
+      const { reply, votes } = node.send();
+      reply(answer);
+      return (await votes)[0];
+    };
+    return { clock, node, asked, vote };
+  }
+
+  const uncounted = (why: string) => ({
+    kind: "faulted",
+    reason: "not-admitted",
+    detail: `granted, but without a mandate: ${why}`,
+    sent: true,
+  });
+
+  test("waits for a mandate, which covers later grants for 2 s", async () => {
+    const { clock, node, asked, vote } = behindAddress(1);
+    expect([node.needsMandate, node.hasMandate()]).toEqual([true, false]);
+    expect(await vote()).toMatchObject({ kind: "granted" });
+    clock.skip(2_000);
+    expect([await vote(), node.hasMandate(), asked]).toMatchObject([{ kind: "granted" }, true, ["run"]]);
+    clock.skip(1);
+    expect(node.hasMandate()).toBe(false);
+    expect([await vote(), asked]).toMatchObject([{ kind: "granted" }, ["run", "run"]]);
+  });
+
+  test("doesn't count if the address leads elsewhere", async () => {
+    const { asked, vote } = behindAddress(1, { fault: "moved" });
+    expect([await vote(), asked]).toMatchObject([uncounted("moved"), ["run"]]);
+  });
+
+  test("doesn't count under the mandate of a later session", async () => {
+    const { node } = behindAddress(1);
+    const { reply, votes } = node.send();
+    node.transport.session++;
+    reply(900);
+    expect(await votes).toMatchObject([uncounted("the primary has changed")]);
+  });
+
+  test("asks again if the question in flight was too old to cover it", async () => {
+    const { clock, node, asked, vote } = behindAddress(1);
+    await node.mandate.renew("run");
+    clock.skip(3_000);
+    vi.spyOn(node.mandate, "renew").mockResolvedValueOnce(true);
+    expect([await vote(), asked]).toMatchObject([{ kind: "granted" }, ["run", "run"]]);
+  });
+
+  test("a server that never had a replica needs none", async () => {
+    const { node, asked, vote } = behindAddress(0);
+    expect(await vote([900, "G", markerText(marker)])).toMatchObject({ kind: "granted" });
+    expect([node.needsMandate, asked]).toEqual([false, []]);
+  });
+
+  test("a new replication id in a reply makes that grant and all later ones need one", async () => {
+    const moved = { fault: "moved" };
+    const { vote } = behindAddress(0, moved, moved);
+    const reply = [900, "G", markerText({ ...marker, replicationId: "new" })];
+    expect([await vote(reply), await vote()]).toMatchObject([uncounted("moved"), uncounted("moved")]);
+  });
+
+  test("G6: the server was last in use at its last mandate, not at its last reply", async () => {
+    const { clock, node, vote } = behindAddress(1);
+    clock.skip(1_000);
+    await vote();
+    clock.skip(1_000);
+    await vote();
+    node.watch.meet({ runId: "other", marker: undefined, askedAt: 3_000 });
+    expect(node.watch.notBeforeUs(3_000_000, 3_000)).toBe(1_000_000);
   });
 });

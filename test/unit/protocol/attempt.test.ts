@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { NodeState } from "../../../src/node/memory/node-state.ts";
+import { attempt as attemptOn } from "../../../src/protocol/attempt.ts";
 import { serverOf } from "../support/admission.ts";
 import { granted, holders, REQUEST, settle, setUp, TTL_MS } from "../support/attempts.ts";
 import { ScriptedNodes, WAITER } from "../support/scripted-nodes.ts";
@@ -169,4 +170,15 @@ describe("requests of an attempt (C1, C5, C6, X1)", () => {
       expect(lock.releaseEverywhere(false)).toEqual(remains);
     },
   );
+});
+
+test("C6: only the second round is diagnosed as a repeat", async () => {
+  const nodes = new ScriptedNodes();
+  const repeats: boolean[] = [];
+  const deny = (_: unknown, isRepeat: boolean) => (repeats.push(isRepeat), { why: "stale" as const });
+  const call = { nodeKeys: ["k"], owner: "me", ttlMs: TTL_MS, minValidityMs: 1 };
+  const denial = attemptOn(nodes.context, call, { timeoutMs: 250, waiter: undefined, deny });
+  await nodes.round(Promise.resolve(), "- - -");
+  await nodes.round(denial, "- - -");
+  expect(repeats).toEqual([false, true]);
 });

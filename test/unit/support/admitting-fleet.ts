@@ -103,7 +103,7 @@ export class AdmittingFleet {
   }
 
   #member(index: number): Member {
-    const node = new Member({ index }, this.clock);
+    const node = new Member({ index, restartGuard: this.terms.restartGuard }, this.clock);
     node.onAdmit = (request) => {
       node.requests.push(request);
       const reply = admit(node.marker, node.facts, request, { ...this.terms, leadMs: 0 }, this.#nowUs(node));

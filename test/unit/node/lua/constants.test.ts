@@ -33,3 +33,8 @@ test("N11: the list of released keys holds a million keys, 200 per entry", () =>
   expect(lua.SPENT_MAX * 200).toBe(1_000_000);
   expect(SPENT_SCRIPT).toContain(String(lua.SPENT_MAX));
 });
+
+test("one command gets at most as many values as Lua can unpack", () => {
+  expect(lua.UNPACK_MAX).toBeGreaterThan(0);
+  expect(lua.UNPACK_MAX).toBeLessThan(8_000);
+});

@@ -176,3 +176,11 @@ describe("arguments of each call", () => {
     expect(() => codec.loneReleaseCall(acquire, wireOf(["waiting"]))).toThrow("answered as a release");
   });
 });
+
+test("a client's key prefix goes before every key, shared ones included", () => {
+  const request = { op: "extend", keys: ["a", "b"], holder: "o#1", tauUs: 1, ttlMs: 9 } as const;
+  const prefixed = { ...request, keys: ["p:a", "p:b"] };
+  expect(codec.withKeyPrefix(request, "")).toBe(request);
+  expect(codec.withKeyPrefix(request, "p:")).toStrictEqual(prefixed);
+  expect(codec.withKeyPrefix({ ...request, shared: ["b"] }, "p:")).toEqual({ ...prefixed, shared: ["p:b"] });
+});
