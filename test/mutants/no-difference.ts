@@ -29,6 +29,18 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["epoch ?? -«1»", "to 10", "Any negative number is no epoch"],
     ["? epoch : -«1»", "changed", "After an election the epoch is at least 1, so no smaller one is current"],
   ],
+  "src/fleet/admission.ts": [
+    ["extraMs > «0»", "changed", "The extra quarantine is 0, or at least 2,000 ms"],
+    ["nodes.length === 1, «true»", "negated", "It decides only whether an objection is lasting"],
+  ],
+  "src/fleet/node-mandate.ts": [
+    [
+      "#hasBacklog = «false»",
+      "negated",
+      "The first reading sets it, and a question needs that reading's run id",
+    ],
+    ["= reply; «return undefined;»", "removed", LAST],
+  ],
   "src/fleet/guarded-node.ts": [
     ["...request, tauUs: «0»", "changed", "Any constant leaves this field out of the name"],
     ["notBeforeUs: «0» }]", "changed", "Any constant leaves this field out of the name"],

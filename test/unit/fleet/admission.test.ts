@@ -526,6 +526,18 @@ describe("P4, P5: a primary behind Sentinel", () => {
     expect([meanwhile, admission.quarantineLeftMs(node)]).toEqual([["unadmitted"], 3_000]);
   });
 
+  test("a restarted quarantine covers a TTL that was noted after the first had ended", async () => {
+    const { fleet, admission, node, sentinels } = named({ epoch: 0 });
+    node.establish();
+    await fleet.readAt(0);
+    await fleet.readAt(10);
+    node.establish({ forgotTtlMs: 5_000 });
+    sentinels.reply = { epoch: 2 };
+    await node.mandate.renew("run0");
+    await fleet.readAt(20);
+    expect(admission.quarantineLeftMs(node)).toBe(7_000);
+  });
+
   test("G4: a declaration ends the quarantine of a new primary", async () => {
     const { fleet, node } = named({ epoch: 1 });
     node.establish({ declared: "init" });

@@ -201,6 +201,22 @@ describe("what a node learns from a status or reply", () => {
     },
   );
 
+  test("G10: a grant doesn't count if its WAIT fails", async () => {
+    const { node, transport } = nodeOf({ waitReplicas: 1 });
+    transport.call = () => Promise.reject(new Error("reset"));
+    expect(await node.admitted().ask("acquire")).toMatchObject([{ kind: "faulted", detail: "ended" }]);
+  });
+
+  test("a grant that needs no mandate and no WAIT is delivered with its reply", async () => {
+    const { reply, votes } = new ScriptedNode().send();
+    reply(900);
+    expect(await Promise.race([votes, Promise.resolve("later")])).toMatchObject([{ kind: "granted" }]);
+  });
+
+  test("G2: a node takes the database at its index", () => {
+    expect(new ScriptedNode({ index: 1, databases: [3, 5] }).database).toBe(5);
+  });
+
   test("G10: without waitReplicas, a grant needs no WAIT", async () => {
     const { reply, votes } = new ScriptedNode().send();
     reply(900);
@@ -388,6 +404,15 @@ describe("P1: a grant from a server that needs a mandate", () => {
     const { node, asked, vote } = behindAddress(0);
     expect(await vote([900, "G", markerText(marker)])).toMatchObject({ kind: "granted" });
     expect([node.needsMandate, asked]).toEqual([false, []]);
+  });
+
+  test("a node needs none before its admission", () => {
+    expect(new ScriptedNode({ restartGuard: "strict" }).needsMandate).toBe(false);
+  });
+
+  test("an unreadable marker in a reply is no sign of a replica", async () => {
+    const { asked, vote } = behindAddress(0);
+    expect([await vote([900, "G", "nonsense"]), asked]).toMatchObject([{ kind: "granted" }, []]);
   });
 
   test("a new replication id in a reply makes that grant and all later ones need one", async () => {

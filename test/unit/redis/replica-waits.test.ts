@@ -73,3 +73,49 @@ test("a replica shortage ends with its connection, and close() leaves no timer",
   waits.close();
   expect([waits.shortage, clock.pending]).toEqual([undefined, 0]);
 });
+
+test("sends no WAIT while another is in flight", async () => {
+  const { clock, sent, reply, waits } = setUp();
+  void waits.wait(REQUEST);
+  await clock.advance(0);
+  void waits.wait(REQUEST);
+  await clock.advance(0);
+  expect(sent).toHaveLength(1);
+  await reply(1);
+  expect(sent).toHaveLength(2);
+});
+
+test("the pause between checks doubles from 50 ms up to 1 s", async () => {
+  const { clock, sent, reply, waits } = setUp();
+  void waits.wait(REQUEST);
+  for (const [index, pauseMs] of [50, 100, 200, 400, 800, 1_000, 1_000].entries()) {
+    await reply(0);
+    await clock.advance(pauseMs - 1);
+    expect(sent).toHaveLength(index + 1);
+    await clock.advance(1);
+    expect(sent).toHaveLength(index + 2);
+  }
+});
+
+test("a shortage on a new connection replaces the check of the old one", async () => {
+  const { clock, connection, reply, waits } = setUp();
+  for (const session of [1, 2]) {
+    connection.session = session;
+    void waits.wait(REQUEST);
+    await reply(0);
+  }
+  expect(clock.pending).toBe(1);
+});
+
+test("a listener hears the end of only one shortage", async () => {
+  const { clock, reply, waits } = setUp();
+  const endsAt: number[] = [];
+  waits.afterShortage(() => endsAt.push(clock.now()));
+  for (let shortage = 0; shortage < 2; shortage++) {
+    void waits.wait(REQUEST);
+    await reply(0);
+    await clock.advance(50);
+    await reply(1);
+  }
+  expect(endsAt).toEqual([50]);
+});

@@ -1,7 +1,8 @@
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 
 import type { LockNode, Request, Vote } from "../../../../src/node/lock-node.ts";
 import { MemoryNode, memoryVoter } from "../../../../src/node/memory/memory-node.ts";
+import { NodeState } from "../../../../src/node/memory/node-state.ts";
 
 const START_US = 1_000_000_000;
 const WAITER = { id: "w", sinceUs: 2, leavesOthers: false };
@@ -66,4 +67,22 @@ test("expired keys are dropped after every 10,000 requests", async () => {
     await makeRequests(1);
     expect(memory.size, `after sweep ${sweep}`).toBe(1);
   }
+});
+
+test("every 10,000th request starts a sweep that keeps 10,000 fences", async () => {
+  onTestFinished(() => void vi.restoreAllMocks());
+  // Without the votes, the test is short enough for the mutant run.
+  vi.spyOn(NodeState.prototype, "apply").mockReturnValue({ kind: "granted", nowUs: START_US });
+  const { release } = setUp();
+  const votes: Promise<Vote>[] = [];
+  const sweeps: unknown[] = [];
+  vi.spyOn(NodeState.prototype, "sweep").mockImplementation((...args) => {
+    sweeps.push([votes.length + 1, ...args]);
+  });
+  while (votes.length < 20_000 && sweeps.length <= 2) votes.push(release("none"));
+  await Promise.all(votes);
+  expect(sweeps).toEqual([
+    [10_000, START_US, 10_000],
+    [20_000, START_US, 10_000],
+  ]);
 });
