@@ -128,10 +128,12 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["allowEviction)`; «return undefined;»", "removed", LAST],
   ],
   "src/locker/configuration.ts": [
-    ["«if (this.#checked.has(", "removed", CHECKED],
+    ["«if (this.#checked.has(terms", "removed", CHECKED],
+    ["«if (this.#checked.has(voters", "removed", CHECKED],
     ["has(terms)) «return;»", "removed", CHECKED],
     ["has(voters)) «return;»", "removed", CHECKED],
-    ["«this.#checked.add(", "removed", CHECKED],
+    ["«this.#checked.add(terms", "removed", CHECKED],
+    ["«this.#checked.add(voters", "removed", CHECKED],
     ["resetsFences ? «1»", "to 10", "The same number is added and subtracted"],
   ],
   "src/node/memory/memory-node.ts": [

@@ -74,3 +74,10 @@ describe("commands sent, and departed replicas (G10)", () => {
     });
   });
 });
+
+test("a missing count of replicas counts as none", () => {
+  const watch = new ReplicaWatch(new VirtualClock());
+  watch.see(1);
+  const request = { replicas: 1, timeoutMs: 50, countsOnline: true };
+  expect(watch.faultOf(request, { acknowledged: 1 })).toBe(REPLICA_LEFT);
+});
