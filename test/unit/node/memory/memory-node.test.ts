@@ -55,23 +55,10 @@ test.each([true, false])("a release notifies a waiter only while it listens: %s"
   expect(heard).toEqual(isListening ? ["k"] : []);
 });
 
-test("expired keys are dropped after every 10,000 requests", async () => {
-  const { time, memory, acquire, release } = setUp();
-  const makeRequests = (count: number) =>
-    Promise.all(Array.from({ length: count }, () => release("none", "other")));
-  for (const sweep of [1, 2]) {
-    await acquire("a");
-    time.nowUs += 100_000_000;
-    await makeRequests(9_998);
-    expect(memory.size, `before sweep ${sweep}`).toBe(3);
-    await makeRequests(1);
-    expect(memory.size, `after sweep ${sweep}`).toBe(1);
-  }
-});
-
 test("every 10,000th request starts a sweep that keeps 10,000 fences", async () => {
   onTestFinished(() => void vi.restoreAllMocks());
-  // Without the votes, the test is short enough for the mutant run.
+  // The mutant run leaves out long tests, such as the next, whose leftover votes would count against any test after it.
+  // Without the votes, this one is short enough.
   vi.spyOn(NodeState.prototype, "apply").mockReturnValue({ kind: "granted", nowUs: START_US });
   const { release } = setUp();
   const votes: Promise<Vote>[] = [];
@@ -85,4 +72,18 @@ test("every 10,000th request starts a sweep that keeps 10,000 fences", async () 
     [10_000, START_US, 10_000],
     [20_000, START_US, 10_000],
   ]);
+});
+
+test("expired keys are dropped after every 10,000 requests", async () => {
+  const { time, memory, acquire, release } = setUp();
+  const makeRequests = (count: number) =>
+    Promise.all(Array.from({ length: count }, () => release("none", "other")));
+  for (const sweep of [1, 2]) {
+    await acquire("a");
+    time.nowUs += 100_000_000;
+    await makeRequests(9_998);
+    expect(memory.size, `before sweep ${sweep}`).toBe(3);
+    await makeRequests(1);
+    expect(memory.size, `after sweep ${sweep}`).toBe(1);
+  }
 });
