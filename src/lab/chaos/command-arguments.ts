@@ -92,7 +92,7 @@ const OPTIONS = {
   "time-limit": { type: "string" },
   "fail-if": { type: "string", multiple: true, default: [] as string[] },
   json: { type: "boolean", default: false },
-  out: { type: "string" },
+  out: { type: "string", default: "reports/chaos" },
   compare: { type: "boolean", default: false },
   help: { type: "boolean", default: false },
 } as const;
@@ -143,7 +143,9 @@ export interface Arguments extends ApplicationFlags {
   readonly help: boolean;
   readonly json: boolean;
   readonly simulated: boolean;
-  readonly out: string | undefined;
+  readonly out: string;
+  /** False if `out` is the default. */
+  readonly isOutGiven: boolean;
   readonly seed: string;
   readonly minutes: number | undefined;
   readonly round: number | undefined;
@@ -168,7 +170,8 @@ export function argumentsIn(args: readonly string[]): Arguments {
   const repeated = repeatedFlag(flags, ["adapter", "fail-if"]);
   if (repeated !== undefined) throw new UsageError(repeated);
   refuseEmpty(values);
-  refuseIneffectiveOptions({ ...values, program });
+  const isOutGiven = flags.some((flag) => /^--out(?:=|$)/.test(flag));
+  refuseIneffectiveOptions({ ...values, out: isOutGiven, program });
   const isApplication = (program ?? values.worker) !== undefined;
   const { only, minutes, round, concurrency, nodes, scenarios: file } = values;
   const judgesLocks = values.compare && positionals.length === 0;
@@ -179,7 +182,7 @@ export function argumentsIn(args: readonly string[]): Arguments {
     ...(judgesLocks ? parseComparison(names, values.adapter) : { locks: [], scripts: [] }),
     baseline: ifGiven(values.baseline, (path) => orUsage(() => summaryIn(path).scenarios, "baseline")),
     only,
-    out: values.out,
+    isOutGiven,
     ...parseApplication({ ...values, program }),
     scenarios: file === undefined && !judgesLocks && !isApplication ? namedIn(SCENARIOS, names) : [],
     file,

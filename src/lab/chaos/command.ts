@@ -1,5 +1,4 @@
 /** The `chaos` command: runs the standard suite, a selection or random scenarios, and writes a report. */
-import { join } from "node:path";
 
 import { printable, printableJson } from "../../text.ts";
 import { type CommandOutput, exitCodeOrUsage, folded, orUsage } from "../usage.ts";
@@ -17,8 +16,6 @@ import { runVerdictOf } from "./run-verdict.ts";
 import type { OwnScenario, Scenario } from "./scenario.ts";
 import { scenariosInFile } from "./scenario-file.ts";
 import { simulationObstacleTo } from "./simulated/simulated-world.ts";
-
-const DEFAULT_OUT = join("reports", "chaos");
 
 /** Resolves to the exit code. */
 export function chaosCommand(args: readonly string[], output: CommandOutput): Promise<number> {
@@ -90,7 +87,6 @@ async function runAndReport(
   const terms = {
     ...args,
     ...applicationOptions(args, application),
-    out: args.out ?? DEFAULT_OUT,
     title: titleOf(args),
     command,
     commandFor,
@@ -122,13 +118,11 @@ function compareRuns(folders: readonly [string, string], args: Arguments, output
       : `${sideBySide(before, after)}\n\n${folded(verdict.headline)}`,
   );
   // The default folder has the files of the last run, which must stay.
-  const { out } = args;
-  if (out === undefined) return verdict.verdict === "passed" ? 0 : 1;
+  if (!args.isOutGiven) return verdict.verdict === "passed" ? 0 : 1;
   const command = [output.name, "--compare", ...folders.map(forShell)].join(" ");
   const terms = {
     ...args,
     ...criteria,
-    out,
     json: false,
     seed: after.seed ?? args.seed,
     title: "Two runs compared",
