@@ -94,6 +94,8 @@ function install(extent) {
     "--no-audit",
     "--no-fund",
     "--prefer-offline",
+    // `npm run --silent` would hide the reason for a failure.
+    "--loglevel=error",
     ...PATIENCE,
   ];
   const parts = extent === "all" ? ["--workspaces", "--include-workspace-root"] : [];
