@@ -7,8 +7,10 @@ import { mkdir, rmdir } from "node:fs/promises";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
 
+import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
+import { VOTE } from "../../src/fleet/node-scripts.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { fillMemory, freeMemory } from "../../src/lab/chaos/servers/commands.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
@@ -160,13 +162,20 @@ test("at maxmemory, a release writes its tombstone and needs no retry", async ()
   const locker = createLocker({ mode: "single", nodes: cluster.urls });
   cleanUp(() => locker.close({ withinMs: 0 }));
   const leases = await Promise.all([locker.acquire("one"), locker.acquire(["two", "three"])]);
+  const observer = new Redis(node.url, { lazyConnect: true });
+  const monitor = await observer.monitor();
+  cleanUp(() => monitor.disconnect());
+  const releases: string[] = [];
+  // Check-ups run other scripts, at any time.
+  monitor.on("monitor", (_time: string, args: string[]) => {
+    if (args[1] === VOTE.sha)
+      releases.push(...leases.flatMap(({ holder }) => args.filter((arg) => arg === holder)));
+  });
   await fillMemory(node);
   for (const lease of leases)
     expect(await lease.release()).toMatchObject({ outcome: "released", uncertain: [] });
-  const calls = async () =>
-    Number(/cmdstat_evalsha:calls=(\d+)/.exec(String(await node.cli("INFO", "commandstats")))?.[1]);
-  const before = await calls();
-  await sleep(1_100); // A pending release is retried every 250 ms. One call may come from a check-up.
-  expect((await calls()) - before).toBeLessThanOrEqual(1);
+  await waitFor(() => releases.length >= leases.length, { what: "MONITOR shows both releases" });
+  await sleep(1_100); // A pending release is retried every 250 ms.
+  expect(releases).toEqual(leases.map(({ holder }) => holder));
   await freeMemory(node);
 });
