@@ -23,6 +23,8 @@ const chaos = "test/chaos/**/*.test.ts";
 const releases = "test/releases/servers/*.test.ts";
 /** The second history checker belongs to the laboratory, so `npm test` skips it. */
 const judge = "test/judge/**/*.test.ts";
+/** `npm run proofs`: the models that stand beside the specification. */
+const proofs = "spec/**/*.test.ts";
 
 /**
  * `npm test` proves the promises of docs/algorithm.md on real servers by the contract and by these. The others try the command
@@ -82,6 +84,7 @@ const root = fileURLToPath(new URL(".", import.meta.url));
 const SOURCES = join(root, "src");
 /** These reload the library or mock its dependencies. The last one runs before anything is compiled. */
 const NEEDS_SOURCES = /\/(?:(?:errors|fake-timers|memory-mode|mocked-client)\.test|leave-nothing)\.ts/;
+const SPEC = join(root, "spec");
 
 /**
  * Resolves imports of src/ to build/tested/ (scripts/build-tested.mjs). `--changed`, watch mode and the ioredis alias need the
@@ -91,7 +94,9 @@ const compiled: Plugin = {
   name: "compiled-sources",
   enforce: "pre",
   resolveId(source, importer = "") {
-    if (!source.startsWith(".") || importer.startsWith(SOURCES) || NEEDS_SOURCES.test(importer)) return null;
+    const needsSources =
+      importer.startsWith(SOURCES) || importer.startsWith(SPEC) || NEEDS_SOURCES.test(importer);
+    if (!source.startsWith(".") || needsSources) return null;
     const file = resolve(dirname(importer), source);
     if (!file.startsWith(SOURCES) || !file.endsWith(".ts")) return null;
     return join(root, "build", "tested", relative(root, file)).replace(/\.ts$/, ".js");
@@ -156,6 +161,11 @@ export default defineConfig({
           ...common,
           maxConcurrency: 4,
         },
+      },
+      {
+        extends: true,
+        // They read and import the sources, so they need no build.
+        test: { name: "proofs", include: isQuick ? [] : [proofs], isolate: false },
       },
     ],
   },

@@ -9,7 +9,7 @@ import { BaseSequencer } from "vitest/node";
 const LONGEST =
   /chaos\/scenarios|integration\/(?:cluster|faults|scripts)\.test|lab\/sim\/(?:variants|simulation|swarm)\.test/;
 /** Names of projects. */
-const ORDER = ["integration", "contract", "unit"];
+const ORDER = ["integration", "contract", "unit", "proofs"];
 
 /** @param {TestSpecification} file */
 const rankOf = ({ moduleId, project }) => (LONGEST.test(moduleId) ? -1 : ORDER.indexOf(project.name));
