@@ -79,8 +79,12 @@ class Facts implements ServerFacts {
   offset = 0;
   refusedConnections = 0;
   refusedLogins = 0;
+  /** How often a replica has connected. */
+  syncs = 0;
+  readonly startedAt: number;
 
-  constructor(prng: Prng) {
+  constructor(prng: Prng, startedAt: number) {
+    this.startedAt = startedAt;
     this.runId = prng.hex(40);
     this.replicationId = prng.hex(40);
   }
@@ -165,7 +169,7 @@ export class SimServer {
     this.name = name;
     this.#clock = clock;
     this.#prng = prng;
-    this.#facts = new Facts(prng);
+    this.#facts = new Facts(prng, clock.now());
     this.#channels = new Channels(clock, prng);
     this.#data = this.#emptyData();
     this.#snapshot = this.#data.copy();
@@ -245,7 +249,7 @@ export class SimServer {
   /** Restarts the server. This begins a new incarnation, whatever data it loads. */
   start(disk: Disk): void {
     this.#starts++;
-    Object.assign(this.#facts, new Facts(this.#prng));
+    Object.assign(this.#facts, new Facts(this.#prng, this.#clock.now()));
     this.#otherDatabase = undefined;
     this.#restore(disk);
     this.forgetScripts();
@@ -317,6 +321,12 @@ export class SimServer {
   copyFrom(primary: SimServer): void {
     Object.assign(this.#facts, { replicationId: primary.facts.replicationId });
     this.#data = primary.#data.copy(this.#facts, this.#notify);
+  }
+
+  /** @internal A replica reports that it has the whole stream. Its first report follows a new sync. */
+  acknowledge(replica: string): void {
+    if (!this.acknowledged.has(replica)) this.#facts.syncs++;
+    this.acknowledged.set(replica, this.offset);
   }
 
   /** @internal Resharding: the keys of a hash slot leave `source` for this server. */
@@ -560,6 +570,10 @@ export class SimServer {
       `master_replid:${replicationId}`,
       `master_repl_offset:${this.offset}`,
       ...(this.cluster === undefined ? [] : ["redis_mode:cluster"]),
+      `uptime_in_seconds:${Math.floor((this.#clock.now() - this.#facts.startedAt) / 1_000)}`,
+      `sync_full:${this.#facts.syncs}`,
+      "sync_partial_ok:0",
+      `connected_slaves:${this.acknowledged.size}`,
       ...(this.hasBacklog ? this.#replicationInfo() : []),
       `evicted_keys:${evictedKeys}`,
       `rejected_connections:${this.#facts.refusedConnections}`,
@@ -571,7 +585,6 @@ export class SimServer {
 
   #replicationInfo(): string[] {
     return [
-      `connected_slaves:${this.acknowledged.size}`,
       ...[...this.acknowledged].map(
         ([ip, offset], index) => `slave${index}:ip=${ip},state=online,offset=${offset}`,
       ),

@@ -110,6 +110,8 @@ export abstract class Deployment {
   protected follow(replica: SimServer, primary: SimServer): void {
     if (this.#sources.get(replica) === primary) return;
     this.#sources.set(replica, primary);
+    // The primary may still list a connection from before a partition.
+    primary.acknowledged.delete(replica.name);
     replica.demote();
     this.#replicate();
   }
@@ -130,7 +132,7 @@ export abstract class Deployment {
       primary.hasBacklog = replica.hasBacklog = true;
       replica.copyFrom(primary);
       if (!primary.acknowledged.has(replica.name) || this.now % ACKNOWLEDGE_MS < TICK_MS)
-        primary.acknowledged.set(replica.name, primary.offset);
+        primary.acknowledge(replica.name);
     }
     this.#countReplicas();
   }
