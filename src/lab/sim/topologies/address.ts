@@ -21,7 +21,7 @@ export class AddressDeployment extends Deployment {
   #primary: SimServer;
   #moves: Move[] = [];
   #downSince = Infinity;
-  #promotedAt = -Infinity;
+  readonly #promotedAt = new Map<SimServer, number>();
 
   constructor(topology: Topology, run: RunContext, prng: Prng) {
     super(topology, run, prng);
@@ -68,7 +68,7 @@ export class AddressDeployment extends Deployment {
     this.#moves = this.#moves.filter((move) => move.from !== this.#primary);
     this.#moves.push({ from, until, demoteAt, isStale });
     this.#downSince = Infinity;
-    this.#promotedAt = this.now;
+    this.#promotedAt.set(this.#primary, this.now);
     this.promote(this.#primary);
     return true;
   }
@@ -76,10 +76,10 @@ export class AddressDeployment extends Deployment {
   override restart(host: SimServer, disk: Disk): void {
     if (host.state !== "dead") return;
     // P3: without `addressMoveMs`, a new primary must show its promotion while a mandate for the old one can last. A restart erases it.
-    const isNew =
-      host === this.#primary && this.now < this.#promotedAt + moveMsOf(this.topology) + MANDATE_MS;
+    const promotedAt = this.#promotedAt.get(host) ?? -Infinity;
+    const isNew = this.now < promotedAt + moveMsOf(this.topology) + MANDATE_MS;
     const mustFollow = isNew && this.topology.options.addressMoveMs === undefined;
-    if (mustFollow && !this.failOver()) {
+    if (mustFollow && host === this.#primary && !this.failOver()) {
       // No replica is up, so the provider makes one.
       const other = this.prng.pick(this.simulation.servers.filter((server) => server !== host));
       super.restart(other, disk);
