@@ -198,6 +198,8 @@ export class Workload {
     this.#mayStop();
     const token = await lease.detach().catch(ignoring(LeaseLostError));
     if (token === undefined) return;
+    // A process that is paused in this turn cannot pass the token on before it resumes.
+    await this.#client.process.sleep(0);
     const next = this.#prng.pick([
       this.#client,
       ...contenders().filter((each) => each.keyPrefix === keyPrefix),
