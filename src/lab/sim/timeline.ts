@@ -62,7 +62,7 @@ function wordsOf(event: Exclude<HistoryEvent, VoteFact>): string | undefined {
       return "is killed";
     case "memory-lost":
       return event.silentUntil <= event.at
-        ? `!! the clock of ${event.node} is wrong: its quarantine is not checked`
+        ? `!! ${event.node} has a wrong clock, or becomes a replica: its quarantine is not checked`
         : `!! ${event.node} lost its data, and must not vote until ${seconds(event.silentUntil)}`;
     case "fault":
       return `!! ${event.fault}: ${event.target}`;

@@ -110,6 +110,9 @@ export abstract class Deployment {
   protected follow(replica: SimServer, primary: SimServer): void {
     if (this.#sources.get(replica) === primary) return;
     this.#sources.set(replica, primary);
+    // S9: the copy brings back locks whose release only this server got.
+    if (!replica.isReplica)
+      this.#run.recorder.add({ type: "memory-lost", node: replica.name, silentUntil: this.now });
     // The primary may still list a connection from before a partition.
     primary.acknowledged.delete(replica.name);
     replica.demote();
