@@ -291,7 +291,7 @@ function quorumAdvice(nodes: readonly NodeReport[]): string {
 /** Offers `init` only if nothing shows that a server has been in use: it would end the quarantine that protects running holders. */
 export function quarantineAdvice(causes: readonly NodeReport["quarantineCause"][]): string {
   const wait =
-    "Locks return by themselves. A call waits for them, unless it tries only once or its waitMs ends first.";
+    "Locks return by themselves. A call waits for them, unless it tries only once or its waitMs ends first. The default wait covers only the locker's own maxTtlMs.";
   if (causes.includes("failover"))
     return `After a failover, the new primary grants no lock until those of the old primary have expired. ${wait}`;
   if (causes.includes("data-loss"))

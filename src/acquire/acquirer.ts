@@ -190,7 +190,7 @@ export class Acquirer {
     // It need not wait if it is a reader beside other readers, or overtakes a blocked call.
     if (acquisition.isActive) return this.#start(acquisition, pace.holdBackMs(nodeKeys));
     if (events.isHeard) this.#emitWanted(acquisition);
-    const deadline = () => deadlineOf(acquisition.call, fleet);
+    const deadline = () => deadlineOf(acquisition.call, fleet, settings);
     return queue.turn(acquisition, { deadline, signal, closing }).then(
       (turn) => {
         if (acquisition.grant !== undefined) return this.#finish(acquisition, acquisition.grant);

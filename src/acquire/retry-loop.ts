@@ -130,7 +130,7 @@ export class RetryLoop implements AttemptOptions {
   }
 
   get #deadline(): Instant {
-    return deadlineOf(this.#acquisition.call, this.#parts.fleet);
+    return deadlineOf(this.#acquisition.call, this.#parts.fleet, this.#parts.settings);
   }
 
   get #ends(): Ends {

@@ -21,6 +21,7 @@ import { type GuardHost, NodeGuard, type NodeTerms, type Requests } from "./node
 import { FORGET, HAS_VOTE, loadVote, resetFences, runScript, SPENT, VOTE } from "./node-scripts.ts";
 import type { ServerInfo } from "./node-status.ts";
 import { PendingReleases } from "./pending-releases.ts";
+import { longQuarantineTtlMs } from "./quarantine-ttl.ts";
 import { faultOf, unsent, withRemedy } from "./remedies.ts";
 import { ScriptCalls } from "./script-calls.ts";
 import { isUnchanged, weaknessOf } from "./server-info.ts";
@@ -317,6 +318,7 @@ export class RedisNode implements LockNode {
       check: guard.isAdmitting && guard.status.kind !== "admitted" ? "admission" : reading,
       isReadingOld: guard.isReadingOldAt(now),
       quarantineLeftMs: guard.quarantineLeftMs(now),
+      longTtlMs: () => longQuarantineTtlMs(guard, this.#terms.safety),
       mandate: guard.mandateState(now),
       isMandateAsked: this.#renewal.isAsking,
       mandateFault: guard.mandate.fault,

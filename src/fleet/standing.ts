@@ -10,6 +10,7 @@ import type { MandateState } from "../mandate/authority.ts";
 import type { FleetNodeState, Pause } from "../node/fleet.ts";
 import type { Faulted, QuarantineCause, Vote } from "../node/lock-node.ts";
 import { quorumOf } from "../node/quorum.ts";
+import { prolongedBy } from "../protocol/report.ts";
 import type { ConnectionPhase } from "../redis/connection.ts";
 import type { NodeStatus } from "./node-status.ts";
 import { remedyFor, unsent, withRemedy } from "./remedies.ts";
@@ -31,6 +32,8 @@ export interface NodeFacts {
   /** G14 */
   readonly isReadingOld: boolean;
   readonly quarantineLeftMs: number;
+  /** G3: the ttl that makes the quarantine longer than the locker's options would, if any. */
+  readonly longTtlMs: () => number | undefined;
   readonly mandate: MandateState;
   readonly isMandateAsked: boolean;
   readonly mandateFault: string | undefined;
@@ -56,6 +59,7 @@ export interface Standing {
     readonly endsAt: Instant;
     readonly leftMs: number;
     readonly primary: string;
+    readonly ttlMs: number | undefined;
   };
 }
 
@@ -151,14 +155,14 @@ function out(
 }
 
 function quarantined(cause: QuarantineCause, facts: NodeFacts, now: Instant): Standing {
-  const [{ quarantineLeftMs }, primary] = [facts, facts.address()];
+  const [{ quarantineLeftMs }, primary, ttlMs] = [facts, facts.address(), facts.longTtlMs()];
   const why = cause === "failover" ? `, since a failover has made ${primary} the primary` : "";
   return {
     kind: "quarantined",
     state: "quarantined",
-    detail: `may vote in ${quarantineLeftMs} ms${why}`,
+    detail: `may vote in ${quarantineLeftMs} ms${why}${prolongedBy(ttlMs)}`,
     withholds: "quarantined",
-    quarantine: { cause, endsAt: now + quarantineLeftMs, leftMs: quarantineLeftMs, primary },
+    quarantine: { cause, endsAt: now + quarantineLeftMs, leftMs: quarantineLeftMs, primary, ttlMs },
   };
 }
 
@@ -179,10 +183,10 @@ export function withheldVote(
 ): Vote {
   if (withholds === "unreachable") return unsent(withholds, `not connected: ${detail}`, needsOperator);
   if (withholds !== "quarantined") return unsent(withholds, detail, needsOperator);
-  const { cause, primary, leftMs = 0 } = quarantine ?? {};
+  const { cause, primary, ttlMs, leftMs = 0 } = quarantine ?? {};
   const nowUs = nodeTime.estimateUs(now);
   const untilUs = nowUs + leftMs * 1_000;
-  return { kind: "refused", reason: withholds, untilUs, nowUs, cause, primary };
+  return { kind: "refused", reason: withholds, untilUs, nowUs, cause, primary, ttlMs };
 }
 
 /** A later end within this margin is the same quarantine, measured again. */

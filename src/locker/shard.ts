@@ -3,7 +3,7 @@ import { Acquirer } from "../acquire/acquirer.ts";
 import { deadlineOf, type Wait } from "../acquire/deadline.ts";
 import { Failures } from "../acquire/failures.ts";
 import type { Instant } from "../clock/clock.ts";
-import { Latch, within } from "../clock/latch.ts";
+import { Latch, sleep, within } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import { keepAliveDuring } from "../clock/unref.ts";
 import { quarantineAdvice, QuorumUnreachableError } from "../errors.ts";
@@ -17,6 +17,8 @@ import { leasesAround } from "./using.ts";
 
 /** Login, loading, INFO and admission may each take one connect timeout. */
 const FIRST_CONTACT_STEPS = 4;
+/** A shorter time would warn of an ordinary failover; a longer one would let the default wait end first. */
+const EXCLUDED_MS = 8_000;
 
 export class Shard {
   /** Empty if the locker has no named shards. */
@@ -78,6 +80,7 @@ export class Shard {
     patience.cancel();
     if (this.fleet.misconfigured() === undefined) this.#checkStates();
     for (const caller of this.#callers.splice(0)) caller.settle();
+    void this.#warnIfStillExcluded();
   }
 
   /** A new connection gets as much time as the first one. */
@@ -99,11 +102,11 @@ export class Shard {
 
   /** Rejects with the signal's reason, except for `AbortSignal.timeout`, where a report on the nodes says more. */
   async ready(limit: Pick<Wait, "waitMs" | "isDefaultWait">, signal?: AbortSignal): Promise<void> {
-    const { clock } = this.#context;
+    const { clock, settings } = this.#context;
     const wait = { ...limit, began: clock.now(), nodeKeys: [] };
     let deadline = -Infinity;
-    while (deadlineOf(wait, this.fleet) > deadline) {
-      deadline = deadlineOf(wait, this.fleet);
+    while (deadlineOf(wait, this.fleet, settings) > deadline) {
+      deadline = deadlineOf(wait, this.fleet, settings);
       if (await this.fleet.ready(deadline, signal)) return this.opened(deadline, signal);
     }
     const isGivenUp = signal?.aborted === true;
@@ -141,6 +144,18 @@ export class Shard {
         "HOLDFAST_UNREACHABLE",
         `no lock can be acquired yet: nothing answers at ${where}. ${question}`,
       );
+  }
+
+  /** Calls wait for a replica, since a failover may promote it. At a wrong address, `lead` would wait in silence for ever. */
+  async #warnIfStillExcluded(): Promise<void> {
+    const { background, closing, settings, warn } = this.#context;
+    const excluded = () => this.fleet.state().filter(({ state }) => state === "excluded");
+    if (settings.readOnly || this.fleet.isOut !== true || excluded().length === 0) return;
+    await sleep(background, EXCLUDED_MS, [closing]);
+    if (closing.aborted || !this.fleet.isOut || !this.acquirer.isBusy) return;
+    const details = excluded().map(({ node, detail }) => printable(`${node} cannot vote: ${detail}`));
+    if (details.length > 0)
+      warn("HOLDFAST_UNREACHABLE", `no lock can be acquired yet: ${details.join("; ")}`);
   }
 
   async close(deadline: AbortSignal): Promise<void> {

@@ -69,7 +69,7 @@ export class Shards {
   }
 
   deadlineOf(wait: Wait): Instant {
-    return deadlineOf(wait, this.of(wait.nodeKeys).fleet);
+    return deadlineOf(wait, this.of(wait.nodeKeys).fleet, this.#context.settings);
   }
 
   error(failure: AcquireFailure, call: AcquireCall): Promise<unknown> {

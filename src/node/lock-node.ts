@@ -137,6 +137,8 @@ export type Refusal =
       /** The cause and the server's address, if the client refused the request itself. */
       readonly cause?: QuarantineCause | undefined;
       readonly primary?: string | undefined;
+      /** The ttl that makes the quarantine longer than the client's options would. */
+      readonly ttlMs?: number | undefined;
     }
   /** E1, E2: `keys[key]` is free, or has another `holder`. */
   | { readonly reason: "missing"; readonly key: number; readonly holder: string | undefined };

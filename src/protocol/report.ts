@@ -124,7 +124,7 @@ function refusalDetail(vote: Refused, { nodeKeys, tauUs, clockWindowMs }: Asked)
     case "unadmitted":
       return "lost its memory (restarted, flushed or promoted) and is not admitted yet";
     case "quarantined":
-      return quarantineDetail(vote);
+      return quarantineDetail(vote) + prolongedBy(vote.ttlMs);
     case "missing":
       return `${named(nodeKeys, vote.key)}no longer held here${vote.holder === undefined ? "" : `, but by ${printable(vote.holder)}`}`;
   }
@@ -139,6 +139,13 @@ function quarantineDetail({
   const left = `in quarantine for ${Math.ceil((untilUs - nowUs) / 1_000)} ms more`;
   if (cause === "failover") return `${left}, since a failover has made ${printable(primary)} the primary`;
   return `${left}, until all it may have forgotten has expired`;
+}
+
+/** G3: why a quarantine is longer than the locker's `quarantineTtlMs`; empty if it is not. */
+export function prolongedBy(ttlMs: number | undefined): string {
+  return ttlMs === undefined
+    ? ""
+    : `; it lasts so long because a lock may be outstanding with a ttl of ${ttlMs} ms`;
 }
 
 function staleDetail(fence: number, aheadMs: number | undefined): string {

@@ -74,3 +74,45 @@ test("a call settles while its server keeps losing its data", async () => {
   expect(value).toMatchObject({ code: "QUORUM_UNREACHABLE" });
   expect(tookMs).toBeLessThan(5 * WAIT_MS);
 });
+
+describe.each<[SimLockerOptions, number]>([
+  [{ mode: "single", restartGuard: "strict" }, 1],
+  [{ mode: "quorum", restartGuard: "strict" }, 3],
+  [{ mode: "quorum", restartGuard: "first-use" }, 3],
+])("after another program's lock for two minutes, with %j", (options, nodes) => {
+  const LONG_MS = 120_000;
+
+  async function restarted(more: SimLockerOptions = {}) {
+    const here = await world("web", { ...options, ttlMs: 10_000, ...more }, nodes);
+    const { simulation } = here;
+    const nightly = simulation.start("nightly", { ...options, ttlMs: LONG_MS }).locker;
+    await simulation.run(nightly.using("nightly", work));
+    await simulation.run(nightly.close());
+    await simulation.run(client(here, 0).locker.using("k", work));
+    await simulation.pass(6_000);
+    for (const server of simulation.servers.slice(0, 2)) server.flush();
+    await simulation.pass(6_000);
+    return { here, locker: client(here, 0).locker };
+  }
+
+  test.each<[string, (locker: Locker) => Promise<unknown>]>([
+    ["using", (locker) => locker.using("k", work)],
+    ["a queued call", (locker) => (void reasonOf(locker.using("k", work)), locker.using("k", work))],
+    ["a semaphore", (locker) => locker.semaphore("s", { permits: 3 }).acquire({ permits: 2 })],
+    ["whenFree", (locker) => locker.whenFree("k")],
+    ["ready", (locker) => locker.ready()],
+    ["computeOnce", (locker) => locker.computeOnce("k", { read: () => undefined, compute: () => 1 })],
+    ["oncePer", (locker) => locker.oncePer("day", "k", work)],
+  ])("%s fails after its default wait, and names the time left and the ttl", async (_, call) => {
+    const { here, locker } = await restarted();
+    const { value, tookMs } = await timed(here, reasonOf(call(locker)));
+    expect(tookMs).toBeLessThan(2 * WAIT_MS);
+    expect(value).toMatchObject({ code: "QUORUM_UNREACHABLE" });
+    expect(String(value)).toMatch(/ \d{5,6} ms.* a ttl of 120000 ms/);
+  });
+
+  test("a locker whose own maxTtlMs is as long waits", async () => {
+    const { here, locker } = await restarted({ maxTtlMs: LONG_MS, quarantineTtlMs: 10_000 });
+    expect((await timed(here, locker.using("k", work))).tookMs).toBeGreaterThan(LONG_MS - 10_000);
+  });
+});

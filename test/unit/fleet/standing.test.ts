@@ -18,6 +18,7 @@ const HEALTHY: NodeFacts = {
   check: "nothing",
   isReadingOld: false,
   quarantineLeftMs: 0,
+  longTtlMs: () => undefined,
   mandate: "held",
   isMandateAsked: false,
   mandateFault: undefined,
