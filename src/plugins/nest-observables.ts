@@ -17,6 +17,7 @@ import {
 } from "rxjs";
 import { map, switchMap, take, takeUntil } from "rxjs/operators";
 
+import { warn } from "../callbacks.ts";
 import { ConfigError, type LeaseLostError } from "../errors.ts";
 import type { Lease } from "../lease/lease.ts";
 
@@ -29,19 +30,33 @@ type GivenLease = Partial<Lease> | undefined;
 /** Runs `body` under a new lease. `@OncePer` may skip it. */
 export type Lock = (body: (lease: GivenLease) => Promise<unknown>) => Promise<unknown>;
 
-/** Subscribes to the source for one subscriber, and settles when that subscription ends. */
-type Relay = (lease: GivenLease) => Promise<void>;
+/** Subscribes to the source for one subscriber, and settles when that subscription ends: true unless the subscriber left first. */
+type Relay = (lease: GivenLease) => Promise<boolean>;
 
-/** Runs `method` under the lock. Resolves after the release, or at once for an Observable that is no Subject, which keeps the lock until it ends. */
-export function callLocked(title: string, lock: Lock, method: () => unknown): Promise<unknown> {
+/** One call of a decorated method. */
+interface MethodCall {
+  readonly title: string;
+  readonly service: object;
+  readonly run: () => unknown;
+}
+
+/**
+ * Runs the method under the lock. Resolves after the release, or at once for an Observable, which keeps the lock until it ends. A Subject
+ * that the service had in a field before the call is a feed: it outlives the call, so it is returned after the release.
+ */
+export function callLocked({ title, service, run }: MethodCall, lock: Lock): Promise<unknown> {
   return new Promise((resolve, reject) => {
-    /** Kept from `using`, which warns of any Observable. */
-    let subject: unknown;
+    /** Kept from `using`, whose warning would come with every call. */
+    let feed: unknown;
+    /** Its work goes on without a subscriber, and so may outlast the lock. */
+    let subject: SubjectLike | undefined;
     const released: Promise<unknown> = lock(async (lease) => {
-      const result = await method();
+      const fields = Object.values(Object.getOwnPropertyDescriptors(service));
+      const result = await run();
       if (!isObservable(result)) return result;
-      if (isSubject(result)) {
-        subject = result;
+      subject = subjectBehind(result);
+      if (subject !== undefined && fields.some(({ value }) => value === result && value === subject)) {
+        feed = result;
         return undefined;
       }
       if (lease?.isHeld?.() === false) return undefined; // The call rejects with `LeaseLostError`.
@@ -55,43 +70,62 @@ export function callLocked(title: string, lock: Lock, method: () => unknown): Pr
         return isInTime ? undefined : lockAgain(title, lock, relay);
       };
       resolve(withSubscriptions(result, subscribe));
-      return first.ended;
+      if (await first.hasCompleted) subject = undefined;
+      return undefined;
     });
-    released.then((result) => resolve(subject ?? result), reject);
+    released.then((result) => {
+      if (subject?.isStopped === false) warnOfOpenSubject(title);
+      return resolve(feed ?? result);
+    }, reject);
   });
 }
 
-/**
- * A subscription to a Subject, or to its `asObservable()`, starts no work and may last forever. The operators of a `pipe` can do work.
- * Goes by shape, since the Subject may be of another copy of RxJS.
- */
-function isSubject(observable: object): boolean {
-  const { source, operator, next } = observable as { source?: object; operator?: unknown; next?: unknown };
-  if (operator !== undefined) return false;
-  return source === undefined ? typeof next === "function" : isSubject(source);
+interface SubjectLike {
+  readonly source?: SubjectLike | undefined;
+  readonly next?: unknown;
+  readonly isStopped?: boolean;
+}
+
+/** The Subject at the start of a chain of `pipe` and `asObservable()`. Goes by shape, since it may be of another copy of RxJS. */
+function subjectBehind(observable: SubjectLike): SubjectLike | undefined {
+  if (observable.source !== undefined) return subjectBehind(observable.source);
+  return typeof observable.next === "function" ? observable : undefined;
+}
+
+const warnedMethods = new Set<string>();
+
+function warnOfOpenSubject(title: string): void {
+  if (warnedMethods.has(title)) return;
+  warnedMethods.add(title);
+  warn(
+    `${title} has released its lock before the Subject that it returned has completed, so any work that reports to that Subject runs WITHOUT the lock. ` +
+      "Await that work inside the method. If the Subject is a feed that needs no lock, return it inside an object, as in { feed }",
+    "HOLDFAST_UNLOCKED_WORK",
+  );
 }
 
 /** Keeps the method's lease for the first subscriber. */
 class FirstSubscription {
-  readonly ended: Promise<void>;
+  /** Settles when the lease is no longer needed. False if no subscriber came, or it left early. */
+  readonly hasCompleted: Promise<boolean>;
   readonly #lease: GivenLease;
   /** That of the method, for `currentLease` and `reentrant`. */
   readonly #context = new AsyncResource("HOLDFAST_METHOD");
   readonly #wait;
-  #end: (subscription?: Promise<void>) => void = () => {};
+  #end: (subscription: Promise<boolean> | false) => void = () => {};
 
   constructor(lease: GivenLease) {
     this.#lease = lease;
-    this.ended = new Promise((resolve) => (this.#end = resolve));
+    this.hasCompleted = new Promise((resolve) => (this.#end = resolve));
     const over = merge(timer(SUBSCRIBER_WAIT_MS), abortOf(lease)).pipe(take(1));
-    this.#wait = over.subscribe(() => this.#end());
+    this.#wait = over.subscribe(() => this.#end(false));
   }
 
   /** False if the subscriber came too late. */
   begin(relay: Relay): boolean {
     const isInTime = !this.#wait.closed && this.#lease?.isHeld?.() !== false;
     this.#wait.unsubscribe();
-    this.#end(isInTime ? this.#context.runInAsyncScope(relay, undefined, this.#lease) : undefined);
+    this.#end(isInTime && this.#context.runInAsyncScope(relay, undefined, this.#lease));
     return isInTime;
   }
 }
@@ -119,7 +153,8 @@ function withSubscriptions(
       const context = new AsyncResource("HOLDFAST_SUBSCRIBER");
       const next = (value: unknown) => context.runInAsyncScope(() => subscriber.next(value));
       const relay: Relay = (lease) =>
-        new Promise((complete, error) => {
+        new Promise((resolve, error) => {
+          const complete = () => resolve(!subscriber.closed);
           if (subscriber.closed) return complete();
           const left = new Subject<void>();
           subscriber.add(() => left.next());

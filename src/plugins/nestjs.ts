@@ -155,8 +155,8 @@ export type AsyncMethodDecorator<Args extends readonly unknown[] = []> = <
  * Runs the method inside `locker.using`. `keyOf` maps the call's arguments to one or more keys; `currentLease()` returns the lease.
  *
  * If the method resolves to an Observable, the lock is held until that ends or is unsubscribed, and a lost lease ends it with
- * `LeaseLostError`. A second subscription takes the lock again, and so does a first one that comes more than 1 s late. A Subject, or its
- * `asObservable()`, is returned as it is, after the release.
+ * `LeaseLostError`. A second subscription takes the lock again, and so does a first one that comes more than 1 s late. Only a Subject
+ * that the service already had in a field is returned as it is, after the release, and with a warning.
  *
  * @example
  * import { Locked } from "holdfast/nestjs";
@@ -290,11 +290,8 @@ function wrapInLock(
         `${title} has no locker: let Nest create the object, and import HoldfastModule in the root module`,
       );
     const lock = lockOf(this[BINDING], this, args);
-    return callLocked(
-      title,
-      async (body) => lock((lease) => leases.run(lease, body, lease)),
-      () => method.apply(this, args),
-    );
+    const call = { title, service: this, run: () => method.apply(this, args) };
+    return callLocked(call, async (body) => lock((lease) => leases.run(lease, body, lease)));
   };
   copyMetadata(method, locked);
   descriptor.value = Object.defineProperty(locked, "name", { value: String(name) });

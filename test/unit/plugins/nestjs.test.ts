@@ -160,7 +160,7 @@ test("the Nest filter maps lock errors to 409, 503 or 500 without leaking keys o
 
 describe("methods with Observables, another `this` or a fake locker", () => {
   /** An application whose provider of the locker is overridden, as in users' tests. */
-  async function application(locker: object, options: object = {}) {
+  async function application(locker: object, options: object = {}, className = "Service") {
     class Service {
       async locked<T>(work: () => T): Promise<T> {
         return work();
@@ -174,6 +174,7 @@ describe("methods with Observables, another `this` or a fake locker", () => {
         yield 1;
       }
     }
+    Object.defineProperty(Service, "name", { value: className });
     const decorators = { locked: Locked(() => "k"), daily: OncePer("day"), rows: Locked(() => "k") };
     for (const [name, decorate] of Object.entries(decorators)) {
       const descriptor = Object.getOwnPropertyDescriptor(Service.prototype, name) as PropertyDescriptor;
@@ -264,20 +265,59 @@ describe("methods with Observables, another `this` or a fake locker", () => {
       expect(work).not.toHaveBeenCalled();
     });
 
-    test.each<[string, () => Observable<number>]>([
-      ["a Subject", () => new Subject()],
-      ["a BehaviorSubject", () => new BehaviorSubject(0)],
-      ["the asObservable() of a Subject", () => new Subject<number>().asObservable()],
-    ])("a method that returns %s gets it back, and frees its lock without a warning", async (_, make) => {
-      const { locker, service } = await start();
-      const warning = vi.spyOn(process, "emitWarning");
-      onTestFinished(() => warning.mockRestore());
-      const feed = make();
-      expect(await service.locked(() => feed)).toBe(feed);
-      const subscription = feed.subscribe();
+    /** The warning comes once for each name of a method. */
+    async function startWithWarnings(name: string) {
+      const spy = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+      onTestFinished(() => spy.mockRestore());
+      const locker = createTestLocker();
+      const service = await application(locker, {}, name);
+      return { locker, service, warnings: () => spy.mock.calls.map(([message]) => String(message)) };
+    }
+
+    describe.each<[string, (subject: Subject<number>) => Observable<number>]>([
+      ["a new Subject", (subject) => subject],
+      ["the asObservable() of a Subject", (subject) => subject.asObservable()],
+    ])("%s that reports work", (name, resultOf) => {
+      test("keeps the lock until it completes, without a warning", async () => {
+        const { locker, service, warnings } = await startWithWarnings(`${name}, completed`);
+        const progress = new Subject<number>();
+        const last = lastValueFrom(await service.locked(() => resultOf(progress)));
+        await setImmediate();
+        expect(await locker.tryAcquire("k")).toBeUndefined();
+        progress.next(100);
+        progress.complete();
+        expect(await last).toBe(100);
+        expect([locker.leases(), warnings()]).toEqual([[], []]);
+      });
+
+      test.each<[string, (result: Observable<number>) => void]>([
+        ["its subscriber leaves", (result) => result.subscribe().unsubscribe()],
+        ["it gets no subscriber", () => {}],
+      ])("warns that the work is unlocked if %s", async (how, use) => {
+        const { locker, service, warnings } = await startWithWarnings(`${name}, ${how}`);
+        use(await service.locked(() => resultOf(new Subject())));
+        await locker.using("k", { waitMs: Infinity }, () => {});
+        await setImmediate();
+        expect(warnings()).toEqual([expect.stringContaining("runs WITHOUT the lock")]);
+      });
+    });
+
+    test("a Subject in a field of the service is returned as it is, after the release and one warning", async () => {
+      const { locker, service, warnings } = await startWithWarnings("Feeds");
+      const { feed } = Object.assign(service, { feed: new BehaviorSubject(0) });
+      expect(await service.locked(() => ({ feed }))).toEqual({ feed });
+      expect(warnings()).toEqual([]);
+      for (let call = 0; call < 2; call++) expect(await service.locked(() => feed)).toBe(feed);
       expect(locker.leases()).toEqual([]);
-      expect(warning).not.toHaveBeenCalled();
-      subscription.unsubscribe();
+      expect(warnings()).toEqual([expect.stringMatching(/^Feeds.locked has released .* \{ feed \}$/)]);
+    });
+
+    test("a Subject that the call itself puts into a field keeps the lock", async () => {
+      const { locker, service } = await start();
+      const result = await service.locked(() => Object.assign(service, { job: new Subject() }).job);
+      result.subscribe();
+      expect(locker.leases()).toHaveLength(1);
+      result.complete();
     });
 
     test("a pipe from a Subject keeps the lock, and may complete while the locker closes", async () => {
