@@ -21,8 +21,10 @@ export function printableJson(value: unknown, indent?: number): string {
   );
 }
 
+/** Whole keys for errors. Masks only a key that evidently has a password, since programs compare these messages. */
 export function quoted(keys: readonly string[]): string {
-  return keys.map((key) => printableJson(key)).join(", ");
+  const hasPassword = (key: string) => /:\/\/[^/:]*:.*@|password=/is.test(key);
+  return keys.map((key) => printableJson(hasPassword(key) ? withoutCredentials(key) : key)).join(", ");
 }
 
 /** "1 node", "2 nodes". */
@@ -32,20 +34,30 @@ export function counted(n: number, word: string): string {
 
 /**
  * A refused value as one short line. Any text may be a connection string or a password in the wrong place, so only forms that are known
- * to be harmless appear, and `***` stands for the rest.
+ * to be harmless appear, and `***` stands for the rest. A remark then names the slips in the hidden part.
  */
 export function shown(value: unknown): string {
   if (typeof value !== "string") return describeNonString(value);
   if (value.length > MASKED_LENGTH_MAX) return `a text of ${value.length} characters`;
   const text = value.trim();
-  const isHarmless = HARMLESS.some((form) => form.test(text));
-  return shortened(printableJson(isHarmless ? value : addressIn(text)));
+  if (isHarmless(text)) return shortened(printableJson(value));
+  const visible = addressIn(text);
+  return shortened(printableJson(visible)) + (visible === text ? "" : remarkOn(text, visible));
 }
 
-/** A lock key, or another name that its user chose to be seen. A key may be a URL, whose login is left out. */
+/** A lock key, or another name that its user chose to be seen. */
 export function shownName(name: unknown): string {
   if (typeof name !== "string" || name.length > MASKED_LENGTH_MAX) return shown(name);
-  return shortened(printableJson(name.replace(/:\/\/.*@/s, "://***@")));
+  return shortened(printableJson(withoutCredentials(name)));
+}
+
+/** A key may contain a URL or a connection string. Also masks the password of a URL that lacks its host. */
+function withoutCredentials(name: string): string {
+  const [start, end] = [name.indexOf("://") + "://".length, name.lastIndexOf("@")];
+  const hasLogin = name.includes("://") && end >= start;
+  return (hasLogin ? `${name.slice(0, start)}***${name.slice(end)}` : name)
+    .replace(/(:\/\/[^/:@[]*:)(?!\d{1,5}(?:[/?#,;:\s]|$)).*$/s, "$1***")
+    .replaceAll(/(password=|[?&,;](?:pass|passwd|pwd|auth|\w{0,20}(?:secret|token))=)[^&\s]*/gi, "$1***");
 }
 
 /** Masking a longer text could take seconds, and cutting it first could expose a password. */
@@ -54,17 +66,55 @@ const MASKED_LENGTH_MAX = 10_000;
 /** Letters as in `strict`, `TTL` or `ttlMs`. Generated secrets mix case and digits more often. */
 const WORD = String.raw`(?:\p{Lu}{1,12}|\p{Lu}?\p{Ll}{1,15}(?:\p{Lu}\p{Ll}{1,15}){0,4})`;
 
+const NAME = String.raw`${WORD}(?:[-_.](?:${WORD}|\d{1,4})){0,4}`;
+
+/** A variable that no shell, compose file or template has expanded. Only brackets tell its name from a password that begins with `$`. */
+const PLACEHOLDER =
+  /\$\{[A-Za-z_][\w.]{0,63}\}|\$\([A-Za-z_]\w{0,63}\)|\$?\{\{ ?[A-Za-z_.][\w.]{0,63} ?\}\}|%[A-Z]{3}[A-Z\d_]{0,60}%/g;
+
 const HARMLESS = [
   // Too short for a secret.
   /^.{0,3}$/su,
   // A number or a duration.
   /^[-+]?[\d.,_]{1,16}(?:e\d{1,3}| ?(?:[a-z]{1,7}|%))?$/,
-  // A setting, an option or a flag.
-  new RegExp(String.raw`^-{0,2}${WORD}(?:[-_.](?:${WORD}|\d{1,4})){0,4}$`, "u"),
+  // Several of them, or a calculation: `1m30s`, `10 000`, `60 * 1000`.
+  /^\d{1,6}(?:(?:[smhd] ?| ?[+*/:,;'] ?| )\d{1,6}){1,3} ?(?:ms|[smhd])?$/,
+  // A setting, an option, a flag, or a template's `<name>`.
+  new RegExp(`^(?:-{0,2}${NAME}|<${NAME}>)$`, "u"),
+  // Two plain words, as in `first use`, unless the first announces a secret. More could be a passphrase.
+  /^(?![Aa]uth|[Bb]earer|\w*(?:[Pp]ass|[Ss]ecret|[Tt]oken))[A-Za-z][a-z]{1,9} [a-z]{1,7}$/,
+  // A variable without brackets. Passwords that begin with `$` have lowercase letters or digits instead of underscores.
+  /^\$(?:[A-Z]{1,12}|[A-Za-z]{1,12}(?:_[A-Za-z]{1,12}\d?){1,5})$/,
   // A path, known by its beginning or its extension.
   /^(?:\.{1,2}|~|[A-Za-z]:|\/[a-z]{2,12})[/\\][\p{L}\p{N}_./\\-]*$/u,
   /^(?:[A-Za-z]:)?[\p{L}\p{N}_./\\-]+\.[a-z]{2,5}$/u,
 ];
+
+/** What an env file or a copied line leaves around a value. */
+const STRAY = /^["'`=[ ]{0,3}|["'`,;\]\\ ]{0,3}$/g;
+
+function isHarmless(text: string): boolean {
+  const expanded = text.replace(PLACEHOLDER, "name");
+  const forms = [text, expanded.replace(STRAY, ""), expanded.replace(/^(?:name|\$[A-Z_]+)\//, "./")];
+  return forms.some((each) => HARMLESS.some((form) => form.test(each)));
+}
+
+const SLIPS: readonly (readonly [sign: RegExp, slip: string])[] = [
+  [/\$\{|\$\(|\{\{|(?:^|[/:@,=])\$[A-Za-z_]{2,64}(?:$|[/:@,])/, "what looks like an unexpanded variable"],
+  [/^["'`“”‘’]|["'`“”‘’]$/, "a quote"],
+  [/[\r\n]/, "a line break"],
+  [/\s(?:#|\/\/)/, "a comment"],
+  [/^(?:export )?[A-Z_]{2,64}=/, "a NAME= before the value"],
+  [/[ \t]/, "a space"],
+  [/[^\s -~“”‘’]/, "a character that is not ASCII"],
+];
+
+function remarkOn(text: string, visible: string): string {
+  const [placeholder] = text.match(PLACEHOLDER) ?? [];
+  const slip = placeholder ? `the unexpanded ${placeholder}` : SLIPS.find(([sign]) => sign.test(text))?.[1];
+  if (slip !== undefined) return ` (hidden, since it may hold a secret; it has ${slip})`;
+  return visible === "***" ? " (hidden, since it may hold a secret)" : "";
+}
 
 const SCHEME = /^[a-z][a-z+-]{1,19}:\/\//i;
 /** Before an `@`, it makes that `@` part of an option's value, so that no host follows. */

@@ -6,7 +6,7 @@ export { printable };
 
 /** A key from the command line, where it may be a server's URL in the wrong place. */
 export function printableKey(key: string): string {
-  return /:\/\/.*@/s.test(key) ? shownName(key) : printable(key);
+  return /:\/\/.*@|password=/is.test(key) ? shownName(key) : printable(key);
 }
 
 const ESC = "\u001b";

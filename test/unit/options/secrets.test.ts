@@ -90,6 +90,23 @@ test.each([
   "[::1]:6379",
   "/etc/holdfast/Config2.json",
   "config.json",
+  "${REDIS_URL}",
+  "${ttl}ms",
+  "$REDIS_URL",
+  "$(TTL)",
+  "%REDIS_URL%",
+  "{{ .Values.redis }}",
+  "${{ secrets.REDIS_URL }}",
+  "<your-host>",
+  "${HOME}/holdfast",
+  "first use",
+  "ten seconds",
+  "1m30s",
+  "10 000",
+  "60 * 1000",
+  '"strict',
+  "strict,",
+  "=5000",
 ])("shows the harmless value %j", (value) => {
   expect(shown(value)).toBe(JSON.stringify(value));
 });
@@ -100,10 +117,45 @@ test.each([
   ["app:word", "***"],
   ["rediss://app:word@host:6379/0?token=word", "rediss://***@host:6379/0?***"],
 ])("masks %j, even though its password is a plain word", (value, expected) => {
-  expect(shown(value)).toBe(JSON.stringify(expected));
+  expect(shown(value).split(" (hidden")[0]).toBe(JSON.stringify(expected));
 });
 
-test("shows a lock key whole, except for the login of a URL", () => {
+test.each([
+  ["redis://app:word@${HOST}:${PORT}", "; it has the unexpanded ${HOST})"],
+  ["${REDIS_URL:-redis://:word@host}", "; it has what looks like an unexpanded variable)"],
+  ["$uperword", "; it has what looks like an unexpanded variable)"],
+  ['"redis://:word@host', "; it has a quote)"],
+  ["strict\nPASSWORD=word", "; it has a line break)"],
+  ["5000 // a word", "; it has a comment)"],
+  ["REDIS_URL=redis://:word@host", "; it has a NAME= before the value)"],
+  ["auth word", "; it has a space)"],
+  ["stri\u200bct:word", "; it has a character that is not ASCII)"],
+  ["app:word", " (hidden, since it may hold a secret)"],
+])("says what is wrong with the hidden value %j", (value, remark) => {
+  expect(shown(value).slice(-remark.length)).toBe(remark);
+  expect(shown(value)).not.toContain("word");
+});
+
+test.each([
+  "sync:redis://db:7000?password=Zq8x",
+  "sync:redis://db:7000/0?tls=1&sentinelPassword=Zq8x",
+  "sync:db:7000,Password=Zq8x,ssl=True",
+  "sync:redis://app:Zq8x@db",
+])("neither the log nor an error shows the password in the key %j", async (key) => {
+  const lines: string[] = [];
+  const observer = logObserver({ all: true, write: (line) => lines.push(line) });
+  await using locker = createLocker({ mode: "memory", observer });
+  await using _ = await locker.acquire(key);
+  await locker.acquire(key, { waitMs: 0 }).catch((error: Error) => lines.push(error.message));
+  expect(lines.filter((line) => line.includes('"sync:'))).toHaveLength(3);
+  expect(lines.join()).not.toContain("Zq8x");
+});
+
+test("shows a lock key whole, except for the credentials of a URL", () => {
+  expect(shownName("sync:redis://app:word")).toBe('"sync:redis://app:***"');
+  expect(shownName("crawl:https://host/?page=2&access_token=word")).toBe(
+    '"crawl:https://host/?page=2&access_token=***"',
+  );
   expect(shownName("order:{a1B2}:7f3c")).toBe('"order:{a1B2}:7f3c"');
   expect(shownName("crawl:https://app:word@host/page")).toBe('"crawl:https://***@host/page"');
 });
