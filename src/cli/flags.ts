@@ -1,5 +1,8 @@
 /** Flags shared by the commands, and the format of durations. */
-import { createLocker, loadConfig, type Locker, type LockerOptions, type QuorumOptions } from "../index.ts";
+import { loadConfig, type LockerOptions, type QuorumOptions } from "../index.ts";
+import { machine } from "../locker/environment.ts";
+import { Locker } from "../locker/locker.ts";
+import { asVariable, respelled, type Spelling } from "../options/respelled.ts";
 import { UNITS } from "../usage.ts";
 import { leastFenceTtlMs } from "../options/safety-terms.ts";
 import { resolveOptions } from "../options/settings.ts";
@@ -103,13 +106,22 @@ function withInferredMode(env: Variables, hasNodesFlag: boolean, hasConfigFlag: 
   return { ...env, HOLDFAST_MODE: addressesIn(nodeList).length > 1 ? "quorum" : "single" };
 }
 
+/** A locker whose warnings name the options as a command line gives them. */
+export function openLocker(options: LockerOptions): Locker {
+  const spell: Spelling = (option, value) => (option === "waitMs" ? "--wait" : asVariable(option, value));
+  return new Locker(options, {
+    ...machine,
+    warn: (code, text) => machine.warn(code, respelled(text, spell)),
+  });
+}
+
 export async function withLocker<T>(
   flags: NodeFlags,
   work: (locker: Locker, options: LockerOptions) => Promise<T>,
   more: Partial<Pick<QuorumOptions, "readOnly" | "maxTtlMs" | "quarantineTtlMs" | "fenceTtlMs">> = {},
 ): Promise<T> {
   const options = { ...lockerOptions(flags), ...more } as LockerOptions;
-  await using locker = createLocker(options);
+  await using locker = openLocker(options);
   return await work(locker, options);
 }
 

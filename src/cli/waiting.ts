@@ -2,8 +2,9 @@
 import type { FleetNodeState, Inspection, Locker } from "../index.ts";
 import { formatDuration } from "./flags.ts";
 import { formatRemaining } from "./commands/inspect/inspect.ts";
+import { describeNonVoters, watchObstacles } from "./obstacles.ts";
 import { printable, printableKey } from "./output/layout.ts";
-import type { Terminal } from "./output/terminal.ts";
+import type { Progress, Terminal } from "./output/terminal.ts";
 
 export interface Wait {
   readonly locker: Locker;
@@ -11,6 +12,7 @@ export interface Wait {
   /** Undefined if the locker's default applies. */
   readonly waitMs?: number;
   readonly out: Terminal;
+  readonly isQuiet?: boolean;
 }
 
 /** Shorter waits are not reported. */
@@ -19,10 +21,19 @@ const REPORT_EVERY_MS = 1_000;
 /** If an inspection takes longer, the report shows the node states instead. */
 const INSPECT_TIMEOUT_MS = 300;
 
-/** Awaits `work`, and reports the reason for the wait every second. */
-export async function reportingWait<T>(work: Promise<T>, wait: Wait): Promise<T> {
+/** Awaits `work`, and reports why it waits. */
+export function reportingWait<T>(work: Promise<T>, wait: Wait): Promise<T> {
+  const { locker, keys, out, isQuiet } = wait;
+  const progress = isQuiet ? undefined : out.progress();
+  // A log gets only the first reason, which may be a holder that is long gone.
+  const stopWatching = progress?.isLive
+    ? undefined
+    : watchObstacles({ locker, keys, isQuiet: true }, out.error);
+  return (progress ? showingProgress(work, wait, progress) : work).finally(stopWatching);
+}
+
+async function showingProgress<T>(work: Promise<T>, wait: Wait, progress: Progress): Promise<T> {
   const began = performance.now();
-  const progress = wait.out.progress();
   let timer: NodeJS.Timeout | undefined;
   let isDone = false;
   const report = async (): Promise<void> => {
@@ -75,16 +86,4 @@ function waitReason(inspections: readonly Inspection[], states: readonly FleetNo
     return `${which}held by ${printable(holder)} for ${formatRemaining(remainingMs)}`;
   }
   return describeNonVoters(states) ?? "the key looks free, and the servers have not granted it yet";
-}
-
-/** Names the nodes that cannot vote, with reasons; undefined if all can. */
-export function describeNonVoters(states: readonly FleetNodeState[]): string | undefined {
-  const nonVoters = states.filter(({ state }) => state !== "admitted");
-  if (nonVoters.length === 0) return undefined;
-  const voters = states.length - nonVoters.length;
-  const why = nonVoters.map(({ node, state, detail }) => {
-    const reason = state === "quarantined" ? `in quarantine, ${detail}` : detail;
-    return printable(`${node} ${reason}`);
-  });
-  return `${voters} of ${states.length} nodes may vote; ${why.join("; ")}`;
 }

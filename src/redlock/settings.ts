@@ -39,6 +39,7 @@ export type HoldfastSettings = Partial<
     | "allowEviction"
     | "clockWindowMs"
     | "fenceTtlMs"
+    | "infoInScripts"
     | "keyPrefix"
     | "maxTtlMs"
     | "nodeTimeoutMs"
@@ -46,6 +47,7 @@ export type HoldfastSettings = Partial<
     | "observer"
     | "owner"
     | "restartGuard"
+    | "waitReplicas"
   >
 >;
 

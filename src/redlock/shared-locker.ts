@@ -19,6 +19,7 @@ import { resolveOptions } from "../options/settings.ts";
 import { isStub, type RedlockClient, statusOf } from "./clients.ts";
 import { isOldNodeRedis } from "./old-node-redis.ts";
 import { unlimitedKinds } from "./resources.ts";
+import { withFacadeNames } from "./warnings.ts";
 
 /** Polling interval for reconnecting clients. */
 const POLL_MS = 250;
@@ -113,7 +114,8 @@ export class SharedLocker {
 
   #createLocker(): Locker {
     const { options, databases } = this.#setup;
-    return new Locker(options, { ...machine, callKinds: unlimitedKinds, databases });
+    const warn = (code: string, message: string) => machine.warn(code, withFacadeNames(message));
+    return new Locker(options, { ...machine, warn, callKinds: unlimitedKinds, databases });
   }
 
   #matches(clients: readonly RedlockClient[], settingsKey: string): boolean {

@@ -5,6 +5,7 @@ import { type NodeReport, QuorumUnreachableError } from "../errors.ts";
 import { mayEvict } from "../fleet/node-status.ts";
 import { RedisNode } from "../fleet/redis-node.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
+import { respelled } from "../options/respelled.ts";
 import { counted, printable } from "../text.ts";
 import { databaseOf, type RedlockClient, selectedDatabaseOf, serverCountOf } from "./clients.ts";
 
@@ -13,6 +14,14 @@ const warned = new Set<string>();
 export function warnOnce(topic: string, message: string): void {
   if (!warned.has(topic)) warn(`holdfast/redlock: ${message}`, "HOLDFAST_REDLOCK");
   warned.add(topic);
+}
+
+/** Redlock ignores the locker's options unless they are inside the setting `holdfast`. */
+export function withFacadeNames(message: string): string {
+  return respelled(message, (option, value) => {
+    if (option === "waitMs") return "last retry";
+    return value === undefined ? `holdfast.${option}` : `holdfast: { ${option}: ${value} }`;
+  });
 }
 
 export function warnOfEviction(lease: Lease): void {
@@ -45,7 +54,7 @@ export function warnOfSharedServers(clients: readonly RedlockClient[]): void {
 /** These servers reply, so redlock would have locked on them. Without a warning, the error would look like contention. */
 export function warnOfRejectedServers(error: Error): void {
   if (error instanceof QuorumUnreachableError && error.nodes.some(isRejected))
-    warnOnce("rejected", error.message);
+    warnOnce("rejected", withFacadeNames(error.message));
 }
 
 function isRejected({ reason }: NodeReport): boolean {

@@ -142,16 +142,17 @@ test("run raises a TTL that is too short for --grace, and the command stops befo
 });
 
 test.each(["run", "lead"])(
-  "with a restart guard, %s refuses a --grace that would outlast the quarantine",
+  "with a restart guard, %s shortens a --grace that would outlast the quarantine, and runs the command",
   async (command) => {
-    const flags = ["--key", "job", "--grace", "20s", "--nodes", "redis://127.0.0.1:1"];
+    await using fleet = await startFleet(1);
+    const flags = ["--key", "job", "--grace", "20s", "--nodes", ...fleet.urls];
     const ended = await runCli([command, ...flags, "--", "echo", "ran"], {
-      HOLDFAST_RESTART_GUARD: "strict",
+      HOLDFAST_RESTART_GUARD: "first-use",
     });
     expect(ended).toMatchObject({
-      code: 2,
-      out: "",
-      err: expect.stringContaining("does not fit into a ttl of 10.0 s"),
+      code: 0,
+      out: "ran\n",
+      err: expect.stringContaining("does not fit into a ttl of 10.0 s, so the grace is 5.2 s"),
     });
   },
 );

@@ -8,6 +8,7 @@ import { messageOf, printableJson, shown } from "../../text.ts";
 import { EXIT, UsageError } from "../exit.ts";
 import { parseDuration, NODE_FLAGS, parsedFlags, withLocker } from "../flags.ts";
 import { printable, printableKey } from "../output/layout.ts";
+import { remarksTo } from "../output/remarks.ts";
 import type { Terminal } from "../output/terminal.ts";
 import { reportingWait } from "../waiting.ts";
 
@@ -25,7 +26,8 @@ stops the command if the lock is lost.
   --max 10m      release the lock after this time
   --owner NAME   the owner that other clients see (default: host name and
                  process id)
-  --quiet        write nothing to stderr while waiting
+  --quiet        write only errors to stderr, and why the lock cannot be had if
+                 that lasts for 10 s
   --json         write one line of JSON when the lock is acquired, and one at
                  the end
 
@@ -56,15 +58,14 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const waitMs = parseDuration("--wait", values.wait);
   const maxMs = values.max === undefined ? undefined : parseDuration("--max", values.max);
   if (maxMs === 0) throw new UsageError(`--max must be above 0, got ${shown(values.max)}`);
-  const remark = (text: string) => (values.quiet ? undefined : out.error(`holdfast: ${text}`));
+  const remark = remarksTo(out, values.quiet);
   const stop = new StopRequest();
   try {
     return await withLocker(values, async (locker) => {
       const { owner, shared } = values;
       const options = { waitMs, owner, shared, autoExtend: true, signal: stop.signal };
       const acquiring = locker.acquire(keys, options);
-      const wait = { locker, keys, waitMs, out };
-      const lease = await (values.quiet ? acquiring : reportingWait(acquiring, wait));
+      const lease = await reportingWait(acquiring, { locker, keys, waitMs, out, isQuiet: values.quiet });
       const { key, fence, holder } = lease;
       out.line(values.json ? printableJson({ key, keys, fence, holder }) : String(fence));
       remark(`holds ${keys.map(printableKey).join(", ")} with fence ${fence}`);

@@ -17,8 +17,10 @@ import {
 } from "../flags.ts";
 import { planGrace } from "../job/grace.ts";
 import { Job, type JobEnd } from "../job/job.ts";
+import { watchObstacles } from "../obstacles.ts";
 import { printableKey } from "../output/layout.ts";
 import { isQuit, Signals } from "../job/signals.ts";
+import { remarksTo } from "../output/remarks.ts";
 import type { Terminal } from "../output/terminal.ts";
 
 const HELP = `usage: holdfast lead --key KEY [options] -- COMMAND [ARGS]
@@ -32,11 +34,12 @@ ttl. If the leader loses its lock, it stops your command and waits again.
                   name and process id). holdfast inspect KEY shows it
   --grace 5s      time between SIGTERM and SIGKILL (default 5s, or less with a
                   short ttl). If yours does not fit into the ttl, holdfast raises
-                  the ttl; with a restart guard, it refuses to start
+                  the ttl; with a restart guard, it shortens the grace
   --ttl 10s       another machine takes over within this time (default: ttlMs, or
                   13.4s within maxTtlMs; with a restart guard, maxTtlMs is 10s
                   unless you set it)
-  --quiet         write nothing to stderr
+  --quiet         write only errors to stderr, and why no machine can lead if
+                  that lasts for 10 s
   and --nodes, --mode, --config (see holdfast --help)
 
 Your command has these variables in its environment:
@@ -74,7 +77,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const [program, ...programArgs] = requireCommand(positionals, command);
   const grace = { graceMs: parseDuration("--grace", values.grace), isExplicit: isGiven("--grace", flags) };
   const { graceMs, ttlMs, limits, notice } = planGrace(lockerOptions(values), grace);
-  const remark = (text: string) => (values.quiet ? undefined : out.error(`holdfast: ${text}`));
+  const remark = remarksTo(out, values.quiet);
   if (notice !== undefined) remark(notice);
 
   const work = async (locker: Locker): Promise<number> => {
@@ -86,7 +89,9 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     const signals = new Signals(interrupt);
     const { signal } = interrupted;
     const terms = { ttlMs, graceMs, remark, signals, onSignal, interrupted: signal };
+    let stopWatching = (): void => {};
     const runAsLeader = async ({ lease, term }: Term): Promise<JobEnd> => {
+      stopWatching();
       const end = await new Job(lease, terms).run(program, programArgs, { HOLDFAST_TERM: String(term) });
       signals.handler = interrupt;
       return end;
@@ -94,7 +99,8 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
     try {
       remark(`is a candidate for ${printableKey(key)}`);
       for (;;) {
-        const end = await locker.lead(key, runAsLeader, { value, ttlMs, signal });
+        stopWatching = watchObstacles({ locker, keys: [key], isQuiet: values.quiet }, out.error);
+        const end = await locker.lead(key, runAsLeader, { value, ttlMs, signal }).finally(stopWatching);
         if (end?.isLost === false) return end.code;
         if (signal.aborted) return codeOfSignal(signal.reason as NodeJS.Signals);
         // This leader could not extend its lock. Give a candidate with a better connection a head start.

@@ -18,6 +18,7 @@ import {
 import { planGrace } from "../job/grace.ts";
 import { Job } from "../job/job.ts";
 import { isQuit, Signals } from "../job/signals.ts";
+import { remarksTo } from "../output/remarks.ts";
 import type { Terminal } from "../output/terminal.ts";
 import { reportingWait } from "../waiting.ts";
 
@@ -36,7 +37,7 @@ with a restart guard. If the lock was deleted, the command gets SIGKILL at once.
   --wait 30s      longest wait if another client holds the lock (default 0)
   --grace 5s      time between SIGTERM and SIGKILL (default 5s, or less with a
                   short ttl). If yours does not fit into the ttl, holdfast raises
-                  the ttl; with a restart guard, it refuses to start
+                  the ttl; with a restart guard, it shortens the grace
   --ttl 21s       the lock of a crashed holdfast expires after this time (default:
                   ttlMs, or 21s within maxTtlMs; with a restart guard, maxTtlMs
                   is 10s unless you set it). Guarded programs that lock the same
@@ -49,7 +50,8 @@ with a restart guard. If the lock was deleted, the command gets SIGKILL at once.
                   and the lock expires up to one ttl later than asked
   --owner NAME    the owner that other clients see (default: host name and
                   process id)
-  --quiet         write nothing to stderr while waiting
+  --quiet         write only errors to stderr, and why the lock cannot be had if
+                  that lasts for 10 s
   and --nodes, --mode, --config (see holdfast --help)
 
 Your command has these variables in its environment:
@@ -99,7 +101,7 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
   const holdAtLeastMs = parseDuration("--hold-at-least", values["hold-at-least"]);
   const grace = { graceMs: parseDuration("--grace", values.grace), isExplicit: isGiven("--grace", flags) };
   const { graceMs, ttlMs, limits, notice } = planGrace(lockerOptions(values), grace, TTL_MS);
-  const remark = (text: string) => (values.quiet ? undefined : out.error(`holdfast: ${text}`));
+  const remark = remarksTo(out, values.quiet);
   if (notice !== undefined) remark(notice);
 
   const work = async (locker: Locker): Promise<number> => {
@@ -116,8 +118,8 @@ async function run(args: readonly string[], out: Terminal): Promise<number> {
       };
       const keys = values.key ?? [];
       const acquiring = locker.acquire(keys, options);
-      const wait = { locker, keys, waitMs, out };
-      await using lease = await (values.quiet ? acquiring : reportingWait(acquiring, wait));
+      const wait = { locker, keys, waitMs, out, isQuiet: values.quiet };
+      await using lease = await reportingWait(acquiring, wait);
       const until = performance.now() + holdAtLeastMs;
       // A request to stop also cancels the wait of --hold-at-least.
       const onSignal = (signal: NodeJS.Signals): void => {

@@ -7,7 +7,6 @@ import { guardMs, validityMs, type ValidityRules } from "../../clock/validity.ts
 import type { LockerOptions } from "../../index.ts";
 import { leastFenceTtlMs } from "../../options/safety-terms.ts";
 import { resolveOptions, type Settings } from "../../options/settings.ts";
-import { UsageError } from "../exit.ts";
 import { formatDuration } from "../flags.ts";
 
 export interface GracePlan {
@@ -15,13 +14,13 @@ export interface GracePlan {
   readonly ttlMs: number;
   /** Options that let the command's locker take this ttl. */
   readonly limits: Partial<Pick<Settings, "maxTtlMs" | "quarantineTtlMs" | "fenceTtlMs">>;
-  /** A message for the user, if --grace needs a longer ttl than the user chose. */
+  /** A message for the user, if --grace does not fit: the ttl was raised, or the grace period shortened. */
   readonly notice: string | undefined;
 }
 
 export interface WantedGrace {
   readonly graceMs: number;
-  /** False for the default of --grace, which is shortened if it does not fit. */
+  /** False for the default of --grace, which is shortened without a notice. */
   readonly isExplicit: boolean;
 }
 
@@ -36,7 +35,7 @@ const TTL_GROWTH_FACTOR = 1.05;
 /** Extensions per ttl. The library's three (K3) would leave too little time for an outage and the grace period. */
 const EXTENSIONS_PER_TTL = 10;
 
-/** `defaultTtlMs` applies if the options have no ttl. Throws if an explicit grace period needs a ttl that outlasts the quarantine. */
+/** `defaultTtlMs` applies if the options have no ttl. */
 export function planGrace(options: LockerOptions, wanted: WantedGrace, defaultTtlMs?: number): GracePlan {
   const { graceMs } = wanted;
   const settings = resolveOptions(options);
@@ -64,9 +63,9 @@ export function planGrace(options: LockerOptions, wanted: WantedGrace, defaultTt
   if (graceMs <= maxGraceMs) return plan(ttlMs);
   const neededMs = ttlCovering((longerMs) => graceMs + OUTAGE_FRACTION_MIN * longerMs, ttlMs, settings);
   const neededS = Math.ceil(neededMs / 1_000);
-  throw new UsageError(
-    `${misfit}, and a longer lock could outlast the quarantine of other clients: give at most --grace ${maxGraceMs}ms, or give --ttl ${neededS}s and a maxTtlMs of ${neededS * 1_000} to the programs that share the key`,
-  );
+  const remedy = `give --ttl ${neededS}s, and a maxTtlMs of ${neededS * 1_000} to the programs that share the key`;
+  const notice = `${misfit}, so the grace is ${formatDuration(roomyGraceMs)}: ${remedy}`;
+  return { ...plan(ttlMs), graceMs: roomyGraceMs, notice };
 }
 
 function limitsTtl(options: LockerOptions): boolean {

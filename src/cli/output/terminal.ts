@@ -38,7 +38,9 @@ interface Size {
   readonly rows: number;
 }
 
-interface Progress {
+export interface Progress {
+  /** Whether every text is shown, and not only the first. */
+  readonly isLive: boolean;
   readonly update: (text: string) => void;
   readonly close: () => void;
 }
@@ -125,6 +127,7 @@ function openScreen(stream: NodeJS.WriteStream): Screen {
 
 function liveProgress(stream: NodeJS.WriteStream): Progress {
   return {
+    isLive: true,
     update: (text) => {
       // Leave the last column empty, or the cursor would wrap.
       stream.write(`\r${ESC}2K${truncate(text, terminalSize(stream).columns - 1)}`);
@@ -136,6 +139,7 @@ function liveProgress(stream: NodeJS.WriteStream): Progress {
 function firstLineProgress(): Progress {
   let hasPrinted = false;
   return {
+    isLive: false,
     update: (text) => {
       if (!hasPrinted) console.error(text);
       hasPrinted = true;

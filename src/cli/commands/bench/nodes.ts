@@ -6,7 +6,8 @@ import type { Locker } from "../../../index.ts";
 import { parseDuration, type NodeFlags, formatDuration, withLocker } from "../../flags.ts";
 import { table } from "../../output/layout.ts";
 import type { Terminal } from "../../output/terminal.ts";
-import { reportingWait, describeNonVoters } from "../../waiting.ts";
+import { describeNonVoters } from "../../obstacles.ts";
+import { reportingWait } from "../../waiting.ts";
 
 interface Figures {
   readonly atOnce: number;

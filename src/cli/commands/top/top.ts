@@ -1,11 +1,11 @@
 /** `holdfast top`: connects the pure screen of screen.ts to a terminal and a fleet. */
 import { emitKeypressEvents } from "node:readline";
 
-import { createLocker, type Locker, type LockerOptions } from "../../../index.ts";
+import type { Locker, LockerOptions } from "../../../index.ts";
 import { messageOf, shown } from "../../../text.ts";
 import type { Command } from "../../command.ts";
 import { EXIT, UsageError } from "../../exit.ts";
-import { parseDuration, lockerOptions, NODE_FLAGS, parsedFlags } from "../../flags.ts";
+import { parseDuration, lockerOptions, NODE_FLAGS, openLocker, parsedFlags } from "../../flags.ts";
 import type { FleetReader } from "../../fleet/fleet-reader.ts";
 import type { LockView } from "../../fleet/fleet-view.ts";
 import { FleetWatch } from "../../fleet/fleet-watch.ts";
@@ -61,7 +61,7 @@ class Releaser implements AsyncDisposable {
   }
 
   async release(lock: LockView): Promise<string> {
-    this.#locker ??= createLocker({ ...this.#options, readOnly: false } as LockerOptions);
+    this.#locker ??= openLocker({ ...this.#options, readOnly: false } as LockerOptions);
     const { ttlMs = 10_000 } = this.#options;
     return (await forceRelease(this.#locker, { ...lock, ttlMs })).outcome;
   }

@@ -2,7 +2,6 @@
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
 
-import { UsageError } from "../../../../src/cli/exit.ts";
 import { formatDuration, lockerOptions } from "../../../../src/cli/flags.ts";
 import { extensionPauseMs, planGrace, type GracePlan, killMarginMs } from "../../../../src/cli/job/grace.ts";
 import { validityMs } from "../../../../src/clock/validity.ts";
@@ -19,16 +18,6 @@ function termsOf(options: object, askedMs?: number): GracePlan {
     { graceMs: askedMs ?? 5_000, isExplicit: askedMs !== undefined },
     21_000,
   );
-}
-
-function refusalOf(options: object, askedMs?: number): string | undefined {
-  try {
-    termsOf(options, askedMs);
-    return undefined;
-  } catch (error) {
-    if (error instanceof UsageError) return error.message;
-    throw error;
-  }
 }
 
 const MODES = ["single", "quorum", "cluster"] as const;
@@ -79,7 +68,7 @@ test("without a restart guard, an explicit grace period raises the TTL", () => {
   });
 });
 
-test("an explicit grace period is obeyed within an allowed TTL, or refused with two remedies that work", () => {
+test("an explicit grace period is obeyed within an allowed TTL, or shortened with a remedy that works", () => {
   const ms = fc.oneof(fc.integer({ min: 500, max: 30_000 }), fc.integer({ min: 500, max: 86_400_000 }));
   const mode = fc.constantFrom("single", "quorum", "cluster");
   const limits = { ttlMs: ms, maxTtlMs: ms, quarantineTtlMs: ms, fenceTtlMs: ms };
@@ -95,18 +84,22 @@ test("an explicit grace period is obeyed within an allowed TTL, or refused with 
   const property = fc.property(configurations, fc.option(ms, { nil: undefined }), (options, askedMs) => {
     const settings = settingsOf(options);
     fc.pre(settings !== undefined);
-    const refusal = refusalOf(options, askedMs);
-    if (refusal !== undefined) {
+    const { ttlMs, graceMs, limits: raised, notice = "" } = termsOf(options, askedMs);
+    if (askedMs !== undefined && graceMs !== askedMs) {
       expect(settings.restartGuard).not.toBe("trust");
-      const [, graceMs, ttlMs] = (/--grace (\d+)ms, .* maxTtlMs of (\d+)/.exec(refusal) ?? []).map(Number);
-      expect(termsOf(options, graceMs).graceMs).toBe(graceMs);
-      const longer = { ...options, ttlMs, maxTtlMs: ttlMs, quarantineTtlMs: ttlMs, fenceTtlMs: undefined };
+      expect(graceMs).toBeLessThan(askedMs);
+      expect(notice).toContain(`so the grace is ${formatDuration(graceMs)}`);
+      const longMs = Number(/maxTtlMs of (\d+)/.exec(notice)?.[1]);
+      const longer = {
+        ...options,
+        ttlMs: longMs,
+        maxTtlMs: longMs,
+        quarantineTtlMs: longMs,
+        fenceTtlMs: undefined,
+      };
       if (settingsOf(longer) !== undefined) expect(termsOf(longer, askedMs).graceMs).toBe(askedMs);
-      return;
     }
-    const { ttlMs, graceMs, limits: raised } = termsOf(options, askedMs);
     checkTtl(resolveOptions(optionsOf({ ...options, ...raised })), ttlMs);
-    expect(graceMs).toBe(askedMs ?? graceMs);
     if (settings.restartGuard !== "trust") expect(ttlMs).toBeLessThanOrEqual(settings.quarantineTtlMs);
     expect(graceMs + extensionPauseMs(ttlMs) + killMarginMs(ttlMs)).toBeLessThan(validityMs(ttlMs, settings));
   });

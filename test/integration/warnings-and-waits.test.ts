@@ -1,0 +1,92 @@
+/** A warning's advice works where it is shown, --quiet is quiet, and no command waits in silence for what won't come. */
+import { setImmediate } from "node:timers/promises";
+
+import { Redis } from "ioredis";
+import { expect, onTestFinished, test, vi } from "vitest";
+
+import { createLocker } from "../../src/index.ts";
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { machine } from "../../src/locker/environment.ts";
+import { Redlock } from "../../src/redlock/index.ts";
+import { afterEachTest } from "../harness/clean-up.ts";
+import { runCli, startCli } from "../harness/cli.ts";
+
+const cleanUp = afterEachTest();
+
+async function primaryWithReplica() {
+  const fleet = await startCluster(2, { args: ["--repl-diskless-sync-delay", "0"] });
+  cleanUp(() => fleet.stop());
+  const [primary, replica] = [fleet.nodes[0]!, fleet.nodes[1]!];
+  await replica.cli("REPLICAOF", "127.0.0.1", primary.port);
+  await waitFor(async () => String(await primary.cli("INFO", "replication")).includes("state=online"), {
+    what: "the replica is online",
+  });
+  return { primary, replica };
+}
+
+const JOB = ["--key", "job", "--", "echo", "ran"];
+
+test("a warning of the command line names a variable that ends it, and --quiet prints none", async () => {
+  const env = { HOLDFAST_NODES: (await primaryWithReplica()).primary.url };
+  const { err } = await runCli(["run", ...JOB], env);
+  const [, name = "", value = ""] = /(\w+)=(\w+) to accept the risk/.exec(err) ?? [];
+  expect(err).toContain("HOLDFAST_FAILOVER");
+  expect((await runCli(["run", ...JOB], { ...env, [name]: value })).err).not.toContain("Warning");
+
+  const misspelt = { ...env, HOLDFAST_TLL_MS: "5000" };
+  for (const [command = "", ...args] of [
+    ["run", ...JOB],
+    ["lead", ...JOB],
+    ["hold", "job", "--max", "1ms"],
+  ]) {
+    const cli = startCli(cleanUp, [command, "--quiet", ...args], misspelt);
+    expect(await cli.end()).toMatchObject({ code: 0, err: "" });
+  }
+});
+
+test("a warning of holdfast/redlock names the setting that Redlock reads", async () => {
+  const { primary } = await primaryWithReplica();
+  const warn = vi.spyOn(machine, "warn").mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const warningsWith = async (settings: ConstructorParameters<typeof Redlock>[1]) => {
+    const redlock = new Redlock([new Redis(primary.url)], settings);
+    await redlock.using(["k"], 5_000, () => setImmediate());
+    await redlock.quit();
+    return warn.mock.calls.splice(0).map(([, message]) => message);
+  };
+  expect((await warningsWith({}))[0]).toMatch(
+    /holdfast: \{ restartGuard: "strict" \} to prevent.*holdfast: \{ restartGuard: "trust" \} to accept/,
+  );
+  expect(await warningsWith({ holdfast: { restartGuard: "trust" } })).toEqual([]);
+});
+
+test("commands that wait at a replica or for a key without a ttl say so, also with --quiet, and go on", async () => {
+  const { primary, replica } = await primaryWithReplica();
+  await primary.cli("HSET", "taken", "field", "value");
+  const start = (url: string, ...args: string[]) => startCli(cleanUp, args, { HOLDFAST_NODES: url });
+  const job = (key: string) => ["--key", key, "--", "echo", "ran"];
+  const atReplica = [
+    start(replica.url, "lead", ...job("a")),
+    start(replica.url, "lead", "--quiet", ...job("b")),
+    start(replica.url, "run", "--quiet", "--wait", "1h", ...job("c")),
+  ];
+  const forEver = start(primary.url, "lead", ...job("taken"));
+  const all = [...atReplica, forEver];
+  const warn = vi.spyOn(machine, "warn").mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  await using locker = createLocker({ mode: "single", nodes: [replica.url] });
+  const led = locker.lead("d", () => "led");
+  await waitFor(() => warn.mock.calls.length > 0, { what: "the library warns" });
+  expect(warn.mock.calls[0]).toEqual(["HOLDFAST_UNREACHABLE", expect.stringContaining("a replica")]);
+  await waitFor(() => all.every(({ err }) => /cannot be locked.*\n/.test(err)), {
+    what: "each names its obstacle",
+  });
+  for (const { err } of atReplica) expect(err).toMatch(/cannot be locked: .* a replica/);
+  expect(forEver.err).toMatch(/taken cannot be locked: held by .* never expires/);
+
+  await replica.cli("REPLICAOF", "NO", "ONE");
+  await primary.cli("DEL", "taken");
+  for (const cli of all) expect(await cli.end()).toMatchObject({ code: 0, out: "ran\n" });
+  expect(await led).toBe("led");
+});
