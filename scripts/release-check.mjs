@@ -18,6 +18,7 @@ const COMMANDS = [
   "spec",
   "sim",
   "chaos",
+  "test:released",
   "test:docker",
   "projects",
   "matrix",

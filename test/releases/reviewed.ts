@@ -45,6 +45,7 @@ export const REVIEWED: Readonly<Record<Release, readonly Reviewed[]>> = {
   ],
   "0.3.0": [...AS_IN_REDLOCK, ...MORE_FAULTS],
   "0.4.0": [],
+  "0.5.0": [],
 };
 
 export function unexpected(release: Release, released: Said, today: Said): readonly string[] {
