@@ -8,19 +8,22 @@ import { Refusal } from "./search.mjs";
 const GRANTING_REQUESTS = ["acquire", "exchange"];
 
 /**
- * One holder's lock on one node: after its release, or after it was handed on, nothing brings the lock back (S9).
+ * One holder's lock on one node: after its release, or after it was handed on, no request brings the lock back (S9). A data loss may.
  *
  * @param {string} holder
  * @param {readonly Fact[]} votes those of one node that concern the holder
- * @returns {import("./search.mjs").Operation<boolean>[]} the state: whether the node has executed the release
+ * @param {readonly Fact[]} losses of all nodes
+ * @returns {import("./search.mjs").Operation<number>[]} the state: when the node last executed the release, or -1
  */
-function holderOperations(holder, votes) {
-  return votes.map(({ at, by = at, request, node, vote, from, after }) => ({
+function holderOperations(holder, votes, losses) {
+  return votes.map(({ at, by = at, request, node, vote, from, before, after }) => ({
     from: at,
     to: by,
-    on: (wasOver) => {
-      const hasEnded = wasOver || (vote === "granted" && (request === "release" || from === holder));
-      if (!hasEnded || !after.includes(holder)) return hasEnded;
+    on: (formerly) => {
+      const endedAt = vote === "granted" && (request === "release" || from === holder) ? at : formerly;
+      if (endedAt < 0 || !after.includes(holder)) return endedAt;
+      const isLost = losses.some((loss) => loss["node"] === node && loss.at > endedAt && loss.at <= at);
+      if (isLost && before.includes(holder)) return endedAt;
       return new Refusal("S9", `${node} gave a lock to ${holder}, whose release it had executed`);
     },
   }));
@@ -29,12 +32,13 @@ function holderOperations(holder, votes) {
 /**
  * Groups the votes by node and holder, and returns the operations of each pair.
  *
- * @param {readonly Fact[]} votes
+ * @param {readonly Fact[]} facts
  */
-export function operationsPerHolder(votes) {
+export function operationsPerHolder(facts) {
+  const losses = facts.filter(({ type }) => type === "memory-lost");
   /** @type {Map<string, { holder: string, own: Fact[] }>} */
   const pairs = new Map();
-  for (const vote of votes) {
+  for (const vote of facts.filter(({ type }) => type === "vote")) {
     for (const holder of [vote["holder"], vote["from"] ?? []].flat()) {
       const name = `${vote["node"]} ${holder}`;
       const pair = pairs.get(name) ?? { holder, own: /** @type {Fact[]} */ ([]) };
@@ -42,7 +46,7 @@ export function operationsPerHolder(votes) {
       pairs.set(name, pair);
     }
   }
-  return [...pairs.values()].map(({ holder, own }) => holderOperations(holder, own));
+  return [...pairs.values()].map(({ holder, own }) => holderOperations(holder, own, losses));
 }
 
 /**

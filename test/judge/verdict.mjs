@@ -94,9 +94,7 @@ function checkQuarantines(facts) {
 
 /** @param {readonly Fact[]} facts */
 function checkHolders(facts) {
-  return operationsPerHolder(facts.filter(({ type }) => type === "vote")).map((operations) =>
-    checkOrder(operations, false),
-  );
+  return operationsPerHolder(facts).map((operations) => checkOrder(operations, -1));
 }
 
 /**

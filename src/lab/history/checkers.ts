@@ -243,10 +243,15 @@ function isTopUp({ request, vote, before, holder }: VoteFact): boolean {
   return request === "acquire" && vote === "granted" && !before.includes(holder);
 }
 
-/** S9: on a node that has executed a release of a holder, that holder never has a key again. */
+/**
+ * S9: on a node that has executed a release of a holder, that holder never has a key again. Only a data loss can bring the lock back, as
+ * when a demoted primary copies a server that missed the release.
+ */
 function noLockAfterRelease(history: History): Violation[] {
-  const released = new Set<string>();
+  const releasedAt = new Map<string, number>();
+  const lostAt = new Map<string, number>();
   return history.flatMap((event) => {
+    if (event.type === "memory-lost") lostAt.set(event.node, event.at);
     if (event.type === "left-behind") {
       const { at, node, key, holder } = event;
       return [
@@ -255,13 +260,19 @@ function noLockAfterRelease(history: History): Violation[] {
     }
     if (event.type !== "vote") return [];
     const mark = `${event.node} ${event.holder}`;
-    if (event.request === "release" && event.vote === "granted") released.add(mark);
+    if (event.request === "release" && event.vote === "granted") releasedAt.set(mark, event.at);
     // A holder that was handed over must not come back either.
-    if (event.from !== undefined && event.vote === "granted") released.add(`${event.node} ${event.from}`);
-    if (!released.has(mark) || !event.after.includes(event.holder)) return [];
+    if (event.from !== undefined && event.vote === "granted")
+      releasedAt.set(`${event.node} ${event.from}`, event.at);
+    if (!leavesLock(event, releasedAt.get(mark), lostAt.get(event.node))) return [];
     const detail = `${event.request} left ${event.holder} on ${event.node}, which had executed its release`;
     return [violation("S9", event.at, detail)];
   });
+}
+
+function leavesLock(vote: HistoryEvent & { type: "vote" }, releasedAt?: number, lostAt = -Infinity): boolean {
+  if (releasedAt === undefined || !vote.after.includes(vote.holder)) return false;
+  return lostAt <= releasedAt || !vote.before.includes(vote.holder);
 }
 
 /** S10: a node that lost its data grants nothing until its quarantine ends. */

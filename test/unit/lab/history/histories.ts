@@ -258,10 +258,28 @@ export const KEPT: readonly (readonly [string, History])[] = [
       ),
     ],
   ],
+  [
+    "a released lock that a node has copied back with its data",
+    plus(
+      vote({
+        at: 58,
+        node: "n3",
+        request: "extend",
+        vote: "unadmitted",
+        holder: "holder of a#1",
+        before: ["holder of a#1"],
+      }),
+    ),
+  ],
   ["a third permit for a process configured with three", [...SOUND, ...permit("d#7", 340, 2, 3)]],
 ];
 
 export const MORE_DOCTORED: readonly (readonly [string, History, readonly Property[]])[] = [
+  [
+    "a released lock that a node grants again after a data loss",
+    plus(vote({ at: 58, node: "n3", holder: "holder of a#1" })),
+    ["S9"],
+  ],
   [
     "an extension that counts a node where the lock was just re-created",
     plus(vote({ at: 30.2, node: "n1", holder: "holder of a#1" })),
