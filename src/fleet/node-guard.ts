@@ -167,7 +167,7 @@ export class NodeGuard {
   /** P1. Resolves to whether the authority has refused a mandate that the server needs. */
   async askAuthority(): Promise<boolean> {
     if (this.status.kind !== "admitted") return false;
-    await this.mandate.renew(this.status.server.runId);
+    await this.mandate.renew(this.status.server.runId, this.status.marker);
     const { status } = this;
     if (status.kind !== "admitted") return false;
     if (this.mandate.lacksRecord(status.marker)) void this.host.reread(); // P5

@@ -3,7 +3,7 @@
  * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
 import type { Clock } from "../clock/clock.ts";
-import { replicaOffsetsIn } from "../mandate/address.ts";
+import { departedReplicasIn } from "../mandate/address.ts";
 import type { Query, Reader } from "../redis/reader.ts";
 import { replicasIn } from "../redis/requests/replica-waits.ts";
 import { type MarkerReading, mayEvict, readMarker, type ServerInfo } from "./node-status.ts";
@@ -81,7 +81,7 @@ function factsIn(info: Fields): Omit<ServerInfo, keyof MarkerReading> {
     evictedKeys: Number(info.get("evicted_keys") ?? 0),
     role: roleIn(info),
     replicas: Number(info.get(REPLICAS) ?? 0),
-    replicaAddresses: info.get(REPLICA_ADDRESSES)?.match(/.+/g) ?? [],
+    departedReplicas: Number(info.get(DEPARTED_REPLICAS)),
     hasBacklog: info.get("repl_backlog_active") === "1" || Number(info.get("connected_slaves")) > 0,
     wasReplica: /[^0]/.test(info.get("master_replid2") ?? ""),
     serverMode: modeOf(info),
@@ -182,13 +182,13 @@ function modeOf(info: Fields): string {
 
 /** Computed, not fields of INFO. */
 const REPLICAS = "replicas";
-const REPLICA_ADDRESSES = "replica addresses";
+const DEPARTED_REPLICAS = "departed replicas";
 
 function parseInfo(answer: unknown): Fields {
   const info = new Map<string, string>();
   for (const [, name = "", value = ""] of String(answer).matchAll(/^(\w+):(.*)/gm))
     info.set(name, value.trim());
-  info.set(REPLICA_ADDRESSES, [...replicaOffsetsIn(String(answer)).keys()].join("\n"));
+  info.set(DEPARTED_REPLICAS, String(departedReplicasIn(String(answer))));
   return info.set(REPLICAS, String(replicasIn(String(answer))));
 }
 

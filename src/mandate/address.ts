@@ -1,30 +1,43 @@
 /**
  * The mandate behind an address. A new connection, the probe, shows where the address leads (P3). A server that refuses the probe does
  * not say who it is, so two facts from the open session stand in: this server did the refusing, and no replica of it has been promoted (P6).
+ * Replicas are counted and never named, since a sidecar or a NAT gives them all one address.
  * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
 import type { Clock, Instant } from "../clock/clock.ts";
+import type { SafetyValues } from "../node/configuration.ts";
 import { noticeChannel } from "../node/key-names.ts";
 import type { Confirmation } from "./authority.ts";
+import type { Replication } from "./history.ts";
 
 export interface OpenSession {
   call(command: string, ...args: (string | number)[]): Promise<unknown>;
 }
 
+type Terms = Pick<SafetyValues, "addressMoveMs" | "driftFactor">;
+
+/** What the readings have shown from an instant on. */
+interface Count {
+  readonly since: Instant;
+  readonly departed: number;
+  readonly online: number;
+}
+
 /** One reply to INFO. */
 interface Sample {
   readonly askedAt: Instant;
+  /** The process had started by then. */
+  readonly startedBy: Instant;
   /** Refused logins and connections so far. Redis counts the former since 6.2. */
   readonly refusals: number;
-  /** How often a replica or a backup has connected. */
-  readonly syncs: number;
+  readonly departed: number;
   /** The end of the replication stream. */
   readonly offset: number;
-  /** By each replica's address: how much of the stream it has acknowledged. */
-  readonly acknowledged: ReadonlyMap<string, number>;
+  /** For each replica that is online: how much of the stream it has acknowledged. */
+  readonly acknowledged: readonly number[];
 }
 
-/** A replica that has left may be promoted this long afterwards. Longer stops locks for a refused probe after a replica was retired. */
+/** How long a replica that has left, and has no successor, is still missed. Longer stops locks for a refused probe after a scale-down. */
 const DEPARTED_MS = 300_000;
 /** Replicas acknowledge once a second, so 15 polls span one acknowledgement. */
 const POLL_MS = 100;
@@ -37,106 +50,131 @@ export class RefusedProbes {
   /** `elsewhere`: this server did not count a refusal, so the address may lead to another. Only an accepted probe ends that. */
   #probes: "accepted" | "refused" | "elsewhere" = "accepted";
   readonly #session: OpenSession;
-  readonly #addressMoveMs: number;
+  readonly #terms: Terms;
   readonly #clock: Clock;
-  /** The replicas that could be promoted, by address: when each was last seen. */
-  readonly #replicas = new Map<string, Instant>();
-  /** A replica that left before the first reading may have been promoted, until the address has led here `addressMoveMs` later. */
-  readonly #readAt: Instant;
-  #hasOutlastedMove = false;
+  /** Oldest first. */
+  readonly #counts: Count[] = [];
+  /** No client had reached a new primary by this instant, since the address still led here `addressMoveMs` later (P3). */
+  #unmovedAt: Instant;
+  /** How many replicas had left by then; undefined if the first reading came later. */
+  #departed: number | undefined;
+  /** How many replicas the server had `DEPARTED_MS` earlier, or when it first had any. */
+  #online = 0;
   /** Those whose offset not all replicas have passed. */
   #samples: Sample[] = [];
   /** No replica had been promoted by this instant. */
   #provenAt: Instant = -Infinity;
 
-  constructor(session: OpenSession, addressMoveMs: number, clock: Clock) {
+  /** `reachedAgoMs`: since the last accepted connection was opened. */
+  constructor(session: OpenSession, terms: Terms, clock: Clock, reachedAgoMs: number) {
     this.#session = session;
-    this.#addressMoveMs = addressMoveMs;
+    this.#terms = terms;
     this.#clock = clock;
-    this.#readAt = clock.now();
+    this.#unmovedAt = clock.now() - reachedAgoMs - terms.addressMoveMs;
   }
 
-  noteReplicas(addresses: Iterable<string>): void {
-    for (const address of addresses) this.#replicas.set(address, this.#clock.now());
+  noteReading({
+    departedReplicas = NaN,
+    replicas = 0,
+  }: Pick<Replication, "departedReplicas" | "replicas">): void {
+    const last = this.#counts.at(-1);
+    if (last?.online !== replicas || !Object.is(last.departed, departedReplicas))
+      this.#counts.push({ since: this.#clock.now(), departed: departedReplicas, online: replicas });
+    this.#forgetCountsBefore(this.#clock.now() - this.#terms.addressMoveMs - DEPARTED_MS);
   }
 
-  async confirm(probe: () => Promise<Confirmation>): Promise<Confirmation> {
+  /** `isDeclared`: no server under this name had a lock when the present incarnation was declared (G4). */
+  async confirm(probe: () => Promise<Confirmation>, isDeclared: boolean): Promise<Confirmation> {
     const askedAt = this.#clock.now();
-    const before = this.#probes === "refused" ? await this.#sample() : undefined;
+    const before = this.#probes === "refused" ? await this.#sample(isDeclared) : undefined;
     const reply = await probe();
     if (!("fault" in reply)) this.#noteAccepted(askedAt);
     if (!("fault" in reply) || reply.isRefusal !== true) return reply;
     if (this.#probes === "accepted") {
       this.#probes = "refused";
-      return this.confirm(probe);
+      return this.confirm(probe, isDeclared);
     }
-    const doubt = await this.#doubt(before, askedAt);
+    const doubt = await this.#doubt(before, askedAt, isDeclared);
     return doubt === undefined ? { epoch: 0 } : { fault: `${doubt}, and ${reply.fault}` };
   }
 
   #noteAccepted(askedAt: Instant): void {
-    this.#hasOutlastedMove ||= askedAt > this.#readAt + this.#addressMoveMs;
     this.#probes = "accepted";
     this.#samples = [];
-    for (const [address, seenAt] of this.#replicas)
-      if (askedAt > seenAt + DEPARTED_MS) this.#replicas.delete(address);
+    this.#unmovedAt = askedAt - this.#terms.addressMoveMs;
+    this.#forgetCountsBefore(this.#unmovedAt - DEPARTED_MS);
+    this.#departed = this.#counts.findLast(({ since }) => since <= this.#unmovedAt)?.departed;
+    this.#online = this.#counts.find(({ online }) => online > 0)?.online ?? 0;
+  }
+
+  /** Keeps the count that was in force at `instant`. */
+  #forgetCountsBefore(instant: Instant): void {
+    while ((this.#counts[1]?.since ?? Infinity) <= instant) this.#counts.shift();
   }
 
   /** Why the refused probe cannot count as a confirmation. */
-  async #doubt(before: Sample | undefined, askedAt: Instant): Promise<string | undefined> {
-    const after = before && (await this.#sample());
+  async #doubt(
+    before: Sample | undefined,
+    askedAt: Instant,
+    isDeclared: boolean,
+  ): Promise<string | undefined> {
+    const after = before && (await this.#sample(isDeclared));
     if (before && after && after.refusals <= before.refusals) this.#probes = "elsewhere";
     if (!after || this.#probes === "elsewhere") return "its address may lead to another server";
-    // A new primary waits `addressMoveMs` longer than a mandate lasts (P4), so the proof may be that old.
-    for (let polls = 0; this.#provenAt + this.#addressMoveMs < askedAt; polls++) {
+    // A new primary waits `addressMoveMs` longer than a mandate lasts (P4), so the proof may be that old. This clock may be slow.
+    const { addressMoveMs, driftFactor } = this.#terms;
+    for (let polls = 0; this.#provenAt + addressMoveMs * (1 - driftFactor) < askedAt; polls++) {
       if (polls === POLLS_MAX) return "a replica is missing or lags, which may be the new primary";
       await new Promise<void>((resolve) => this.#clock.at(this.#clock.now() + POLL_MS, resolve));
-      await this.#sample();
+      await this.#sample(isDeclared);
     }
     return undefined;
   }
 
   /** Undefined if the server does not reply. The message moves the replication stream on, even if nothing else is written. */
-  async #sample(): Promise<Sample | undefined> {
+  async #sample(isDeclared: boolean): Promise<Sample | undefined> {
     const askedAt = this.#clock.now();
     const [info] = await Promise.all([
       this.#session.call("INFO").catch(() => undefined),
       this.#session.call("PUBLISH", noticeChannel(""), "").catch(() => undefined),
     ]);
     if (typeof info !== "string") return undefined;
-    const sample = sampleIn(info, askedAt);
-    this.#noteAcknowledgements(sample);
+    const sample = sampleIn(info, askedAt, this.#clock.now());
+    // A replica that has applied a part of the stream was still a replica when that part was written.
+    const passed = this.#hasAllReplicas(sample, isDeclared) ? Math.min(...sample.acknowledged) : -Infinity;
+    const samples = [...this.#samples, sample];
+    for (const each of samples)
+      if (passed > each.offset) this.#provenAt = Math.max(this.#provenAt, each.askedAt);
+    this.#samples = samples.filter((each) => each.askedAt > this.#provenAt).slice(-SAMPLES_MAX);
     return sample;
   }
 
-  /** A replica that has applied a part of the stream was still a replica when that part was written. */
-  #noteAcknowledgements(sample: Sample): void {
-    const { acknowledged } = sample;
-    this.noteReplicas(acknowledged.keys());
-    const unseen = this.#hasOutlastedMove ? 0 : sample.syncs;
-    const isComplete = acknowledged.size >= Math.max(this.#replicas.size, unseen);
-    const passed = isComplete ? Math.min(...acknowledged.values()) : -Infinity;
-    const samples = [...this.#samples, sample];
-    for (const { offset, askedAt } of samples)
-      if (passed > offset) this.#provenAt = Math.max(this.#provenAt, askedAt);
-    this.#samples = samples.filter(({ askedAt }) => askedAt > this.#provenAt).slice(-SAMPLES_MAX);
+  /** Without a reading from `#unmovedAt`, the start of the process stands in. A later start hides the replicas of the process before. */
+  #hasAllReplicas({ departed, acknowledged, startedBy }: Sample, isDeclared: boolean): boolean {
+    const sinceStart = isDeclared || startedBy <= this.#unmovedAt ? 0 : undefined;
+    return departed === (this.#departed ?? sinceStart) && acknowledged.length >= this.#online;
   }
 }
 
-function sampleIn(info: string, askedAt: Instant): Sample {
-  const sumOf = (counters: RegExp) =>
-    [...info.matchAll(counters)].reduce((sum, [, count]) => sum + Number(count), 0);
+function sampleIn(info: string, askedAt: Instant, answeredAt: Instant): Sample {
+  const refusals = info.matchAll(/^(?:rejected_connections:|errorstat_(?:WRONGPASS|NOAUTH):count=)(\d+)/gm);
+  const replicas = info.matchAll(/^slave\d+:.*,state=online,offset=(\d+)/gm);
   return {
     askedAt,
-    refusals: sumOf(/^(?:rejected_connections:|errorstat_(?:WRONGPASS|NOAUTH):count=)(\d+)/gm),
-    syncs: sumOf(/^sync_(?:full|partial_ok):(\d+)/gm),
-    offset: Number(/^master_repl_offset:(\d+)/m.exec(info)?.[1]),
-    acknowledged: replicaOffsetsIn(info),
+    // Redis subtracts whole seconds.
+    startedBy: answeredAt - (numberIn(info, "uptime_in_seconds") - 1) * 1_000,
+    refusals: [...refusals].reduce((sum, [, count]) => sum + Number(count), 0),
+    departed: departedReplicasIn(info),
+    offset: numberIn(info, "master_repl_offset"),
+    acknowledged: [...replicas].map(([, offset]) => Number(offset)),
   };
 }
 
-/** By the address of each replica that is online. */
-export function replicaOffsetsIn(info: string): ReadonlyMap<string, number> {
-  const replicas = info.matchAll(/^slave\d+:(.*),state=online,offset=(\d+)/gm);
-  return new Map([...replicas].map(([, address = "", offset]) => [address, Number(offset)]));
+/** How often a replica or a backup has connected to this process, and left again. NaN if the server does not say. */
+export function departedReplicasIn(info: string): number {
+  return numberIn(info, "sync_full") + numberIn(info, "sync_partial_ok") - numberIn(info, "connected_slaves");
+}
+
+function numberIn(info: string, field: string): number {
+  return Number(new RegExp(`^${field}:(\\d+)`, "m").exec(info)?.[1]);
 }

@@ -9,8 +9,8 @@ export interface Replication {
   readonly replicationId: string;
   readonly nodeUs: number;
   readonly replicas?: number | undefined;
-  /** Of those that are online. */
-  readonly replicaAddresses?: readonly string[] | undefined;
+  /** How often a replica or a backup has left this process. */
+  readonly departedReplicas?: number | undefined;
   /** A replica or a backup has connected within `repl-backlog-ttl`, an hour by default. */
   readonly hasBacklog?: boolean | undefined;
   /** It has been promoted since it created its backlog. */

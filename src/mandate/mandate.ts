@@ -60,10 +60,11 @@ export class Mandate {
 
   /** Call with every reading of the server. */
   noteReading(server: Replication): void {
+    const reachedAgoMs = this.#connection.authority.reachedAgoMs?.() ?? Infinity;
     if (this.#source === "address" && !this.hasRead(server.runId))
-      this.#refusedProbes = new RefusedProbes(this.#connection, this.#terms.addressMoveMs, this.#clock);
-    this.#refusedProbes?.noteReplicas(server.replicaAddresses ?? []);
-    this.#history.noteReading(server, this.#connection.authority.reachedAgoMs?.() ?? Infinity);
+      this.#refusedProbes = new RefusedProbes(this.#connection, this.#terms, this.#clock, reachedAgoMs);
+    this.#refusedProbes?.noteReading(server);
+    this.#history.noteReading(server, reachedAgoMs);
   }
 
   /** Whether the last reading was of this process. Otherwise `isNeeded` would not know of its replicas. */
@@ -107,11 +108,11 @@ export class Mandate {
     return repliedAt <= held.until;
   }
 
-  /** Asks the authority. True if it has confirmed this process. */
-  async renew(runId: string): Promise<boolean> {
+  /** Asks the authority. True if it has confirmed this process, whose present marker is `marker`. */
+  async renew(runId: string, marker?: Marker): Promise<boolean> {
     const { session } = this.#connection;
     const [calledAt, noteConfirmation] = [this.#clock.now(), this.#history.expectConfirmation()];
-    const reply = await this.#ask(runId);
+    const reply = await this.#ask(runId, marker);
     if (session !== this.#connection.session) return false;
     if ("fault" in reply) {
       this.fault = reply.fault;
@@ -137,7 +138,7 @@ export class Mandate {
   async record(server: Replication, marker: Marker, write: WriteRecord): Promise<string | undefined> {
     const { session } = this.#connection;
     const [isConfirmed, usedSinceUs] = await Promise.all([
-      this.renew(server.runId),
+      this.renew(server.runId, marker),
       this.#usedSinceUs(server, marker),
     ]);
     if (!isConfirmed || this.#held === undefined) return this.fault ?? SESSION_ENDED;
@@ -177,9 +178,11 @@ export class Mandate {
     return Array.isArray(reply) && reply[0] === null ? marker.sinceUs : undefined;
   }
 
-  #ask(runId: string): Promise<Confirmation> {
+  #ask(runId: string, marker: Marker | undefined): Promise<Confirmation> {
     const confirm = () => this.#connection.authority.confirm(runId);
-    return this.#refusedProbes?.confirm(confirm) ?? confirm();
+    return (
+      this.#refusedProbes?.confirm(confirm, marker !== undefined && this.#isDeclared(marker)) ?? confirm()
+    );
   }
 
   /** G4: strict clients ignore the declaration of a `first-use` client. */

@@ -50,7 +50,7 @@ export const TOPOLOGY_MUTANTS: readonly Mutant[] = [
     name: "a refused probe counts although a replica may have been promoted",
     rule: "P6",
     file: "src/mandate/address.ts",
-    find: "this.#provenAt + this.#addressMoveMs < askedAt",
+    find: "this.#provenAt + addressMoveMs * (1 - driftFactor) < askedAt",
     replace: "askedAt < 0",
   },
 ];

@@ -178,7 +178,7 @@ describe("reading a server", () => {
   }
 
   test.each<[string, Partial<ServerInfo>]>([
-    ["", { ...MET, version: "", replicas: 0, replicaAddresses: [], hasBacklog: false, wasReplica: false }],
+    ["", { ...MET, version: "", replicas: 0, departedReplicas: NaN, hasBacklog: false, wasReplica: false }],
     ["role:slave", { role: "slave" }],
     ["redis_mode:sentinel", { serverMode: "sentinel", role: "unknown" }],
     ["server_mode:cluster", { serverMode: "cluster" }],

@@ -1,8 +1,8 @@
 /** P6: when a refused probe counts as a confirmation. */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { RefusedProbes } from "../../../src/mandate/address.ts";
+import { departedReplicasIn, RefusedProbes } from "../../../src/mandate/address.ts";
 import type { Confirmation } from "../../../src/mandate/authority.ts";
 
 const REFUSED = { fault: "WRONGPASS", isRefusal: true } as const;
@@ -10,15 +10,15 @@ const CONFIRMED = { epoch: 0 };
 const ELSEWHERE = { fault: "its address may lead to another server, and WRONGPASS" };
 const MISSING = { fault: "a replica is missing or lags, which may be the new primary, and WRONGPASS" };
 
-const addressOf = (name: string) => `ip=${name},port=1`;
-
-/** A primary whose replicas acknowledge everything, unless they are `stuck`. */
+/** A primary whose replicas acknowledge everything, unless they are `stuck`. It reports them all under one address. */
 function primary(addressMoveMs: number, ...names: string[]) {
   const clock = new VirtualClock(0);
   const server = {
     counter: "errorstat_WRONGPASS:count=",
     refusals: 0,
     resyncs: 0,
+    uptimeS: 3_600,
+    isDeclared: false,
     offset: 100,
     replicas: new Map(names.map((name) => [name, 100])),
     stuck: new Set<string>(),
@@ -33,32 +33,41 @@ function primary(addressMoveMs: number, ...names: string[]) {
       for (const name of server.replicas.keys())
         if (!server.stuck.has(name)) server.replicas.set(name, server.offset);
     }
-    const replicas = [...server.replicas].map(
-      ([name, offset], index) => `slave${index}:${addressOf(name)},state=online,offset=${offset},lag=0`,
-    );
-    const lines = [
+    return Promise.resolve(info());
+  };
+  const info = () =>
+    [
+      `uptime_in_seconds:${server.uptimeS}`,
       "rejected_connections:7",
       `sync_full:${names.length}`,
       `sync_partial_ok:${server.resyncs}`,
+      `connected_slaves:${server.replicas.size}`,
       server.counter + server.refusals,
       `master_repl_offset:${server.offset}`,
-    ];
-    return Promise.resolve([...lines, ...replicas].join("\r\n"));
+      ...[...server.replicas.values()].map(
+        (offset, i) => `slave${i}:ip=a,port=1,state=online,offset=${offset},lag=0`,
+      ),
+    ].join("\r\n");
+  const probes = new RefusedProbes({ call }, { addressMoveMs, driftFactor: 0 }, clock, 0);
+  const read = () =>
+    probes.noteReading({ departedReplicas: departedReplicasIn(info()), replicas: server.replicas.size });
+  read();
+  const attach = (name: string) => {
+    server.resyncs++;
+    server.replicas.set(name, server.offset);
   };
-  const probes = new RefusedProbes({ call }, addressMoveMs, clock);
-  probes.noteReplicas(names.map(addressOf));
   const confirm = async (reply: Confirmation = REFUSED, isRefusedHere = true) => {
     const result: Confirmation[] = [];
     const probe = () => {
       if (isRefusedHere) server.refusals++;
       return Promise.resolve(reply);
     };
-    void probes.confirm(probe).then((found) => result.push(found));
+    void probes.confirm(probe, server.isDeclared).then((found) => result.push(found));
     await clock.advance(0);
     while (result.length === 0) await clock.advance(100);
     return result[0];
   };
-  return { clock, server, probes, confirm };
+  return { clock, server, read, attach, confirm };
 }
 
 test.each([CONFIRMED, { fault: "timed out" }])("the reply %j passes, and costs no command", async (reply) => {
@@ -113,37 +122,88 @@ test("a replica that has left denies the mandate from addressMoveMs after its la
 });
 
 test("a new replica doesn't stand in for one that has left", async () => {
-  const { server, confirm } = primary(0, "a");
-  server.replicas = new Map([["b", 0]]);
+  const { server, attach, confirm } = primary(0, "a");
+  server.replicas.delete("a");
+  attach("b");
   expect(await confirm()).toEqual(MISSING);
 });
 
+describe.each(["before", "after"])("a replica is replaced by one that attaches %s it leaves", (when) => {
+  test.each([
+    [4_999, MISSING],
+    [5_000, CONFIRMED],
+  ])("with a probe accepted %i ms later, the reply is %j", async (ms, reply) => {
+    const { clock, server, read, attach, confirm } = primary(5_000, "a");
+    clock.skip(10_000);
+    if (when === "before") attach("b");
+    read();
+    clock.skip(10_000);
+    server.replicas.delete("a");
+    read();
+    if (when === "after") attach("b");
+    clock.skip(ms);
+    await confirm(CONFIRMED);
+    expect(await confirm()).toEqual(reply);
+  });
+});
+
 test.each([
-  [300_000, MISSING],
-  [300_001, CONFIRMED],
+  [304_999, MISSING],
+  [305_000, CONFIRMED],
 ])("with a replica that left %i ms before the last accepted probe, the reply is %j", async (ms, reply) => {
-  const { clock, server, probes, confirm } = primary(0, "a", "b");
+  const { clock, server, read, confirm } = primary(5_000, "a", "b");
   clock.skip(7);
-  probes.noteReplicas(["a", "b"].map(addressOf));
   server.replicas.delete("b");
-  clock.skip(ms);
+  read();
+  clock.skip(ms - 1);
+  read();
+  clock.skip(1);
   await confirm(CONFIRMED);
   expect(await confirm()).toEqual(reply);
 });
 
+test("a server's first replica is missed too", async () => {
+  const { clock, server, read, attach, confirm } = primary(0);
+  for (const step of [() => attach("a"), () => server.replicas.delete("a")]) {
+    clock.skip(10_000);
+    step();
+    read();
+  }
+  await confirm(CONFIRMED);
+  expect(await confirm()).toEqual(MISSING);
+});
+
 test.each([
-  [5_000, MISSING],
-  [5_001, CONFIRMED],
+  [4_999, MISSING],
+  [5_000, CONFIRMED],
 ])(
   "with a replica that left unseen, and a probe accepted after %i ms, the reply is %j",
   async (ms, reply) => {
-    const { clock, server, confirm } = primary(5_000);
+    const { clock, server, read, confirm } = primary(5_000);
     server.resyncs = 1;
+    read();
     clock.skip(ms);
     await confirm(CONFIRMED);
     expect(await confirm()).toEqual(reply);
   },
 );
+
+test.each([
+  [5, false, MISSING],
+  [6, false, CONFIRMED],
+  [0, true, CONFIRMED],
+])(
+  "for a server that started %i s before the session (declared: %s), the reply is %j",
+  async (uptimeS, isDeclared, reply) => {
+    const { server, confirm } = primary(5_000, "a");
+    Object.assign(server, { uptimeS, isDeclared });
+    expect(await confirm()).toEqual(reply);
+  },
+);
+
+test("a server that doesn't count its replicas' connections has no number of departures", () => {
+  expect(departedReplicasIn("connected_slaves:0")).toBeNaN();
+});
 
 test("a confirmation waits for replicas that acknowledge a second later", async () => {
   const { clock, server, confirm } = primary(0, "a");

@@ -212,22 +212,26 @@ describe("P6: a refused probe", () => {
     let refusals = 0;
     parts.question.reply = { fault: "WRONGPASS", isRefusal: true };
     parts.question.meanwhile = () => refusals++;
-    parts.connection.call = () => Promise.resolve(`rejected_connections:${refusals}\nmaster_repl_offset:0`);
-    const isConfirmedAfter = async (...readings: Partial<ServerInfo>[]) => {
+    const counts = "sync_full:0\nsync_partial_ok:0\nconnected_slaves:0\nmaster_repl_offset:0";
+    parts.connection.call = () => Promise.resolve(`rejected_connections:${refusals}\n${counts}`);
+    const isConfirmedAfter = async (marker: Marker, ...readings: Partial<ServerInfo>[]) => {
       parts.needsAfter(...readings);
-      const [isConfirmed] = await Promise.all([parts.mandate.renew("run"), parts.clock.advance(2_000)]);
+      const [isConfirmed] = await Promise.all([
+        parts.mandate.renew("run", marker),
+        parts.clock.advance(2_000),
+      ]);
       return isConfirmed;
     };
     return isConfirmedAfter;
   }
 
-  test.each<[Authority["kind"], Partial<ServerInfo>[], boolean]>([
-    ["address", [{}], true],
-    ["sentinel", [{}], false],
-    ["address", [{ replicaAddresses: ["a"] }, {}], false],
-    ["address", [{ runId: "former", replicaAddresses: ["a"] }, {}], true],
-  ])("by %s, after the readings %j, confirms the server: %s", async (kind, readings, isConfirmed) => {
-    expect(await refusing(kind)(...readings)).toBe(isConfirmed);
+  test.each<[Authority["kind"], Marker["declared"], boolean]>([
+    ["address", "init", true],
+    ["address", "first-use", false],
+    ["address", undefined, false],
+    ["sentinel", "init", false],
+  ])("by %s confirms a new server that was declared by %s: %s", async (kind, declared, isConfirmed) => {
+    expect(await refusing(kind)({ ...MARKER, declared }, {})).toBe(isConfirmed);
   });
 });
 

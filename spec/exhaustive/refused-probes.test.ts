@@ -1,0 +1,258 @@
+/**
+ * P6: can a refused probe confirm the old primary after its address has moved? Runs the production `RefusedProbes` through every sequence
+ * of a few events. All replicas have one address, the new primary refuses the client too, and the client's clock is slow by ρ.
+ */
+import { describe, expect, test } from "vitest";
+
+import type { Clock } from "../../src/clock/clock.ts";
+import * as production from "../../src/mandate/address.ts";
+import { weakened, type Weakening } from "./weakened.ts";
+
+const TERMS = { addressMoveMs: 5_000, driftFactor: 0.085 };
+const EVENTS_MAX = 4;
+
+/** Where the address moves, and whether the old primary counts refusals of other clients during every probe. */
+type Failover =
+  | "to a replica as it is promoted, with other refusals"
+  | "to a promoted replica within five minutes, with other refusals, unless that was replaced"
+  | "to any server, without other refusals";
+
+interface Setup {
+  readonly failover: Failover;
+  readonly replicas: number;
+  readonly isDeclared: boolean;
+  /** Whether the client has had a probe accepted long after its first reading. */
+  readonly isOld: boolean;
+  readonly limit?:
+    "the replica was replaced" | "the statistics are reset" | "any server, with other refusals";
+}
+
+/** The old primary, and one client with an open session to it. Times are real, in ms. */
+class World {
+  now = 0;
+  /** When a client first reached the new primary. */
+  movedAt = Infinity;
+  promotedAt = Infinity;
+  /** A replica acknowledges all that is written, unless it was promoted behind a partition. */
+  replicas: { stuckAt?: number }[];
+  syncs: number;
+  refusals = 0;
+  isDeclared: boolean;
+  isConfirmedTooLate = false;
+  #offset = 0;
+  #startedAt = -3_600_000;
+  #reachedAt = 0;
+  #probes: production.RefusedProbes;
+  readonly #rule: typeof production;
+  readonly #isNoisy: boolean;
+  readonly #clock: Clock = {
+    now: () => this.now * (1 - TERMS.driftFactor),
+    coarseNow: () => this.#clock.now(),
+    whenRead: (run) => run(),
+    at: (instant, run) => {
+      this.now = instant / (1 - TERMS.driftFactor);
+      run();
+      return { cancel: () => {} };
+    },
+  };
+
+  constructor(rule: typeof production, { failover, replicas, isDeclared, limit }: Setup) {
+    this.#rule = rule;
+    this.#isNoisy = failover !== "to any server, without other refusals" || limit !== undefined;
+    this.replicas = Array.from({ length: replicas }, () => ({}));
+    this.syncs = replicas;
+    this.isDeclared = isDeclared;
+    this.#probes = this.join();
+  }
+
+  /** P3: whether a new connection can still reach the old primary. */
+  get isReachable(): boolean {
+    return this.now <= this.movedAt + TERMS.addressMoveMs;
+  }
+
+  /** A new locker of the same process. */
+  join(): production.RefusedProbes {
+    const call = (command: string) => Promise.resolve(command === "INFO" ? this.#info() : this.#offset++);
+    const reachedAgoMs = (this.now - this.#reachedAt) * (1 - TERMS.driftFactor);
+    this.#probes = new this.#rule.RefusedProbes({ call }, TERMS, this.#clock, reachedAgoMs);
+    this.read();
+    return this.#probes;
+  }
+
+  /** The server comes back as a primary without replicas, and the client connects again. */
+  restart(): void {
+    [this.replicas, this.syncs, this.isDeclared] = [[], 0, false];
+    this.#startedAt = this.#reachedAt = this.now;
+    this.join();
+  }
+
+  read(): void {
+    const departedReplicas = this.#rule.departedReplicasIn(this.#info());
+    this.#probes.noteReading({ departedReplicas, replicas: this.replicas.length });
+  }
+
+  async accept(): Promise<void> {
+    this.#reachedAt = this.now;
+    await this.#probes.confirm(() => Promise.resolve({ epoch: 0 }), this.isDeclared);
+  }
+
+  /** True if the refusal counts as a confirmation. */
+  async refuse(): Promise<boolean> {
+    const { isReachable } = this;
+    const probe = () => {
+      if (isReachable || this.#isNoisy) this.refusals++;
+      return Promise.resolve({ fault: "WRONGPASS", isRefusal: true });
+    };
+    const isConfirmed = "epoch" in (await this.#probes.confirm(probe, this.isDeclared));
+    this.isConfirmedTooLate ||= isConfirmed && !isReachable;
+    return isConfirmed;
+  }
+
+  promote(isCutOff: boolean): void {
+    this.promotedAt = this.now;
+    this.replicas.shift();
+    if (isCutOff) this.replicas.push({ stuckAt: this.#offset });
+  }
+
+  #info(): string {
+    return [
+      `uptime_in_seconds:${Math.ceil((this.now - this.#startedAt) / 1_000)}`,
+      `rejected_connections:${this.refusals}`,
+      `sync_full:${this.syncs}\nsync_partial_ok:0\nconnected_slaves:${this.replicas.length}`,
+      ...this.replicas.map(
+        ({ stuckAt = this.#offset }, i) => `slave${i}:ip=sidecar,state=online,offset=${stuckAt}`,
+      ),
+      `master_repl_offset:${this.#offset}`,
+    ].join("\n");
+  }
+}
+
+type Event = readonly [name: string, isPossible: (world: World) => boolean, run: (world: World) => unknown];
+
+function eventsOf({ failover, limit }: Setup): readonly Event[] {
+  const isLate = failover.includes("five minutes");
+  const always = () => true;
+  const mayPromote = (world: World) => world.promotedAt === Infinity && world.replicas.length > 0;
+  const promoting = (isCutOff: boolean) => (world: World) => {
+    world.promote(isCutOff);
+    world.movedAt = world.now + (isLate ? 290_000 : 0);
+  };
+  const attaching = (world: World) => (world.syncs++, world.replicas.push({}));
+  const resetting = (world: World) => (world.syncs = 0);
+  // Only a client that has read the server knows how many replicas it had.
+  const keepsCount = !isLate || limit === "the replica was replaced";
+  return [
+    ["a replica is promoted", mayPromote, promoting(false)],
+    ["a replica is promoted behind a partition", mayPromote, promoting(true)],
+    [
+      "the address moves to another server",
+      (world) => failover.includes("any") && world.movedAt === Infinity,
+      (world) => (world.movedAt = world.now),
+    ],
+    ["a replica attaches", () => keepsCount, attaching],
+    ["a replica leaves", (world) => world.replicas.length > 0, (world) => world.replicas.pop()],
+    ["the primary restarts", (world) => !isLate && world.isReachable, (world) => world.restart()],
+    ["the statistics are reset", () => limit === "the statistics are reset", resetting],
+    ["a locker joins", () => !isLate, (world) => world.join()],
+    ["the client reads INFO", always, (world) => world.read()],
+    ["a probe is accepted", (world) => world.isReachable, (world) => world.accept()],
+    ["a probe is refused", always, (world) => world.refuse()],
+    ["6 s pass", always, (world) => (world.now += 6_000)],
+  ];
+}
+
+async function worldAfter(rule: typeof production, setup: Setup, events: readonly Event[]): Promise<World> {
+  const world = new World(rule, setup);
+  if (setup.isOld) {
+    world.now += 600_000;
+    await world.accept();
+  }
+  for (const [, , run] of events) await run(world);
+  return world;
+}
+
+/** After each sequence, the client asks as soon as the address can no longer lead to the old primary. */
+async function lateConfirmation(
+  rule: typeof production,
+  setup: Setup,
+  most: number,
+  past: readonly Event[] = [],
+): Promise<string | undefined> {
+  const world = await worldAfter(rule, setup, past);
+  const possible = eventsOf(setup).filter(([, isPossible]) => past.length < most && isPossible(world));
+  if (world.movedAt < Infinity) {
+    world.now = Math.max(world.now, world.movedAt + TERMS.addressMoveMs + 1);
+    await world.refuse();
+  }
+  if (world.isConfirmedTooLate) return past.map(([name]) => name).join(", ");
+  for (const event of possible) {
+    const found = await lateConfirmation(rule, setup, most, [...past, event]);
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}
+
+const FAILOVERS: readonly Failover[] = [
+  "to a replica as it is promoted, with other refusals",
+  "to a promoted replica within five minutes, with other refusals, unless that was replaced",
+  "to any server, without other refusals",
+];
+
+const SAFE: readonly Setup[] = FAILOVERS.flatMap((failover) => [
+  { failover, replicas: 1, isDeclared: true, isOld: false },
+  { failover, replicas: 2, isDeclared: false, isOld: true },
+]);
+
+const [AT_ONCE, LATE, ANYWHERE] = FAILOVERS as [Failover, Failover, Failover];
+const START = { replicas: 1, isDeclared: true, isOld: false };
+
+/** The limits in docs/safety.md. */
+const UNSAFE: readonly Setup[] = [
+  { ...START, failover: LATE, limit: "the replica was replaced" },
+  { ...START, failover: AT_ONCE, limit: "the statistics are reset" },
+  { ...START, failover: ANYWHERE, limit: "any server, with other refusals" },
+];
+
+const WEAKENINGS: readonly Weakening[] = [
+  ["a refusal that the server has counted", "after.refusals <= before.refusals", "false"],
+  ["the count of departures", "departed === (this.#departed ?? sinceStart)", "true"],
+  ["a reading from addressMoveMs before the accepted probe", "since <= this.#unmovedAt", "since <= askedAt"],
+  ["a process that is old enough", "isDeclared || startedBy <= this.#unmovedAt", "true"],
+  ["as many replicas as before", "acknowledged.length >= this.#online", "true"],
+  ["five minutes of memory", "DEPARTED_MS = 300_000", "DEPARTED_MS = 0"],
+  [
+    "acknowledgements from every replica",
+    "Math.min(...sample.acknowledged)",
+    "Math.max(...sample.acknowledged)",
+  ],
+  ["the acknowledgement of a later write", "passed > each.offset", "passed >= each.offset"],
+  [
+    "the allowance for a slow clock",
+    "addressMoveMs * (1 - driftFactor) < askedAt",
+    "addressMoveMs < askedAt",
+  ],
+];
+
+describe("P6: after the address has moved, a refused probe", () => {
+  test.each(SAFE)("confirms nothing if it moved $failover ($replicas replicas)", async (setup) => {
+    expect(await lateConfirmation(production, setup, EVENTS_MAX)).toBeUndefined();
+  });
+
+  test.each(UNSAFE)("can confirm the old primary in this case: $limit", async (setup) => {
+    expect(await lateConfirmation(production, setup, 5)).toBeDefined();
+  });
+
+  test.each(WEAKENINGS)("can confirm the old primary without %s", async (_, text, weaker) => {
+    const rule = await weakened<typeof production>("mandate/address.ts", text, weaker);
+    let found: string | undefined;
+    for (const setup of SAFE) found ??= await lateConfirmation(rule, setup, EVENTS_MAX);
+    expect(found).toBeDefined();
+  });
+});
+
+test.each(SAFE.slice(0, 2))(
+  "P6: a refused probe confirms a primary that keeps its replicas ($replicas)",
+  async (setup) => {
+    expect(await (await worldAfter(production, setup, [])).refuse()).toBe(true);
+  },
+);
