@@ -186,7 +186,8 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     return this.#reporters.flatMap(({ number, server }) => {
       const link = this.#topology.ownerOf(number);
       if (server === undefined || link === undefined) return [];
-      return [{ connection: link, server, slots: this.#topology.slotsOf(link) }];
+      const confirmAdmission = (slot: number) => this.#topology.confirmAdmission(slot, link);
+      return [{ connection: link, server, slots: this.#topology.slotsOf(link), confirmAdmission }];
     });
   }
 

@@ -7,6 +7,7 @@ import { guardWords } from "../fleet/admission-report.ts";
 import { namesIncarnationOf, reportedFacts } from "../fleet/admission-rules.ts";
 import { ADMIT, runScript } from "../fleet/node-scripts.ts";
 import { incarnationOf, type ServerInfo } from "../fleet/node-status.ts";
+import type { Confirmation } from "../mandate/authority.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
 import type { Marker } from "../node/lock-node.ts";
 import { parseMarker } from "../node/marker-text.ts";
@@ -28,6 +29,7 @@ export interface AdmittedMaster {
   readonly connection: Connection;
   readonly server: ServerInfo;
   readonly slots: readonly number[];
+  readonly confirmAdmission: (slot: number) => Promise<Confirmation>;
 }
 
 /** One pass over the slots of a master's incarnation. */
@@ -86,6 +88,8 @@ export class UnusedSlots {
     let admitted = 0;
     const refused = await admitInBatches(turn, master, async (slot, marker) => {
       if (isPresent(master, marker)) return;
+      const reply = await master.confirmAdmission(slot); // D1
+      if ("fault" in reply) throw new Error(reply.fault);
       await admit(slot, marker);
       admitted++;
     });

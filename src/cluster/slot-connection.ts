@@ -44,6 +44,7 @@ export class SlotConnection implements Connection, SlotUser {
     this.authority = {
       kind: "cluster",
       confirm: () => topology.confirm(slot, this.isReady ? this.#link : undefined),
+      confirmAdmission: () => topology.confirmAdmission(slot, this.isReady ? this.#link : undefined),
       atNextBeat: (periodMs, run) => clock.at(clock.coarseNow() + periodMs, run),
     };
   }

@@ -1,11 +1,10 @@
 /** Parses CLUSTER SLOTS. */
+import type { OwnedSlots } from "../mandate/cluster.ts";
 import type { Address } from "../redis/address/address-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
 
-export interface SlotRange extends Address {
-  readonly first: number;
-  readonly last: number;
-}
+/** `id` is the master's node ID, or its address if the reply has none. */
+export type SlotRange = OwnedSlots & Address;
 
 /** Empty if malformed. A missing host means `asked`, the server that replied; with `?`, the address is in the metadata. */
 export function rangesIn(answer: unknown, asked: string): readonly SlotRange[] {
@@ -17,11 +16,11 @@ export function rangesIn(answer: unknown, asked: string): readonly SlotRange[] {
 function rangeIn(entry: unknown, asked: string): SlotRange | undefined {
   if (!Array.isArray(entry)) return undefined;
   const [first, last, master] = entry as unknown[];
-  const [name, port, , metadata] = Array.isArray(master) ? (master as unknown[]) : [];
+  const [name, port, id, metadata] = Array.isArray(master) ? (master as unknown[]) : [];
   if (!isSlot(first) || !isSlot(last) || typeof port !== "number") return undefined;
-  const host = name === "?" ? addressIn(metadata) : name;
-  const isKnown = typeof host === "string" && host !== "" && host !== "?";
-  return { first, last, host: isKnown ? host : asked, port };
+  const named = name === "?" ? addressIn(metadata) : name;
+  const host = typeof named === "string" && named !== "" && named !== "?" ? named : asked;
+  return { first, last, host, port, id: typeof id === "string" && id !== "" ? id : `${host}:${port}` };
 }
 
 /** The metadata are names and values in turn. */

@@ -1,4 +1,4 @@
-/** Which master serves which slot. The map is read again after a lost connection, a refused request or an election. */
+/** Which master serves which slot. Every poll asks each server for its slot map, and the mandate rests on those (D1). */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { type Activity, QUIET_CHECK_MS } from "../fleet/activity.ts";
@@ -11,19 +11,16 @@ import { Link } from "../redis/link.ts";
 import type { Servers } from "../redis/servers.ts";
 import { quorumOf } from "../node/quorum.ts";
 import { type Confirmation, MANDATE_MS } from "../mandate/authority.ts";
-import {
-  ClusterMandate,
-  type ClusterTerms,
-  type ClusterView,
-  SETTLE_MS,
-  viewIn,
-} from "../mandate/cluster.ts";
-import { rangesIn, type SlotRange } from "./slot-map.ts";
+import { ClusterMandate, ownerIn, SETTLE_MS } from "../mandate/cluster.ts";
+import type { SafetyValues } from "../node/configuration.ts";
+import { rangesIn } from "./slot-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
+import { bestSource, type ClusterView, type ReadMap, readMapOf, type SignedMap, viewIn } from "./views.ts";
 
 /** A server of the cluster. */
 export class Member extends Link {
-  view: (ClusterView & { readonly askedAt: Instant }) | undefined;
+  view: ClusterView | undefined;
+  map: ReadMap | undefined;
   /** Its error for CLUSTER INFO. */
   refusal: string | undefined;
   /** Why the servers that it names cannot be dialled. */
@@ -33,7 +30,7 @@ export class Member extends Link {
 export interface TopologyTerms {
   readonly servers: Servers;
   readonly times: ConnectionTimes;
-  readonly safety: ClusterTerms;
+  readonly safety: Pick<SafetyValues, "restartGuard" | "driftFactor">;
   /** Without one, the polls never become rare. */
   readonly activity?: Activity;
 }
@@ -47,16 +44,18 @@ export interface SlotUser {
 
 export const HIDES_ELECTIONS = "it is a service that hides its failovers (no epochs in CLUSTER INFO)";
 
-/** How often CLUSTER INFO is polled. */
+/** How often the servers are polled. */
 const POLL_MS = 5_000;
 const POLL_IN_TROUBLE_MS = 200;
 /** With a guard, an answer must come several times in one mandate. */
 const POLLS_PER_MANDATE = 4;
-/** D1: how often the map is read while an election is undecided. */
-const OPEN_ELECTION_MS = 250;
+/** The signature for a service that has no slot map. */
+const ONE_SERVER = "one server";
+const NOT_SERVED: Confirmation = { fault: "it no longer serves the slot" };
 
 export class Topology {
-  readonly mandate: ClusterMandate<Member>;
+  readonly #mandate: ClusterMandate;
+  readonly #isGuarded: boolean;
   readonly #seeds: readonly NodeInput[];
   readonly #terms: TopologyTerms;
   readonly #clock: Clock;
@@ -64,17 +63,26 @@ export class Topology {
   readonly #links = new Map<string, Member>();
   readonly #seedNames: string[] = [];
   readonly #users = new Map<number, SlotUser>();
+  /** The map that this client follows. */
+  #map: SignedMap = { ranges: [], signature: "" };
+  /** By slot. */
+  #owners: readonly (Member | undefined)[] = [];
   #slotsByOwner: ReadonlyMap<Member, readonly number[]> = new Map();
+  #mastersById: ReadonlyMap<string, Member> = new Map();
   #isStale = true;
-  #isReading = false;
+  /** The latest election that any server reported. */
+  #epoch = 0;
   #next: Timer | undefined;
   #nextAt: Instant = Infinity;
-  /** From a quiet time or a lapse of the mandate until a majority has confirmed the map. */
-  #refresh: { readonly latch: Latch; readonly replied: Set<Member> } | undefined;
+  /** Those who wait for replies, each with the test that ends its wait. */
+  readonly #waits = new Map<Latch, () => boolean>();
+  /** From a quiet time until a majority of the masters has replied. */
+  #waking: Promise<void> | undefined;
   #isClosed = false;
 
   constructor(seeds: readonly NodeInput[], terms: TopologyTerms, clock: Clock, changed: () => void) {
-    this.mandate = new ClusterMandate(terms.safety, clock);
+    this.#mandate = new ClusterMandate((id) => this.#mastersById.get(id)?.map, terms.safety.driftFactor);
+    this.#isGuarded = terms.safety.restartGuard !== "trust";
     this.#seeds = seeds;
     this.#terms = terms;
     this.#clock = clock;
@@ -82,15 +90,14 @@ export class Topology {
   }
 
   open(): void {
-    const { silenceMs, connectTimeoutMs } = this.#terms.times;
-    this.#terms.activity?.onWake(() => void this.#refreshed(silenceMs + 2 * connectTimeoutMs));
+    this.#terms.activity?.onWake(() => this.#wake());
     this.#dialSeeds();
     this.#planPoll(POLL_IN_TROUBLE_MS);
   }
 
   /** G13: after a quiet time, settles when the map counts again, or has had as long as a new connection. */
   get waking(): Promise<unknown> | undefined {
-    return this.#terms.activity?.phase === "waking" ? this.#refresh?.latch.settled : undefined;
+    return this.#terms.activity?.phase === "waking" ? this.#waking : undefined;
   }
 
   /** The masters that serve slots; empty until the map was read. */
@@ -104,23 +111,26 @@ export class Topology {
   }
 
   ownerOf(slot: number): Member | undefined {
-    return this.mandate.owners[slot];
+    return this.#owners[slot];
   }
 
   slotsOf(link: Member): readonly number[] {
     return this.#slotsByOwner.get(link) ?? [];
   }
 
-  /** D1: the last polls answer at once while they count. Otherwise it waits for a new majority, as long as for a new connection. */
-  async confirm(slot: number, link: Member | undefined): Promise<Confirmation> {
-    if (!this.mandate.isValid) await this.#refreshed(2 * this.#terms.times.connectTimeoutMs);
-    const fault = "a majority of the masters has not confirmed lately that it still serves the slot";
-    return this.mandate.confirm(slot, link) ?? { fault };
+  /** D1: the mandate of this master for the slot. */
+  confirm(slot: number, link: Member | undefined): Promise<Confirmation> {
+    return this.#decide(slot, link, (id) => this.#mandate.confirm(slot, id, this.#clock.now()));
+  }
+
+  /** D1: whether this master may begin a quarantine of the slot. */
+  confirmAdmission(slot: number, link: Member | undefined): Promise<Confirmation> {
+    return this.#decide(slot, link, (id) => this.#mandate.confirmAdmission(slot, id, this.#clock.now()));
   }
 
   attach(user: SlotUser): void {
     this.#users.set(user.slot, user);
-    user.servedBy(this.mandate.owners[user.slot]);
+    user.servedBy(this.#owners[user.slot]);
   }
 
   detach(user: SlotUser): void {
@@ -135,7 +145,7 @@ export class Topology {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#next?.cancel();
-    this.#refresh?.latch.settle();
+    for (const latch of this.#waits.keys()) latch.settle();
     await Promise.all(this.servers.map((link) => link.close()));
   }
 
@@ -156,20 +166,20 @@ export class Topology {
   }
 
   #up(link: Member): void {
-    link.view = undefined;
+    link.view = link.map = undefined;
     void this.#ask(link);
     this.#notify(link, (user) => user.up());
   }
 
   #down(link: Member, detail: string): void {
-    link.view = undefined;
+    link.view = link.map = undefined;
     this.#notify(link, (user) => user.down(detail));
     this.#planPoll(0);
     this.#changed();
   }
 
   #notify(link: Member, notify: (user: SlotUser) => void): void {
-    for (const user of this.#users.values()) if (this.mandate.owners[user.slot] === link) notify(user);
+    for (const user of this.#users.values()) if (this.#owners[user.slot] === link) notify(user);
   }
 
   #planPoll(withinMs: number): void {
@@ -186,11 +196,11 @@ export class Topology {
   #poll(): void {
     if (this.#isClosed) return;
     const { activity } = this.#terms;
-    const isInTrouble = this.#isStale || this.masters.some(({ isReady }) => !isReady);
+    const isInTrouble = this.#isStale || this.#waits.size > 0 || this.masters.some(({ isReady }) => !isReady);
     if (isInTrouble) activity?.use();
     const due = activity?.dueCheck() ?? "full";
     if (due === "full") return this.#pollAll(isInTrouble);
-    if (due === "rare") for (const link of this.masters) void this.#ask(link);
+    if (due === "rare") for (const link of this.masters) void this.#ask(link, false);
     this.#planPoll(QUIET_CHECK_MS);
   }
 
@@ -199,58 +209,69 @@ export class Topology {
     // The servers may all have new addresses: the user's names lead there.
     if (ready.length === 0) this.#dialSeeds();
     for (const link of ready) void this.#ask(link);
-    const usualMs = this.mandate.isGuarded ? MANDATE_MS / POLLS_PER_MANDATE : POLL_MS;
+    const usualMs = this.#isGuarded ? MANDATE_MS / POLLS_PER_MANDATE : POLL_MS;
     this.#planPoll(isInTrouble ? Math.min(POLL_IN_TROUBLE_MS, usualMs) : usualMs);
   }
 
-  /** Polls now, unless a refresh is under way. Settles when a majority has confirmed the map, or after `withinMs`. */
-  #refreshed(withinMs: number): Promise<unknown> {
-    if (this.#refresh !== undefined) return this.#refresh.latch.settled;
-    const refresh = {
-      latch: new Latch(this.#clock, this.#isClosed ? 0 : withinMs),
-      replied: new Set<Member>(),
+  #wake(): void {
+    const { silenceMs, connectTimeoutMs } = this.#terms.times;
+    const wokeAt = this.#clock.now();
+    const hasMajority = () => {
+      const replied = this.masters.filter(({ map }) => map !== undefined && map.askedAt >= wokeAt);
+      return replied.length >= quorumOf(this.masters.length) || this.#map.signature === ONE_SERVER;
     };
-    this.#refresh = refresh;
-    void refresh.latch.settled.then(() => (this.#refresh = undefined));
-    this.#poll();
-    return refresh.latch.settled;
+    this.#waking = this.#pollUntil(hasMajority, silenceMs + 2 * connectTimeoutMs).then(
+      () => (this.#waking = undefined),
+    );
   }
 
-  #endRefreshIfCurrent(): void {
-    const refresh = this.#refresh;
-    if (refresh === undefined || this.#isStale || this.#isReading) return;
-    const { masters, mandate } = this;
-    const replied = masters.filter((link) => refresh.replied.has(link)).length;
-    if (replied >= quorumOf(masters.length) && (mandate.isValid || !mandate.isGuarded))
-      refresh.latch.settle();
+  /** The last polls answer at once while they count. Otherwise it waits for new ones, as long as for a new connection. */
+  async #decide(
+    slot: number,
+    link: Member | undefined,
+    rule: (id: string) => Confirmation,
+  ): Promise<Confirmation> {
+    const serves = () => link !== undefined && this.#owners[slot] === link;
+    const decision = () => (serves() ? rule(ownerIn(this.#map.ranges, slot) ?? "") : NOT_SERVED);
+    await this.#pollUntil(() => !serves() || "epoch" in decision(), 2 * this.#terms.times.connectTimeoutMs);
+    return decision();
   }
 
-  async #ask(link: Member): Promise<void> {
-    await this.#askForView(link);
-    if (link.isReady) this.#refresh?.replied.add(link);
-    this.#endRefreshIfCurrent();
+  async #pollUntil(isDone: () => boolean, withinMs: number): Promise<void> {
+    if (this.#isClosed || isDone()) return;
+    const latch = new Latch(this.#clock, withinMs);
+    this.#waits.set(latch, isDone);
+    if (this.#waits.size === 1) this.#poll();
+    await latch.settled;
+    this.#waits.delete(latch);
   }
 
-  async #askForView(link: Member): Promise<void> {
+  /** A quiet client only watches for elections. */
+  async #ask(link: Member, withMap = true): Promise<void> {
     const askedAt = this.#clock.now();
     try {
-      const answer = await link.call("CLUSTER", "INFO");
-      const view = viewIn(answer, this.mandate.isGuarded);
-      if (view === undefined && viewIn(answer, false) !== undefined) throw new Error(HIDES_ELECTIONS);
+      const [info, slots] = await Promise.all([
+        link.call("CLUSTER", "INFO"),
+        withMap && link.call("CLUSTER", "SLOTS").catch(() => undefined),
+      ]);
+      const view = viewIn(info, this.#isGuarded);
+      if (view === undefined && viewIn(info, false) !== undefined) throw new Error(HIDES_ELECTIONS);
       if (view === undefined || this.#isClosed) return;
       link.refusal = undefined;
-      link.view = { ...view, askedAt };
-      this.#onEpoch(view.epoch);
+      link.view = view;
+      this.#noteEpoch(view.epoch);
+      if (withMap) this.#noteMap(link, readMapOf(rangesIn(slots, hostOf(link)), askedAt));
     } catch (error) {
       await this.#onRefusal(link, messageOf(error));
     }
+    for (const [latch, isDone] of this.#waits) if (isDone()) latch.settle();
   }
 
   /** A service that hides its shards behind one address refuses CLUSTER. It reports no elections, so no guard can use it (D1). */
   async #onRefusal(link: Member, refusal: string): Promise<void> {
     const isService = await link.call("INFO").then(isOfService, () => false);
     if (!link.isReady || this.#isClosed) return;
-    if (isService && !this.mandate.isGuarded) return this.#assignAllSlots(link);
+    if (isService && !this.#isGuarded) return this.#assignAllSlots(link);
     link.refusal = isService && remedyFor(refusal) !== undefined ? HIDES_ELECTIONS : refusal;
     this.#changed();
   }
@@ -259,56 +280,30 @@ export class Topology {
     this.#isStale = false;
     if (this.masters.length > 0) return;
     const [, port] = /:(\d+)$/.exec(link.name) ?? [];
-    this.#tryToApplyMap([{ first: 0, last: SLOT_COUNT - 1, host: hostOf(link), port: Number(port) }], link);
+    const all = { first: 0, last: SLOT_COUNT - 1, host: hostOf(link), port: Number(port), id: link.name };
+    this.#tryToApplyMap({ ranges: [all], signature: ONE_SERVER }, link);
   }
 
-  #onEpoch(epoch: number): void {
-    this.mandate.heard(epoch);
-    this.#isStale ||= !this.mandate.isMapCurrent;
-    if (this.#isStale) this.#terms.activity?.use();
-    if (this.#terms.activity?.phase === "quiet") return;
-    const isOld = this.#clock.now() > this.mandate.mapCountsFrom + SETTLE_MS + OPEN_ELECTION_MS;
-    if (this.#isStale || isOld) void this.#readMap();
-    else this.#renewMandate();
+  /** The voters learn of an election before its winner has announced itself. */
+  #noteEpoch(epoch: number): void {
+    if (epoch <= this.#epoch) return;
+    this.#epoch = epoch;
+    this.#terms.activity?.use();
+    this.#planPoll(SETTLE_MS);
   }
 
-  /** Reads the map from the server that knows of the latest election, best from its winner. */
-  async #readMap(): Promise<void> {
-    if (this.#isReading) return;
-    const link = this.#bestMapSource();
-    if (link === undefined) return;
-    this.#isReading = true;
+  #noteMap(link: Member, map: ReadMap | undefined): void {
+    link.map = map;
+    const source = bestSource(this.servers, this.#isGuarded);
+    if (source?.map === undefined || (!this.#isStale && source.map.signature === this.#map.signature)) return;
     this.#isStale = false;
-    const setMap = this.mandate.expectMap(link);
-    const answer = await link.call("CLUSTER", "SLOTS").catch(() => undefined);
-    this.#isReading = false;
-    if (this.#isClosed) return;
-    const ranges = rangesIn(answer, hostOf(link));
-    if (ranges.length > 0) this.#tryToApplyMap(ranges, link, setMap);
-    if (ranges.length === 0 || !this.mandate.isMapCurrent) this.#isStale = true;
-    if (this.#isStale) this.#planPoll(POLL_IN_TROUBLE_MS);
-    else this.#renewMandate();
-  }
-
-  #bestMapSource(): Member | undefined {
-    const merit = ({ view }: Member) =>
-      view === undefined || view.epoch < this.mandate.epoch
-        ? 0
-        : 1 + Number(view.isOk) + 2 * Number(view.ownEpoch === view.epoch);
-    const [best] = this.servers
-      .filter((link) => link.isReady && merit(link) > 0)
-      .sort((a, b) => merit(b) - merit(a));
-    return best;
+    this.#tryToApplyMap(source.map, source);
   }
 
   /** Creating a client runs the user's code, which may throw. */
-  #tryToApplyMap(
-    ranges: readonly SlotRange[],
-    source: Member,
-    setMap = this.mandate.expectMap(source),
-  ): void {
+  #tryToApplyMap(map: SignedMap, source: Member): void {
     try {
-      this.#applyMap(ranges, source, setMap);
+      this.#applyMap(map, source);
       source.mapFault = undefined;
     } catch (error) {
       source.mapFault = `its cluster names a server for which no client can be created: ${messageOf(error)}`;
@@ -317,30 +312,26 @@ export class Topology {
     }
   }
 
-  #applyMap(
-    ranges: readonly SlotRange[],
-    source: Member,
-    setMap: (owners: (Member | undefined)[]) => void,
-  ): void {
+  #applyMap(map: SignedMap, source: Member): void {
     const owners = Array<Member | undefined>(SLOT_COUNT).fill(undefined);
     const slotsByOwner = new Map<Member, number[]>();
-    const byAddress = new Map<string, Member>();
-    // Sorted, so that the masters have one order whichever server answered.
-    for (const { first, last, host, port } of ranges.toSorted((a, b) => a.first - b.first)) {
-      const address = `${host}:${port}`;
+    const mastersById = new Map<string, Member>();
+    for (const { first, last, host, port, id } of map.ranges) {
       const link =
-        byAddress.get(address) ??
-        this.#links.get(address) ??
+        mastersById.get(id) ??
+        this.#links.get(`${host}:${port}`) ??
         this.#linkTo(atAddress(source.input, { host, port }));
-      byAddress.set(address, link);
+      mastersById.set(id, link);
       owners.fill(link, first, last + 1);
       const slots = slotsByOwner.get(link) ?? [];
       for (let slot = first; slot <= last; slot++) slots.push(slot);
       slotsByOwner.set(link, slots);
     }
-    const former = this.mandate.owners;
-    setMap(owners);
+    const former = this.#owners;
+    this.#map = map;
+    this.#owners = owners;
     this.#slotsByOwner = slotsByOwner;
+    this.#mastersById = mastersById;
     const isNew = owners.some((owner, slot) => owner !== former[slot]) || former.length === 0;
     for (const user of this.#users.values())
       if (former[user.slot] !== owners[user.slot]) user.servedBy(owners[user.slot]);
@@ -356,11 +347,6 @@ export class Topology {
       this.#links.delete(address);
       void link.close();
     }
-  }
-
-  #renewMandate(): void {
-    this.mandate.renew();
-    this.#endRefreshIfCurrent();
   }
 }
 

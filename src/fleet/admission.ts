@@ -7,6 +7,7 @@ import { assert } from "../assert.ts";
 import type { Clock } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import { unslewed } from "../clock/validity.ts";
+import type { Confirmation } from "../mandate/authority.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
 import type { Faulted, Marker, QuarantineCause } from "../node/lock-node.ts";
 import { type Admission as AdmitReply, type AdmitRequest, isTurnDue } from "../node/memory/node-admission.ts";
@@ -119,20 +120,31 @@ export class Admission {
   async admit(node: NodeGuard, init?: Init): Promise<void> {
     const { status } = node;
     if (status.kind !== "admitted" && status.kind !== "unadmitted") return;
-    if (!this.#mayWrite(status.kind === "admitted" && init === undefined)) return;
+    if (!this.#mayWrite(status.kind, init)) return;
     if (!this.#clockAgrees(node)) return this.#listener.clockDisagrees(node);
     const declares = init !== undefined || this.#wasUnused;
     if (node.isAdmitting || (!declares && this.#listener.waitsForOthers(node))) return;
     node.isAdmitting = true;
     try {
-      await this.#writeMarker(node, status.server, init);
+      const asked = init ? undefined : node.mandate.confirmAdmission();
+      if (!asked || this.#isConfirmed(node, status.server, await asked))
+        await this.#writeMarker(node, status.server, init);
     } finally {
       node.isAdmitting = false;
       this.#listener.settled();
     }
   }
 
-  #mayWrite(isRenewal: boolean): boolean {
+  /** D1: a cluster confirms the server before its quarantine may begin. */
+  #isConfirmed(node: NodeGuard, { runId }: ServerInfo, reply: Confirmation): boolean {
+    const { status } = node;
+    if ("fault" in reply && status.kind === "unadmitted" && status.server.runId === runId)
+      node.become({ ...status, detail: `no mandate: ${reply.fault}` });
+    return "epoch" in reply;
+  }
+
+  #mayWrite(kind: "admitted" | "unadmitted", init: Init | undefined): boolean {
+    const isRenewal = kind === "admitted" && init === undefined;
     return (
       !this.#isClosed && this.#context.terms.access !== "reader" && (isRenewal || this.#unused !== undefined)
     );

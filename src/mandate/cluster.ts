@@ -1,93 +1,65 @@
 /**
- * The mandate of a cluster (P1, D1): the slot map counts only while a majority of masters knows of no newer election.
+ * The mandate of a cluster (P1, D1). A primary has one for a slot while a majority of the primaries names it, and may begin that slot's
+ * quarantine only while all of them do.
  * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
-import type { Clock, Instant } from "../clock/clock.ts";
-import type { SafetyValues } from "../node/configuration.ts";
+import type { Instant } from "../clock/clock.ts";
 import { quorumOf } from "../node/quorum.ts";
 import { type Confirmation, mandateEnd } from "./authority.ts";
 
-/** A reply to CLUSTER INFO: the last election that the server knows of, and the one that gave it its own slots. */
-export type ClusterView = Readonly<{ epoch: number; ownEpoch: number; isOk: boolean }>;
+/** Slots of one primary, which `id` names. */
+export type OwnedSlots = Readonly<{ first: number; last: number; id: string }>;
 
-export type ClusterTerms = Pick<SafetyValues, "restartGuard" | "driftFactor">;
+/** One server's reply to CLUSTER SLOTS. */
+export type SlotMap = Readonly<{ ranges: readonly OwnedSlots[]; askedAt: Instant }>;
 
-type Polled = { readonly view: (Omit<ClusterView, "isOk"> & { readonly askedAt: Instant }) | undefined };
-
-/** Some services report no epochs, which only a guard needs. */
-export function viewIn(answer: unknown, needsEpochs: boolean): ClusterView | undefined {
-  const text = typeof answer === "string" ? answer : "";
-  const number = (name: string) => Number(new RegExp(`^${name}:(\\d+)`, "m").exec(text)?.[1] ?? NaN);
-  const [epoch, ownEpoch] = [number("cluster_current_epoch"), number("cluster_my_epoch")];
-  const isOk = /^cluster_state:ok/m.test(text);
-  if (Number.isSafeInteger(epoch)) return { epoch, ownEpoch, isOk };
-  return isOk && !needsEpochs ? { epoch: 0, ownEpoch: 0, isOk } : undefined;
-}
-
-/** The winner of an election announces itself at once, so a map read this much later has it. */
+/** The winner of an election announces itself at once, so a map usually has every promotion from this long before it was read. */
 export const SETTLE_MS = 500;
 
-export class ClusterMandate<Master extends Polled> {
-  /** By slot. */
-  owners: readonly (Master | undefined)[] = [];
-  /** The latest election that any server reported. */
-  epoch = 0;
-  /** The map has every promotion before this instant; Infinity once the last election is decided. */
-  mapCountsFrom: Instant = Infinity;
-  /** When the last majority that knew of no newer election was asked. */
-  askedAt: Instant = -Infinity;
-  readonly #terms: ClusterTerms;
-  readonly #clock: Clock;
-  #masters: readonly (Master | undefined)[] = [];
-  #epochSince: Instant = -Infinity;
-  #mapEpoch = -1;
+export function ownerIn(ranges: readonly OwnedSlots[], slot: number): string | undefined {
+  return ranges.find(({ first, last }) => first <= slot && slot <= last)?.id;
+}
 
-  constructor(terms: ClusterTerms, clock: Clock) {
-    this.#terms = terms;
-    this.#clock = clock;
+export class ClusterMandate {
+  readonly #mapOf: (id: string) => SlotMap | undefined;
+  readonly #driftFactor: number;
+
+  /** `mapOf` returns the last map of the primary with this ID. */
+  constructor(mapOf: (id: string) => SlotMap | undefined, driftFactor: number) {
+    this.#mapOf = mapOf;
+    this.#driftFactor = driftFactor;
   }
 
-  get isMapCurrent(): boolean {
-    return this.#mapEpoch === this.epoch;
+  /** The mandate of the primary `id` for this slot. */
+  confirm(slot: number, id: string, now: Instant): Confirmation {
+    const dates = this.#datesOfWitnesses(slot, id, now);
+    const askedAt = dates.toSorted((a, b) => b - a)[quorumOf(this.#primariesKnownTo(id).length) - 1];
+    if (askedAt !== undefined) return { epoch: 0, askedAt };
+    return { fault: "a majority of the masters has not confirmed lately that it still serves the slot" };
   }
 
-  get isGuarded(): boolean {
-    return this.#terms.restartGuard !== "trust";
+  /**
+   * A winner and its predecessor each count themselves, so two majorities need not overlap. But once all primaries name the winner, the
+   * predecessor has no witness left beside itself.
+   */
+  confirmAdmission(slot: number, id: string, now: Instant): Confirmation {
+    const { length } = this.#datesOfWitnesses(slot, id, now);
+    if (length > 0 && length === this.#primariesKnownTo(id).length) return { epoch: 0 };
+    return { fault: "not every master of the cluster has confirmed lately that it serves the slot" };
   }
 
-  /** Whether the map gives a mandate now. */
-  get isValid(): boolean {
-    return this.#clock.now() <= mandateEnd(this.askedAt, this.#terms.driftFactor);
+  /** The witnesses are the primaries that name `id`, in a map that can still give a mandate. */
+  #datesOfWitnesses(slot: number, id: string, now: Instant): Instant[] {
+    return this.#primariesKnownTo(id).flatMap((witness) => {
+      const map = this.#mapOf(witness);
+      if (map === undefined || ownerIn(map.ranges, slot) !== id) return [];
+      const date = map.askedAt - SETTLE_MS;
+      return now <= mandateEnd(date, this.#driftFactor) ? [date] : [];
+    });
   }
 
-  /** Undefined unless the map gives this master a mandate for the slot now. */
-  confirm(slot: number, master: Master | undefined): Confirmation | undefined {
-    const isOwner = master !== undefined && this.owners[slot] === master;
-    return isOwner && this.isValid ? { epoch: 0, askedAt: this.askedAt } : undefined;
-  }
-
-  heard(epoch: number): void {
-    if (epoch > this.epoch) [this.epoch, this.#epochSince] = [epoch, this.#clock.now()];
-  }
-
-  /** Call before asking `source` for the map, and give the map to the returned function. */
-  expectMap(source: Master): (owners: readonly (Master | undefined)[]) => void {
-    const [epoch, askedAt] = [Math.min(this.epoch, source.view?.epoch ?? -1), this.#clock.now()];
-    return (owners) => {
-      this.owners = owners;
-      this.#masters = [...new Set(owners)].filter(Boolean);
-      const isWinner = (master?: Master) => master?.view?.ownEpoch === epoch;
-      this.#mapEpoch = isWinner(source) || askedAt >= this.#epochSince + SETTLE_MS ? epoch : -1;
-      // A replica may count its votes seconds after they were cast, and the epoch does not change then.
-      const isOpen = this.isGuarded && !this.#masters.some(isWinner);
-      this.mapCountsFrom = isOpen ? askedAt - SETTLE_MS : Infinity;
-    };
-  }
-
-  renew(): void {
-    const views = this.#masters.flatMap((master) => master?.view ?? []);
-    const asked = views.filter(({ epoch }) => epoch <= this.#mapEpoch).map(({ askedAt }) => askedAt);
-    const since = asked.sort((a, b) => b - a)[quorumOf(this.#masters.length) - 1];
-    if (since !== undefined && this.isMapCurrent) this.askedAt = Math.min(since, this.mapCountsFrom);
+  /** By the server's own map. Another map may still list a primary that was replaced long ago, and has heard nothing since. */
+  #primariesKnownTo(id: string): string[] {
+    return [...new Set(this.#mapOf(id)?.ranges.map((range) => range.id))];
   }
 }

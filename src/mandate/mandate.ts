@@ -126,6 +126,11 @@ export class Mandate {
     return true;
   }
 
+  /** D1: a cluster's quarantine counts from the admission, which therefore waits for this. Undefined elsewhere, and without a guard. */
+  confirmAdmission(): Promise<Confirmation> | undefined {
+    return this.#isGuarded ? this.#connection.authority.confirmAdmission?.() : undefined;
+  }
+
   /** P5: whether the incarnation must not be admitted before `record` has succeeded. */
   lacksRecord({ incarnation }: Marker): boolean {
     const isWanted = this.#source === "sentinel" || (this.#source === "address" && this.#isSuccessor);

@@ -37,7 +37,7 @@ async function behindSidecar(replicas: number) {
   /** Locks until the server has counted so many more of something, each of which takes a probe. */
   const lockThrough = async (field: string, more: number) => {
     const enough = (await counted(primary, field)) + more;
-    await waitFor(async () => (await lock()) && (await counted(primary, field)) >= enough, {
+    await waitFor(async () => (await lock()) === "locked" && (await counted(primary, field)) >= enough, {
       what: field,
       pollMs: 200,
     });

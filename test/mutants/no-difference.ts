@@ -24,11 +24,6 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["pace > «1» &&", "to 0", "`#follow` leaves a pace of 1 as it is"],
     ["#follow(gain, «0»)", "changed", "A pace that falls has lost no time, over any baseline"],
   ],
-  "src/mandate/cluster.ts": [
-    ["#mapEpoch = -«1»", "to 10", "Any negative number is no epoch"],
-    ["epoch ?? -«1»", "to 10", "Any negative number is no epoch"],
-    ["? epoch : -«1»", "changed", "After an election the epoch is at least 1, so no smaller one is current"],
-  ],
   "src/fleet/admission.ts": [["extraMs > «0»", "changed", "The extra quarantine is 0, or at least 2,000 ms"]],
   "src/mandate/mandate.ts": [["= reply; «return undefined;»", "removed", LAST]],
   "src/fleet/node-guard.ts": [

@@ -112,7 +112,9 @@ export const OUT_OF_REACH: Readonly<Record<string, Readonly<Record<string, strin
   "The short runs have no cluster": {
     "a client asks a master of a cluster without a mandate": "unit/mandate/cluster",
     "the answers of a minority of the masters are a mandate": "unit/cluster/topology",
-    "an election that is won late is not noticed": "unit/cluster/topology",
+    "a cluster's mandate counts from the reading of its maps": "unit/mandate/cluster",
+    "the winner of an election vouches for itself": "unit/mandate/cluster",
+    "a slot's quarantine begins before all masters name its server": "unit/fleet/admission",
     "the quarantine in a cluster is as short as elsewhere": "unit/mandate/mandate",
   },
   "The short runs have no replica set; the simulated failovers do": Object.fromEntries(

@@ -5,6 +5,7 @@ import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { SLOT_COUNT } from "../../../src/cluster/slots.ts";
 import { Topology } from "../../../src/cluster/topology.ts";
 import { Activity } from "../../../src/fleet/activity.ts";
+import type { Confirmation } from "../../../src/mandate/authority.ts";
 import type { ClientAdapter, SessionTerms } from "../../../src/redis/connection.ts";
 import { Servers } from "../../../src/redis/servers.ts";
 
@@ -47,12 +48,11 @@ class FakeCluster {
     };
   }
 
-  /** Seeded with the first server. */
-  async client(restartGuard: "strict" | "trust", activity?: Activity): Promise<Topology> {
+  async client(restartGuard: "strict" | "trust", activity?: Activity, seed = "a"): Promise<Topology> {
     const times = { connectTimeoutMs: 500, silenceMs: 60_000 };
     const servers = new Servers(this.clock, () => 0);
     const topology = new Topology(
-      [this.adapter("a")],
+      [this.adapter(seed)],
       { servers, times, safety: { restartGuard, driftFactor: 0 }, ...(activity && { activity }) },
       this.clock,
       () => {},
@@ -64,6 +64,15 @@ class FakeCluster {
 }
 
 const ownerOf = (topology: Topology): string | undefined => topology.ownerOf(5)?.name;
+
+/** Whether the last polls give this answer, without waiting for new ones. */
+function isConfirmed(reply: Promise<Confirmation>): Promise<boolean> {
+  const late = new Promise<false>((resolve) => process.nextTick(resolve, false));
+  return Promise.race([reply.then((found) => "epoch" in found), late]);
+}
+
+const hasMandate = (topology: Topology) => isConfirmed(topology.confirm(5, topology.ownerOf(5)));
+const mayAdmit = (topology: Topology) => isConfirmed(topology.confirmAdmission(5, topology.ownerOf(5)));
 
 test("discovers the masters from one seed, and follows a failover", async () => {
   const servers = new FakeCluster("a", "b", "c", "d");
@@ -79,24 +88,25 @@ test("discovers the masters from one seed, and follows a failover", async () => 
 test("D1: the mandate expires if only one master replies, and returns with a majority", async () => {
   const servers = new FakeCluster("a", "b", "c");
   const topology = await servers.client("strict");
-  expect(topology.mandate.isValid).toBe(true);
+  expect(await hasMandate(topology)).toBe(true);
   await servers.clock.advance(10_000);
-  expect(topology.mandate.isValid).toBe(true);
+  expect(await hasMandate(topology)).toBe(true);
   servers.silent.add("b").add("c");
   await servers.clock.advance(MANDATE_MS / 2);
-  expect(topology.mandate.isValid).toBe(true);
+  expect(await hasMandate(topology)).toBe(true);
   await servers.clock.advance(MANDATE_MS);
-  expect(topology.mandate.isValid).toBe(false);
+  expect(await hasMandate(topology)).toBe(false);
   servers.silent.delete("b");
   await servers.clock.advance(MANDATE_MS / 2);
-  expect(topology.mandate.isValid).toBe(true);
+  expect(await hasMandate(topology)).toBe(true);
 });
 
 test("D1: the mandate expires while the client is paused", async () => {
   const servers = new FakeCluster("a", "b", "c");
   const topology = await servers.client("strict");
+  servers.silent.add("a").add("b").add("c");
   servers.clock.skip(MANDATE_MS + 1);
-  expect(topology.mandate.isValid).toBe(false);
+  expect(await hasMandate(topology)).toBe(false);
 });
 
 test("D1: after an election, rereads the slot map and gets a mandate for the new master", async () => {
@@ -106,10 +116,11 @@ test("D1: after an election, rereads the slot map and gets a mandate for the new
   for (const name of ["b", "c"]) servers.views.set(name, { epoch: 4, own: 2, owner: "a" });
   await servers.clock.advance(600);
   const until = servers.clock.now();
-  servers.views.set("b", { epoch: 4, own: 2, owner: "d" }).set("d", { epoch: 4, own: 4, owner: "d" });
+  for (const name of ["b", "c", "d"])
+    servers.views.set(name, { epoch: 4, own: name === "d" ? 4 : 2, owner: "d" });
   await servers.clock.advance(1_500);
   expect(servers.clock.now() - until).toBeLessThan(MANDATE_MS);
-  expect([ownerOf(topology), topology.mandate.isValid]).toEqual(["d:1", true]);
+  expect([ownerOf(topology), await hasMandate(topology)]).toEqual(["d:1", true]);
 });
 
 test("D1: detects an election that completes seconds after its votes", async () => {
@@ -118,11 +129,35 @@ test("D1: detects an election that completes seconds after its votes", async () 
   // b and c voted for d, which counts the votes seconds later. a is partitioned and misses the election.
   for (const name of ["b", "c"]) servers.views.set(name, { epoch: 4, own: 2, owner: "a" });
   await servers.clock.advance(3_000);
-  expect([ownerOf(topology), topology.mandate.isValid]).toEqual(["a:1", true]);
+  expect([ownerOf(topology), await hasMandate(topology)]).toEqual(["a:1", true]);
   for (const name of ["b", "c"]) servers.views.set(name, { epoch: 4, own: 2, owner: "d" });
   servers.views.set("d", { epoch: 4, own: 4, owner: "d" });
   await servers.clock.advance(MANDATE_MS / 2);
-  expect([ownerOf(topology), topology.mandate.isValid]).toEqual(["d:1", true]);
+  expect([ownerOf(topology), await hasMandate(topology)]).toEqual(["d:1", true]);
+});
+
+test("D1: a new client that lists only an unannounced winner follows the other masters", async () => {
+  const servers = new FakeCluster("a", "b", "c");
+  for (const name of ["b", "c"]) servers.views.set(name, { epoch: 4, own: 2, owner: "a" });
+  servers.views.set("d", { epoch: 4, own: 4, owner: "d" });
+  const topology = await servers.client("strict", undefined, "d");
+  expect([ownerOf(topology), await hasMandate(topology)]).toEqual(["a:1", true]);
+});
+
+test("D1: a winner's quarantine may begin only once every master names it", async () => {
+  const servers = new FakeCluster("a", "b", "c");
+  servers.views.set("b", { epoch: 4, own: 2, owner: "d" }).set("d", { epoch: 4, own: 4, owner: "d" });
+  const topology = await servers.client("strict", undefined, "d");
+  expect([ownerOf(topology), await mayAdmit(topology)]).toEqual(["d:1", false]);
+  const waiting = topology.confirmAdmission(5, topology.ownerOf(5));
+  servers.views.set("c", { epoch: 4, own: 3, owner: "d" });
+  await servers.clock.advance(200);
+  expect(await waiting).toEqual({ epoch: 0 });
+});
+
+test("D1: a server that has lost the slot gets no mandate", async () => {
+  const topology = await new FakeCluster("a", "b", "c").client("strict");
+  expect(await topology.confirm(5, topology.ownerOf(0))).toEqual({ fault: "it no longer serves the slot" });
 });
 
 async function quietClient(restartGuard: "strict" | "trust") {
@@ -152,9 +187,8 @@ test.each(["trust", "strict"] as const)(
     cluster.silent.add("a");
     for (const name of ["b", "c"])
       cluster.views.set(name, { epoch: 4, own: name === "b" ? 4 : 3, owner: "b" });
-    expect(topology.mandate.isValid).toBe(false);
     activity.use();
-    const seen = topology.waking?.then(() => [ownerOf(topology), topology.mandate.isValid]);
+    const seen = topology.waking?.then(async () => [ownerOf(topology), await hasMandate(topology)]);
     await cluster.clock.advance(1_000);
     expect(topology.waking).toBeUndefined();
     expect(await seen).toEqual(["b:1", true]);

@@ -589,3 +589,41 @@ describe("P4, P5: a primary behind Sentinel", () => {
     expect(node.status).toMatchObject({ kind: "admitted", votesFrom: -Infinity });
   });
 });
+
+describe("D1: in a cluster", () => {
+  function slot(terms: Partial<SafetyTerms> = {}) {
+    const cluster = { reply: { fault: "b has not replied" } as Confirmation, meanwhile: () => {} };
+    const ask = () => Promise.resolve().then(() => (cluster.meanwhile(), cluster.reply));
+    const fleet = new AdmittingFleet(1, terms, {
+      authority: { kind: "cluster", confirm: ask, confirmAdmission: ask },
+    });
+    return { cluster, fleet, node: fleet.nodes[0] };
+  }
+
+  test("a marker is written only once the masters confirm the server", async () => {
+    const { cluster, fleet, node } = slot();
+    await fleet.readAt(0);
+    expect([node.requests, node.status]).toMatchObject([
+      [],
+      { kind: "unadmitted", detail: "no mandate: b has not replied" },
+    ]);
+    cluster.reply = { epoch: 0 };
+    await fleet.readAt(1);
+    expect(node.status.kind).toBe("admitted");
+  });
+
+  test("a refusal says nothing about a server that has taken the slot meanwhile", async () => {
+    const { cluster, fleet, node } = slot();
+    cluster.meanwhile = () =>
+      node.become({ kind: "unadmitted", server: { ...node.server!, runId: "next" }, detail: "new" });
+    await fleet.readAt(0);
+    expect(node.status).toMatchObject({ detail: "new" });
+  });
+
+  test("init and a client without a guard need no confirmation", async () => {
+    const [strict, trusting] = [slot(), slot({ restartGuard: "trust" })];
+    for (const { fleet } of [strict, trusting]) await fleet.readAt(0);
+    await strict.fleet.admission.admit(strict.node, { resetsFloor: false });
+    expect([strict.node.status.kind, trusting.node.status.kind]).toEqual(["admitted", "admitted"]);
+  });
+});

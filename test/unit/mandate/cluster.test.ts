@@ -1,143 +1,72 @@
-/** D1 holds even if topology.ts forgets a step. */
-import { describe, expect, test } from "vitest";
+/** D1: which slot maps give a primary its mandate, and which let its quarantine begin. spec/exhaustive has every order of events. */
+import { expect, test } from "vitest";
 
-import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { ClusterMandate, SETTLE_MS, viewIn } from "../../../src/mandate/cluster.ts";
+import { ClusterMandate, ownerIn, type SlotMap } from "../../../src/mandate/cluster.ts";
 
-const STRICT = { restartGuard: "strict", driftFactor: 0 } as const;
-const TRUST = { ...STRICT, restartGuard: "trust" } as const;
+const NO_MAJORITY = {
+  fault: "a majority of the masters has not confirmed lately that it still serves the slot",
+};
+const NOT_ALL = { fault: "not every master of the cluster has confirmed lately that it serves the slot" };
 
-function cluster() {
-  const clock = new VirtualClock();
-  const master = (ownEpoch: number) => ({ view: { epoch: 3, ownEpoch, askedAt: 0 } });
-  const masters = [master(1), master(2), master(3)] as const;
-  const mandate = new ClusterMandate(STRICT, clock);
-  const poll = (epoch: number) => {
-    for (const { view } of masters) Object.assign(view, { epoch, askedAt: clock.now() });
-    mandate.renew();
-    return mandate.isValid;
-  };
-  mandate.heard(3);
-  mandate.expectMap(masters[2])(masters);
-  mandate.renew();
-  return { clock, masters, mandate, poll };
+/** Slots 0 and 1 belong to `owner`, 2 to b and 3 to c. */
+function naming(owner: string, askedAt = 1_000): SlotMap {
+  const ranges = [owner, owner, "b", "c"].map((id, slot) => ({ first: slot, last: slot, id }));
+  return { ranges, askedAt };
 }
 
-test("a mandate covers only the slot's owner, and only until it expires", () => {
-  const { clock, masters, mandate } = cluster();
-  clock.skip(2_000);
-  expect(masters.map((master) => mandate.confirm(1, master))).toEqual([
-    undefined,
-    { epoch: 0, askedAt: 0 },
-    undefined,
-  ]);
-  expect(mandate.confirm(9, undefined)).toBeUndefined();
-  clock.skip(1);
-  expect(mandate.confirm(1, masters[1])).toBeUndefined();
-});
+const clusterOf = (maps: Record<string, SlotMap>, driftFactor = 0) =>
+  new ClusterMandate((id) => maps[id], driftFactor);
 
-test("masters that report a newer epoch don't renew the mandate", () => {
-  const { clock, poll } = cluster();
-  clock.skip(3_000);
-  expect([poll(4), poll(3)]).toEqual([false, true]);
-});
-
-test("after an election, a slot map from a master that didn't win counts only after the settling time", () => {
-  const { clock, masters, mandate, poll } = cluster();
-  clock.skip(3_000);
-  mandate.heard(4);
-  expect([poll(3), poll(4)]).toEqual([false, false]);
-  const validAfter = [SETTLE_MS - 1, 1].map((ms) => {
-    clock.skip(ms);
-    mandate.expectMap(masters[0])(masters);
-    return poll(4);
-  });
-  expect(validAfter).toEqual([false, true]);
+test("a mandate counts from 0.5 s before the oldest map that its majority needs", () => {
+  const mandate = clusterOf({ a: naming("a", 1_100), b: naming("a", 1_000), c: naming("a", 1_200) });
+  expect(mandate.confirm(0, "a", 1_200)).toEqual({ epoch: 0, askedAt: 600 });
 });
 
 test.each([
-  [
-    "cluster_state:ok\r\ncluster_current_epoch:7\r\ncluster_my_epoch:3\r\n",
-    { epoch: 7, ownEpoch: 3, isOk: true },
-  ],
-  [
-    "cluster_state:fail\r\ncluster_current_epoch:7\r\ncluster_my_epoch:3\r\n",
-    { epoch: 7, ownEpoch: 3, isOk: false },
-  ],
-  ["", undefined],
-  [[1], undefined],
-])("parses the CLUSTER INFO reply %j", (answer, view) => {
-  expect(viewIn(answer, true)).toEqual(view);
+  [0, 2_500],
+  [0.1, 2_300],
+])("with a drift of %d, maps from 1,000 ms count until %i ms", (driftFactor, until) => {
+  const mandate = clusterOf({ a: naming("a"), b: naming("a"), c: naming("a") }, driftFactor);
+  expect([until, until + 1].map((now) => mandate.confirm(0, "a", now))).toEqual([
+    { epoch: 0, askedAt: 500 },
+    NO_MAJORITY,
+  ]);
+  expect([until, until + 1].map((now) => mandate.confirmAdmission(0, "a", now))).toEqual([
+    { epoch: 0 },
+    NOT_ALL,
+  ]);
 });
 
-test("accepts CLUSTER INFO without epochs only if the client doesn't require them", () => {
-  const answer = "cluster_state:ok\r\ncluster_slots_assigned:16384\r\n";
-  expect([true, false].map((needsEpochs) => viewIn(answer, needsEpochs)?.epoch)).toEqual([undefined, 0]);
+test("the winner of an election gets nothing by its own map", () => {
+  const mandate = clusterOf({ a: naming("a"), b: naming("a"), c: naming("a"), d: naming("d") });
+  expect([mandate.confirm(0, "d", 1_000), mandate.confirmAdmission(0, "d", 1_000)]).toEqual([
+    NO_MAJORITY,
+    NOT_ALL,
+  ]);
 });
 
-describe("when a slot map counts as current (D1)", () => {
-  const masterOf = (epoch: number, ownEpoch: number) => ({ view: { epoch, ownEpoch, askedAt: 0 } });
-  type Master = ReturnType<typeof masterOf> | { view: undefined };
+test("while one other primary names the winner, both have a mandate, and neither may be admitted", () => {
+  const mandate = clusterOf({ a: naming("a"), b: naming("a"), c: naming("d"), d: naming("d") });
+  for (const id of ["a", "d"]) {
+    expect(mandate.confirm(0, id, 1_000)).toEqual({ epoch: 0, askedAt: 500 });
+    expect(mandate.confirmAdmission(0, id, 1_000)).toEqual(NOT_ALL);
+  }
+});
 
-  test("there is no mandate without a slot map", () => {
-    const mandate = new ClusterMandate(STRICT, new VirtualClock());
-    expect(mandate).toMatchObject({ epoch: 0, isMapCurrent: false, isValid: false });
-  });
+test("a primary that was replaced is no witness for one that knows it", () => {
+  const mandate = clusterOf({ a: naming("a"), b: naming("d") });
+  expect(mandate.confirm(2, "b", 1_000)).toEqual(NO_MAJORITY);
+});
 
-  test("a slot map from a server that hasn't been polled isn't current", () => {
-    const mandate = new ClusterMandate<Master>(STRICT, new VirtualClock());
-    mandate.expectMap({ view: undefined })([]);
-    expect(mandate.isMapCurrent).toBe(false);
-  });
+test("a server that has given no map gets nothing", () => {
+  const mandate = clusterOf({ b: naming("a"), c: naming("a") });
+  expect([mandate.confirm(0, "a", 1_000), mandate.confirmAdmission(0, "a", 1_000)]).toEqual([
+    NO_MAJORITY,
+    NOT_ALL,
+  ]);
+});
 
-  test.each([
-    [499, false],
-    [500, true],
-  ])(
-    "a slot map read %d ms after an election from a master that didn't win is current: %s",
-    (ms, isCurrent) => {
-      const clock = new VirtualClock();
-      const [mandate, master] = [new ClusterMandate<Master>(STRICT, clock), masterOf(1, 0)];
-      mandate.heard(1);
-      const heardAt = clock.now();
-      clock.skip(ms);
-      mandate.expectMap(master)([master]);
-      expect([mandate.isMapCurrent, mandate.mapCountsFrom]).toEqual([isCurrent, heardAt + ms - 500]);
-    },
-  );
-
-  test("during an election, only a fresh slot map renews the mandate", () => {
-    const clock = new VirtualClock(0);
-    const [mandate, master] = [new ClusterMandate<Master>(STRICT, clock), masterOf(0, -1)];
-    mandate.expectMap(master)([master]);
-    clock.skip(1_500);
-    master.view.askedAt = 1_500;
-    mandate.renew();
-    expect(mandate.isValid).toBe(true);
-    clock.skip(1);
-    expect(mandate.isValid).toBe(false);
-  });
-
-  test("without a mandate, an ongoing election doesn't expire the slot map", () => {
-    const [mandate, master] = [new ClusterMandate<Master>(TRUST, new VirtualClock()), masterOf(0, -1)];
-    mandate.expectMap(master)([master]);
-    expect(mandate.mapCountsFrom).toBe(Infinity);
-  });
-
-  test("a cluster without epochs counts as epoch 0, unless the client requires epochs", () => {
-    const views = [false, true].map((needsEpochs) => viewIn("cluster_state:ok\r\n", needsEpochs));
-    expect(views).toEqual([{ epoch: 0, ownEpoch: 0, isOk: true }, undefined]);
-  });
-
-  test("masters that confirm an outdated slot map don't renew the mandate", () => {
-    const [mandate, master] = [new ClusterMandate<Master>(STRICT, new VirtualClock(0)), masterOf(0, 0)];
-    mandate.expectMap(master)([master]);
-    mandate.heard(1);
-    mandate.renew();
-    expect(mandate.isValid).toBe(false);
-  });
-
-  test("ignores CLUSTER INFO from a failed cluster without epochs", () => {
-    expect(viewIn("cluster_state:fail\r\n", false)).toBeUndefined();
-  });
+test("a range has its first and its last slot", () => {
+  const ranges = [{ first: 5, last: 7, id: "a" }];
+  expect([4, 5, 7, 8].map((slot) => ownerIn(ranges, slot))).toEqual([undefined, "a", "a", undefined]);
 });

@@ -1,0 +1,57 @@
+/** D1 in a real cluster: a new primary that the others haven't heard of gets no lock, and begins its quarantine only once they have. */
+import { expect, test } from "vitest";
+
+import { slotOf } from "../../src/cluster/slots.ts";
+import { createLocker, type Lease } from "../../src/index.ts";
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+
+const KEY = "b";
+const OPTIONS = { mode: "cluster", restartGuard: "strict", ttlMs: 6_000 } as const;
+/** Longer than the quarantine of a new primary. */
+const UNANNOUNCED_MS = 10_000;
+
+test("a process that lists only an unannounced primary never holds a lock beside the old primary's holder", async () => {
+  await using cluster = await startRedisCluster({ args: ["--cluster-node-timeout", "60000"] });
+  const old = (await cluster.ownerOf(slotOf(KEY)))!;
+  const winner = await cluster.replicaOf(old);
+  const others = cluster.nodes.filter((node) => node !== winner);
+  const [oldId, winnerId] = await Promise.all(
+    [old, winner].map((node) => node.cli("CLUSTER", "MYID").then(String)),
+  );
+  const knowsAll = async (node: typeof old) => {
+    const nodes = String(await node.cli("CLUSTER", "NODES"));
+    return nodes.includes(winnerId!) && nodes.includes(oldId!) && !nodes.includes("handshake");
+  };
+  await waitFor(async () => (await Promise.all(cluster.nodes.map(knowsAll))).every(Boolean), {
+    what: "all know both",
+  });
+  await using running = createLocker({ ...OPTIONS, nodes: [old.url] });
+  await running.init();
+  const first = await running.acquire(KEY, { autoExtend: true, waitMs: Infinity });
+
+  // The others ignore a server that they have forgotten, as if its messages were lost.
+  for (const node of others) await node.cli("CLUSTER", "FORGET", winnerId!);
+  await winner.cli("CLUSTER", "FAILOVER", "TAKEOVER");
+  const nodes = [{ host: winner.host, port: winner.port, connectionName: "another process" }];
+  await using started = createLocker({ ...OPTIONS, nodes, owner: "started" });
+  const heldAtGrant: boolean[] = [];
+  const contend = async (waitMs: number): Promise<Lease> => {
+    const lease = await started.acquire(KEY, { waitMs });
+    heldAtGrant.push(first.isHeld());
+    return lease;
+  };
+  // A stall of this process may end the first lease early. The key is then free on the old primary.
+  await contend(UNANNOUNCED_MS).then(
+    (lease) => lease.release(),
+    () => {},
+  );
+  expect(await winner.cli("MGET", KEY, `{${KEY}}:fence`)).toEqual(
+    expect.not.arrayContaining([expect.stringContaining("started")]),
+  );
+
+  for (const node of others) await node.cli("CLUSTER", "MEET", winner.host, winner.port);
+  await using second = await contend(Infinity);
+  expect(heldAtGrant).not.toContain(true);
+  expect([await winner.cli("GET", KEY), second.fence > first.fence]).toEqual([second.holder, true]);
+});
