@@ -226,7 +226,7 @@ export class Admission {
     const declared = extraMs > 0 ? undefined : marker.declared;
     assert(objection(server, terms, nodes.length === 1) === undefined, "an unfit server votes");
     assert(node.mandate.hasRead(server.runId), "a server would vote although its replication is unknown");
-    watch.accept(marker, server.nodeUs, server.askedAt, server.answeredAt);
+    watch.accept(marker, server.nodeUs, server.askedAt, server.answeredAt, extraMs);
     watch.note(marker, rules.outstandingTtlMs(marker, server.nodeUs), server.answeredAt);
     // G4: another client may have admitted it, and it is in use all the same.
     this.#unused?.delete(incarnationOf(server));

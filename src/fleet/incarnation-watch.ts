@@ -7,8 +7,10 @@ import type { Instant } from "../clock/clock.ts";
 import type { Marker } from "../node/lock-node.ts";
 import type { ServerInfo } from "./node-status.ts";
 
-/** The first reading of a marker: the incarnation was `ageMs` old at some instant between request and reply. */
+/** The first reading in a quarantine: the incarnation was `ageMs` old at some instant between request and reply. */
 interface Accepted extends Pick<Marker, "incarnation" | "sinceUs"> {
+  /** P4: differs once a failover has begun the quarantine anew. */
+  readonly extraMs: number;
   readonly askedAt: Instant;
   readonly readAt: Instant;
   readonly ageMs: number;
@@ -87,14 +89,24 @@ export class IncarnationWatch {
   }
 
   /** Accepts that no other incarnation has voted at this address since this one began. */
-  accept({ incarnation, sinceUs }: Marker, nowUs: number, askedAt: Instant, readAt: Instant): void {
+  accept(
+    { incarnation, sinceUs }: Marker,
+    nowUs: number,
+    askedAt: Instant,
+    readAt: Instant,
+    extraMs = 0,
+  ): void {
     // G6 is decided once: after a clock correction, the incarnation would look too old.
     this.#otherHeardAt = -Infinity;
-    if (this.#accepted?.incarnation === incarnation && this.#accepted.sinceUs === sinceUs) return;
+    const known = this.#accepted;
+    const isSame = known?.incarnation === incarnation && known.sinceUs === sinceUs;
+    // E4: a reading from before a failover may be days old, and this client's clock has drifted since.
+    if (isSame && known.extraMs === extraMs) return;
     this.hasPredecessor ||= (this.#lastIncarnation ?? incarnation) !== incarnation;
     this.#lastIncarnation = incarnation;
-    this.#accepted = { incarnation, sinceUs, askedAt, readAt, ageMs: Math.max(0, (nowUs - sinceUs) / 1_000) };
-    this.#quarantineMs = 0;
+    const ageMs = Math.max(0, (nowUs - sinceUs) / 1_000);
+    this.#accepted = { incarnation, sinceUs, extraMs, askedAt, readAt, ageMs };
+    if (!isSame) this.#quarantineMs = 0;
     this.hasLeftQuarantine = false;
   }
 
