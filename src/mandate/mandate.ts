@@ -211,7 +211,13 @@ export class Mandate {
   }
 }
 
-/** P4: how long after the first mandate for a new primary a client can still have one for the old. */
-export function handOverMs(source: Authority["kind"], terms: Pick<SafetyTerms, "addressMoveMs">): number {
-  return MANDATE_MS + (source === "address" ? terms.addressMoveMs : 0);
+/**
+ * P4: how long after the first mandate for a new primary a client can still have one for the old. A node's clock counts it, which may be
+ * fast by `driftFactor`, while an address moves in real time.
+ */
+export function handOverMs(
+  source: Authority["kind"],
+  terms: Pick<SafetyTerms, "addressMoveMs" | "driftFactor">,
+): number {
+  return MANDATE_MS + (source === "address" ? Math.ceil(terms.addressMoveMs / (1 - terms.driftFactor)) : 0);
 }

@@ -48,7 +48,7 @@ export const MANDATE_MUTANTS: readonly Mutant[] = [
     name: "the quarantine ignores how long an address takes to move",
     rule: "P3",
     file: "src/mandate/mandate.ts",
-    find: 'source === "address" ? terms.addressMoveMs : 0',
+    find: 'source === "address" ? Math.ceil(terms.addressMoveMs / (1 - terms.driftFactor)) : 0',
     replace: "0",
   },
   {

@@ -1,4 +1,5 @@
 /** Turns a plan for independent servers into one for Sentinels, a moving address or a cluster, or for a run with an operator. */
+import { DRIFT_FACTOR } from "../../../clock/validity.ts";
 import { MANDATE_MS } from "../../../mandate/authority.ts";
 import { NO_NOTICE_FAULTS } from "../channels.ts";
 import { CALM } from "../network.ts";
@@ -313,6 +314,7 @@ export function moveMsOf({ kind, options }: Topology): number {
 /** The times of L5 for this run. A connection counts as dead after four node timeouts. */
 export function documentedTimesOf(plan: Plan, topology: Topology): { settleMs: number; returnMs: number } {
   const settleMs = RECONNECT_MS + 4 * (topology.options.nodeTimeoutMs ?? 0);
-  const failoverMs = topology.kind === "standalone" ? 0 : MANDATE_MS + moveMsOf(topology);
+  const moveMs = Math.ceil(moveMsOf(topology) / (1 - DRIFT_FACTOR)); // P4
+  const failoverMs = topology.kind === "standalone" ? 0 : MANDATE_MS + moveMs;
   return { settleMs, returnMs: settleMs + (plan.isStrict ? longestLockMs(plan) + failoverMs : 0) };
 }
