@@ -5,11 +5,14 @@
  */
 import type { Instant } from "./clock.ts";
 import type { ClockAdvance, Offset, RateWatch } from "./rate-watch.ts";
+import { UNSLEWED } from "./validity.ts";
 
 /** How fast a sample loses precision: 200 ppm, twice the error that NTP allows. */
 const AGEING_US_PER_MS = 0.2;
 /** Older replies do not vouch for another node's time: the clock may have been corrected since. */
 const WITNESS_MS = 1_000;
+/** G3: how far a witness's clock may be from τ, in windows. A quarantine covers no more; less would exclude distant nodes. */
+const WITNESS_WINDOWS = 2;
 
 export class NodeTime {
   readonly #nodes: readonly HeardNode[];
@@ -18,7 +21,12 @@ export class NodeTime {
 
   constructor(nodes: number, rate?: RateWatch) {
     this.#rate = rate;
-    this.#nodes = Array.from({ length: nodes }, () => ({ sample: undefined, heardAt: -Infinity }));
+    this.#nodes = Array.from({ length: nodes }, () => ({
+      sample: undefined,
+      nodeUs: 0,
+      askedAt: -Infinity,
+      heardAt: -Infinity,
+    }));
   }
 
   /** Whether it was made for such a fleet, and corrects the client's clock by it (K6). */
@@ -29,6 +37,8 @@ export class NodeTime {
   observe(index: number, nodeUs: number, askedAt: Instant, answeredAt: Instant): void {
     const node = this.#nodes[index];
     if (node === undefined) return;
+    node.nodeUs = nodeUs;
+    node.askedAt = askedAt;
     node.heardAt = answeredAt;
     const offset = { low: nodeUs - answeredAt * 1_000, high: nodeUs - askedAt * 1_000, at: answeredAt };
     const forward = this.#rate?.observe(index, offset);
@@ -55,23 +65,19 @@ export class NodeTime {
     return sample && this.#median !== undefined ? (middle(sample) - this.#median) / 1_000 : undefined;
   }
 
-  /** G3: how many recently heard nodes, including this one, are within `windowMs` of its clock. */
+  /** G3: how many recently heard nodes, including this one, are within `windowMs` of its clock and confirm τ. */
   agreeing(index: number, windowMs: number, now: Instant): number {
-    const sample = this.#nodes[index]?.sample;
-    if (sample === undefined) return 0;
-    const isNear = (other: Offset) => Math.abs(middle(other) - middle(sample)) <= windowMs * 1_000;
-    return this.#witnesses(now).filter(isNear).length;
+    const own = this.#nodes[index]?.sample;
+    if (own === undefined) return 0;
+    const [tauUs, windowUs] = [this.estimateUs(now), windowMs * 1_000];
+    const agrees = (other: HeardNode) =>
+      isRecent(other, now) && isNear(other, own, windowUs) && confirms(other, tauUs, windowUs, now);
+    return this.#nodes.filter(agrees).length;
   }
 
   /** How many nodes replied within `WITNESS_MS`. */
   known(now: Instant): number {
-    return this.#witnesses(now).length;
-  }
-
-  #witnesses(now: Instant): Offset[] {
-    return this.#nodes.flatMap(({ sample, heardAt }) =>
-      sample !== undefined && heardAt >= now - WITNESS_MS ? [sample] : [],
-    );
+    return this.#nodes.filter((node) => isRecent(node, now)).length;
   }
 
   /** Corrects the samples after the client's clock was advanced: the newer a sample, the more of `lostMs` it contains. */
@@ -92,8 +98,33 @@ export class NodeTime {
 
 interface HeardNode {
   sample: Offset | undefined;
-  /** The last reply, which confirmed the sample. */
+  /** The last reply, which was consistent with the sample: the node's clock showed `nodeUs` between these instants. */
+  nodeUs: number;
+  askedAt: Instant;
   heardAt: Instant;
+}
+
+function isRecent({ heardAt }: HeardNode, now: Instant): boolean {
+  return heardAt >= now - WITNESS_MS;
+}
+
+function isNear({ sample }: HeardNode, other: Offset, windowUs: number): boolean {
+  return sample !== undefined && Math.abs(middle(sample) - middle(other)) <= windowUs;
+}
+
+/**
+ * G3: whether the node's clock is near τ at both ends of what is known of it. The middle won't do: a slow reply moves it by half the delay.
+ * The upper end comes from the last reply, which fits any older sample if it is slow enough.
+ */
+function confirms(
+  { sample, nodeUs, askedAt }: HeardNode,
+  tauUs: number,
+  windowUs: number,
+  now: Instant,
+): boolean {
+  const earliestUs = now * 1_000 + (sample?.low ?? -Infinity);
+  const latestUs = nodeUs + ((now - askedAt) * 1_000) / (1 - UNSLEWED);
+  return latestUs - tauUs <= WITNESS_WINDOWS * windowUs && tauUs - earliestUs <= WITNESS_WINDOWS * windowUs;
 }
 
 function isBetter(fresh: Offset, old: Offset | undefined): boolean {

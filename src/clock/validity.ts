@@ -26,7 +26,7 @@ const MARGIN_WINDOWS = 3;
  * ρ₀: the part of ρ for clocks that are not slewed, which drift by about 0.05 %. Only this part is added to the margin:
  * a client slewed at the limit while its nodes step by W would be two faults at once.
  */
-const UNSLEWED = 0.01;
+export const UNSLEWED = 0.01;
 
 export function unslewed({ driftFactor }: ValidityRules): number {
   return Math.min(driftFactor, UNSLEWED);
