@@ -25,8 +25,11 @@ export async function adopt(
   const lock = new VotedLock(context, detached, detached.holder, detached.fence);
   lock.largestProposal = detached.largestProposal;
   proposals.learn(lock.nodeKeys, lock.largestProposal);
-  // A top-up may still be on its way to any node (K4), so all of them will need the release.
-  voters.nodes.forEach((_, index) => lock.standings.doubt(index));
+  // K4: the token doesn't say which nodes were sent a top-up. One may still be on its way, so all of them will need the release.
+  voters.nodes.forEach((_, index) => {
+    lock.standings.doubt(index);
+    if (lock.largestProposal > lock.fence) lock.standings.noteTopUp(index, lock.largestProposal);
+  });
   const finding = await verify(lock, (index, isHeld) => {
     if (isHeld) lock.standings.set(index, "holds");
   });
@@ -35,7 +38,8 @@ export async function adopt(
   const heldBefore = lock.standings.holders();
   const t0 = clock.now();
   const request = extendRequest(lock, ttlMs, t0);
-  const tally = new Tally(context, t0, request.tauUs, (index) => (heldBefore[index] ? request : undefined));
+  const requestFor = (index: number) => (heldBefore[index] ? request : undefined);
+  const tally = new Tally(context, t0, request.tauUs, requestFor, lock.standings.countsFromUs());
   await voters.poll(tally, { timeoutMs: Math.min(rules.nodeTimeoutMs, validityMs(ttlMs, rules)) });
   lock.follow(tally, ttlMs);
 

@@ -10,7 +10,7 @@ import { Tally } from "./tally.ts";
 
 /** A lock whose `extendedAt` has not moved afterwards must be extended alone. */
 export async function extendTogether(due: readonly VotedLock[], ttlMs: number): Promise<{ tally?: Tally }> {
-  // E2: every node has every batchable lock, so all grants count.
+  // E2: every node has every batchable lock.
   const locks = due.filter((lock) => lock.isBatchable && lock.state === "open");
   const [first] = locks;
   if (first === undefined) return {};
@@ -23,7 +23,12 @@ export async function extendTogether(due: readonly VotedLock[], ttlMs: number): 
   if (remainingMs <= 0 || Math.max(...ends) > t0 + validityMs(ttlMs, rules)) return {};
 
   const request = { ...extendRequest(first, ttlMs, t0), validUntil: Math.min(...ends), others: locks };
-  const tally = new Tally(first.context, t0, request.tauUs, request);
+  // K4: a node counts once it does for every lock.
+  const ofLocks = locks.map(({ standings }) => standings.countsFromUs());
+  const countsFromUs = voters.nodes.map((_, index) =>
+    Math.max(...ofLocks.map((times) => times[index] ?? Infinity)),
+  );
+  const tally = new Tally(first.context, t0, request.tauUs, request, countsFromUs);
   await voters.poll(tally, extensionPoll(rules.nodeTimeoutMs, remainingMs));
   const now = clock.now();
   const isUniform = tally.votes.every((vote) => vote?.each === undefined);

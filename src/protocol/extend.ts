@@ -5,7 +5,7 @@
 import { assert } from "../assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import { ttlForValidityMs, validityMs } from "../clock/validity.ts";
-import type { ExtendRequest, Request } from "../node/lock-node.ts";
+import type { AcquireRequest, ExtendRequest, Request } from "../node/lock-node.ts";
 import type { Poll } from "./context.ts";
 import type { VotedLock } from "./held-lock.ts";
 import { quorumOf } from "../node/quorum.ts";
@@ -29,15 +29,17 @@ export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant
   const wantedTtlMs = Math.min(askedTtlMs, ttlForValidityMs(until - t0, rules));
   const ttlMs = Math.min(Math.max(wantedTtlMs, ttlForValidityMs(remainingMs, rules)), rules.maxTtlMs);
   const request = extendRequest(lock, ttlMs, t0);
-  let topUp: Request | undefined;
+  let topUp: AcquireRequest | undefined;
   const requestFor = (index: number): Request => {
     if (standings.mayHold(index)) return request;
     standings.noteLacking(index);
-    return (topUp ??= topUpRequest(lock, request));
+    topUp ??= topUpRequest(lock, request);
+    standings.noteTopUp(index, topUp.proposal);
+    return topUp;
   };
 
   // E2: only nodes that had the lock before this round count.
-  const tally = new Tally(context, t0, request.tauUs, requestFor, standings.holders());
+  const tally = new Tally(context, t0, request.tauUs, requestFor, standings.countsFromUs());
   await voters.poll(tally, extensionPoll(rules.nodeTimeoutMs, remainingMs));
   lock.follow(tally, ttlMs);
   const now = clock.now();
@@ -93,7 +95,10 @@ export function extendRequest(lock: VotedLock, ttlMs: number, t0: Instant): Exte
 }
 
 /** K4: puts the lock back on a node, by an ACQUIRE of the same holder with a fresh proposal. */
-function topUpRequest(lock: VotedLock, { keys, holder, tauUs, ttlMs, shared }: ExtendRequest): Request {
+function topUpRequest(
+  lock: VotedLock,
+  { keys, holder, tauUs, ttlMs, shared }: ExtendRequest,
+): AcquireRequest {
   const proposal = lock.context.proposals.next(keys, tauUs);
   lock.largestProposal = Math.max(lock.largestProposal, proposal);
   return { op: "acquire", keys, holder, proposal, tauUs, ttlMs, shared, isTopUp: true };

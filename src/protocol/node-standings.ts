@@ -15,6 +15,8 @@ export class NodeStandings {
   readonly #nodes: Standing[];
   /** E2: nodes that lacked the lock at any time since the last successful acquire or extension. */
   #lacking: Set<number> | undefined;
+  /** K4: by node, the largest proposal of a top-up that it was sent, whatever became of it. */
+  #topUps: number[] | undefined;
 
   constructor(size: number) {
     this.#nodes = Array<Standing>(size);
@@ -38,6 +40,16 @@ export class NodeStandings {
   /** By node: whether it confirmed the lock. */
   holders(): boolean[] {
     return this.#nodes.map((standing) => standing === "holds");
+  }
+
+  /**
+   * By node: the time by its clock from which its extensions count. E2: never, unless it has confirmed the lock. K4: a top-up may have replaced
+   * a rival's lock that ended only by a wrong clock, and its proposal is above that end (N4).
+   */
+  countsFromUs(): number[] {
+    return this.#nodes.map((standing, index) =>
+      standing === "holds" ? (this.#topUps?.[index] ?? 0) : Infinity,
+    );
   }
 
   /** The nodes that need a release. */
@@ -82,6 +94,11 @@ export class NodeStandings {
 
   noteLacking(index: number): void {
     (this.#lacking ??= new Set()).add(index);
+  }
+
+  noteTopUp(index: number, proposal: number): void {
+    this.#topUps ??= [];
+    this.#topUps[index] = Math.max(this.#topUps[index] ?? 0, proposal);
   }
 
   /** A successful extension proves that no other client has had a quorum. */

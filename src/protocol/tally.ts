@@ -30,7 +30,7 @@ export class Tally {
   #asked: boolean[];
   #isClosed = false;
   #timeout: Faulted | undefined;
-  readonly #counted: readonly boolean[] | undefined;
+  readonly #countsFromUs: readonly number[] | undefined;
   #requests: Requests | undefined;
   #won = false;
   #voted = 0;
@@ -38,15 +38,21 @@ export class Tally {
   #probedServers: string[] | undefined;
   #lateListeners: VoteListener[] | undefined;
 
-  /** `counted`: the nodes whose grants count (E2); default all. */
-  constructor(context: TallyContext, t0: Instant, tauUs: number, requests?: Requests, counted?: boolean[]) {
+  /** `countsFromUs`: by node, the earliest time of a grant that counts (E2, K4); by default all count. */
+  constructor(
+    context: TallyContext,
+    t0: Instant,
+    tauUs: number,
+    requests?: Requests,
+    countsFromUs?: readonly number[],
+  ) {
     this.context = context;
     this.t0 = t0;
     this.tauUs = tauUs;
     this.#votes = context.voters.nodes.map(() => undefined);
     this.#asked = context.voters.nodes.map(() => false);
     this.#requests = requests;
-    this.#counted = counted;
+    this.#countsFromUs = countsFromUs;
   }
 
   /** By node. Late votes are added, but never change `won`. */
@@ -76,7 +82,7 @@ export class Tally {
   /** C4: the number of grants, late ones included, whose node clocks lie within one window. */
   grants(): number {
     const timesUs = this.votes.map((vote, index) =>
-      vote?.kind === "granted" && this.#counted?.[index] !== false ? vote.nowUs : NaN,
+      vote?.kind === "granted" && vote.nowUs >= (this.#countsFromUs?.[index] ?? 0) ? vote.nowUs : NaN,
     );
     return agreeing(timesUs, this.context.rules.clockWindowMs);
   }
@@ -122,7 +128,7 @@ export class Tally {
 
   /** K3: the votes so far on one of several locks that a request extends. */
   part(place: number): Tally {
-    const part = new Tally(this.context, this.t0, this.tauUs);
+    const part = new Tally(this.context, this.t0, this.tauUs, undefined, this.#countsFromUs);
     part.#votes = this.votes.map((vote) => vote?.each?.[place] ?? vote);
     part.#asked = this.#asked;
     part.#won = part.grants() >= quorumOf(this.votes.length);

@@ -41,7 +41,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "an extension counts nodes on which it put the lock back",
     rule: "E2",
     file: "src/protocol/extend.ts",
-    find: "requestFor, standings.holders())",
+    find: "requestFor, standings.countsFromUs())",
     replace: "requestFor)",
   },
   {
