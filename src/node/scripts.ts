@@ -397,22 +397,6 @@ end
 return acquire
 elseif name == 'release' then
 local store = load_module('store')
-local function release_key(call, key, holder, is_quiet)
-local was_writer = key.lock == holder
-if was_writer then
-store.free_lock(key)
-elseif not (key.is_shared and load_module('readers').remove(call, key, holder)) then
-return false
-end
-if is_quiet or not call.has_waiters or store.holder_of(call, key) then
-return false
-end
-local is_notified, writer = load_module('queue').wake(key.name, key.queue_name)
-if writer and not was_writer and string.sub(writer, -1) == '+' then
-store.set(key, 'lock', writer, 100)
-end
-return is_notified
-end
 local function raise_fence(call, key, tombstone)
 local fence = store.fence_of(key)
 if not fence then
@@ -430,6 +414,26 @@ record_ttl_ms = math.max(record_ttl_ms + remaining_ms, redis.call('PTTL', key.na
 end
 local failure = store.set(key, 'record', record, store.integer_text(record_ttl_ms))
 return not failure
+end
+local function release_key(call, key, holder, is_quiet)
+local was_writer = key.lock == holder
+if was_writer then
+store.free_lock(key)
+elseif not (key.is_shared and load_module('readers').remove(call, key, holder)) then
+return false
+end
+local other_holder, end_ms = store.holder_of(call, key)
+if is_quiet or not call.has_waiters or other_holder then
+return false
+end
+local is_notified, writer = load_module('queue').wake(key.name, key.queue_name)
+if writer and not was_writer and string.sub(writer, -1) == '+' then
+if end_ms then
+raise_fence(call, key, end_ms * 1000)
+end
+store.set(key, 'lock', writer, 100)
+end
+return is_notified
 end
 local function release(call, keys, holder, proposal, is_quiet)
 local is_notified = false

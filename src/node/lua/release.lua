@@ -22,32 +22,6 @@
 local store = load_module('store')
 
 --[[
-  R1: frees a key if it is the holder's, and notifies the first waiter (Q3).
-
-  Input   the call; a key; the request's holder and is_quiet
-  Output  whether a waiter was notified
-]]
-local function release_key(call, key, holder, is_quiet)
-  local was_writer = key.lock == holder
-  if was_writer then
-    store.free_lock(key)
-  elseif not (key.is_shared and load_module('readers').remove(call, key, holder)) then
-    return false
-  end
-
-  -- After a reader, other readers may still hold the key.
-  if is_quiet or not call.has_waiters or store.holder_of(call, key) then
-    return false
-  end
-  local is_notified, writer = load_module('queue').wake(key.name, key.queue_name)
-  if writer and not was_writer and string.sub(writer, -1) == KEEPABLE then
-    -- J7: the key is reserved for the writer, or new readers could keep overtaking it.
-    store.set(key, 'lock', writer, KEPT_FOR_WRITER_MS)
-  end
-  return is_notified
-end
-
---[[
   R2: raises a key's fence to the tombstone.
 
   Input   the call; a key; the tombstone
@@ -72,6 +46,37 @@ local function raise_fence(call, key, tombstone)
   end
   local failure = store.set(key, 'record', record, store.integer_text(record_ttl_ms))
   return not failure
+end
+
+--[[
+  R1: frees a key if it is the holder's, and notifies the first waiter (Q3).
+
+  Input   the call; a key; the request's holder and is_quiet
+  Output  whether a waiter was notified
+]]
+local function release_key(call, key, holder, is_quiet)
+  local was_writer = key.lock == holder
+  if was_writer then
+    store.free_lock(key)
+  elseif not (key.is_shared and load_module('readers').remove(call, key, holder)) then
+    return false
+  end
+
+  -- After a reader, other readers may still hold the key.
+  local other_holder, end_ms = store.holder_of(call, key)
+  if is_quiet or not call.has_waiters or other_holder then
+    return false
+  end
+  local is_notified, writer = load_module('queue').wake(key.name, key.queue_name)
+  if writer and not was_writer and string.sub(writer, -1) == KEEPABLE then
+    -- N4: the reservation replaces readers that ended without a release, so their end becomes the fence.
+    if end_ms then
+      raise_fence(call, key, end_ms * 1000)
+    end
+    -- J7: the key is reserved for the writer, or new readers could keep overtaking it.
+    store.set(key, 'lock', writer, KEPT_FOR_WRITER_MS)
+  end
+  return is_notified
 end
 
 --[[

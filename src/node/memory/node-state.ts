@@ -300,7 +300,7 @@ export class NodeState {
       const wasShared = key.value === READERS;
       const notified = key.release(holder, terms) && wakes ? this.#wakeFirst(key) : undefined; // Q3
       if (notified !== undefined) woke = true;
-      if (notified?.endsWith(KEEPABLE) && wasShared) key.setValue(notified, KEPT_FOR_WRITER_MS); // J7
+      if (notified?.endsWith(KEEPABLE) && wasShared) key.reserve(notified, KEPT_FOR_WRITER_MS, terms);
     }
     // At maxmemory a deletion makes room for the tombstone.
     const isWritten = this.refuses === undefined || ownKeys.length > 0;

@@ -127,6 +127,12 @@ export class StoredKey {
     this.#lock = { value, expiresMs: this.#nowMs + ttlMs };
   }
 
+  /** J7. N4: it may replace readers that ended without a release, so their end becomes the fence. */
+  reserve(writer: string, ttlMs: number, terms: KeptTerms): void {
+    if (this.fence < this.bound) this.#raiseFence(this.bound, terms);
+    this.setValue(writer, ttlMs);
+  }
+
   /** N9 */
   grant({ holder, proposal, ttlMs }: NewLock, { fenceTtlMs, lingerMs }: KeptTerms): void {
     const untilMs = this.#nowMs + ttlMs;
