@@ -194,7 +194,9 @@ export class Admission {
   async #recordMandate(node: NodeGuard, server: ServerInfo, marker: Marker): Promise<boolean> {
     if (node.status.kind === "admitted") node.become({ kind: "unadmitted", server, detail: WAITING });
     node.watch.hasLeftQuarantine = false;
-    const fault = await node.mandate.record(server, marker, node.host.writeMandate);
+    const fault = await node.mandate.record(server, marker, node.host.writeMandate, () =>
+      this.#confirmedTauUs(node),
+    );
     if (!isCandidate(node, server.runId)) return false;
     if (fault !== undefined) node.become({ kind: "unadmitted", server, detail: `no mandate: ${fault}` });
     return fault === undefined;
@@ -289,6 +291,12 @@ export class Admission {
       return rules.outstandingTtlMs(marker, isWrong ? -Infinity : nowUs);
     });
     return Math.max(...noted, node.watch.formerTtlMs(now));
+  }
+
+  /** G3: with a τ of 0, a node can return a time that it has recorded, but writes none. */
+  #confirmedTauUs(node: NodeGuard): number {
+    const { nodeTime, clock } = this.#context;
+    return this.#clockAgrees(node) ? nodeTime.estimateUs(clock.now()) : 0;
   }
 
   #clockAgrees({ index }: NodeGuard): boolean {

@@ -1,6 +1,6 @@
 /** Runs the scripts of one node, turns errors into faults, and remembers whether the server refuses to vote. */
 import type { Clock } from "../clock/clock.ts";
-import { mandateKey, type MandateRecord, parseMandate, type RecordRequest } from "../mandate/record.ts";
+import { decodeMandate, mandateCall, type MandateRecord, type RecordRequest } from "../mandate/record.ts";
 import type { OwnKeys } from "../node/key-names.ts";
 import type { Faulted, NodeSnapshot, Vote } from "../node/lock-node.ts";
 import type { Admission, AdmitRequest } from "../node/memory/node-admission.ts";
@@ -101,11 +101,10 @@ export class ScriptCalls {
     }
   }
 
-  async writeMandate({ incarnation, epoch, usedSinceUs }: RecordRequest): Promise<MandateRecord | Faulted> {
+  async writeMandate(request: RecordRequest): Promise<MandateRecord | Faulted> {
     try {
-      const call = wireOf([1, mandateKey(this.#connection.name), incarnation, epoch, usedSinceUs ?? ""]);
-      const reply = await runScript(this.#connection, MANDATE, call);
-      return parseMandate(reply) ?? oddReply(reply);
+      const reply = await runScript(this.#connection, MANDATE, mandateCall(this.#connection.name, request));
+      return decodeMandate(reply) ?? oddReply(reply);
     } catch (error) {
       return faultOf(error);
     }

@@ -139,15 +139,26 @@ export class Mandate {
     );
   }
 
-  /** P5: obtains a new mandate, and only then lets `write` run the script. Resolves to the fault, if any. */
-  async record(server: Replication, marker: Marker, write: WriteRecord): Promise<string | undefined> {
+  /** P5: obtains a new mandate, and only then reads τ and lets `write` run the script. Resolves to the fault, if any. */
+  async record(
+    server: Replication,
+    marker: Marker,
+    write: WriteRecord,
+    confirmedTauUs: () => number,
+  ): Promise<string | undefined> {
     const { session } = this.#connection;
     const [isConfirmed, usedSinceUs] = await Promise.all([
       this.renew(server.runId, marker),
       this.#usedSinceUs(server, marker),
     ]);
     if (!isConfirmed || this.#held === undefined) return this.fault ?? SESSION_ENDED;
-    const reply = await write({ incarnation: marker.incarnation, epoch: this.#held.epoch, usedSinceUs });
+    const reply = await write({
+      incarnation: marker.incarnation,
+      epoch: this.#held.epoch,
+      usedSinceUs,
+      tauUs: confirmedTauUs(),
+      clockWindowMs: this.#terms.clockWindowMs,
+    });
     if ("detail" in reply) return reply.detail;
     if (session !== this.#connection.session) return SESSION_ENDED;
     this.#record = reply;

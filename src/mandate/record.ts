@@ -2,8 +2,13 @@
  * Since when a name has led to an incarnation (P5). lua/mandate.lua has the same rules.
  * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
+import { failed } from "../node/faults.ts";
 import { MARKER_KEY } from "../node/key-names.ts";
+import type { Faulted } from "../node/lock-node.ts";
 import { textOf } from "../node/marker-text.ts";
+import { isOutside } from "../node/memory/node-admission.ts";
+import { STATUS } from "../node/wire/opcodes.ts";
+import { type Wire, wireOf } from "../node/wire/wire.ts";
 
 export interface MandateRecord {
   readonly incarnation: string;
@@ -27,18 +32,36 @@ export interface RecordRequest {
   readonly epoch: number;
   /** The start of a name's very first record, if that is before now. */
   readonly usedSinceUs?: number | undefined;
+  /** G3: τ if q clocks confirm it, and otherwise 0. */
+  readonly tauUs: number;
+  readonly clockWindowMs: number;
 }
+
+const WRONG_CLOCK = failed(
+  "the server records its first mandate only while a quorum of clocks agrees with its own",
+);
 
 /** A start in the future means that the clock was set back, and is corrected. */
 export function recordMandate(
   old: MandateRecord | undefined,
-  { incarnation, epoch, usedSinceUs = Infinity }: RecordRequest,
+  { incarnation, epoch, usedSinceUs = Infinity, tauUs, clockWindowMs }: RecordRequest,
   nowUs: number,
-): MandateRecord {
+): MandateRecord | Faulted {
+  if (old?.incarnation === incarnation && old.epoch === epoch && old.sinceUs <= nowUs) return old;
+  if (isOutside(tauUs, nowUs, clockWindowMs)) return WRONG_CLOCK;
   if (old === undefined) return { incarnation, epoch, sinceUs: Math.min(usedSinceUs, nowUs), isFirst: true };
   if (old.incarnation !== incarnation) return { incarnation, epoch, sinceUs: nowUs, isFirst: true };
-  if (old.epoch !== epoch) return { incarnation, epoch, sinceUs: nowUs, isFirst: false };
-  return { ...old, sinceUs: Math.min(old.sinceUs, nowUs) };
+  return { incarnation, epoch, sinceUs: nowUs, isFirst: old.isFirst && old.epoch === epoch };
+}
+
+export function mandateCall(name: string, request: RecordRequest): Wire {
+  const { incarnation, epoch, usedSinceUs = "", tauUs, clockWindowMs } = request;
+  return wireOf([1, mandateKey(name), incarnation, epoch, usedSinceUs, tauUs, clockWindowMs * 1_000]);
+}
+
+/** The script's reply; undefined if it is malformed. */
+export function decodeMandate(reply: unknown): MandateRecord | Faulted | undefined {
+  return reply === STATUS.clock ? WRONG_CLOCK : parseMandate(reply);
 }
 
 export function mandateText({ incarnation, epoch, sinceUs, isFirst }: MandateRecord): string {

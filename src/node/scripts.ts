@@ -1300,6 +1300,10 @@ is_first = '0'
 elseif tonumber(since_us) <= now_us then
 return old_record
 end
+local window_us = ARGV[5] + 0
+if window_us > 0 and math.abs(ARGV[4] - now_us) > window_us then
+return 'C'
+end
 local record = table.concat({ incarnation, epoch, integer_text(start_us), is_first }, '|')
 redis.call('SET', KEYS[1], record)
 return record

@@ -10,7 +10,16 @@ import { createLocker, type NodeInput } from "../../src/index.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { startNode } from "../../src/lab/chaos/servers/cluster.ts";
 import { startReplicaSet } from "../../src/lab/chaos/servers/replica-set.ts";
-import { type MandateRecord, mandateText, parseMandate, recordMandate } from "../../src/mandate/record.ts";
+import {
+  decodeMandate,
+  mandateCall,
+  mandateKey,
+  type MandateRecord,
+  mandateText,
+  parseMandate,
+  recordMandate,
+} from "../../src/mandate/record.ts";
+import { argumentsOf } from "../../src/node/wire/commands.ts";
 import { MANDATE_SCRIPT } from "../../src/node/scripts.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
@@ -53,6 +62,7 @@ test("every client library follows a Sentinel failover and locks on the new prim
 test("the MANDATE Lua script gives the same results as its TypeScript model (P5)", async () => {
   const node = await startNode({});
   cleanUp(() => node.dispose());
+  const HOUR_MS = 3_600_000;
   const past = { incarnation: "a", epoch: 1, sinceUs: 1, isFirst: true };
   const future = { ...past, sinceUs: Number.MAX_SAFE_INTEGER, isFirst: false };
   const olds: (MandateRecord | undefined)[] = [undefined, past, future];
@@ -63,23 +73,31 @@ test("the MANDATE Lua script gives the same results as its TypeScript model (P5)
       ["b", 1, undefined],
       ["b", 1, 1],
       ["a", 2, Number.MAX_SAFE_INTEGER],
-    ] as const) {
-      await node.cli("SET", "record", old === undefined ? "foreign" : mandateText(old));
-      const reply = await node.cli(
-        "EVAL",
-        MANDATE_SCRIPT,
-        1,
-        "record",
-        incarnation,
-        epoch,
-        usedSinceUs ?? "",
-      );
-      const [seconds] = (await node.cli("TIME")) as string[];
-      const nowUs = Math.max(2, parseMandate(reply)?.sinceUs ?? NaN);
-      expect(nowUs).toBeLessThan((Number(seconds) + 1) * 1_000_000);
-      expect(parseMandate(reply)).toEqual(recordMandate(old, { incarnation, epoch, usedSinceUs }, nowUs));
-      expect(await node.cli("GET", "record")).toBe(reply);
-    }
+    ] as const)
+      for (const [clockWindowMs, errorMs] of [
+        [0, 2 * HOUR_MS],
+        [HOUR_MS, 0],
+        [HOUR_MS, 2 * HOUR_MS],
+        [HOUR_MS, -2 * HOUR_MS],
+      ] as const) {
+        const before = old === undefined ? "foreign" : mandateText(old);
+        await node.cli("SET", mandateKey("name"), before);
+        const request = {
+          incarnation,
+          epoch,
+          usedSinceUs,
+          tauUs: (Date.now() + errorMs) * 1_000,
+          clockWindowMs,
+        };
+        const reply = await node.cli("EVAL", MANDATE_SCRIPT, ...argumentsOf(mandateCall("name", request)));
+        const [seconds] = (await node.cli("TIME")) as string[];
+        const record = parseMandate(reply);
+        const nowUs =
+          record !== undefined && record.sinceUs > 1 ? record.sinceUs : Number(seconds) * 1_000_000;
+        expect(nowUs).toBeLessThan((Number(seconds) + 1) * 1_000_000);
+        expect(decodeMandate(reply)).toEqual(recordMandate(old, request, nowUs));
+        expect(await node.cli("GET", mandateKey("name"))).toBe(record === undefined ? before : reply);
+      }
 });
 
 test("errors and nodes() report a missing replica, and locking resumes when it returns (G10)", async () => {

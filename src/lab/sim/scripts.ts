@@ -1,6 +1,7 @@
 /** The inverse of node/wire/script-codec.ts, so that clients exchange the same bytes with a simulated server as with a real one. */
 import { createHash } from "node:crypto";
 
+import type { RecordRequest } from "../../mandate/record.ts";
 import type { Granted, Marker, ReleaseRequest, Request, NodeSnapshot, Vote } from "../../node/lock-node.ts";
 import type { Admission, AdmitRequest } from "../../node/memory/node-admission.ts";
 import type { ForgetRequest, NodeTerms } from "../../node/memory/node-state.ts";
@@ -48,7 +49,7 @@ export type ScriptCall =
     }
   | { readonly kind: "lone release"; readonly request: ReleaseRequest }
   | { readonly kind: "admit"; readonly request: AdmitRequest; readonly terms: NodeTerms }
-  | { readonly kind: "mandate"; readonly key: string; readonly incarnation: string; readonly epoch: number }
+  | ({ readonly kind: "mandate"; readonly key: string } & RecordRequest)
   | { readonly kind: "inspect"; readonly keys: readonly string[] }
   | { readonly kind: "forget"; readonly request: ForgetRequest }
   | { readonly kind: "spent"; readonly names: string; readonly forgetAfterUs: number };
@@ -91,6 +92,8 @@ export function parseCall(script: Script, args: Arguments): ScriptCall {
         key: keys[0] ?? "",
         incarnation: String(fields[0]),
         epoch: Number(fields[1]),
+        tauUs: Number(fields[3]),
+        clockWindowMs: Number(fields[4]) / 1_000,
       };
     case "admit":
       return admitCall(read(ADMIT, fields));

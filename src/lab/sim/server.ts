@@ -12,6 +12,7 @@ import { type ServerFacts } from "../../node/memory/node-admission.ts";
 import type { NodeState, NodeTerms, WriteRefusal } from "../../node/memory/node-state.ts";
 import { isHeldBy } from "../../node/memory/readers.ts";
 import type { Notify } from "../../node/memory/wait-queue.ts";
+import { STATUS } from "../../node/wire/opcodes.ts";
 import { failed } from "../../node/faults.ts";
 import { Channels, NO_NOTICE_FAULTS, type NoticeFaults, type Subscriber } from "./channels.ts";
 import { Database } from "./database.ts";
@@ -500,6 +501,7 @@ export class SimServer {
         return admissionReply(data.admit(call.request, call.terms, nowUs));
       case "mandate": {
         const record = recordMandate(this.#mandates.get(call.key), call, nowUs);
+        if ("detail" in record) return STATUS.clock;
         this.#mandates.set(call.key, record);
         return mandateText(record);
       }

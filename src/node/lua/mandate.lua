@@ -9,8 +9,11 @@
   ARGV   1  the incarnation
          2  the Sentinels' epoch, or 0
          3  the start in µs if the name has no record at all, or '' for now
+         4  τ in µs: the client's estimate of the node's time
+         5  W in µs: how far τ may be from the node's time, or 0 for no limit
   Reply  the record, `<incarnation>|<epoch>|<start in µs>|<is first>`. The last field is 1 if the name has
          had no other epoch with this incarnation, or else 0.
+         STATUS.clock if a new record is needed, and τ is outside the window.
 ]]
 
 -- include now.lua
@@ -38,6 +41,12 @@ elseif old_epoch ~= epoch then
 elseif tonumber(since_us) <= now_us then
   -- The record stands, unless the clock was set back to before its start.
   return old_record
+end
+
+-- G3: the record gets the node's time, so that time must agree with the client's.
+local window_us = ARGV[5] + 0
+if window_us > 0 and math.abs(ARGV[4] - now_us) > window_us then
+  return STATUS.clock
 end
 
 local record = table.concat({ incarnation, epoch, integer_text(start_us), is_first }, '|')

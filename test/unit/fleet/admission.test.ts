@@ -521,8 +521,9 @@ describe("P4, P5: a primary behind Sentinel", () => {
     } = fleet;
     let record: MandateRecord | undefined;
     node.onMandate = (request) => {
-      record = recordMandate(record, request, EPOCH_US + fleet.clock.now() * 1_000);
-      return Promise.resolve(record);
+      const reply = recordMandate(record, request, EPOCH_US + fleet.clock.now() * 1_000);
+      if (!("detail" in reply)) record = reply;
+      return Promise.resolve(reply);
     };
     return { fleet, admission, node, sentinels };
   }

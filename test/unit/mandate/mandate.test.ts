@@ -40,8 +40,12 @@ function setUp(kind: Authority["kind"], terms: MandateTerms = {}) {
     });
   };
   const record = (more: Partial<MandateRecord> = {}) =>
-    mandate.record(infoOf(), MARKER, ({ incarnation, epoch }) =>
-      Promise.resolve({ incarnation, epoch, sinceUs: SINCE_US, isFirst: true, ...more }),
+    mandate.record(
+      infoOf(),
+      MARKER,
+      ({ incarnation, epoch }) =>
+        Promise.resolve({ incarnation, epoch, sinceUs: SINCE_US, isFirst: true, ...more }),
+      () => 0,
     );
   return { clock, question, connection, confirmed, mandate, needsAfter, record };
 }
@@ -295,6 +299,7 @@ describe("P5: the record of the first mandate", () => {
         asked.push(usedSinceUs);
         return Promise.resolve({ detail: "unused" });
       },
+      () => 0,
     );
     expect(asked).toEqual([sinceUs]);
   });
@@ -316,6 +321,7 @@ describe("P5: the record of the first mandate", () => {
           asked.push(usedSinceUs);
           return Promise.resolve({ detail: "unused" });
         },
+        () => 0,
       );
       expect(asked).toEqual([undefined]);
     },
@@ -323,7 +329,12 @@ describe("P5: the record of the first mandate", () => {
 
   test("it doesn't count if the script fails", async () => {
     const { mandate } = setUp("sentinel");
-    const fault = await mandate.record(infoOf(), MARKER, () => Promise.resolve({ detail: "READONLY" }));
+    const fault = await mandate.record(
+      infoOf(),
+      MARKER,
+      () => Promise.resolve({ detail: "READONLY" }),
+      () => 0,
+    );
     expect([fault, mandate.lacksRecord(MARKER)]).toEqual(["READONLY", true]);
   });
 
@@ -335,10 +346,15 @@ describe("P5: the record of the first mandate", () => {
 
   test("it doesn't count if the session ends during the script", async () => {
     const { connection, mandate } = setUp("sentinel");
-    const fault = await mandate.record(infoOf(), MARKER, ({ incarnation, epoch }) => {
-      connection.session++;
-      return Promise.resolve({ incarnation, epoch, sinceUs: SINCE_US, isFirst: true });
-    });
+    const fault = await mandate.record(
+      infoOf(),
+      MARKER,
+      ({ incarnation, epoch }) => {
+        connection.session++;
+        return Promise.resolve({ incarnation, epoch, sinceUs: SINCE_US, isFirst: true });
+      },
+      () => 0,
+    );
     expect([fault, mandate.lacksRecord(MARKER)]).toEqual(["the connection ended", true]);
   });
 });

@@ -1,9 +1,19 @@
 /** P5: a node's record of its first mandate. */
 import { expect, test } from "vitest";
 
-import { mandateKey, mandateText, parseMandate, recordMandate } from "../../../src/mandate/record.ts";
+import {
+  decodeMandate,
+  mandateCall,
+  mandateKey,
+  mandateText,
+  parseMandate,
+  recordMandate,
+} from "../../../src/mandate/record.ts";
+import { argumentsOf } from "../../../src/node/wire/commands.ts";
+import { STATUS } from "../../../src/node/wire/opcodes.ts";
 
 const RECORD = { incarnation: "run:id:1", epoch: 3, sinceUs: 500, isFirst: true };
+const REQUEST = { incarnation: RECORD.incarnation, epoch: 3, tauUs: 0, clockWindowMs: 0 };
 
 test("each name has its own key", () => {
   expect(mandateKey("primary")).toBe("holdfast:node:{mandate}:primary");
@@ -12,7 +22,7 @@ test("each name has its own key", () => {
 test.each([undefined, { ...RECORD, incarnation: "other", isFirst: false }])(
   "an incarnation's first record starts now (earlier record: %j)",
   (old) => {
-    expect(recordMandate(old, { incarnation: RECORD.incarnation, epoch: 3 }, 900)).toEqual({
+    expect(recordMandate(old, REQUEST, 900)).toEqual({
       ...RECORD,
       sinceUs: 900,
     });
@@ -21,12 +31,12 @@ test.each([undefined, { ...RECORD, incarnation: "other", isFirst: false }])(
 
 test.each([2, 4])("a record restarts at another epoch (%d), and is no longer the first", (epoch) => {
   const restarted = { ...RECORD, epoch, sinceUs: 900, isFirst: false };
-  expect(recordMandate(RECORD, { incarnation: RECORD.incarnation, epoch }, 900)).toEqual(restarted);
+  expect(recordMandate(RECORD, { ...REQUEST, epoch }, 900)).toEqual(restarted);
 });
 
 test("a record keeps its start at the same epoch, unless the clock was set back", () => {
-  expect(recordMandate(RECORD, { incarnation: RECORD.incarnation, epoch: 3 }, 900)).toEqual(RECORD);
-  expect(recordMandate(RECORD, { incarnation: RECORD.incarnation, epoch: 3 }, 100)).toEqual({
+  expect(recordMandate(RECORD, REQUEST, 900)).toEqual(RECORD);
+  expect(recordMandate(RECORD, REQUEST, 100)).toEqual({
     ...RECORD,
     sinceUs: 100,
   });
@@ -48,5 +58,24 @@ test.each([
   [undefined, 901, 900],
   [{ ...RECORD, incarnation: "other" }, 100, 900],
 ])("after the record %j, a use since %i starts a record at %i", (old, usedSinceUs, sinceUs) => {
-  expect(recordMandate(old, { ...RECORD, usedSinceUs }, 900)).toEqual({ ...RECORD, sinceUs });
+  expect(recordMandate(old, { ...REQUEST, usedSinceUs }, 900)).toEqual({ ...RECORD, sinceUs });
+});
+
+test("G3: a node writes its time only within W of τ, but returns a record that stands", () => {
+  const request = { ...REQUEST, tauUs: 5_000, clockWindowMs: 1 };
+  const refusal = decodeMandate(STATUS.clock);
+  expect(refusal).toMatchObject({
+    kind: "faulted",
+    detail: expect.stringContaining("quorum of clocks") as string,
+  });
+  for (const nowUs of [3_999, 6_001]) expect(recordMandate(undefined, request, nowUs)).toBe(refusal);
+  expect(recordMandate(undefined, request, 4_000)).toEqual({ ...RECORD, sinceUs: 4_000 });
+  expect(recordMandate(RECORD, request, 499)).toBe(refusal);
+  expect(recordMandate(RECORD, request, 500)).toBe(RECORD);
+});
+
+test("the call carries τ and W in µs, and its reply is a record", () => {
+  const call = mandateCall("primary", { ...REQUEST, tauUs: 7, clockWindowMs: 100 });
+  expect(argumentsOf(call)).toEqual(["1", mandateKey("primary"), "run:id:1", "3", "", "7", "100000"]);
+  expect([decodeMandate(mandateText(RECORD)), decodeMandate("odd")]).toEqual([RECORD, undefined]);
 });
