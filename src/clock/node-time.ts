@@ -65,14 +65,18 @@ export class NodeTime {
     return sample && this.#median !== undefined ? (middle(sample) - this.#median) / 1_000 : undefined;
   }
 
-  /** G3: how many recently heard nodes, including this one, are within `windowMs` of its clock and confirm τ. */
+  /** How many recently heard nodes, including this one, seem to be within `windowMs` of its clock. */
   agreeing(index: number, windowMs: number, now: Instant): number {
     const own = this.#nodes[index]?.sample;
-    if (own === undefined) return 0;
-    const [tauUs, windowUs] = [this.estimateUs(now), windowMs * 1_000];
-    const agrees = (other: HeardNode) =>
-      isRecent(other, now) && isNear(other, own, windowUs) && confirms(other, tauUs, windowUs, now);
-    return this.#nodes.filter(agrees).length;
+    return this.#nodes.filter((other) => agrees(other, own, windowMs * 1_000, now)).length;
+  }
+
+  /** G3: how many of those also confirm τ. */
+  confirming(index: number, windowMs: number, now: Instant): number {
+    const [own, tauUs, windowUs] = [this.#nodes[index]?.sample, this.estimateUs(now), windowMs * 1_000];
+    return this.#nodes.filter(
+      (other) => agrees(other, own, windowUs, now) && confirms(other, tauUs, windowUs, now),
+    ).length;
   }
 
   /** How many nodes replied within `WITNESS_MS`. */
@@ -108,8 +112,9 @@ function isRecent({ heardAt }: HeardNode, now: Instant): boolean {
   return heardAt >= now - WITNESS_MS;
 }
 
-function isNear({ sample }: HeardNode, other: Offset, windowUs: number): boolean {
-  return sample !== undefined && Math.abs(middle(sample) - middle(other)) <= windowUs;
+function agrees(node: HeardNode, other: Offset | undefined, windowUs: number, now: Instant): boolean {
+  if (node.sample === undefined || other === undefined) return false;
+  return isRecent(node, now) && Math.abs(middle(node.sample) - middle(other)) <= windowUs;
 }
 
 /**

@@ -302,7 +302,7 @@ export class Admission {
   #clockAgrees({ index }: NodeGuard): boolean {
     const { terms, quorum, nodeTime, clock } = this.#context;
     const { clockWindowMs } = terms;
-    return clockWindowMs === 0 || nodeTime.agreeing(index, clockWindowMs, clock.now()) >= quorum;
+    return clockWindowMs === 0 || nodeTime.confirming(index, clockWindowMs, clock.now()) >= quorum;
   }
 }
 

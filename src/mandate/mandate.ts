@@ -44,6 +44,8 @@ export class Mandate {
   #refusedProbes: RefusedProbes | undefined;
   #held: Held | undefined;
   #record: MandateRecord | undefined;
+  /** P5: when a record at another epoch replaced the first. A vote from before then has skipped the new quarantine. */
+  #namedAgainAt: Instant = -Infinity;
 
   constructor(
     connection: NamedConnection,
@@ -105,7 +107,7 @@ export class Mandate {
   covers(runId: string, session: number, repliedAt: Instant): boolean {
     const held = this.#held;
     if (held?.session !== session || held.runId !== runId || this.#isRecordOutdated) return false;
-    return repliedAt <= held.until;
+    return repliedAt >= this.#namedAgainAt && repliedAt <= held.until;
   }
 
   /** Asks the authority. True if it has confirmed this process, whose present marker is `marker`. */
@@ -161,6 +163,7 @@ export class Mandate {
     });
     if ("detail" in reply) return reply.detail;
     if (session !== this.#connection.session) return SESSION_ENDED;
+    if (this.#isRecordOutdated) this.#namedAgainAt = this.#clock.now();
     this.#record = reply;
     return undefined;
   }

@@ -13,8 +13,8 @@ export const MANDATE_MUTANTS: readonly Mutant[] = [
     name: "a mandate never ends",
     rule: "P1",
     file: "src/mandate/mandate.ts",
-    find: "return repliedAt <= held.until;",
-    replace: "return held.until > -Infinity;",
+    find: "repliedAt <= held.until;",
+    replace: "held.until > -Infinity;",
   },
   {
     name: "a first replica is noticed only at the next check-up",
@@ -76,7 +76,7 @@ export const MANDATE_MUTANTS: readonly Mutant[] = [
     name: "a primary that is named again keeps its record",
     rule: "P5",
     file: "src/mandate/record.ts",
-    find: "if (old.epoch !== epoch) return { incarnation, epoch, sinceUs: nowUs, isFirst: false };",
-    replace: "if (old.epoch !== epoch) return { ...old, epoch };",
+    find: "old.epoch === epoch && old.sinceUs <= nowUs) return old;",
+    replace: "old.sinceUs <= nowUs) return { ...old, epoch };",
   },
 ];

@@ -11,6 +11,7 @@ import { NODE_MUTANTS } from "./node.ts";
 import { PROTOCOL_MUTANTS } from "./protocol.ts";
 import { REDIS_MUTANTS } from "./redis.ts";
 import { REST_MUTANTS } from "./rest.ts";
+import { TIMING_MUTANTS } from "./timing.ts";
 import { TOPOLOGY_MUTANTS } from "./topologies.ts";
 
 export interface Mutant {
@@ -28,6 +29,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...FLEET_MUTANTS,
   ...MANDATE_MUTANTS,
   ...TOPOLOGY_MUTANTS,
+  ...TIMING_MUTANTS,
   ...PROTOCOL_MUTANTS,
   ...ACQUIRE_MUTANTS,
   ...LEASE_MUTANTS,

@@ -349,7 +349,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     name: "a reader comes between the last one and the writer that was notified",
     rule: "J7",
     file: "src/node/memory/node-state.ts",
-    find: "if (notified?.endsWith(KEEPABLE) && wasShared) key.setValue(notified, KEPT_FOR_WRITER_MS); // J7",
+    find: "if (notified?.endsWith(KEEPABLE) && wasShared) key.reserve(notified, KEPT_FOR_WRITER_MS, terms);",
     replace: "",
   },
   {

@@ -30,6 +30,39 @@ test("an old sample of a wrong clock doesn't confirm another clock with the same
   expect(time.known(5_000)).toBe(1);
 });
 
+describe("G3: a clock confirms τ only if both bounds of its reading are within 2 W of it", () => {
+  /** Two instant replies at 2,000 ms fix τ. The third node's clock is right, and its request and reply take these times. */
+  function confirming(requestMs: number, replyMs: number, time = new NodeTime(3)): number {
+    time.observe(2, EPOCH_US + (2_000 - replyMs) * 1_000, 2_000 - replyMs - requestMs, 2_000);
+    for (const index of [0, 1]) hear(time, index, 2_000);
+    return time.confirming(0, WINDOW_MS, 2_000);
+  }
+
+  test.each([
+    [90, 90, 3],
+    [196, 196, 3],
+    [197, 197, 2], // The client's clock may have lost 1% of the round trip.
+    [10, 200, 3],
+    [10, 201, 2],
+  ])("with a request of %d ms and a reply of %d ms, %d clocks do", (requestMs, replyMs, count) => {
+    expect(confirming(requestMs, replyMs)).toBe(count);
+  });
+
+  test("a slow reply doesn't renew an earlier sample from when the clock was behind", () => {
+    const time = new NodeTime(3);
+    hear(time, 1, 0, -900);
+    time.observe(1, EPOCH_US + 200_000, 200, 2_000);
+    hear(time, 0, 2_000, -900);
+    expect([time.agreeing(0, WINDOW_MS, 2_000), time.confirming(0, WINDOW_MS, 2_000)]).toEqual([2, 1]);
+  });
+
+  test("a node whose clock is far from the others', or unknown, has no confirmation", () => {
+    const time = new NodeTime(4);
+    for (const [index, aheadMs] of [0, 0, 150].entries()) hear(time, index, 0, aheadMs);
+    expect([0, 2, 3, 4].map((index) => time.confirming(index, WINDOW_MS, 0))).toEqual([2, 1, 0, 0]);
+  });
+});
+
 describe("samples of a node's clock, and their agreement (C2, G3)", () => {
   /** A reply at `at` that bounds the node's offset to `lowUs`…`highUs`. */
   function see(time: NodeTime, index: number, at: number, lowUs: number, highUs = lowUs): void {

@@ -508,13 +508,13 @@ describe("the cause of a quarantine", () => {
 });
 
 describe("P4, P5: a primary behind Sentinel", () => {
-  function named(reply: Confirmation) {
+  function named(reply: Confirmation, terms: Partial<SafetyTerms> = {}) {
     const sentinels = { reply, meanwhile: () => {} };
     const confirm = () => {
       sentinels.meanwhile();
       return Promise.resolve(sentinels.reply);
     };
-    const fleet = new AdmittingFleet(1, {}, { authority: { kind: "sentinel", confirm } });
+    const fleet = new AdmittingFleet(1, terms, { authority: { kind: "sentinel", confirm } });
     const {
       admission,
       nodes: [node],
@@ -541,6 +541,20 @@ describe("P4, P5: a primary behind Sentinel", () => {
     await fleet.readAt(0);
     expect(node.quarantineLeftMs(fleet.clock.now())).toBe(3_000);
     expect(node.status).toMatchObject({ extendsFrom: 2_000 }); // E4
+  });
+
+  test("G3: the record gets a τ only if q clocks still confirm it after the mandate", async () => {
+    const tauAfter = async (questionMs: number) => {
+      const { fleet, node, sentinels } = named({ epoch: 1 }, { clockWindowMs: 100 });
+      sentinels.meanwhile = () => fleet.clock.skip(questionMs);
+      const { onMandate } = node;
+      let tauUs = NaN;
+      node.onMandate = (request) => (({ tauUs } = request), onMandate(request));
+      await fleet.readAt(0);
+      return [tauUs, node.status.kind];
+    };
+    expect(await tauAfter(1_000)).toEqual([EPOCH_US + 1_000_000, "admitted"]);
+    expect(await tauAfter(1_001)).toEqual([0, "unadmitted"]);
   });
 
   test("it isn't admitted without a mandate", async () => {

@@ -265,6 +265,17 @@ describe("P5: the record of the first mandate", () => {
     expect([mandate.covers("run", 1, 0), mandate.lacksRecord(MARKER)]).toEqual([true, false]);
   });
 
+  test("nor does it cover a vote from before that record, which skipped the new quarantine", async () => {
+    const { clock, question, mandate, record } = setUp("sentinel");
+    clock.skip(10);
+    await record();
+    await record();
+    expect(mandate.covers("run", 1, 0)).toBe(true);
+    question.reply = { epoch: 2 };
+    await record();
+    expect([9, 10].map((repliedAt) => mandate.covers("run", 1, repliedAt))).toEqual([false, true]);
+  });
+
   test("it needs a new mandate, even while an earlier one is valid", async () => {
     const { question, mandate, record } = setUp("sentinel");
     await mandate.renew("run");

@@ -34,6 +34,20 @@ test.each([
   },
 );
 
+test.each([
+  [0, "g g", 10],
+  [1, "g g", 0],
+  [1, "g m", 0],
+])(
+  "K4: if one lock had a top-up %d µs ahead of a node, its votes %s gain the first lock %d ms",
+  async (aheadUs, votes, gain) => {
+    const { nodes, locks, gains } = await twoLocksAfter(10);
+    locks[1]?.standings.noteTopUp(0, NODE_US + aheadUs);
+    await nodes.round(extendTogether(locks, TTL_MS), [each(votes), each("g g")]);
+    expect(gains()[0]).toBe(gain);
+  },
+);
+
 test("in a batched extension, one lock's grants don't count for another", async () => {
   const { nodes, locks, gains } = await twoLocksAfter(10);
   await nodes.round(extendTogether(locks, TTL_MS), [each("g m"), each("g g")]);

@@ -287,6 +287,27 @@ describe("conditions of an extension (E2, K3, K4)", () => {
     expect(nodes.latest[2]).toMatchObject({ op: "acquire", holder: lock.holder, isTopUp: true });
   });
 
+  test.each(["g", "-"])(
+    "K4: after a top-up with the reply %s, a node counts once its time has reached the proposal",
+    async (reply) => {
+      const { nodes, lock } = await heldFor(10, "g g h");
+      await nodes.round(lock.extend(TTL_MS), `g g ${reply}`);
+      await nodes.round(lock.extend(TTL_MS), "g g g");
+      const extendAt = async (nowUs: number) =>
+        (
+          await nodes.round(lock.extend(TTL_MS), [
+            { kind: "granted", nowUs: 1 },
+            undefined,
+            { kind: "granted", nowUs },
+          ])
+        ).kind;
+      expect([await extendAt(lock.largestProposal - 1), await extendAt(lock.largestProposal)]).toEqual([
+        "unknown",
+        "renewed",
+      ]);
+    },
+  );
+
   test("K3: a quorum that arrives after the timeout extends the lease, once", async () => {
     const { nodes, lock, lease } = await heldFor(10);
     const { events } = lease();

@@ -1,0 +1,361 @@
+/**
+ * Counterexamples of the models in spec/timing, played against the real Locker. Each gave two holders in release 0.5.0. The last ones still
+ * do: they break an assumption of S1, and docs/safety.md lists them.
+ */
+import { describe, expect, test } from "vitest";
+
+import type { Lease } from "../../src/index.ts";
+import { type Client, Simulation, type SimLockerOptions } from "../../src/lab/sim/index.ts";
+import { SimReplicaSet } from "../../src/lab/sim/replica-set.ts";
+import type { SimServer } from "../../src/lab/sim/server.ts";
+
+const DAY_MS = 86_400_000;
+
+class Site {
+  readonly simulation: Simulation;
+  readonly leases: Lease[] = [];
+  /** How long two of `leases` were held at once. */
+  overlapMs = 0;
+  readonly #options: SimLockerOptions;
+
+  constructor(nodes: number, options: SimLockerOptions) {
+    this.simulation = new Simulation({ seed: 1, nodes });
+    this.#options = { restartGuard: "strict", ...options };
+  }
+
+  get servers(): [SimServer, SimServer, SimServer, SimServer] {
+    return this.simulation.servers as [SimServer, SimServer, SimServer, SimServer];
+  }
+
+  start(name: string, options?: SimLockerOptions): Client {
+    return this.simulation.start(name, { ...this.#options, ...options });
+  }
+
+  /** Starts a client, and declares the servers new. */
+  async open(name: string, options?: SimLockerOptions): Promise<Client> {
+    const client = this.start(name, options);
+    await this.simulation.run(client.locker.init());
+    return client;
+  }
+
+  async ask({ locker }: Client, options?: { shared?: boolean; ttlMs?: number }): Promise<Lease> {
+    const lease = await locker.acquire("k", { waitMs: 200_000, ...options });
+    this.leases.push(lease);
+    return lease;
+  }
+
+  take(client: Client, options?: { shared?: boolean }): Promise<Lease> {
+    return this.simulation.run(this.ask(client, options));
+  }
+
+  cut(process: string, ...hosts: readonly { readonly name: string }[]): void {
+    for (const { name } of hosts) this.simulation.network.cut(process, name);
+  }
+
+  heal(process: string, ...hosts: readonly { readonly name: string }[]): void {
+    for (const { name } of hosts) this.simulation.network.heal(process, name);
+  }
+
+  /** Lets time pass, and tries to extend `lease` every 50 ms. */
+  async watch(ms: number, lease?: Lease): Promise<void> {
+    for (let at = 0; at < ms; at += 10) {
+      if (at % 50 === 0) lease?.extend().catch(() => {});
+      await this.simulation.pass(10);
+      if (this.leases.filter((each) => each.isHeld()).length > 1) this.overlapMs += 10;
+    }
+  }
+
+  until(ms: number): Promise<void> {
+    return this.simulation.pass(ms - this.simulation.clock.now());
+  }
+
+  /** The server's next reply to TIME takes `ms` to reach the process. */
+  delayTime(server: SimServer, process: string, ms: number): void {
+    const { clock, network } = this.simulation;
+    const path = network.path(server.name, process);
+    around(
+      server,
+      /^TIME/,
+      () => path.cut(),
+      () => clock.at(clock.now() + ms, () => path.heal()),
+    );
+  }
+
+  /** The rival must have had his lease too, or the replay has missed its moment. */
+  expectOneHolderAtATime(): void {
+    expect({ leases: this.leases.length, overlapMs: this.overlapMs }).toEqual({ leases: 2, overlapMs: 0 });
+  }
+}
+
+/** Runs `before` and `after` around the first command that matches and succeeds. */
+function around(server: SimServer, command: RegExp, before: () => void, after: () => void): void {
+  const execute = server.execute.bind(server);
+  server.execute = (...call) => {
+    if (!command.test(call.flat().join(" "))) return execute(...call);
+    before();
+    const reply = execute(...call);
+    after();
+    if (!("error" in reply)) server.execute = execute;
+    return reply;
+  };
+}
+
+function switchTo({ sentinels }: SimReplicaSet, server: SimServer, epoch: number): void {
+  for (const sentinel of sentinels) sentinel.switchTo(server, epoch);
+}
+
+describe("failovers", () => {
+  test("E4: the Sentinels switch there and back, and the holder's clock has been 50 ppm fast for a day", async () => {
+    const site = new Site(2, { mode: "single", knows: ["sentinel"], ttlMs: 2_000 });
+    const set = new SimReplicaSet(site.simulation);
+    const [n1, n2] = site.servers;
+    const alice = await site.open("alice", { clockRate: 1.00005 });
+    await site.simulation.pass(DAY_MS);
+    const lease = await site.take(alice);
+    site.cut("alice", n2, ...set.sentinels);
+    n2.promote();
+    switchTo(set, n2, 1);
+    void site.ask(site.start("bob"));
+    await site.watch(3_050, lease);
+    site.cut("bob", n1, ...set.sentinels);
+    switchTo(set, n1, 2);
+    n1.resetConnections();
+    site.heal("alice", ...set.sentinels);
+    await site.watch(6_000, lease);
+    site.expectOneHolderAtATime();
+  });
+
+  test.each([1.01, 1.08])(
+    "P4: an address takes 60 s to move, and the new primary's clock runs at %d",
+    async (rate) => {
+      const site = new Site(2, { mode: "single", knows: ["address"], ttlMs: 2_000, addressMoveMs: 60_000 });
+      const set = new SimReplicaSet(site.simulation);
+      const [, n2] = site.servers;
+      const lease = await site.take(await site.open("alice"));
+      // Later processes look the name up anew, and Alice has it cached.
+      const { names } = site.simulation;
+      const cached = names.get("address")!;
+      names.set("address", (adapterTo, process) => ({
+        ...cached(adapterTo, process),
+        open: (terms) => adapterTo(n2).open(terms),
+      }));
+      await site.watch(700, lease);
+      n2.promote();
+      n2.setClockRate(rate);
+      site.start("carol");
+      await site.watch(59_990, lease);
+      set.addressed = n2;
+      site.cut("alice", n2);
+      await site.watch(rate === 1.01 ? 3_400 : 0, lease);
+      void site.ask(site.start("bob"));
+      await site.watch(12_000, lease);
+      site.expectOneHolderAtATime();
+    },
+  );
+
+  test("P5: in a quorum, a new primary's clock is 5 s behind while it records its first mandate", async () => {
+    const site = new Site(4, { knows: ["sentinel", "n3", "n4"], ttlMs: 10_000 });
+    const set = new SimReplicaSet(site.simulation);
+    const [, n2, n3, n4] = site.servers;
+    for (const server of [n3, n4]) {
+      server.start("nothing");
+      Object.assign(server, { refuses: undefined, hasBacklog: false });
+    }
+    const alice = await site.open("alice");
+    n2.promote();
+    await site.simulation.run(
+      site.start("tool", { mode: "single", restartGuard: "trust", knows: ["n2"] }).locker.ready(),
+    );
+    site.cut("alice", n2, n4);
+    await site.simulation.pass(20_000);
+    const lease = await site.take(alice);
+    site.cut("alice", ...set.sentinels);
+    switchTo(set, n2, 1);
+    around(
+      n2,
+      /^EVAL.*\{mandate\}/s,
+      () => n2.stepClock(-5_000),
+      () => n2.setClockRight(),
+    );
+    void site.ask(site.start("bob"));
+    await site.watch(16_000, lease);
+    site.expectOneHolderAtATime();
+  });
+});
+
+describe("a restarted node whose clock is 0.9 s behind", () => {
+  /** Alice locks n1 and n2. n1 restarts with a wrong clock, and Carol may admit it. Bob then asks n1 and n3. */
+  async function restart(site: Site, alice: Client, carol: Client): Promise<void> {
+    const [n1, n2] = site.servers;
+    await site.take(alice);
+    site.cut("alice", n1);
+    n1.resetConnections();
+    n1.start("nothing");
+    n1.stepClock(-900);
+    await site.watch(150);
+    carol.crash();
+    n1.setClockRight();
+    await site.watch(1_280);
+    site.cut("bob", n2);
+    void site.ask(site.start("bob"));
+    await site.watch(4_000);
+  }
+
+  async function withoutN3(): Promise<[Site, Client]> {
+    const site = new Site(3, { ttlMs: 2_000 });
+    const alice = await site.open("alice");
+    for (const process of ["alice", "carol"]) site.cut(process, site.servers[2]);
+    return [site, alice];
+  }
+
+  test("G3: a right clock whose reply takes 1.8 s doesn't confirm it", async () => {
+    const [site, alice] = await withoutN3();
+    site.delayTime(site.servers[1], "carol", 1_800);
+    const carol = site.start("carol");
+    await site.simulation.pass(1_700);
+    await restart(site, alice, carol);
+    site.expectOneHolderAtATime();
+  });
+
+  test("the assumption of S1: a second clock that was as far behind within the last second does confirm it", async () => {
+    const [site, alice] = await withoutN3();
+    const [, n2] = site.servers;
+    await site.simulation.pass(2_000);
+    n2.stepClock(-900);
+    const carol = site.start("carol");
+    await site.simulation.pass(100);
+    n2.setClockRight();
+    site.cut("carol", n2);
+    await restart(site, alice, carol);
+    expect(site.overlapMs).toBeGreaterThan(0);
+  });
+});
+
+test("the assumption of S1: a node is flushed while an ADMIT is in transit, and its clock is behind by that delay", async () => {
+  const site = new Site(3, { ttlMs: 2_000 });
+  const { network } = site.simulation;
+  const [n1, n2, n3] = site.servers;
+  // Carol has read the new n1, and her ADMIT is held up.
+  const path = network.path("carol", "n1");
+  around(
+    n1,
+    /^MGET/,
+    () => {},
+    () => path.cut(),
+  );
+  const carol = site.start("carol");
+  await site.until(100);
+  const alice = await site.open("alice");
+  site.cut("alice", n3);
+  await site.until(900);
+  await site.take(alice);
+  site.cut("alice", n1);
+  n1.flush();
+  n1.stepClock(-900);
+  path.heal();
+  await site.watch(20);
+  carol.crash();
+  n1.setClockRight();
+  await site.watch(1_300);
+  site.cut("bob", n2);
+  void site.ask(site.start("bob"));
+  await site.watch(3_000);
+  expect(site.overlapMs).toBeGreaterThan(0);
+});
+
+describe("a node whose clock jumps ahead", () => {
+  /**
+   * One wrong clock at a time misleads the τ of both clients. Bob gets n1's vote, and his request to n3 is delayed. Alice's top-up replaces
+   * that vote. Returns her lease, with n1's clock right again.
+   */
+  async function replaceVote(site: Site, options: { shared?: boolean }): Promise<[Client, Lease]> {
+    const [n1, n2, n3] = site.servers;
+    const alice = await site.open("alice");
+    const lease = await site.take(alice, options);
+    // Each client keeps a reading of n3 from when it was ahead, so its median will follow n1.
+    n3.stepClock(3_000);
+    alice.disconnect("n3");
+    await site.until(300);
+    n3.setClockRight();
+    site.cut("alice", n3);
+    alice.disconnect("n3");
+    await site.until(1_100);
+    n3.stepClock(600);
+    site.cut("bob", n2);
+    const bob = site.start("bob");
+    void bob.locker.ready();
+    await site.until(1_200);
+    n3.setClockRight();
+    n1.stepClock(600);
+    bob.disconnect("n1");
+    await site.until(1_450);
+    site.cut("bob", n3);
+    void site.ask(bob);
+    await site.until(1_460);
+    n1.stepClock(2_400);
+    await extendTwice(site, lease);
+    n1.setClockRight();
+    return [alice, lease];
+  }
+
+  async function extendTwice({ simulation }: Site, lease: Lease): Promise<void> {
+    for (let round = 1; round <= 2; round++) {
+      await simulation.run(lease.extend().catch(() => {}));
+      await simulation.pass(5);
+    }
+  }
+
+  async function letBobWin(site: Site): Promise<void> {
+    await site.until(2_050);
+    site.heal("bob", site.servers[2]);
+    await site.watch(4_000);
+  }
+
+  test.each([
+    ["writer", {}],
+    ["reader", { shared: true }],
+  ])("K4: a %s's top-up there replaces a rival's vote", async (_, options) => {
+    const site = new Site(3, { ttlMs: 2_000, nodeTimeoutMs: 1_000 });
+    const [, lease] = await replaceVote(site, options);
+    await extendTwice(site, lease);
+    await letBobWin(site);
+    site.expectOneHolderAtATime();
+  });
+
+  test("K4, H1: another process adopts the lock after such a top-up", async () => {
+    const site = new Site(3, { ttlMs: 2_000, nodeTimeoutMs: 1_000 });
+    const [, lease] = await replaceVote(site, {});
+    const token = await site.simulation.run(lease.detach());
+    site.cut("carol", site.servers[2]);
+    site
+      .start("carol")
+      .locker.adopt(token)
+      .then(
+        (adopted) => site.leases.splice(0, 1, adopted),
+        () => {},
+      );
+    await letBobWin(site);
+    site.expectOneHolderAtATime();
+  });
+
+  test("N4, J7: it reserves a key for a writer while a reader only seems to have ended", async () => {
+    const site = new Site(3, { ttlMs: 10_000 });
+    const [n1, n2, n3] = site.servers;
+    const carol = await site.open("carol");
+    site.cut("alice", n3);
+    await site.take(site.start("alice"), { shared: true });
+    const reading = await site.simulation.run(carol.locker.acquire("k", { shared: true }));
+    site.cut("bob", n2);
+    void site.ask(site.start("bob"));
+    await site.watch(500);
+    around(
+      n1,
+      /^EVAL.*carol/s,
+      () => n1.stepClock(10_000),
+      () => n1.setClockRight(),
+    );
+    void reading.release();
+    await site.watch(15_000);
+    site.expectOneHolderAtATime();
+  });
+});
