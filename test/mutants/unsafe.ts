@@ -123,6 +123,18 @@ export const OUT_OF_REACH: Readonly<Record<string, Readonly<Record<string, strin
   "The short runs have no replica set; the random runs on a topology do": Object.fromEntries(
     TOPOLOGY_MUTANTS.map(({ name }) => [name, "unit/lab/sim/topologies"]),
   ),
+  "The short runs don't line up the faults that these need": {
+    "a renewed quarantine counts from a reading that may be days old": "unit/timing-holes",
+    "a node's clock counts the move of an address without drift": "unit/timing-holes",
+    "a node records its first mandate with an unchecked clock": "unit/timing-holes",
+    "a mandate is recorded with a τ that no quorum has confirmed": "unit/fleet/admission",
+    "a vote that waits for its mandate skips a renewed quarantine": "unit/mandate/mandate",
+    "clocks are compared by the middles of their readings": "unit/timing-holes",
+    "a topped-up node counts before its time has reached the proposal": "unit/timing-holes",
+    "an adoption ignores the top-ups of the token": "unit/timing-holes",
+    "a batch of extensions ignores top-ups": "unit/protocol/extend-together",
+    "a reservation forgets the end of the readers that it replaces": "unit/timing-holes",
+  },
   "The short runs have no Sentinels": {
     "a Sentinel that was just reset is a majority by itself": "unit/mandate/sentinel",
     "a new Sentinel's own count makes a majority": "unit/mandate/sentinel",
