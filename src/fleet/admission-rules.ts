@@ -8,7 +8,7 @@ import type { SafetyValues } from "../node/configuration.ts";
 import type { Marker } from "../node/lock-node.ts";
 import type { AdmitRequest } from "../node/memory/node-admission.ts";
 import type { ReportedFacts } from "../node/wire/script-codec.ts";
-import type { ServerInfo } from "./node-status.ts";
+import type { NodeStatus, ServerInfo } from "./node-status.ts";
 
 export type GuardTerms = ValidityRules &
   Pick<
@@ -53,6 +53,16 @@ export function quarantineOf(declared: Marker["declared"], forgotTtlMs: number, 
   if (restartGuard === "trust") return 0;
   if (restartGuard === "first-use" && declared !== undefined) return 0;
   return quarantineMs(Math.max(quarantineTtlMs, forgotTtlMs), terms);
+}
+
+/**
+ * N2, P4: the node's time before which its grants don't count, although it gives them. The scripts exempt an incarnation that `init` has
+ * declared, also from a quarantine that a later failover has begun.
+ */
+export function uncheckedQuarantineEndUs(status: NodeStatus): number {
+  if (status.kind !== "admitted" || status.marker.declared !== "init" || status.votesFrom === -Infinity)
+    return 0;
+  return status.marker.sinceUs + status.silenceMs * 1_000;
 }
 
 /** E4 is proven for one standalone server. It would break G7, by which a short-lived stand-in has cast no vote. */

@@ -16,6 +16,7 @@ import { decodeVotes } from "../node/wire/replies.ts";
 import * as codec from "../node/wire/script-codec.ts";
 import type { Wire } from "../node/wire/wire.ts";
 import type { ReplicaWaits } from "../redis/requests/replica-waits.ts";
+import { uncheckedQuarantineEndUs } from "./admission-rules.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";
 import type { NodeStatus, ServerInfo } from "./node-status.ts";
 import { REPLICA_LEFT, ReplicaWatch, withEach, withoutGrant } from "./replica-wait.ts";
@@ -230,7 +231,8 @@ export class NodeGuard {
   }
 
   vote(requests: Requests, answer: Answer): void {
-    this.#call(requests, this.mayVote() ? this.#head : this.#unadmittedHead, this.mayVote, answer);
+    const head = this.mayVote() ? this.#head : this.#unadmittedHead;
+    this.#call(requests, head, uncheckedQuarantineEndUs(this.status), this.mayVote, answer);
   }
 
   /**
@@ -247,7 +249,7 @@ export class NodeGuard {
       if (vote.kind === "refused") return refusal;
       return vote.kind === "granted" && !counts() ? UNCONFIRMED : vote;
     };
-    this.#call([this.encode(request)], this.#headFor(marker, 0), counts, ([vote = refusal]) =>
+    this.#call([this.encode(request)], this.#headFor(marker, 0), 0, counts, ([vote = refusal]) =>
       reply(withEach(vote, counted)),
     );
     return true;
@@ -259,8 +261,8 @@ export class NodeGuard {
     return validUntil >= status.extendsFrom;
   }
 
-  /** `isAllowed`: whether the node may still cast these votes, after a new reading. */
-  #call(requests: Requests, head: Wire, isAllowed: () => boolean, answer: Answer): void {
+  /** `fromUs`: the earliest time of a grant that counts. `isAllowed`: whether the node may still cast these votes, after a new reading. */
+  #call(requests: Requests, head: Wire, fromUs: number, isAllowed: () => boolean, answer: Answer): void {
     const nodeTime = this.#nodeTime;
     const { session } = this.#transport;
     const { server } = this;
@@ -276,7 +278,8 @@ export class NodeGuard {
       const at = this.#clock.coarseNow();
       const found = decodeVotes(reply, requests, at - askedAt);
       if (found === undefined) return false;
-      const { nowUs, votes, marker } = found;
+      const { nowUs, marker } = found;
+      const votes = nowUs < fromUs ? withoutLocks(requests, found.votes, IN_QUARANTINE) : found.votes;
       if (incarnation === undefined) this.watch.heard(askedAt, at);
       nodeTime.observe(this.index, nowUs, askedAt, at);
       if (this.#terms.restartGuard === "trust" && nowUs > provenUntilUs && isProof(requests, votes))
@@ -406,6 +409,8 @@ const UNCONFIRMED: Faulted = {
   detail: "granted, but the server has changed since it was last checked",
   sent: true,
 };
+
+const IN_QUARANTINE: Faulted = { ...UNCONFIRMED, detail: "granted, but before its quarantine had ended" };
 
 /** Replaces the grants of locks and extensions. A release counts anyway. */
 function withoutLocks(requests: Requests, votes: readonly Vote[], fault: Faulted): readonly Vote[] {

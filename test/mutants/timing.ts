@@ -38,6 +38,13 @@ export const TIMING_MUTANTS: readonly Mutant[] = [
     replace: "Infinity >= this.#namedAgainAt",
   },
   {
+    name: "only the client's clock counts the renewed quarantine of a declared incarnation",
+    rule: "P5",
+    file: "src/fleet/admission-rules.ts",
+    find: "status.marker.sinceUs + status.silenceMs * 1_000",
+    replace: "status.marker.sinceUs",
+  },
+  {
     name: "clocks are compared by the middles of their readings",
     rule: "G3",
     file: "src/fleet/admission.ts",

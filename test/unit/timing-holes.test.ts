@@ -125,6 +125,27 @@ describe("failovers", () => {
     site.expectOneHolderAtATime();
   });
 
+  test("N2, P5: the Sentinels return to a server that init had declared, and a rival's clock is set forward", async () => {
+    const site = new Site(2, { mode: "single", knows: ["sentinel"], ttlMs: 2_000 });
+    const set = new SimReplicaSet(site.simulation);
+    const [n1, n2] = site.servers;
+    (await site.open("tool")).crash();
+    n2.promote();
+    switchTo(set, n2, 1);
+    site.start("carol");
+    await site.simulation.pass(5_000);
+    const lease = await site.take(site.start("alice"));
+    site.cut("alice", n1, ...set.sentinels);
+    switchTo(set, n1, 2);
+    const bob = site.start("bob");
+    bob.locker.acquire("another key").catch(() => {});
+    await site.watch(3_150, lease);
+    bob.process.stepWall(950); // N8 would refuse his proposal after a step of a second.
+    void site.ask(bob);
+    await site.watch(4_000);
+    site.expectOneHolderAtATime();
+  });
+
   test.each([1.01, 1.08])(
     "P4: an address takes 60 s to move, and the new primary's clock runs at %d",
     async (rate) => {
@@ -261,6 +282,23 @@ test("the assumption of S1: a node is flushed while an ADMIT is in transit, and 
   void site.ask(site.start("bob"));
   await site.watch(3_000);
   expect(site.overlapMs).toBeGreaterThan(0);
+});
+
+test("G3, K4: with round trips of 1, 150 and 180 ms, restarted nodes are admitted and a lease goes on", async () => {
+  const site = new Site(3, { ttlMs: 10_000 });
+  const { simulation } = site;
+  for (const [name, tripMs] of Object.entries({ n1: 1, n2: 150, n3: 180 }))
+    simulation.network.distanceMs.set(name, tripMs / 2);
+  const { locker } = await site.open("alice");
+  const lease = await simulation.run(locker.acquire("k", { autoExtend: true }));
+  for (const server of site.servers) {
+    server.resetConnections();
+    server.start("nothing");
+    await simulation.pass(13_000);
+    expect(locker.nodes().map(({ state }) => state)).toEqual(["admitted", "admitted", "admitted"]);
+    await simulation.pass(7_000);
+  }
+  expect(lease.isHeld()).toBe(true);
 });
 
 describe("a node whose clock jumps ahead", () => {

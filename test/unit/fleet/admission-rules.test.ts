@@ -12,13 +12,14 @@ import {
   quarantineOf,
   reportedFacts,
   type MarkerVerdict,
+  uncheckedQuarantineEndUs,
   verdictOn,
   votesUntil,
 } from "../../../src/fleet/admission-rules.ts";
 import type { ServerInfo } from "../../../src/fleet/node-status.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";
 import { AdmittingFleet } from "../support/admitting-fleet.ts";
-import { infoOf } from "../support/guarded-nodes.ts";
+import { admittedAs, infoOf } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";
 
 const NODE_US = 1_800_000_000_000_000;
@@ -282,3 +283,21 @@ describe("when ADMIT may skip INFO (D3)", () => {
     expect(reportedFacts({ ...SERVER, lacks: ["run_id"] }, OWN, terms).isAll).toBe(true);
   });
 });
+
+test.each([
+  ["init", 50, NODE_US + 50_000],
+  ["init", -Infinity, 0],
+  [undefined, 50, 0],
+] as const)(
+  "N2, P4: with the declaration %s and votes from %d, the client checks that grants come after %d",
+  (declared, votesFrom, endUs) => {
+    const status = admittedAs(infoOf(), markerOf("run:id", NODE_US, { declared }), {
+      silenceMs: 50,
+      votesFrom,
+    });
+    expect([uncheckedQuarantineEndUs(status), uncheckedQuarantineEndUs({ kind: "connecting" })]).toEqual([
+      endUs,
+      0,
+    ]);
+  },
+);
