@@ -132,8 +132,9 @@ describe("failovers", () => {
     (await site.open("tool")).crash();
     n2.promote();
     switchTo(set, n2, 1);
-    site.start("carol");
+    const carol = site.start("carol");
     await site.simulation.pass(5_000);
+    carol.crash(); // She would start a new incarnation on n1 (G6).
     const lease = await site.take(site.start("alice"));
     site.cut("alice", n1, ...set.sentinels);
     switchTo(set, n1, 2);
