@@ -152,7 +152,7 @@ test.each(["run", "lead"])(
     expect(ended).toMatchObject({
       code: 0,
       out: "ran\n",
-      err: expect.stringContaining("does not fit into a ttl of 10.0 s, so the grace is 5.2 s"),
+      err: expect.stringContaining("does not fit into a ttl of 10.0 s, so the grace is 5.1 s"),
     });
   },
 );
