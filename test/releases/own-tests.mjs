@@ -3,6 +3,7 @@
 
 import { execFileSync, spawnSync } from "node:child_process";
 import {
+  cpSync,
   existsSync,
   mkdtempSync,
   readdirSync,
@@ -75,8 +76,12 @@ function checkOut() {
 async function redirectEntries() {
   /** @type {{ ENTRIES: Record<string, string> }} */
   const { ENTRIES } = await import(pathToFileURL(join(tree, "scripts", "entries.mjs")).href);
+  // Under build/, Node loads the package as it does for users. Anywhere else vitest would transform it.
+  const installed = join(tree, "build", "today");
+  for (const each of ["dist", "package.json"])
+    cpSync(join(root, each), join(installed, each), { recursive: true });
   /** @param {string} entry */
-  const today = (entry) => pathToFileURL(join(root, "dist", `${entry}.js`)).href;
+  const today = (entry) => pathToFileURL(join(installed, "dist", `${entry}.js`)).href;
   writeFileSync(join(tree, "src", "cli", "main.ts"), `import "${today("cli/main")}";\n`);
   for (const [entry, source] of Object.entries(ENTRIES)) {
     // vitest loses the names behind an `export *` of a module that has a default export.
