@@ -1,5 +1,6 @@
 /** Every error of this library. Each code has a section in docs/troubleshooting.md. */
-import { counted, doesRedisRun, listed, printable, QUARANTINE_ADVICE, quoted, shown } from "./text.ts";
+import type { Cause } from "./cause.ts";
+import { counted, listed, printable, QUARANTINE_ADVICE, quoted, shown } from "./text.ts";
 
 /** One node's reply to an attempt. */
 export interface NodeReport {
@@ -11,6 +12,8 @@ export interface NodeReport {
   readonly reason: string;
   /** The reason as text, with the holder and its remaining ttl. */
   readonly detail: string;
+  /** @internal Of the error behind a fault. */
+  readonly cause?: Cause | undefined;
   /** The time to the reply, in ms; undefined without one. */
   readonly latencyMs: number | undefined;
   /** The holder that the node reported, if any. */
@@ -281,11 +284,20 @@ function describeShortage(quorum: number, nodes: readonly NodeReport[]): string 
 }
 
 function quorumAdvice(nodes: readonly NodeReport[]): string {
-  const question = doesRedisRun(nodes.map(({ detail }) => detail));
+  const question = doesRedisRun(nodes);
   const causes = nodes.flatMap(({ reason, quarantineCause = "data-loss" }) =>
     reason === "quarantined" ? [quarantineCause] : [],
   );
   return (question && `\n${question}`) + (causes.length > 0 ? `\n${quarantineAdvice(causes)}` : "");
+}
+
+/** A hint to append to an error if connections were refused; otherwise empty. */
+export function doesRedisRun(nodes: readonly { readonly cause?: Cause | undefined }[]): string {
+  const refused = nodes.filter(({ cause }) => cause === "nothing-listens" || cause === "no-sentinel-listens");
+  if (refused.length === 0) return "";
+  if (refused.every(({ cause }) => cause === "no-sentinel-listens"))
+    return "Are enough of the Sentinels running?";
+  return refused.length === 1 ? "Is Redis running at that address?" : "Is Redis running at those addresses?";
 }
 
 /** Offers `init` only if nothing shows that a server has been in use: it would end the quarantine that protects running holders. */

@@ -200,16 +200,6 @@ function formatLatency({ latencyMs }: NodeReply): string {
   return latencyMs === undefined ? "" : ` (${latencyMs.toFixed(1)} ms)`;
 }
 
-const SENTINEL_REFUSED = /\bSentinel \S+: [^;]*ECONNREFUSED/;
-
-/** A hint to append to an error if connections were refused; otherwise empty. */
-export function doesRedisRun(details: readonly string[]): string {
-  const refused = details.filter((detail) => detail.includes("ECONNREFUSED"));
-  if (refused.length === 0) return "";
-  if (refused.every((detail) => SENTINEL_REFUSED.test(detail))) return "Are enough of the Sentinels running?";
-  return refused.length === 1 ? "Is Redis running at that address?" : "Is Redis running at those addresses?";
-}
-
 export const QUARANTINE_ADVICE: string =
   "A node that is new, or that lost its data, has no vote until every lock that it may have forgotten has expired. " +
   "If the fleet is new, or no lock can be outstanding for another reason, `await locker.init()` (or `holdfast init`) ends the " +

@@ -1,7 +1,6 @@
 /** `holdfast/iovalkey`. Each connection is a duplicate of the user's client that never queues, resends or reconnects. */
 import { ConfigError } from "../errors.ts";
-import { messageOf } from "../text.ts";
-import type { ClientAdapter, Dialler, DialTerms, Session, SessionTerms } from "../redis/connection.ts";
+import type { ClientAdapter, Dialler, DialTerms, Session } from "../redis/connection.ts";
 import { madeFrom } from "../redis/identity.ts";
 import {
   addressOf,
@@ -98,12 +97,12 @@ function adapterTo(client: IovalkeyClient, address: object): ClientAdapter & Dia
     get connectionName() {
       return (client.options as IovalkeyOptions).connectionName || undefined;
     },
-    open: (terms) => open(() => ({}), terms),
+    open: (terms: DialTerms) => open(() => ({}), terms),
   };
 }
 
-async function connected(session: IovalkeySession, { ended, signal, unref }: SessionTerms): Promise<Session> {
-  session.on("error", (error) => ended(messageOf(error)));
+async function connected(session: IovalkeySession, { ended, signal, unref }: DialTerms): Promise<Session> {
+  session.on("error", (error) => ended(error));
   session.on("end", () => ended("the connection was closed"));
   session.on("connect", () => signal.aborted && end(session));
   signal.addEventListener("abort", () => end(session), { once: true });

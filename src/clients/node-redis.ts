@@ -2,7 +2,6 @@
 import { syncResult } from "../callbacks.ts";
 import type { Clock } from "../clock/clock.ts";
 import { ConfigError } from "../errors.ts";
-import { messageOf } from "../text.ts";
 import type { ClientAdapter, Dialler, DialTerms, SentinelAccess, Session } from "../redis/connection.ts";
 import { addressOf } from "../redis/ioredis/client-options.ts";
 import { madeFrom } from "../redis/identity.ts";
@@ -266,7 +265,7 @@ async function connected(
   { ended, signal, unref }: DialTerms,
 ): Promise<Session> {
   syncResult(session);
-  session.on("error", (error) => ended(messageOf(error)));
+  session.on("error", (error) => ended(error));
   session.on("end", () => ended("the connection ended"));
   // A client destroyed while connecting would keep its socket.
   session.on("connect", () => signal.aborted && end(session));

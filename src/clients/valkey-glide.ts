@@ -4,6 +4,7 @@
  */
 import type { ClientAdapter, ClientSession, DialTerms, SessionTerms } from "../redis/connection.ts";
 import { madeFrom } from "../redis/identity.ts";
+import { otherTrouble, TroubleError, troubleOf } from "../redis/trouble.ts";
 import { ConfigError } from "../errors.ts";
 import { messageOf, shownName } from "../text.ts";
 
@@ -163,8 +164,10 @@ async function bindToConnection(session: GlideSession, { credentials }: GlideCon
     () => false,
   );
   if (acceptsAnyPassword)
-    throw new Error(
-      `the user ${shownName(username)} needs a password on the server, or GLIDE could reconnect unnoticed`,
+    throw new TroubleError(
+      otherTrouble(
+        `the user ${shownName(username)} needs a password on the server, or GLIDE could reconnect unnoticed`,
+      ),
     );
 }
 
@@ -195,11 +198,18 @@ const CODES: Readonly<Record<string, string>> = {
   ExecAbortError: "EXECABORT",
 };
 
+/** GLIDE puts the address before the reason. */
+const CONNECTION_ERROR = /^Connection error(?:: \w+\(Received error for address `[^`]*`: (.*))?/;
+
+/** GLIDE retries by itself, and then says "timed out" for all but a refused login. */
 function refused(error: unknown): never {
-  const message = messageOf(error).trim();
-  if (message.includes("AuthenticationFailed"))
+  const detail = messageOf(error).trim();
+  const [start, reason = detail] = CONNECTION_ERROR.exec(detail) ?? [];
+  if (/^(?:Password authentication failed- )?AuthenticationFailed/.test(reason))
     throw new Error("WRONGPASS invalid username-password pair or user is disabled.", { cause: error });
-  throw new Error(message, { cause: error });
+  const { cause } = troubleOf(reason);
+  const isOpaque = start !== undefined && cause === "other";
+  throw new TroubleError({ cause: isOpaque ? "dial-given-up" : cause, detail }, { cause: error });
 }
 
 function addressOf({ addresses: [address], databaseId }: GlideConfiguration): string {

@@ -22,7 +22,7 @@ import { keyPrefixOf } from "../redis/ioredis/ioredis-dialler.ts";
 import { declareSlots, type AdmittedMaster, UnusedSlots } from "./slot-admissions.ts";
 import { type ClusterContext, Slot } from "./slot-node.ts";
 import { slotOf, tagOf } from "./slots.ts";
-import { HIDES_ELECTIONS, type Member, Topology } from "./topology.ts";
+import { type Member, Topology } from "./topology.ts";
 
 /** An idle slot is dropped after this time; reopening it takes one round trip. */
 const IDLE_MS = 30_000;
@@ -204,14 +204,14 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
 
   /** A server without cluster mode can never become one of a cluster, and a service never shows its elections. */
   misconfigured(): ConfigError | undefined {
-    for (const { name, refusal = "" } of this.#topology.servers) {
-      if (/cluster support disabled/i.test(refusal))
+    for (const { name, refusal } of this.#topology.servers) {
+      if (refusal?.cause === "no-cluster")
         return new ConfigError(
           `nodes: ${name} does not run in cluster mode; for one server give mode: "single"`,
         );
-      if (refusal === HIDES_ELECTIONS)
+      if (refusal?.cause === "hides-elections")
         return new ConfigError(
-          `restartGuard: ${name}: ${refusal}, so "strict" cannot keep its promise: give restartGuard: "trust", and fence your writes; see docs/servers.md`,
+          `restartGuard: ${name}: ${refusal.detail}, so "strict" cannot keep its promise: give restartGuard: "trust", and fence your writes; see docs/servers.md`,
         );
     }
     return undefined;
@@ -306,6 +306,11 @@ function standingOf({ phase, lastError, refusal, mapFault }: Member): Standing {
 }
 
 function stateOf(seed: Member): FleetNodeState {
-  const { state = "connecting", detail } = standingOf(seed);
-  return { node: seed.name, state, detail: seed.phase === "connecting" ? state : detail };
+  const { state = "connecting", detail, cause } = standingOf(seed);
+  return {
+    node: seed.name,
+    state,
+    detail: seed.phase === "connecting" ? state : detail,
+    ...(cause && { cause }),
+  };
 }

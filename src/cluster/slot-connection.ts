@@ -1,7 +1,7 @@
 /** Connects a hash slot to the master that serves it now. To the restart guard, a moved slot is a name that leads to another server. */
+import type { Cause } from "../cause.ts";
 import { type Clock, nextMicrotask, type Timer } from "../clock/clock.ts";
 import type { SharedAuthority } from "../mandate/authority.ts";
-import { messageOf } from "../text.ts";
 import {
   type Answered,
   type Connection,
@@ -9,15 +9,14 @@ import {
   type ConnectionEvents,
   type ConnectionPhase,
   type Failed,
-  lacksRight,
   NOT_CONNECTED_YET,
   NotServedError,
   type Reading,
-  refusesEntry,
   type Script,
 } from "../redis/connection.ts";
 import type { Wire } from "../node/wire/wire.ts";
 import type { Server } from "../redis/server.ts";
+import { otherTrouble, refusesEntry, type Trouble, troubleOf } from "../redis/trouble.ts";
 import type { Member, SlotUser, Topology } from "./topology.ts";
 
 /** The pause before a server that refused is examined again. */
@@ -28,7 +27,7 @@ export class SlotConnection implements Connection, SlotUser {
   readonly keyPrefix: string;
   readonly authority: SharedAuthority;
   session = 0;
-  lastError: string = NOT_CONNECTED_YET;
+  lastError: Trouble = NOT_CONNECTED_YET;
   readonly #topology: Topology;
   readonly #clock: Clock;
   #events: ConnectionEvents | undefined;
@@ -75,9 +74,11 @@ export class SlotConnection implements Connection, SlotUser {
   }
 
   servedBy(link: Member | undefined): void {
-    if (this.#isUp) this.down(`slot ${this.slot} is served by ${link?.name ?? "no server"} now`);
+    if (this.#isUp)
+      this.down(otherTrouble(`slot ${this.slot} is served by ${link?.name ?? "no server"} now`));
     this.#link = link;
-    if (link === undefined) this.lastError = `no server of the cluster serves slot ${this.slot}`;
+    if (link === undefined)
+      this.lastError = otherTrouble(`no server of the cluster serves slot ${this.slot}`);
     else if (link.isReady) nextMicrotask(() => link === this.#link && link.isReady && this.up());
     else this.lastError = link.lastError;
   }
@@ -89,16 +90,16 @@ export class SlotConnection implements Connection, SlotUser {
   }
 
   /** Ends the session, so that no later mandate covers its votes. */
-  down(detail: string): void {
+  down(trouble: Trouble): void {
     this.#isUp = false;
     this.session++;
-    this.lastError = detail;
-    this.#events?.down(detail);
+    this.lastError = trouble;
+    this.#events?.down(trouble);
   }
 
   /** Another master may serve the slot by now, or a new session may pass the login. */
-  redial(reason: string): void {
-    if (refusesEntry(reason) || lacksRight(reason)) this.#link?.redial();
+  redial(cause: Cause = "other"): void {
+    if (refusesEntry(cause) || cause === "no-permission") this.#link?.redial();
     this.#topology.noteMove();
     this.#again ??= this.#clock.at(this.#clock.coarseNow() + AGAIN_MS, () => {
       this.#again = undefined;
@@ -137,18 +138,16 @@ export class SlotConnection implements Connection, SlotUser {
   }
 
   #translated(error: unknown): unknown {
-    const [word = ""] = messageOf(error).split(" ");
-    const meaning = REFUSALS[word];
+    const meaning = REFUSALS[troubleOf(error).cause];
     if (meaning === undefined) return error;
     this.#topology.noteMove();
     return new NotServedError(`${meaning} (slot ${this.slot})`);
   }
 }
 
-/** D2, by the first word of the error: the server has executed nothing. */
-const REFUSALS: Readonly<Record<string, string>> = {
-  MOVED: "another server of the cluster serves the key now",
-  ASK: "the key is being moved to another server of the cluster",
-  TRYAGAIN: "the key is being moved to another server of the cluster",
-  CLUSTERDOWN: "the cluster is down: it has lost a part of its slots, or most of its masters",
+/** D2: the server has executed nothing. */
+const REFUSALS: Partial<Record<Cause, string>> = {
+  moved: "another server of the cluster serves the key now",
+  migrating: "the key is being moved to another server of the cluster",
+  "cluster-down": "the cluster is down: it has lost a part of its slots, or most of its masters",
 };

@@ -5,7 +5,8 @@ import { type Activity, QUIET_CHECK_MS } from "../fleet/activity.ts";
 import { messageOf } from "../text.ts";
 import type { ConnectionTimes, NodeInput } from "../redis/connection.ts";
 import { atAddress } from "../redis/address/other-address.ts";
-import { remedyFor } from "../fleet/remedies.ts";
+import { hasRemedy } from "../redis/remedies.ts";
+import { otherTrouble, type Trouble, TroubleError, troubleOf } from "../redis/trouble.ts";
 import { isOfService } from "../fleet/server-info.ts";
 import { Link } from "../redis/link.ts";
 import type { Servers } from "../redis/servers.ts";
@@ -22,9 +23,9 @@ export class Member extends Link {
   view: ClusterView | undefined;
   map: ReadMap | undefined;
   /** Its error for CLUSTER INFO. */
-  refusal: string | undefined;
+  refusal: Trouble | undefined;
   /** Why the servers that it names cannot be dialled. */
-  mapFault: string | undefined;
+  mapFault: Trouble | undefined;
 }
 
 export interface TopologyTerms {
@@ -39,10 +40,13 @@ export interface SlotUser {
   readonly slot: number;
   servedBy(link: Member | undefined): void;
   up(): void;
-  down(detail: string): void;
+  down(trouble: Trouble): void;
 }
 
-export const HIDES_ELECTIONS = "it is a service that hides its failovers (no epochs in CLUSTER INFO)";
+const HIDES_ELECTIONS: Trouble = {
+  cause: "hides-elections",
+  detail: "it is a service that hides its failovers (no epochs in CLUSTER INFO)",
+};
 
 /** How often the servers are polled. */
 const POLL_MS = 5_000;
@@ -161,7 +165,7 @@ export class Topology {
     const known = this.#links.get(link.name);
     if (known !== undefined) return known;
     this.#links.set(link.name, link);
-    link.open({ up: () => this.#up(link), down: (detail) => this.#down(link, detail) });
+    link.open({ up: () => this.#up(link), down: (trouble) => this.#down(link, trouble) });
     return link;
   }
 
@@ -171,9 +175,9 @@ export class Topology {
     this.#notify(link, (user) => user.up());
   }
 
-  #down(link: Member, detail: string): void {
+  #down(link: Member, trouble: Trouble): void {
     link.view = link.map = undefined;
-    this.#notify(link, (user) => user.down(detail));
+    this.#notify(link, (user) => user.down(trouble));
     this.#planPoll(0);
     this.#changed();
   }
@@ -255,24 +259,24 @@ export class Topology {
         withMap && link.call("CLUSTER", "SLOTS").catch(() => undefined),
       ]);
       const view = viewIn(info, this.#isGuarded);
-      if (view === undefined && viewIn(info, false) !== undefined) throw new Error(HIDES_ELECTIONS);
+      if (view === undefined && viewIn(info, false) !== undefined) throw new TroubleError(HIDES_ELECTIONS);
       if (view === undefined || this.#isClosed) return;
       link.refusal = undefined;
       link.view = view;
       this.#noteEpoch(view.epoch);
       if (withMap) this.#noteMap(link, readMapOf(rangesIn(slots, hostOf(link)), askedAt));
     } catch (error) {
-      await this.#onRefusal(link, messageOf(error));
+      await this.#onRefusal(link, troubleOf(error));
     }
     for (const [latch, isDone] of this.#waits) if (isDone()) latch.settle();
   }
 
   /** A service that hides its shards behind one address refuses CLUSTER. It reports no elections, so no guard can use it (D1). */
-  async #onRefusal(link: Member, refusal: string): Promise<void> {
+  async #onRefusal(link: Member, refusal: Trouble): Promise<void> {
     const isService = await link.call("INFO").then(isOfService, () => false);
     if (!link.isReady || this.#isClosed) return;
     if (isService && !this.#isGuarded) return this.#assignAllSlots(link);
-    link.refusal = isService && remedyFor(refusal) !== undefined ? HIDES_ELECTIONS : refusal;
+    link.refusal = isService && hasRemedy(refusal.cause) ? HIDES_ELECTIONS : refusal;
     this.#changed();
   }
 
@@ -306,7 +310,9 @@ export class Topology {
       this.#applyMap(map, source);
       source.mapFault = undefined;
     } catch (error) {
-      source.mapFault = `its cluster names a server for which no client can be created: ${messageOf(error)}`;
+      source.mapFault = otherTrouble(
+        `its cluster names a server for which no client can be created: ${messageOf(error)}`,
+      );
       this.#isStale = true;
       this.#changed();
     }

@@ -13,7 +13,7 @@ import { markerText } from "../node/marker-text.ts";
 import { type Admission, admit, type AdmitRequest } from "../node/memory/node-admission.ts";
 import type { Connection } from "../redis/connection.ts";
 import type { ServerInfo } from "./node-status.ts";
-import { faultOf } from "./remedies.ts";
+import { faultOf } from "./faults.ts";
 
 export class DryRun {
   readonly #connection: Connection;

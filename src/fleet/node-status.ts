@@ -2,6 +2,7 @@
  * What a client has read from a server, and what it concluded.
  * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
+import type { Cause } from "../cause.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import type { Replication } from "../mandate/history.ts";
 import type { Marker, QuarantineCause } from "../node/lock-node.ts";
@@ -31,11 +32,11 @@ export interface ServerInfo extends MarkerReading, Replication {
   readonly evictionDoubt?: string | undefined;
 }
 
-/** `isLasting`: only an operator can fix it. */
+/** `isLasting`: only an operator can fix it. `cause`: that of the error, if the server refused to be read. */
 export type NodeStatus = Readonly<
   | { kind: "connecting"; server?: undefined }
   | { kind: "unreachable"; server?: undefined; detail: string }
-  | { kind: "excluded"; server: ServerInfo | undefined; detail: string; isLasting?: boolean }
+  | { kind: "excluded"; server: ServerInfo | undefined; detail: string; isLasting?: boolean; cause?: Cause }
   | { kind: "unadmitted"; server: ServerInfo; detail: string }
   | ({ kind: "admitted"; server: ServerInfo; marker: Marker } & VotingPeriod)
 >;

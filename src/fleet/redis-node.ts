@@ -2,6 +2,7 @@
  * One locker's view of a server. It gathers the facts from which standing.ts says whether the server may vote, and sends or withholds
  * each request accordingly. Its `NodeGuard` decides what counts as a vote.
  */
+import type { Cause } from "../cause.ts";
 import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
 import { MandateRenewal } from "../mandate/renewal.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
@@ -14,15 +15,16 @@ import { type Connection, ConnectionEndedError, type Script } from "../redis/con
 import type { Reader } from "../redis/reader.ts";
 import type { Sender } from "../redis/requests/request-queue.ts";
 import type { Server } from "../redis/server.ts";
-import { messageOf } from "../text.ts";
+import { withRemedy } from "../redis/remedies.ts";
+import { troubleOf } from "../redis/trouble.ts";
 import { QUIET_CHECK_MS } from "./activity.ts";
 import { DryRun } from "./dry-run.ts";
+import { faultOf, unsent } from "./faults.ts";
 import { type GuardHost, NodeGuard, type NodeTerms, type Requests } from "./node-guard.ts";
 import { FORGET, HAS_VOTE, loadVote, resetFences, runScript, SPENT, VOTE } from "./node-scripts.ts";
-import type { ServerInfo } from "./node-status.ts";
+import type { NodeStatus, ServerInfo } from "./node-status.ts";
 import { PendingReleases } from "./pending-releases.ts";
 import { longQuarantineTtlMs } from "./quarantine-ttl.ts";
-import { faultOf, unsent, withRemedy } from "./remedies.ts";
 import { ScriptCalls } from "./script-calls.ts";
 import { isUnchanged, weaknessOf } from "./server-info.ts";
 import { ServerReadings } from "./server-readings.ts";
@@ -71,6 +73,8 @@ export class RedisNode implements LockNode {
   readonly #dryRun: DryRun | undefined;
   /** The last one that a standing named. */
   #state: FleetNodeState["state"] = "connecting";
+  /** Why the last script of an admission failed. */
+  #admissionCause: Cause | undefined;
   #unsentInTurn = 0;
 
   constructor(connection: Connection, terms: RedisNodeTerms, clock: Clock, events: RedisNodeEvents) {
@@ -166,7 +170,7 @@ export class RedisNode implements LockNode {
 
   /** The standing as `nodes()` shows it. */
   state(): FleetNodeState {
-    const { state = this.#state, detail, quarantine } = this.standing();
+    const { state = this.#state, detail, cause, quarantine } = this.standing();
     const address = this.#primaryAddress;
     this.#state = state;
     return {
@@ -174,6 +178,7 @@ export class RedisNode implements LockNode {
       state,
       detail: state === "connecting" ? state : detail,
       ...(address !== undefined && { address }),
+      ...(cause !== undefined && { cause }),
       ...(quarantine && { quarantine: { cause: quarantine.cause, remainingMs: quarantine.leftMs } }),
     };
   }
@@ -189,7 +194,7 @@ export class RedisNode implements LockNode {
         this.guard.mandate.fault = undefined;
         void this.reread(first?.greeting === greeting ? first : undefined);
       },
-      down: (detail) => this.guard.become({ kind: "unreachable", detail }),
+      down: ({ detail }) => this.guard.become({ kind: "unreachable", detail }),
     });
   }
 
@@ -287,9 +292,13 @@ export class RedisNode implements LockNode {
   }
 
   #guardHost(): GuardHost {
+    const noted = <Reply extends object>(reply: Reply | Faulted) => {
+      this.#admissionCause = "cause" in reply ? reply.cause : undefined;
+      return reply;
+    };
     return {
       reread: () => this.reread(),
-      redial: (reason) => this.#connection.redial(reason),
+      redial: () => this.#connection.redial(exclusionCause(this.guard.status)),
       renewMandate: () => this.#renewal.askForVote(),
       changed: () => {
         this.#renewal.resumeRetries();
@@ -297,15 +306,15 @@ export class RedisNode implements LockNode {
       },
       replicasFellShort: () => this.#reportShortage(),
       runVote: (call, requests, answer, decode) => this.scripts.runVote(call, requests, answer, decode),
-      admit: (request) => (this.#dryRun ?? this.scripts).admit(request),
-      writeMandate: (request) => (this.#dryRun ?? this.scripts).writeMandate(request),
+      admit: (request) => (this.#dryRun ?? this.scripts).admit(request).then(noted),
+      writeMandate: (request) => (this.#dryRun ?? this.scripts).writeMandate(request).then(noted),
       faultOf: (error = new ConnectionEndedError()) => faultOf(error),
     };
   }
 
   #facts(now: Instant): NodeFacts {
     const { guard } = this;
-    const { phase, lastError, server } = this.#connection;
+    const { phase, lastError, denialCause, server } = this.#connection;
     const shortage = server?.replicas.shortage;
     const reading = this.#readings.isUnderWay ? "reading" : "nothing";
     return {
@@ -322,6 +331,8 @@ export class RedisNode implements LockNode {
       mandate: guard.mandateState(now),
       isMandateAsked: this.#renewal.isAsking,
       mandateFault: guard.mandate.fault,
+      denialCause,
+      admissionCause: this.#admissionCause,
       shortage: shortage && { ...shortage, wanted: this.#terms.safety.waitReplicas },
       refusal: this.scripts.refusal,
       address: () => this.#primaryAddress ?? this.name,
@@ -377,8 +388,9 @@ export class RedisNode implements LockNode {
 
   /** A connection that ended reports its end itself, with a better reason. */
   #onRefusedReading(error: unknown): void {
-    const detail = `it refused the first queries: ${messageOf(error)}`;
-    if (this.#connection.isReady) this.guard.become({ kind: "excluded", detail, server: undefined });
+    const trouble = troubleOf(error);
+    const [{ cause }, detail] = [trouble, `it refused the first queries: ${withRemedy(trouble)}`];
+    if (this.#connection.isReady) this.guard.become({ kind: "excluded", cause, detail, server: undefined });
   }
 
   /** K7. The call names no incarnation and no time, so it could grant nothing; a release needs neither. */
@@ -402,10 +414,15 @@ export class RedisNode implements LockNode {
 
   #notConnected(): Faulted {
     const detail = `not connected: ${withRemedy(this.#connection.lastError)}`;
-    return unsent("unreachable", detail, this.standing().needsOperator);
+    return unsent("unreachable", detail, this.standing());
   }
 
   #prefixed(keys: readonly string[]): string[] {
     return keys.map((key) => this.#connection.keyPrefix + key);
   }
+}
+
+function exclusionCause(status: NodeStatus): Cause | undefined {
+  if (status.kind !== "excluded") return undefined;
+  return status.server?.role === "slave" ? "replica" : status.cause;
 }

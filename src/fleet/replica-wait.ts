@@ -60,5 +60,11 @@ export function withEach(vote: Vote, counted: (one: Vote) => Vote): Vote {
 }
 
 function fault(why: string): Faulted {
-  return { kind: "faulted", reason: "replicas", detail: `granted, but ${why}`, sent: true };
+  return {
+    kind: "faulted",
+    reason: "replicas",
+    cause: "lacks-replicas",
+    detail: `granted, but ${why}`,
+    sent: true,
+  };
 }

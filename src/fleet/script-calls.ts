@@ -1,4 +1,5 @@
 /** Runs the scripts of one node, turns errors into faults, and remembers whether the server refuses to vote. */
+import type { Cause } from "../cause.ts";
 import type { Clock } from "../clock/clock.ts";
 import { decodeMandate, mandateCall, type MandateRecord, type RecordRequest } from "../mandate/record.ts";
 import type { OwnKeys } from "../node/key-names.ts";
@@ -9,14 +10,13 @@ import { decodeAdmission, decodeSnapshot } from "../node/wire/replies.ts";
 import * as codec from "../node/wire/script-codec.ts";
 import { probeOf } from "../node/wire/upkeep-codec.ts";
 import { type Wire, wireOf } from "../node/wire/wire.ts";
-import { type Connection, ConnectionEndedError, isMendedByRedial } from "../redis/connection.ts";
-import { messageOf } from "../text.ts";
+import { type Connection, ConnectionEndedError } from "../redis/connection.ts";
+import { isMendedByRedial, type Trouble, troubleOf } from "../redis/trouble.ts";
 import type { Decode, NodeGuard, NodeTerms, Requests } from "./node-guard.ts";
 import { ADMIT, INSPECT, MANDATE, runScript, VOTE } from "./node-scripts.ts";
-import { faultOf, oddReply, withRemedy } from "./remedies.ts";
+import { faultOf, oddReply } from "./faults.ts";
 
-interface Refusal {
-  readonly detail: string;
+interface Refusal extends Trouble {
   /** If a whole call failed: a harmless request that shows when calls work again. */
   readonly probe: codec.EncodedRequest | undefined;
 }
@@ -42,8 +42,8 @@ export class ScriptCalls {
   }
 
   /** The error with which the server last refused to vote. */
-  get refusal(): string | undefined {
-    return this.#refusal?.detail;
+  get refusal(): Trouble | undefined {
+    return this.#refusal;
   }
 
   forgetRefusal(): void {
@@ -76,13 +76,11 @@ export class ScriptCalls {
         if (!decode(reply, onVotes)) fail(oddReply(reply));
       },
       (error) => {
-        if (!skipsInfo && this.#doesWithoutInfo(error)) return this.#guard.vote(requests, answer);
+        const trouble = troubleOf(error);
+        if (!skipsInfo && this.#doesWithoutInfo(trouble.cause)) return this.#guard.vote(requests, answer);
         if (!(error instanceof ConnectionEndedError))
-          this.#noteRefusal(
-            { detail: messageOf(error), probe: requests[0] && probeOf(requests[0]) },
-            session,
-          );
-        fail(faultOf(error));
+          this.#noteRefusal({ ...trouble, probe: requests[0] && probeOf(requests[0]) }, session);
+        fail(faultOf(error, trouble));
       },
     );
   }
@@ -94,10 +92,11 @@ export class ScriptCalls {
       const reply = await this.#connection.read({ name, ask: (server) => runScript(server, ADMIT, call()) });
       return decodeAdmission(reply) ?? oddReply(reply);
     } catch (error) {
-      if (!skipsInfo && this.#doesWithoutInfo(error)) return this.admit(request);
+      const trouble = troubleOf(error);
+      if (!skipsInfo && this.#doesWithoutInfo(trouble.cause)) return this.admit(request);
       // An admitted node stays connected: its votes show whether the error matters.
-      if (this.#guard.status.kind !== "admitted") this.#connection.redial(messageOf(error));
-      return faultOf(error);
+      if (this.#guard.status.kind !== "admitted") this.#connection.redial(trouble.cause);
+      return faultOf(error, trouble);
     }
   }
 
@@ -142,9 +141,9 @@ export class ScriptCalls {
   }
 
   /** G1: whether the server refuses INFO in scripts, and this client may do without from now on. */
-  #doesWithoutInfo(error: unknown): boolean {
+  #doesWithoutInfo(cause: Cause): boolean {
     const guard = this.#guard;
-    if (!/command is not allowed from script/i.test(messageOf(error))) return false;
+    if (cause !== "no-info-in-scripts") return false;
     guard.noteInfo(true);
     return (this.refusesInfo = guard.skipsInfo);
   }
@@ -161,18 +160,22 @@ export class ScriptCalls {
   }
 
   #onVote(vote: Vote, session: number): void {
-    if (vote.kind === "faulted" && isMendedByRedial(vote.detail))
-      this.#noteRefusal({ detail: vote.detail, probe: undefined }, session);
+    if (vote.kind === "faulted") {
+      // The error of one request enters here: the script has passed the server's words on.
+      const trouble = troubleOf(vote.detail);
+      Object.assign(vote, trouble);
+      if (isMendedByRedial(trouble.cause)) this.#noteRefusal({ ...trouble, probe: undefined }, session);
+    }
     if (vote.kind !== "refused" || vote.reason !== "unadmitted") return;
     this.#guard.outdateReading();
     void this.#guard.host.reread();
   }
 
   /** Lock requests are the first to notice a demotion or a revoked login. */
-  #noteRefusal({ detail, probe }: Refusal, session: number): void {
+  #noteRefusal(refusal: Refusal, session: number): void {
     if (session !== this.#connection.session) return;
-    this.#refusal = { detail: withRemedy(detail), probe };
+    this.#refusal = refusal;
     this.#guard.host.changed();
-    if (isMendedByRedial(detail)) this.#connection.redial(detail);
+    if (isMendedByRedial(refusal.cause)) this.#connection.redial(refusal.cause);
   }
 }

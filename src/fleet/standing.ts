@@ -4,6 +4,7 @@
  *
  * No grant rests on this file: node-guard.ts and the scripts check every vote themselves.
  */
+import type { Cause } from "../cause.ts";
 import type { Instant } from "../clock/clock.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import type { MandateState } from "../mandate/authority.ts";
@@ -12,13 +13,15 @@ import type { Faulted, QuarantineCause, Vote } from "../node/lock-node.ts";
 import { quorumOf } from "../node/quorum.ts";
 import { prolongedBy } from "../protocol/report.ts";
 import type { ConnectionPhase } from "../redis/connection.ts";
+import { hasRemedy, withRemedy } from "../redis/remedies.ts";
+import type { Trouble } from "../redis/trouble.ts";
+import { unsent } from "./faults.ts";
 import type { NodeStatus } from "./node-status.ts";
-import { remedyFor, unsent, withRemedy } from "./remedies.ts";
 
 export interface NodeFacts {
   readonly phase: ConnectionPhase;
   /** Why the last session ended, or the last dial failed. */
-  readonly lastError: string;
+  readonly lastError: Trouble;
   /** When the server was last asked something that it has answered. */
   readonly heardAt: Instant;
   /** The primary's address as Sentinels announce it, or else the node's name. */
@@ -37,10 +40,13 @@ export interface NodeFacts {
   readonly mandate: MandateState;
   readonly isMandateAsked: boolean;
   readonly mandateFault: string | undefined;
+  /** Why the authority last confirmed nothing, and why the last script of an admission failed. */
+  readonly denialCause?: Cause | undefined;
+  readonly admissionCause?: Cause | undefined;
   /** G10: how many replicas acknowledged, of how many, if a WAIT fell short. */
   readonly shortage: { readonly acknowledged: number; readonly wanted: number } | undefined;
   /** The error with which the server last refused to vote. */
-  readonly refusal: string | undefined;
+  readonly refusal: Trouble | undefined;
 }
 
 export interface Standing {
@@ -49,6 +55,8 @@ export interface Standing {
   /** For `nodes()` and events. Undefined keeps the last state, so that an idle connection that is replaced at once is no outage. */
   readonly state: FleetNodeState["state"] | undefined;
   readonly detail: string;
+  /** If an error is behind it. */
+  readonly cause?: Cause | undefined;
   /** The reason with which a request for a lock fails without being sent. Undefined if it is sent. */
   readonly withholds?: Faulted["reason"] | "quarantined";
   /** Waiting will not help. */
@@ -82,12 +90,14 @@ export function standingOf(facts: NodeFacts, now: Instant): Standing {
 /** A server of a cluster whose slots are not known yet. `objection`: why it names none. */
 export function standingOfSeed(
   facts: Pick<NodeFacts, "phase" | "lastError">,
-  objection: string | undefined,
+  objection: Trouble | undefined,
 ): Standing {
-  if (objection !== undefined) return out("excluded", "excluded", objection, true);
+  if (objection !== undefined) return out("excluded", "excluded", explained(objection), true);
   const standing = byConnection({ ...facts, wasAdmitted: false }, false);
   if (standing?.needsOperator === true) return { ...standing, state: "excluded" };
-  return standing ?? recovering("unreachable", "connected, the slots are not known yet", "connecting");
+  return (
+    standing ?? recovering("unreachable", { detail: "connected, the slots are not known yet" }, "connecting")
+  );
 }
 
 /** Step 1: is there a session? */
@@ -95,42 +105,48 @@ function byConnection(
   { phase, lastError, wasAdmitted }: Pick<NodeFacts, "phase" | "lastError" | "wasAdmitted">,
   wasIdle: boolean,
 ): Standing | undefined {
-  if (phase === "connecting") return recovering("unreachable", lastError, "connecting");
+  if (phase === "connecting") return recovering("unreachable", { detail: lastError.detail }, "connecting");
   if (phase === "reconnecting")
-    return recovering("unreachable", withRemedy(lastError), wasIdle ? undefined : "unreachable");
+    return recovering("unreachable", explained(lastError), wasIdle ? undefined : "unreachable");
   if (phase === "down" || phase === "closed")
-    return out("unreachable", "unreachable", lastError, isLasting(lastError, wasAdmitted));
+    return out("unreachable", "unreachable", explained(lastError), isLasting(lastError.cause, wasAdmitted));
   return undefined;
 }
 
 /** Step 2: is the server fit, and has the restart guard admitted its incarnation (G1 to G3)? */
-function byAdmission({ status, formerStatus, check, phase, wasAdmitted }: NodeFacts): Standing | undefined {
+function byAdmission(facts: NodeFacts): Standing | undefined {
+  const { status, formerStatus, check, phase, wasAdmitted } = facts;
   if (status.kind === "admitted") return undefined;
   if (status.kind === "connecting" || status.kind === "unreachable")
-    return recovering("not-admitted", "not examined yet");
-  if (status.kind === "unadmitted" && check === "admission")
-    return recovering("not-admitted", withRemedy(status.detail), "unadmitted");
-  if (status.kind === "unadmitted")
-    return out("unadmitted", "not-admitted", status.detail, isLasting(status.detail, wasAdmitted));
-  const needsOperator = status.isLasting === true || isLasting(status.detail, wasAdmitted);
+    return recovering("not-admitted", { detail: "not examined yet" });
+  if (status.kind === "unadmitted") return unadmitted(status.detail, facts);
+  const needsOperator = status.isLasting === true || isLasting(status.cause, wasAdmitted);
   // A demoted primary keeps its connections, but the next one may lead to the new primary.
   if (!needsOperator && formerStatus === "admitted" && (phase === "replacing" || check === "reading"))
-    return recovering("excluded", withRemedy(status.detail), "excluded");
-  return out("excluded", "excluded", status.detail, needsOperator);
+    return recovering("excluded", status, "excluded");
+  return out("excluded", "excluded", status, needsOperator);
+}
+
+function unadmitted(detail: string, facts: NodeFacts): Standing {
+  if (facts.check === "admission") return recovering("not-admitted", { detail }, "unadmitted");
+  const cause = facts.admissionCause ?? facts.denialCause;
+  return out("unadmitted", "not-admitted", { detail, cause }, isLasting(cause, facts.wasAdmitted));
 }
 
 /** Step 3: do the votes of an admitted server count now? */
 function byVotingRules(facts: NodeFacts, now: Instant): Standing | undefined {
   const { status, quarantineLeftMs, mandate, shortage, refusal } = facts;
   if (status.kind !== "admitted") return undefined;
-  if (mandate === "denied") return out("unadmitted", "not-admitted", `no mandate: ${facts.mandateFault}`); // P1
+  if (mandate === "denied") return out("unadmitted", "not-admitted", noMandate(facts)); // P1
   if (quarantineLeftMs > 0) return quarantined(status.cause, facts, now); // N2
-  if (shortage !== undefined) return out("excluded", "replicas", shortageDetail(shortage)); // G10
+  if (shortage !== undefined) return out("excluded", "replicas", { detail: shortageDetail(shortage) }); // G10
   if (now > status.votesUntil)
-    return recovering("not-admitted", "no contact for staleAfterMs; being examined again"); // G7
+    return recovering("not-admitted", { detail: "no contact for staleAfterMs; being examined again" }); // G7
   // Requests are still sent, since only they can show that the server votes again.
-  if (refusal !== undefined)
-    return { kind: "out", state: "excluded", detail: `answers no request for a vote: ${refusal}` };
+  if (refusal !== undefined) {
+    const detail = `answers no request for a vote: ${withRemedy(refusal)}`;
+    return { kind: "out", state: "excluded", detail, cause: refusal.cause };
+  }
   return isBeingChecked(facts) ? CHECKING : undefined;
 }
 
@@ -141,17 +157,32 @@ function isBeingChecked({ phase, check, isReadingOld, mandate, isMandateAsked }:
   );
 }
 
-function recovering(withholds: Faulted["reason"], detail: string, state?: Standing["state"]): Standing {
-  return { kind: "recovering", state, detail, withholds };
+/** Its `detail` has the remedy, if there is one. */
+type Why = Pick<Standing, "detail" | "cause">;
+
+function explained(trouble: Trouble): Why {
+  return { cause: trouble.cause, detail: withRemedy(trouble) };
+}
+
+function noMandate({ mandateFault, denialCause }: NodeFacts): Why {
+  return { cause: denialCause, detail: `no mandate: ${mandateFault}` };
+}
+
+function recovering(
+  withholds: Faulted["reason"],
+  { detail, cause }: Why,
+  state?: Standing["state"],
+): Standing {
+  return { kind: "recovering", state, detail, cause, withholds };
 }
 
 function out(
   state: Standing["state"],
   withholds: Faulted["reason"],
-  detail: string,
+  { detail, cause }: Why,
   needsOperator = false,
 ): Standing {
-  return { kind: "out", state, detail: withRemedy(detail), withholds, needsOperator };
+  return { kind: "out", state, detail, cause, withholds, needsOperator };
 }
 
 function quarantined(cause: QuarantineCause, facts: NodeFacts, now: Instant): Standing {
@@ -171,18 +202,15 @@ function shortageDetail({ acknowledged, wanted }: NonNullable<NodeFacts["shortag
 }
 
 /** Credentials that worked once may be in rotation, so the next connection decides. */
-function isLasting(detail: string, wasAdmitted: boolean): boolean {
-  return !wasAdmitted && remedyFor(detail) !== undefined;
+function isLasting(cause: Cause | undefined, wasAdmitted: boolean): boolean {
+  return !wasAdmitted && hasRemedy(cause);
 }
 
 /** The vote on a request that is not sent. */
-export function withheldVote(
-  { withholds = "unreachable", detail, needsOperator, quarantine }: Standing,
-  now: Instant,
-  nodeTime: Pick<NodeTime, "estimateUs">,
-): Vote {
-  if (withholds === "unreachable") return unsent(withholds, `not connected: ${detail}`, needsOperator);
-  if (withholds !== "quarantined") return unsent(withholds, detail, needsOperator);
+export function withheldVote(standing: Standing, now: Instant, nodeTime: Pick<NodeTime, "estimateUs">): Vote {
+  const { withholds = "unreachable", detail, quarantine } = standing;
+  if (withholds === "unreachable") return unsent(withholds, `not connected: ${detail}`, standing);
+  if (withholds !== "quarantined") return unsent(withholds, detail, standing);
   const { cause, primary, ttlMs, leftMs = 0 } = quarantine ?? {};
   const nowUs = nodeTime.estimateUs(now);
   const untilUs = nowUs + leftMs * 1_000;

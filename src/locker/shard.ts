@@ -6,12 +6,12 @@ import type { Instant } from "../clock/clock.ts";
 import { Latch, sleep, within } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import { keepAliveDuring } from "../clock/unref.ts";
-import { quarantineAdvice, QuorumUnreachableError } from "../errors.ts";
+import { doesRedisRun, quarantineAdvice, QuorumUnreachableError } from "../errors.ts";
 import { RedisFleet } from "../fleet/fleet.ts";
 import type { Fleet, FleetNodeState } from "../node/fleet.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
 import { reportsOfStates } from "../protocol/report.ts";
-import { doesRedisRun, printable } from "../text.ts";
+import { printable } from "../text.ts";
 import { type Backend, createBackend, type ShardContext } from "./build.ts";
 import { leasesAround } from "./using.ts";
 
@@ -137,7 +137,7 @@ export class Shard {
   #warnIfUnreachable(states: readonly FleetNodeState[]): void {
     if (this.#context.settings.readOnly || states.some(({ state }) => state !== "unreachable")) return;
     const details = states.map(({ node, detail }) => `${node} (${detail})`);
-    const question = doesRedisRun(details);
+    const question = doesRedisRun(states);
     const where = details.join(", ");
     if (question !== "")
       this.#context.warn(

@@ -1,4 +1,5 @@
 /** The nodes of a locker as a group, and their release notices. */
+import type { Cause } from "../cause.ts";
 import type { Instant } from "../clock/clock.ts";
 import type { LeaveRequest, LockNode, StayRequest, Vote } from "./lock-node.ts";
 
@@ -75,6 +76,8 @@ export interface FleetNodeState {
   readonly state: "connecting" | "unreachable" | "excluded" | "unadmitted" | "quarantined" | "admitted";
   /** The reason, as text for operators. */
   readonly detail: string;
+  /** @internal Of the error behind `detail`, if any. */
+  readonly cause?: Cause | undefined;
   /** While the node is `quarantined`. */
   readonly quarantine?: {
     /**

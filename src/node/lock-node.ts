@@ -2,6 +2,7 @@
  * Requests to a node, and its votes: the same for Redis, memory mode and the simulation.
  * Kernel: S1 to S3 hang on this file, which defines what requests and votes mean (docs/audit.md).
  */
+import type { Cause } from "../cause.ts";
 import type { Instant } from "../clock/clock.ts";
 import type { Voter } from "./configuration.ts";
 import type { KeySnapshot } from "./memory/lock-record.ts";
@@ -149,6 +150,8 @@ export interface Faulted {
   readonly each?: readonly Vote[];
   /** Only an operator can fix this fault. */
   readonly isLasting?: true;
+  /** Of the error behind it, if any. */
+  readonly cause?: Cause | undefined;
   readonly reason: "timeout" | "unreachable" | "excluded" | "not-admitted" | "backlog" | "replicas" | "error";
   readonly detail: string;
   /** False only if the request certainly never left the client. */

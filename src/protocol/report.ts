@@ -32,6 +32,7 @@ export function reportsOf(nodes: readonly LockNode[], ballot: Ballot, question: 
     const report = { node, ...terms, detail: detailOf(vote, isAsked, ballot, question), latencyMs };
     if (vote?.kind === "refused" && vote.reason === "quarantined" && vote.cause !== undefined)
       return { ...report, quarantineCause: vote.cause };
+    if (vote?.kind === "faulted" && vote.cause !== undefined) return { ...report, cause: vote.cause };
     if (!isHeldVote(vote)) return report;
     const { holder, remainingMs } = vote;
     return { ...report, holder, remainingMs: remainingMs < 0 ? Infinity : remainingMs };
@@ -85,12 +86,13 @@ function grantDetail({ nowUs }: Granted, { votes }: Ballot, clockWindowMs: numbe
 
 /** Reports on nodes that were not asked for a vote, from their states. */
 export function reportsOfStates(states: readonly FleetNodeState[]): NodeReport[] {
-  return states.map(({ node, state, detail, quarantine }) => ({
+  return states.map(({ node, state, detail, cause, quarantine }) => ({
     node,
     verdict: state === "admitted" ? "unanswered" : "faulted",
     latencyMs: undefined,
     reason: REASONS[state] ?? state,
     detail: SENTENCES[state]?.(detail) ?? detail,
+    ...(cause && { cause }),
     ...(quarantine && { quarantineCause: quarantine.cause }),
   }));
 }

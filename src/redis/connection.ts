@@ -1,12 +1,14 @@
 /** The types between lockers, connections and client libraries. */
 import type { RedisOptions } from "ioredis";
 
+import type { Cause } from "../cause.ts";
 import type { Clock } from "../clock/clock.ts";
 import type { Wire } from "../node/wire/wire.ts";
-import type { SharedAuthority } from "../mandate/authority.ts";
+import type { Confirmation, SharedAuthority } from "../mandate/authority.ts";
 import type { Reader } from "./reader.ts";
 import type { Address } from "../mandate/sentinel.ts";
 import type { Server } from "./server.ts";
+import { otherTrouble, type Trouble, TroubleError } from "./trouble.ts";
 
 /**
  * An ioredis 5 or 6 client. holdfast duplicates it for every connection and never uses or changes the client itself.
@@ -100,6 +102,8 @@ export type Answered = (answer: unknown) => void;
 export type Failed = (error: unknown) => void;
 
 export interface DialTerms extends SessionTerms {
+  /** Also takes the error itself, whose code says more than its text. */
+  readonly ended: (reason: unknown) => void;
   /** The caller sends only queries until it has a reply, so `open` need not wait for the login (login.ts). */
   readonly beginsWithQueries?: boolean;
   /** Ends the session like `ended`, because another server has become the right one. That is no failure, and needs no backoff. */
@@ -166,7 +170,7 @@ export interface ConnectionEvents {
   /** The connection is authenticated, and the server has loaded its data. `greeting`: the one whose replies describe this session. */
   up(greeting?: Reader): void;
   /** The session has ended, or a dial has failed. The phase is `reconnecting` or `down` by then. */
-  down(detail: string): void;
+  down(trouble: Trouble): void;
 }
 
 export interface ConnectionTimes extends Pick<SessionTerms, "connectTimeoutMs" | "isBusy" | "unref"> {
@@ -179,17 +183,21 @@ export interface ConnectionTimes extends Pick<SessionTerms, "connectTimeoutMs" |
 }
 
 /** The connection ended after a request was sent: the server may have executed the request, or not. */
-export class ConnectionEndedError extends Error {
+export class ConnectionEndedError extends TroubleError {
   override readonly name = "ConnectionEndedError";
 
   constructor() {
-    super("the connection ended before its answer");
+    super({ cause: "session-ended", detail: "the connection ended before its answer" });
   }
 }
 
 /** A cluster server executed nothing of a call, because it does not serve the slot. */
-export class NotServedError extends Error {
+export class NotServedError extends TroubleError {
   override readonly name = "NotServedError";
+
+  constructor(detail: string) {
+    super(otherTrouble(detail));
+  }
 }
 
 /** The abort reason of an orderly end: written commands may still arrive. */
@@ -201,13 +209,16 @@ export interface Script {
 }
 
 /** The `lastError` of a connection before its first session. */
-export const NOT_CONNECTED_YET = "not connected yet";
+export const NOT_CONNECTED_YET: Trouble = otherTrouble("not connected yet");
 
 /** A question whose reply serves every locker that asks it under the same name. */
 export interface Reading<T> {
   readonly name: string;
   readonly ask: (connection: Pick<Connection, "call" | "run">) => Promise<T>;
 }
+
+/** `cause`: that of its fault, whose text has the remedy already. */
+export type AuthorityReply = Confirmation & { readonly cause?: Cause };
 
 /** A node's way to its server: a `Link`, or a hash slot, whose server can change. */
 export interface Connection {
@@ -217,14 +228,16 @@ export interface Connection {
   readonly server: Server | undefined;
   readonly isReady: boolean;
   readonly phase: ConnectionPhase;
-  readonly lastError: string;
+  readonly lastError: Trouble;
   /** Changes with every session, which may reach another server. */
   readonly session: number;
   /** Who names the primary (P1). */
   readonly authority: SharedAuthority;
+  /** Why the authority confirmed nothing when it was last asked. */
+  readonly denialCause?: Cause | undefined;
   open(events: ConnectionEvents): void;
   /** Asks for a new session, which may reach the new master or pass the login. */
-  redial(reason: string): void;
+  redial(cause?: Cause): void;
   /** Calls exactly one of `answered` and `failed`, never synchronously. */
   run(script: Script, call: Wire, answered: Answered, failed: Failed): void;
   /** Rejects with the server's error, or with a `ConnectionEndedError`. */
@@ -235,30 +248,3 @@ export interface Connection {
 
 /** How long `close` waits for outstanding replies. */
 export const CLOSE_GRACE_MS = 100;
-
-/** A server turned a new connection away, by its own reply: it refused the login, or has no room for more clients. */
-export type Refusal = "login" | "full";
-
-/** `reason`: why a dial failed. Client libraries and adapters share no error types, but all pass the server's words on. */
-export function refusalIn(reason: string): Refusal | undefined {
-  if (/^(NOAUTH|WRONGPASS|DENIED|ERR invalid password)\b/.test(reason)) return "login";
-  return reason.startsWith("ERR max number of clients") ? "full" : undefined;
-}
-
-export function refusesEntry(message: string): boolean {
-  return refusalIn(message) !== undefined;
-}
-
-/** Scripts word this error differently before and after Redis 7.2. */
-export function lacksRight(message: string): boolean {
-  return /\bNOPERM\b|user executing the script can't|ACL failure in script/.test(message);
-}
-
-/** Errors about the server's role or the user's rights. */
-export function isMendedByRedial(message: string): boolean {
-  return (
-    refusesEntry(message) ||
-    lacksRight(message) ||
-    /^(READONLY|LOADING|MASTERDOWN|CLUSTERDOWN|MOVED)\b/.test(message)
-  );
-}

@@ -1,9 +1,11 @@
 /** One locker's use of a shared `Server`. A closed link sends and reports nothing, whatever the other lockers do. */
+import type { Cause } from "../cause.ts";
 import { nextMicrotask } from "../clock/clock.ts";
 import { noticeChannel } from "../node/key-names.ts";
 import type { Wire } from "../node/wire/wire.ts";
 import {
   type Answered,
+  type AuthorityReply,
   type Connection,
   ConnectionEndedError,
   type ConnectionEvents,
@@ -20,12 +22,13 @@ import {
 import type { Reader } from "./reader.ts";
 import { identityOf } from "./identity.ts";
 import { IoredisDialler } from "./ioredis/ioredis-dialler.ts";
-import type { Confirmation, SharedAuthority } from "../mandate/authority.ts";
+import type { SharedAuthority } from "../mandate/authority.ts";
 import type { Channel } from "./requests/notices.ts";
 import type { Server, ServerUser } from "./server.ts";
 import type { Servers } from "./servers.ts";
+import { otherTrouble, type Trouble } from "./trouble.ts";
 
-const NOT_CONNECTED: Confirmation = { fault: "not connected" };
+const NOT_CONNECTED: AuthorityReply = { fault: "not connected" };
 
 export class Link implements Connection, ServerUser {
   readonly name: string;
@@ -38,7 +41,8 @@ export class Link implements Connection, ServerUser {
   /** Undefined before `open` and after `close`. */
   server: Server | undefined;
   isReady = false;
-  lastError: string = NOT_CONNECTED_YET;
+  lastError: Trouble = NOT_CONNECTED_YET;
+  denialCause: Cause | undefined;
   session = 0;
   /** Called after `rejoin` has changed the server. */
   moved?: () => void;
@@ -93,11 +97,11 @@ export class Link implements Connection, ServerUser {
     this.#events?.up(greeting);
   }
 
-  down(detail: string): void {
+  down(trouble: Trouble): void {
     if (this.server === undefined) return;
     this.isReady = false;
-    this.lastError = detail;
-    this.#events?.down(detail);
+    this.lastError = trouble;
+    this.#events?.down(trouble);
   }
 
   rejoin(): void {
@@ -106,7 +110,7 @@ export class Link implements Connection, ServerUser {
     this.server = this.#servers.join(this);
     if (this.#channel !== undefined) this.server.notices.add(this.#channel);
     this.moved?.();
-    if (wasReady) this.down("its options have changed, connecting again");
+    if (wasReady) this.down(otherTrouble("its options have changed, connecting again"));
   }
 
   redial(): void {
@@ -127,11 +131,13 @@ export class Link implements Connection, ServerUser {
   }
 
   /** The lockers that ask in one turn share the question. */
-  #confirm(runId: string): Promise<Confirmation> {
+  async #confirm(runId: string): Promise<AuthorityReply> {
     const { server } = this;
-    const ask = (): Promise<Confirmation> =>
+    const ask = (): Promise<AuthorityReply> =>
       server?.connection.isReady === true ? server.authority.confirm(runId) : Promise.resolve(NOT_CONNECTED);
-    return server?.read({ name: `mandate ${runId}`, ask }) ?? ask();
+    const reply = await (server?.read({ name: `mandate ${runId}`, ask }) ?? ask());
+    this.denialCause = reply.cause;
+    return reply;
   }
 
   /** `heard` gets released keys, without the client's prefix. Does nothing if the link listens already. */

@@ -84,11 +84,11 @@ export class Server {
         if (this.#moveChangedUsers() === dialled) this.#identity = dialled;
         for (const user of Array.from(this.users)) user.up(greeting);
       },
-      down: (reason) => {
-        const detail = sentinels && this.connection.phase === "down" ? sentinels.explain(reason) : reason;
+      down: (found) => {
+        const trouble = sentinels && this.connection.phase === "down" ? sentinels.explain(found) : found;
         if (this.connection.phase === "down") this.#lastDial?.settle();
         this.identify(undefined);
-        for (const user of Array.from(this.users)) if (!this.#probing.delete(user)) user.down(detail);
+        for (const user of Array.from(this.users)) if (!this.#probing.delete(user)) user.down(trouble);
       },
     });
     this.leftReleases = new LeftReleases(this.connection);

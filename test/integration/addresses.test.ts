@@ -12,7 +12,8 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { iovalkey } from "../../src/clients/iovalkey.ts";
 import { nodeRedis, type NodeRedisClient, nodeRedisSentinel } from "../../src/clients/node-redis.ts";
-import { remedyFor } from "../../src/fleet/remedies.ts";
+import { remedyFor } from "../../src/redis/remedies.ts";
+import { troubleOf } from "../../src/redis/trouble.ts";
 import { createLocker, type Locker, type NodeInput } from "../../src/index.ts";
 import { optionsIn } from "../../src/redis/ioredis/ioredis-dialler.ts";
 import { atAddress } from "../../src/redis/address/other-address.ts";
@@ -198,10 +199,12 @@ describe("a proxy that cannot run the scripts", () => {
     "ERR handle request, command 'TIME' is not allowed",
     "ERR command not supported",
   ])("the error suggests an incompatible proxy for the reply %j", (said) =>
-    expect(remedyFor(said)).toContain("a proxy"),
+    expect(remedyFor(troubleOf(said).cause)).toContain("a proxy"),
   );
 
   test("doesn't blame a proxy for an OOM error", () => {
-    expect(remedyFor("OOM command not allowed when used memory > 'maxmemory'.")).toBeUndefined();
+    expect(
+      remedyFor(troubleOf("OOM command not allowed when used memory > 'maxmemory'.").cause),
+    ).toBeUndefined();
   });
 });

@@ -7,7 +7,7 @@ import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";
 import { createLocker, type LockerOptions } from "../../src/index.ts";
-import { isMendedByRedial } from "../../src/redis/connection.ts";
+import { isMendedByRedial, troubleOf } from "../../src/redis/trouble.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { startRewritingProxy } from "../harness/rewriting-proxy.ts";
 
@@ -43,7 +43,7 @@ test.each([
   "ERR ACL failure in script: User lock has no permissions to run the 'set' command script: 5c1f, on @user_script:4.",
   "ERR ACL failure in script: User lock has no permissions to access the 'k' key",
 ])("treats the ACL error %j as fixable by reconnecting", (message) => {
-  expect(isMendedByRedial(message)).toBe(true);
+  expect(isMendedByRedial(troubleOf(message).cause)).toBe(true);
 });
 
 /** The error before Redis 7.2, and the newer one padded to the same length. */

@@ -166,16 +166,16 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
   {
     name: "a batch whose connection ended was never executed",
     rule: "batcher",
-    file: "src/fleet/remedies.ts",
-    find: `detail: error.message, sent: true`,
-    replace: `detail: error.message, sent: false`,
+    file: "src/fleet/faults.ts",
+    find: `...trouble, sent: true`,
+    replace: `...trouble, sent: false`,
   },
   {
     name: "an error of a batch is proof that nothing was executed",
     rule: "batcher",
-    file: "src/fleet/remedies.ts",
-    find: `reason: "error", detail: withRemedy(detail), sent: true`,
-    replace: `reason: "error", detail: withRemedy(detail), sent: false`,
+    file: "src/fleet/faults.ts",
+    find: `reason: "error", cause, detail, sent: true`,
+    replace: `reason: "error", cause, detail, sent: false`,
   },
   {
     name: "replicas are asked on a session that wrote nothing",

@@ -293,7 +293,7 @@ export function waiterToJson(waiting: Waiter): object {
   return { ...waiting, owner: waiting.owner ?? null };
 }
 
-function nodeToJson(node: NodeView): object {
+function nodeToJson({ cause: _, ...node }: NodeView): object {
   return {
     ...node,
     shard: node.shard === "" ? null : node.shard,

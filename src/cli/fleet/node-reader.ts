@@ -6,7 +6,8 @@ import { fenceKey, readersKey } from "../../node/key-names.ts";
 import { FENCE_KEY_PATTERN, lockOfFence, PROBE_PREFIX, queueKey } from "../../node/key-scan.ts";
 import { keySnapshotOf, OTHER_TYPE } from "../../node/memory/lock-record.ts";
 import { READERS } from "../../node/memory/readers.ts";
-import { messageOf } from "../../text.ts";
+import { NOT_CONNECTED_YET } from "../../redis/connection.ts";
+import { otherTrouble, type Trouble, troubleOf } from "../../redis/trouble.ts";
 import { FenceFeed } from "./fence-feed.ts";
 import type { KeyReading, NodeView } from "./fleet-view.ts";
 import { isRefusal, type LinkSettings, ServerLink } from "./server-link.ts";
@@ -53,7 +54,7 @@ export class NodeReader {
   readonly #prefix: string;
   readonly #link: ServerLink;
   readonly #settings: ReaderSettings;
-  #trouble: string | undefined = "not connected yet";
+  #trouble: Trouble | undefined = NOT_CONNECTED_YET;
   /** The process that the locker has reached at this node. */
   #runId: string | undefined;
   /** The session on which the last scan covered all keys. */
@@ -132,13 +133,13 @@ export class NodeReader {
     ]);
     timeout.abort();
     if (isLate) {
-      this.#trouble = `no answer within ${ms} ms`;
+      this.#trouble = otherTrouble(`no answer within ${ms} ms`);
       this.#latencyMs = undefined;
     }
   }
 
   view(shard: string, health: NodeHealth, skewMs: number | undefined): NodeView {
-    const trouble = this.#trouble && bestReason(this.#trouble, health);
+    const trouble = this.#trouble && bestReason(this.#trouble, health).detail;
     const latencyMs = this.#latencyMs;
     const answered = trouble === undefined;
     // Only a failed TIME overrules the trial: a node that refuses SCAN still grants locks.
@@ -297,7 +298,7 @@ export class NodeReader {
   /** N6: a key of another type is another program's lock. */
   #values(names: readonly string[]): Promise<unknown[]> {
     const otherType = (error: unknown): string => {
-      if (messageOf(error).startsWith("WRONGTYPE")) return OTHER_TYPE;
+      if (troubleOf(error).cause === "wrong-type") return OTHER_TYPE;
       throw error;
     };
     return Promise.all(names.map((name) => this.#link.call("GET", name).catch(otherType)));
@@ -333,7 +334,7 @@ export class NodeReader {
       this.#trouble = undefined;
       return answer;
     } catch (error) {
-      this.#trouble = messageOf(error);
+      this.#trouble = troubleOf(error);
       return undefined;
     }
   }

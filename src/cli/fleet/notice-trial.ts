@@ -1,9 +1,10 @@
 /** Tests whether a waiter is notified when a test lock is released (Q3). */
 import { setTimeout as sleep } from "node:timers/promises";
 
+import type { Cause } from "../../cause.ts";
 import { machine } from "../../locker/environment.ts";
 import { noticeChannel } from "../../node/key-names.ts";
-import { messageOf } from "../../text.ts";
+import { type Trouble, troubleOf } from "../../redis/trouble.ts";
 import type { ServerLink } from "./server-link.ts";
 
 /** A notice takes half a round trip. The rest allows for a busy host. */
@@ -12,12 +13,13 @@ const NOTICE_MS = 1_000;
 export interface NoticeResult {
   readonly isHeard: boolean;
   readonly detail: string;
+  readonly cause?: Cause;
 }
 
 export class NoticeTrial {
   readonly waiter: string = machine.entropy.unique();
   readonly #heard = new AbortController();
-  #fault: string | undefined;
+  #fault: Trouble | undefined;
   #isDue = false;
 
   /** The link can send nothing else afterwards. */
@@ -25,7 +27,7 @@ export class NoticeTrial {
     const trial = new NoticeTrial();
     await link
       .subscribe(noticeChannel(trial.waiter), () => trial.#heard.abort())
-      .catch((error: unknown) => (trial.#fault = messageOf(error)));
+      .catch((error: unknown) => (trial.#fault = troubleOf(error)));
     return trial;
   }
 
@@ -41,7 +43,7 @@ export class NoticeTrial {
   /** Undefined if there was no lock to release. */
   async result(): Promise<NoticeResult | undefined> {
     if (!this.#isDue) return undefined;
-    if (this.#fault !== undefined) return { isHeard: false, detail: this.#fault };
+    if (this.#fault !== undefined) return { isHeard: false, ...this.#fault };
     const { signal } = this.#heard;
     await sleep(NOTICE_MS, undefined, { signal }).catch(() => {});
     return signal.aborted

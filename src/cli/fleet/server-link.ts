@@ -7,6 +7,7 @@ import { clientName } from "../../node/client-name.ts";
 import type { Settings } from "../../options/settings.ts";
 import { ConnectionEndedError } from "../../redis/connection.ts";
 import { Link } from "../../redis/link.ts";
+import { TroubleError } from "../../redis/trouble.ts";
 
 /** A server that is silent for longer counts as unreachable, unless `nodeTimeoutMs` allows it more. */
 export const TIMEOUT_MS = 2_000;
@@ -18,7 +19,7 @@ export function isRefusal(error: unknown): boolean {
   return !(error instanceof NotConnectedError);
 }
 
-class NotConnectedError extends Error {}
+class NotConnectedError extends TroubleError {}
 
 export class ServerLink extends Link implements AsyncDisposable {
   /** Resolves when the first dial has succeeded or failed. */
@@ -58,7 +59,7 @@ export class ServerLink extends Link implements AsyncDisposable {
       if (!(error instanceof ConnectionEndedError)) throw error;
       // A request can notice the closed socket before the connection has the reason.
       if (this.isReady) await sleep(0);
-      throw new NotConnectedError(this.isReady ? error.message : this.lastError);
+      throw new NotConnectedError(this.isReady ? error.trouble : this.lastError);
     }
   }
 }

@@ -4,7 +4,7 @@ import type { SightedNode } from "../../fleet/other-lists.ts";
 import { MARKER_KEY } from "../../node/key-names.ts";
 import type { Marker } from "../../node/lock-node.ts";
 import { parseMarker } from "../../node/marker-text.ts";
-import { messageOf } from "../../text.ts";
+import { type Trouble, troubleOf } from "../../redis/trouble.ts";
 import type { ServerLink } from "./server-link.ts";
 
 export interface ServerReport {
@@ -14,7 +14,7 @@ export interface ServerReport {
   /** `sentinel:NAME`, if Sentinels name this server. */
   readonly sentinel?: string;
   /** Why the server could not be read, if it could not. */
-  readonly trouble: string | undefined;
+  readonly trouble: Trouble | undefined;
   readonly info: ReadonlyMap<string, string>;
   /** The server's clock minus ours, accurate to `uncertaintyMs`. */
   readonly offsetMs: number;
@@ -52,7 +52,7 @@ export async function readServer(link: ServerLink): Promise<ServerReport> {
       listed: { name, runId: info.get("run_id"), sighting: { nowUs, marker, entries } },
     };
   } catch (error) {
-    return { ...location, trouble: messageOf(error), info: new Map(), ...unread };
+    return { ...location, trouble: troubleOf(error), info: new Map(), ...unread };
   }
 }
 

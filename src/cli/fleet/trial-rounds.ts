@@ -7,8 +7,8 @@ import type { LockerOptions } from "../../index.ts";
 import { machine } from "../../locker/environment.ts";
 import { PROBE_PREFIX } from "../../node/key-scan.ts";
 import type { Settings } from "../../options/settings.ts";
-import { ConnectionEndedError, lacksRight } from "../../redis/connection.ts";
-import { messageOf } from "../../text.ts";
+import { ConnectionEndedError } from "../../redis/connection.ts";
+import { troubleOf } from "../../redis/trouble.ts";
 import type { DryLocker, Member } from "./dry-locker.ts";
 import { FleetReader } from "./fleet-reader.ts";
 import { TIMEOUT_MS } from "./server-link.ts";
@@ -137,7 +137,7 @@ function isDenied(reply: Promise<unknown>): Promise<boolean> {
     () => false,
     (error: unknown) => {
       if (error instanceof ConnectionEndedError) throw error;
-      return lacksRight(messageOf(error));
+      return troubleOf(error).cause === "no-permission";
     },
   );
 }

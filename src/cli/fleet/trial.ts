@@ -14,7 +14,6 @@ import { NEUTRAL_ADMISSION } from "../../node/memory/node-admission.ts";
 import { leastFenceTtlMs } from "../../options/safety-terms.ts";
 import { resolveOptions } from "../../options/settings.ts";
 import type { AttemptRequest, Denial, Grant, LockProtocol } from "../../protocol/contract.ts";
-import { ConnectionEndedError } from "../../redis/connection.ts";
 import { DryLocker, type Member, type Voter } from "./dry-locker.ts";
 import type { NoticeTrial } from "./notice-trial.ts";
 import { TIMEOUT_MS } from "./server-link.ts";
@@ -27,7 +26,9 @@ const TRIAL_TTL_MS = 1_000;
 /** Has both ids but the wrong separator, so the script admits nothing, even on a server without INFO in scripts. */
 const NO_INCARNATION = `${"0".repeat(40)}-${"0".repeat(40)}`;
 
-const SILENT = `no answer within ${TIMEOUT_MS} ms`;
+type Fault = Pick<Faulted, "detail" | "cause">;
+
+const SILENT: Fault = { detail: `no answer within ${TIMEOUT_MS} ms` };
 
 /** A locker for trials. Its options differ only in how long the server keeps what an interrupted trial leaves. */
 export function trialLocker(options: LockerOptions): DryLocker {
@@ -66,7 +67,7 @@ export class Trial {
     const { health, voter } = member;
     // A locker refuses every call then, whatever its other nodes could do.
     const misconfigured = voter?.home.fleet.misconfigured();
-    if (misconfigured !== undefined) return excluded(member, misconfigured.message);
+    if (misconfigured !== undefined) return excluded(member, { detail: misconfigured.message });
     if (voter === undefined || (health.votes !== true && health.quarantine === undefined)) return health;
     if ((await this.#terms.hasReadOnlyUser?.(member)) === true) return { ...health, isUntested: true };
     const key = this.#keyFor(voter);
@@ -99,10 +100,8 @@ export class Trial {
     if (outcome === "released")
       return { ...health, votes: true, detail: `granted and released a lock in ${tookMs.toFixed(1)} ms` };
     const fault = await orSilent(releaseFault(voter, key, first.lock.holder));
-    return excluded(
-      member,
-      `granted a lock, and did not release it in time${fault === undefined ? "" : `: ${fault}`}`,
-    );
+    const detail = `granted a lock, and did not release it in time${fault ? `: ${fault.detail}` : ""}`;
+    return excluded(member, { detail, cause: fault?.cause });
   }
 
   /** C4: votes that each count alone may not count together, if the nodes' clocks disagree. */
@@ -151,35 +150,40 @@ function expireFence({ link }: Member, key: string): void {
   link.call("PEXPIRE", fenceKey(link.keyPrefix + key), FENCE_TTL_MS).catch(() => {});
 }
 
-function orSilent(fault: Promise<string | undefined>): Promise<string | undefined> {
+function orSilent(fault: Promise<Fault | undefined>): Promise<Fault | undefined> {
   return Promise.race([fault, sleep(TIMEOUT_MS, SILENT, { ref: false })]);
 }
 
-async function releaseFault({ node }: Voter, key: string, holder: string): Promise<string | undefined> {
+async function releaseFault({ node }: Voter, key: string, holder: string): Promise<Fault | undefined> {
   const request = { op: "release", keys: [key], holder, proposal: 1, wakes: false } as const;
   const vote = await new Promise<Vote>((resolve) => node.ask(request, resolve));
-  return vote.kind === "faulted" ? vote.detail : undefined;
+  return vote.kind === "faulted" ? vote : undefined;
 }
 
 /** Why a client could not admit the node or lock on it afterwards. */
-async function admissionFault({ server }: Voter, key: string): Promise<string | undefined> {
+async function admissionFault({ server }: Voter, key: string): Promise<Fault | undefined> {
   const answer = await server.scripts.admit({ ...NEUTRAL_ADMISSION, incarnation: NO_INCARNATION });
-  if (answer.kind === "faulted") return answer.detail;
+  if (answer.kind === "faulted") return answer;
   // Like a vote, an inspection names the marker and a lock, which a sharded service refuses with CROSSSLOT.
   const snapshot = await new Promise<NodeSnapshot | Faulted>((resolve) => server.inspect([key], resolve));
-  if ("kind" in snapshot) return snapshot.detail;
-  return (await server.writeFault(key, TRIAL_TTL_MS))?.detail;
+  if ("kind" in snapshot) return snapshot;
+  return server.writeFault(key, TRIAL_TTL_MS);
 }
 
 function denied(member: Member, report: NodeReport | undefined): NodeHealth {
-  const refused = excluded(member, report?.detail ?? "the node did not grant the test lock");
+  const refused = excluded(member, report ?? { detail: "the node did not grant the test lock" });
   return report?.reason === "timeout" ? { ...refused, state: "unreachable" } : refused;
 }
 
-function excluded({ health: { node, address }, link }: Member, fault: string): NodeHealth {
+function excluded({ health: { node, address }, link }: Member, { detail, cause }: Fault): NodeHealth {
   const health = { node, ...(address !== undefined && { address }), votes: false };
   // Only the link knows why its connection ended.
-  if (fault === new ConnectionEndedError().message)
-    return { ...health, state: "unreachable", detail: `${fault}: ${link.lastError}` };
-  return { ...health, state: "excluded", detail: fault };
+  if (cause === "session-ended")
+    return {
+      ...health,
+      state: "unreachable",
+      ...link.lastError,
+      detail: `${detail}: ${link.lastError.detail}`,
+    };
+  return { ...health, state: "excluded", detail, cause };
 }

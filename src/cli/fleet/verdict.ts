@@ -1,6 +1,7 @@
 /** Decides from the test locks (trial.ts) whether a lock can be acquired now. Pure. Used by `doctor`, `top`, `serve` and its metrics. */
 import type { FleetNodeState } from "../../index.ts";
 import { quorumOf } from "../../node/quorum.ts";
+import { isReply, type Trouble } from "../../redis/trouble.ts";
 import { formatDuration } from "../flags.ts";
 
 /** A locker's view of a node. `votes`: whether it would grant a free lock now, after a trial also whether it did. `detail` explains a refusal. */
@@ -99,11 +100,6 @@ export function fleetVerdict(nodes: readonly ShardNodeHealth[]): {
 
 const UNTESTED = "Locks work, as far as a read-only user can tell.";
 
-/** Redis errors begin with a code, such as OOM or DENIED. */
-function isRedisError(detail: string): boolean {
-  return /^[A-Z]{3,} /.test(detail);
-}
-
 function describeQuarantines(nodes: readonly NodeHealth[]): string {
   const failovers = nodes.flatMap((node) => describeFailover(node) ?? []);
   return failovers.length > 0 ? failovers.join("; ") : "new or restarted servers are in quarantine";
@@ -112,14 +108,13 @@ function describeQuarantines(nodes: readonly NodeHealth[]): string {
 /** The first sentence of each distinct refusal. */
 function describeRefusals(nodes: readonly NodeHealth[]): string {
   const refusing = nodes.filter(
-    (node) =>
-      !node.votes && (node.state === "excluded" || isRefusedAdmission(node) || isRedisError(node.detail)),
+    (node) => !node.votes && (node.state === "excluded" || isRefusedAdmission(node) || isReply(node.cause)),
   );
   const reasons = new Set(refusing.map(({ detail }) => detail.split(/\.(?: |$)/, 1)[0]));
   return reasons.size === 0 ? "too few nodes answer" : [...reasons].join("; ");
 }
 
 /** Prefers the server's own error: in protected mode, one connection may read DENIED while another only sees a reset. */
-export function bestReason(trouble: string, { detail }: Pick<NodeHealth, "detail">): string {
-  return isRedisError(detail) && !isRedisError(trouble) ? detail : trouble;
+export function bestReason(trouble: Trouble, { cause = "other", detail }: NodeHealth): Trouble {
+  return isReply(cause) && !isReply(trouble.cause) ? { cause, detail } : trouble;
 }

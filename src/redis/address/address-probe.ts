@@ -3,14 +3,15 @@ import { outside } from "../../callbacks.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
 import { patiently } from "../../clock/patiently.ts";
-import { messageOf } from "../../text.ts";
-import { type ConnectionTimes, type Dialler, refusalIn, SESSION_DONE } from "../connection.ts";
-import type { Authority, Confirmation } from "../../mandate/authority.ts";
+import { type AuthorityReply, type ConnectionTimes, type Dialler, SESSION_DONE } from "../connection.ts";
+import type { Authority } from "../../mandate/authority.ts";
+import { withRemedy } from "../remedies.ts";
 import { runIdIn } from "../run-id.ts";
+import { otherTrouble, refusesEntry, type Trouble, troubleOf } from "../trouble.ts";
 
 const MOVED = "its address leads to another server now";
 
-type Finding = { readonly runId: string | undefined } | { readonly fault: string };
+type Finding = { readonly runId: string | undefined } | Trouble;
 
 export class AddressProbe implements Authority {
   readonly kind = "address";
@@ -43,12 +44,12 @@ export class AddressProbe implements Authority {
     return this.#clock.now() - this.#reachedAt;
   }
 
-  async confirm(runId: string): Promise<Confirmation> {
+  async confirm(runId: string): Promise<AuthorityReply> {
     const askedAt = this.#clock.now();
     const found = await outside(() => this.#probe());
-    if ("fault" in found) {
-      const fault = `a new connection to its address failed: ${found.fault}`;
-      return { fault, isRefusal: refusalIn(found.fault) !== undefined };
+    if ("cause" in found) {
+      const fault = `a new connection to its address failed: ${withRemedy(found)}`;
+      return { fault, isRefusal: refusesEntry(found.cause) };
     }
     if (found.runId !== runId) {
       this.#leave(runId, MOVED);
@@ -72,7 +73,7 @@ export class AddressProbe implements Authority {
       finding ??= first;
       latch.settle();
     };
-    const ended = (fault: string) => finish({ fault });
+    const ended = (reason: unknown) => finish(troubleOf(reason));
     const ask = async (): Promise<void> => {
       const terms = {
         ended,
@@ -87,9 +88,9 @@ export class AddressProbe implements Authority {
       const info = await session.send(["INFO", "server"]);
       finish({ runId: runIdIn(info) });
     };
-    ask().catch((error: unknown) => ended(messageOf(error)));
+    ask().catch(ended);
     await latch.settled;
-    finding ??= { fault: `no answer within ${2 * connectTimeoutMs} ms` };
+    finding ??= otherTrouble(`no answer within ${2 * connectTimeoutMs} ms`);
     life.abort(SESSION_DONE);
     return finding;
   }

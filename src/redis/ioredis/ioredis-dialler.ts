@@ -9,7 +9,6 @@ import { patiently } from "../../clock/patiently.ts";
 import { ConfigError } from "../../errors.ts";
 import { argumentsOf, commandOf, evalshaOf } from "../../node/wire/commands.ts";
 import type { Wire } from "../../node/wire/wire.ts";
-import { messageOf } from "../../text.ts";
 import { addressOf, keptAlive, profile, reportEndpoint } from "./client-options.ts";
 import {
   type Answered,
@@ -26,9 +25,9 @@ import {
   type SentinelAccess,
   type Session,
   SESSION_DONE,
-  type SessionTerms,
 } from "../connection.ts";
 import { Credentials } from "../session/credentials.ts";
+import { TroubleError, troubleOf } from "../trouble.ts";
 import { DirectSocket } from "./direct-socket.ts";
 import { ioredis } from "./ioredis.ts";
 import { type Login, sendLogin } from "./login.ts";
@@ -120,22 +119,22 @@ class IoredisSession implements Session {
   readonly #redis: Redis;
   readonly #channels = new Map<string, (message: string) => void>();
   /** The first error of the client itself. */
-  #refusal: string | undefined;
+  #refusal: TroubleError | undefined;
   #openCommands = 0;
   /** Then the client has the replies to any commands that it sent by itself. */
   #hasHadReply = false;
   #send: Session["send"] = (args) => this.#write(args);
-  readonly #ended: SessionTerms["ended"];
+  readonly #ended: DialTerms["ended"];
   #direct: DirectSocket | undefined;
   readonly #notified = (channel: string, message: string): void => this.#channels.get(channel)?.(message);
 
   /** Any error ends the session: after a failed SELECT, ioredis would go on in another database. */
-  constructor(redis: Redis, { ended }: SessionTerms) {
+  constructor(redis: Redis, { ended }: DialTerms) {
     this.#redis = redis;
     this.#ended = ended;
     redis.on("message", this.#notified);
     redis.on("error", (error: unknown) => {
-      this.#refusal ??= messageOf(error);
+      this.#refusal ??= new TroubleError(troubleOf(error));
       ended(this.#refusal);
     });
     redis.on("end", () => ended("the connection was closed"));
@@ -177,10 +176,10 @@ class IoredisSession implements Session {
 
   /** Goes by the connection's state, since minifiers rename ioredis's error classes. */
   async #translatedError(error: unknown): Promise<unknown> {
-    if (messageOf(error).startsWith("NOAUTH")) {
+    if (troubleOf(error).cause === "needs-password") {
       // ioredis 5 reports a wrong password only after the next command was refused with NOAUTH.
       await this.#redis.call("PING").catch(() => {});
-      return this.#refusal === undefined ? error : new Error(this.#refusal);
+      return this.#refusal ?? error;
     }
     const hasEnded = this.#redis.status !== "ready" || socketOf(this.#redis)?.writable === false;
     return hasEnded ? new ConnectionEndedError() : error;

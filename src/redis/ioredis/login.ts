@@ -1,6 +1,6 @@
 /** A login that shares its round trip with the first commands. Client libraries would wait for its replies before they send any other. */
-import { messageOf } from "../../text.ts";
 import { ConnectionEndedError, type Session } from "../connection.ts";
+import { troubleOf } from "../trouble.ts";
 
 export interface Login {
   readonly username?: string | null | undefined;
@@ -12,20 +12,16 @@ export interface Login {
 
 type Send = Session["send"];
 
-/** A server that needs no password rejects one. So does Redis 5 with a user name: its NOAUTH to the next command then says what is missing. */
-const NEEDLESS_AUTH =
-  /no password is set|without any password configured for the default user|wrong number of arguments for 'auth'/;
-
 /**
  * Sends the login now, and returns the `send` for all later commands. If the login fails, the session ends, and commands that were sent
  * behind it reject with its error: the server may have run them as another user, or in another database.
  */
-export function sendLogin(send: Send, login: Login, ended: (reason: string) => void): Send {
+export function sendLogin(send: Send, login: Login, ended: (reason: unknown) => void): Send {
   let isLoggedIn = false;
   const loggedIn = Promise.all(repliesTo(login, send)).then(() => (isLoggedIn = true));
   loggedIn.catch((error: unknown) => {
     // A connection that ended reports its end itself, with a better reason.
-    if (!(error instanceof ConnectionEndedError)) ended(messageOf(error));
+    if (!(error instanceof ConnectionEndedError)) ended(error);
   });
   return (args) => {
     const reply = send(args);
@@ -45,6 +41,8 @@ function repliesTo({ username, password, db, name }: Login, send: Send): Promise
   return replies;
 }
 
+/** A server that needs no password rejects one. So does Redis 5 with a user name: its NOAUTH to the next command then says what is missing. */
 function unlessNeedless(error: unknown): void {
-  if (!NEEDLESS_AUTH.test(messageOf(error))) throw error;
+  const { cause } = troubleOf(error);
+  if (cause !== "needless-password" && cause !== "no-usernames") throw error;
 }

@@ -1,7 +1,7 @@
 /** The Sentinel options of ioredis and of its fork iovalkey, as options for plain connections to a Sentinel or to the primary. */
 import { mapped } from "../address/address-map.ts";
 import type { ServerOptions } from "./client-options.ts";
-import type { SentinelAccess, Session, SessionTerms } from "../connection.ts";
+import type { DialTerms, SentinelAccess, Session } from "../connection.ts";
 import type { Address } from "../../mandate/sentinel.ts";
 import { foundThrough } from "../address/server-name.ts";
 
@@ -13,7 +13,7 @@ export type Route = (given: ServerOptions) => ServerOptions;
 /** Undefined unless the options name Sentinels. A `Connector` takes precedence over them, as in ioredis. */
 export function sentinelAccess(
   options: () => ServerOptions,
-  open: (route: Route, terms: SessionTerms) => Promise<Session>,
+  open: (route: Route, terms: DialTerms) => Promise<Session>,
 ): SentinelAccess | undefined {
   const { sentinels, name, Connector } = options();
   if (!sentinels || Connector) return undefined;

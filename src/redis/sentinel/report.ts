@@ -1,5 +1,8 @@
 /** What operators are told about the Sentinels of a primary. */
+import type { Cause } from "../../cause.ts";
 import type { Primary } from "../../mandate/sentinel.ts";
+import { hasRemedy, remedyFor } from "../remedies.ts";
+import { isUnreachable, type Trouble } from "../trouble.ts";
 
 /** One address of a Sentinel. All but `fault` are undefined unless it has replied to this poll. */
 export interface SentinelState {
@@ -12,6 +15,7 @@ export interface SentinelState {
   readonly setSize: number | undefined;
   /** Why it names no primary, or confirms none. */
   readonly fault: string | undefined;
+  readonly cause?: Cause | undefined;
 }
 
 export interface SentinelReport {
@@ -40,12 +44,34 @@ export function listAdvice(listed: number): string {
   return `this node lists ${listed} Sentinels, and all of them count: remove any that are gone for good from its options`;
 }
 
-const UNREACHABLE =
-  /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ETIMEDOUT|E(HOST|NET)UNREACH|connect timed out|Connection timeout)\b/;
-
-/** Empty unless `fault` says that no connection to the announced address came about. */
-export function mapAdvice(fault: string, mapOption = "natMap"): string {
-  return UNREACHABLE.test(fault)
+/** Empty unless no connection to the announced address came about. */
+export function mapAdvice(cause: Cause, mapOption = "natMap"): string {
+  return isUnreachable(cause)
     ? `; if this client reaches it at another address, map it with ${mapOption}`
     : "";
+}
+
+/** Sentinels have their own options for the login and for TLS. */
+const AT_SENTINEL: Partial<Record<Cause, Cause>> = {
+  "wrong-password": "sentinel-login",
+  "needs-password": "sentinel-login",
+  "expects-tls": "sentinel-tls",
+};
+
+export function causeAtSentinel(cause: Cause): Cause {
+  return AT_SENTINEL[cause] ?? cause;
+}
+
+/**
+ * The trouble of a set of Sentinels, from the causes of its members. Waiting will not help if more than `spare` of them need an operator.
+ * If fewer do, their remedy is only mentioned.
+ */
+export function troubleOfSet(detail: string, causes: readonly Cause[], spare: number): Trouble {
+  const lasting = causes.filter(hasRemedy);
+  const [first] = lasting;
+  if (first !== undefined && lasting.length > spare) return { cause: first, detail };
+  return {
+    cause: causes.includes("nothing-listens") ? "no-sentinel-listens" : "other",
+    detail: first === undefined ? detail : `${detail}; ${remedyFor(first)}`,
+  };
 }

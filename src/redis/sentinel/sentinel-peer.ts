@@ -4,6 +4,7 @@ import { messageOf } from "../../text.ts";
 import { ConnectionEndedError, type ConnectionEvents } from "../connection.ts";
 import type { DialledConnection } from "../session/dialled-connection.ts";
 import { runIdIn } from "../run-id.ts";
+import { otherTrouble, type Trouble, troubleOf } from "../trouble.ts";
 import { type Address, fieldsIn, isSamePrimary, type SentinelView, viewIn } from "../../mandate/sentinel.ts";
 
 /**
@@ -17,6 +18,8 @@ const ANNOUNCEMENTS = ["+promoted-slave", "+switch-master", "+sentinel"];
  * A longer time would delay a running client's recovery after the reset of a smaller set.
  */
 const MEMORY_MS = 5_000;
+
+const HIDES_ITSELF = otherTrouble("it must answer SENTINEL MASTER, and SENTINEL MYID or INFO");
 
 /** A Sentinel that another one knows. */
 export interface OtherSentinel extends Address {
@@ -48,7 +51,7 @@ export class SentinelPeer {
   /** The last poll during which a dial or a question failed. The end of a session is no failure: an idle one may have been dropped. */
   failedPoll = 0;
   /** Why it has no view, or one that confirms nothing. */
-  fault: string | undefined;
+  fault: Trouble | undefined;
   readonly #context: PeerContext;
   readonly #connect: (events: ConnectionEvents) => DialledConnection;
   readonly #questions: DialledConnection;
@@ -67,7 +70,7 @@ export class SentinelPeer {
     this.name = name;
     this.#context = context;
     this.#connect = connect;
-    this.#questions = connect({ up: () => this.#up(), down: (detail) => this.#down(detail) });
+    this.#questions = connect({ up: () => this.#up(), down: (trouble) => this.#down(trouble) });
   }
 
   get isReady(): boolean {
@@ -114,22 +117,22 @@ export class SentinelPeer {
     void this.ask();
   }
 
-  #down(detail: string): void {
+  #down(trouble: Trouble): void {
     if (this.#announcements?.isReady === false) void this.#announcements.close();
     const hasDialFailed = this.#viewOn === undefined;
     this.#viewOn = undefined;
-    if (hasDialFailed) return this.#fail(detail);
-    this.#lose(detail);
+    if (hasDialFailed) return this.#fail(trouble);
+    this.#lose(trouble);
     // It may be gone for good, and the others may know its successor.
     this.#context.announced();
   }
 
-  #fail(fault: string): void {
+  #fail(fault: Trouble): void {
     this.failedPoll = this.#context.poll();
     this.#lose(fault);
   }
 
-  #lose(fault: string): void {
+  #lose(fault: Trouble): void {
     if (this.viewPoll > 0) this.#lostAt = this.#context.clock.coarseNow();
     this.viewPoll = 0;
     this.fault = fault;
@@ -150,9 +153,10 @@ export class SentinelPeer {
     ]);
     // A connection that ended reports its end itself.
     if (!this.#isOn(session) || address instanceof ConnectionEndedError) return;
-    if (address instanceof Error) return this.#refused(address.message);
+    if (address instanceof Error) return this.#refused(troubleOf(address));
     const view = viewIn(id, address, details);
-    if (view === undefined) return this.#fail(`it monitors no primary named ${JSON.stringify(primaryName)}`);
+    if (view === undefined)
+      return this.#fail(otherTrouble(`it monitors no primary named ${JSON.stringify(primaryName)}`));
     // A subscriber sends nothing, so it cannot notice that its connection was dropped along with the last session.
     if (this.#viewOn !== session) this.#listen();
     this.#viewOn = session;
@@ -170,8 +174,7 @@ export class SentinelPeer {
     this.view = { ...view, setSize };
     this.downAfterMs = Number(details.get("down-after-milliseconds")) || undefined;
     this.reachesPrimary = isConnected(details);
-    this.fault =
-      view.id === undefined ? "it must answer SENTINEL MASTER, and SENTINEL MYID or INFO" : undefined;
+    this.fault = view.id === undefined ? HIDES_ITSELF : undefined;
   }
 
   #noteProcess({ primary, runId }: SentinelView): void {
@@ -181,9 +184,9 @@ export class SentinelPeer {
   }
 
   /** The next session may have new credentials. */
-  #refused(message: string): void {
+  #refused(trouble: Trouble): void {
     this.#questions.redial();
-    this.#fail(/unknown command/i.test(message) ? "it is not a Sentinel" : message);
+    this.#fail(trouble.cause === "unknown-command" ? otherTrouble("it is not a Sentinel") : trouble);
   }
 
   /** SENTINEL MYID exists since Redis 6.2. */

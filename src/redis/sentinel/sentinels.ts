@@ -2,14 +2,25 @@
  * The Sentinels of one primary (P2). Client libraries ask one Sentinel when they connect, and stay with its answer. This class asks all of
  * them, opens sessions to the primary with the highest epoch, and ends those sessions as soon as another one is named.
  */
+import type { Cause } from "../../cause.ts";
 import type { Clock, Timer } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
 import { patiently } from "../../clock/patiently.ts";
-import type { Dialler, DialTerms, SentinelAccess, Session } from "../connection.ts";
+import type { AuthorityReply, Dialler, DialTerms, SentinelAccess, Session } from "../connection.ts";
 import { DialledConnection, type DialTimes } from "../session/dialled-connection.ts";
 import { quorumOf } from "../../node/quorum.ts";
-import type { Authority, Confirmation } from "../../mandate/authority.ts";
-import { listAdvice, mapAdvice, resetAdvice, type SentinelReport, type SentinelState } from "./report.ts";
+import type { Authority } from "../../mandate/authority.ts";
+import { withRemedy } from "../remedies.ts";
+import { otherTrouble, type Trouble, TroubleError } from "../trouble.ts";
+import {
+  causeAtSentinel,
+  listAdvice,
+  mapAdvice,
+  resetAdvice,
+  type SentinelReport,
+  type SentinelState,
+  troubleOfSet,
+} from "./report.ts";
 import { SentinelPeer } from "./sentinel-peer.ts";
 import {
   type Address,
@@ -24,6 +35,7 @@ import {
 
 const REPLACED = "a Sentinel has found another server at the address of the primary";
 const ALL_UNREACHABLE = "All sentinels are unreachable";
+const NO_ANSWER = otherTrouble("no answer");
 const NO_PRIMARY = "no Sentinel has named a primary yet";
 
 /** How often Sentinels that disagree are asked again. Not every change is announced, and not every user may subscribe. */
@@ -44,6 +56,8 @@ export class Sentinels implements Authority {
   #primary: Primary | undefined;
   /** Whether a session to `#primary` has ever opened. */
   #hasReached = false;
+  /** The last trouble with which a dial failed before it had an address. */
+  #unreached: Trouble | undefined;
   readonly #sessions = new Set<DialTerms>();
   readonly #waits = new Set<() => void>();
   readonly #closing = new AbortController();
@@ -79,8 +93,11 @@ export class Sentinels implements Authority {
       signal,
     );
     signal.throwIfAborted();
-    if (this.#viewsSince(poll).length === 0)
-      throw new Error(`${ALL_UNREACHABLE}: ${this.#faultsSince(poll).join("; ")}`);
+    if (this.#viewsSince(poll).length === 0) {
+      const detail = `${ALL_UNREACHABLE}: ${this.#faultsSince(poll).join("; ")}`;
+      this.#unreached = troubleOfSet(detail, this.#causesSince(poll), this.#peers.size - 1);
+      throw new TroubleError(this.#unreached);
+    }
     // The first to reply may have missed a failover. Every majority has a Sentinel that has not.
     const isAwaited = (peer: SentinelPeer) => !peer.isDown && !hasSettled(peer, poll);
     const hasHeardEnough = () => this.#hasQuorum(poll) || !this.#all.some(isAwaited);
@@ -95,14 +112,17 @@ export class Sentinels implements Authority {
   }
 
   /** Adds to the reason of a failed dial that the user did not choose its address. */
-  explain(reason: string): string {
-    if (this.#primary === undefined || reason.startsWith(ALL_UNREACHABLE)) return reason;
+  explain(trouble: Trouble): Trouble {
+    if (this.#primary === undefined || trouble === this.#unreached) return trouble;
     const isOnlyUs = !this.#hasReached && this.#repliedSince(1).some(({ reachesPrimary }) => reachesPrimary);
-    const advice = isOnlyUs ? mapAdvice(reason, this.#access.mapOption) : "";
-    return `${reason} (the Sentinels announce ${this.address} as the primary${advice})`;
+    const advice = isOnlyUs ? mapAdvice(trouble.cause, this.#access.mapOption) : "";
+    return {
+      cause: trouble.cause === "expects-tls" ? "sentinel-tls" : trouble.cause,
+      detail: `${trouble.detail} (the Sentinels announce ${this.address} as the primary${advice})`,
+    };
   }
 
-  async confirm(runId: string): Promise<Confirmation> {
+  async confirm(runId: string): Promise<AuthorityReply> {
     const primary = this.#primary;
     if (primary === undefined) return { fault: NO_PRIMARY };
     const poll = this.#pollAll();
@@ -119,7 +139,10 @@ export class Sentinels implements Authority {
       return { fault: REPLACED };
     }
     const found = count();
-    return found.isMajority ? { epoch: primary.epoch } : { fault: this.#whyNoMajority(found, poll) };
+    if (found.isMajority) return { epoch: primary.epoch };
+    const spare = found.setSize - quorumOf(found.setSize);
+    const trouble = troubleOfSet(this.#whyNoMajority(found, poll), this.#causesSince(poll), spare);
+    return { fault: withRemedy(trouble), cause: trouble.cause };
   }
 
   /** Asks all Sentinels anew, and waits until each has replied or failed, for two connect timeouts at most. Needs no primary. */
@@ -219,25 +242,26 @@ export class Sentinels implements Authority {
   #stateOf(peer: SentinelPeer, poll: number): SentinelState {
     const isListed = this.#listed.includes(peer);
     const view = peer.viewPoll >= poll ? peer.view : undefined;
-    let fault = view === undefined ? (peer.fault ?? "no answer") : peer.fault;
-    if (fault !== undefined && !isListed) {
-      const isOnlyUs = peer.view === undefined && !this.#goneSince(poll).includes(peer.name);
-      fault += ` (another Sentinel announced this address${isOnlyUs ? mapAdvice(fault, this.#access.mapOption) : ""})`;
-    }
-    return {
-      address: peer.name,
-      isListed,
-      id: view?.id,
-      primary: view?.primary,
-      setSize: view?.setSize,
-      fault,
-    };
+    const trouble = view === undefined ? (peer.fault ?? NO_ANSWER) : peer.fault;
+    const { id, primary, setSize } = view ?? {};
+    const fault = trouble && trouble.detail + (isListed ? "" : this.#origin(peer, trouble.cause, poll));
+    const cause = trouble && causeAtSentinel(trouble.cause);
+    return { address: peer.name, isListed, id, primary, setSize, fault, cause };
+  }
+
+  #origin(peer: SentinelPeer, cause: Cause, poll: number): string {
+    const isOnlyUs = peer.view === undefined && !this.#goneSince(poll).includes(peer.name);
+    return ` (another Sentinel announced this address${isOnlyUs ? mapAdvice(cause, this.#access.mapOption) : ""})`;
   }
 
   #faultsSince(poll: number): string[] {
     return this.#all
       .map((peer) => this.#stateOf(peer, poll))
       .flatMap(({ address, fault }) => (fault === undefined ? [] : `Sentinel ${address}: ${fault}`));
+  }
+
+  #causesSince(poll: number): Cause[] {
+    return this.#all.flatMap((peer) => this.#stateOf(peer, poll).cause ?? []);
   }
 
   /** As this client would dial them. */

@@ -5,7 +5,8 @@
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { within } from "../../clock/latch.ts";
 import { messageOf } from "../../text.ts";
-import { ConnectionEndedError, type DialTerms, refusalIn, type Session } from "../connection.ts";
+import { ConnectionEndedError, type DialTerms, type Session } from "../connection.ts";
+import { otherTrouble, refusesLogin, TroubleError, troubleOf } from "../trouble.ts";
 import { isLoading } from "./greeting.ts";
 
 /** A call may outlast a dial, so later dials wait up to 30 s for the same call. */
@@ -52,6 +53,9 @@ export class Credentials<T extends object> {
       this.#last = await call.answer;
       hasFailed = false;
       return this.#last;
+    } catch (error) {
+      // Whatever its text says, it is about the token service and not about the server.
+      throw new TroubleError(otherTrouble(messageOf(error)), { cause: error });
     } finally {
       // An error that comes between two dials is kept for the next one to report.
       if (this.#call === call && !(hasFailed && signal.aborted)) this.#call = undefined;
@@ -63,17 +67,19 @@ export class Credentials<T extends object> {
     return within(this.#clock, connectTimeoutMs / 2, this.#answer(signal), [signal]);
   }
 
-  /** Without new credentials, the dial fails with the server's own words first, which `refusalIn` reads. */
+  /** Without new credentials, the dial fails with the server's refusal. */
   async #successorOf(refused: T, refusal: LoginError, terms: DialTerms): Promise<T> {
     if (this.#last !== undefined && this.#last !== refused) return this.#last;
     const now = this.#clock.coarseNow();
     if (now - this.#renewedAt < this.#renewAfterMs) throw refusal;
     this.#renewedAt = now;
     this.#renewAfterMs = Math.min(Math.max(RENEW_MS_MIN, 2 * this.#renewAfterMs), RENEW_MS_MAX);
+    const refusalWith = (note: string) =>
+      new TroubleError({ ...refusal.trouble, detail: `${refusal.message} (${note})` });
     const fresh = await this.#promptAnswer(terms).catch((error: unknown) => {
-      throw new Error(`${refusal.message} (no new credentials: ${messageOf(error)})`, { cause: error });
+      throw refusalWith(`no new credentials: ${messageOf(error)}`);
     });
-    if (fresh === undefined) throw new Error(`${refusal.message} (new credentials are being fetched)`);
+    if (fresh === undefined) throw refusalWith("new credentials are being fetched");
     return fresh;
   }
 
@@ -84,7 +90,9 @@ export class Credentials<T extends object> {
     const life = new AbortController();
     signal.addEventListener("abort", () => life.abort(signal.reason), { once: true });
     let ended: DialTerms["ended"];
-    const failure = new Promise<never>((_, reject) => (ended = (reason) => reject(new Error(reason))));
+    const failure = new Promise<never>(
+      (_, reject) => (ended = (why) => reject(new TroubleError(troubleOf(why)))),
+    );
     let session: Session | undefined;
     try {
       const opening = connect(credentials, { ...terms, signal: life.signal, ended: (why) => ended(why) });
@@ -93,8 +101,9 @@ export class Credentials<T extends object> {
     } catch (error) {
       life.abort(new ConnectionEndedError());
       // Services word the refusal of a token in many ways.
-      const refusal = refusalIn(messageOf(error)) ?? (session && "login");
-      throw refusal === "login" ? new LoginError(messageOf(error), { cause: error }) : error;
+      const trouble = troubleOf(error);
+      const isLogin = refusesLogin(trouble.cause) || (session !== undefined && trouble.cause !== "full");
+      throw isLogin ? new LoginError(trouble, { cause: error }) : error;
     }
     ended = terms.ended;
     this.#renewAfterMs = 0;
@@ -102,4 +111,4 @@ export class Credentials<T extends object> {
   }
 }
 
-class LoginError extends Error {}
+class LoginError extends TroubleError {}

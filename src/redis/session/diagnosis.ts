@@ -5,22 +5,31 @@
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 
+import type { Cause } from "../../cause.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
 import { patiently } from "../../clock/patiently.ts";
 import { nameIn } from "../address/server-name.ts";
 import type { ConnectionTimes, Endpoint } from "../connection.ts";
+import type { Trouble } from "../trouble.ts";
 
-/** How the client libraries say that the other side ended a connection. */
-const HUNG_UP = /^(the connection was closed|Socket closed unexpectedly|(read|write) (ECONNRESET|EPIPE))$/;
-/** Some TLS servers reply to plain text with an alert. GLIDE retries by itself, and then reports a "Connection error". */
-const NO_REPLY = /Unknown RESP type|Protocol error, got|^Connection error/;
-const NO_HANDSHAKE = /ETIMEDOUT|time(d )?out|before secure TLS connection/i;
+/** Some TLS servers reply to plain text with an alert. */
+const NO_REPLY: readonly Cause[] = ["hung-up", "not-redis", "dial-given-up"];
+const NO_HANDSHAKE: readonly Cause[] = ["connect-timeout", "no-handshake", "dial-given-up"];
 
-const EXPECTS_TLS = "this port expects TLS, and the connection was made without it";
-const EXPECTS_NO_TLS = "this port answers without TLS, and the connection was made with it";
-const LIMITED_PROXY =
-  "a proxy such as twemproxy is at this address: it answers PING, and hangs up at other commands that holdfast needs";
+const EXPECTS_TLS: Trouble = {
+  cause: "expects-tls",
+  detail: "this port expects TLS, and the connection was made without it",
+};
+const EXPECTS_NO_TLS: Trouble = {
+  cause: "expects-no-tls",
+  detail: "this port answers without TLS, and the connection was made with it",
+};
+const LIMITED_PROXY: Trouble = {
+  cause: "limited-proxy",
+  detail:
+    "a proxy such as twemproxy is at this address: it answers PING, and hangs up at other commands that holdfast needs",
+};
 
 /** Dials fail every second. Their diagnosis is repeated less often. */
 const FINDING_MS = 5_000;
@@ -29,35 +38,35 @@ const PING = "*1\r\n$4\r\nPING\r\n";
 const TIME = "*1\r\n$4\r\nTIME\r\n";
 
 /** The reason of a failed dial if nothing more is known. */
-export function undiagnosed(reason: string): string {
-  return HUNG_UP.test(reason)
-    ? `${reason} at the first command (a proxy does that if it has no server, or does not pass the command on)`
-    : reason;
+export function undiagnosed({ cause, detail }: Trouble): Trouble {
+  const guess =
+    " at the first command (a proxy does that if it has no server, or does not pass the command on)";
+  return { cause, detail: cause === "hung-up" ? detail + guess : detail };
 }
 
 export class Diagnosis {
   readonly #clock: Clock;
   readonly #times: ConnectionTimes;
-  #last: { readonly at: Instant; readonly of: string; readonly finding: string | undefined } | undefined;
+  #last: { readonly at: Instant; readonly of: string; readonly finding: Trouble | undefined } | undefined;
 
   constructor(clock: Clock, times: ConnectionTimes) {
     this.#clock = clock;
     this.#times = times;
   }
 
-  static canExplain(reason: string, { isTls }: Endpoint): boolean {
-    return isTls ? NO_HANDSHAKE.test(reason) : HUNG_UP.test(reason) || NO_REPLY.test(reason);
+  static canExplain(cause: Cause, { isTls }: Endpoint): boolean {
+    return (isTls ? NO_HANDSHAKE : NO_REPLY).includes(cause);
   }
 
   /** A better reason, within half a connect timeout. Never rejects. */
-  async explain(reason: string, endpoint: Endpoint, signal: AbortSignal): Promise<string> {
+  async explain(trouble: Trouble, endpoint: Endpoint, signal: AbortSignal): Promise<Trouble> {
     const [at, of] = [this.#clock.coarseNow(), JSON.stringify(endpoint)];
     if (this.#last?.of !== of || at - this.#last.at > FINDING_MS)
       this.#last = { at, of, finding: await this.#examine(endpoint, signal) };
-    return this.#last.finding ?? undiagnosed(reason);
+    return this.#last.finding ?? undiagnosed(trouble);
   }
 
-  async #examine({ host, port, isTls }: Endpoint, signal: AbortSignal): Promise<string | undefined> {
+  async #examine({ host, port, isTls }: Endpoint, signal: AbortSignal): Promise<Trouble | undefined> {
     const latch = new Latch(this.#clock, this.#times.connectTimeoutMs / 2, [signal], patiently);
     const sockets: Socket[] = [];
     let isOver = false;
@@ -65,7 +74,7 @@ export class Diagnosis {
       sockets.push(socket.on("error", () => {}));
       return this.#times.unref === true ? socket.unref() : socket;
     };
-    const find = async (): Promise<string | undefined> => {
+    const find = async (): Promise<Trouble | undefined> => {
       const plain = own(connect({ host, port }));
       const pong = await replyTo(PING, plain);
       if (isTls) return /^[-+]/.test(pong) ? EXPECTS_NO_TLS : undefined;

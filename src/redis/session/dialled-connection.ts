@@ -1,11 +1,11 @@
 /** A connection that dials until it is closed. A client library (`Dialler`) opens each session; this file decides when. */
 import { outside } from "../../callbacks.ts";
+import type { Cause } from "../../cause.ts";
 import { type Clock, type Instant, nextMicrotask, type Timer } from "../../clock/clock.ts";
 import { Latch, sleep } from "../../clock/latch.ts";
 import { patiently } from "../../clock/patiently.ts";
 import { argumentsOf } from "../../node/wire/commands.ts";
 import type { Wire } from "../../node/wire/wire.ts";
-import { messageOf } from "../../text.ts";
 import {
   type Answered,
   CLOSE_GRACE_MS,
@@ -17,11 +17,11 @@ import {
   type DialTerms,
   type Endpoint,
   type Failed,
-  refusalIn,
   type Script,
   type Session,
   SESSION_DONE,
 } from "../connection.ts";
+import { otherTrouble, refusesLogin, type Trouble, troubleOf } from "../trouble.ts";
 import { Diagnosis, undiagnosed } from "./diagnosis.ts";
 import { Greeting, isLoading } from "./greeting.ts";
 import { Health, type StallWatch } from "./health.ts";
@@ -36,7 +36,13 @@ const BACKOFF_RESET_MS = 5_000;
 
 /** A session in steady use never pauses this long, so its requests need no timer of their own. */
 const IDLE_MS = 500;
-const DROPPED = "the connection was dropped without a reset: a new one was answered first";
+const DROPPED = otherTrouble("the connection was dropped without a reset: a new one was answered first");
+const NAMING_REFUSALS: readonly Cause[] = [
+  "no-permission",
+  "unknown-command",
+  "refused-command",
+  "error-reply",
+];
 
 export interface DialTimes extends ConnectionTimes {
   readonly chance: () => number;
@@ -80,7 +86,7 @@ export class DialledConnection {
   #backoff: Timer | undefined;
   #failures = 0;
   /** Why the last dial failed; undefined if it succeeded. */
-  #dialFault: string | undefined;
+  #dialFault: Cause | undefined;
   #failedAt: Instant = -Infinity;
   /** `doubted` is not stored: it depends on the time. */
   #phase: Exclude<ConnectionPhase, "doubted"> = "connecting";
@@ -124,7 +130,7 @@ export class DialledConnection {
 
   /** Ends the session at once, and dials again. */
   break(reason: string): void {
-    if (this.#current !== undefined) this.#failed(this.#current, reason);
+    if (this.#current !== undefined) this.#failed(this.#current, otherTrouble(reason));
   }
 
   call(command: string, ...args: (string | number)[]): Promise<unknown> {
@@ -139,7 +145,7 @@ export class DialledConnection {
     const byArguments = (...head: string[]) =>
       ask(dial, (session) => session.send([...head, ...argumentsOf(call)]));
     const refused: Failed = (error) => {
-      if (dial !== this.#current || !messageOf(error).startsWith("NOSCRIPT")) failed(error);
+      if (dial !== this.#current || troubleOf(error).cause !== "no-script") failed(error);
       else byArguments("EVAL", script.lua).then(answered, failed);
     };
     if (dial?.session?.sendScript === undefined)
@@ -190,30 +196,32 @@ export class DialledConnection {
       silenceMs,
       stall = { idleMs: IDLE_MS, patienceMs: silenceMs / 8 },
     } = this.#times;
-    const ended = (reason: string): void =>
-      dial === this.#next ? this.#dialFailed(dial, reason) : this.#failed(dial, reason);
-    const health = new Health(this.#clock, silenceMs, ended, { ...stall, stalled: () => this.#check(dial) });
+    const fail = (trouble: Trouble): void =>
+      dial === this.#next ? this.#dialFailed(dial, trouble) : this.#failed(dial, trouble);
+    const ended = (reason: unknown): void => fail(troubleOf(reason));
+    const died = (detail: string): void => fail(otherTrouble(detail));
+    const health = new Health(this.#clock, silenceMs, died, { ...stall, stalled: () => this.#check(dial) });
     const dial: Dial = { life: new AbortController(), health, checks };
     const { signal } = dial.life;
     this.#next = dial;
-    let stage = "connect timed out";
-    const timeout = patiently(this.#clock, 2 * connectTimeoutMs, () => ended(stage));
+    let stage: Trouble = { cause: "connect-timeout", detail: "connect timed out" };
+    const timeout = patiently(this.#clock, 2 * connectTimeoutMs, () => fail(stage));
     signal.addEventListener("abort", () => timeout.cancel());
     try {
       this.#events.dials?.();
       signal.throwIfAborted(); // The last user has moved to another server.
       const session = await this.#dialler.open(this.#termsOf(dial, ended));
       dial.session = session;
-      stage = "connected, but it does not answer";
+      stage = otherTrouble("connected, but it does not answer");
       let hasLoaded = signal.aborted || (await this.#greet(dial, session));
       while (!hasLoaded) {
-        stage = "it still loads its data";
+        stage = otherTrouble("it still loads its data");
         await sleep(this.#clock, LOADING_MS, [signal]);
         hasLoaded = signal.aborted || !(await isLoading(session));
       }
     } catch (error) {
       // An adapter may throw synchronously, before the locker is built.
-      return nextMicrotask(() => ended(messageOf(error)));
+      return nextMicrotask(() => ended(error));
     }
     timeout.cancel();
     if (dial.checks !== undefined) await this.#compare(dial);
@@ -252,7 +260,7 @@ export class DialledConnection {
       beginsWithQueries: true,
       // While a refused login leaves it without a session, every dial asks for new credentials.
       reusesCredentials:
-        dial.checks !== undefined || (fault !== undefined && (this.isReady || refusalIn(fault) !== "login")),
+        dial.checks !== undefined || (fault !== undefined && (this.isReady || !refusesLogin(fault))),
       ended,
       moved: (reason) => this.#moved(dial, reason),
       connectsTo: (endpoint) => (dial.endpoint = endpoint),
@@ -293,29 +301,29 @@ export class DialledConnection {
     try {
       await session?.send(["CLIENT", "SETNAME", clientName]);
     } catch (error) {
-      this.#isNamingRefused = /^(NOPERM|ERR)\b/.test(messageOf(error));
+      this.#isNamingRefused = NAMING_REFUSALS.includes(troubleOf(error).cause);
     }
   }
 
   /** A dial that is still under way starts over, and the phase stays as it is. */
   #moved(dial: Dial, reason: string): void {
     if (dial === this.#next) this.#giveUp(dial);
-    else this.#failed(dial, reason);
+    else this.#failed(dial, otherTrouble(reason));
     this.open();
   }
 
   /** A wrong setting shows before the first session. Later failures are reported without delay. */
-  #dialFailed(dial: Dial, reason: string): void {
+  #dialFailed(dial: Dial, trouble: Trouble): void {
     const { endpoint, life, isExamined } = dial;
     if (isExamined === true || life.signal.aborted) return;
     if (dial.checks !== undefined && dial.checks === this.#current) return this.#giveUp(dial);
-    if (this.session > 0 || endpoint === undefined || !Diagnosis.canExplain(reason, endpoint))
-      return this.#failed(dial, undiagnosed(reason));
+    if (this.session > 0 || endpoint === undefined || !Diagnosis.canExplain(trouble.cause, endpoint))
+      return this.#failed(dial, undiagnosed(trouble));
     dial.isExamined = true;
-    void this.#diagnosis.explain(reason, endpoint, life.signal).then((found) => this.#failed(dial, found));
+    void this.#diagnosis.explain(trouble, endpoint, life.signal).then((found) => this.#failed(dial, found));
   }
 
-  #failed(dial: Dial, reason: string): void {
+  #failed(dial: Dial, trouble: Trouble): void {
     if (dial.life.signal.aborted) return;
     end(dial, new ConnectionEndedError());
     if (this.#phase === "closed" || dial === this.#former) return;
@@ -326,11 +334,11 @@ export class DialledConnection {
       this.#phase = dial.health.isDead && !dial.health.mayBeDropped ? "down" : "reconnecting";
     } else {
       this.#next = undefined;
-      this.#dialFault = reason;
+      this.#dialFault = trouble.cause;
       this.#phase = this.#current === undefined ? "down" : "open";
     }
     this.#planDial(this.#failures + 1);
-    if (this.#current === undefined) this.#events.down(reason);
+    if (this.#current === undefined) this.#events.down(trouble);
   }
 
   /** Jitter takes up to half off the backoff, since all processes lose a server at once. */

@@ -2,9 +2,9 @@
  * The first queries on a new session (G12). They are sent right behind the login, before the session is known to work, so they must
  * change nothing on the server. Their replies count only if the session then comes up with this greeting.
  */
-import { messageOf } from "../../text.ts";
-import { refusesEntry, type Session } from "../connection.ts";
+import type { Session } from "../connection.ts";
 import type { Query, Reader } from "../reader.ts";
+import { refusesEntry, troubleOf } from "../trouble.ts";
 
 export class Greeting implements Reader {
   readonly #session: Session;
@@ -35,7 +35,8 @@ export async function isLoading(session: Session): Promise<boolean> {
     await session.send(["SCRIPT", "EXISTS", "0"]);
     return false;
   } catch (error) {
-    if (refusesEntry(messageOf(error))) throw error;
-    return messageOf(error).startsWith("LOADING");
+    const { cause } = troubleOf(error);
+    if (refusesEntry(cause)) throw error;
+    return cause === "loading";
   }
 }

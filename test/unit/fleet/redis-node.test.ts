@@ -12,6 +12,7 @@ import { type Connection, ConnectionEndedError } from "../../../src/redis/connec
 import { ReplicaWaits } from "../../../src/redis/requests/replica-waits.ts";
 import { RequestQueue } from "../../../src/redis/requests/request-queue.ts";
 import { admissionOf } from "../support/admission.ts";
+import { troubleOf } from "../../../src/redis/trouble.ts";
 import { admittedAs, infoOf, safetyOf } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";
 
@@ -28,7 +29,7 @@ function nodeOver(
     isReady: true,
     server: undefined,
     read: ({ ask }) => ask(whole),
-    lastError: "",
+    lastError: troubleOf(""),
     phase: "open",
     authority: {
       kind: "address",
@@ -86,7 +87,7 @@ test.each([
     );
   const votes = await Promise.all(["a", "b", "c"].map(ask));
   for (const vote of votes)
-    expect(vote).toEqual({ kind: "faulted", reason, detail: error.message, sent: true });
+    expect(vote).toEqual({ kind: "faulted", reason, ...troubleOf(error), sent: true });
 });
 
 test.each([
@@ -118,7 +119,7 @@ test.each([
 });
 
 test("reconnects after an exclusion, a failed admission or an auth or role error, but not after other script errors", async () => {
-  const reasons: string[] = [];
+  const reasons: unknown[] = [];
   let failure = "";
   const node = nodeOver({
     redial: (reason) => reasons.push(reason),
@@ -130,7 +131,7 @@ test("reconnects after an exclusion, a failed admission or an auth or role error
       node.ask({ op: "release", keys: ["a"], holder: "o#1", proposal: 1, wakes: true }, resolve),
     );
   };
-  node.guard.become({ kind: "excluded", detail: "a replica", server: undefined });
+  node.guard.become({ kind: "excluded", detail: "a replica", server: { ...infoOf(), role: "slave" } });
   const mended = [
     "READONLY You can't write",
     "NOPERM this user",
@@ -142,7 +143,14 @@ test("reconnects after an exclusion, a failed admission or an auth or role error
     await refusedWith(message);
   failure = "ERR of any kind";
   await node.scripts.admit(admissionOf("i"));
-  expect(reasons).toEqual(["a replica", ...mended, "ERR of any kind"]);
+  expect(reasons).toEqual([
+    "replica",
+    "replica",
+    "no-permission",
+    "needs-password",
+    "loading",
+    "error-reply",
+  ]);
 });
 
 const PROOF_AT = Object.keys({ ...CALL_HEAD, ...CALL_REST }).indexOf("provenUntilUs");

@@ -12,7 +12,6 @@ import {
   readServerInfo,
   weaknessIn,
 } from "../../../src/fleet/server-info.ts";
-import { remedyFor, withRemedy } from "../../../src/fleet/remedies.ts";
 import type { Connection, Reading } from "../../../src/redis/connection.ts";
 import type { Reader } from "../../../src/redis/reader.ts";
 
@@ -58,7 +57,6 @@ test.each<[Partial<ServerInfo>, RegExp | undefined, boolean]>([
   const found = objection(met, TRUST, true);
   if (said === undefined) expect(found).toBeUndefined();
   else expect(found?.detail).toMatch(said);
-  if (found !== undefined) expect(withRemedy(found.detail)).toBe(found.detail);
   expect(found?.isLasting === true).toBe(lasts);
 });
 
@@ -90,56 +88,6 @@ test.each<[Partial<ServerInfo>, boolean | undefined, boolean[]]>([
     expect(each.detail).toContain(`INFO has no ${met.lacks.join(" and no ")}`);
     if (met.product !== undefined) expect(each.detail).toContain(`it is ${met.product}`);
   }
-});
-
-test.each([
-  "WRONGPASS invalid username-password pair or user is disabled.",
-  "NOAUTH Authentication required.",
-  "NOPERM User lock has no permissions to run the 'evalsha' command",
-  "not admitted: NOPERM this user has no permissions to access one of the keys",
-  "ERR This Redis command is not allowed from script script: 5c1f, on @user_script:4.",
-  "self-signed certificate in certificate chain",
-  "unable to verify the first certificate",
-  "certificate has expired",
-  "Hostname/IP does not match certificate's altnames: IP: 127.0.0.1 is not in the cert's list",
-  "0017:error:0A00010B:SSL routines:ssl3_get_record:wrong version number",
-  'Unknown RESP type 72 "H". Please report this.',
-  'Protocol error, got "H" as reply type byte. Please report this.',
-  "ERR DB index is out of range",
-  "CROSSSLOT Keys in request don't hash to the same slot",
-  "ERR unknown command 'EVALSHA', with args beginning with: ",
-  "ERR Unknown Redis command called from script script: 5c1f, on @user_script:4.",
-  "ERR Error running script (call to f_5c1f): @user_script:4: @user_script: 4: Unknown Redis command called from Lua script",
-  "ERR ACL failure in script: User lock has no permissions to run the 'set' command script: 5c1f, on @user_script:4.",
-  "ERR The user executing the script can't run this command or subcommand script: 5c1f, on @user_script:4.",
-])("suggests a fix for the error %j", (detail) => {
-  const remedy = remedyFor(detail) ?? "none";
-  expect(withRemedy(detail)).toBe(`${detail}; ${remedy}`);
-  expect(withRemedy(withRemedy(detail))).toBe(withRemedy(detail));
-});
-
-test.each([
-  "connect ECONNREFUSED 127.0.0.1:6379",
-  "getaddrinfo ENOTFOUND redis-1",
-  "getaddrinfo EAI_AGAIN redis-1",
-  "getaddrinfo ENOTFOUND certificate-store",
-  "connect ETIMEDOUT",
-  "read ECONNRESET",
-  "LOADING Redis is loading the dataset in memory",
-  "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
-  "READONLY You can't write against a read only replica.",
-  "OOM command not allowed when used memory > 'maxmemory'.",
-  "BUSY Redis is busy running a script.",
-  "NOREPLICAS Not enough good replicas to write.",
-  "TRYAGAIN Multiple keys request during rehashing of slot",
-  "NOSCRIPT No matching script.",
-  "ERR max number of clients reached",
-  "connected, but silent for 2000 ms",
-  "the connection was closed",
-  "waits for its admission",
-])("treats the error %j as transient, and suggests no fix", (detail) => {
-  expect(remedyFor(detail)).toBeUndefined();
-  expect(withRemedy(detail)).toBe(detail);
 });
 
 test.each(["b", "c"])(

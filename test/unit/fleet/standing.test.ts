@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 
 import { type NodeFacts, pauseAfter, type Standing, standingOf } from "../../../src/fleet/standing.ts";
+import { troubleOf } from "../../../src/redis/trouble.ts";
 import { admittedAs, infoOf } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";
 
@@ -9,7 +10,7 @@ const NOW = 1_000;
 const [server, marker] = [infoOf(), markerOf("run:id", 0)];
 const HEALTHY: NodeFacts = {
   phase: "open",
-  lastError: "ECONNREFUSED",
+  lastError: troubleOf("connect ECONNREFUSED"),
   heardAt: NOW - 1_000,
   address: () => "10.0.0.2:6379",
   status: admittedAs(server, marker),
@@ -51,7 +52,7 @@ test.each<[Partial<NodeFacts>, Standing["kind"], Standing["state"], Standing["wi
   [{ status: REPLICA, phase: "replacing", formerStatus: "excluded" }, "out", "excluded", "excluded"],
   [{ mandate: "denied", quarantineLeftMs: 1 }, "out", "unadmitted", "not-admitted"],
   [{ shortage: { acknowledged: 0, wanted: 1 } }, "out", "excluded", "replicas"],
-  [{ refusal: "OOM" }, "out", "excluded", undefined],
+  [{ refusal: troubleOf("OOM") }, "out", "excluded", undefined],
 ])("a node with %j is %s, shows as %s, and withholds requests as %s", (facts, kind, state, withholds) => {
   const found = standing(facts);
   expect([found.kind, found.state, found.withholds]).toEqual([kind, state, withholds]);
@@ -59,8 +60,12 @@ test.each<[Partial<NodeFacts>, Standing["kind"], Standing["state"], Standing["wi
 });
 
 test.each<[string, Partial<NodeFacts>, boolean]>([
-  ["a password that never worked", { phase: "down", lastError: "WRONGPASS", wasAdmitted: false }, true],
-  ["a password that may be in rotation", { phase: "down", lastError: "WRONGPASS" }, false],
+  [
+    "a password that never worked",
+    { phase: "down", lastError: troubleOf("WRONGPASS"), wasAdmitted: false },
+    true,
+  ],
+  ["a password that may be in rotation", { phase: "down", lastError: troubleOf("WRONGPASS") }, false],
   ["a server that may evict", { status: { ...REPLICA, isLasting: true }, phase: "replacing" }, true],
   ["a replica at the first contact", { status: REPLICA, wasAdmitted: false }, false],
 ])("%s needs an operator: %j, %s", (_, facts, isNeeded) => {

@@ -51,7 +51,7 @@ function setUp(sharesChannels = true) {
   const link = (times: Partial<ConnectionTimes> = {}, input = dialler) => {
     const made = new Link(servers, input, { connectTimeoutMs: 100, silenceMs: 1_000, ...times });
     const events: string[] = [];
-    made.open({ up: () => events.push("up"), down: (detail) => events.push(detail) });
+    made.open({ up: () => events.push("up"), down: ({ detail }) => events.push(detail) });
     return Object.assign(made, { events });
   };
   const live = () => redis.sessions.filter(({ signal }) => !signal.aborted).length;
@@ -125,7 +125,7 @@ test("30 lockers reconnect to a dead server no more often than one, and a new lo
   await one.clock.advance(20_000);
   await many.clock.advance(20_000);
   expect(many.redis.dials).toBe(one.redis.dials);
-  expect(new Set(links.map(({ lastError }) => lastError))).toEqual(new Set(["refused"]));
+  expect(new Set(links.map(({ lastError }) => lastError.detail))).toEqual(new Set(["refused"]));
   many.redis.isDown = false;
   links.push(many.link());
   await many.clock.advance(0);

@@ -9,7 +9,9 @@ import {
   wasUsed,
   widerLists,
 } from "../../../fleet/other-lists.ts";
-import { remedyFor } from "../../../fleet/remedies.ts";
+import type { Cause } from "../../../cause.ts";
+import { remedyFor } from "../../../redis/remedies.ts";
+import type { Trouble } from "../../../redis/trouble.ts";
 import { evictionDoubtIn, guardAdviceIn, roleIn, weaknessIn } from "../../../fleet/server-info.ts";
 import type { QuarantineCause } from "../../../node/lock-node.ts";
 import type { Settings } from "../../../options/settings.ts";
@@ -114,7 +116,7 @@ function checkNode(
   return checks.filter((finding) => finding !== undefined);
 }
 
-function checkLock({ state, votes, detail, quarantine }: NodeHealth): Check {
+function checkLock({ state, votes, detail, cause, quarantine }: NodeHealth): Check {
   if (votes)
     return {
       check: "lock",
@@ -128,49 +130,45 @@ function checkLock({ state, votes, detail, quarantine }: NodeHealth): Check {
       detail: `no vote yet (${state}); the scripts run`,
       advice: "wait: the node votes once it is admitted and its quarantine has ended",
     };
-  return { check: "lock", verdict: "bad", detail, advice: lockAdvice(detail) };
+  return { check: "lock", verdict: "bad", detail, advice: lockAdvice(cause) };
 }
 
 const ACL_ADVICE =
   "grant its user the permissions that docs/operations.md lists under ACL rules; if they restrict keys, give --probe-prefix";
 
-const ADVICE_BY_ERROR: readonly (readonly [sign: RegExp, advice: string])[] = [
-  [/\bOOM\b/, "raise maxmemory, or move other data away; held locks are still extended and released"],
-  [/\bBUSY\b/, "another client's script blocks the server: wait for it, or stop it with SCRIPT KILL"],
-  [
-    /\bMISCONF\b/,
+/** For causes that may pass by themselves, and so have no remedy in a locker's errors. */
+const ADVICE: Partial<Record<Cause, string>> = {
+  "out-of-memory": "raise maxmemory, or move other data away; held locks are still extended and released",
+  busy: "another client's script blocks the server: wait for it, or stop it with SCRIPT KILL",
+  "cannot-save":
     "check its disk and its log: it takes no writes until a snapshot or its append-only file is saved",
-  ],
-  [
-    /\bNOREPLICAS\b|\breplicas? ha/,
-    "bring its replicas back, or ask for fewer: min-replicas-to-write, waitReplicas",
-  ],
-];
+  "lacks-replicas": "bring its replicas back, or ask for fewer: min-replicas-to-write, waitReplicas",
+};
 
-function adviceFor(detail: string): string | undefined {
-  return ADVICE_BY_ERROR.find(([sign]) => sign.test(detail))?.[1] ?? remedyFor(detail);
+function adviceFor(cause: Cause): string | undefined {
+  return ADVICE[cause] ?? remedyFor(cause);
 }
 
-function lockAdvice(detail: string): string {
-  if (isAclError(detail)) return ACL_ADVICE;
-  const advice = adviceFor(detail);
+function lockAdvice(cause: Cause = "other"): string {
+  if (isAclError(cause)) return ACL_ADVICE;
+  const advice = adviceFor(cause);
   if (advice !== undefined) return advice;
-  if (/\bERR\b/.test(detail))
+  if (cause === "error-reply")
     return "the server does not run the library's scripts: they need Redis 5 or later, or Valkey, with INFO, TIME and PUBLISH allowed in scripts";
   return "fix the cause named above; until then, this node does not vote";
 }
 
-function isAclError(detail: string): boolean {
-  return /NOPERM|NOAUTH|WRONGPASS|can't run this command|permissions|can't access/i.test(detail);
+function isAclError(cause: Cause | undefined): boolean {
+  return cause === "no-permission" || cause === "needs-password" || cause === "wrong-password";
 }
 
-function checkNotices({ isHeard, detail }: NoticeResult): Check {
+function checkNotices({ isHeard, detail, cause }: NoticeResult): Check {
   if (isHeard) return { check: "notices", verdict: "good", detail };
   return {
     check: "notices",
     verdict: "bad",
     detail,
-    advice: isAclError(detail)
+    advice: isAclError(cause)
       ? "waiting clients are not notified of releases, and poll: grant +subscribe +unsubscribe +publish &holdfast:wake:*, or set notify: false"
       : "waiting clients are not notified of releases, and poll: check that its user may PUBLISH and SUBSCRIBE to &holdfast:wake:*",
   };
@@ -224,11 +222,11 @@ function checkMode(info: ServerReport["info"], { mode: wanted }: DoctorSettings)
   };
 }
 
-function unreachableFinding(trouble: string): Check {
+function unreachableFinding({ cause, detail }: Trouble): Check {
   const advice =
-    adviceFor(trouble) ??
+    adviceFor(cause) ??
     "check that the server runs and that this host can reach it; held locks survive while a majority of the nodes is reachable";
-  return { check: "reachable", verdict: "bad", detail: trouble, advice };
+  return { check: "reachable", verdict: "bad", detail, advice };
 }
 
 function checkRole({ info, sentinel }: ServerReport): Check {

@@ -1,6 +1,6 @@
 /** The findings of `doctor` on the Sentinels of one primary. Pure. */
 import { extendsInQuarantine } from "../../../fleet/admission-rules.ts";
-import { remedyFor } from "../../../fleet/remedies.ts";
+import { remedyFor } from "../../../redis/remedies.ts";
 import { outlasts, SENTINEL_OUTAGE_MS, ttlThatOutlasts } from "../../../lease/outlasting.ts";
 import { handOverMs } from "../../../mandate/mandate.ts";
 import { isSamePrimary, type Primary } from "../../../mandate/sentinel.ts";
@@ -33,14 +33,17 @@ function checkMajority(report: SentinelReport, stopsLocks: boolean): Check {
     : { check: "sentinels", verdict: "warning", detail, advice: `clients may miss a failover: ${fault}` };
 }
 
-function checkSentinel({ address, isListed, primary, fault }: SentinelState, report: SentinelReport): Check {
+function checkSentinel(
+  { address, isListed, primary, fault, cause }: SentinelState,
+  report: SentinelReport,
+): Check {
   const check = "sentinel";
   const name = isListed ? address : `${address} (announced by another Sentinel)`;
   const naming = primary === undefined ? "" : ` names ${nameOf(primary)} at epoch ${primary.epoch}`;
   if (fault !== undefined || primary === undefined) {
     const detail = `${name}${naming}: ${fault ?? "no answer"}`;
     const advice =
-      remedyFor(`Sentinel ${address}: ${fault}`) ??
+      remedyFor(cause) ??
       `${address} does not count for the majority: check that it runs, monitors ${report.primaryName}, and can be reached from this host`;
     return { check, verdict: "warning", detail, advice };
   }

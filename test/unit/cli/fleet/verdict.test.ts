@@ -17,7 +17,12 @@ const STATES: Readonly<Record<string, Omit<NodeHealth, "node">>> = {
   m: { state: "unadmitted", detail: "no mandate: 1 of 3 Sentinels name it", votes: false },
   "-": { state: "unreachable", detail: "connect ECONNREFUSED 10.0.0.1:6379", votes: false },
   O: { state: "excluded", detail: "OOM command not allowed when used memory > 'maxmemory'.", votes: false },
-  D: { state: "unreachable", detail: "DENIED Redis is in protected mode. Do this, or that.", votes: false },
+  D: {
+    state: "unreachable",
+    cause: "protected-mode",
+    detail: "DENIED Redis is in protected mode. Do this, or that.",
+    votes: false,
+  },
 };
 
 /** A space begins the next shard. */

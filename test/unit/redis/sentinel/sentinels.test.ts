@@ -113,7 +113,7 @@ class Site {
       identity: () => "",
       rejoin: () => {},
       up: () => heard.push(`up ${server.primaryAddress}`),
-      down: (detail: string) => heard.push(`${server.connection.phase}: ${detail}`),
+      down: ({ detail }: { detail: string }) => heard.push(`${server.connection.phase}: ${detail}`),
     };
     const server = new Server(user, this.clock, () => 0);
     server.join(user);
@@ -266,7 +266,7 @@ describe("a changing set", () => {
     const { confirm, sentinels } = await site.client("a");
     for (const host of "cde") site.at(host).stop();
     const fault = faultWith("run SENTINEL RESET main on each remaining Sentinel, one at a time");
-    expect(await confirm()).toEqual(fault);
+    expect(await confirm()).toMatchObject(fault);
     expect(await site.after(10, sentinels.report())).toMatchObject({
       ...fault,
       confirming: 2,
@@ -275,7 +275,7 @@ describe("a changing set", () => {
       gone: ["c:26379", "d:26379", "e:26379"],
     });
     site.reset("ab");
-    expect(await confirm(5_000)).toEqual(faultWith("2 of 5 Sentinels"));
+    expect(await confirm(5_000)).toMatchObject(faultWith("2 of 5 Sentinels"));
     expect(await confirm()).toEqual({ epoch: 0 });
   });
 
@@ -285,7 +285,7 @@ describe("a changing set", () => {
     for (const host of "bc") site.at(host).stop();
     site.reset("a");
     await site.clock.advance(5_000);
-    expect(await confirm()).toEqual(faultWith("this node lists 3 Sentinels"));
+    expect(await confirm()).toMatchObject(faultWith("this node lists 3 Sentinels"));
   });
 
   test("advises no reset if only this client is cut off", async () => {
@@ -294,8 +294,8 @@ describe("a changing set", () => {
     for (const host of "bc") site.unreachable.add(host);
     for (const host of "bc") site.at(host).hangUp();
     const found = await confirm();
-    expect(found).toEqual(faultWith("1 of 3 Sentinels"));
-    expect(found).not.toEqual(faultWith("RESET"));
+    expect(found).toMatchObject(faultWith("1 of 3 Sentinels"));
+    expect(found).not.toMatchObject(faultWith("RESET"));
   });
 
   test("gives no majority to a cut-off Sentinel and one newcomer", async () => {
@@ -304,7 +304,7 @@ describe("a changing set", () => {
     for (const host of "bc") site.at(host).stop();
     site.add("d");
     await site.clock.advance(60_000);
-    expect(await confirm()).toEqual(faultWith("2 of 4 Sentinels"));
+    expect(await confirm()).toMatchObject(faultWith("2 of 4 Sentinels"));
   });
 
   test("doesn't believe a Sentinel that has just been reset, and counts only itself", async () => {
@@ -313,7 +313,7 @@ describe("a changing set", () => {
     await site.clock.advance(60_000);
     site.at("a").knows.clear();
     site.at("b").state = site.at("c").state = "hung";
-    expect(await confirm()).toEqual(faultWith("1 of 3 Sentinels"));
+    expect(await confirm()).toMatchObject(faultWith("1 of 3 Sentinels"));
   });
 });
 

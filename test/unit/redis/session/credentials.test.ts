@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { sleep } from "../../../../src/clock/latch.ts";
 import { VirtualClock } from "../../../../src/clock/virtual-clock.ts";
-import { type DialTerms, refusalIn, type Session } from "../../../../src/redis/connection.ts";
+import type { DialTerms, Session } from "../../../../src/redis/connection.ts";
 import { Credentials } from "../../../../src/redis/session/credentials.ts";
 import { DialledConnection } from "../../../../src/redis/session/dialled-connection.ts";
 import { messageOf } from "../../../../src/text.ts";
@@ -65,7 +65,7 @@ test("credentials that stay refused are asked for every 8 s", async () => {
   const { vault, server, dial } = setUp();
   await dial(false);
   server.token = "2";
-  for (let probe = 0; probe < 20; probe++) expect(refusalIn(await dial(true))).toBe("login");
+  for (let probe = 0; probe < 20; probe++) expect(await dial(true)).toBe(WRONGPASS);
   vault.calls = 0;
   for (let probe = 0; probe < 80; probe++) await dial(true);
   expect(vault.calls).toBe(10);
@@ -94,14 +94,14 @@ test("a full server is no reason to call the function", async () => {
   const { vault, server, dial } = setUp();
   await dial(false);
   Object.assign(server, { token: "", refusal: "ERR max number of clients reached" });
-  expect([refusalIn(await dial(true)), vault.calls]).toEqual(["full", 1]);
+  expect([await dial(true), vault.calls]).toEqual([server.refusal, 1]);
 });
 
 test("a connection doesn't call the function while its server is down, and returns with a rotated token", async () => {
   const { clock, vault, server, open } = setUp();
   const faults = new Set<string>();
   const times = { connectTimeoutMs: 1_000, silenceMs: 1_000, chance: () => 0 };
-  const events = { up: () => {}, down: (detail: string) => faults.add(detail) };
+  const events = { up: () => {}, down: ({ detail }: { detail: string }) => faults.add(detail) };
   const connection = new DialledConnection({ name: "n1", open }, times, clock, events);
   server.isDown = true;
   connection.open();

@@ -52,7 +52,7 @@ function setUp(chance = 0, connectTimeoutMs = CONNECT_TIMEOUT_MS) {
     },
     { connectTimeoutMs, silenceMs: 1_000, chance: () => chance },
     clock,
-    { up: () => heard.push("up"), down: (detail) => heard.push(`down: ${detail}`) },
+    { up: () => heard.push("up"), down: ({ detail }) => heard.push(`down: ${detail}`) },
   );
   return { clock, server, heard, connection };
 }

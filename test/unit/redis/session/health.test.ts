@@ -26,7 +26,7 @@ async function setUp() {
     },
     { connectTimeoutMs: 100, silenceMs: SILENCE_MS, chance: () => 0 },
     clock,
-    { up: () => {}, down: (detail) => gaveUp.push(detail) },
+    { up: () => {}, down: ({ detail }) => gaveUp.push(detail) },
   );
   connection.open();
   await clock.advance(1);

@@ -1,0 +1,58 @@
+/**
+ * Why a connection or a request failed. redis/trouble.ts gives each error its cause as it enters; no other code reads an error's text.
+ * Kernel: S1 hangs on this file only in that faults carry this type. No grant depends on a cause (docs/audit.md).
+ */
+export type Cause =
+  // The network.
+  | "nothing-listens"
+  | "no-route"
+  | "connect-timeout"
+  | "hung-up"
+  | "session-ended"
+  | "dial-given-up"
+  // TLS, and what answers at the address.
+  | "certificate"
+  | "no-handshake"
+  | "expects-tls"
+  | "expects-no-tls"
+  | "bad-handshake"
+  | "not-redis"
+  | "limited-proxy"
+  // The login.
+  | "wrong-password"
+  | "needs-password"
+  | "needless-password"
+  | "no-usernames"
+  | "protected-mode"
+  | "full"
+  | "no-database"
+  // What the server or the user may do.
+  | "no-permission"
+  | "no-info-in-scripts"
+  | "refused-command"
+  | "unknown-command"
+  // The state of the server.
+  | "loading"
+  | "replica"
+  | "out-of-memory"
+  | "busy"
+  | "cannot-save"
+  | "lacks-replicas"
+  | "no-script"
+  | "wrong-type"
+  // A cluster.
+  | "moved"
+  | "migrating"
+  | "cluster-down"
+  | "cross-slot"
+  | "no-cluster"
+  | "hides-elections"
+  // Sentinels.
+  | "no-sentinel-listens"
+  | "sentinel-login"
+  | "sentinel-tls"
+  // Any other reply that begins with ERR, or with another code.
+  | "error-reply"
+  | "other-reply"
+  // No reply of a server, such as a timeout or an error of the user's function.
+  | "other";
