@@ -14,6 +14,7 @@ import { Activity } from "./activity.ts";
 import { type AdmissionReport, admissionReport } from "./admission-report.ts";
 import { Admission } from "./admission.ts";
 import { Checkups } from "./checkups.ts";
+import { declareAll, JUST_NOW_MS } from "./declaration.ts";
 import { type ListTerms, ListWatch } from "./list-watch.ts";
 import { RedisNode, type RedisNodeEvents, type RedisNodeTerms } from "./redis-node.ts";
 import { type WarningTerms, warnAbout } from "./server-warnings.ts";
@@ -38,8 +39,6 @@ export interface FleetTerms extends WarningTerms, Pick<RedisNodeTerms, "forgetAf
 const CHANGE_MS = 5_000;
 /** How often a wait looks at a recovering node: a late reply ends the doubt about a session, and reports no change. */
 const RECOVERING_MS = 50;
-/** The maximum age of a clock reading for `init`, and its wait for a new one: half of what G3 allows. */
-const JUST_NOW_MS = 500;
 /** How long the first attempt waits for nodes beyond the quorum: a lock on more nodes survives more failures. */
 const LAGGARDS_MS = 50;
 
@@ -55,11 +54,11 @@ export class RedisFleet implements Fleet {
   readonly #report: AdmissionReport;
   readonly #checkups: Checkups;
   readonly #waiting = new Set<Latch>();
+  readonly #closing = new AbortController();
   #reported: readonly FleetNodeState[] = [];
   #pause: Pause | undefined;
   #openedAt: Instant | undefined;
   #recovery: Promise<void> | undefined;
-  #closed = false;
 
   constructor(
     connections: readonly Connection[],
@@ -147,9 +146,22 @@ export class RedisFleet implements Fleet {
   async init(resetsFences = false): Promise<readonly FleetNodeState[]> {
     const waking = this.#wake();
     if (waking !== undefined) await waking;
-    await this.#allDecided(2 * this.#terms.times.connectTimeoutMs);
+    const decided = () => this.#allDecided(2 * this.#terms.times.connectTimeoutMs);
+    await decided();
     await this.#readClocks();
-    await Promise.all(this.nodes.map((node) => this.#declare(node, resetsFences)));
+    await declareAll({
+      nodes: this.nodes,
+      terms: this.#terms.safety,
+      clock: this.#clock,
+      closing: this.#closing.signal,
+      decided,
+      declare: async ({ guard }, isWanted) => {
+        while (guard.isAdmitting) await this.#nextChange();
+        if (isWanted()) await this.#admission.admit(guard, { resetsFloor: resetsFences });
+      },
+    });
+    const admitted = this.nodes.filter(({ guard }) => guard.status.kind === "admitted");
+    if (resetsFences) await Promise.all(admitted.map((node) => node.resetFences()));
     return this.state();
   }
 
@@ -170,11 +182,15 @@ export class RedisFleet implements Fleet {
   }
 
   async close(): Promise<void> {
-    this.#closed = true;
+    this.#closing.abort();
     this.#admission.close();
     this.#checkups.close();
     this.#changed();
     await Promise.all(this.nodes.map((node) => node.close()));
+  }
+
+  get #closed(): boolean {
+    return this.#closing.signal.aborted;
   }
 
   #standings(): Standing[] {
@@ -207,13 +223,6 @@ export class RedisFleet implements Fleet {
     if (!this.nodes.some(isOld)) return;
     for (const node of this.nodes) void node.reread();
     await this.#waitWhile(isOld, JUST_NOW_MS);
-  }
-
-  async #declare(node: RedisNode, resetsFences: boolean): Promise<void> {
-    const { guard } = node;
-    while (guard.isAdmitting) await this.#nextChange();
-    await this.#admission.admit(guard, { resetsFloor: resetsFences });
-    if (resetsFences && guard.status.kind === "admitted") await node.resetFences();
   }
 
   #isOpen(): boolean {

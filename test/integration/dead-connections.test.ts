@@ -16,9 +16,7 @@ const PATIENT = { nodeTimeoutMs: 10_000, connectTimeoutMs: 10_000 };
 async function ready(options: object): Promise<Locker> {
   const locker = createLocker({ ttlMs: TTL_MS, ...PATIENT, ...options } as LockerOptions);
   cleanUp(() => locker.close({ withinMs: 0 }));
-  // If the process stalls, `init` can't compare the clocks and skips a node, whose quarantine would outlast the test.
-  const declaresAll = async () => (await locker.init()).every(({ state }) => state === "admitted");
-  await waitFor(declaresAll, { what: "init has reached all nodes" });
+  await locker.init();
   await locker.ready();
   return locker;
 }

@@ -72,9 +72,7 @@ async function survivesInQuorum(timeline: Timeline): Promise<void> {
 
 async function declareNewFleet({ urls }: Cluster, timeline: Timeline): Promise<void> {
   await using locker = createLocker({ mode: "quorum", nodes: urls, ttlMs: TTL_MS, maxTtlMs: MAX_TTL_MS });
-  // `init` skips a node that replies too late, and says so in that node's state.
-  const declaresAll = async () => (await locker.init()).every(({ state }) => state === "admitted");
-  await waitFor(declaresAll, { what: "init has reached all five nodes" });
+  await locker.init();
   timeline.say("operator", "declares that no lock is outstanding on these new nodes (init)\n");
 }
 

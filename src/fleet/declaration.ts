@@ -1,0 +1,112 @@
+/**
+ * G4: one call of `init`. A node refuses a declaration that arrives late, and a busy process cannot compare the clocks (G3), so it is
+ * repeated. The first declarations let locks be granted, which a later incarnation may have forgotten: only the first one is ever declared.
+ */
+import type { Clock } from "../clock/clock.ts";
+import { sleep, within } from "../clock/latch.ts";
+import type { SafetyTerms } from "../node/configuration.ts";
+import { incarnationOf, type ServerInfo } from "./node-status.ts";
+import type { RedisNode } from "./redis-node.ts";
+
+/** The maximum age of a clock reading for `init`, and its wait for a new one: half of what G3 allows. */
+export const JUST_NOW_MS = 500;
+/** After this time no round begins, except for the first `ROUNDS`: the process itself may have been paused. */
+const REPEATS_MS = 5_000;
+/** If this many rounds fail although they were prompt, lateness is not the reason. */
+const ROUNDS = 3;
+/** Lets a connection that has ended be replaced. */
+const PAUSE_MS = 100;
+
+export interface DeclaringFleet {
+  readonly nodes: readonly RedisNode[];
+  readonly terms: Pick<SafetyTerms, "clockWindowMs" | "nodeTimeoutMs">;
+  readonly clock: Clock;
+  readonly closing: AbortSignal;
+  /** Settles when no node is being connected or admitted, within bounded time. */
+  decided(): Promise<void>;
+  /** Asks the node once, unless `isWanted` has become false by the time that it can be asked. */
+  declare(node: RedisNode, isWanted: () => boolean): Promise<void>;
+}
+
+export async function declareAll(fleet: DeclaringFleet): Promise<void> {
+  const { nodes, terms, clock, closing } = fleet;
+  const deadline = clock.now() + REPEATS_MS;
+  const promptMs = (terms.clockWindowMs || terms.nodeTimeoutMs) / 2;
+  const targets = nodes.flatMap((node) => Target.of(node) ?? []);
+  const isOver = () => closing.aborted || !targets.some((target) => target.isOpen());
+  const declare = (due: readonly Target[]) =>
+    Promise.all(due.map((target) => fleet.declare(target.node, () => target.isPresent())));
+  await declare(targets);
+  for (let [rounds, promptRounds] = [0, 0]; !isOver() && promptRounds < ROUNDS; rounds++) {
+    if (rounds >= ROUNDS && clock.now() > deadline) return;
+    await sleep(clock, PAUSE_MS, [closing]);
+    const began = clock.now();
+    await fleet.decided();
+    // Only a new reading shows a flush.
+    const read = await readAgain(fleet);
+    await declare(targets.filter((target) => read.has(target.node) && target.isOpen()));
+    if (clock.now() - began < promptMs && !targets.some((target) => target.isSilent())) promptRounds++;
+  }
+}
+
+/** Resolves to the nodes that have replied in time. */
+async function readAgain({ nodes, clock, closing }: DeclaringFleet): Promise<ReadonlySet<RedisNode>> {
+  const read = new Set<RedisNode>();
+  const readings = nodes.map((node) => node.reread().then(() => read.add(node)));
+  await within(clock, JUST_NOW_MS, Promise.all(readings), [closing]);
+  return read;
+}
+
+/** The incarnation that `init` first saw on a node. */
+class Target {
+  readonly node: RedisNode;
+  readonly #first: ServerInfo;
+  /** Its name, once it has been admitted. Until then the server's ids stand for it. */
+  #name: string | undefined;
+  #hasEnded = false;
+
+  private constructor(node: RedisNode, first: ServerInfo) {
+    this.node = node;
+    this.#first = first;
+    this.isPresent();
+  }
+
+  static of(node: RedisNode): Target | undefined {
+    const { status } = node.guard;
+    const isFit = status.kind === "admitted" || status.kind === "unadmitted";
+    return isFit ? new Target(node, status.server) : undefined;
+  }
+
+  /** Whether the node's last reading is of this incarnation. */
+  isPresent(): boolean {
+    const { status } = this.node.guard;
+    if (status.server === undefined) return false;
+    this.#hasEnded ||= status.kind === "excluded" || !this.#isIn(status.server);
+    if (status.kind === "admitted") this.#name ??= status.marker.incarnation;
+    return !this.#hasEnded;
+  }
+
+  /** Whether it is undeclared, and another round could change that. */
+  isOpen(): boolean {
+    const { marker } = this.node.guard.status.server ?? {};
+    // A declaration moves the start (A1), which tells it from an earlier one.
+    this.#hasEnded ||= marker?.declared === "init" && marker.sinceUs !== this.#first.marker?.sinceUs;
+    this.isPresent();
+    return !this.#hasEnded && this.node.standing().needsOperator !== true;
+  }
+
+  /** Whether its connection has ended, although the server may be running. */
+  isSilent(): boolean {
+    const { withholds, cause } = this.node.standing();
+    return this.isOpen() && withholds === "unreachable" && cause !== "nothing-listens";
+  }
+
+  #isIn(server: ServerInfo): boolean {
+    if (this.#name === undefined) return incarnationOf(server) === incarnationOf(this.#first);
+    // G1: the replication id may change without a data loss, but then an admission has to show that.
+    const { marker, runId, replicationId } = server;
+    const isKnownId =
+      replicationId === this.#first.replicationId || this.node.guard.status.kind === "admitted";
+    return runId === this.#first.runId && marker?.incarnation === this.#name && isKnownId;
+  }
+}
