@@ -113,8 +113,8 @@ export class Link implements Connection, ServerUser {
     if (wasReady) this.down(otherTrouble("its options have changed, connecting again"));
   }
 
-  redial(): void {
-    this.server?.connection.redial();
+  redial(cause?: Cause): void {
+    this.server?.redial(cause);
   }
 
   run(script: Script, call: Wire, answered: Answered, failed: Failed): void {

@@ -2,6 +2,7 @@
  * One Redis server, as all lockers of a process with equal inputs share it: a connection for requests, one for notices while a call
  * waits, one queue, one limit and one reading of each fact. Lockers use it through a `Link`; it closes with the last one.
  */
+import type { Cause } from "../cause.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { AddressProbe } from "./address/address-probe.ts";
@@ -69,14 +70,14 @@ export class Server {
       new DialledConnection(toPrimary, { ...times, chance }, clock, events);
     const dials = () => void this.#moveChangedUsers();
     this.notices = new Notices((events) => connect({ ...events, dials }), dialler.sharesChannels === true);
-    let dialled = "";
+    let [dialled, dialledAt] = ["", -Infinity];
     this.connection = connect({
-      dials: () => (dialled = this.#moveChangedUsers()),
+      dials: () => ([dialledAt, dialled] = [clock.now(), this.#moveChangedUsers()]),
       greet: (greeting) => {
         for (const user of this.users) user.greet?.(greeting);
       },
       up: (greeting) => {
-        if (this.authority.kind === "address") this.authority.noteSession();
+        if (this.authority.kind === "address") this.authority.noteSession(dialledAt);
         this.#readings.clear();
         this.#probing.clear();
         this.leftReleases.send();
@@ -85,7 +86,7 @@ export class Server {
         for (const user of Array.from(this.users)) user.up(greeting);
       },
       down: (found) => {
-        const trouble = sentinels && this.connection.phase === "down" ? sentinels.explain(found) : found;
+        const trouble = sentinels && this.connection.phase === "down" ? sentinels.noteOutage(found) : found;
         if (this.connection.phase === "down") this.#lastDial?.settle();
         this.identify(undefined);
         for (const user of Array.from(this.users)) if (!this.#probing.delete(user)) user.down(trouble);
@@ -110,6 +111,11 @@ export class Server {
       await connection.drained();
     }
     await Promise.all([connection.close(true), this.authority.close()]);
+  }
+
+  redial(cause: Cause | undefined): void {
+    if (cause === "replica" && this.authority.kind === "sentinel") this.authority.noteFailure();
+    this.connection.redial();
   }
 
   accepts(identity: string): boolean {

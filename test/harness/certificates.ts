@@ -17,6 +17,14 @@ export function tlsArguments(port: number): string[] {
   return Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]);
 }
 
+/** For CONFIG SET: a certificate that no client accepts for a server. */
+export const UNTRUSTED: readonly string[] = [
+  "tls-cert-file",
+  join(FOLDER, "client.crt"),
+  "tls-key-file",
+  join(FOLDER, "client.key"),
+];
+
 /** For ioredis's `tls`. */
 export function clientTls(): { ca: string; cert: string; key: string } {
   return { ca: read("ca.crt"), cert: read("client.crt"), key: read("client.key") };

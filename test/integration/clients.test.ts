@@ -1,17 +1,16 @@
 /** The adapter contract for every supported client library, on real servers that die, hang and return. */
 import { once } from "node:events";
-import { readdirSync, rmSync } from "node:fs";
 import { type AddressInfo, createServer, type Socket } from "node:net";
-import { join } from "node:path";
 
-import { GlideClient, Logger } from "@valkey/valkey-glide";
+import { GlideClient } from "@valkey/valkey-glide";
 import { Redis } from "ioredis";
 import { Redis as Redis5 } from "ioredis5";
 import { Redis as Valkey } from "iovalkey";
 import { createClient } from "redis";
 import { createClient as createClient6 } from "redis6";
-import { afterAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
+import { tidyGlide } from "../harness/glide.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
@@ -35,13 +34,7 @@ const TTL_MS = 1_500;
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
 
-/** GLIDE logs every lost connection on stderr. */
-Logger.init("off");
-/** GLIDE leaves its socket in /tmp, whatever the temporary folder of the process is. */
-afterAll(() => {
-  const own = readdirSync("/tmp").filter((name) => name.startsWith(`glide-socket-${process.pid}-`));
-  for (const name of own) rmSync(join("/tmp", name), { force: true });
-});
+tidyGlide();
 
 const CLIENTS: Readonly<Record<string, (url: string) => NodeInput>> = {
   "ioredis 5": (url) => disconnectedLater(new Redis5(url, { lazyConnect: true })),

@@ -33,6 +33,8 @@ export interface PeerContext {
   /** Counts the polls of the set. A reply belongs to the poll that was current when its question was sent. */
   poll(): number;
   changed(): void;
+  /** The Sentinel names another primary than before. */
+  renamed(): void;
   /** The primary or the set of Sentinels has changed, or may have while nobody listened. */
   announced(): void;
 }
@@ -169,6 +171,7 @@ export class SentinelPeer {
   #note(view: SentinelView, details: ReadonlyMap<string, string>): void {
     const [former, now] = [this.view, this.#context.clock.coarseNow()];
     this.#noteProcess(view);
+    if (!isSamePrimary(view.primary, former?.primary)) this.#context.renamed();
     const setSize = Math.max(view.setSize, now - this.#countedAt < MEMORY_MS ? (former?.setSize ?? 0) : 0);
     if (setSize === view.setSize) this.#countedAt = now;
     this.view = { ...view, setSize };

@@ -21,6 +21,7 @@ import {
   type SentinelState,
   troubleOfSet,
 } from "./report.ts";
+import { PrimaryChoice } from "./primary-choice.ts";
 import { SentinelPeer } from "./sentinel-peer.ts";
 import {
   type Address,
@@ -58,6 +59,7 @@ export class Sentinels implements Authority {
   #hasReached = false;
   /** The last trouble with which a dial failed before it had an address. */
   #unreached: Trouble | undefined;
+  readonly #choice = new PrimaryChoice((witnesses) => this.#tally(witnesses));
   readonly #sessions = new Set<DialTerms>();
   readonly #waits = new Set<() => void>();
   readonly #closing = new AbortController();
@@ -111,9 +113,15 @@ export class Sentinels implements Authority {
     return session;
   }
 
-  /** Adds to the reason of a failed dial that the user did not choose its address. */
-  explain(trouble: Trouble): Trouble {
+  /** The present primary is unreachable, or a replica. */
+  noteFailure(): void {
+    if (this.#primary !== undefined) this.#choice.noteFailure(this.#primary);
+  }
+
+  /** Call when the connection is down. Adds to the trouble that the user did not choose the address. */
+  noteOutage(trouble: Trouble): Trouble {
     if (this.#primary === undefined || trouble === this.#unreached) return trouble;
+    this.noteFailure();
     const isOnlyUs = !this.#hasReached && this.#repliedSince(1).some(({ reachesPrimary }) => reachesPrimary);
     const advice = isOnlyUs ? mapAdvice(trouble.cause, this.#access.mapOption) : "";
     return {
@@ -285,7 +293,10 @@ export class Sentinels implements Authority {
 
   #changed(): void {
     if (this.#closing.signal.aborted) return;
-    this.#follow(primaryToUse(this.#viewsSince(1), this.#primary, (witnesses) => this.#tally(witnesses)));
+    const claims = this.#repliedSince(1).flatMap((peer) =>
+      peer.view ? { view: peer.view, listedAs: this.#listed.includes(peer) ? peer.name : undefined } : [],
+    );
+    this.#follow(this.#choice.choose(claims, this.#primary));
     this.#updatePeers(this.#hasQuorum(1));
     for (const check of this.#waits) check();
   }
@@ -295,7 +306,8 @@ export class Sentinels implements Authority {
     this.#primary = primary;
     this.#hasReached = false;
     for (const { ended, moved = ended } of Array.from(this.#sessions)) moved(this.#moveDetail());
-    this.#onNewPrimary();
+    // Primaries that fail in turn keep the backoff.
+    if (!this.#choice.hasFailed(primary)) this.#onNewPrimary();
   }
 
   #moveDetail(): string {
@@ -338,6 +350,7 @@ export class Sentinels implements Authority {
         clock: this.#clock,
         poll: () => this.#poll,
         changed: () => this.#changed(),
+        renamed: () => this.#choice.forgetFailures(),
         announced: () => void this.#beginPoll(),
       },
     );
@@ -345,27 +358,6 @@ export class Sentinels implements Authority {
     peer.open();
     return peer;
   }
-}
-
-/**
- * The primary with the highest epoch, and among those the one that most Sentinels name. A lower epoch than the present one needs a
- * majority: the set may have been configured anew, but a single Sentinel is merely behind.
- */
-function primaryToUse(
-  views: readonly SentinelView[],
-  present: Primary | undefined,
-  tallyOf: (witnesses: readonly SentinelView[]) => Tally,
-): Primary | undefined {
-  const [best] = views
-    .map(({ primary }) => ({
-      primary,
-      ...tallyOf(views.filter((view) => isSamePrimary(view.primary, primary))),
-      isPresent: Number(isSamePrimary(primary, present)),
-    }))
-    .sort((a, b) => b.primary.epoch - a.primary.epoch || b.count - a.count || b.isPresent - a.isPresent);
-  if (best === undefined) return present;
-  const isBehind = present !== undefined && best.primary.epoch < present.epoch;
-  return isBehind && !best.isMajority ? present : best.primary;
 }
 
 function hasSettled({ viewPoll, failedPoll }: SentinelPeer, poll: number): boolean {

@@ -31,6 +31,10 @@ const LIMITED_PROXY: Trouble = {
     "a proxy such as twemproxy is at this address: it answers PING, and hangs up at other commands that holdfast needs",
 };
 
+const BY_PROXY =
+  " at the first command (a proxy does that if it has no server, or does not pass the command on)";
+export const MAY_BE_FULL = " (over TLS, a server at maxclients hangs up like this)";
+
 /** Dials fail every second. Their diagnosis is repeated less often. */
 const FINDING_MS = 5_000;
 
@@ -38,10 +42,14 @@ const PING = "*1\r\n$4\r\nPING\r\n";
 const TIME = "*1\r\n$4\r\nTIME\r\n";
 
 /** The reason of a failed dial if nothing more is known. */
-export function undiagnosed({ cause, detail }: Trouble): Trouble {
-  const guess =
-    " at the first command (a proxy does that if it has no server, or does not pass the command on)";
-  return { cause, detail: cause === "hung-up" ? detail + guess : detail };
+export function undiagnosed(trouble: Trouble, endpoint: Endpoint | undefined): Trouble {
+  const byProxy = trouble.cause === "hung-up" ? BY_PROXY : "";
+  return { ...trouble, detail: trouble.detail + byProxy + (mayBeFull(trouble, endpoint) ? MAY_BE_FULL : "") };
+}
+
+/** Redis turns a client away before the handshake, so its error is never sent. */
+export function mayBeFull({ cause }: Trouble, endpoint: Endpoint | undefined): boolean {
+  return endpoint?.isTls === true && (cause === "no-handshake" || cause === "hung-up");
 }
 
 export class Diagnosis {
@@ -63,7 +71,7 @@ export class Diagnosis {
     const [at, of] = [this.#clock.coarseNow(), JSON.stringify(endpoint)];
     if (this.#last?.of !== of || at - this.#last.at > FINDING_MS)
       this.#last = { at, of, finding: await this.#examine(endpoint, signal) };
-    return this.#last.finding ?? undiagnosed(trouble);
+    return this.#last.finding ?? undiagnosed(trouble, endpoint);
   }
 
   async #examine({ host, port, isTls }: Endpoint, signal: AbortSignal): Promise<Trouble | undefined> {
@@ -95,9 +103,9 @@ export class Diagnosis {
 }
 
 /** The start of the reply; empty if the connection ends instead. */
-function replyTo(command: string, socket: Socket): Promise<string> {
+export function replyTo(command: string, socket: Socket): Promise<string> {
   return new Promise((resolve) => {
-    socket.once("data", (reply: Buffer) => resolve(reply.toString("latin1", 0, 16)));
+    socket.once("data", (reply: Buffer) => resolve(reply.toString("latin1", 0, 64)));
     socket.once("close", () => resolve(""));
     socket.write(command);
   });

@@ -318,7 +318,7 @@ export class DialledConnection {
     if (isExamined === true || life.signal.aborted) return;
     if (dial.checks !== undefined && dial.checks === this.#current) return this.#giveUp(dial);
     if (this.session > 0 || endpoint === undefined || !Diagnosis.canExplain(trouble.cause, endpoint))
-      return this.#failed(dial, undiagnosed(trouble));
+      return this.#failed(dial, undiagnosed(trouble, endpoint));
     dial.isExamined = true;
     void this.#diagnosis.explain(trouble, endpoint, life.signal).then((found) => this.#failed(dial, found));
   }

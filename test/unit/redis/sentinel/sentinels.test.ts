@@ -18,6 +18,8 @@ class FakeSentinel {
   state: "up" | "hung" | "stopped" = "up";
   refusesLogins = false;
   maySubscribe = true;
+  /** The questions that its user may not ask. */
+  forbids: readonly string[] = [];
   delayMs = 1;
   readonly sessions = new Set<DialTerms>();
   readonly listeners = new Map<DialTerms, Map<string, (message: string) => void>>();
@@ -41,6 +43,7 @@ class FakeSentinel {
   }
 
   reply([, question]: readonly string[]): unknown {
+    if (this.forbids.includes(question ?? "")) return undefined;
     if (question === "MYID") return this.host;
     if (question === "GET-MASTER-ADDR-BY-NAME") return [this.primary, "6379"];
     if (question === "SENTINELS")
@@ -236,6 +239,76 @@ describe("a failover", () => {
     expect(heard).toEqual(["up old:6379", "reconnecting: the connection was closed", "up new:6379"]);
     expect(await confirm(10)).toEqual({ epoch: 1 });
   });
+});
+
+describe.each([[["MASTER", "MYID"]], [["MASTER", "MYID", "SENTINELS"]], [["MYID"]], [[]]])(
+  "a stale Sentinel, if the user may not ask %j,",
+  (forbids: string[]) => {
+    async function siteWithClient(epoch = 0) {
+      const site = new Site("abc");
+      for (const each of site.sentinels.values())
+        Object.assign(each, { forbids, epoch, maySubscribe: false });
+      return { site, ...(await site.client("abc")) };
+    }
+
+    test.each([
+      ["against two others", "bc", ""],
+      ["against one other", "b", "c"],
+      ["together with another", "c", ""],
+    ])("doesn't hold a client on a dead primary %s", async (_, current, stopped) => {
+      const { site, server, heard } = await siteWithClient();
+      for (const host of stopped) site.at(host).stop();
+      site.failOver(current);
+      site.unreachable.add("old");
+      server.connection.break("the connection was closed");
+      await site.clock.advance(1_000);
+      expect(heard.at(-1)).toBe("up new:6379");
+      const { length } = heard;
+      await site.clock.advance(30_000);
+      expect(heard).toHaveLength(length);
+    });
+
+    test("doesn't hold a client on a primary that has become a replica", async () => {
+      const { site, server } = await siteWithClient();
+      site.failOver("c");
+      // As a locker does with each session to a replica.
+      for (let turn = 0; turn < 2 && server.primaryAddress !== "new:6379"; turn++) {
+        server.redial("replica");
+        await site.clock.advance(1_000);
+      }
+      expect(server.primaryAddress).toBe("new:6379");
+    });
+
+    test("doesn't hold a client on a dead primary after the others were configured anew", async () => {
+      const { site, server, heard } = await siteWithClient(5);
+      for (const host of "bc") Object.assign(site.at(host), { primary: "new", epoch: 0 });
+      site.unreachable.add("old");
+      server.connection.break("the connection was closed");
+      await site.clock.advance(1_000);
+      expect(heard.at(-1)).toBe("up new:6379");
+    });
+
+    test("doesn't end the backoff while both primaries are dead", async () => {
+      const { site, server, heard } = await siteWithClient();
+      site.failOver("c");
+      site.at("c").delayMs = 20;
+      for (const host of ["old", "new"]) site.unreachable.add(host);
+      server.connection.break("the connection was closed");
+      await site.clock.advance(30_000);
+      expect(heard.length).toBeLessThan(50);
+    });
+  },
+);
+
+test("a client doesn't return to a lower epoch without a majority, even if the new primary is unreachable (P2)", async () => {
+  const site = new Site("abc");
+  site.failOver("bc");
+  const { server } = await site.client("abc");
+  site.at("c").stop();
+  site.unreachable.add("new");
+  server.connection.break("the connection was closed");
+  await site.clock.advance(10_000);
+  expect([server.connection.phase, server.primaryAddress]).toEqual(["down", "new:6379"]);
 });
 
 describe("a changing set", () => {

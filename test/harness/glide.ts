@@ -1,0 +1,16 @@
+/** For test files that use Valkey GLIDE. */
+import { readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import process from "node:process";
+
+import { Logger } from "@valkey/valkey-glide";
+import { afterAll } from "vitest";
+
+/** GLIDE logs every lost connection on stderr, and leaves its socket in /tmp, whatever the temporary folder of the process is. */
+export function tidyGlide(): void {
+  Logger.init("off");
+  afterAll(() => {
+    const own = readdirSync("/tmp").filter((name) => name.startsWith(`glide-socket-${process.pid}-`));
+    for (const name of own) rmSync(join("/tmp", name), { force: true });
+  });
+}
