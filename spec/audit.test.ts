@@ -1,0 +1,40 @@
+/** The audit page says of every rule how it is checked, and claims no proof that the models lack. */
+import { readFileSync } from "node:fs";
+
+import { expect, test } from "vitest";
+
+const read = (file: string) => readFileSync(new URL(`../${file}`, import.meta.url), "utf8");
+
+/** A range names every rule in it. */
+function rulesIn(text: string): string[] {
+  return [...text.matchAll(/\b([A-Z])(\d+)(?:–\1(\d+))?\b/g)].flatMap(([, letter, first, last = first]) =>
+    Array.from(
+      { length: Number(last) - Number(first) + 1 },
+      (_, index) => `${letter}${Number(first) + index}`,
+    ),
+  );
+}
+
+const [, section = ""] = /^## What is proved$(.*?)^## /ms.exec(read("docs/audit.md")) ?? [];
+const ROWS = [...section.matchAll(/^\| ([A-Z]\d[^|]*)\|([^|]*)\|(.*)$/gm)].map(
+  ([, rules = "", how = "", rest = ""]) => ({
+    rules: rulesIn(rules),
+    how: how.trim(),
+    files: [...rest.matchAll(/`((?:spec|test)\/[^`]+\.ts)`/g)].map(([, file = ""]) => file),
+  }),
+);
+
+test("the table has each rule of the specification once", () => {
+  const [, rules = ""] = read("docs/algorithm.md").split(/^## Rules$/m);
+  const defined = [...rules.matchAll(/^<a id="\w+"><\/a>\*\*(\w+)\.\*\*/gm)].map(([, rule = ""]) => rule);
+  expect(defined).toContain("N1");
+  expect(ROWS.flatMap((row) => row.rules).toSorted()).toEqual(defined.toSorted());
+  expect(new Set(ROWS.map(({ how }) => how))).toEqual(new Set(["Proved", "Within bounds", "Only simulated"]));
+});
+
+test.each(ROWS.filter(({ how }) => how === "Proved"))("$rules have claims in $files", ({ rules, files }) => {
+  const titles = files.flatMap((file) =>
+    [...read(file).matchAll(/title:\s+["`]([^:"`]*):/g)].map(([, title = ""]) => title),
+  );
+  expect(titles.flatMap(rulesIn)).toEqual(expect.arrayContaining(rules));
+});

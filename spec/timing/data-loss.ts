@@ -1,0 +1,66 @@
+/** "Why a data loss is safe", for any number of nodes. Node i grants Alice's round, loses its data, is admitted again, and grants Bob's. */
+import { ALICES_CLOCK, BOB, ONE_HOLDER } from "./margin.ts";
+import type { Model } from "./terms.ts";
+
+/** `Admission.#accept` for a strict client. `extra` is the addition of P4. */
+export const ACCEPT = {
+  file: "fleet/admission.ts",
+  in: "#accept",
+  where: {
+    "this.#context": "{ terms: { ...options, restartGuard: 'strict', quarantineTtlMs: quarantineTtl } }",
+    marker: "{ ...marker, forgotTtlMs: forgottenTtl }",
+    "node.mandate.extraQuarantineMs(marker)": "extra",
+    "watch.quarantineMs": "longestQuarantine",
+    provisionalMs: "anyProvisional",
+  },
+};
+
+/** A client checks τ at `checkAt`, and the node then records its time as `start`. Without a window, both are R. */
+export function checkedStart(start: string): Record<string, string> {
+  return {
+    "q clocks confirm τ": "isConfirmed(tau, checkAt)",
+    "the node records a time within W of τ": `near(tau, ${start}, W)`,
+  };
+}
+
+export const KNOWN_TTL = {
+  "the quarantine is for a TTL as long as Alice's (N3, G3)": "Math.max(quarantineTtl, forgottenTtl) >= aTtl",
+};
+
+export const DATA_LOSS: Model = {
+  title: "A data loss",
+  definitions: {
+    "longestQuarantine(wantedMs, provisionalMs)": {
+      file: "fleet/incarnation-watch.ts",
+      in: "quarantineMs",
+      where: {
+        "this.hasLeftQuarantine": "false",
+        "this.#quarantineMs": "anyEarlierQuarantine",
+        wantedMs: "wantedMs",
+        provisionalMs: "provisionalMs",
+      },
+    },
+    /** Z, and the addition of P4. */
+    "quarantineWith(extra)": { ...ACCEPT, assigns: "silenceMs" },
+  },
+  claims: [
+    {
+      title: "S1, G3, G4: Bob's round counts on the new incarnation only after Alice's validity",
+      given: {
+        ...BOB,
+        ...ALICES_CLOCK,
+        ...checkedStart("since"),
+        ...KNOWN_TTL,
+        "the node loses her lock before that check": "aSentAt <= checkAt",
+        "it grants Bob after its quarantine (N2)": "bNow >= since + quarantineWith(0)",
+      },
+      proves: ONE_HOLDER,
+    },
+    {
+      title:
+        "S10, G3: the quarantine outlasts the forgotten lock itself, on a clock that is ρ₀ faster and steps by 2 W",
+      given: { ...KNOWN_TTL },
+      proves: "quarantineWith(0) >= aTtl * (1 + rho0) + 2 * W",
+    },
+  ],
+};

@@ -1,0 +1,162 @@
+/**
+ * "Why a failover is safe", for any number of nodes. The name of node i leads Alice to the old primary, and Bob to the new one. A client gets
+ * the first mandate for the new primary at `namedAt`. Alice asks for her last mandate at `askedAt`.
+ */
+import { ACCEPT, checkedStart, KNOWN_TTL } from "./data-loss.ts";
+import { ALICES_CLOCK, BOB, ONE_HOLDER } from "./margin.ts";
+import type { Model } from "./terms.ts";
+
+const MANDATE = "mandate/mandate.ts";
+const GUARD = "fleet/node-guard.ts";
+
+/** What P2, P3 and D1 promise. `move` is the time by R that an address takes to move, and otherwise 0. */
+export const AUTHORITY = { "nobody names the old primary later": "askedAt <= namedAt + move" };
+
+export const FAILOVER: Model = {
+  title: "A failover",
+  definitions: {
+    /** The authority answers after an `await`. */
+    "heldMandate(askedClock)": {
+      file: MANDATE,
+      in: "renew",
+      assigns: "this.#held",
+      where: {
+        "this.#clock.now()": ["askedClock", "anyAnsweredClock"],
+        reply: "{ epoch: 1, askedAt: undefined }",
+        session: "1",
+        runId: "1",
+        "this.#terms": "options",
+      },
+    },
+    "covers(askedClock, clock)": {
+      file: MANDATE,
+      in: "covers",
+      where: {
+        "this.#held": "heldMandate(askedClock)",
+        session: "1",
+        runId: "1",
+        "this.#record": "{ epoch: recordedEpoch }",
+        "this.#namedAgainAt": "namedAgainClock",
+        repliedAt: "clock",
+      },
+    },
+    /** Both are called with the reply, from a server that needs a mandate. */
+    skipsMandate: {
+      file: GUARD,
+      in: "#answer",
+      reaches: "answer(votes)",
+      where: {
+        sent: "{ mandated: true }",
+        "this.#terms.waitReplicas": "0",
+        "requests.some(codec.acquiresOrExtends)": "true",
+      },
+    },
+    "keepsVotes(askedClock, repliedClock)": {
+      file: GUARD,
+      in: "#confirmed",
+      where: {
+        mandated: "{ runId: 1 }",
+        votes: "true",
+        withoutLocks: "() => false",
+        "this.#terms.waitReplicas": "0",
+        "Promise.all": "(results) => results",
+        "this.#clock.now()": ["repliedClock", "anyLaterClock"],
+        "this.mandate.covers": "(runId, session, clock) => covers(askedClock, clock)",
+      },
+    },
+    "hasMandate(askedClock, repliedClock)": "skipsMandate || keepsVotes(askedClock, repliedClock)",
+    "extraQuarantine(source, recordedNow)": {
+      file: MANDATE,
+      in: "extraQuarantineMs",
+      where: {
+        "this.#source": "source",
+        "this.#terms": "{ ...options, restartGuard: 'strict' }",
+        "this.#record": "{ incarnation: 1, epoch: 1, sinceUs: 1000 * recordedNow, isFirst: isFirstRecord }",
+        marker: "{ ...marker, incarnation: 1 }",
+      },
+    },
+    "admittedStatus(extra)": `{ kind: 'admitted', marker, silenceMs: quarantineWith(extra), votesFrom: votesFrom(extra) }`,
+    "votesFrom(extra)": {
+      ...ACCEPT,
+      assigns: "votesFrom",
+      where: { ...ACCEPT.where, "silenceMs === 0": "false", "watch.oldEnoughAt": "() => anyClock" },
+    },
+    "countsFromUsOf(status)": {
+      file: GUARD,
+      in: "vote",
+      argument: ["this.#call", 2],
+      where: { "this.status": "status" },
+    },
+    "keepsGrant(status, now)": {
+      file: GUARD,
+      in: "this.host.runVote",
+      assigns: "votes",
+      where: {
+        fromUs: "countsFromUsOf(status)",
+        found: "{ nowUs: 1000 * now, votes: true }",
+        withoutLocks: "() => false",
+      },
+    },
+  },
+  claims: [
+    {
+      title: "P1: a vote counts only if its reply comes within 2 s of the question for a mandate",
+      given: {
+        "a mandate covers it": "hasMandate(askedClock, repliedClock)",
+        "the client's clock keeps pace": "keepsPace(askedAt, askedClock, repliedAt, repliedClock)",
+      },
+      proves: "isCovered(repliedAt)",
+    },
+    {
+      title:
+        "P3, P4, P5: behind Sentinel or an address, a quarantine waits for the other mandates, counted from the record",
+      given: {
+        "an address moves in real time, and R may be faster by ρ":
+          "move * (1 - rho) <= (isAddress ? addressMove : 0)",
+        "no declaration has ended the quarantine (G4)":
+          "!isDeclared || (!isFirstRecord && since < recordedNow)",
+      },
+      proves: "outwaits(extraQuarantine(isAddress ? 'address' : 'sentinel', recordedNow), recordedNow)",
+    },
+    {
+      title: "P4: in a cluster, it does so from the start of the incarnation",
+      given: {
+        "there is no address": "move == 0",
+        "no declaration has ended the quarantine (G4)": "!isDeclared",
+      },
+      proves: "outwaits(extraQuarantine('cluster', since), since)",
+    },
+    {
+      title: "S1, P4: Bob's round counts on the new primary only after Alice's validity",
+      given: {
+        ...AUTHORITY,
+        ...BOB,
+        ...ALICES_CLOCK,
+        ...KNOWN_TTL,
+        ...checkedStart("recordedNow"),
+        "Alice's reply follows her request": "aSentAt <= aRepliedAt",
+        "her mandate covers it": "isCovered(aRepliedAt)",
+        "the check of τ follows the first mandate": "namedAt <= checkAt",
+        "the quarantine waits for the other mandates": "outwaits(extra, recordedNow)",
+        "the new primary grants Bob after its quarantine (N2)": "bNow >= since + quarantineWith(extra)",
+      },
+      proves: ONE_HOLDER,
+    },
+    {
+      title:
+        "N2, P5: the client checks the quarantine that a failover has begun for a declared incarnation, which the node exempts",
+      given: {
+        "init has declared it": "isDeclared",
+        "a failover has followed": "extra > 0",
+        "a grant counts": "keepsGrant(admittedStatus(extra), now)",
+      },
+      proves: "now >= since + quarantineWith(extra)",
+    },
+    {
+      title:
+        "P5: a mandate covers a vote only under the record of its epoch, and none from before that record",
+      given: { "a mandate covers a reply": "hasMandate(askedClock, repliedClock)" },
+      proves: "recordedEpoch == heldMandate(askedClock).epoch && repliedClock >= namedAgainClock",
+    },
+  ],
+};

@@ -1,0 +1,163 @@
+/**
+ * "Why the margin is 3 W" and "Why a top-up is safe", for any number of nodes. Alice and Bob each have a round that has won: an acquire,
+ * a handover, an extension or an adoption. Both rounds include node i (quorums.ts), which serves Alice first.
+ */
+import type { Model } from "./terms.ts";
+
+/** Alice sends her round at `aSentAt`. Node i grants at its time `aNow`, beside a right clock that is read at `gAt`. */
+const ALICE = {
+  "Alice's round has a grant from a right clock": "isRight(gNow, gAt)",
+  "which follows her request": "aSentAt <= gAt",
+  "and is within W of node i's": "isBeside(aNow, gNow)",
+  "her lock on i lasts its TTL": "lasts(aEnd, aNow, aTtl)",
+};
+
+/** Bob has his lease at `T`. Node i grants at its time `bNow`, beside a right clock that is read at `hAt`. */
+export const BOB = {
+  "Bob's round has a grant from a right clock": "isRight(hNow, hAt)",
+  "which precedes his lease": "hAt <= T",
+  "and is within W of node i's time": "isBeside(bNow, hNow)",
+};
+
+export const ALICES_CLOCK = {
+  "Alice's clock keeps pace": "keepsPace(aSentAt, aSentClock, T, TClock)",
+  "her round gives her a lease":
+    "aSentAt <= T && aSentClock <= TClock && aUntil == validUntil(aSentClock, aRepliedClock, aTtl)",
+};
+
+export const ONE_HOLDER = "!isHeld(TClock, aUntil)";
+
+const STANDINGS = "protocol/node-standings.ts";
+
+export const MARGIN: Model = {
+  title: "The margin",
+  definitions: {
+    /** The node may have had other top-ups before and after. */
+    "noted(earlierUs, proposalUs)": {
+      file: STANDINGS,
+      in: "noteTopUp",
+      assigns: "this.#topUps[index]",
+      where: { "this.#topUps": "[earlierUs]", index: "0", proposal: "proposalUs" },
+    },
+    "countsFromUs(isHolding, topUpUs)": {
+      file: STANDINGS,
+      in: "countsFromUs",
+      where: { "this.#nodes": "[isHolding ? 'holds' : 'unsure']", "this.#topUps": "[topUpUs]" },
+    },
+    sentTopUpUs: {
+      file: "protocol/extend.ts",
+      in: "requestFor",
+      argument: ["standings.noteTopUp", 1],
+      where: { topUp: "{ proposal: 1000 * proposal }" },
+    },
+    ownBounds: "countsFromUs(true, noted(noted(anyEarlierUs, sentTopUpUs), anyLaterUs))",
+    extensionBounds: {
+      file: "protocol/extend.ts",
+      in: "extend",
+      argument: ["Tally", 4],
+      where: { "standings.countsFromUs()": "ownBounds" },
+    },
+    batchBounds: {
+      file: "protocol/extend-together.ts",
+      in: "extendTogether",
+      argument: ["Tally", 4],
+      where: {
+        locks: "[[anyOtherUs], ownBounds].map((bounds) => ({ standings: { countsFromUs: () => bounds } }))",
+        "voters.nodes": "[0]",
+      },
+    },
+    /** The token has the lease's fence, and the largest of its proposals. */
+    adoptionNotes: {
+      file: "protocol/adopt.ts",
+      in: "voters.nodes.forEach",
+      reaches: "noteTopUp(",
+      where: { lock: "{ fence: 1000 * fence, largestProposal: 1000 * largestProposal }" },
+    },
+    adoptionNotedUs: {
+      file: "protocol/adopt.ts",
+      in: "voters.nodes.forEach",
+      argument: ["lock.standings.noteTopUp", 1],
+      where: { lock: "{ fence: 1000 * fence, largestProposal: 1000 * largestProposal }" },
+    },
+    adoptionBounds: {
+      file: "protocol/adopt.ts",
+      in: "adopt",
+      argument: ["Tally", 4],
+      where: {
+        "lock.standings.countsFromUs()":
+          "countsFromUs(true, adoptionNotes ? noted(0, adoptionNotedUs) : undefined)",
+      },
+    },
+    "grantsWith(bounds, now)": {
+      file: "protocol/tally.ts",
+      in: "grants",
+      where: {
+        "this.votes": "[voteOf(true, now)]",
+        "this.#countsFromUs": "bounds",
+        "this.context.rules": "options",
+      },
+    },
+    largestAfterTopUpUs: {
+      file: "protocol/extend.ts",
+      in: "topUpRequest",
+      assigns: "lock.largestProposal",
+      where: { "lock.largestProposal": "anyEarlierUs", proposal: "1000 * proposal" },
+    },
+  },
+  claims: [
+    {
+      title: "S1, C1, C4: Bob acquires only after Alice's validity, if node i still has her lock",
+      given: {
+        ...ALICE,
+        ...BOB,
+        ...ALICES_CLOCK,
+        "node i respects her end": "respects(aEnd, true, bNow, proposal)",
+      },
+      proves: ONE_HOLDER,
+    },
+    {
+      title: "S1, N4, N8, X1: nor earlier if a third client has replaced her lock, while i's clock was ahead",
+      given: {
+        ...ALICE,
+        ...ALICES_CLOCK,
+        "there is a window": "W > 0",
+        "node i respects her end": "respects(aEnd, false, bNow, proposal)",
+        "Bob's round has a grant from a right clock": "isRight(hNow, hAt)",
+        "which precedes his lease": "hAt <= T",
+        "and accepts his proposal": "isAcceptable(proposal, hNow)",
+      },
+      proves: ONE_HOLDER,
+    },
+    {
+      title:
+        "S1, K4: if Bob's top-up has replaced her lock, with any τ, his extensions count on i only after her validity",
+      given: {
+        ...ALICE,
+        ...BOB,
+        ...ALICES_CLOCK,
+        "node i respected her end at the top-up": "respects(aEnd, false, anyNow, proposal)",
+        "its grant counts, alone or in a batch":
+          "grantsWith(extensionBounds, bNow) > 0 || grantsWith(batchBounds, bNow) > 0",
+      },
+      proves: ONE_HOLDER,
+    },
+    {
+      title: "S1, H1, K4: so does the adoption of that lock",
+      given: {
+        ...ALICE,
+        ...BOB,
+        ...ALICES_CLOCK,
+        "node i respected her end at the top-up": "respects(aEnd, false, anyNow, proposal)",
+        "the token has its proposal": "1000 * largestProposal >= largestAfterTopUpUs",
+        "a right clock has accepted the token's fence (N8)": "fence <= T + 1.5 * W",
+        "i's grant counts": "grantsWith(adoptionBounds, bNow) > 0",
+      },
+      proves: ONE_HOLDER,
+    },
+    {
+      title: "E2: an extension doesn't count a node that hasn't confirmed the lock",
+      given: { "the node hasn't": "!isHolding" },
+      proves: "grantsWith(countsFromUs(isHolding, undefined), now) == 0",
+    },
+  ],
+};

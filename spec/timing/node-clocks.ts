@@ -1,0 +1,105 @@
+/**
+ * What a client knows of the nodes' clocks (C2, G3). The witness is a node whose clock was right when it answered. The client asked it at
+ * `askedAt`, it read its clock at `readAt`, and the client judges the reply at `checkAt`. τ may be anything: wrong clocks can move a median.
+ */
+import type { Model } from "./terms.ts";
+
+const FILE = "clock/node-time.ts";
+const OBSERVE = {
+  file: FILE,
+  in: "observe",
+  where: { nodeUs: "1000 * readNow", askedAt: "askedClock", answeredAt: "answeredClock" },
+};
+const ADMISSION = {
+  file: "fleet/admission.ts",
+  where: {
+    node: "{ index: 0 }",
+    "this.#context": "{ terms: options, quorum: f + 1, clock: { now: () => checkClock }, nodeTime }",
+  },
+};
+
+/** All but f clocks are right in the second before the check, so any other reading may be of a wrong one. */
+const WITNESS = {
+  "there is a window": "W > 0",
+  "the witness's clock was right, if it answered within the last second":
+    "implies(answeredClock >= checkClock - 1000, isRight(readNow, readAt))",
+  "at most f wrong clocks confirm": "wrongClocks <= f",
+};
+
+export const NODE_CLOCKS: Model = {
+  title: "The nodes' clocks",
+  definitions: {
+    offset: { ...OBSERVE, assigns: "offset" },
+    lastNodeUs: { ...OBSERVE, assigns: "node.nodeUs" },
+    lastAskedAt: { ...OBSERVE, assigns: "node.askedAt" },
+    lastHeardAt: { ...OBSERVE, assigns: "node.heardAt" },
+    /** The client may have kept an older sample, from when that clock was wrong. */
+    witness: `{
+      nodeUs: lastNodeUs, askedAt: lastAskedAt, heardAt: lastHeardAt,
+      sample: hasOlderSample ? { low: olderLowUs, high: olderHighUs } : offset
+    }`,
+    "confirming(windowMs, now)": {
+      file: FILE,
+      in: "confirming",
+      where: {
+        "this.#nodes": "[witness]",
+        own: "{ low: 1000 * (estimate - now), high: 1000 * (estimate - now) }",
+        "this.estimateUs": "() => 1000 * tau",
+        windowMs: "windowMs",
+        now: "now",
+      },
+    },
+    /** If no right clock confirms, only wrong ones are counted. */
+    nodeTime: `{
+      confirming: (index, windowMs, now) => (confirming(windowMs, now) > 0 ? anyCount : wrongClocks),
+      estimateUs: () => 1000 * tau
+    }`,
+    sendsAdmit: {
+      ...ADMISSION,
+      in: "admit",
+      reaches: "this.#writeMarker(",
+      where: {
+        ...ADMISSION.where,
+        status: "{ kind: 'unadmitted' }",
+        "this.#mayWrite": "() => true",
+        "node.isAdmitting": "false",
+        declares: "true",
+        asked: "undefined",
+      },
+    },
+    recordTauUs: { ...ADMISSION, in: "#confirmedTauUs" },
+  },
+  claims: [
+    {
+      title: "C2: a reply bounds the offset between the node's clock and the client's",
+      given: {
+        "the node reads its clock after the request": "askedClock <= readClock",
+        "and before the reply": "readClock <= answeredClock",
+      },
+      proves: "offset.low <= 1000 * (readNow - readClock) && 1000 * (readNow - readClock) <= offset.high",
+    },
+    {
+      title:
+        "G3, P5: however slow the replies, a client lets a node record its time only with a τ that is at most 2.5 W behind",
+      given: {
+        ...WITNESS,
+        "the witness reads its clock after the request": "askedAt <= readAt",
+        "the check follows the request": "askedAt <= checkAt",
+        "the client's clock keeps pace": "keepsPace(askedAt, askedClock, checkAt, checkClock)",
+        "the client sends ADMIT, or MANDATE with a τ": "sendsAdmit || recordTauUs != 0",
+      },
+      proves: "isConfirmed(tau, checkAt)",
+    },
+    {
+      title: "G3: such a τ is at most 2.5 W ahead, and the node's clock is estimated within 3 W of it",
+      given: {
+        ...WITNESS,
+        "the sample is of the last reply": "!hasOlderSample",
+        "the client's clock doesn't run back": "askedClock <= answeredClock && askedClock <= checkClock",
+        "nor fast, since the witness's reading": "checkClock - answeredClock <= checkAt - readAt",
+        "the client sends ADMIT": "sendsAdmit",
+      },
+      proves: "tau <= checkAt + 2.5 * W && near(estimate, tau, 3 * W)",
+    },
+  ],
+};

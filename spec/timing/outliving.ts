@@ -1,0 +1,126 @@
+/**
+ * "Why a lease outlives a failover" (E4), on one server, whose clock is R. Alice's round at `aSentAt` has given her a validity. She then reads the new
+ * primary, and extends there in its quarantine.
+ *
+ * It is one step of an induction. Steps 1, 3 and 4 of the proof are the claims of margin.ts and failover.ts: no other primary grants Bob
+ * before her old lock ends, and the new validity is protected like any other. This is step 2: nor does one grant him afterwards.
+ */
+import { ACCEPT } from "./data-loss.ts";
+import { AUTHORITY } from "./failover.ts";
+import type { Model } from "./terms.ts";
+
+const WATCH = "fleet/incarnation-watch.ts";
+const READING = {
+  ...ACCEPT.where,
+  server: "{ nodeUs: 1000 * readNow, askedAt: anyAskedClock, answeredAt: readClock }",
+};
+/** The client may have read this incarnation days ago, before a failover there and back. */
+const ACCEPTING = {
+  file: WATCH,
+  in: "accept",
+  where: {
+    "this.#accepted": "earlierReading",
+    incarnation: "1",
+    sinceUs: "marker.sinceUs",
+    nowUs: "acceptedNowUs",
+    readAt: "acceptedReadAt",
+    extraMs: "acceptedExtra(extra)",
+  },
+};
+
+export const OUTLIVING: Model = {
+  title: "A lease that outlives a failover",
+  definitions: {
+    /** M is `since + extra` by the node's clock. Alice read that clock as `readNow`, and had the reply at `readClock`. */
+    outlastsMandates: "aUntil >= readClock + (since + extra - readNow)",
+    earlierReading: `{
+      incarnation: earlierIncarnation, sinceUs: 1000 * earlierSince, extraMs: earlierExtra, readAt: anyEarlierClock, ageMs: anyEarlierAge
+    }`,
+    acceptedNowUs: { ...ACCEPT, argument: ["watch.accept", 1], where: READING },
+    acceptedReadAt: { ...ACCEPT, argument: ["watch.accept", 3], where: READING },
+    "acceptedExtra(extra)": { ...ACCEPT, argument: ["watch.accept", 4] },
+    takesNewReading: { ...ACCEPTING, reaches: "this.#accepted =" },
+    newReading: { ...ACCEPTING, assigns: "this.#accepted" },
+    "oldEnoughAt(ageMs)": {
+      file: WATCH,
+      in: "oldEnoughAt",
+      where: { "this.#accepted": "takesNewReading ? newReading : earlierReading", ageMs: "ageMs" },
+    },
+    "extendsFrom(extra, nodes, serverMode, staleAfterMs)": {
+      ...ACCEPT,
+      assigns: "extendsFrom",
+      where: {
+        ...ACCEPT.where,
+        "this.#context": "{ nodes: { length: nodes }, terms: { serverMode, staleAfterMs } }",
+        "watch.oldEnoughAt": "oldEnoughAt",
+      },
+    },
+    "extendRequest(validUntil)": {
+      file: "protocol/extend.ts",
+      in: "extendRequest",
+      where: { lock: "{ validUntil }" },
+    },
+    "batchRequest(validUntil)": {
+      file: "protocol/extend-together.ts",
+      in: "extendTogether",
+      assigns: "request",
+      where: {
+        "voters.nodes": "[]",
+        locks: "[{ validUntil: anyOtherUntil }, { validUntil }]",
+        "extendRequest(first, ttlMs, t0)": "{ op: 'extend' }",
+      },
+    },
+    "isSentInQuarantine(request, extendsFrom)": {
+      file: "fleet/node-guard.ts",
+      in: "extendInQuarantine",
+      reaches: "this.#call(",
+      where: {
+        request: "request",
+        "this.status": "{ kind: 'admitted', marker: { incarnation: 1 }, extendsFrom }",
+      },
+    },
+  },
+  claims: [
+    {
+      title: "E4: an extension is sent in a quarantine only if M ≤ V, by the reading after the failover",
+      given: {
+        "an earlier reading was of another marker, or under another record":
+          "earlierIncarnation != 1 || earlierSince != since || earlierExtra != extra",
+        "the node's time isn't before its marker's": "since <= readNow",
+        "it is sent, alone or in a batch": `isSentInQuarantine(
+          isInBatch ? batchRequest(aUntil) : extendRequest(aUntil), extendsFrom(extra, 1, 'standalone', 0))`,
+      },
+      proves: "outlastsMandates",
+    },
+    {
+      title:
+        "S1, E4: once such an extension counts, no grant of another primary does after her old lock's end",
+      given: {
+        ...AUTHORITY,
+        "the new primary records its first mandate no earlier than that is given": "recordedNow >= namedAt",
+        "its quarantine waits for the other mandates": "outwaits(extra, recordedNow)",
+
+        "Alice's old validity is from her round": "aUntil == validUntil(aSentClock, aRepliedClock, aTtl)",
+        "she reads the new primary after that round": "aSentAt <= readAt",
+        "which read its clock before that reply": "readNow <= readAt",
+        "the reply to her extension follows the reading": "readAt <= eRepliedAt",
+        "her clock keeps pace until the reading": "keepsPace(aSentAt, aSentClock, readAt, readClock)",
+        "and until that reply": "keepsPace(aSentAt, aSentClock, eRepliedAt, eRepliedClock)",
+        "M ≤ V": "outlastsMandates",
+        "the extension counts (K3)": "extensionCounts(true, aUntil, eSentClock, eRepliedClock)",
+
+        "another primary grants Bob after her old lock's end": "lasts(bAt, aSentAt, aTtl)",
+        "his reply follows that grant": "bAt <= bRepliedAt",
+      },
+      proves: "!isCovered(bRepliedAt)",
+    },
+    {
+      title: "E4: only an extension is sent in a quarantine, to one standalone server, without staleAfterMs",
+      given: {
+        "a request is sent":
+          "isSentInQuarantine({ op, validUntil: aUntil }, extendsFrom(extra, nodes, serverMode, staleAfter))",
+      },
+      proves: "op == 'extend' && nodes == 1 && serverMode == 'standalone' && staleAfter == 0",
+    },
+  ],
+};
