@@ -42,7 +42,9 @@ const PROMISES = [
 ];
 const isQuick =
   !isWhole &&
-  !process.argv.slice(2).some((argument) => /test\/|\.test\.ts|^--changed|^--project/.test(argument));
+  !process.argv
+    .slice(2)
+    .some((argument) => /(?:test|spec)\/|\.test\.ts|^--changed|^--project/.test(argument));
 
 /** `--changed` runs the affected unit tests, but only those server tests that were edited: nearly all of them import every file. */
 const isChanged = process.argv.some((argument) => argument.startsWith("--changed"));
