@@ -8,7 +8,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test
 import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
 import { argumentsOf } from "../../src/node/wire/commands.ts";
-import { MARKER_KEY } from "../../src/node/key-names.ts";
+import { waiterName } from "../../src/node/client-name.ts";
+import { MARKER_KEY, noticeChannel } from "../../src/node/key-names.ts";
 import type { AcquireRequest, Marker, Request } from "../../src/node/lock-node.ts";
 import { knownNode, markerText } from "../../src/node/marker-text.ts";
 import type { AdmitRequest } from "../../src/node/memory/node-admission.ts";
@@ -138,6 +139,22 @@ describe.skipIf(clockShimUnavailable())("the Lua scripts", () => {
   describe("for readers", () => {
     const SHARED = { shared: ["k"] };
     const release = (holder: string) => vote({ ...bid(holder, SHARED), op: "release", wakes: true });
+
+    test("a reservation keeps the end of a reader that only a wrong clock has ended (N4, J7)", async () => {
+      const waiter = { id: waiterName("writer", "1"), sinceUs: nowUs, leavesOthers: false };
+      const listener = redis.duplicate();
+      onTestFinished(() => listener.disconnect());
+      await listener.subscribe(noticeChannel(waiter.id));
+      for (const holder of ["ann", "bob"]) await vote(bid(holder, SHARED));
+      expect(await vote(bid("writer", { waiter }))).toBe("held");
+      const lateRelease = { ...bid("bob", SHARED), op: "release", wakes: true } as const;
+      setClock(2_001);
+      await vote(lateRelease);
+      setClock(1_001);
+      expect([await redis.get("k"), await vote(bid("writer", { waiter }))]).toEqual([waiter.id, "stale"]);
+      setClock(2_001);
+      expect(await vote(bid("writer", { waiter }))).toBe("granted");
+    });
 
     test("refuses a writer until the last reader has released (J3)", async () => {
       for (const holder of ["ann", "bob"]) await vote(bid(holder, SHARED));
