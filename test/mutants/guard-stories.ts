@@ -91,9 +91,10 @@ export const GUARD_STORIES: Stories = {
     await stage.init(STRICT_SINGLE);
     const lease = await stage.take(await stage.start(STRICT_SINGLE));
     stage.restart("n2");
-    // It asks for no vote. The rival misjudges the node's age, so only N2 is left.
-    await stage.visit({ ...STRICT_SINGLE, restartGuard: "first-use" });
-    stage.setClocks({ n2: 5_000 });
+    // It asks for no vote.
+    await stage.visit({ ...STRICT_SINGLE, restartGuard: "first-use" }, 300);
+    // The rival misjudges the node's age, so only N2 is left. Its first reply corrects it, so that proposal must pass N8: less than 1 s ahead.
+    stage.setClocks({ n2: 900 });
     const rival = await stage.start(STRICT_SINGLE);
     stage.setClocks({ n2: 0 });
     await stage.besiege(rival, lease);

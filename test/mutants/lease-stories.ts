@@ -190,7 +190,12 @@ export const LEASE_STORIES: Stories = {
   async "one call has a free key and a held one"(stage) {
     const [holder, rival] = await pair(stage, SINGLE);
     await stage.take(holder);
-    await stage.run(Promise.all(["l", "k", "m", "n"].map((key) => stage.bid(rival, { key }))));
+    // The first requests of a burst may leave alone, so the held key takes every place in turn.
+    const places = [0, 1, 2, 3, 4, 5];
+    for (const held of places) {
+      const keys = places.map((place) => (place === held ? "k" : `free ${held} ${place}`));
+      await stage.run(Promise.all(keys.map((key) => stage.bid(rival, { key }))));
+    }
   },
 
   async "readers and writers take turns"(stage) {
