@@ -8,6 +8,8 @@ const CHECKED = "A cache: the same checks pass again";
 const ONE_INCARNATION = "It matters only for a second admission, and memory has one";
 const SHORTCUT = "A shortcut: every name below starts with this prefix";
 const JOINED = "A batch of one is then joined, which gives the same bytes";
+const EARLY = "A node's clock is later than the first ms of 1970";
+const ONE_LISTED = "At least one Sentinel is listed";
 
 export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
   "src/clock/elapsed-clock.ts": [
@@ -26,7 +28,22 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
   ],
   "src/fleet/admission.ts": [["extraMs > «0»", "changed", "The extra quarantine is 0, or at least 2,000 ms"]],
   "src/mandate/mandate.ts": [["= reply; «return undefined;»", "removed", LAST]],
+  "src/mandate/history.ts": [
+    ["reachedUs = «0»", "changed", EARLY],
+    ["nodeUs ?? «0»", "changed", EARLY],
+  ],
+  "src/mandate/sentinel.ts": [
+    ["/ 2)] ?? «0»", "to 1", ONE_LISTED],
+    ["largest : «0»", "to 1", ONE_LISTED],
+  ],
+  "src/clock/node-time.ts": [
+    ["undefined, nodeUs: «0»", "changed", "A node without a sample confirms nothing"],
+  ],
+  "src/protocol/node-standings.ts": [
+    ["Math.max(this.#topUps[index] ?? «0»", "to 1", "Every proposal is at least 1"],
+  ],
   "src/fleet/node-guard.ts": [
+    ["(marker, 0), «0», counts", "to 1", EARLY],
     ["...request, tauUs: «0»", "changed", "Any constant leaves this field out of the name"],
     ["notBeforeUs: «0» }]", "changed", "Any constant leaves this field out of the name"],
     ["{ session: -«1»", "changed", "This proof has expired, in any session"],
@@ -72,7 +89,7 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["«assert(marker !== undefined", "removed", "Unreachable: N1 has refused a node without a marker"],
     ["«assert(proposal > fence", "removed", "Unreachable: N7 has refused such a proposal"],
     ["leavesOthers: «false»", "negated", "Joining a queue does not read it"],
-    ["provenUntilUs = «0»", "changed", "A node's clock is later than the first ms of 1970"],
+    ["provenUntilUs = «0»", "changed", EARLY],
     ["} «return undefined;»", "removed", LAST],
   ],
   "src/node/memory/readers.ts": [

@@ -98,3 +98,10 @@ test("a batched extension throws unless every node supports batching", async () 
   const outcome = extendTogether(locks, TTL_MS).catch(String);
   expect(await nodes.round(outcome, "g g g")).toEqual(expect.stringContaining("only one lock"));
 });
+
+test("E4: a batched extension carries the validity that ends first", async () => {
+  const { nodes, locks } = await twoLocksAfter(10);
+  const later = (await nodes.acquire("g g g", { nodeKeys: ["m"] })).lock;
+  await nodes.round(extendTogether([later, ...locks], TTL_MS), "g g g");
+  expect([later.validUntil, nodes.latest[0]]).toMatchObject([VALID_MS + 10, { validUntil: VALID_MS }]);
+});

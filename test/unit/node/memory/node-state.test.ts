@@ -824,3 +824,9 @@ describe("storage", () => {
     expect(node.release("late", { keys: ["k", "l"] })).toEqual(node.granted({ owesTombstone: true }));
   });
 });
+
+test("an admission replies with the marker that the node has stored", () => {
+  const node = new Node(serverOf(TERMS.incarnation));
+  const reply = node.admit(admissionOf(TERMS.incarnation, { tauUs: NOW_US }), TERMS, NOW_US);
+  expect(reply).toMatchObject({ kind: "admitted", marker: node.marker });
+});
