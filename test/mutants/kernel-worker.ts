@@ -1,100 +1,124 @@
-/** Runs the tests of one file on fresh modules, in milliseconds. It has vitest's `expect`, but not its runner, and can open no socket and write no file. */
+/**
+ * The process behind test-process.ts. It runs the tests of one file on fresh modules, in milliseconds. It has vitest's `expect`, but not
+ * its runner. A test can open no socket and no file, and sees no real clock.
+ */
 import * as hooks from "node:async_hooks";
-import { closeSync, openSync, readSync } from "node:fs";
 import { createRequire } from "node:module";
-import * as timers from "node:timers";
+import * as os from "node:os";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { compileFunction } from "node:vm";
-import { parentPort, workerData } from "node:worker_threads";
+import { Worker } from "node:worker_threads";
 
 import * as fastCheck from "fast-check";
 import { expect, vi } from "vitest";
 
-export interface Job {
-  readonly file: string;
-  /** The index of the site to switch on. With it, the first failure ends the job. */
-  readonly mutant?: number;
-  /** Indexes of tests; all by default. */
-  readonly only?: readonly number[];
-  /** A test that passes more switches counts as endless. */
-  readonly stepsMax: number;
-}
-
-export interface TestRun {
-  readonly file: string;
-  readonly index: number;
-  readonly name: string;
-  readonly steps: number;
-  /** By site: 1 if it ran in the test, or while the file was loaded. */
-  readonly reached: ArrayLike<number>;
-  readonly failure: string | undefined;
-}
-
-export type Result = readonly TestRun[];
+import {
+  type Bundle,
+  type Job,
+  OUT_OF_CPU,
+  OUT_OF_STEPS,
+  type Report,
+  STEPS_FAILURE,
+} from "./test-process.ts";
+import { TestTime } from "./test-time.ts";
 
 type Body = (...args: unknown[]) => unknown;
 
-const ALLOWED = /^(node:(crypto|diagnostics_channel|events|os|perf_hooks|util)|cluster-key-slot|uuid)$/;
-const ENDLESS = new Error("the test passes too many switches");
-const PARAMETERS = ["exports", "require", "$isOn", "globalThis", "setTimeout", "setInterval", "setImmediate"];
-const { code, sites } = workerData as { code: string; sites: number };
-const evaluate = compileFunction(code, PARAMETERS);
+const ALLOWED = /^(node:(crypto|diagnostics_channel|events|util)|cluster-key-slot|uuid)$/;
+const ENDLESS = new Error(STEPS_FAILURE);
+/** The timeout of vitest.config.ts, in the test's own time. */
+const WAIT_MS_MAX = 300_000;
+/** An event of a simulation takes about as long as this many switches. */
+const TICK_STEPS = 10;
+const CAUGHT_STEPS_MAX = 20_000;
+const GLOBALS = ["process", "performance", "Date", ...Object.keys(new TestTime().timers)];
 const require = createRequire(import.meta.url);
 
 /** Ends the running test with a failure. */
 let fail: (reason: unknown) => void = () => {};
 process.on("unhandledRejection", (error) => fail(error)).on("uncaughtException", (error) => fail(error));
-process.on("beforeExit", () => fail("the test waits for something that never happens"));
 process.removeAllListeners("warning");
 // The same cases in every run, or the recorded sites would not be those that a test reaches.
 fastCheck.configureGlobal({ seed: 1, endOnFailure: true });
 
-parentPort?.on("message", (job: Job) => {
-  // Lets `beforeExit` report a test that hangs.
-  parentPort?.unref();
-  void run(job).then((result) => {
-    parentPort?.ref();
-    parentPort?.postMessage(result, []);
-  });
+/** The CPU time of this process, in ms, at which the watchdog ends it. A thread of its own, since a loop may block this one. */
+const cpuDeadline = new Int32Array(new SharedArrayBuffer(4)).fill(2 ** 31 - 1);
+const cpuMs = () => (process.cpuUsage().user + process.cpuUsage().system) / 1_000;
+const WATCHDOG = `setInterval(() => {
+  const { user, system } = process.cpuUsage();
+  if ((user + system) / 1000 > Atomics.load(require("node:worker_threads").workerData, 0))
+    process.kill(process.pid, "${OUT_OF_CPU}");
+}, 500)`;
+new Worker(WATCHDOG, { eval: true, workerData: cpuDeadline }).unref();
+
+let bundle: { evaluate: ReturnType<typeof compileFunction>; sites: number };
+
+process.on("message", (message: Bundle | Job) => {
+  if ("code" in message) {
+    const evaluate = compileFunction(message.code, ["exports", "require", "$isOn", "globalThis", ...GLOBALS]);
+    bundle = { evaluate, sites: message.sites };
+  } else void run(message).then(() => report("done"));
 });
 
-async function run({ file, mutant, only, stepsMax }: Job): Promise<Result> {
-  let [steps, reached] = [0, new Uint8Array(sites)];
+/** Waits until the message is out: the next test may never give the event loop a turn. */
+function report(message: Report): Promise<unknown> {
+  return new Promise((resolve) => process.send?.(message, resolve));
+}
+
+/** Ends at the first failure, since a test that has failed may still be running. */
+async function run({ file, mutant, only, title, from = 0, stepsMax, cpuMsMax }: Job): Promise<void> {
+  let [steps, reached] = [0, new Uint8Array(bundle.sites)];
+  const isWithinLimit = (count: number) => {
+    if ((steps += count) <= stepsMax) return true;
+    fail(ENDLESS);
+    // A loop that catches the error and tries again never lets the test end.
+    if (steps > stepsMax + CAUGHT_STEPS_MAX) process.exit(OUT_OF_STEPS);
+    return false;
+  };
   const isOn = (site: number) => {
     reached[site] = 1;
-    if (++steps <= stepsMax) return site === mutant;
-    if (steps === stepsMax + 1) fail(ENDLESS);
-    throw ENDLESS;
+    if (!isWithinLimit(1)) throw ENDLESS;
+    return site === mutant;
   };
   const { vitest, tests, finishers } = collector();
-  const { load, close } = sandbox(vitest, isOn);
-  const unloadable = await failureOf(() => load(file));
+  const time = new TestTime();
+  const { load, close } = sandbox(vitest, time, isOn, () => isWithinLimit(TICK_STEPS));
+  const attempt = async (index: number, name: string, work: () => Promise<unknown>) => {
+    Atomics.store(cpuDeadline, 0, cpuMs() + cpuMsMax);
+    await report({ starts: { file, index, name } });
+    const failure = await failureOf(work, time);
+    await report({ ends: { steps, failure, reached: mutant === undefined ? reached : [] } });
+    return failure === undefined;
+  };
+  const isLoaded = await attempt(-1, "(loading the file)", () => load(file));
   const loaded = reached;
-  const runs: TestRun[] = [];
-  if (unloadable !== undefined) runs.push({ file, index: 0, name: "", steps, reached, failure: unloadable });
-  for (const index of unloadable === undefined ? (only ?? tests.keys()) : []) {
-    const { name, body } = tests[index] ?? { name: "", body: () => expect.unreachable("a test is missing") };
+  for (const [index, { name, body }] of isLoaded ? tests.entries() : []) {
+    if (index < from || only?.includes(index) === false || (title ?? name) !== name) continue;
     [steps, reached] = [0, loaded.slice()];
-    const failure = await failureOf(async () => {
+    const hasPassed = await attempt(index, name, async () => {
       await body();
       for (const finish of finishers.splice(0).reverse()) await finish();
     });
-    runs.push({ file, index, name, steps, reached, failure });
-    if (failure !== undefined && mutant !== undefined) break;
+    if (!hasPassed) break;
   }
   close();
   await nextTurn();
-  return runs;
 }
 
-function failureOf(work: () => Promise<unknown>): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    fail = (reason) => resolve(String(reason).split("\n")[0]);
+async function failureOf(work: () => Promise<unknown>, time: TestTime): Promise<string | undefined> {
+  const outcome: { hasEnded?: true; failure?: string } = {};
+  fail = (reason) => void (outcome.failure ??= String(reason).split("\n")[0] ?? "");
+  void work().then(() => (outcome.hasEnded = true), fail);
+  for (const endMs = time.nowMs + WAIT_MS_MAX; ;) {
     // Node reports an unhandled rejection before the next turn.
-    void work()
-      .then(() => nextTurn(undefined))
-      .then(resolve, fail);
-  });
+    await nextTurn();
+    if (outcome.hasEnded === true || outcome.failure !== undefined) return outcome.failure;
+    try {
+      if (!time.step(endMs)) return "the test waits for something that never happens";
+    } catch (error) {
+      fail(error);
+    }
+  }
 }
 
 /** The part of vitest's interface that the tests of the lock use. */
@@ -125,24 +149,14 @@ function collector() {
   });
   const beforeEach = (body: Body) => (starters = [...starters, body]);
   const onTestFinished = (body: Body) => finishers.push(body);
-  return { tests, finishers, vitest: { test, it: test, describe, beforeEach, onTestFinished, expect, vi } };
+  const afterEach = (body: Body) => beforeEach(() => onTestFinished(body));
+  const vitest = { test, it: test, describe, beforeEach, afterEach, onTestFinished, expect, vi };
+  return { tests, finishers, vitest };
 }
 
 /** Nothing that the modules start outlives `close`, so it cannot fail the next job. */
-function sandbox(vitest: object, isOn: (site: number) => boolean) {
+function sandbox(vitest: object, time: TestTime, isOn: (site: number) => boolean, mayTick: () => boolean) {
   const undo: (() => unknown)[] = [() => vi.restoreAllMocks()];
-  const tracked =
-    <T>(set: (...args: never[]) => T, clear: (timer: T) => void) =>
-    (...args: never[]) => {
-      const timer = set(...args);
-      undo.push(() => clear(timer));
-      return timer;
-    };
-  const own = {
-    setTimeout: tracked<NodeJS.Timeout>(setTimeout, clearTimeout),
-    setInterval: tracked<NodeJS.Timeout>(setInterval, clearInterval),
-    setImmediate: tracked<NodeJS.Immediate>(setImmediate, clearImmediate),
-  };
   class AsyncLocalStorage extends hooks.AsyncLocalStorage<unknown> {
     constructor() {
       super();
@@ -150,21 +164,45 @@ function sandbox(vitest: object, isOn: (site: number) => boolean) {
       undo.push(() => this.disable());
     }
   }
+  // A simulation catches what a switch throws, and runs on. It stops only if its clock gets no more ticks.
+  const nextTick = (tick: Body, ...args: unknown[]) => void (mayTick() && process.nextTick(tick, ...args));
+  const ownProcess: unknown = Object.assign(Object.create(process), { nextTick });
+  const { timers, performance, uptime } = time;
+  const globals = { process: ownProcess, performance, Date: time.Date, ...timers };
   const modules: Record<string, unknown> = {
     vitest,
     "fast-check": { ...fastCheck, __esModule: true },
     "node:async_hooks": { ...hooks, AsyncLocalStorage },
-    "node:timers": { ...timers, ...own },
-    "node:process": process,
-    // For /proc/uptime.
-    "node:fs": { openSync: (path: string) => openSync(path, "r"), readSync, closeSync },
+    "node:timers": timers,
+    "node:timers/promises": { setImmediate: () => new Promise((resolve) => timers.setImmediate(resolve)) },
+    "node:process": ownProcess,
+    "node:perf_hooks": { performance },
+    "node:os": { ...os, uptime },
+    "node:fs": uptimeFile(uptime),
   };
   const load = async (file: string) => {
     const exports = { files: {} as Record<string, () => Promise<unknown>> };
     const moduleOf = (name: string): unknown => modules[name] ?? (ALLOWED.test(name) ? require(name) : {});
     // Memory mode keeps its locks in `globalThis`.
-    evaluate(exports, moduleOf, isOn, Object.assign(Object.create(globalThis), own), ...Object.values(own));
+    const ownGlobal: unknown = Object.create(globalThis, Object.getOwnPropertyDescriptors(globals));
+    bundle.evaluate(exports, moduleOf, isOn, ownGlobal, ...Object.values(globals));
     await exports.files[file]?.();
   };
   return { load, close: () => undo.forEach((each) => each()) };
+}
+
+/** A file system in which every file is /proc/uptime. */
+function uptimeFile(uptime: () => number) {
+  const open = new Set<number>();
+  return {
+    openSync() {
+      let descriptor = 3;
+      while (open.has(descriptor)) descriptor++;
+      open.add(descriptor);
+      return descriptor;
+    },
+    closeSync: (descriptor: number) => void open.delete(descriptor),
+    readSync: (_: number, buffer: Buffer, offset: number, length: number, position: number) =>
+      buffer.write(`${uptime().toFixed(2)} 0.00\n`.slice(position), offset, length),
+  };
 }

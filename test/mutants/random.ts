@@ -2,13 +2,11 @@
  * `npm run mutants:random`: tests the kernel's border (docs/audit.md). The same runs must find the unsafe seeded bugs inside the kernel,
  * and no violation of S1, S2 or S3 by a random mutant outside it.
  */
-import { readFileSync } from "node:fs";
-import { parseArgs } from "node:util";
-
-import { orUsage, usage } from "../../benchmarks/usage.ts";
+import { flagsOf, usage, wholeNumber } from "../../benchmarks/usage.ts";
 import { kernelFiles } from "../../scripts/kernel.mjs";
 import { Prng } from "../../src/lab/sim/prng.ts";
-import type { Mutant } from "./mutants.ts";
+import { Journal } from "./journal.ts";
+import { editOf, type Mutant } from "./mutants.ts";
 import { type Outcome, RUNS } from "./runs.ts";
 import { bundleOf, Sandbox } from "./sandbox.ts";
 import type { Site } from "./sites.ts";
@@ -21,32 +19,21 @@ const HELP = `npm run mutants:random -- [OPTIONS]
   --outside N   random mutants outside the kernel; default 300
   --rounds N    rounds of ${RUNS.length} simulated runs for each, at one or two seconds a round; default 1
   --seed TEXT   chooses mutants and runs; default 1
-  --only TEXT   only mutants whose name contains the text, such as a file; may be repeated
-  --verbose     print every mutant`;
+  --only TEXT   only mutants whose name or file contains the text; may be repeated
+  --verbose     print every mutant
 
-const { values } = orUsage(() =>
-  parseArgs({
-    options: {
-      seeded: { type: "string", default: String(kernelBugs().length) },
-      harmless: { type: "string", default: "0" },
-      outside: { type: "string", default: "300" },
-      rounds: { type: "string", default: "1" },
-      seed: { type: "string", default: "1" },
-      only: { type: "string", multiple: true, default: [""] },
-      verbose: { type: "boolean", default: false },
-      help: { type: "boolean", default: false },
-    },
-  }),
-);
-if (values.help) {
-  console.log(HELP);
-  process.exit();
-}
-for (const name of ["seeded", "harmless", "outside", "rounds"] as const) {
-  const least = name === "rounds" ? 1 : 0;
-  if (!/^\d+$/.test(values[name]) || Number(values[name]) < least)
-    usage(`--${name} must be an integer of at least ${least}, got "${values[name]}"`);
-}
+The same command continues a run that was stopped, unless src/ or test/ has changed.`;
+
+const { verbose, ...values } = flagsOf(HELP, {
+  seeded: { type: "string", default: String(kernelBugs().length) },
+  harmless: { type: "string", default: "0" },
+  outside: { type: "string", default: "300" },
+  rounds: { type: "string", default: "1" },
+  seed: { type: "string", default: "1" },
+  only: { type: "string", multiple: true, default: [""] },
+  verbose: { type: "boolean", default: false },
+});
+for (const name of ["seeded", "harmless", "outside"] as const) wholeNumber(name, values[name], 0);
 
 /** An endless run costs as much as ten others. */
 const ENDLESS_RUNS_MAX = 2;
@@ -61,10 +48,13 @@ Error.stackTraceLimit = 0;
 // Mutants leak listeners, and Node would warn of each.
 process.removeAllListeners("warning");
 
-const runs = Array.from({ length: Number(values.rounds) }, (_, round) =>
+const runs = Array.from({ length: wholeNumber("rounds", values.rounds) }, (_, round) =>
   RUNS.map((name): Run => ({ name, seed: `${values.seed} ${round}` })),
 ).flat();
 const bundle = await bundleOf();
+if (![...kernelBugs(), ...bundle.sites].some(isChosen))
+  usage(`--only matches no mutant, got ${values.only.join(", ")}`);
+const journal = new Journal<Result>(["random", values]);
 /** Mutants share it, since optimised code is three times as fast. */
 let warm = new Sandbox(bundle);
 
@@ -78,6 +68,11 @@ console.log(
 await trySeeded();
 await tryHarmless();
 await tryOutside();
+journal.finish();
+
+function isChosen({ name, file }: Mutant | Site): boolean {
+  return values.only.some((text) => name.includes(text) || file.includes(text));
+}
 
 /** By run: the sites that it reaches. */
 async function coverage(): Promise<Uint8Array[]> {
@@ -135,24 +130,24 @@ type Verdict = "unsafe" | "asserted" | "missed" | "breach" | "failed" | "passed"
 type Result = readonly [verdict: Verdict, finding: string | undefined];
 
 /** Tries a sample, and counts its verdicts. The `wrong` ones fail the command. */
-async function tryAll<T extends { readonly name: string }>(
+async function tryAll<T extends Mutant | Site>(
   all: readonly T[],
   count: string,
   wrong: readonly Verdict[],
   tryOne: (mutant: T) => Promise<Result>,
 ): Promise<{ tried: number; of: (verdict: Verdict) => number }> {
   const chosen = all
-    .filter(({ name }) => values.only.some((text) => name.includes(text)))
+    .filter(isChosen)
     .map((mutant) => ({ mutant, order: new Prng(`${values.seed} ${mutant.name}`).next() }))
     .sort((a, b) => a.order - b.order)
     .slice(0, Number(count));
   const verdicts: Verdict[] = [];
   for (const { mutant } of chosen) {
-    const [verdict, finding = "no effect found"] = await tryOne(mutant);
+    const [verdict, finding] = await journal.resultOf(mutant.name, () => tryOne(mutant));
     verdicts.push(verdict);
     if (wrong.includes(verdict)) process.exitCode = 1;
-    if (values.verbose || wrong.includes(verdict) || verdict === "breach")
-      console.log(`  ${verdict} ${mutant.name}: ${finding.slice(0, 120)}`);
+    if (verbose || wrong.includes(verdict) || verdict === "breach")
+      console.log(`  ${verdict} ${mutant.name}: ${finding?.slice(0, 120) ?? "no effect found"}`);
   }
   return { tried: chosen.length, of: (verdict) => verdicts.filter((each) => each === verdict).length };
 }
@@ -168,9 +163,8 @@ function verdictOf(outcome: Outcome): Result {
   return [finding === undefined ? "passed" : "failed", finding];
 }
 
-async function simulateBug({ file, find, replace }: Mutant, isEnough?: IsEnough): Promise<Outcome> {
-  const source = readFileSync(file, "utf8").replace(find, () => replace);
-  return outcomeOf(new Sandbox(await bundleOf({ file, source })), runs, isEnough);
+async function simulateBug(bug: Mutant, isEnough?: IsEnough): Promise<Outcome> {
+  return outcomeOf(new Sandbox(await bundleOf(editOf(bug))), runs, isEnough);
 }
 
 async function simulate(site: Site): Promise<Outcome> {

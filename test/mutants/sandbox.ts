@@ -8,6 +8,7 @@ import { compileFunction } from "node:vm";
 
 import { rolldown } from "rolldown";
 
+import type { Edit } from "./mutants.ts";
 import type { Outcome, play } from "./runs.ts";
 import { type Site, sitesIn, withSwitches } from "./sites.ts";
 
@@ -25,12 +26,6 @@ const INTACT = ".intact.ts";
 export interface Bundle {
   readonly code: string;
   readonly sites: readonly Site[];
-}
-
-/** A file with other contents. */
-export interface Edit {
-  readonly file: string;
-  readonly source: string;
 }
 
 const parsed = new Map<string, Site[]>();

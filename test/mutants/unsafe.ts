@@ -137,6 +137,12 @@ export const OUT_OF_REACH: Readonly<Record<string, Readonly<Record<string, strin
     "a reservation forgets the end of the readers that it replaces": "unit/timing-holes",
   },
   "The short runs have no Sentinels": {
+    "an adoption counts in quarantine": "unit/lab/sim/quarantined-extensions",
+    "an extension counts in quarantine by the validity that it asks for":
+      "unit/lab/sim/quarantined-extensions",
+    "a batch of extensions counts in quarantine by its longest validity": "unit/protocol/extend-together",
+    "a late reply counts in quarantine although another primary has had a mandate since the request":
+      "unit/fleet/node-guard",
     "a Sentinel that was just reset is a majority by itself": "unit/mandate/sentinel",
     "a new Sentinel's own count makes a majority": "unit/mandate/sentinel",
   },

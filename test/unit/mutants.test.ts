@@ -1,8 +1,9 @@
-/** Every pattern of `npm run mutants` still matches its source. Running the mutants takes half an hour and is not done here. */
+/** Every pattern of `npm run mutants` still matches its source, and a run has found each bug. */
 import { existsSync, readFileSync } from "node:fs";
 
 import { expect, test } from "vitest";
 
+import { isCurrent, readFindings } from "../mutants/found-by.ts";
 import { MUTANTS } from "../mutants/mutants.ts";
 
 test.each(MUTANTS)("the seeded bug still matches its source: $rule $name", ({ file, find, replace }) => {
@@ -11,9 +12,11 @@ test.each(MUTANTS)("the seeded bug still matches its source: $rule $name", ({ fi
   expect(replace).not.toBe(find);
 });
 
-test("found-by.json names an existing test for every seeded bug (add new ones with npm run mutants -- --new)", () => {
-  const record = JSON.parse(readFileSync(new URL("../mutants/found-by.json", import.meta.url), "utf8"));
-  expect(Object.keys(record).toSorted()).toEqual(MUTANTS.map(({ name }) => name).toSorted());
-  for (const file of Object.values<string>(record))
-    expect(existsSync(new URL(`../${file}.test.ts`, import.meta.url)), file).toBe(true);
+test("a run has found each seeded bug as it is now (if not, run npm run mutants -- --new)", () => {
+  const findings = readFindings();
+  expect(MUTANTS.filter((bug) => !isCurrent(bug, findings.get(bug.name))).map(({ name }) => name)).toEqual(
+    [],
+  );
+  expect([...findings.keys()].toSorted()).toEqual(MUTANTS.map(({ name }) => name).toSorted());
+  for (const { file } of findings.values()) expect(existsSync(`test/${file}.test.ts`), file).toBe(true);
 });
