@@ -144,3 +144,12 @@ test("R2, N10: after another attempt's tombstone, the fence outlives the lock by
   node.pass(101_000);
   expect(node.key()?.fence).toBe(START_US + 1);
 });
+
+test("N4, J7: a reservation keeps the end of an expired lock as the fence", () => {
+  const terms = { fenceTtlMs: 100_000, lingerMs: 10_000 };
+  const earlier = new StoredKey("k", START_US);
+  earlier.grant({ holder: "crashed", proposal: START_US, ttlMs: 1_000 }, terms);
+  const key = new StoredKey("k", START_US + 1_001_000, earlier);
+  key.reserve("writer", 100, terms);
+  expect([key.value, key.fence]).toEqual(["writer", START_US + 1_000_000]);
+});
