@@ -39,6 +39,27 @@ export interface SentinelPlan {
 
 type Address = Pick<ServerNode, "host" | "port">;
 
+interface Monitoring {
+  readonly name: string;
+  readonly primary: Address;
+  readonly quorum: number;
+  readonly downAfterMs: number;
+}
+
+/** The options that make a server a Sentinel. `more`: further lines of its config file. */
+export function sentinelOf(
+  { name, primary, quorum, downAfterMs }: Monitoring,
+  more: readonly string[],
+): ClusterOptions {
+  const config = [
+    `sentinel monitor ${name} ${primary.host} ${primary.port} ${quorum}`,
+    `sentinel down-after-milliseconds ${name} ${downAfterMs}`,
+    `sentinel failover-timeout ${name} ${FAILOVER_TIMEOUT_MS}`,
+    ...more,
+  ];
+  return { config, args: ["--sentinel"] };
+}
+
 export class Sentinels {
   readonly #name = `chaos-${randomUUID().slice(0, 8)}`;
   readonly #plan: SentinelPlan;
@@ -120,18 +141,11 @@ export class Sentinels {
     return this.nodes[0]?.port ?? 0;
   }
 
-  #optionsFor({ host, port }: Address): ClusterOptions {
+  #optionsFor(primary: Address): ClusterOptions {
     const { size = SENTINELS, downAfterMs = DOWN_AFTER_MS, config: more = [] } = this.#plan;
     const name = this.#name;
-    const config = [
-      `sentinel monitor ${name} ${host} ${port} ${quorumOf(size)}`,
-      `sentinel auth-user ${name} ${PEER}`,
-      `sentinel auth-pass ${name} ${PEER}`,
-      `sentinel down-after-milliseconds ${name} ${downAfterMs}`,
-      `sentinel failover-timeout ${name} ${FAILOVER_TIMEOUT_MS}`,
-      ...more,
-    ];
-    return { config, args: ["--sentinel"] };
+    const login = [`sentinel auth-user ${name} ${PEER}`, `sentinel auth-pass ${name} ${PEER}`];
+    return sentinelOf({ name, primary, quorum: quorumOf(size), downAfterMs }, [...login, ...more]);
   }
 
   /** Waits until every Sentinel knows the running others, and at least this many replicas. */
