@@ -10,6 +10,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { isWhole } from "../harness/extent.ts";
 import { SEED } from "../harness/seed.ts";
 import { LOCKS } from "./locks.ts";
+import { MISSING_MS, Verdicts } from "./verdicts.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const project = mkdtempSync(join(tmpdir(), "holdfast-installed-"));
@@ -41,14 +42,30 @@ beforeAll(() => {
 });
 
 const BUSY = "not judged: this machine stalled";
+const verdicts = new Verdicts();
+
+type Run = Awaited<ReturnType<typeof run>>;
+
+/** Resolves to whether the machine was too busy for a verdict on this scenario. */
+async function isUnjudged(scenario: string, runs: () => Promise<Run[]>, check: (run: Run) => void) {
+  const reason = await verdicts.play([scenario], async () => {
+    const all = await runs();
+    const judged = all.filter(({ text }) => !text.includes(BUSY));
+    judged.forEach(check);
+    return judged.length === 0 ? BUSY : undefined;
+  });
+  return reason !== undefined;
+}
 
 test("--compare detects an installed library that deletes another client's lock", async ({ skip }) => {
-  const { code, text } = await run("test", "--compare", "--only", "redlock,late-release");
-  skip(text.includes(BUSY), BUSY);
-  expect(text).toMatch(
-    /✗ redlock 9\.0\.0: deleted another client's lock: two holders for .* after a late release/,
-  );
-  expect(code).toBe(1);
+  const runs = async () => [await run("test", "--compare", "--only", "redlock,late-release")];
+  const isBusy = await isUnjudged("late-release", runs, ({ code, text }) => {
+    expect(text).toMatch(
+      /✗ redlock 9\.0\.0: deleted another client's lock: two holders for .* after a late release/,
+    );
+    expect(code).toBe(1);
+  });
+  skip(isBusy, BUSY);
 });
 
 test("--compare detects that the example lock in testing.md deletes another client's lock", async ({
@@ -56,35 +73,42 @@ test("--compare detects that the example lock in testing.md deletes another clie
 }) => {
   const page = readFileSync(join(root, "docs", "testing.md"), "utf8");
   writeFileSync(join(project, "lock.mjs"), /```mjs \[lock\.mjs\]\n(.*?)```/s.exec(page)?.[1] ?? "");
-  const { code, text } = await run("test", "--compare", "--only", "./lock.mjs,late-release");
-  skip(text.includes(BUSY), BUSY);
-  expect([code, text]).toEqual([1, expect.stringContaining("./lock.mjs: deleted another client's lock")]);
+  const runs = async () => [await run("test", "--compare", "--only", "./lock.mjs,late-release")];
+  const isBusy = await isUnjudged("late-release", runs, ({ code, text }) =>
+    expect([code, text]).toEqual([1, expect.stringContaining("./lock.mjs: deleted another client's lock")]),
+  );
+  skip(isBusy, BUSY);
 });
 
 for (const [name, scenario, sentence, source] of LOCKS.filter(([each]) => isWhole || each === "get-del"))
   test.concurrent(`both compare commands report '${sentence}' for ${name}`, async ({ skip }) => {
     const file = `./${name}.mjs`;
     writeFileSync(join(project, file), source);
-    const both = await Promise.all([
-      run("test", "--compare", "--only", `${file},${scenario}`, "--out", name),
-      run(
-        "benchmarks",
-        "--library",
-        file,
-        "--only",
-        scenario,
-        "--repeat",
-        "1",
-        "--html",
-        `${name}/page.html`,
-      ),
-    ]);
-    for (const { code, text } of both) {
-      skip(text.includes(BUSY), BUSY);
+    const both = () =>
+      Promise.all([
+        run("test", "--compare", "--only", `${file},${scenario}`, "--out", name),
+        run(
+          "benchmarks",
+          "--library",
+          file,
+          "--only",
+          scenario,
+          "--repeat",
+          "1",
+          "--html",
+          `${name}/page.html`,
+        ),
+      ]);
+    const isBusy = await isUnjudged(scenario, both, ({ code, text }) => {
       expect(text).toContain(`${file}: ${sentence}`);
       expect(code).toBe(sentence.startsWith("one holder") ? 0 : 1);
-    }
+    });
+    skip(isBusy, BUSY);
   });
+
+test("each scenario of these comparisons was judged", { timeout: MISSING_MS }, async () => {
+  expect(await verdicts.missing()).toEqual({});
+});
 
 function run(folder: string, ...args: string[]): Promise<{ code: unknown; text: string }> {
   const script = join(root, "build", folder, "chaos", "main.js");

@@ -9,6 +9,7 @@ import { operationTrials } from "../../src/lab/chaos/operations/trials.ts";
 import type { ScenarioRecord } from "../../src/lab/chaos/results/record.ts";
 import { SENTINEL_PERMISSIONS, SERVER_PERMISSIONS } from "../../src/lab/chaos/servers/users.ts";
 import { runCli } from "../harness/cli.ts";
+import { MISSING_MS, Verdicts } from "./verdicts.ts";
 
 const page = (name: string) =>
   readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), "utf8").replaceAll(/\s+/g, " ");
@@ -49,15 +50,33 @@ test.for([
   expect({ code, err }).toEqual({ code: 2, err: expect.stringContaining(words) as string });
 });
 
-test("operations cost strict no call, and the table has another library beside it", async ({ skip }) => {
-  const strict = ["planned-failover", "moving-address", "restart", "sentinels-replaced", "idle-dropped"];
-  const only = [...strict.map((name) => `${name}/strict`), "moving-address/redis-semaphore"];
-  const { code, out, records } = await run("--only", only.join());
-  const unjudged = records.find(({ verdict }) => verdict === "not judged");
-  if (unjudged !== undefined) skip(unjudged.reasons[0]);
-  expect(records.flatMap(({ reasons }) => reasons)).toEqual([]);
-  expect(code).toBe(0);
-  for (const name of strict)
-    expect(out).toMatch(new RegExp(`\\| ${name} +\\| strict +\\| 0 +\\| \\d+ +\\| 0 +\\| [\\d.]+ s`));
-  expect(out).toMatch(/\| redis-semaphore +\| \d+ +\| \d+ +\| [\d. s]+\| [\d.]+ s +\|/);
-});
+const ROWS: Readonly<Record<string, RegExp>> = {
+  ...Object.fromEntries(
+    ["planned-failover", "moving-address", "restart", "sentinels-replaced", "idle-dropped"].map((name) => [
+      `${name}/strict`,
+      new RegExp(`\\| ${name} +\\| strict +\\| 0 +\\| \\d+ +\\| 0 +\\| [\\d.]+ s`),
+    ]),
+  ),
+  "moving-address/redis-semaphore": /\| redis-semaphore +\| \d+ +\| \d+ +\| [\d. s]+\| [\d.]+ s +\|/,
+};
+
+test(
+  "operations cost strict no call, and the table has another library beside it",
+  { timeout: MISSING_MS },
+  async () => {
+    const verdicts = new Verdicts();
+    const together = await run("--only", Object.keys(ROWS).join());
+    expect(together.code).toBe(together.records.every(({ verdict }) => verdict === "not judged") ? 1 : 0);
+    for (const [name, row] of Object.entries(ROWS)) {
+      const runs = [together];
+      await verdicts.play([name], async () => {
+        const { out, records } = runs.pop() ?? (await run("--only", name));
+        const record = records.find((each) => each.name === name);
+        if (record?.verdict === "not judged") return record.reasons[0];
+        expect([record?.reasons, out]).toEqual([[], expect.stringMatching(row)]);
+        return undefined;
+      });
+    }
+    expect(await verdicts.missing()).toEqual({});
+  },
+);

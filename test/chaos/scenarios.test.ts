@@ -5,6 +5,7 @@ import { join } from "node:path";
 
 import { describe, expect, test } from "vitest";
 
+import { REPAIRS } from "../../src/lab/chaos/definition/faults.ts";
 import { obstacleTo } from "../../src/lab/chaos/real/abilities.ts";
 import { RealWorld } from "../../src/lab/chaos/real/real-world.ts";
 import type { PlayedScenario } from "../../src/lab/chaos/results/result.ts";
@@ -15,6 +16,7 @@ import { linesOf } from "../../src/lab/history/history.ts";
 import { isWhole } from "../harness/extent.ts";
 import { SEED as TEST_SEED } from "../harness/seed.ts";
 import { askJudge } from "../judge/ask-judge.ts";
+import { MISSING_MS, Verdicts } from "./verdicts.ts";
 
 const SEED = process.env["HOLDFAST_CHAOS_SEED"] ?? String(TEST_SEED);
 const FOLDER = join("reports", "chaos-failures");
@@ -41,23 +43,37 @@ test("every scenario selected for `npm test` exists in the catalogue", () => {
   expect(QUICK.filter((name) => !SCENARIOS.some((scenario) => scenario.name === name))).toEqual([]);
 });
 
+async function play(scenario: Scenario): Promise<string | undefined> {
+  const seed = `${SEED}/${scenario.name}`;
+  const result = await runIn(new RealWorld(scenario, seed), scenario, seed);
+  if (result.verdict === "not judged") return result.reason;
+  const second = await askJudge(result.history);
+  if (result.verdict === "failed" || second !== "") keep(result);
+  expect({ failures: result.failures, violations: result.violations, second }, scenario.name).toEqual({
+    failures: [],
+    violations: [],
+    second: "",
+  });
+  return undefined;
+}
+
+const verdicts = new Verdicts();
+
 describe(`scenarios (seed ${SEED})`, () => {
   for (const scenario of CHOSEN) {
     const obstacle = obstacleTo(scenario);
     const name = obstacle === undefined ? scenario.name : `${scenario.name} (not run: ${obstacle})`;
+    const kinds = scenario.steps.map(({ fault }) => fault.do).filter((kind) => !REPAIRS.has(kind));
     test.skipIf(obstacle !== undefined).concurrent(name, async ({ skip }) => {
-      const seed = `${SEED}/${scenario.name}`;
-      const result = await runIn(new RealWorld(scenario, seed), scenario, seed);
-      if (result.verdict === "not judged") skip(result.reason);
-      const second = await askJudge(result.history);
-      if (result.verdict === "failed" || second !== "") keep(result);
-      expect({ failures: result.failures, violations: result.violations, second }).toEqual({
-        failures: [],
-        violations: [],
-        second: "",
-      });
+      const reason = await verdicts.play(kinds.length > 0 ? kinds : [name], () => play(scenario));
+      skip(reason !== undefined, reason);
     });
   }
+});
+
+// The number keeps `npm run test:rest` from taking this test for done.
+test(`each kind of fault in ${CHOSEN.length} scenarios was judged`, { timeout: MISSING_MS }, async () => {
+  expect(await verdicts.missing()).toEqual({});
 });
 
 test("a scenario passes if a client is killed again while it restarts", async () => {
