@@ -3,6 +3,7 @@
  * fewer and shorter faults, to fit into the time limit. Faults of the holder come first: they find the most mistakes.
  */
 import { REDIS_CLUSTER_SIZE } from "../definition/cast.ts";
+import { noLockFault } from "../definition/faults.ts";
 import type { Fault, Scenario, Step } from "../definition/scenario.ts";
 import type { Setting, Topology } from "./topology.ts";
 
@@ -13,8 +14,10 @@ export const TRUSTED_SERVERS = 'its servers keep their data (restartGuard "trust
 
 const CAUGHT = { once: { holds: "any client" } } as const;
 const HOLDER = { clients: [] } as const;
-/** With the clean-up and the report, five minutes. */
-export const SUITE_MS = 290_000;
+/** With the clean-up and the report, six minutes. */
+export const TIME_LIMIT_MS = 350_000;
+/** Above this time limit, faults last longer in proportion. */
+const SUITE_MS = 290_000;
 /** Long enough for the default TTL of 10 s. */
 const OUTAGE = { untilExpiry: true, forMs: 15_000 } as const;
 /** Outlasts a client's mandate for the old primary, so later locks come from the new one. */
@@ -168,6 +171,32 @@ const CLUSTER_FAULTS: readonly Plan[] = [
   },
 ];
 
+/**
+ * Comes last, since it takes as long as the program waits. `wired`: the nodes that clients dial. No wait outlasts missing permissions, but
+ * a program may give up for good on them, so they are only for calls that the outage did not end.
+ */
+function noLock(nodes: readonly number[], wired: readonly number[]): Plan {
+  return {
+    name: "no-lock",
+    title:
+      "The program gets no lock until its calls fail: first a stranger holds its keys, then the servers are unreachable.",
+    steps: [
+      {
+        ...CAUGHT,
+        fault: noLockFault("take the keys", nodes),
+        forMs: 12_000,
+        untilFailure: { withinMs: 70_000 },
+      },
+      {
+        afterMs: 2_500,
+        fault: { do: "refuse connections", nodes: wired },
+        forMs: 15_000,
+        untilFailure: { withinMs: 35_000, otherwise: noLockFault("forbid writes", nodes) },
+      },
+    ],
+  };
+}
+
 export function suiteFor(setting: Setting, timeLimitMs: number = SUITE_MS): Plan[] {
   const size = setting.topology === "cluster" ? REDIS_CLUSTER_SIZE : (setting.cluster.nodes ?? 1);
   const nodes = Array.from({ length: size }, (_, index) => index + 1);
@@ -179,15 +208,21 @@ export function suiteFor(setting: Setting, timeLimitMs: number = SUITE_MS): Plan
     cluster: () => [...CLUSTER_FAULTS, ...networkFaults(nodes)],
   };
   const factor = Math.max(1, timeLimitMs / SUITE_MS);
-  return [...holderFaults(setting.topology), ...others[setting.topology]()].map((plan) => ({
+  const last = noLock(nodes, setting.topology === "address" ? [1] : nodes);
+  return [...holderFaults(setting.topology), ...others[setting.topology](), last].map((plan) => ({
     ...plan,
     steps: plan.steps.map((step) => withMoreTime(step, factor)),
   }));
 }
 
-/** A higher time limit lets more faults wait for the expiry of a long lock. */
+/** A higher time limit lets more faults wait for the expiry of a long lock, or the end of a long wait. */
 function withMoreTime(step: Step, factor: number): Step {
-  const { untilExpiry, forMs, repeat } = step;
+  const { untilExpiry, untilFailure, forMs, repeat } = step;
+  if (untilFailure !== undefined)
+    return {
+      ...step,
+      untilFailure: { ...untilFailure, withinMs: Math.round(untilFailure.withinMs * factor) },
+    };
   if (untilExpiry !== true) return step;
   return {
     ...step,

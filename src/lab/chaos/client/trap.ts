@@ -1,6 +1,7 @@
 /**
  * Freezes a process in the middle of a hold, so that a fault hits it there however short its holds are. The referee sets the trap by writing
- * a file. The first holder that renames the file is caught, and blocks until the referee removes it.
+ * a file. The first holder that renames the file is caught, and blocks until the referee removes it. The same trap can catch a process in
+ * what it does after a failed call.
  */
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -21,6 +22,8 @@ const TICK_MS = 0.5;
 const LONG_HOLD_MS = 1_000;
 
 export interface TrapSetting {
+  /** What the process is caught in: a hold, or the time that a hold would have taken, had the call not failed. */
+  readonly moment: "hold" | "failure";
   /** How far into a hold the trap springs, from 0 to 1. */
   readonly share: number;
   /** The length of a hold, for a process that has not finished one yet: a job may take only one lock before it exits. */
@@ -76,18 +79,29 @@ export class Trap {
     this.#lengths = [...this.#lengths.slice(1 - RECENT_HOLDS), monotonicMs() - since];
   }
 
+  /** A call has failed, or will have in `inMs`. `isIdle`: whether no request is in flight that may yet be granted. Returns a timer to cancel. */
+  refused(inMs: number = 0, isIdle: () => boolean = () => true): NodeJS.Timeout | undefined {
+    const setting = this.#setting("failure");
+    const spring = (): void => {
+      // A pause in a hold is another scenario's fault, with another remedy.
+      const isHolding = [...this.#held.keys()].some((lease) => lease.isHeld());
+      if (!isHolding && isIdle() && this.#setting("failure") !== undefined) this.#spring();
+    };
+    return setting && setTimeout(spring, inMs + setting.share * setting.typicalMs).unref();
+  }
+
   #settingFor(keys: readonly string[]): TrapSetting | undefined {
-    const setting = this.#setting();
+    const setting = this.#setting("hold");
     const { keys: preferred = [], until = 0 } = setting?.preferred ?? {};
     return monotonicMs() > until || keys.some((key) => preferred.includes(key)) ? setting : undefined;
   }
 
-  /** Undefined if the trap is not set. */
-  #setting(): TrapSetting | undefined {
+  /** Undefined if the trap is not set for this moment. */
+  #setting(moment: TrapSetting["moment"]): TrapSetting | undefined {
     try {
-      return existsSync(this.#file)
-        ? (JSON.parse(readFileSync(this.#file, "utf8")) as TrapSetting)
-        : undefined;
+      if (!existsSync(this.#file)) return undefined;
+      const setting = JSON.parse(readFileSync(this.#file, "utf8")) as TrapSetting;
+      return setting.moment === moment ? setting : undefined;
     } catch {
       // Another process was caught meanwhile.
       return undefined;
@@ -103,7 +117,10 @@ export class Trap {
   #freeze(lease: Hold): void {
     const held = this.#held.get(lease);
     if (held !== undefined) this.#held.set(lease, { ...held, timer: undefined });
-    if (!lease.isHeld() || this.#settingFor(held?.keys ?? []) === undefined) return;
+    if (lease.isHeld() && this.#settingFor(held?.keys ?? []) !== undefined) this.#spring();
+  }
+
+  #spring(): void {
     try {
       renameSync(this.#file, this.#caughtFile);
     } catch {

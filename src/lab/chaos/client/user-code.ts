@@ -19,6 +19,8 @@ export class UserCodeWatch {
   readonly trap: Trap | undefined;
   /** The ports of the scenario's servers that this process has dialled. */
   readonly dialled: Set<number> = new Set<number>();
+  /** How many connections to them it has begun. */
+  dials = 0;
   /** Receives the commands that are not holdfast's. */
   onCommand: Tap["sent"] | undefined;
   readonly #terms: WatchTerms;
@@ -52,6 +54,9 @@ export class UserCodeWatch {
     this.#tell(note);
   };
 
+  readonly failed = (failure: (Note & { type: "failed" })["failure"]): void =>
+    this.#tell({ type: "failed", failure, at: monotonicMs() });
+
   readonly wanted = (keys: readonly string[]): void => {
     const at = monotonicMs();
     if (at > this.#wanted.until) this.#wanted = { keys: new Set(), until: at + WANTS_MS };
@@ -71,7 +76,10 @@ export class UserCodeWatch {
 
   #dialled(host: string, port: number): boolean {
     const isServer = this.isScenarioNode(`:${port}`) || this.#terms.routes?.[port] !== undefined;
-    if (isServer) this.dialled.add(port);
+    if (isServer) {
+      this.dialled.add(port);
+      this.dials++;
+    }
     this.noted(isServer ? { type: "dialled" } : { type: "dialled", place: `${host}:${port}` });
     return isServer;
   }

@@ -4,6 +4,8 @@ import type { NodeReport } from "../../../errors.ts";
 import type { HoldfastEvent } from "../../../events.ts";
 import { CONTROL, type LeaseControl } from "../../../lease/lease-control.ts";
 import { type HistoryEvent, OPEN_END, type Operation } from "../../history/history.ts";
+import type { LockFailure } from "../results/result.ts";
+import type { Note } from "../run/notes.ts";
 import type { Worker } from "./worker.ts";
 import type { UserCodeWatch } from "./user-code.ts";
 import { WorkWatch } from "./work-watch.ts";
@@ -90,10 +92,8 @@ export class Witness {
   heard(event: HoldfastEvent): void {
     if (event.type === "acquired") {
       if (this.#isOnScenarioServers(event.nodes)) this.#acquired(event);
-    } else if (event.type === "acquire-failed") {
-      if (this.#isOnScenarioServers(event.nodes))
-        this.refused(this.#terms.now() - event.waitedMs, event.keys, event.code);
-    } else if (event.type === "extended" || event.type === "lost" || event.type === "released")
+    } else if (event.type === "acquire-failed") this.#failed(event);
+    else if (event.type === "extended" || event.type === "lost" || event.type === "released")
       for (const held of this.#held.get(nameOf(event)) ?? []) this.#recordChange(held, event);
   }
 
@@ -137,6 +137,16 @@ export class Witness {
     return { op, at, until, fence, extend, end };
   }
 
+  /** A call that was aborted, or timed out in the local queue, names no node. */
+  #failed({ nodes, waitedMs, keys, code }: HoldfastEvent & { type: "acquire-failed" }): void {
+    const { watch, now } = this.#terms;
+    const [isOurs, failure] = [this.#isOnScenarioServers(nodes), FAILURES[code]];
+    if (isOurs) this.refused(now() - waitedMs, keys, code);
+    if (failure === undefined || !(isOurs || nodes.length === 0)) return;
+    watch?.failed(failure);
+    watch?.trap?.refused();
+  }
+
   #isOnScenarioServers(nodes: readonly NodeReport[]): boolean {
     const { watch } = this.#terms;
     if (watch === undefined) return nodes.length > 0;
@@ -171,7 +181,7 @@ export class Witness {
     watch?.noted({ type: "settings", ...settingsOf(control) });
     // The trap may freeze the process here, which is no part of the work.
     watch?.trap?.granted(lease, keys);
-    const held = { op, control, work: watch && new WorkWatch(op, control, watch.noted), isReleasing: false };
+    const held = { op, control, work: watch && new WorkWatch(op, control, watch), isReleasing: false };
     const name = nameOf(event);
     this.#held.set(name, [...(this.#held.get(name) ?? []), held]);
     control.onYield = (step) => {
@@ -207,7 +217,7 @@ export class Witness {
       this.#terms.record({ ...fact, type: "extended", startedAt, startedBy: startedAt, until });
     } else if (event.type === "lost" && !control.isOpen && !isReleasing) {
       this.#terms.record({ ...fact, type: "lost", cause: event.cause, until });
-      held.work?.lost();
+      held.work?.lost(event.cause);
     }
   }
 
@@ -241,12 +251,24 @@ const REPLY_MS = 150;
 /** A timer that reports a loss at the exact expiry may fire this late. */
 const TIMER_MS = 50;
 
+/** By the code of a failed call. */
+const FAILURES: Readonly<Record<string, LockFailure | "aborted">> = {
+  CONTENDED: "refusal",
+  ACQUIRE_TIMEOUT: "refusal",
+  QUORUM_UNREACHABLE: "outage",
+  ABORTED: "aborted",
+};
+
 function nameOf({ keys, fence }: { readonly keys: readonly string[]; readonly fence: number }): string {
   return JSON.stringify([keys, fence]);
 }
 
 /** Read from the call itself, since a program's code can override its variables. */
-function settingsOf({ terms }: LeaseControl): { ttlMs: number; restartGuard: string } {
+function settingsOf({ terms }: LeaseControl): Omit<Note & { type: "settings" }, "type"> {
   const { call, home } = terms as Acquisition;
-  return { ttlMs: call.askedTtlMs ?? call.ttlMs, restartGuard: home.settings.restartGuard };
+  const settings = { ttlMs: call.askedTtlMs ?? call.ttlMs, restartGuard: home.settings.restartGuard };
+  // The signal may be a timeout, as it is in a semaphore.
+  if (call.waitMs === Infinity && call.signal !== undefined && !call.once) return settings;
+  // Rounded, since a program may compute its wait from a deadline.
+  return { ...settings, waitMs: call.once ? 0 : Math.min(1_000 * Math.ceil(call.waitMs / 1_000), OPEN_END) };
 }

@@ -1,16 +1,17 @@
 /** Watches the work under one lease for what events do not show: a hold without work, and a body that outlives its lease. */
 import { promiseHooks } from "node:v8";
 
+import type { LossCause } from "../../../errors.ts";
 import type { LeaseControl } from "../../../lease/lease-control.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
-import type { Note } from "../run/notes.ts";
+import type { UserCodeWatch } from "./user-code.ts";
 
 /** A hold that awaits nothing but lasts longer has done synchronous work. */
 const EMPTY_MS = 2;
 
 export class WorkWatch {
   readonly #op: string;
-  readonly #noted: (note: Note) => void;
+  readonly #watch: UserCodeWatch;
   readonly #since = monotonicMs();
   /** The promises that the body created before its first `await`, and that have not settled. */
   readonly #pending = new Set<Promise<unknown>>();
@@ -20,9 +21,9 @@ export class WorkWatch {
   #isRunning = false;
   #isLost = false;
 
-  constructor(op: string, control: LeaseControl, noted: (note: Note) => void) {
+  constructor(op: string, control: LeaseControl, watch: UserCodeWatch) {
     this.#op = op;
-    this.#noted = noted;
+    this.#watch = watch;
     control.watchBody = (body) => this.#run(body);
     setImmediate(() => {
       this.#isFirstTurn = false;
@@ -30,15 +31,16 @@ export class WorkWatch {
     });
   }
 
-  lost(): void {
+  lost(cause: LossCause): void {
+    if (cause !== "closed") this.#watch.failed("lost lease");
     this.#isLost = true;
-    if (this.#isRunning) this.#noted({ type: "outlives", op: this.#op });
+    if (this.#isRunning) this.#watch.noted({ type: "outlives", op: this.#op });
   }
 
   releasing(): void {
     const leavesWork = this.#pending.size > 0;
     if (this.#isFirstTurn && !this.#isLost && (leavesWork || monotonicMs() < this.#since + EMPTY_MS))
-      this.#noted({ type: "empty", op: this.#op, leavesWork });
+      this.#watch.noted({ type: "empty", op: this.#op, leavesWork });
   }
 
   #run<T>(body: () => T): T {
@@ -56,7 +58,7 @@ export class WorkWatch {
     if (result instanceof Promise) {
       const ended = (): void => {
         this.#isRunning = false;
-        if (this.#isLost) this.#noted({ type: "returned", op: this.#op });
+        if (this.#isLost) this.#watch.noted({ type: "returned", op: this.#op });
       };
       this.#isRunning = true;
       result.then(ended, ended);

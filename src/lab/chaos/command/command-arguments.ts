@@ -68,11 +68,11 @@ scenarios
 
 for CI
   --time-limit 10m    end the run after this time (90s, 10m, 1h): the rest is
-                      "not run", and the exit code 1 (default: none; 5m for the
+                      "not run", and the exit code 1 (default: none; 6m for the
                       built-in scenarios of an application, whose faults last
                       longer with a higher limit)
-  --fail-if LIMIT     fail if this condition holds, such as "overlap > 0 ms";
-                      can be given several times. The figures:
+  --fail-if LIMIT     fail if this condition holds, such as "overlap > 0 ms" or
+                      "warnings > 0"; can be given several times. The figures:
 ${folded(`                      ${LIMIT_NAMES.join(", ")}`, " ".repeat(22))}
   --baseline RUN      fail if a scenario is worse than in this earlier run
   --json              print the summary as JSON, for programs

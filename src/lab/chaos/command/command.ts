@@ -4,8 +4,8 @@ import { printable, printableJson } from "../../../text.ts";
 import { type CommandOutput, exitCodeOrUsage, folded, orUsage } from "../../../usage.ts";
 import { checkAdapterCommand } from "../adapters/command.ts";
 import { Application, withCheck } from "../application/application.ts";
-import { SUITE_MS } from "../application/suite.ts";
-import { subjectOf } from "../subject/subject.ts";
+import { TIME_LIMIT_MS } from "../application/suite.ts";
+import { sharesData } from "../subject/subject.ts";
 import { type Arguments, argumentsIn, HELP, namedIn } from "./command-arguments.ts";
 import { entriesOf } from "../compare/comparison.ts";
 import { userContestant } from "../compare/contestants.ts";
@@ -64,7 +64,7 @@ async function scenariosOf(
 
 /** What differs in a run that tests a user's application. */
 function applicationOptions(args: Arguments, application: Application | undefined) {
-  const own = args.scenarios.filter((scenario) => subjectOf(scenario).isApplication);
+  const own = args.scenarios.filter(sharesData);
   const lacksCheck = own.some(({ expect }) => expect.check === undefined);
   const isBuiltIn = application !== undefined && args.file === undefined;
   return {
@@ -72,10 +72,11 @@ function applicationOptions(args: Arguments, application: Application | undefine
     isolatesChecks: args.check !== undefined,
     caveat: lacksCheck ? "Your data is not judged, only your locks: there is no --check" : undefined,
     notes: isBuiltIn ? application.notes : undefined,
+    ...(own.length > 0 && { timeAdvice: "raise --time-limit, or lower the TTL" }),
     ...(isBuiltIn &&
       args.timeLimitMs === undefined && {
-        timeLimitMs: SUITE_MS,
-        timeAdvice: "5 minutes; raise --time-limit, or lower the TTL",
+        timeLimitMs: TIME_LIMIT_MS,
+        timeAdvice: "6 minutes; raise --time-limit, or lower the TTL",
       }),
   };
 }

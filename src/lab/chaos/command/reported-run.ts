@@ -14,7 +14,7 @@ import { recordOf, type ScenarioRecord } from "../results/record.ts";
 import { junitOf } from "../report/junit.ts";
 import { reportOf, type ReportAbout } from "../report/report.ts";
 import { outputAsText } from "../report/story.ts";
-import { describeEvidence, describeUsed } from "../report/words.ts";
+import { describeEvidence, describeUsed, listFailures } from "../report/words.ts";
 import { MARKS, renderTable } from "../report/table.ts";
 import type { ReportedScenario } from "../results/result.ts";
 import { RunFolder } from "./run-folder.ts";
@@ -235,13 +235,12 @@ const SHOWN_MAX = 5;
 const INDENT = " ".repeat(24);
 
 function progressLine(record: ScenarioRecord, elapsedMs: number): string {
-  const { name, figures, warning, evidence, measured } = record;
+  const { name, figures, measured } = record;
   const reasons = record.reasons.flatMap((text) => text.split("\n"));
   const details = [
     ...reasons.slice(0, SHOWN_MAX),
     ...(reasons.length > SHOWN_MAX ? [`and ${reasons.length - SHOWN_MAX} more`] : []),
-    ...(warning === undefined ? [] : [`warning: ${warning}`]),
-    ...(evidence?.faults ? [describeEvidence(evidence)] : []),
+    ...remarksOn(record),
   ];
   const lost = measured !== undefined && figures?.losses ? `, ${figures.losses} lost` : "";
   const leases = figures === undefined ? "" : ` ${counted(figures.leases, "lease")}${lost}`;
@@ -249,6 +248,16 @@ function progressLine(record: ScenarioRecord, elapsedMs: number): string {
     `${elapsed(elapsedMs)}  ${signOf(record).padEnd(13)}${printable(name).padEnd(42)}${leases}`.trimEnd(),
     ...details.map((text) => folded(INDENT + printable(text), INDENT)),
   ].join("\n");
+}
+
+function remarksOn({ remedy, warning, note, evidence }: ScenarioRecord): string[] {
+  return [
+    remedy && `likely remedy: ${remedy}`,
+    warning && `warning: ${warning}`,
+    note && `note: ${note}`,
+    evidence?.faults && describeEvidence(evidence),
+    evidence?.met?.length && `the program met ${listFailures(evidence.met)}`,
+  ].flatMap((words) => words || []);
 }
 
 /** A compared lock with two holders has not passed, even if it never promised to survive that data loss. */

@@ -1,5 +1,6 @@
 /** The course of a trial: warms the lock up, plays the script, and adds its measurements to the result. */
 import { lengthOf, longestFirst } from "../../history/spans.ts";
+import type { Doubt } from "../judge/doubt.ts";
 import { delayOf, describeStall, unplannedStalls } from "../judge/interference.ts";
 import type { Measurements, PlayedScenario } from "../results/result.ts";
 import type { Course, Interruption } from "../run/runner.ts";
@@ -84,7 +85,7 @@ export class ScriptCourse implements Course {
   }
 
   /** A run passes only if the lock had the chance to fail. */
-  #whyNotExposed(): string | undefined {
+  #whyNotExposed(): Doubt | undefined {
     const { world, chances } = this.#site;
     const history = world.journal.history();
     const stalls = unplannedStalls({ history, startedAt: this.#startedAt, stalls: world.stalls });

@@ -23,13 +23,29 @@ export type Ability =
   | "end and stop clients"
   | "set clocks of clients";
 
+/**
+ * The faults of the scenario `no-lock`. After `take the keys`, a stranger takes each contended key as soon as it is free, and keeps it.
+ * `forbid writes` takes the default user's permission for writes and scripts. holdfast/chaos exports `Fault`, which therefore gets no new
+ * variants: a program may switch over all of them.
+ */
+type NoLockAction = "take the keys" | "free the keys" | "forbid writes";
+type Action = Fault["do"] | NoLockAction;
+
+export function noLockFault(action: NoLockAction, nodes: readonly number[]): Fault {
+  return { do: action as Action, nodes } as Fault;
+}
+
+export function actionOf<T extends Fault>(fault: T): T["do"] | NoLockAction {
+  return fault.do;
+}
+
 interface FaultFacts {
   readonly needs: Ability;
   /** The condition of the targets, until the fault is undone. */
   readonly condition?: Condition;
   /** The conditions that the fault ends. */
   readonly cures?: readonly Condition[];
-  readonly undoneBy?: Fault["do"];
+  readonly undoneBy?: Action;
   /** Its numeric fields; a fault that `passes` always has `ms`. */
   readonly amounts?: readonly ("ms" | "jitterMs" | "rate" | "percent")[];
   /** The fault ends by itself after its `ms`. */
@@ -50,7 +66,7 @@ const WRONG_CLOCK: FaultFacts = {
   undoneBy: "set the clock right",
 };
 
-export const FACTS: Readonly<Record<Fault["do"], FaultFacts>> = {
+export const FACTS: Readonly<Record<Action, FaultFacts>> = {
   kill: { needs: "end and stop servers", condition: "down", undoneBy: "restart" },
   restart: { needs: "end and stop servers", cures: RESTARTED, forgets: "disk" },
   "restart empty": { needs: "end and stop servers", cures: RESTARTED, forgets: "always" },
@@ -79,6 +95,9 @@ export const FACTS: Readonly<Record<Fault["do"], FaultFacts>> = {
   "run a busy script": { needs: "command servers", condition: "hung", passes: true },
   "require a password": { needs: "command servers", condition: "locked", undoneBy: "allow everybody" },
   "forbid scripts": { needs: "command servers", condition: "locked", undoneBy: "allow everybody" },
+  "forbid writes": { needs: "command servers", condition: "locked", undoneBy: "allow everybody" },
+  "take the keys": { needs: "command servers", undoneBy: "free the keys" },
+  "free the keys": { needs: "command servers" },
   "hang up on listeners": { needs: "command servers" },
   "forbid notices": { needs: "command servers", undoneBy: "allow everybody" },
   "forge notices": { needs: "command servers", passes: true },
@@ -133,12 +152,21 @@ export function repairOf(fault: Fault): Fault | undefined {
   return undoneBy === undefined ? undefined : ({ ...fault, do: undoneBy } as Fault);
 }
 
+function faultsIn(steps: Scenario["steps"]): Fault[] {
+  return steps.flatMap(({ fault, untilFailure }) => [fault, untilFailure?.otherwise ?? []].flat());
+}
+
 export function needsOf({ steps, locker }: Scenario): ReadonlySet<Ability> {
-  const needs = new Set<Ability>(steps.map(({ fault }) => factsOf(fault).needs));
+  const needs = new Set<Ability>(faultsIn(steps).map((fault) => factsOf(fault).needs));
   for (const { once } of steps) if (once !== undefined && "node" in once) needs.add("break connections");
   if (steps.some(({ once }) => once !== undefined && "primary" in once))
     needs.add(locker?.mode === "cluster" ? "command a Redis Cluster" : "fail over servers");
   return needs;
+}
+
+/** Holdfast fails a call at once then, since waiting will not help. */
+export function needsOperator(fault: Fault): boolean {
+  return actionOf(fault) === "forbid writes" || fault.do === "forbid scripts";
 }
 
 export function isAboutClients(fault: Fault): fault is ClientFault {

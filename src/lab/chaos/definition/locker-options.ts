@@ -9,11 +9,7 @@ export interface PlannedOptions extends Required<Omit<LockerPlan, "nodeTimeoutMs
   readonly rules: ValidityRules;
 }
 
-export function lockerOptionsOf(
-  { locker = {} }: Pick<Scenario, "locker">,
-  keepsSettings = false,
-): PlannedOptions {
-  const plan = keepsSettings ? withLibraryDefaults(locker) : locker;
+export function lockerOptionsOf({ locker: plan = {} }: Pick<Scenario, "locker">): PlannedOptions {
   const { mode = "quorum", ttlMs = 1_000, maxTtlMs = ttlMs, clockWindowMs = 50, nodeTimeoutMs } = plan;
   const rules = { driftFactor: DRIFT_FACTOR, clockWindowMs };
   const restartGuard = plan.restartGuard ?? "strict";

@@ -2,7 +2,7 @@
 import type { ClusterPlan, Expectation, LockerPlan, Outcome, Scenario, Step, Work } from "./scenario.ts";
 import { placeholderObjection } from "../real/variables.ts";
 import { headerObjection, requestObjection } from "../traffic/requests.ts";
-import { SUBJECT, subjectOf } from "../subject/subject.ts";
+import { SUBJECT } from "../subject/subject.ts";
 import { type Cast, castOf } from "./cast.ts";
 import { FACTS, isAboutNetwork, repairOf } from "./faults.ts";
 import {
@@ -137,6 +137,7 @@ function scenarioRule(cast: FormCast, steps: number): Rule {
     fault: faultRule(cast),
     forMs: amount(),
     untilExpiry: flag,
+    untilFailure: fields({ withinMs: amount(1), otherwise: faultRule(cast) }, ["withinMs"]),
     repeat: fields({ times: whole(1), withinMs: amount(1) }, ["times", "withinMs"]),
   };
   const expectation: Fields<Expectation> = {
@@ -253,10 +254,11 @@ function* failoverStepObjections(steps: readonly Step[], failover: ClusterPlan["
   }
 }
 
-function* holderObjections(scenario: Scenario) {
-  const { steps, expect } = scenario;
+function* holderObjections({ work, steps, expect }: Scenario) {
   const first = steps.findIndex(catchesHolder);
-  if (!subjectOf(scenario).isUserCode) {
+  if ((work.module ?? work.program) === undefined) {
+    const failing = steps.findIndex(({ untilFailure }) => untilFailure !== undefined);
+    if (failing >= 0) yield `steps[${failing}].untilFailure needs work.module or work.program`;
     if (first >= 0) yield `steps[${first}].once.holds needs work.module or work.program`;
     if (expect.asApplication === true) yield "expect.asApplication needs work.module or work.program";
   }
@@ -265,7 +267,9 @@ function* holderObjections(scenario: Scenario) {
 
 /** `first`: the first step that catches a holder, or -1. */
 function* holderStepObjections(steps: readonly Step[], first: number) {
-  for (const [index, { fault, untilExpiry }] of steps.entries()) {
+  for (const [index, { fault, untilExpiry, untilFailure }] of steps.entries()) {
+    if (untilExpiry === true && untilFailure !== undefined)
+      yield `steps[${index}] has untilExpiry and untilFailure: give one of them`;
     const needsHolder = untilExpiry === true || ("clients" in fault && fault.clients?.length === 0);
     if (needsHolder && (first < 0 || index < first))
       yield `steps[${index}] refers to a holder, and no step has caught one with once.holds`;

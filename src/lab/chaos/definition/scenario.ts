@@ -111,6 +111,11 @@ export interface Step {
   readonly forMs?: number;
   /** The next step waits until the caught holder's locks have expired, but no longer than `forMs`. The fault is then repaired. */
   readonly untilExpiry?: boolean;
+  /**
+   * For a module or program: the next step waits for `forMs`, and until a call has failed, but no longer than `withinMs`. The fault is then
+   * repaired. If the program's wait is longer than that, the fault `otherwise` follows, until a call has failed.
+   */
+  readonly untilFailure?: { readonly withinMs: number; readonly otherwise?: Fault };
   /** Takes the step `times` times, or fewer if another one would end after `withinMs`. Default once. */
   readonly repeat?: { readonly times: number; readonly withinMs: number };
 }

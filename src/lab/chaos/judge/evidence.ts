@@ -1,9 +1,10 @@
 /** What a scenario has shown: whether its faults met a holder at work, and whether another client wanted that key meanwhile. */
 import { groupedBy, type History } from "../../history/history.ts";
 import type { Span } from "../../history/spans.ts";
-import { isAboutClients } from "../definition/faults.ts";
+import { actionOf, isAboutClients } from "../definition/faults.ts";
 import type { Fault } from "../definition/scenario.ts";
-import type { Evidence } from "../results/result.ts";
+import { LOCK_FAILURES } from "../report/words.ts";
+import type { Evidence, LockFailure } from "../results/result.ts";
 import { type ClientNote, notesOf } from "../run/notes.ts";
 
 /** A fault other than a repair, until it was repaired. */
@@ -36,15 +37,14 @@ export interface Exposure {
 /** A holder learns of its grant later than the server refuses others. */
 const GRANT_MS = 100;
 
+/** `idle`: the holds that covered no work. */
 export function exposuresOf(
   history: History,
   notes: readonly ClientNote[],
   faults: readonly PlacedFault[],
+  idle: ReadonlySet<string>,
 ): Exposure[] {
-  const abandoned = new Set(
-    notesOf(notes, "empty").flatMap(({ op, leavesWork }) => (leavesWork ? [op] : [])),
-  );
-  const working = holdsOf(history).filter(({ op }) => !abandoned.has(op));
+  const working = holdsOf(history).filter(({ op }) => !idle.has(op));
   const calls = groupedBy(callsOf(history, notes), ({ key }) => key);
   return faults.map((placed) => {
     const { fault, from, to } = placed;
@@ -92,6 +92,25 @@ export function evidenceOf(exposures: readonly Exposure[]): Evidence {
     faultsContended: exposures.filter(({ rivals }) => rivals.size > 0).length,
     rivalCalls: new Set(exposures.flatMap(({ rivals }) => [...rivals])).size,
   };
+}
+
+/** How a call ends that this fault outlasts. */
+export function failureBy(fault: Fault): LockFailure {
+  return actionOf(fault) === "take the keys" || isAboutClients(fault) ? "refusal" : "outage";
+}
+
+/** The failures that a program has had to handle. A call that it aborts during a fault has met that fault. */
+export function failuresIn(
+  notes: readonly ClientNote[],
+  faults: readonly PlacedFault[],
+  since: number = -Infinity,
+): LockFailure[] {
+  const met = notesOf(notes, "failed").flatMap(({ failure, at }) => {
+    if (at < since) return [];
+    if (failure !== "aborted") return failure;
+    return faults.flatMap(({ fault, from, to }) => (from <= at && at <= to ? failureBy(fault) : []));
+  });
+  return LOCK_FAILURES.filter((failure) => met.includes(failure));
 }
 
 /** Beside faults of servers or the network, pausing or restarting a client only sets the stage. */

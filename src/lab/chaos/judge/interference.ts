@@ -7,6 +7,7 @@ import { type History, type LeaseRecord, leasesOf, OPEN_END, pausesOf } from "..
 import { longestFree, type Overlap, overlapsOf } from "../../history/overlaps.ts";
 import { lengthOf, longestFirst, type Span, without } from "../../history/spans.ts";
 import { type Stall, STALL_MS } from "../machine/stalls.ts";
+import { CALMER_MACHINE, type Doubt, doubt } from "./doubt.ts";
 
 /** The properties that are about time. */
 const TIMING_PROPERTIES: ReadonlySet<string> = new Set(["S9", "L1", "L2", "L4"]);
@@ -85,7 +86,7 @@ export function unplannedStalls({
     .filter((stall) => stall.to > startedAt && lengthOf(stall) >= STALL_MS);
 }
 
-export function describeStall(stall: Stall): string {
+export function describeStall(stall: Stall): Doubt {
   const who = stall.who === "referee" ? "" : ` (${stall.who} got no CPU time)`;
-  return `this machine stalled for ${Math.round(lengthOf(stall))} ms${who}`;
+  return doubt(`this machine stalled for ${Math.round(lengthOf(stall))} ms${who}`, CALMER_MACHINE);
 }

@@ -26,10 +26,26 @@ const MEASURES: Readonly<
   leases: { unit: "", of: ({ leases }) => leases },
 };
 
-/** Counted per run. */
-const COUNTS: readonly ScenarioRecord["verdict"][] = ["passed", "failed", "not run", "not judged"];
+type Count = (records: readonly ScenarioRecord[]) => readonly [count: number, details: string];
 
-export const LIMIT_NAMES: readonly string[] = [...Object.keys(MEASURES), ...COUNTS];
+const VERDICTS: readonly ScenarioRecord["verdict"][] = ["passed", "failed", "not run", "not judged"];
+
+/** Counted per run. */
+const COUNTS: Readonly<Record<string, Count>> = {
+  ...Object.fromEntries(
+    VERDICTS.map((name): [string, Count] => [
+      name,
+      (all) => [all.filter(({ verdict }) => verdict === name).length, name],
+    ]),
+  ),
+  warnings: (all) => {
+    const warned = all.filter(({ warning }) => warning !== undefined);
+    const [first] = warned;
+    return [warned.length, `with a warning${first ? `, first ${first.name}: ${first.warning}` : ""}`];
+  },
+};
+
+export const LIMIT_NAMES: readonly string[] = [...Object.keys(MEASURES), ...Object.keys(COUNTS)];
 
 const COMPARISONS: Readonly<Record<string, (value: number, limit: number) => boolean>> = {
   ">": (value, limit) => value > limit,
@@ -54,7 +70,7 @@ function partsOf(text: string): { name: string; unit: string; isBeyond: (value: 
 export function limitIn(text: string): Limit {
   const { name, unit, isBeyond } = partsOf(text);
   const measure = Object.hasOwn(MEASURES, name) ? MEASURES[name] : undefined;
-  if (measure === undefined && !COUNTS.some((each) => each === name))
+  if (!LIMIT_NAMES.includes(name))
     throw new RangeError(
       `there is no figure ${shownName(name)}; these are: ${LIMIT_NAMES.join(", ")}${didYouMean(name, LIMIT_NAMES)}`,
     );
@@ -64,8 +80,8 @@ export function limitIn(text: string): Limit {
     throw new RangeError(`${name} is a time with a unit, such as 5 s; got ${shownName(text)}`);
   if (measure !== undefined) return { text, exceededIn: (records) => worstOf(records, measure, isBeyond) };
   const exceededIn = (records: readonly ScenarioRecord[]): string | undefined => {
-    const found = records.filter(({ verdict }) => verdict === name).length;
-    return isBeyond(found) ? `${found} ${name}` : undefined;
+    const [found = 0, details] = COUNTS[name]?.(records) ?? [];
+    return isBeyond(found) ? `${found} ${details}` : undefined;
   };
   return { text, exceededIn };
 }

@@ -3,7 +3,8 @@ import { counted } from "../../../text.ts";
 import type { LockVerdict } from "../compare/comparison.ts";
 import type { Limit } from "./limits.ts";
 import type { ScenarioRecord } from "../results/record.ts";
-import { duration, tally } from "../report/words.ts";
+import { totalEvidence } from "../results/run-summary.ts";
+import { describeMet, duration, tally } from "../report/words.ts";
 
 /** A condition on the whole run. */
 export interface RunCheck {
@@ -51,7 +52,8 @@ export function runVerdictOf(records: readonly ScenarioRecord[], criteria: Crite
         ? "NOT JUDGED"
         : "FAILED";
   const counts = locks === undefined ? tally(records) : tallyOfLocks(locks);
-  const headline = `${word}: ${[caveat, ...failures, counts, pointerToWarnings(records)].filter(Boolean).join("; ")}`;
+  const parts = [caveat, ...failures, counts, lessonOf(records, wrong === 0), pointerToWarnings(records)];
+  const headline = `${word}: ${parts.filter(Boolean).join("; ")}`;
   return { verdict: wrong === 0 ? "passed" : "failed", headline, checks };
 }
 
@@ -73,6 +75,14 @@ function gapsIn(records: readonly ScenarioRecord[], { locks, needsEveryVerdict }
 /** An application or a lock that was not tested to the end has not failed. */
 function testsUsersCode(records: readonly ScenarioRecord[], { locks, needsEveryVerdict }: Criteria): boolean {
   return needsEveryVerdict === true || locks !== undefined || records.some(({ isUntested }) => isUntested);
+}
+
+/** The remedy for a user's code that has failed, or else what its pass is worth. */
+function lessonOf(records: readonly ScenarioRecord[], hasPassed: boolean): string | undefined {
+  const failed = records.find(({ remedy }) => remedy !== undefined);
+  if (failed !== undefined) return `likely remedy for ${failed.name}: ${failed.remedy}`;
+  const met = hasPassed ? totalEvidence(records)?.met : undefined;
+  return met && describeMet(met);
 }
 
 function pointerToWarnings(records: readonly ScenarioRecord[]): string | undefined {

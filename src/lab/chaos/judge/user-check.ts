@@ -9,6 +9,7 @@ import { ProcessGroup } from "../program/process-group.ts";
 import { plainVariables } from "../real/variables.ts";
 import type { PlayedScenario } from "../results/result.ts";
 import { defaultExportOf, urlOf } from "../subject/user-module.ts";
+import type { Judged } from "./verdict.ts";
 
 const CHECK_MS = 60_000;
 const SHOWN_CHARACTERS = 1_000;
@@ -24,7 +25,8 @@ export interface CheckOptions {
 }
 
 /** A failed check fails the scenario, however busy the machine was. Work that never had a lock left nothing to check. */
-export async function checked(result: PlayedScenario, options: CheckOptions = {}): Promise<PlayedScenario> {
+export async function checked(judged: Judged, options: CheckOptions = {}): Promise<PlayedScenario> {
+  const { remedyForData, ...result } = judged;
   const { check } = result.scenario.expect;
   const { over = new AbortController().signal } = options;
   if (check === undefined || over.aborted || eventsOf(result.history, "acquired").length === 0) return result;
@@ -40,7 +42,8 @@ export async function checked(result: PlayedScenario, options: CheckOptions = {}
   end();
   if (problems?.length === 0 || over.aborted) return result;
   const why = problems?.join("; ") ?? `it did not end within ${CHECK_MS / 1_000} s`;
-  return withFailedCheck(result, `the check ${[check].flat().join(" ")} failed: ${why}`);
+  const remedy = problems === undefined ? "let the check end, and close its connections" : remedyForData;
+  return withFailedCheck({ ...result, remedy }, `the check ${[check].flat().join(" ")} failed: ${why}`);
 }
 
 function withFailedCheck(result: PlayedScenario, failure: string): PlayedScenario {

@@ -1,12 +1,15 @@
 /** The referee: turns what was observed in a world into a verdict. Every scenario, worker and compared lock is judged here. */
 import { check, type Property } from "../../history/checkers.ts";
 import { type History, isScenarioEvent } from "../../history/history.ts";
-import { lengthOf } from "../../history/spans.ts";
+import { overlapsOf } from "../../history/overlaps.ts";
+import { joined, lengthOf } from "../../history/spans.ts";
 import { figuresOf } from "../results/figures.ts";
+import type { Doubt } from "./doubt.ts";
 import { delayOf, explainingStall, describeStall, unplannedStalls } from "./interference.ts";
 import { type Overrun, overrunsOf } from "./overruns.ts";
-import { copyName, duration } from "../report/words.ts";
-import type { Evidence, UsedSettings, Figures, Moment, PlayedScenario } from "../results/result.ts";
+import { remedyForData, remedyForLocks } from "./remedy.ts";
+import { duration } from "../report/words.ts";
+import type { Evidence, UsedSettings, Moment, PlayedScenario } from "../results/result.ts";
 import type { Scenario } from "../definition/scenario.ts";
 import { subjectOf } from "../subject/subject.ts";
 import type { World } from "../run/world.ts";
@@ -24,10 +27,12 @@ export interface Observed {
   /** What a lock did wrong if it has two holders after a fault of this scenario. */
   readonly mistake?: string | undefined;
   /** Why the run proves nothing, unless it found a violation or a defect. */
-  readonly doubt?: string | undefined;
+  readonly doubt?: Doubt | undefined;
   /** Why the faults did not reach the user's code. Unlike after `doubt`, a repeat on a calm machine would not help. */
-  readonly untested?: string | undefined;
+  readonly untested?: Doubt | undefined;
   readonly warnings?: readonly string[];
+  readonly notes?: readonly string[];
+  readonly leavesWork?: boolean;
   readonly evidence?: Evidence | undefined;
   readonly used?: UsedSettings | undefined;
 }
@@ -46,13 +51,18 @@ type Observations = Pick<
   | "output"
 >;
 
-export function judge(world: Observations, observed: Observed): PlayedScenario {
+/** A result whose check has not run yet. */
+export type Judged = PlayedScenario & {
+  /** The remedy if the check fails. */
+  readonly remedyForData?: string | undefined;
+};
+
+export function judge(world: Observations, observed: Observed): Judged {
   const { scenario, seed, startedAt, promises, unmet = [], mistake, untested, doubt = untested } = observed;
   const [history, endedAt] = [world.journal.history().filter(isScenarioEvent), world.now()];
   const run = { history, startedAt, endedAt, violations: check(history, promises) };
   const stalls = unplannedStalls({ ...run, stalls: world.stalls });
-  const { late, overruns } = findLateWork(history, world, scenario);
-  const certain = overruns.find((each) => each.excessMs > delayOf(each.client, each, stalls));
+  const { late, overruns, certain, ...remarks } = lateWorkIn(history, world, scenario, stalls);
   const overrun = overrunMoment(certain ?? overruns.find(({ excessMs }) => excessMs > 0));
   const worked = overrun.map(({ words }) => words);
   const waits = [...observed.waits, ...world.troubles];
@@ -62,8 +72,7 @@ export function judge(world: Observations, observed: Observed): PlayedScenario {
   const stall = isWrong ? explainingStall({ ...run, stalls, waits, defects }) : undefined;
   const isSound = run.violations.length + defects.length + world.troubles.length === 0;
   const reason = (isSound ? doubt : undefined) ?? (stall && describeStall(stall));
-  const figures = figuresOf(history);
-  return {
+  const result = {
     ...verdictOf(isWrong, reason, untested),
     ...run,
     scenario,
@@ -71,24 +80,46 @@ export function judge(world: Observations, observed: Observed): PlayedScenario {
     nodes: world.nodes,
     clients: world.clients,
     failures,
-    figures,
+    figures: figuresOf(history),
     worst: worstMomentOf({ ...run, failures: waits }, stalls, mistake) ?? overrun[0],
-    warning: stall === undefined ? warningOf(observed, figures, late[0]) : undefined,
-    ...aboutUserCode(world, observed, late),
+  };
+  return {
+    ...result,
+    ...(stall === undefined && remarksOn(result, observed, remarks)),
+    ...aboutUserCode(world, observed, result, late),
   };
 }
 
-function aboutUserCode({ output }: Observations, { evidence, used }: Observed, late: readonly Overrun[]) {
+function aboutUserCode(
+  { output }: Observations,
+  observed: Observed,
+  result: PlayedScenario,
+  late: readonly Overrun[],
+) {
+  const { evidence, used, waits, leavesWork = false } = observed;
+  if (evidence === undefined) return undefined;
   const lateWork = late.flatMap(({ client, from, to, excessMs }) =>
     excessMs > 0 ? [{ client, from, to }] : [],
   );
-  return evidence && { evidence, used, output: output?.lines(), lateWork };
+  const symptoms = { ...result, evidence, used, late, leavesWork };
+  const remedy = result.verdict === "failed" ? remedyForLocks(symptoms, waits) : undefined;
+  return {
+    evidence,
+    used,
+    output: output?.lines(),
+    lateWork,
+    remedy,
+    remedyForData: remedyForData(symptoms),
+  };
 }
 
-/** `overruns`: the late work that can fail the scenario. An application's fences or idempotency keys may make it harmless. */
-function findLateWork(history: History, world: Observations, scenario: Scenario) {
+/** `certain`: the worst of the `overruns` that no stall explains. */
+function lateWorkIn(history: History, world: Observations, scenario: Scenario, stalls: World["stalls"]) {
   const late = world.judgesWork ? overrunsOf(history, world.notes, world.now()) : [];
-  return { late, overruns: subjectOf(scenario).isApplication ? [] : late };
+  const isCertain = (each: Overrun) => each.excessMs > delayOf(each.client, each, stalls);
+  const hasCheck = scenario.expect.check !== undefined;
+  const verdict = subjectOf(scenario).standard.lateWork({ late, certain: late.find(isCertain), hasCheck });
+  return { ...verdict, late, certain: verdict.overruns.find(isCertain) };
 }
 
 function verdictOf(isWrong: boolean, reason: string | undefined, untested: string | undefined) {
@@ -108,44 +139,23 @@ function overrunMoment(overrun: Overrun | undefined): Moment[] {
   return [{ from, to, words }];
 }
 
-const ADD_A_CHECK = "; only a --check of your data can tell whether that did harm";
-
-function describeLateWork({ client, runningMs, isUnfinished }: Overrun): string {
-  const [what, cause] = isUnfinished
-    ? [", and its function never returned", "it probably ignores its signal"]
-    : ["", "it should check its lock before each step"];
-  return `${copyName(client)} went on for ${duration(runningMs)} after its lock had expired${what}: ${cause}`;
-}
-
-/** From outside, a last step that pays looks the same as one that checks the lease and returns. */
-function lateWarning(overrun: Overrun | undefined, scenario: Scenario): string[] {
-  if (overrun === undefined) return [];
-  const { isApplication } = subjectOf(scenario);
-  if (overrun.excessMs > 0)
-    return isApplication
-      ? [describeLateWork(overrun) + (scenario.expect.check === undefined ? ADD_A_CHECK : "")]
-      : [];
-  if (scenario.expect.check !== undefined) return [];
-  const [who, advice] = isApplication
-    ? [copyName(overrun.client), "only a check of your data can tell whether that did harm"]
-    : [`the worker of ${overrun.client}`, "add expect.check to test what it wrote"];
-  return [
-    `${who} finished a step without its lock, ${duration(lengthOf(overrun))} after it had expired; ${advice}`,
-  ];
-}
-
-function overlapWarning({ overlapMs }: Figures, { scenario, used }: Observed): string[] {
+function overlapWarning(history: History, { scenario, used }: Observed): string | undefined {
+  // Not the figure, which counts a moment once for each holder beyond the first.
+  const ms = lengthOf(...joined(overlapsOf(history)));
   const { breaks } = scenario.expect;
-  if (overlapMs <= 0 || subjectOf(scenario).isBuiltIn) return [];
-  if (used?.library === "other") return [`two holders for ${duration(overlapMs)}, by the servers' replies`];
-  return breaks === undefined
-    ? []
-    : [`two holders for ${duration(overlapMs)}, since the lock assumes that ${breaks}`];
+  if (ms <= 0) return undefined;
+  if (used?.library === "other") return `two holders for ${duration(ms)}, by the servers' replies`;
+  return breaks && subjectOf(scenario).standard.permittedOverlap?.(duration(ms), breaks);
 }
 
-function warningOf(observed: Observed, figures: Figures, overrun: Overrun | undefined): string | undefined {
-  const { scenario, warnings = [] } = observed;
-  if (figures.leases === 0) return undefined;
-  const all = [...overlapWarning(figures, observed), ...lateWarning(overrun, scenario), ...warnings];
-  return all.join("; ") || undefined;
+type Remarks = Pick<PlayedScenario, "warning" | "note">;
+
+function remarksOn({ history, figures }: PlayedScenario, observed: Observed, ofLateWork: Remarks): Remarks {
+  const { warnings = [], notes = [] } = observed;
+  if (figures.leases === 0) return {};
+  const sentence = (all: readonly (string | undefined)[]) => all.filter(Boolean).join("; ") || undefined;
+  return {
+    warning: sentence([overlapWarning(history, observed), ofLateWork.warning, ...warnings]),
+    note: sentence([ofLateWork.note, ...notes]),
+  };
 }

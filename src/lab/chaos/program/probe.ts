@@ -29,7 +29,7 @@ function observe(terms: ProbeTerms): void {
   const log = openSync(terms.log, "a");
   const tell = (...entry: LogEntry): void => void writeSync(log, `${JSON.stringify(entry)}\n`);
   const watch = new UserCodeWatch(terms, (note) => tell("note", note));
-  const { noted, wanted, trap } = watch;
+  const { noted, wanted, failed, trap } = watch;
   const recording = {
     client: terms.name,
     // Unique across processes, threads and restarts.
@@ -39,7 +39,9 @@ function observe(terms: ProbeTerms): void {
   };
   const witness = new Witness({ ...recording, watch });
   const voters = () => (terms.isQuorum ? watch.dialled.size : 1);
-  const foreign = new ForeignLocks({ ...recording, folder: terms.folder, trap, noted, wanted, voters });
+  const [{ folder }, dials] = [terms, () => watch.dials];
+  const foreign = new ForeignLocks({ ...recording, folder, trap, noted, wanted, failed, voters, dials });
+  process.on("exit", () => foreign.calls.end());
   watch.onCommand = (command, port) => foreign.sent(command, port);
   subscribe(CHANNEL_NAME, (message) => {
     const event = message as HoldfastEvent;

@@ -99,9 +99,9 @@ export class ProgramClient implements Client {
       this.#read();
       this.#holding.clear();
       this.#reports.heard({ at: monotonicMs(), type: "crashed", client: name });
-      if (failure === undefined || !this.#isOn) continue;
-      const words = group.described(failure);
-      this.#reports.noted({ type: "exit", words });
+      if (!this.#isOn) continue;
+      if (failure === undefined) this.#reports.noted({ type: "finished" });
+      else this.#reports.noted({ type: "exit", words: group.described(failure), at: monotonicMs() });
     }
   }
 

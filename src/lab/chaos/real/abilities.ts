@@ -30,7 +30,8 @@ function obstaclesOfMode(scenario: Scenario): string[] {
   if (scenario.locker?.mode !== "cluster")
     return needs.has("command a Redis Cluster") ? ['it needs the mode "cluster"'] : [];
   const isBypassed =
-    (needs.has("break connections") && !subjectOf(scenario).isUserCode) || needs.has("lose packets");
+    (needs.has("break connections") && subjectOf(scenario).variablesIn === undefined) ||
+    needs.has("lose packets");
   return isBypassed ? ["it breaks the network, and Redis Cluster clients bypass the proxies"] : [];
 }
 

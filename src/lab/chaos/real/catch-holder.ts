@@ -1,9 +1,11 @@
-/** The referee's side of the trap that freezes a client in a hold. */
+/** The referee's side of the trap that freezes a client in a hold, and the keys at which faults aim. */
 import { eventsOf, leasesOf, pausesOf } from "../../history/history.ts";
 import { common } from "../../history/spans.ts";
 import { caughtClient, clearTrap, setTrap, type TrapSetting } from "../client/trap.ts";
 import { sharedKeysOf } from "../judge/evidence.ts";
+import { notesOf } from "../run/notes.ts";
 import type { Catch, World } from "../run/world.ts";
+import { isForeign } from "../wire/foreign-locks.ts";
 
 const LOOK_MS = 5;
 /** How long the trap waits for a holder of a contended key, and how many such keys it knows. */
@@ -11,7 +13,12 @@ const [PREFER_MS, PREFERRED_MAX] = [2_000, 200];
 /** Below this share of holds on keys that no other client wants, any holder will do. */
 const PRIVATE_SHARE = 0.2;
 
-export function catchHolder(world: World, folder: string, share: number): Catch {
+export function catchHolder(
+  world: World,
+  folder: string,
+  share: number,
+  moment: TrapSetting["moment"],
+): Catch {
   let [client, isOver] = [undefined as string | undefined, false];
   const note = (isOn: boolean) => client && world.journal.condition(world.now(), client, "blocked", isOn);
   const look = async (): Promise<number> => {
@@ -19,7 +26,7 @@ export function catchHolder(world: World, folder: string, share: number): Catch 
     note(!isOver);
     return world.clients.indexOf(client ?? "") + 1;
   };
-  setTrap(folder, { share, typicalMs: typicalHoldMs(world), preferred: preferredKeys(world) });
+  setTrap(folder, { moment, share, typicalMs: typicalHoldMs(world), preferred: preferredKeys(world) });
   return {
     caught: look(),
     release() {
@@ -47,4 +54,20 @@ function preferredKeys(world: World): TrapSetting["preferred"] {
   const alone = grants.filter(({ keys }) => !keys.some((key) => shared.has(key)));
   if (shared.size === 0 || alone.length < PRIVATE_SHARE * grants.length) return undefined;
   return { keys: [...shared].slice(-PREFERRED_MAX), until: world.now() + PREFER_MS };
+}
+
+/** More keys would make each of them wait longer for its turn with the stranger. */
+const CONTENDED_MAX = 50;
+
+/** The latest keys that more than one client has wanted. A semaphore of another library is no string, so a stranger cannot hold it. */
+export function contendedKeys({ journal, notes }: World): string[] {
+  const history = journal.history();
+  const permits = new Set(
+    eventsOf(history, "acquired").flatMap(({ op, shared = [] }) => (isForeign(op) ? shared : [])),
+  );
+  // Only requests have the keys as the servers know them.
+  const sent = new Set(notesOf(notes, "wants").map(({ key }) => key));
+  return [...sharedKeysOf(history, notes)]
+    .filter((key) => sent.has(key) && !permits.has(key))
+    .slice(-CONTENDED_MAX);
 }

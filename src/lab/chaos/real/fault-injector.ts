@@ -2,6 +2,7 @@
 import { LETTER } from "../../../node/wire/opcodes.ts";
 import type { Condition } from "../../history/history.ts";
 import {
+  actionOf,
   factsOf,
   isAboutClients,
   isAboutClocks,
@@ -21,6 +22,7 @@ import type {
   NetworkFault,
   NodeFault,
 } from "../definition/scenario.ts";
+import { keepKeys } from "../servers/commands.ts";
 import type { RedisCluster } from "../servers/redis-cluster.ts";
 import type { ReplicaSet } from "../servers/replica-set.ts";
 import type { ChaosNode } from "../servers/server-node.ts";
@@ -42,6 +44,7 @@ export interface Stage {
   readonly replicaSet: ReplicaSet | undefined;
   readonly handles: readonly ClientHandle[];
   readonly key: string;
+  readonly contendedKeys: () => readonly string[];
   readonly journal: Journal;
   readonly sightings: Sightings;
   /** Whether servers keep their data across a restart. */
@@ -57,6 +60,7 @@ export class FaultInjector {
   readonly killed: Set<string> = new Set<string>();
   readonly #stage: Stage;
   readonly #swings = new Map<ChaosNode, NodeJS.Timeout>();
+  readonly #strangers = new Map<ChaosNode, AbortController>();
   /** By condition: the affected links from client to node. */
   readonly #faultyLinks = { "cut off": new Set<string>(), slow: new Set<string>() };
   readonly #timedFaults: Promise<void>[] = [];
@@ -98,6 +102,7 @@ export class FaultInjector {
 
   close(): void {
     for (const timer of this.#swings.values()) clearInterval(timer);
+    for (const stranger of this.#strangers.values()) stranger.abort();
   }
 
   async #injectNodeFault(node: ChaosNode, fault: NodeFault): Promise<void> {
@@ -105,12 +110,23 @@ export class FaultInjector {
     const { condition, passes, forgets } = factsOf(fault);
     const began = monotonicMs();
     if (condition !== undefined) this.#recordCondition(name, condition, true);
-    const done = harmNode(node, fault);
+    const done = this.#harmNode(node, fault);
     if (passes === undefined) await done;
     else this.#trackInBackground(done.then(() => this.#recordCondition(name, condition ?? "hung", false)));
     if (forgets === "always" || (forgets === "disk" && !this.#stage.hasDisk))
       this.#recordDataLoss(name, began);
     this.#clearConditions(name, fault);
+  }
+
+  async #harmNode(node: ChaosNode, fault: NodeFault): Promise<void> {
+    const action = actionOf(fault);
+    if (action !== "take the keys" && action !== "free the keys") return harmNode(node, action, fault.ms);
+    this.#strangers.get(node)?.abort();
+    if (action === "free the keys") return;
+    const stranger = new AbortController();
+    this.#strangers.set(node, stranger);
+    // It ends with its connection, if another fault hits the server.
+    keepKeys(node, this.#stage.contendedKeys, stranger.signal).catch(() => {});
   }
 
   async #injectClusterFault(node: ChaosNode, fault: ClusterFault): Promise<void> {

@@ -8,7 +8,7 @@ type Harm = (node: ChaosNode, ms: number) => Promise<unknown> | void;
 const DEFAULT_MS = 1_000;
 const PASSWORD = "changed";
 
-const HARM: Readonly<Record<NodeFault["do"], Harm>> = {
+const HARM: Readonly<Record<NodeFault["do"] | "forbid writes", Harm>> = {
   kill: (node) => node.kill(),
   restart: (node) => node.restart(),
   "restart empty": (node) => node.restartEmpty(),
@@ -32,6 +32,7 @@ const HARM: Readonly<Record<NodeFault["do"], Harm>> = {
   "run a busy script": commands.runBusyScript,
   "require a password": (node) => commands.requirePassword(node, PASSWORD),
   "forbid scripts": (node) => node.cli("ACL", "SETUSER", "default", "-@scripting"),
+  "forbid writes": (node) => node.cli("ACL", "SETUSER", "default", "-@scripting", "-@write"),
   "hang up on listeners": (node) => node.cli("CLIENT", "KILL", "TYPE", "pubsub"),
   // Also closes subscriber connections, and applies inside scripts.
   "forbid notices": (node) => node.cli("ACL", "SETUSER", "default", "resetchannels"),
@@ -40,6 +41,10 @@ const HARM: Readonly<Record<NodeFault["do"], Harm>> = {
   "allow everybody": commands.allowEverybody,
 };
 
-export async function harmNode(node: ChaosNode, { do: action, ms = DEFAULT_MS }: NodeFault): Promise<void> {
+export async function harmNode(
+  node: ChaosNode,
+  action: keyof typeof HARM,
+  ms: number = DEFAULT_MS,
+): Promise<void> {
   await HARM[action](node, ms);
 }

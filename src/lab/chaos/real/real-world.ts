@@ -12,14 +12,15 @@ import { keySnapshotOf } from "../../../node/memory/lock-record.ts";
 import { messageOf } from "../../../text.ts";
 import { castOf, numbered } from "../definition/cast.ts";
 import { type ResourceServer, serveResource } from "../client/resource.ts";
-import { clearTrap } from "../client/trap.ts";
+import { eraseOptions } from "../client/declare-new.ts";
+import { clearTrap, type TrapSetting } from "../client/trap.ts";
 import type { NodeSighting } from "../client/terms.ts";
 import { type Ability, isAboutNetwork, needsOf } from "../definition/faults.ts";
 import { clientOf, Journal } from "../run/journal.ts";
-import { lockerOptionsOf, type PlannedOptions, silentMs } from "../definition/locker-options.ts";
+import { type PlannedOptions, silentMs } from "../definition/locker-options.ts";
 import { monotonicMs } from "../machine/monotonic.ts";
 import { type Stall, watchOwnStalls, watchStallsOf } from "../machine/stalls.ts";
-import type { Fault, LockerPlan, Scenario } from "../definition/scenario.ts";
+import type { Fault, Scenario } from "../definition/scenario.ts";
 import { startCluster } from "../servers/cluster.ts";
 import { type GivenNode, givenNode } from "../servers/given.ts";
 import { startNamespaceCluster } from "../servers/namespaces.ts";
@@ -40,12 +41,11 @@ import { type Subject, subjectOf } from "../subject/subject.ts";
 import { Output } from "../program/output.ts";
 import { LOAD, Traffic } from "../traffic/traffic.ts";
 import { type Access, openAccess } from "./access.ts";
-import { catchHolder } from "./catch-holder.ts";
+import { catchHolder, contendedKeys } from "./catch-holder.ts";
 import { ClientHandle } from "./client-handle.ts";
 import { FaultInjector, type Stage } from "./fault-injector.ts";
 import { watchRoles } from "./roles.ts";
 import { Sightings } from "./sightings.ts";
-import { variablesFor } from "./variables.ts";
 import { makeScratch, type Scratch } from "../machine/scratch.ts";
 import { within } from "../machine/wait-for.ts";
 
@@ -110,7 +110,7 @@ export class RealWorld implements World {
     this.#seed = seed;
     this.#needs = new Set([...needsOf(scenario), ...needs]);
     this.#address = address;
-    this.#options = lockerOptionsOf(scenario, this.subject.keepsSettings);
+    this.#options = this.subject.optionsIn(scenario);
     const isRedisCluster = this.#options.mode === "cluster";
     // The first master of a new Redis Cluster has slot 0.
     this.key = `chaos:${scenario.name.replaceAll(/[^\w-]+/g, "-")}:${isRedisCluster ? `{${tagOf(0)}}:` : ""}${randomUUID()}`;
@@ -148,10 +148,11 @@ export class RealWorld implements World {
     await this.open();
     // Only the operator of given servers can know that no lock is outstanding on them.
     if (this.#given === undefined) await this.handles[0]?.call("init");
+    if (this.#runsUserCode) await Promise.all(this.#cluster?.nodes.map(eraseOptions) ?? []);
     await this.#callAll("ready");
     await this.#callAll("begin");
     const access = this.#loadAccess;
-    this.#traffic?.start(access ? variablesFor(this.#namedOptions, access, this.#scenario.work.env) : {});
+    this.#traffic?.start((access && this.subject.variablesIn?.(this.#scenario, access)) ?? {});
   }
 
   get judgesWork(): boolean {
@@ -159,7 +160,7 @@ export class RealWorld implements World {
   }
 
   get #runsUserCode(): boolean {
-    return this.subject.isUserCode === true;
+    return this.subject.variablesIn !== undefined;
   }
 
   /** Rejects if the world closes meanwhile; closing stops whatever has started. */
@@ -232,7 +233,10 @@ export class RealWorld implements World {
 
   inflict(fault: Fault): Promise<void> {
     if (isAboutNetwork(fault) && this.#bypassesProxies)
-      throw new Untested("its Redis client does not use Node.js sockets, so no network fault can reach it");
+      throw new Untested(
+        "its Redis client does not use Node.js sockets, so no network fault can reach it",
+        "leave this scenario out with --only",
+      );
     this.output.mark();
     return this.#injector.inflict(fault);
   }
@@ -252,9 +256,9 @@ export class RealWorld implements World {
     return this.#injector.intercept(cue);
   }
 
-  catchHolder(share: number): Catch {
+  catchHolder(share: number, moment: TrapSetting["moment"]): Catch {
     if (this.#scratch === undefined) throw new Error("only a module or a program can be caught in a hold");
-    return catchHolder(this, this.#scratch.folder, share);
+    return catchHolder(this, this.#scratch.folder, share, moment);
   }
 
   async rest(): Promise<void> {
@@ -306,12 +310,6 @@ export class RealWorld implements World {
     return openAccess({ nodes, replicaSet, isRedisCluster, hasProxies, address: this.#address });
   }
 
-  /** A program is tested as it is, so it gets only the options that the scenario names. */
-  get #namedOptions(): LockerPlan {
-    const { mode } = this.#options;
-    return this.subject.keepsSettings ? { ...this.#scenario.locker, mode } : (this.#options as LockerPlan);
-  }
-
   async #client(name: string, number: number): Promise<ClientHandle> {
     const { rules: _, addressMoveMs, ...options } = this.#options;
     const locker = { ...options, ...(addressMoveMs !== undefined && { addressMoveMs }), owner: name };
@@ -321,10 +319,10 @@ export class RealWorld implements World {
     const resource = this.#resource?.url ?? "";
     const copy = { number, port: this.#traffic?.portOf(name) };
     return new ClientHandle({
-      variables: this.#runsUserCode ? variablesFor(this.#namedOptions, access, work.env, copy) : {},
+      variables: this.subject.variablesIn?.(this.#scenario, access, copy) ?? {},
       launch: this.subject.launch,
       noted: (note) => void this.notes.push({ ...note, client: name }),
-      printed: this.subject.isApplication ? (line) => this.output.add(name, this.now(), line) : undefined,
+      printed: this.subject.conduct.printer?.(this, name),
       terms: {
         name,
         number,
@@ -357,6 +355,7 @@ export class RealWorld implements World {
       replicaSet: this.replicaSet,
       handles: this.handles,
       key: this.key,
+      contendedKeys: () => contendedKeys(this),
       journal: this.journal,
       sightings: this.#sightings,
       hasDisk: this.#scenario.cluster?.aof === true,

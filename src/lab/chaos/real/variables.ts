@@ -17,7 +17,7 @@ type Values = Readonly<Record<(typeof PLACEHOLDERS)[number], string | number | u
 const BRACED = /\{([\w-]+)\}/g;
 
 /** Undefined for the load tool. */
-type Copy = { readonly number: number; readonly port: number | undefined } | undefined;
+export type Copy = { readonly number: number; readonly port: number | undefined } | undefined;
 
 /** Options that `locker` lacks keep the user's values. */
 export function variablesFor(

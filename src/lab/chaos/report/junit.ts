@@ -49,12 +49,17 @@ function testCase(record: ScenarioRecord): Markup {
   );
 }
 
-function failureOrSkip({ verdict, reasons, seed }: ScenarioRecord): Content {
+function failureOrSkip({ verdict, reasons, remedy, seed }: ScenarioRecord): Content {
   const lines = reasons.flatMap((text) => text.split("\n")).map(printable);
   const [message = ""] = lines;
   if (verdict === "passed") return undefined;
   if (verdict !== "failed") return tag("skipped", { message: `${verdict}: ${message}` });
-  return tag("failure", { message }, [...lines, `seed ${printable(seed ?? "")}`].join("\n"));
+  const advice = remedy === undefined ? [] : [printable(`likely remedy: ${remedy}`)];
+  return tag(
+    "failure",
+    { message: [message, ...advice].join("; ") },
+    [...lines, ...advice, `seed ${printable(seed ?? "")}`].join("\n"),
+  );
 }
 
 function seconds(ms: number): string {

@@ -8,11 +8,11 @@ import { rankings } from "./rankings.ts";
 import { eventsOf } from "../../history/history.ts";
 import { STYLE } from "./style.ts";
 import { subjectOf } from "../subject/subject.ts";
-import { APPLICATION_COLUMNS, type Column, COLUMNS } from "./table.ts";
+import { type Column, COLUMNS } from "./table.ts";
 import { timelineOf } from "./timeline.ts";
 import { faultsInWords, outputPanes, timeIn } from "./story.ts";
 import { totalEvidence } from "../results/run-summary.ts";
-import { describeEvidence, describeOutcome, describeUsed, duration } from "./words.ts";
+import { describeEvidence, describeOutcome, describeUsed, duration, listFailures } from "./words.ts";
 import { type RunVerdict, runVerdictOf } from "../judge/run-verdict.ts";
 
 export interface ReportAbout {
@@ -57,8 +57,9 @@ export function reportOf(
     tag("p", { class: "again" }, "Run it again: ", tag("code", {}, command)),
   ];
   const section = (heading: string, content: Content) => tag("section", {}, tag("h2", {}, heading), content);
-  const isApplication = finished.some(({ scenario }) => subjectOf(scenario).isApplication);
-  const columns = isApplication ? APPLICATION_COLUMNS : COLUMNS;
+  const columns =
+    finished.map(({ scenario }) => subjectOf(scenario).standard.columns).find((own) => own !== COLUMNS) ??
+    COLUMNS;
   const overview = tables ?? [
     section(
       "Summary",
@@ -67,7 +68,7 @@ export function reportOf(
         results.map((result) => renderSummaryRow(result, columns)),
       ),
     ),
-    finished.length === 0 || isApplication
+    finished.length === 0 || columns !== COLUMNS
       ? undefined
       : section("Where it took longest", rankings(finished, linkTo)),
   ];
@@ -145,7 +146,7 @@ function renderSummaryRow(result: ReportedScenario, columns: readonly Column[]):
 }
 
 function renderScenario(result: PlayedScenario, timeline: Markup): Markup {
-  const { scenario, verdict, warning, evidence } = result;
+  const { scenario, verdict, evidence } = result;
   const faults = renderFaults(result);
   const [explanation, summary, folded] = isExplained(result)
     ? [[legendOf([timeline]), faults], "What was expected", undefined]
@@ -156,13 +157,22 @@ function renderScenario(result: PlayedScenario, timeline: Markup): Markup {
     tag("h2", {}, scenario.name, " ", tag("span", { class: "mark" }, verdict)),
     tag("p", { class: "title" }, scenario.title),
     renderFailures(result),
-    warning && tag("p", { class: "warning" }, `Warning: ${warning}.`),
+    renderFindings(result),
     evidence?.faults ? tag("p", {}, `${describeEvidence(evidence)}.`) : undefined,
     timeline,
     explanation,
     outputPanes(result),
     tag("details", {}, tag("summary", {}, summary), renderExpectations(result), folded),
   );
+}
+
+function renderFindings({ remedy, warning, note, evidence }: PlayedScenario): Content {
+  return [
+    remedy && tag("p", {}, `Likely remedy: ${remedy}.`),
+    warning && tag("p", { class: "warning" }, `Warning: ${warning}.`),
+    note && tag("p", {}, `Note: ${note}.`),
+    evidence?.met?.length ? tag("p", {}, `The program met ${listFailures(evidence.met)}.`) : undefined,
+  ];
 }
 
 function renderFailures(result: PlayedScenario): Content {

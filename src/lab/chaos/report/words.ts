@@ -1,7 +1,7 @@
 /** Formats figures for people. */
 import { counted } from "../../../text.ts";
 import type { Outcome } from "../definition/scenario.ts";
-import type { Evidence, UsedSettings } from "../results/result.ts";
+import type { Evidence, LockFailure, UsedSettings } from "../results/result.ts";
 
 /** `–` if there was nothing to measure. */
 export function ms(value: number): string {
@@ -37,6 +37,30 @@ export function describeEvidence({ faults, faultsAtWork, faultsContended, rivalC
       ? "no other copy wanted its key meanwhile"
       : `${faultsContended === faultsAtWork ? "each time" : `during ${faultsContended} of them`}, other copies wanted its key (${counted(rivalCalls, "call")})`;
   return `${faultsAtWork} of ${counted(faults, "fault")} met a holder at work${faultsAtWork === 0 ? "" : `; ${rivals}`}`;
+}
+
+const FAILURE_WORDS: Readonly<Record<LockFailure, string>> = {
+  refusal: "a refusal",
+  outage: "an outage",
+  "lost lease": "a lost lease",
+};
+export const LOCK_FAILURES = Object.keys(FAILURE_WORDS) as readonly LockFailure[];
+
+/** `a refusal and an outage`. */
+export function listFailures(
+  failures: readonly LockFailure[],
+  type: Intl.ListFormatType = "conjunction",
+): string {
+  return new Intl.ListFormat("en-GB", { type }).format(failures.map((failure) => FAILURE_WORDS[failure]));
+}
+
+/** Which of a program's error paths a whole run has tested. */
+export function describeMet(met: readonly LockFailure[]): string {
+  const missing = LOCK_FAILURES.filter((failure) => !met.includes(failure));
+  if (met.length === 0)
+    return "no call failed and no lease was lost, so the program's error handling was not tested";
+  const untested = `, but its error handling was not tested with ${listFailures(missing, "disjunction")}`;
+  return `the program met ${listFailures(met)}${missing.length === 0 ? "" : untested}`;
 }
 
 /** Undefined if no scenario has seen a lock. */

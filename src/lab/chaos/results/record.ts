@@ -26,6 +26,8 @@ export interface ScenarioRecord {
   /** The worst moment, in a sentence. */
   readonly worst?: string;
   readonly warning?: string;
+  readonly note?: string;
+  readonly remedy?: string;
   /** The time limit or a signal ended the run first. */
   readonly isCut?: true;
   /** The scenario's danger could not occur to the user's code. */
@@ -42,7 +44,7 @@ export function recordOf(result: ReportedScenario): ScenarioRecord {
   const about = { name, title, verdict, ...(expect.breaks !== undefined && { breaks: expect.breaks }) };
   if (result.verdict === "not run")
     return { ...about, reasons: [result.reason], ...(result.isCut && { isCut: true }) };
-  const { seed, startedAt, endedAt, figures, warning, measured, evidence, used } = result;
+  const { seed, startedAt, endedAt, figures, measured, evidence, used } = result;
   // If the referee found no worst moment, that stands: only it knows which failures are timeouts.
   const worst = (Object.hasOwn(result, "worst") ? result.worst : worstMomentOf(result))?.words;
   return {
@@ -53,10 +55,14 @@ export function recordOf(result: ReportedScenario): ScenarioRecord {
     figures,
     ...(evidence && { evidence, used }),
     ...(worst !== undefined && { worst }),
-    ...(warning !== undefined && { warning }),
+    ...remarksOf(result),
     ...(result.verdict === "not judged" && result.isUntested && { isUntested: true }),
     ...(measured && { measured, version: result.version }),
   };
+}
+
+function remarksOf({ warning, note, remedy }: PlayedScenario): Partial<ScenarioRecord> {
+  return { ...(warning && { warning }), ...(note && { note }), ...(remedy && { remedy }) };
 }
 
 function reasonsOf(result: PlayedScenario, worst: string | undefined): string[] {

@@ -32,6 +32,10 @@ export interface FinishedScenario {
   readonly worst?: Moment | undefined;
   /** A risk that does not fail the scenario. */
   readonly warning?: string | undefined;
+  /** What the scenario could not show about your own code. Unlike a warning, it is no finding. */
+  readonly note?: string | undefined;
+  /** What most likely repairs your own code, if the scenario failed. */
+  readonly remedy?: string | undefined;
   /** The user's check failed, so later scenarios may find the same damage. */
   readonly hasFailedCheck?: true;
   /** What the scenario has shown about your own code. */
@@ -58,7 +62,12 @@ export interface Evidence {
   /** Those of them during which another client wanted the holder's key, and the number of such calls. */
   readonly faultsContended: number;
   readonly rivalCalls: number;
+  /** The failures that an application has had to handle. */
+  readonly met?: readonly LockFailure[] | undefined;
 }
+
+/** `refusal`: a call ended because the key stayed held. `outage`: because the servers could not grant it. */
+export type LockFailure = "refusal" | "outage" | "lost lease";
 
 /** What your code really took its locks with. */
 export interface UsedSettings {

@@ -1,7 +1,7 @@
 /** The sums over all scenarios of a run. */
 import type { ScenarioRecord } from "./record.ts";
 import type { Evidence } from "./result.ts";
-import { describeEvidence, describeUsed, tally } from "../report/words.ts";
+import { describeEvidence, describeUsed, LOCK_FAILURES, tally } from "../report/words.ts";
 
 export interface RunSummary extends Record<Sum | "passed" | "failed" | "notRun" | "notJudged", number> {
   readonly minutes: number;
@@ -68,14 +68,16 @@ export function summaryOf(scenarios: readonly ScenarioRecord[]): RunSummary {
 export function totalEvidence(
   scenarios: readonly { readonly evidence?: Evidence | undefined }[],
 ): Evidence | undefined {
-  const sum = (field: keyof Evidence) =>
+  const sum = (field: Exclude<keyof Evidence, "met">) =>
     scenarios.reduce((total, { evidence }) => total + (evidence?.[field] ?? 0), 0);
   if (sum("faults") === 0) return undefined;
+  const met = scenarios.flatMap(({ evidence }) => (evidence?.met ? [evidence.met] : []));
   return {
     faults: sum("faults"),
     faultsAtWork: sum("faultsAtWork"),
     faultsContended: sum("faultsContended"),
     rivalCalls: sum("rivalCalls"),
+    ...(met.length > 0 && { met: LOCK_FAILURES.filter((failure) => met.flat().includes(failure)) }),
   };
 }
 

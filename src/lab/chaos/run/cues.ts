@@ -1,13 +1,17 @@
 /** Waits for the moments at which a scenario's faults happen. */
 import type { HistoryEvent } from "../../history/history.ts";
 import { GIVE_IT_WORK } from "../judge/no-lock.ts";
+import { POLL_MS } from "./conduct.ts";
 import { clientOf } from "./journal.ts";
 import type { Cue } from "../definition/scenario.ts";
 import { type EventCue, type Interception, Untested, type WireCue, type World } from "./world.ts";
 
-const POLL_MS = 100;
 /** Steps of the golden ratio spread any number of catches evenly over a hold. */
 const GOLDEN = 0.618;
+/** A long wait allows only one catch, so it aims at the middle of the work, between a read and a write. */
+const FAILURE_SHARE = { from: 0.2, width: 0.5 };
+/** Long enough for the calls of other copies to fail too. */
+const FROZEN_MS = 700;
 
 export class Cues {
   /** The client that was caught last. */
@@ -40,14 +44,39 @@ export class Cues {
     return undefined;
   }
 
+  /**
+   * Until `work` has ended, freezes one client after another shortly after a failed call. Copies that took turns with the lock also fail in
+   * turn, so their work without it would rarely overlap by itself.
+   */
+  async whileCatchingFailures(work: Promise<unknown>): Promise<void> {
+    const ended = work.then(() => undefined);
+    for (;;) {
+      const trap = this.#world.catchHolder(
+        FAILURE_SHARE.from + FAILURE_SHARE.width * this.#nextShare(),
+        "failure",
+      );
+      const client = await Promise.race([trap.caught, ended]);
+      if (client !== undefined) await this.#world.sleep(FROZEN_MS);
+      trap.release();
+      if (client === undefined) return;
+      await this.#world.sleep(FROZEN_MS);
+    }
+  }
+
+  #nextShare(): number {
+    const share = this.#share;
+    this.#share = (share + GOLDEN) % 1;
+    return share;
+  }
+
   async #catchHolder(ms: number): Promise<Pick<Interception, "release">> {
-    const trap = this.#world.catchHolder(this.#share);
-    this.#share = (this.#share + GOLDEN) % 1;
+    const trap = this.#world.catchHolder(this.#nextShare(), "hold");
     const holder = await Promise.race([trap.caught, this.#world.sleep(ms)]);
     if (holder === undefined) {
       trap.release();
       throw new Untested(
-        `it held no lock in the ${Math.round(ms / 1_000)} s in which a fault waited for one; ${GIVE_IT_WORK}`,
+        `it held no lock in the ${Math.round(ms / 1_000)} s in which a fault waited for one`,
+        GIVE_IT_WORK,
       );
     }
     this.holder = holder;

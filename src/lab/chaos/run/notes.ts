@@ -1,11 +1,14 @@
 /** What the referee learns about a user's code besides its history. */
 import type { Operation } from "../../history/history.ts";
+import type { LockFailure } from "../results/result.ts";
 
 export type Note =
   /** A Node.js process of its program has started. */
   | { readonly type: "started" }
   /** Its program failed by itself. */
-  | { readonly type: "exit"; readonly words: string }
+  | { readonly type: "exit"; readonly words: string; readonly at: number }
+  /** Its program ended with exit code 0, as a job does. */
+  | { readonly type: "finished" }
   /** Its program accepts connections. */
   | { readonly type: "listens"; readonly port: number }
   /** It connected to a server of the scenario, or else to this place. */
@@ -14,8 +17,15 @@ export type Note =
   | { readonly type: "locker" }
   /** It took a lock, but not on the scenario's servers. */
   | { readonly type: "elsewhere"; readonly place: string }
-  /** What a lock was taken with. Only holdfast has a guard. */
-  | { readonly type: "settings"; readonly ttlMs: number; readonly restartGuard?: string | undefined }
+  /** What a lock was taken with. Only holdfast has a guard. `waitMs` is absent if unknown, and `OPEN_END` if endless. */
+  | {
+      readonly type: "settings";
+      readonly ttlMs: number;
+      readonly restartGuard?: string | undefined;
+      readonly waitMs?: number | undefined;
+    }
+  /** A call ended without a lock, or a lease was lost. `aborted`: by the caller's signal, such as a timeout of its own. */
+  | { readonly type: "failed"; readonly failure: LockFailure | "aborted"; readonly at: number }
   /** It sent a request for this lock. The history has a call only once it has ended. */
   | { readonly type: "wants"; readonly key: string; readonly at: number }
   /** The hold ended at once. `leavesWork`: its body had started a promise that was still pending. */

@@ -11,7 +11,7 @@ import type { OwnScenario, Scenario } from "../definition/scenario.ts";
 import { serversUnavailable } from "../servers/redis-binary.ts";
 import { SimulatedWorld, simulationObstacleTo } from "../simulated/simulated-world.ts";
 import { workerIn } from "../client/worker.ts";
-import { subjectOf } from "../subject/subject.ts";
+import { sharesData, subjectOf } from "../subject/subject.ts";
 import { NotRun, type World } from "./world.ts";
 import { runIn } from "./runner.ts";
 import { type CheckOptions, checked } from "../judge/user-check.ts";
@@ -78,11 +78,8 @@ export async function runEach(
   scenarios: Iterable<Scenario | OwnScenario>,
   options: EachOptions,
 ): Promise<void> {
-  // Copies of a program share the user's data, which scenarios on different servers would not protect from each other.
-  const sharesData =
-    Array.isArray(scenarios) &&
-    (scenarios as readonly Scenario[]).some((each) => subjectOf(each).isApplication);
-  const { concurrency = sharesData ? 1 : availableParallelism() + 1, finished = () => {} } = options;
+  const isInTurn = Array.isArray(scenarios) && (scenarios as readonly Scenario[]).some(sharesData);
+  const { concurrency = isInTurn ? 1 : availableParallelism() + 1, finished = () => {} } = options;
   const seed = options.seed ?? drawnSeed();
   const queue = scenarios[Symbol.iterator]();
   const errors: unknown[] = [];
@@ -119,7 +116,7 @@ async function runWithRepeats(
   const play = () => runOnce(scenario, `${seed}/${scenario.name}`, options);
   let result = await play();
   const shouldRepeat = (last: ReportedScenario) =>
-    last.verdict === "not judged" && !(last.isUntested && subjectOf(scenario).isApplication);
+    last.verdict === "not judged" && subjectOf(scenario).standard.isWorthRepeating(last);
   for (let left = REPEATS; left > 0 && shouldRepeat(result); left--) result = await play();
   return result;
 }

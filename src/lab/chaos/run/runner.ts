@@ -2,7 +2,8 @@
 import { messageOf } from "../../../text.ts";
 import { Defect } from "../client/worker.ts";
 import type { Scenario } from "../definition/scenario.ts";
-import { judge, type Observed } from "../judge/verdict.ts";
+import { type Doubt, doubt } from "../judge/doubt.ts";
+import { judge, type Judged, type Observed } from "../judge/verdict.ts";
 import type { PlayedScenario } from "../results/result.ts";
 import { Steps } from "./steps.ts";
 import { NoServers, NotRun, Untested, type World } from "./world.ts";
@@ -22,9 +23,9 @@ export interface Interruption {
   readonly timeout?: string;
   readonly defect?: string;
   /** The scenario could not be carried out, which is not the subject's mistake. */
-  readonly obstacle?: string;
+  readonly obstacle?: Doubt;
   /** A fault could not be placed. */
-  readonly unplaced?: string;
+  readonly unplaced?: Doubt;
   /** The subject cannot take part. */
   readonly notRun?: string;
 }
@@ -38,7 +39,7 @@ export async function runIn(
   scenario: Scenario,
   seed: string,
   deadline: number = Infinity,
-): Promise<PlayedScenario> {
+): Promise<Judged> {
   const course: Course = world.subject.script?.(world) ?? new Steps(world, scenario, seed, deadline);
   let interruption: Interruption = {};
   try {
@@ -57,10 +58,12 @@ export async function runIn(
 function interruptionBy(error: unknown, { subject }: World): Interruption {
   const words = messageOf(error);
   if (error instanceof NotRun) return { notRun: words };
-  if (error instanceof Untested) return { unplaced: words };
+  if (error instanceof Untested) return { unplaced: error.doubt };
   if (error instanceof Defect) return { defect: words };
   // The time limit or a signal has closed the world.
-  if (error instanceof Error && error.name === "AbortError") return { obstacle: words };
-  // A fault that could not be carried out, such as a failover without an election, is not an application's mistake.
-  return error instanceof NoServers || subject.isApplication ? { obstacle: words } : { timeout: words };
+  if (error instanceof Error && error.name === "AbortError")
+    return { obstacle: doubt(words, "let the run end") };
+  if (error instanceof NoServers)
+    return { obstacle: doubt(words, "check redis-server, or name another one in HOLDFAST_REDIS_SERVER") };
+  return subject.standard.timedOut(words);
 }

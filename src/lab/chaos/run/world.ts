@@ -1,4 +1,6 @@
 /** The interface between the runner and its environment: real processes, containers, a user's nodes or a simulation. */
+import type { TrapSetting } from "../client/trap.ts";
+import { type Doubt, doubt } from "../judge/doubt.ts";
 import type { Journal } from "./journal.ts";
 import type { Output } from "../program/output.ts";
 import type { Subject } from "../subject/subject.ts";
@@ -10,7 +12,14 @@ import type { Cue, Fault } from "../definition/scenario.ts";
 export class NoServers extends Error {}
 
 /** A fault could not reach the user's code, for example since no client held a lock. The run proves nothing about that fault. */
-export class Untested extends Error {}
+export class Untested extends Error {
+  readonly doubt: Doubt;
+
+  constructor(...words: Parameters<typeof doubt>) {
+    super(doubt(...words));
+    this.doubt = doubt(...words);
+  }
+}
 
 /** The subject cannot take part in a scenario; the message says why. */
 export class NotRun extends Error {}
@@ -35,8 +44,8 @@ export interface World {
   passed(): Promise<void>;
   /** Waits for a request, its reply or a notice, and holds it back. */
   intercept(cue: WireCue): Interception;
-  /** Freezes the next client that is `share` (0 to 1) of the way through a hold. */
-  catchHolder(share: number): Catch;
+  /** Freezes the next client that is `share` (0 to 1) of the way through a hold, or as long past a failed call. */
+  catchHolder(share: number, moment: TrapSetting["moment"]): Catch;
   /** Resolves when this node, counted from 1, is a primary. */
   untilPrimary(node: number): Promise<void>;
   /** Ends the work of every client. */

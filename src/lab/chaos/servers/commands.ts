@@ -84,6 +84,38 @@ export async function forgeNotices(node: ChaosNode, ms: number): Promise<void> {
   }, ms + MARGIN_MS);
 }
 
+/** Never overwrites: a holder that has not noticed would still be at work when the stranger leaves. */
+const TAKE_OR_EXTEND = `local value = redis.call("GET", KEYS[1])
+if value and value ~= ARGV[1] then return 0 end
+redis.call("SET", KEYS[1], ARGV[1], "PX", ARGV[2])
+return 1`;
+/** The TTL is that of an ordinary holder, since a program may sleep until the lock expires. */
+const STRANGER = { name: "a-stranger", ttlMs: 1_500, extendMs: 200, listMs: 1_000 };
+/** Only catches a hang. */
+const KEEP_MS = 2 ** 30;
+
+/** A stranger takes each key as soon as it is free, in every database that is in use. Its locks expire after `signal` has aborted. */
+export async function keepKeys(
+  node: ChaosNode,
+  keysNow: () => readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  const { name, ttlMs, extendMs, listMs } = STRANGER;
+  await node.connected(async (redis) => {
+    while (!signal.aborted) {
+      const databases = new Set(["0", ...((await redis.info("keyspace")).match(/(?<=^db)\d+/gm) ?? [])]);
+      const takes = keysNow().map((key) => ["eval", TAKE_OR_EXTEND, 1, key, name, ttlMs]);
+      const commands = [...databases].flatMap((database) => [["select", database], ...takes]);
+      for (const end = performance.now() + listMs; performance.now() < end && !signal.aborted;) {
+        // A replica, or a primary without the key's slot, replies with an error.
+        const replies = (await redis.pipeline(commands).exec()) ?? [];
+        // A contended key is free only for a few round trips.
+        await sleep(replies.some(([, reply]) => reply === 0) ? takes.length : extendMs);
+      }
+    }
+  }, KEEP_MS);
+}
+
 /** Ends all connections, and allows only one; only a restart of the server undoes this. */
 export async function limitClients(node: ChaosNode): Promise<void> {
   await node.connected(async (redis) => {

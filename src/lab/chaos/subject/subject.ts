@@ -1,6 +1,16 @@
 /** What a scenario tests. Only this file asks which kind that is: other code reads how the subject starts, stops and is judged. */
-import type { OwnScenario } from "../definition/scenario.ts";
+import { lockerOptionsOf, type PlannedOptions, withLibraryDefaults } from "../definition/locker-options.ts";
+import type { LockerPlan, OwnScenario } from "../definition/scenario.ts";
+import {
+  APPLICATION_STANDARD,
+  BUILT_IN_STANDARD,
+  type Standard,
+  WORKER_STANDARD,
+} from "../judge/standards.ts";
+import type { Access } from "../real/access.ts";
 import type { RealWorldOptions } from "../real/real-world.ts";
+import { type Copy, variablesFor } from "../real/variables.ts";
+import { APPLICATION_CONDUCT, BUILT_IN_CONDUCT, type Conduct, WORKER_CONDUCT } from "../run/conduct.ts";
 import type { Course } from "../run/runner.ts";
 import type { World } from "../run/world.ts";
 import { launchAdapter, type Launcher, launchClient, launchProgram } from "./launch.ts";
@@ -8,14 +18,12 @@ import { launchAdapter, type Launcher, launchClient, launchProgram } from "./lau
 export interface Subject {
   /** Starts one client in a real world. */
   readonly launch: Launcher;
-  /** The library's own work needs no proof that the faults have reached it. */
-  readonly isBuiltIn?: boolean;
-  /** A user's Node.js code, observed from inside: it gets `HOLDFAST_` variables, its sockets are rerouted, and it can be caught in a hold. */
-  readonly isUserCode?: boolean;
-  /** It gets only the options that the scenario names, and has the library's defaults for the rest. */
-  readonly keepsSettings?: boolean;
-  /** It locks only when it has something to do, its scenarios share its data, and the user's check decides about late work. */
-  readonly isApplication?: boolean;
+  /** The options that the referee assumes of its lockers. */
+  readonly optionsIn: (scenario: OwnScenario) => PlannedOptions;
+  /** Leads a user's Node.js code to the servers. Such code is observed from inside: its sockets are rerouted, and it can be caught in a hold. */
+  readonly variablesIn?: (scenario: OwnScenario, access: Access, copy?: Copy) => Record<string, string>;
+  readonly conduct: Conduct;
+  readonly standard: Standard;
   /** The module that a simulation runs in place of the built-in work. */
   readonly module?: string | undefined;
   /** Why it cannot run on a virtual clock. */
@@ -28,13 +36,36 @@ export interface Subject {
   readonly script?: (world: World) => Course;
 }
 
-const BUILT_IN: Subject = { launch: launchClient, isBuiltIn: true };
+const BUILT_IN: Subject = {
+  launch: launchClient,
+  optionsIn: lockerOptionsOf,
+  conduct: BUILT_IN_CONDUCT,
+  standard: BUILT_IN_STANDARD,
+};
 
+const WORKER: Subject = {
+  ...BUILT_IN,
+  variablesIn: (scenario, access, copy) =>
+    variablesFor(lockerOptionsOf(scenario) as LockerPlan, access, scenario.work.env, copy),
+  conduct: WORKER_CONDUCT,
+  standard: WORKER_STANDARD,
+};
+
+/** It locks only when it has something to do, and the user's check decides about its data. */
+const APPLICATION = { conduct: APPLICATION_CONDUCT, standard: APPLICATION_STANDARD };
+
+/** It is tested as it is: it gets only the options that the scenario names, and has the library's defaults for the rest. */
 const PROGRAM: Subject = {
+  ...APPLICATION,
   launch: launchProgram,
-  isUserCode: true,
-  keepsSettings: true,
-  isApplication: true,
+  optionsIn: ({ locker = {} }) => lockerOptionsOf({ locker: withLibraryDefaults(locker) }),
+  variablesIn: (scenario, access, copy) =>
+    variablesFor(
+      { ...scenario.locker, mode: lockerOptionsOf(scenario).mode },
+      access,
+      scenario.work.env,
+      copy,
+    ),
   notSimulated: "a program is a real process, so it cannot run on a virtual clock",
   obstacle: () =>
     process.platform === "win32" ? "a program needs process groups, which Windows lacks" : undefined,
@@ -42,6 +73,9 @@ const PROGRAM: Subject = {
 
 export const ADAPTER: Subject = {
   launch: launchAdapter,
+  optionsIn: lockerOptionsOf,
+  conduct: WORKER_CONDUCT,
+  standard: WORKER_STANDARD,
   notSimulated: "an adapter is a real process, so it cannot run on a virtual clock",
 };
 
@@ -57,6 +91,10 @@ export function subjectOf(scenario: Described): Subject {
   if (work.program !== undefined) return PROGRAM;
   if (work.command !== undefined) return ADAPTER;
   if (work.module === undefined) return BUILT_IN;
-  const isApplication = expect?.asApplication === true;
-  return { launch: launchClient, isUserCode: true, isApplication, module: work.module };
+  return { ...WORKER, ...(expect?.asApplication === true && APPLICATION), module: work.module };
+}
+
+/** An application's scenarios work on the user's data, which servers of different scenarios would not protect from each other. */
+export function sharesData(scenario: Described): boolean {
+  return subjectOf(scenario).conduct === APPLICATION_CONDUCT;
 }

@@ -25,7 +25,7 @@ export const LOAD = "load";
 /** Requests in flight to each copy, and the rest after each. More would measure the machine, not the locks. */
 const [SENDERS, REST_MS] = [2, 25];
 const RETRY_MS = 200;
-/** A request that a fault has left without a reply is given up, so that its sender keeps contending. */
+/** After this time without a reply, a sender goes on, so that it keeps contending. The request stays open: closing it could abort its call. */
 const REPLY_MS = 10_000;
 /** How long the load tool waits for all copies to listen: if it needs their address, and if it may be feeding a queue. */
 const [SERVICE_START_MS, START_MS] = [20_000, 5_000];
@@ -128,7 +128,7 @@ export class Traffic {
       );
       const wasAnswered = await new Promise<boolean>((resolve) => {
         const sent = this.#request(copy, { ...options, timeout: REPLY_MS });
-        sent.on("timeout", () => sent.destroy());
+        sent.on("timeout", () => resolve(true));
         sent.on("response", (reply) => reply.resume().on("error", () => {}));
         sent.on("close", () => resolve(copy.replies.size > 0)).end(body);
       });

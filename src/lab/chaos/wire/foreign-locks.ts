@@ -5,10 +5,11 @@ import { join } from "node:path";
 import { threadId } from "node:worker_threads";
 
 import { quorumOf } from "../../../node/quorum.ts";
-import type { Hold, Trap } from "../client/trap.ts";
+import type { Hold } from "../client/trap.ts";
 import { type Claim, Witness, type WitnessTerms } from "../client/witness.ts";
 import type { Note } from "../run/notes.ts";
-import { type LockCommand, lockCommandIn } from "./lock-commands.ts";
+import { type CallTerms, ForeignCalls } from "./foreign-calls.ts";
+import { isGrant, type LockCommand, lockCommandIn, suspectedKeysIn } from "./lock-commands.ts";
 import type { Value } from "./resp.ts";
 import type { OnReply } from "./tap.ts";
 
@@ -22,14 +23,15 @@ export function isForeign(op: string): boolean {
   return op.includes(`#${OPERATION_PREFIX}`);
 }
 
-interface Terms extends Pick<WitnessTerms, "client" | "life" | "now" | "record"> {
+interface Terms extends Pick<WitnessTerms, "client" | "life" | "record">, CallTerms {
   /** Shared by all copies. */
   readonly folder: string;
-  readonly trap: Trap | undefined;
   readonly noted: (note: Note) => void;
   readonly wanted: (keys: readonly string[]) => void;
   /** The number of independent servers that this process uses. */
   readonly voters: () => number;
+  /** How many connections to them it has begun so far. */
+  readonly dials: () => number;
 }
 
 /** One command, as it goes to each server of a quorum. */
@@ -40,9 +42,13 @@ interface Round {
   readonly votes: { yes: number; no: number };
 }
 
+type Named = Pick<LockCommand, "keys" | "token">;
+
 interface Held extends Hold {
   readonly claim: Claim;
   readonly token: string | undefined;
+  /** `Terms.dials` at the grant or the last extension. */
+  dials: number;
   until: number;
 }
 
@@ -56,11 +62,13 @@ export class ForeignLocks {
   readonly #held = new Map<string, Held[]>();
   /** The keys that were set without a lock's expiry, and whether the program has deleted them. */
   readonly #markers = new Map<string, boolean>();
+  readonly calls: ForeignCalls;
   #isOff = false;
 
   constructor(terms: Terms) {
     const { client, life, now, record } = terms;
     this.#terms = terms;
+    this.calls = new ForeignCalls(terms);
     this.#witness = new Witness({ client, life, now, record, prefix: OPERATION_PREFIX });
   }
 
@@ -73,9 +81,12 @@ export class ForeignLocks {
   sent(words: readonly string[], port: number): OnReply | undefined {
     if (this.#isOff) return undefined;
     this.#learnScript(words);
-    const command = lockCommandIn(words, (sha) => this.#sourceOf(sha));
-    if (command === undefined) return undefined;
-    if (command.does === "release") this.#release(command);
+    const sourceOf = (sha: string) => this.#sourceOf(sha);
+    const command = lockCommandIn(words, sourceOf);
+    // A missed release would show every later holder as a second one, so a doubt ends the claim.
+    if (command === undefined)
+      this.#release({ keys: suspectedKeysIn(words, sourceOf).filter((key) => this.#held.has(key)) });
+    else if (command.does === "release") this.#release(command);
     else if (command.does === "take" ? this.#isLock(command) : this.#find(command) !== undefined)
       return this.#awaitReply(command, port);
     return undefined;
@@ -83,7 +94,8 @@ export class ForeignLocks {
 
   #awaitReply(command: LockCommand, port: number): OnReply {
     if (command.does === "take") this.#terms.wanted(command.keys);
-    const name = JSON.stringify([command.does, command.keys, command.token]);
+    const name = nameOf(command);
+    if (command.does === "take") this.calls.asked(name);
     const open = this.#rounds.get(name);
     const round =
       open === undefined || open.ports.has(port)
@@ -92,8 +104,19 @@ export class ForeignLocks {
     this.#rounds.set(name, round);
     round.ports.add(port);
     return (reply) => {
-      if (this.#count(round, reply, port) && this.#rounds.get(name) === round) this.#rounds.delete(name);
+      if (!this.#count(round, reply, port)) return;
+      if (this.#rounds.get(name) === round) this.#rounds.delete(name);
+      if (reply instanceof Error && command.does === "take") this.#erred(command, reply);
     };
+  }
+
+  #erred(command: LockCommand, { message }: Error): void {
+    // The client sends the command again.
+    if (/^(NOSCRIPT|MOVED|ASK)\b/.test(message)) return;
+    if (command.isScript === true) return this.calls.refused(nameOf(command), "outage");
+    // The error of a plain command reaches the program, whose token may never change.
+    this.calls.settled(nameOf(command));
+    this.#terms.failed("outage");
   }
 
   /** Returns whether this reply decided the round. */
@@ -101,13 +124,18 @@ export class ForeignLocks {
     // The client sends the command again: after NOSCRIPT or MOVED. A reply within MULTI says nothing yet.
     if (reply instanceof Error || reply === "QUEUED") return ports.delete(port) && ports.size === 0;
     const voters = this.#terms.voters();
-    const isYes = reply !== null && reply !== "0" && reply !== "f";
+    const isYes = isGrant(command, reply);
     const isDecided = isYes ? ++votes.yes === quorumOf(voters) : ++votes.no === voters - quorumOf(voters) + 1;
     if (!isDecided) return false;
     if (command.does === "extend") this.#extended(command, askedAt, isYes);
     else if (isYes) this.#granted(command, askedAt);
-    else this.#witness.refused(askedAt, command.keys, "CONTENDED");
+    else this.#refused(command, askedAt);
     return true;
+  }
+
+  #refused(command: LockCommand, askedAt: number): void {
+    this.#witness.refused(askedAt, command.keys, "CONTENDED");
+    this.calls.refused(nameOf(command), "refusal");
   }
 
   #isLock({ keys: [key = ""], ttlMs }: LockCommand): boolean {
@@ -118,7 +146,9 @@ export class ForeignLocks {
     return false;
   }
 
-  #granted({ keys, token, ttlMs, isPermit }: LockCommand, askedAt: number): void {
+  #granted(command: LockCommand, askedAt: number): void {
+    const { keys, token, ttlMs, isPermit } = command;
+    this.calls.settled(nameOf(command));
     const { now, trap, noted } = this.#terms;
     const [key = ""] = keys;
     const until = askedAt + ttlMs;
@@ -130,7 +160,7 @@ export class ForeignLocks {
       until,
       isShared: isPermit,
     });
-    const held: Held = { claim, token, until, isHeld: () => now() < held.until };
+    const held: Held = { claim, token, until, dials: this.#terms.dials(), isHeld: () => now() < held.until };
     // Without a token, a release cannot be matched to a lock that has expired.
     const others = (this.#held.get(key) ?? []).filter((each) => each.isHeld() || each.token !== token);
     this.#held.set(key, [...others, held]);
@@ -140,12 +170,14 @@ export class ForeignLocks {
 
   #extended(command: LockCommand, askedAt: number, isGranted: boolean): void {
     const held = this.#find(command);
-    if (held === undefined || !isGranted) return;
+    if (held === undefined) return;
+    if (!isGranted) return this.#terms.failed("lost lease");
     held.until = askedAt + command.ttlMs;
+    held.dials = this.#terms.dials();
     held.claim.extend(askedAt, held.until);
   }
 
-  #release(command: LockCommand): void {
+  #release(command: Named): void {
     for (const key of command.keys) {
       if (this.#markers.has(key)) this.#markers.set(key, true);
       const held = this.#find({ ...command, keys: [key] });
@@ -153,12 +185,18 @@ export class ForeignLocks {
       const others = this.#held.get(key)?.filter((each) => each !== held) ?? [];
       if (others.length > 0) this.#held.set(key, others);
       else this.#held.delete(key);
-      held.claim.end();
+      // A client queues its release while it reconnects, so the work may have ended in time.
+      const mayHaveWaited = this.#terms.dials() > held.dials;
+      if (!mayHaveWaited && !held.isHeld()) this.#terms.failed("lost lease");
+      held.claim.end(
+        undefined,
+        Math.min(this.#terms.now(), mayHaveWaited ? Math.floor(held.until) : Infinity),
+      );
       this.#terms.trap?.ended(held);
     }
   }
 
-  #find({ keys: [key = ""], token }: LockCommand): Held | undefined {
+  #find({ keys: [key = ""], token }: Named): Held | undefined {
     const all = this.#held.get(key);
     return token === undefined ? all?.at(-1) : all?.find((held) => held.token === token);
   }
@@ -189,4 +227,8 @@ export class ForeignLocks {
   #fileOf(sha: string): string {
     return join(this.#terms.folder, `script-${sha}`);
   }
+}
+
+function nameOf({ does, keys, token }: LockCommand): string {
+  return JSON.stringify([does, keys, token]);
 }

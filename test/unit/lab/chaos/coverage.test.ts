@@ -1,8 +1,9 @@
 /** What a scenario has shown about an application, on forged histories. */
 import { expect, test } from "vitest";
 
+import { noLockFault } from "../../../../src/lab/chaos/definition/faults.ts";
 import type { Fault, Scenario } from "../../../../src/lab/chaos/definition/scenario.ts";
-import { coverageOf } from "../../../../src/lab/chaos/judge/coverage.ts";
+import { applicationCoverage } from "../../../../src/lab/chaos/judge/coverage.ts";
 import type { ClientNote, Note } from "../../../../src/lab/chaos/run/notes.ts";
 import { subjectOf } from "../../../../src/lab/chaos/subject/subject.ts";
 import type { HistoryEvent } from "../../../../src/lab/history/history.ts";
@@ -45,7 +46,10 @@ function coverage(
   const history = events.toSorted((a, b) => a.at - b.at);
   const placed = faults.map(([fault, from, to]) => ({ fault, from, to }));
   const scene = { notes, lastErrors: new Map<string, string>(), subject: subjectOf(scenario) };
-  return coverageOf({ scenario, history, faults: placed, unplaced: undefined }, scene);
+  return applicationCoverage(
+    { scenario, history, faults: placed, unplaced: undefined, isStarved: false },
+    scene,
+  );
 }
 
 const PAUSED = hold("c1", "a", 1_000, 3_000);
@@ -113,7 +117,7 @@ const served = (port: number, ...replies: [string, number][]) =>
 test.each<[Note[], string]>([
   [[], "started no Node.js process"],
   [
-    [STARTED, LISTENS, { type: "exit", words: "ended: EADDRINUSE" }],
+    [STARTED, LISTENS, { type: "exit", words: "ended: EADDRINUSE", at: 0 }],
     "got no requests; send some with --request",
   ],
   [[STARTED, LISTENS, served(4_000)], "not on the one in PORT; name your variable"],
@@ -133,4 +137,39 @@ test.each<[Note[], string]>([
       notes.map((note) => ({ ...note, client: "c1" })),
     ).untested,
   ).toContain(words);
+});
+
+const CONTENDED = [...PAUSED, ...hold("c2", "a", 2_100, 2_200)];
+const CHECKED = { ...SCENARIO, expect: { check: ["true"] } };
+
+test("only a check can judge holds that leave work running, and the message says so", () => {
+  const notes = ["c1#w1000", "c2#w2100"].map(
+    (op) => ({ client: "c1", type: "empty", op, leavesWork: true }) as const,
+  );
+  expect(coverage(CONTENDED, PAUSE, notes).untested).toContain("add --check");
+  expect(coverage(CONTENDED, PAUSE, notes, CHECKED)).toMatchObject({
+    untested: undefined,
+    unlucky: undefined,
+    warnings: [expect.stringContaining("start it after the function")],
+  });
+});
+
+test("a call that the program aborts has met a fault only while the fault lasts", () => {
+  const met = (at: number, fault: Fault) =>
+    coverage(CONTENDED, [[fault, 1_010, 2_990]], [{ client: "c2", type: "failed", failure: "aborted", at }])
+      .evidence.met;
+  const cut = { do: "cut", nodes: [1] } as const;
+  expect([met(2_000, STOP), met(2_000, cut), met(4_000, cut)]).toEqual([["refusal"], ["outage"], []]);
+});
+
+test.each<[string, Note[], Fault, number]>([
+  ["a service that crashes in an outage", [], { do: "cut", nodes: [1] }, 1],
+  ["a job that fails in an outage", [{ type: "finished" }], { do: "cut", nodes: [1] }, 0],
+  ["a leader that gives up without permissions", [], noLockFault("forbid writes", [1]), 0],
+])("counts the warnings of %s", (_, more, fault, count) => {
+  const notes = [...more, { type: "exit", words: "ended", at: 2_500 } as const].map((note) => ({
+    ...note,
+    client: "c2",
+  }));
+  expect(coverage(CONTENDED, [[fault, 1_010, 2_990]], notes).warnings).toHaveLength(count);
 });

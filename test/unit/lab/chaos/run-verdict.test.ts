@@ -39,6 +39,16 @@ test("a --fail-if limit names the scenarios that exceed it, except those that de
   expect(limitIn("recovery > 0 s").exceededIn(RECORDS)).toBeUndefined();
 });
 
+test("the limit on warnings counts those of every scenario, and no note", () => {
+  const { exceededIn } = limitIn("warnings > 0");
+  const records = [
+    record("a", 0, { note: "short" }),
+    record("b", 9, { breaks: "data", warning: "two holders" }),
+  ];
+  expect(exceededIn(records)).toBe("1 with a warning, first b: two holders");
+  expect(exceededIn(records.slice(0, 1))).toBeUndefined();
+});
+
 test.each([
   ["overlaps > 0 ms", "did you mean overlap?"],
   ["overlap", "a limit is a figure, a sign and a number"],

@@ -1,6 +1,9 @@
 /** The referee on forged runs: what fails, in which words, and what a pause or a busy machine explains. */
 import { expect, test } from "vitest";
 
+import { doubt } from "../../../../src/lab/chaos/judge/doubt.ts";
+import { runVerdictOf } from "../../../../src/lab/chaos/judge/run-verdict.ts";
+import { checked } from "../../../../src/lab/chaos/judge/user-check.ts";
 import { recordOf } from "../../../../src/lab/chaos/results/record.ts";
 import type { HistoryEvent } from "../../../../src/lab/history/history.ts";
 import { forgedRun } from "./forged-run.ts";
@@ -90,14 +93,14 @@ test("a machine stall excuses an overlap only if it could have delayed one round
   const long = [{ who: "referee", from: 0, to: 4_500 }];
   expect(forgedRun({ ...TWO, stalls: long })).toMatchObject({
     verdict: "not judged",
-    reason: "this machine stalled for 4500 ms",
+    reason: "this machine stalled for 4500 ms; run it again on a less busy machine",
   });
   const both = forgedRun({ claims: [FIRST, SECOND, ["c3", 8_000, 9_000]], stalls: long });
   expect(both).toMatchObject({ verdict: "failed", worst: { from: 8_000, to: 9_000 } });
 });
 
 test("a busy machine turns a pass into 'not judged', but leaves a failure as it is", () => {
-  expect([{}, TWO].map((run) => forgedRun({ ...run, doubt: "busy" }).verdict)).toEqual([
+  expect([{}, TWO].map((run) => forgedRun({ ...run, doubt: doubt("busy", "wait") }).verdict)).toEqual([
     "not judged",
     "failed",
   ]);
@@ -112,4 +115,47 @@ test("a worker fails for running past its lease's expiry, unless it was paused o
   const paused = forgedRun({ ...late, events: stopped(100, 1_590) });
   expect([paused.verdict, paused.warning]).toEqual(["passed", expect.stringContaining("add expect.check")]);
   expect(forgedRun({ ...late, stalls: [{ who: "c1", from: 900, to: 1_590 }] }).verdict).toBe("not judged");
+});
+
+const APPLICATION = {
+  scenario: { name: "a", title: "", work: { kind: "mutex", program: ["node"] }, steps: [], expect: {} },
+  evidence: { faults: 1, faultsAtWork: 1, faultsContended: 1, rivalCalls: 1 },
+  used: { library: "holdfast", ttlsMs: [1_000], restartGuards: ["trust"] },
+  judgesWork: true,
+} as const;
+
+test("late work of an application is a warning, unless chaos paused it or the machine stalled", () => {
+  const late = { ...APPLICATION, claims: [["c1", 0, 1_600, { until: 1_000 }]] } as const;
+  expect(forgedRun(late).warning).toContain("went on for 600 ms");
+  for (const more of [{ events: stopped(100, 1_590) }, { stalls: [{ who: "c1", from: 900, to: 1_590 }] }])
+    expect(forgedRun({ ...late, ...more })).toMatchObject({
+      verdict: "passed",
+      warning: undefined,
+      note: expect.stringContaining("finished a step") as string,
+    });
+});
+
+test.each([
+  ["stop", /^a paused holder .* fence/],
+  ["kill a client", /^a holder was killed .* idempotency key/],
+  ["take the keys", /^the program may have worked without the lock/],
+  ["delay", /^no fault explains it/],
+])("names the likely remedy for a check that fails after the fault %j", async (name, remedy) => {
+  const run = forgedRun({
+    ...APPLICATION,
+    scenario: {
+      ...APPLICATION.scenario,
+      expect: { check: "data:text/javascript,export default () => false//" },
+    },
+    claims: [["c1", 0, 500]],
+    events: [fault(100, name, "c1")],
+  });
+  expect(run.remedy).toBeUndefined();
+  const record = recordOf(await checked(run));
+  expect(record.remedy).toMatch(remedy);
+  expect(runVerdictOf([record], {}).headline).toContain(record.remedy);
+});
+
+test("the remedy for two holders under trust is the strict guard", () => {
+  expect(forgedRun({ ...APPLICATION, ...TWO }).remedy).toContain('restartGuard: "strict"');
 });
