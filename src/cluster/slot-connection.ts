@@ -1,7 +1,7 @@
 /** Connects a hash slot to the master that serves it now. To the restart guard, a moved slot is a name that leads to another server. */
 import type { Cause } from "../cause.ts";
 import { type Clock, nextMicrotask, type Timer } from "../clock/clock.ts";
-import type { SharedAuthority } from "../mandate/authority.ts";
+import type { Authority } from "../mandate/authority.ts";
 import {
   type Answered,
   type Connection,
@@ -25,7 +25,7 @@ const AGAIN_MS = 500;
 export class SlotConnection implements Connection, SlotUser {
   readonly slot: number;
   readonly keyPrefix: string;
-  readonly authority: SharedAuthority;
+  readonly authority: Authority;
   session = 0;
   lastError: Trouble = NOT_CONNECTED_YET;
   readonly #topology: Topology;
@@ -44,7 +44,6 @@ export class SlotConnection implements Connection, SlotUser {
       kind: "cluster",
       confirm: () => topology.confirm(slot, this.isReady ? this.#link : undefined),
       confirmAdmission: () => topology.confirmAdmission(slot, this.isReady ? this.#link : undefined),
-      atNextBeat: (periodMs, run) => clock.at(clock.coarseNow() + periodMs, run),
     };
   }
 

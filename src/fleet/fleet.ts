@@ -13,10 +13,10 @@ import type { Servers } from "../redis/servers.ts";
 import { Activity } from "./activity.ts";
 import { type AdmissionReport, admissionReport } from "./admission-report.ts";
 import { Admission } from "./admission.ts";
-import { Checkups } from "./checkups.ts";
 import { declareAll, JUST_NOW_MS } from "./declaration.ts";
 import { type ListTerms, ListWatch } from "./list-watch.ts";
 import { RedisNode, type RedisNodeEvents, type RedisNodeTerms } from "./redis-node.ts";
+import { Schedule } from "./schedule.ts";
 import { type WarningTerms, warnAbout } from "./server-warnings.ts";
 import { pauseAfter, type Standing } from "./standing.ts";
 
@@ -25,7 +25,7 @@ export interface FleetTerms extends WarningTerms, Pick<RedisNodeTerms, "forgetAf
   readonly learnFloor: (floor: number) => void;
   readonly times: ConnectionTimes;
   readonly servers: Servers;
-  /** Moves the check-ups by this fraction of their period, so that thousands of slots are not checked at once. */
+  /** See `FleetFacts`. */
   readonly beatShift?: number;
   /** Shared by the slots of a cluster. Any other fleet has its own. */
   readonly activity?: Activity;
@@ -33,6 +33,8 @@ export interface FleetTerms extends WarningTerms, Pick<RedisNodeTerms, "forgetAf
   readonly ownKeys?: OwnKeys | undefined;
   /** Absent in a cluster, whose clients have no list of nodes. */
   readonly lists?: ListTerms;
+  /** For the simulation: gets a function that describes each node without a vote and without a next step. */
+  readonly watchSchedule?: ((neglected: () => readonly string[]) => void) | undefined;
 }
 
 /** A wait rechecks the nodes this often, even without a change. */
@@ -52,7 +54,7 @@ export class RedisFleet implements Fleet {
   readonly #events: Events;
   readonly #admission: Admission;
   readonly #report: AdmissionReport;
-  readonly #checkups: Checkups;
+  readonly #schedule: Schedule;
   readonly #waiting = new Set<Latch>();
   readonly #closing = new AbortController();
   #reported: readonly FleetNodeState[] = [];
@@ -77,6 +79,7 @@ export class RedisFleet implements Fleet {
     const nodeEvents: RedisNodeEvents = {
       read: (guard, server) => this.#admission.judge(guard, server),
       changed,
+      needsChanged: () => this.#schedule.plan(),
       used: () => this.activity.use(),
     };
     const nodeTerms = { safety, fleetSize: connections.length, ownKeys, nodeTime, forgetAfterMs };
@@ -93,7 +96,8 @@ export class RedisFleet implements Fleet {
     const twin = names.find((name, index) => names.indexOf(name) !== index);
     if (twin !== undefined)
       throw new ConfigError(`nodes: ${twin} is named twice; a quorum needs independent servers`);
-    this.#checkups = new Checkups(this.nodes, terms, this.activity, changed);
+    const { nodes, activity } = this;
+    this.#schedule = new Schedule({ nodes, activity, states: () => this.#reported, changed }, terms);
     for (const node of this.nodes) node.open();
   }
 
@@ -168,13 +172,12 @@ export class RedisFleet implements Fleet {
   /** Counts as a use, so that the next call sees current states (G13). */
   state(): readonly FleetNodeState[] {
     this.activity.use();
-    return this.nodes.map((node) => node.state());
+    return this.#states();
   }
 
   /** Emits the state of every node, changed or not. */
   reportAgain(): void {
-    this.#reported = [];
-    this.#changed();
+    this.#changed(true);
   }
 
   misconfigured(): ConfigError | undefined {
@@ -184,13 +187,17 @@ export class RedisFleet implements Fleet {
   async close(): Promise<void> {
     this.#closing.abort();
     this.#admission.close();
-    this.#checkups.close();
+    this.#schedule.close();
     this.#changed();
     await Promise.all(this.nodes.map((node) => node.close()));
   }
 
   get #closed(): boolean {
     return this.#closing.signal.aborted;
+  }
+
+  #states(): FleetNodeState[] {
+    return this.nodes.map((node, index) => node.state(this.#reported[index]?.state));
   }
 
   #standings(): Standing[] {
@@ -248,7 +255,7 @@ export class RedisFleet implements Fleet {
     }
   }
 
-  #changed(): void {
+  #changed(reportsAll = false): void {
     if (this.#admission.learnWhetherUsed()) this.#admission.considerAll();
     for (const each of this.#waiting) each.settle();
     if (this.#closed) return;
@@ -256,15 +263,16 @@ export class RedisFleet implements Fleet {
     if (this.#terms.safety.access === "writer" && this.activity.phase !== "quiet") this.lists?.consider();
     for (const node of this.nodes) warnAbout(node, this.#terms);
     this.#pause = pauseAfter(this.#pause, this.#standings(), this.#clock.coarseNow());
-    const [former, states] = [this.#reported, this.nodes.map((node) => node.state())];
+    const [former, states] = [this.#reported, this.#states()];
     // A hash slot takes the name of each master that serves it.
     const changed = states.filter(
-      ({ node, state }, index) => former[index]?.state !== state || former[index].node !== node,
+      ({ node, state }, index) => reportsAll || former[index]?.state !== state || former[index].node !== node,
     );
     this.#reported = states;
     for (const { node, state, detail } of changed)
       this.#events.emit(() => watchable({ type: "node", node, state, detail }, this.activity));
-    if (changed.length > 0) this.#checkups.changed(states.map(({ state }) => state));
+    if (changed.length > 0) this.#schedule.noteNewStates(former);
+    this.#schedule.plan();
   }
 
   async #nextChange(withinMs: number = CHANGE_MS, signal?: AbortSignal): Promise<void> {

@@ -165,14 +165,16 @@ export class NodeGuard {
     return this.mandate.fault === undefined ? "lapsed" : "denied";
   }
 
-  /** P1. Resolves to whether the authority has refused a mandate that the server needs. */
-  async askAuthority(): Promise<boolean> {
-    if (this.status.kind !== "admitted") return false;
+  /** P1: whether the authority has refused a mandate that the server needs. An earlier one may still last. */
+  get isMandateRefused(): boolean {
+    return this.status.kind === "admitted" && this.#needsMandate && this.mandate.fault !== undefined;
+  }
+
+  async askAuthority(): Promise<void> {
+    if (this.status.kind !== "admitted") return;
     await this.mandate.renew(this.status.server.runId, this.status.marker);
     const { status } = this;
-    if (status.kind !== "admitted") return false;
-    if (this.mandate.lacksRecord(status.marker)) void this.host.reread(); // P5
-    return this.#needsMandate && this.mandate.fault !== undefined;
+    if (status.kind === "admitted" && this.mandate.lacksRecord(status.marker)) void this.host.reread(); // P5
   }
 
   /** G14: whether a grant for a request of this instant must wait for a new INFO. */
@@ -329,7 +331,9 @@ export class NodeGuard {
   #noteMarker(text: unknown, session: number): boolean {
     const marker = parseMarker(text);
     if (marker === undefined || this.server === undefined) return false;
+    const wasRefused = this.isMandateRefused;
     if (session === this.#transport.session) this.#learn(marker);
+    if (this.isMandateRefused !== wasRefused) this.host.changed();
     return this.mandate.isNeeded(this.server, marker);
   }
 

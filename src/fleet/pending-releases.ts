@@ -3,7 +3,7 @@
  * A release without a complete tombstone is retried too, since it cannot stop a late acquire (R2).
  */
 import { assert } from "../assert.ts";
-import type { Clock, Instant, Timer } from "../clock/clock.ts";
+import type { Clock, Instant } from "../clock/clock.ts";
 import type { ReleaseRequest, Vote } from "../node/lock-node.ts";
 
 interface PendingRelease {
@@ -15,23 +15,22 @@ type Ask = (request: ReleaseRequest, reply: (vote: Vote) => void) => void;
 
 /** Beyond this many, the oldest locks are left to expire. A process may hold 100,000, and lose its server. */
 const RELEASES_MAX = 100_000;
-const RETRY_MS = 250;
 /** At maxmemory every attempt leaves a pending release; more retries at once would overload the node. */
-const RETRIES_MAX = 500;
+export const RETRIES_MAX = 500;
 
 export class PendingReleases {
   readonly #clock: Clock;
   readonly #ask: Ask;
-  readonly #isReachable: () => boolean;
+  readonly #onFirst: () => void;
   #releases = new Set<PendingRelease>();
-  #timer: Timer | undefined;
   /** Set by `close`. */
   #leave: ((request: ReleaseRequest) => void) | undefined;
 
-  constructor(clock: Clock, ask: Ask, isReachable: () => boolean) {
+  /** Calls `onFirst` when a release is kept while no other is. next-step.ts says when they are repeated. */
+  constructor(clock: Clock, ask: Ask, onFirst: () => void) {
     this.#clock = clock;
     this.#ask = ask;
-    this.#isReachable = isReachable;
+    this.#onFirst = onFirst;
   }
 
   get size(): number {
@@ -58,7 +57,6 @@ export class PendingReleases {
       if (now >= release.until) this.#ask(release.request, () => {});
       else this.ensureReleased(release.request, release.until, () => {});
     }
-    if (this.#releases.size > 0) this.#planRetry();
   }
 
   /** `leave` gets the releases that are unconfirmed now, and those that fail later. */
@@ -66,8 +64,6 @@ export class PendingReleases {
     this.#leave ??= leave;
     for (const { request } of this.#releases) leave(request);
     this.#releases.clear();
-    this.#timer?.cancel();
-    this.#timer = undefined;
   }
 
   #keep(release: PendingRelease): void {
@@ -76,15 +72,7 @@ export class PendingReleases {
     if (this.#releases.size >= RELEASES_MAX && oldest !== undefined) this.#releases.delete(oldest);
     this.#releases.add(release);
     assert(this.#releases.size <= RELEASES_MAX, "more pending releases than the limit");
-    this.#planRetry();
-  }
-
-  #planRetry(): void {
-    this.#timer ??= this.#clock.at(this.#clock.coarseNow() + RETRY_MS, () => {
-      this.#timer = undefined;
-      // The next session retries all of them.
-      if (this.#isReachable()) this.collect(RETRIES_MAX);
-    });
+    if (oldest === undefined) this.#onFirst();
   }
 }
 

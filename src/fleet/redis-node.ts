@@ -13,6 +13,7 @@ import { decodeSpent, forgetCall, spentCall } from "../node/wire/upkeep-codec.ts
 import type { Wire } from "../node/wire/wire.ts";
 import { type Connection, ConnectionEndedError, type Script } from "../redis/connection.ts";
 import type { Reader } from "../redis/reader.ts";
+import type { WaitResult } from "../redis/requests/replica-waits.ts";
 import type { Sender } from "../redis/requests/request-queue.ts";
 import type { Server } from "../redis/server.ts";
 import { withRemedy } from "../redis/remedies.ts";
@@ -23,7 +24,8 @@ import { faultOf, unsent } from "./faults.ts";
 import { type GuardHost, NodeGuard, type NodeTerms, type Requests } from "./node-guard.ts";
 import { FORGET, HAS_VOTE, loadVote, resetFences, runScript, SPENT, VOTE } from "./node-scripts.ts";
 import type { NodeStatus, ServerInfo } from "./node-status.ts";
-import { PendingReleases } from "./pending-releases.ts";
+import type { StepFacts } from "./next-step.ts";
+import { PendingReleases, RETRIES_MAX } from "./pending-releases.ts";
 import { longQuarantineTtlMs } from "./quarantine-ttl.ts";
 import { ScriptCalls } from "./script-calls.ts";
 import { isUnchanged, weaknessOf } from "./server-info.ts";
@@ -36,6 +38,8 @@ export interface RedisNodeEvents {
   read(guard: NodeGuard, server: ServerInfo): void;
   /** The node's standing may have changed. */
   readonly changed: () => void;
+  /** Only its `stepFacts` may have changed. */
+  readonly needsChanged: () => void;
   /** Called with each request. */
   used(): void;
 }
@@ -71,8 +75,7 @@ export class RedisNode implements LockNode {
   readonly #pendingReleases: PendingReleases;
   readonly #spent: SpentRecords;
   readonly #dryRun: DryRun | undefined;
-  /** The last one that a standing named. */
-  #state: FleetNodeState["state"] = "connecting";
+  #reportedShortage: WaitResult | undefined;
   /** Why the last script of an admission failed. */
   #admissionCause: Cause | undefined;
   #unsentInTurn = 0;
@@ -86,7 +89,7 @@ export class RedisNode implements LockNode {
     this.guard = new NodeGuard(connection, terms, clock, this.#guardHost());
     this.scripts = new ScriptCalls(connection, this.guard, terms, clock);
     this.#dryRun = safety.access === "dry-run" ? new DryRun(connection, safety, clock) : undefined;
-    this.#renewal = new MandateRenewal(this.guard, connection.authority, events.changed);
+    this.#renewal = new MandateRenewal(this.guard, connection.authority.kind, events);
     this.#sender = { batches: [], unwritten: 0, isOnly: terms.fleetSize === 1, send: this.#send.bind(this) };
     const where = { markerKey: ownKeys.marker, serverMode: safety.serverMode };
     this.#readings = new ServerReadings(connection, where, clock, {
@@ -103,7 +106,7 @@ export class RedisNode implements LockNode {
     this.#pendingReleases = new PendingReleases(
       clock,
       (request, reply) => this.ask(request, reply),
-      () => connection.isReady,
+      events.needsChanged,
     );
   }
 
@@ -168,11 +171,19 @@ export class RedisNode implements LockNode {
     return standingOf(this.#facts(now), now);
   }
 
-  /** The standing as `nodes()` shows it. */
-  state(): FleetNodeState {
-    const { state = this.#state, detail, cause, quarantine } = this.standing();
+  stepFacts(): Omit<StepFacts, "quarantineLeftMs"> {
+    const { isReady, server } = this.#connection;
+    return {
+      mandate: this.#renewal.need,
+      replicaChecks: server?.replicas.checks,
+      owesReleases: isReady && this.#pendingReleases.size > 0,
+    };
+  }
+
+  /** The standing as `nodes()` shows it. `last`: the state of the last event. */
+  state(last: FleetNodeState["state"] = "connecting"): FleetNodeState {
+    const { state = last, detail, cause, quarantine } = this.standing();
     const address = this.#primaryAddress;
-    this.#state = state;
     return {
       node: this.name,
       state,
@@ -199,7 +210,6 @@ export class RedisNode implements LockNode {
   }
 
   async close(): Promise<void> {
-    this.#renewal.close();
     const { server } = this.#connection;
     this.#pendingReleases.close((request) => server && this.#handReleaseTo(server, request));
     await this.#spent.close();
@@ -241,7 +251,18 @@ export class RedisNode implements LockNode {
   /** P1: otherwise only a request would find that the server has lost its mandate. */
   checkMandate(): void {
     this.#renewal.askIfLapsed();
-    this.#renewal.resumeRetries();
+  }
+
+  renewMandate(): void {
+    void this.#renewal.ask();
+  }
+
+  repeatReleases(): void {
+    if (this.#connection.isReady) this.#pendingReleases.collect(RETRIES_MAX);
+  }
+
+  async checkReplicas(): Promise<void> {
+    await this.#connection.server?.replicas.checkShortage();
   }
 
   /** The frequent check of a node that waits for its admission, or for the end of its quarantine. */
@@ -300,10 +321,7 @@ export class RedisNode implements LockNode {
       reread: () => this.reread(),
       redial: () => this.#connection.redial(exclusionCause(this.guard.status)),
       renewMandate: () => this.#renewal.askForVote(),
-      changed: () => {
-        this.#renewal.resumeRetries();
-        this.#events.changed();
-      },
+      changed: this.#events.changed,
       replicasFellShort: () => this.#reportShortage(),
       runVote: (call, requests, answer, decode) => this.scripts.runVote(call, requests, answer, decode),
       admit: (request) => (this.#dryRun ?? this.scripts).admit(request).then(noted),
@@ -365,11 +383,12 @@ export class RedisNode implements LockNode {
     else this.#clock.whenRead(() => reply(vote));
   }
 
-  /** Reports the standing now, and again when the shortage ends. */
+  /** Once for each shortage. In a cluster, another slot may have found it. */
   #reportShortage(): void {
-    const replicas = this.#connection.server?.replicas;
-    const { changed } = this.#events;
-    if (replicas?.shortage !== undefined && replicas.afterShortage(changed)) changed();
+    const shortage = this.#connection.server?.replicas.shortage;
+    if (shortage === undefined || shortage === this.#reportedShortage) return;
+    this.#reportedShortage = shortage;
+    this.#events.changed();
   }
 
   #onReading(read: ServerInfo): void {

@@ -154,13 +154,14 @@ function fleetTermsOf({
   servers,
   forgetAfterMs,
   warn,
+  watchSchedule,
 }: ShardContext): Omit<FleetTerms, "learnFloor"> {
   const { nodeTimeoutMs, connectTimeoutMs, owner, unref, hasChosenGuard } = settings;
   const silenceMs = Math.max(SILENCE_MS_MIN, 4 * nodeTimeoutMs);
   const isExclusive = settings.waitReplicas > 0;
   const times = { connectTimeoutMs, silenceMs, clientName: clientName(owner), isExclusive, unref };
   const keptMs = settings.hasFenceTtl ? Infinity : (forgetAfterMs ?? FORGET_AFTER_MS);
-  return { safety, servers: servers(), times, forgetAfterMs: keptMs, hasChosenGuard, warn };
+  return { safety, servers: servers(), times, forgetAfterMs: keptMs, hasChosenGuard, warn, watchSchedule };
 }
 
 /** Longer than several node timeouts, so that releases can still queue behind their unanswered acquires. */

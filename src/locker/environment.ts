@@ -17,6 +17,7 @@ import { resolveOptions, type Settings } from "../options/settings.ts";
 import { Servers } from "../redis/servers.ts";
 import { isWorkerd } from "../redis/workerd.ts";
 import { variable } from "../variables.ts";
+import type { FleetTerms } from "../fleet/fleet.ts";
 import type { ShardContext } from "./build.ts";
 import { type Embedding, LockerConfiguration } from "./configuration.ts";
 import { Shards } from "./shards.ts";
@@ -32,6 +33,8 @@ export interface Environment extends Embedding {
   readonly warn: (code: string, message: string) => void;
   /** N11: how long after its release the record of a key is forgotten, unless `fenceTtlMs` is given; default an hour. */
   readonly forgetAfterMs?: number;
+  /** For the simulation: called for each fleet. */
+  readonly watchSchedule?: FleetTerms["watchSchedule"];
   /** Checks the arguments of calls; default `callKindsOf`. holdfast/redlock accepts more keys. */
   readonly callKinds?: (settings: Settings, clock: Clock) => CallKinds;
   /** Hears every event beside the locker's own observer. */

@@ -2,7 +2,7 @@
  * Whoever names a primary, and how long its word counts (P1).
  * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
-import type { Instant, Timer } from "../clock/clock.ts";
+import type { Instant } from "../clock/clock.ts";
 
 /** A longer mandate lengthens the quarantine after a failover; a shorter one must be renewed more often. */
 export const MANDATE_MS = 2_000;
@@ -37,10 +37,4 @@ export interface Authority {
   confirmAdmission?(): Promise<Confirmation>;
   /** For an address: how long ago it last led to the server of the present session, which a locker may have joined long after its dial. */
   reachedAgoMs?(): number;
-}
-
-/** An authority as one locker uses it. */
-export interface SharedAuthority extends Authority {
-  /** Runs `run` within `periodMs`, in the same turn for all lockers of the process, so that they share one question. */
-  atNextBeat(periodMs: number, run: () => void): Timer;
 }

@@ -4,7 +4,7 @@ import type { RedisOptions } from "ioredis";
 import type { Cause } from "../cause.ts";
 import type { Clock } from "../clock/clock.ts";
 import type { Wire } from "../node/wire/wire.ts";
-import type { Confirmation, SharedAuthority } from "../mandate/authority.ts";
+import type { Authority, Confirmation } from "../mandate/authority.ts";
 import type { Reader } from "./reader.ts";
 import type { Address } from "../mandate/sentinel.ts";
 import type { Server } from "./server.ts";
@@ -232,7 +232,7 @@ export interface Connection {
   /** Changes with every session, which may reach another server. */
   readonly session: number;
   /** Who names the primary (P1). */
-  readonly authority: SharedAuthority;
+  readonly authority: Authority;
   /** Why the authority confirmed nothing when it was last asked. */
   readonly denialCause?: Cause | undefined;
   open(events: ConnectionEvents): void;

@@ -22,7 +22,7 @@ import {
 import type { Reader } from "./reader.ts";
 import { identityOf } from "./identity.ts";
 import { IoredisDialler } from "./ioredis/ioredis-dialler.ts";
-import type { SharedAuthority } from "../mandate/authority.ts";
+import type { Authority } from "../mandate/authority.ts";
 import type { Channel } from "./requests/notices.ts";
 import type { Server, ServerUser } from "./server.ts";
 import type { Servers } from "./servers.ts";
@@ -37,7 +37,7 @@ export class Link implements Connection, ServerUser {
   readonly dialler: Dialler;
   readonly times: ConnectionTimes;
   readonly identity: () => string;
-  readonly authority: SharedAuthority;
+  readonly authority: Authority;
   /** Undefined before `open` and after `close`. */
   server: Server | undefined;
   isReady = false;
@@ -64,7 +64,6 @@ export class Link implements Connection, ServerUser {
       confirm: (runId) => this.#confirm(runId),
       reachedAgoMs: () =>
         this.server?.authority.kind === "address" ? this.server.authority.reachedAgoMs() : Infinity,
-      atNextBeat: (periodMs, run) => servers.clock(times.unref).at(servers.nextBeat(periodMs), run),
     };
   }
 

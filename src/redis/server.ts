@@ -102,7 +102,6 @@ export class Server {
   }
 
   async close(): Promise<void> {
-    this.replicas.close();
     const { connection } = this;
     if (connection.isReady) await connection.drained();
     if (this.leftReleases.hasUnsent && ["doubted", "reconnecting"].includes(connection.phase)) {

@@ -320,9 +320,9 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
   {
     name: "a locker with staleAfterMs becomes quiet",
     rule: "G13",
-    file: "src/fleet/checkups.ts",
-    find: "this.#keepsContact = admits && staleAfterMs > 0;",
-    replace: "this.#keepsContact = false;",
+    file: "src/fleet/next-step.ts",
+    find: "isUnsettled || staleAfterMs > 0",
+    replace: "isUnsettled",
   },
   {
     name: "a failed login is ignored",

@@ -3,7 +3,7 @@
  * pile up. Here one is in flight at a time, and covers all calls that were answered before it was sent.
  * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
-import type { Clock, Timer } from "../../clock/clock.ts";
+import type { Clock, Instant } from "../../clock/clock.ts";
 
 export interface WaitRequest {
   readonly replicas: number;
@@ -21,7 +21,6 @@ export interface WaitResult {
 /** Trusted to change `session` with the socket. */
 interface WaitingConnection {
   readonly session: number;
-  readonly isReady: boolean;
   call(command: string, ...args: (string | number)[]): Promise<unknown>;
 }
 
@@ -32,9 +31,20 @@ interface Group {
   readonly result: Promise<WaitResult | undefined>;
 }
 
-/** While replicas are missing, the pause between two checks doubles from the first value to the second. */
-const CHECK_MS_MIN = 50;
-const CHECK_MS_MAX = 1_000;
+/** How a shortage has been checked so far. */
+export interface ReplicaChecks {
+  readonly count: number;
+  /** The reply to the last check, or to the WAIT that fell short. */
+  readonly lastAt: Instant;
+}
+
+interface Shortage {
+  readonly session: number;
+  readonly request: WaitRequest;
+  readonly result: WaitResult;
+  checks: ReplicaChecks;
+  checking?: Promise<void> | undefined;
+}
 
 export class ReplicaWaits {
   readonly #connection: WaitingConnection;
@@ -42,9 +52,7 @@ export class ReplicaWaits {
   /** Its WAIT has not been sent yet. */
   #next: Group | undefined;
   #last: Promise<unknown> = Promise.resolve();
-  #shortage: { readonly session: number; readonly result: WaitResult } | undefined;
-  readonly #listeners = new Set<() => void>();
-  #check: Timer | undefined;
+  #shortage: Shortage | undefined;
 
   constructor(connection: WaitingConnection, clock: Clock) {
     this.#connection = connection;
@@ -53,14 +61,16 @@ export class ReplicaWaits {
 
   /** The result of a WAIT that fell short, until the replicas have caught up. Meanwhile a request for a lock would be in vain. */
   get shortage(): WaitResult | undefined {
-    return this.#shortage?.session === this.#connection.session ? this.#shortage.result : undefined;
+    return this.#present?.result;
   }
 
-  /** Calls `listener` once, when the present shortage ends. False if it was listening already. */
-  afterShortage(listener: () => void): boolean {
-    const isNew = !this.#listeners.has(listener);
-    this.#listeners.add(listener);
-    return isNew;
+  /** Set during a shortage. fleet/next-step.ts says when it is checked again. */
+  get checks(): ReplicaChecks | undefined {
+    return this.#present?.checks;
+  }
+
+  get #present(): Shortage | undefined {
+    return this.#shortage?.session === this.#connection.session ? this.#shortage : undefined;
   }
 
   /** Call after the reply to a write. Undefined if the session has ended: WAIT covers only the writes of its own. */
@@ -76,8 +86,10 @@ export class ReplicaWaits {
     return group.result;
   }
 
-  close(): void {
-    this.#check?.cancel();
+  /** Asks whether the replicas have caught up. The slots of a cluster share the question. */
+  async checkShortage(): Promise<void> {
+    const shortage = this.#present;
+    if (shortage !== undefined) await (shortage.checking ??= this.#check(shortage));
   }
 
   async #send(group: Group): Promise<WaitResult | undefined> {
@@ -90,8 +102,8 @@ export class ReplicaWaits {
       request.countsOnline ? this.#online() : undefined,
     ]);
     if (acknowledged < request.replicas) {
-      this.#shortage = { session, result: { acknowledged } };
-      this.#planCheck(request, CHECK_MS_MIN);
+      const checks = { count: 0, lastAt: this.#clock.coarseNow() };
+      this.#shortage = { session, request, result: { acknowledged }, checks };
     }
     return { acknowledged, online };
   }
@@ -105,23 +117,13 @@ export class ReplicaWaits {
     return replicasIn(String(await this.#connection.call("INFO", "replication")));
   }
 
-  #planCheck(request: WaitRequest, pauseMs: number): void {
-    this.#check?.cancel();
-    this.#check = this.#clock.at(
-      this.#clock.coarseNow() + pauseMs,
-      () => void this.#checkAgain(request, pauseMs),
-    );
-  }
-
   /** Ending a shortage is always safe, even after an error: the next grant has its own WAIT. */
-  async #checkAgain(request: WaitRequest, pauseMs: number): Promise<void> {
+  async #check(shortage: Shortage): Promise<void> {
+    const { request, checks } = shortage;
     const isOver = (await this.#acknowledged(request).catch(() => Infinity)) >= request.replicas;
-    if (!isOver && this.#connection.isReady && this.shortage !== undefined)
-      return this.#planCheck(request, Math.min(2 * pauseMs, CHECK_MS_MAX));
-    this.#shortage = undefined;
-    const listeners = [...this.#listeners];
-    this.#listeners.clear();
-    for (const listener of listeners) listener();
+    shortage.checks = { count: checks.count + 1, lastAt: this.#clock.coarseNow() };
+    shortage.checking = undefined;
+    if (isOver && this.#shortage === shortage) this.#shortage = undefined;
   }
 }
 

@@ -442,11 +442,12 @@ describe("P1: a grant from a server that needs a mandate", () => {
   test("tells its host whether the authority has refused a mandate that the server needs", async () => {
     const moved = { fault: "moved" };
     const { node, asked } = behindAddress(1, moved);
-    expect([await node.askAuthority(), await node.askAuthority()]).toEqual([true, false]);
-    expect(await behindAddress(0, moved).node.askAuthority()).toBe(false);
-    const asking = node.askAuthority();
+    const isRefused = (asker = node) => asker.askAuthority().then(() => asker.isMandateRefused);
+    expect([await isRefused(), await isRefused()]).toEqual([true, false]);
+    expect(await isRefused(behindAddress(0, moved).node)).toBe(false);
+    const asking = isRefused();
     node.become({ kind: "unreachable", detail: "" });
-    expect([await asking, await node.askAuthority(), asked.length]).toEqual([false, false, 3]);
+    expect([await asking, await isRefused(), asked.length]).toEqual([false, false, 3]);
     expect([node.formerStatus, node.changes]).toEqual(["admitted", 2]);
   });
 

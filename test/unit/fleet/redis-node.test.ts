@@ -35,7 +35,6 @@ function nodeOver(
       kind: "address",
       confirm: () => Promise.resolve({ epoch: 0 }),
       reachedAgoMs: () => 0,
-      atNextBeat: () => ({ cancel: () => {} }),
     },
     session: 1,
     open: () => {},
@@ -58,7 +57,7 @@ function nodeOver(
       forgetAfterMs: Infinity,
     },
     new VirtualClock(),
-    { read: (_guard, found) => read(found), changed: () => {}, used: () => {} },
+    { read: (_guard, found) => read(found), changed: () => {}, needsChanged: () => {}, used: () => {} },
   );
 }
 

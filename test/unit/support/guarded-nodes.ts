@@ -107,7 +107,7 @@ export class ScriptedNode extends NodeGuard {
         await this.onReread();
       },
       redial: () => this.calls.push("redial"),
-      renewMandate: async () => void (await this.askAuthority()),
+      renewMandate: () => this.askAuthority(),
       changed: () => void this.changes++,
       replicasFellShort: () => this.calls.push("replicas fell short"),
       faultOf: () => failed("ended"),

@@ -13,7 +13,7 @@ function setUp() {
   const open: ((reply: unknown) => void)[] = [];
   const call = (...words: unknown[]) =>
     new Promise((resolve) => (sent.push(words.join(" ")), open.push(resolve)));
-  const connection = { session: 1, isReady: true, call };
+  const connection = { session: 1, call };
   const reply = async (answer: unknown): Promise<void> => {
     await clock.advance(0);
     open.shift()?.(answer);
@@ -46,32 +46,32 @@ test("never sends WAIT on a later connection than the write", async () => {
 
 test("after a WAIT falls short, fails fast until a check finds that the replica has caught up", async () => {
   const { clock, sent, reply, waits } = setUp();
+  await clock.advance(7);
   void waits.wait(REQUEST);
   await reply(0);
-  let ends = 0;
-  const listener = () => ends++;
-  expect([waits.afterShortage(listener), waits.afterShortage(listener)]).toEqual([true, false]);
   expect(await waits.wait(REQUEST)).toEqual({ acknowledged: 0 });
-  for (const [pauseMs, answer] of [
-    [50, 0],
-    [100, 0],
-    [200, 1],
-  ] as const) {
-    expect([waits.shortage, ends]).toEqual([{ acknowledged: 0 }, 0]);
-    await clock.advance(pauseMs);
+  for (const [count, answer] of [0, 0, 1].entries()) {
+    expect([waits.shortage, waits.checks]).toEqual([{ acknowledged: 0 }, { count, lastAt: 7 + 10 * count }]);
+    const shared = [waits.checkShortage(), waits.checkShortage()];
+    await clock.advance(10);
     await reply(answer);
+    await Promise.all(shared);
   }
-  expect([waits.shortage, ends, clock.pending]).toEqual([undefined, 1, 0]);
-  expect(sent).toHaveLength(4);
+  await waits.checkShortage();
+  expect([waits.shortage, waits.checks, sent.length]).toEqual([undefined, undefined, 4]);
 });
 
-test("a replica shortage ends with its connection, and close() leaves no timer", async () => {
-  const { clock, connection, reply, waits } = setUp();
+test("a replica shortage ends with its connection, or with an error", async () => {
+  const { connection, reply, waits } = setUp();
   void waits.wait(REQUEST);
   await reply(0);
   connection.session++;
-  waits.close();
-  expect([waits.shortage, clock.pending]).toEqual([undefined, 0]);
+  expect([waits.shortage, waits.checks]).toEqual([undefined, undefined]);
+  void waits.wait(REQUEST);
+  await reply(0);
+  connection.call = () => Promise.reject(new Error("ended"));
+  await waits.checkShortage();
+  expect(waits.shortage).toBeUndefined();
 });
 
 test("sends no WAIT while another is in flight", async () => {
@@ -85,37 +85,16 @@ test("sends no WAIT while another is in flight", async () => {
   expect(sent).toHaveLength(2);
 });
 
-test("the pause between checks doubles from 50 ms up to 1 s", async () => {
-  const { clock, sent, reply, waits } = setUp();
-  void waits.wait(REQUEST);
-  for (const [index, pauseMs] of [50, 100, 200, 400, 800, 1_000, 1_000].entries()) {
-    await reply(0);
-    await clock.advance(pauseMs - 1);
-    expect(sent).toHaveLength(index + 1);
-    await clock.advance(1);
-    expect(sent).toHaveLength(index + 2);
-  }
-});
-
-test("a shortage on a new connection replaces the check of the old one", async () => {
+test("a late check of the old connection doesn't end a shortage on the new one", async () => {
   const { clock, connection, reply, waits } = setUp();
-  for (const session of [1, 2]) {
-    connection.session = session;
-    void waits.wait(REQUEST);
-    await reply(0);
-  }
-  expect(clock.pending).toBe(1);
-});
-
-test("a listener hears the end of only one shortage", async () => {
-  const { clock, reply, waits } = setUp();
-  const endsAt: number[] = [];
-  waits.afterShortage(() => endsAt.push(clock.now()));
-  for (let shortage = 0; shortage < 2; shortage++) {
-    void waits.wait(REQUEST);
-    await reply(0);
-    await clock.advance(50);
-    await reply(1);
-  }
-  expect(endsAt).toEqual([50]);
+  void waits.wait(REQUEST);
+  await reply(0);
+  const { call } = connection;
+  connection.call = () => new Promise((resolve) => clock.at(10, () => resolve(1)));
+  void waits.checkShortage();
+  Object.assign(connection, { call, session: 2 });
+  void waits.wait(REQUEST);
+  await reply(0);
+  await clock.advance(10);
+  expect(waits.shortage).toEqual({ acknowledged: 0 });
 });

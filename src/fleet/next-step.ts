@@ -1,0 +1,116 @@
+/**
+ * When will this server next be asked, and why? `nextSteps` is the whole answer, as `standingOf` is to "may it vote?". schedule.ts calls it
+ * after every change and every step, and never postpones a step that it has planned. One reading serves all steps that need it.
+ *
+ * Besides these steps, a locker sends only what a call needs, and what follows at once from a reply or a new session. A connection that has
+ * ended dials by itself (redis/session/dialled-connection.ts). No grant rests on this file.
+ */
+import type { Instant } from "../clock/clock.ts";
+import { MANDATE_MS } from "../mandate/authority.ts";
+import type { MandateNeed } from "../mandate/renewal.ts";
+import type { FleetNodeState } from "../node/fleet.ts";
+import type { ReplicaChecks } from "../redis/requests/replica-waits.ts";
+import { QUIET_CHECK_MS } from "./activity.ts";
+
+/**
+ * - `check-up`: read INFO, the time and the marker, and renew a lapsed mandate. A quiet locker reads only INFO (G13).
+ * - `clocks`: read the time and the marker, together with all other nodes, since an admission needs q fresh clocks (G3).
+ * - `quarantine`: read the time and the marker of this node.
+ * - `mandate`: ask whoever names the primary (P1).
+ * - `replicas`: ask whether the replicas have caught up (G10).
+ * - `releases`: repeat the releases that it has not confirmed (C5).
+ */
+export type Task = "check-up" | "clocks" | "quarantine" | "mandate" | "replicas" | "releases";
+
+export type Steps = Readonly<Record<Task, Instant | undefined>>;
+
+export interface FleetFacts {
+  /** As the last events gave them. */
+  readonly states: readonly FleetNodeState[];
+  /** False for a locker that only reads. */
+  readonly admits: boolean;
+  readonly isQuiet: boolean;
+  readonly staleAfterMs: number;
+  /** How often all clocks were read since a state last changed. */
+  readonly clockChecks: number;
+  /** Before the last of these. A busy process is late for every node, so the fastest one measures it. */
+  readonly fastestReadingMs: number;
+  /** The next beat of the process with this period. Lockers that ask on one beat share the question. */
+  readonly nextBeat: (periodMs: number, shift?: number) => Instant;
+  /** Moves the check-ups by this fraction of their period, so that thousands of slots are not checked at once. */
+  readonly beatShift: number;
+}
+
+export interface StepFacts {
+  readonly quarantineLeftMs: number | undefined;
+  readonly mandate: MandateNeed;
+  /** Set while too few replicas acknowledge writes. */
+  readonly replicaChecks: ReplicaChecks | undefined;
+  /** False without a session, since the next one repeats them all. */
+  readonly owesReleases: boolean;
+}
+
+/** Only INFO shows a demotion or a new eviction policy. */
+export const CHECK_UP_MS = 5_000;
+/** While a node is unadmitted or quarantined, the clocks are read after 250 ms, 500 ms, 1 s and so on. */
+const CLOCKS_MS_MIN = 250;
+/** At least three round trips apart: a busy process would only be late again. */
+const CLOCKS_ROUND_TRIPS = 3;
+/** Another client may end a quarantine with `init` (G4). */
+const QUARANTINE_MS = 1_000;
+/** Leaves nearly half of a mandate for the reply. Behind an address, each renewal is a new connection. */
+const RENEW_MS = MANDATE_MS / 2;
+/** While a node has no mandate, every lock waits for the next question. */
+const MANDATE_RETRY_MS = 250;
+/** Each check blocks the connection for a node timeout, so the pause after it doubles from the first value to the second. */
+const REPLICAS_MS_MIN = 50;
+const REPLICAS_MS_MAX = 1_000;
+const RELEASES_MS = 250;
+
+/** When each task is due for one node; undefined if it is not needed. */
+export function nextSteps(node: StepFacts, fleet: FleetFacts, now: Instant): Steps {
+  const { quarantineLeftMs, replicaChecks } = node;
+  const isQuarantined = fleet.admits && quarantineLeftMs !== undefined;
+  return {
+    "check-up": fleet.isQuiet ? now + QUIET_CHECK_MS : fleet.nextBeat(checkUpMs(fleet), fleet.beatShift),
+    clocks: clocksAt(fleet, now),
+    // Also at its end, which only a reading makes final (G3) and reports.
+    quarantine: isQuarantined ? now + Math.min(QUARANTINE_MS, quarantineLeftMs) : undefined,
+    mandate: mandateAt(node.mandate, fleet),
+    replicas:
+      replicaChecks &&
+      replicaChecks.lastAt + Math.min(REPLICAS_MS_MIN * 2 ** replicaChecks.count, REPLICAS_MS_MAX),
+    releases: node.owesReleases ? now + RELEASES_MS : undefined,
+  };
+}
+
+/** G13: whether the locker must not become quiet, although no call uses it. */
+export function staysActive({ states, admits, staleAfterMs }: FleetFacts): boolean {
+  // Only check-ups can change these states. An unreachable node reports its return by itself.
+  const isUnsettled = states.some(({ state }) => isWaiting(state) || state === "excluded");
+  return admits && (isUnsettled || staleAfterMs > 0);
+}
+
+/** G7: a node that no client contacts for `staleAfterMs` is quarantined. */
+function checkUpMs({ staleAfterMs }: FleetFacts): number {
+  return staleAfterMs > 0 ? Math.min(CHECK_UP_MS, staleAfterMs / 3) : CHECK_UP_MS;
+}
+
+function clocksAt(fleet: FleetFacts, now: Instant): Instant | undefined {
+  if (!fleet.admits || !fleet.states.some(({ state }) => isWaiting(state))) return undefined;
+  const pauseMs = Math.max(
+    CLOCKS_MS_MIN * 2 ** fleet.clockChecks,
+    CLOCKS_ROUND_TRIPS * fleet.fastestReadingMs,
+  );
+  // A check-up reads the clocks too.
+  return pauseMs < checkUpMs(fleet) ? now + pauseMs : undefined;
+}
+
+function mandateAt(need: MandateNeed, { nextBeat }: FleetFacts): Instant | undefined {
+  if (need === "retry") return nextBeat(MANDATE_RETRY_MS);
+  return need === "renewal" ? nextBeat(RENEW_MS) : undefined;
+}
+
+function isWaiting(state: FleetNodeState["state"]): boolean {
+  return state === "unadmitted" || state === "quarantined";
+}
