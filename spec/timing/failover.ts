@@ -89,7 +89,7 @@ export const FAILOVER: Model = {
     },
     "keepsGrant(status, now)": {
       file: GUARD,
-      in: "this.host.runVote",
+      in: "decode",
       assigns: "votes",
       where: {
         fromUs: "countsFromUsOf(status)",

@@ -1,5 +1,5 @@
 /**
- * Calls the VOTE script under the restart guard and the mandate. No other code turns a reply of Redis into a granted lock.
+ * Writes and reads the calls of the VOTE script, under the restart guard and the mandate. No other code turns a reply of Redis into a granted lock.
  * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
 import type { Clock, Instant } from "../clock/clock.ts";
@@ -37,7 +37,7 @@ interface Transport extends NamedConnection {
   readonly server?: { readonly replicas: Pick<ReplicaWaits, "wait"> } | undefined;
 }
 
-/** What the guard asks of the node that holds it. Only the last three are trusted: to run their script, and return its reply. */
+/** What the guard asks of the node that holds it. Only the last two are trusted: to run their script, and return its reply. */
 export interface GuardHost {
   /** Resolves once a new reading of the server, or one that was under way, has been judged. */
   reread(): Promise<void>;
@@ -48,13 +48,20 @@ export interface GuardHost {
   replicasFellShort(): void;
   /** Without an error: the session has ended. */
   faultOf(error?: unknown): Faulted;
-  /** Gives the reply to `decode`; on an error, or if that returns false, `answer` gets faults. */
-  runVote(call: Wire, requests: Requests, answer: Answer, decode: Decode): void;
   admit(request: AdmitRequest): Promise<Admission | Faulted>;
   readonly writeMandate: WriteRecord;
 }
 
 export type Requests = readonly codec.EncodedRequest[];
+
+/** A call of VOTE. Its holder is trusted to send it at once, and to give the server's reply to `decode`. */
+export interface VoteCall {
+  readonly wire: Wire;
+  readonly requests: Requests;
+  /** `decode` calls it. The holder does so with faults after an error, or if `decode` returns false. */
+  readonly answer: Answer;
+  readonly decode: Decode;
+}
 
 /** How a call was sent. */
 interface Sent {
@@ -232,29 +239,28 @@ export class NodeGuard {
     return codec.encodeRequest(codec.withKeyPrefix(request, this.#transport.keyPrefix), this.#terms.ttlMs);
   }
 
-  vote(requests: Requests, answer: Answer): void {
+  vote(requests: Requests, answer: Answer): VoteCall {
     const head = this.mayVote() ? this.#head : this.#unadmittedHead;
-    this.#call(requests, head, uncheckedQuarantineEndUs(this.status), this.mayVote, answer);
+    return this.#call(requests, head, uncheckedQuarantineEndUs(this.status), this.mayVote, answer);
   }
 
   /**
-   * E4: sends an extension although the node is in quarantine, if the lock's validity outlasts every mandate for another primary. False if
+   * E4: the call for an extension although the node is in quarantine, if the lock's validity outlasts every mandate for another primary. Undefined if
    * the request is anything else. `refusal` replaces each vote but a grant: the quarantine still protects a lease whose lock the node lacks.
    */
-  extendInQuarantine(request: Request, refusal: Vote, reply: (vote: Vote) => void): boolean {
+  extendInQuarantine(request: Request, refusal: Vote, reply: (vote: Vote) => void): VoteCall | undefined {
     const { status } = this;
-    if (request.op !== "extend" || status.kind !== "admitted") return false;
+    if (request.op !== "extend" || status.kind !== "admitted") return undefined;
     const { marker } = status;
     const counts = () => this.#outlastsOtherMandates(marker, request.validUntil);
-    if (!counts()) return false;
+    if (!counts()) return undefined;
     const counted = (vote: Vote): Vote => {
       if (vote.kind === "refused") return refusal;
       return vote.kind === "granted" && !counts() ? UNCONFIRMED : vote;
     };
-    this.#call([this.encode(request)], this.#headFor(marker, 0), 0, counts, ([vote = refusal]) =>
+    return this.#call([this.encode(request)], this.#headFor(marker, 0), 0, counts, ([vote = refusal]) =>
       reply(withEach(vote, counted)),
     );
-    return true;
   }
 
   #outlastsOtherMandates({ incarnation }: Marker, validUntil: Instant = -Infinity): boolean {
@@ -264,7 +270,7 @@ export class NodeGuard {
   }
 
   /** `fromUs`: the earliest time of a grant that counts. `isAllowed`: whether the node may still cast these votes, after a new reading. */
-  #call(requests: Requests, head: Wire, fromUs: number, isAllowed: () => boolean, answer: Answer): void {
+  #call(requests: Requests, head: Wire, fromUs: number, isAllowed: () => boolean, answer: Answer): VoteCall {
     const nodeTime = this.#nodeTime;
     const { session } = this.#transport;
     const { server } = this;
@@ -272,11 +278,11 @@ export class NodeGuard {
     const askedAt = this.#clock.coarseNow();
     const isProven = session === this.#proof.session && askedAt < this.#proof.until;
     const provenUntilUs = this.skipsInfo ? Number.MAX_SAFE_INTEGER : isProven ? this.#proof.untilUs : 0;
-    const call = codec.voteCall(requests, head, nodeTime.estimateUs(askedAt), provenUntilUs, this.#callKeys);
+    const wire = codec.voteCall(requests, head, nodeTime.estimateUs(askedAt), provenUntilUs, this.#callKeys);
     const incarnation =
       head === this.#unadmittedHead ? undefined : this.#unconfirmedIncarnation(requests, askedAt);
     if (incarnation !== undefined) void this.host.reread();
-    this.host.runVote(call, requests, answer, (reply, onVotes) => {
+    const decode: Decode = (reply, onVotes) => {
       const at = this.#clock.coarseNow();
       const found = decodeVotes(reply, requests, at - askedAt);
       if (found === undefined) return false;
@@ -293,7 +299,8 @@ export class NodeGuard {
       else
         void this.#answerAfterReading(requests, votes, { ...sent, askedAt, incarnation, isAllowed }, answer);
       return true;
-    });
+    };
+    return { wire, requests, answer, decode };
   }
 
   /** G14: the admitted incarnation, if these requests need a new INFO to confirm it. */

@@ -7,7 +7,6 @@ import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
 import { MandateRenewal } from "../mandate/renewal.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } from "../node/lock-node.ts";
-import type { Answer } from "../node/wire/batch.ts";
 import * as codec from "../node/wire/script-codec.ts";
 import { decodeSpent, forgetCall, spentCall } from "../node/wire/upkeep-codec.ts";
 import type { Wire } from "../node/wire/wire.ts";
@@ -20,8 +19,8 @@ import { withRemedy } from "../redis/remedies.ts";
 import { troubleOf } from "../redis/trouble.ts";
 import { QUIET_CHECK_MS } from "./activity.ts";
 import { DryRun } from "./dry-run.ts";
-import { faultOf, unsent } from "./faults.ts";
-import { type GuardHost, NodeGuard, type NodeTerms, type Requests } from "./node-guard.ts";
+import { faultOf } from "./faults.ts";
+import { type GuardHost, NodeGuard, type NodeTerms } from "./node-guard.ts";
 import { FORGET, HAS_VOTE, loadVote, resetFences, runScript, SPENT, VOTE } from "./node-scripts.ts";
 import type { NodeStatus, ServerInfo } from "./node-status.ts";
 import type { StepFacts } from "./next-step.ts";
@@ -90,7 +89,7 @@ export class RedisNode implements LockNode {
     this.scripts = new ScriptCalls(connection, this.guard, terms, clock);
     this.#dryRun = safety.access === "dry-run" ? new DryRun(connection, safety, clock) : undefined;
     this.#renewal = new MandateRenewal(this.guard, connection.authority.kind, events);
-    this.#sender = { batches: [], unwritten: 0, isOnly: terms.fleetSize === 1, send: this.#send.bind(this) };
+    this.#sender = { batches: [], unwritten: 0, isOnly: terms.fleetSize === 1, send: this.scripts.send };
     const where = { markerKey: ownKeys.marker, serverMode: safety.serverMode };
     this.#readings = new ServerReadings(connection, where, clock, {
       read: (server) => this.#onReading(this.#dryRun?.overlaid(server) ?? server),
@@ -221,7 +220,7 @@ export class RedisNode implements LockNode {
     this.#events.used();
     if ("tauUs" in request) return this.#askForLock(request, reply);
     // A release needs no admission: it only removes what its sender wrote.
-    if (!this.#connection.isReady) return this.#replyUnsent(reply, this.#notConnected());
+    if (!this.#connection.isReady) return this.#replyUnsent(reply, this.scripts.notConnected());
     if (request.op === "release") this.#spent.note(request);
     this.#connection.server?.queue.put(this.#sender, this.guard.encode(request), reply);
   }
@@ -232,7 +231,7 @@ export class RedisNode implements LockNode {
 
   inspect(keys: readonly string[], reply: (snapshot: NodeSnapshot | Faulted) => void): void {
     if (this.#connection.isReady) this.scripts.inspect(this.#prefixed(keys), reply);
-    else this.#replyUnsent(reply, this.#notConnected());
+    else this.#replyUnsent(reply, this.scripts.notConnected());
   }
 
   /** Reads the server's INFO, time and marker. Resolves once that reading, or one that was under way, has been judged. */
@@ -323,7 +322,6 @@ export class RedisNode implements LockNode {
       renewMandate: () => this.#renewal.askForVote(),
       changed: this.#events.changed,
       replicasFellShort: () => this.#reportShortage(),
-      runVote: (call, requests, answer, decode) => this.scripts.runVote(call, requests, answer, decode),
       admit: (request) => (this.#dryRun ?? this.scripts).admit(request).then(noted),
       writeMandate: (request) => (this.#dryRun ?? this.scripts).writeMandate(request).then(noted),
       faultOf: (error = new ConnectionEndedError()) => faultOf(error),
@@ -370,8 +368,11 @@ export class RedisNode implements LockNode {
       return this.#connection.server?.queue.put(this.#sender, this.guard.encode(request), reply);
     }
     const withheld = withheldVote(standing, this.#clock.coarseNow(), this.#terms.nodeTime);
-    if (withholds === "quarantined" && this.guard.extendInQuarantine(request, withheld, reply))
+    const extension = withholds === "quarantined" && this.guard.extendInQuarantine(request, withheld, reply);
+    if (extension) {
+      this.scripts.run(extension);
       return this.#renewal.noteRequest();
+    }
     if (withholds === "replicas") this.#reportShortage();
     if (standing.kind === "recovering" && this.guard.status.kind === "admitted") void this.reread(); // G7
     this.#replyUnsent(reply, withheld);
@@ -424,16 +425,6 @@ export class RedisNode implements LockNode {
   /** Resolves to undefined on any failure. */
   #run(script: Script, call: Wire): Promise<unknown> {
     return runScript(this.#connection, script, call).catch(() => undefined);
-  }
-
-  #send(requests: Requests, answer: Answer): void {
-    if (this.#connection.isReady) this.scripts.send(requests, answer);
-    else nextMicrotask(() => answer(Array<Vote>(requests.length).fill(this.#notConnected())));
-  }
-
-  #notConnected(): Faulted {
-    const detail = `not connected: ${withRemedy(this.#connection.lastError)}`;
-    return unsent("unreachable", detail, this.standing());
   }
 
   #prefixed(keys: readonly string[]): string[] {

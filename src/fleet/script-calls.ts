@@ -1,6 +1,6 @@
 /** Runs the scripts of one node, turns errors into faults, and remembers whether the server refuses to vote. */
 import type { Cause } from "../cause.ts";
-import type { Clock } from "../clock/clock.ts";
+import { type Clock, nextMicrotask } from "../clock/clock.ts";
 import { decodeMandate, mandateCall, type MandateRecord, type RecordRequest } from "../mandate/record.ts";
 import type { OwnKeys } from "../node/key-names.ts";
 import type { Faulted, NodeSnapshot, Vote } from "../node/lock-node.ts";
@@ -11,10 +11,12 @@ import * as codec from "../node/wire/script-codec.ts";
 import { probeOf } from "../node/wire/upkeep-codec.ts";
 import { type Wire, wireOf } from "../node/wire/wire.ts";
 import { type Connection, ConnectionEndedError } from "../redis/connection.ts";
+import { withRemedy } from "../redis/remedies.ts";
 import { isMendedByRedial, type Trouble, troubleOf } from "../redis/trouble.ts";
-import type { Decode, NodeGuard, NodeTerms, Requests } from "./node-guard.ts";
+import type { NodeGuard, NodeTerms, Requests, VoteCall } from "./node-guard.ts";
 import { ADMIT, INSPECT, MANDATE, runScript, VOTE } from "./node-scripts.ts";
-import { faultOf, oddReply } from "./faults.ts";
+import { faultOf, oddReply, unsent } from "./faults.ts";
+import { standingOfConnection } from "./standing.ts";
 
 interface Refusal extends Trouble {
   /** If a whole call failed: a harmless request that shows when calls work again. */
@@ -52,22 +54,31 @@ export class ScriptCalls {
 
   /** Tries whether a server that refused a whole call takes one again. */
   probe(): void {
-    if (this.#refusal?.probe !== undefined) this.#guard.vote([this.#refusal.probe], () => {});
+    if (this.#refusal?.probe !== undefined) this.run(this.#guard.vote([this.#refusal.probe], () => {}));
   }
 
-  send(requests: Requests, answer: Answer): void {
+  /** Takes a batch from the queue. */
+  readonly send = (requests: Requests, answer: Answer): void => {
+    if (!this.#connection.isReady)
+      return nextMicrotask(() => answer(requests.map(() => this.notConnected())));
     const only = requests.length === 1 && this.#refusal === undefined ? requests[0] : undefined;
     if (only?.opcodes === codec.LONE_RELEASE) this.#release(only, answer);
-    else this.#guard.vote(requests, answer);
+    else this.run(this.#guard.vote(requests, answer));
+  };
+
+  notConnected(): Faulted {
+    const { lastError, phase } = this.#connection;
+    const standing = standingOfConnection({ lastError, phase, wasAdmitted: this.#guard.wasAdmitted }, false);
+    return unsent("unreachable", `not connected: ${withRemedy(lastError)}`, standing);
   }
 
-  runVote(call: Wire, requests: Requests, answer: Answer, decode: Decode): void {
+  run({ wire, requests, answer, decode }: VoteCall): void {
     const { session } = this.#connection;
     const { skipsInfo } = this.#guard;
     const fail = (fault: Faulted) => answer(requests.map(() => fault));
     this.#connection.run(
       VOTE,
-      call,
+      wire,
       (reply) => {
         const isRoutine = typeof reply === "number" && this.#refusal === undefined;
         const onVotes: Answer | undefined = isRoutine
@@ -77,7 +88,8 @@ export class ScriptCalls {
       },
       (error) => {
         const trouble = troubleOf(error);
-        if (!skipsInfo && this.#doesWithoutInfo(trouble.cause)) return this.#guard.vote(requests, answer);
+        if (!skipsInfo && this.#doesWithoutInfo(trouble.cause))
+          return this.run(this.#guard.vote(requests, answer));
         if (!(error instanceof ConnectionEndedError))
           this.#noteRefusal({ ...trouble, probe: requests[0] && probeOf(requests[0]) }, session);
         fail(faultOf(error, trouble));
@@ -121,7 +133,7 @@ export class ScriptCalls {
 
   #release(request: codec.EncodedRequest, answer: Answer): void {
     const askedAt = this.#clock.coarseNow();
-    const inFull = () => this.#guard.vote([request], answer);
+    const inFull = () => this.run(this.#guard.vote([request], answer));
     this.#connection.run(
       VOTE,
       codec.loneReleaseCall(request, this.#waitingKey),

@@ -80,7 +80,7 @@ const CHECKING: Standing = { kind: "recovering", state: "admitted", detail: "may
 
 export function standingOf(facts: NodeFacts, now: Instant): Standing {
   return (
-    byConnection(facts, now - facts.heardAt > IDLE_MS) ??
+    standingOfConnection(facts, now - facts.heardAt > IDLE_MS) ??
     byAdmission(facts) ??
     byVotingRules(facts, now) ??
     VOTES
@@ -93,7 +93,7 @@ export function standingOfSeed(
   objection: Trouble | undefined,
 ): Standing {
   if (objection !== undefined) return out("excluded", "excluded", explained(objection), true);
-  const standing = byConnection({ ...facts, wasAdmitted: false }, false);
+  const standing = standingOfConnection({ ...facts, wasAdmitted: false }, false);
   if (standing?.needsOperator === true) return { ...standing, state: "excluded" };
   return (
     standing ?? recovering("unreachable", { detail: "connected, the slots are not known yet" }, "connecting")
@@ -101,7 +101,7 @@ export function standingOfSeed(
 }
 
 /** Step 1: is there a session? */
-function byConnection(
+export function standingOfConnection(
   { phase, lastError, wasAdmitted }: Pick<NodeFacts, "phase" | "lastError" | "wasAdmitted">,
   wasIdle: boolean,
 ): Standing | undefined {

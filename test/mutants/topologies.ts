@@ -20,8 +20,8 @@ export const TOPOLOGY_MUTANTS: readonly Mutant[] = [
     name: "an acquire counts in quarantine once the old primary's mandates have ended",
     rule: "E4",
     file: "src/fleet/node-guard.ts",
-    find: 'if (request.op !== "extend" || status.kind !== "admitted") return false;',
-    replace: `if (!("ttlMs" in request) || status.kind !== "admitted") return false;
+    find: 'if (request.op !== "extend" || status.kind !== "admitted") return undefined;',
+    replace: `if (!("ttlMs" in request) || status.kind !== "admitted") return undefined;
     if (request.op !== "extend") request = { ...request, validUntil: this.#clock.now() } as never;`,
   },
   {

@@ -96,7 +96,7 @@ describe("E4: an extension during a quarantine", () => {
     const { clock, node } = nodeOf({}, place);
     node.read(infoOf({ marker }), PERIOD);
     const votes: Vote[] = [];
-    const ask = (request: Request) => node.extendInQuarantine(request, REFUSAL, (vote) => votes.push(vote));
+    const ask = (request: Request) => node.sendInQuarantine(request, REFUSAL, (vote) => votes.push(vote));
     const extend = (validUntil?: number) => ask({ ...BID, op: "extend", validUntil });
     const voteOn = async (reply: unknown) => {
       node.sent.reply(reply);

@@ -1,6 +1,6 @@
 /** A `NodeGuard` without a connection: the test gives every reply. */
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { type Decode, type GuardHost, NodeGuard, type NodeTerms } from "../../../src/fleet/node-guard.ts";
+import { type VoteCall, type GuardHost, NodeGuard, type NodeTerms } from "../../../src/fleet/node-guard.ts";
 import type { NodeStatus, ServerInfo } from "../../../src/fleet/node-status.ts";
 import type { Authority } from "../../../src/mandate/authority.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
@@ -10,7 +10,6 @@ import type { Marker, Vote } from "../../../src/node/lock-node.ts";
 import { argumentsOf } from "../../../src/node/wire/commands.ts";
 import { CALL_HEAD, CALL_REST } from "../../../src/node/wire/opcodes.ts";
 import { encodeRequest } from "../../../src/node/wire/script-codec.ts";
-import type { Wire } from "../../../src/node/wire/wire.ts";
 import { ReplicaWaits } from "../../../src/redis/requests/replica-waits.ts";
 
 const FIELDS = Object.keys({ ...CALL_HEAD, ...CALL_REST });
@@ -96,7 +95,7 @@ export class ScriptedNode extends NodeGuard {
   onMandate: GuardHost["writeMandate"] = () => Promise.resolve(failed("unused"));
   /** Runs when the node would read INFO again. */
   onReread: () => unknown = () => {};
-  #call: { wire: Wire; decode: Decode } | undefined;
+  #call: VoteCall | undefined;
 
   constructor(safety: SafetyTerms = safetyOf(), clock = new VirtualClock(0), place: Place = {}) {
     const transport = transportOf(place, clock);
@@ -111,7 +110,6 @@ export class ScriptedNode extends NodeGuard {
       changed: () => void this.changes++,
       replicasFellShort: () => this.calls.push("replicas fell short"),
       faultOf: () => failed("ended"),
-      runVote: (wire, _requests, _answer, decode) => (this.#call = { wire, decode }),
       admit: (request) => this.onAdmit(request),
       writeMandate: (request) => this.onMandate(request),
     });
@@ -141,8 +139,15 @@ export class ScriptedNode extends NodeGuard {
     const requests = (ops.length > 0 ? ops : ["acquire" as const]).map((op) =>
       encodeRequest({ ...bid, op }, 1_000),
     );
-    const votes = new Promise<readonly Vote[]>((resolve) => this.vote(requests, resolve));
+    const votes = new Promise<readonly Vote[]>((resolve) => (this.#call = this.vote(requests, resolve)));
     return { ...this.sent, votes, mayVote: this.mayVote() };
+  }
+
+  /** True if it has sent the extension (E4). */
+  sendInQuarantine(...terms: Parameters<NodeGuard["extendInQuarantine"]>): boolean {
+    const call = this.extendInQuarantine(...terms);
+    this.#call = call ?? this.#call;
+    return call !== undefined;
   }
 
   /** Sends them, and lets the server grant all. */
