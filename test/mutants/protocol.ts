@@ -259,9 +259,10 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "an adopted lock counts nodes on which it is put back",
     rule: "H1",
     file: "src/protocol/adopt.ts",
-    find: "? request : undefined",
-    replace:
-      '? request : { ...request, op: "acquire", proposal: proposals.next(lock.nodeKeys, request.tauUs) }',
+    find: `? request : undefined);
+  const tally = new Tally(context, t0, request.tauUs, requestFor, lock.standings.countsFromUs());`,
+    replace: `? request : { ...request, op: "acquire", proposal: proposals.next(lock.nodeKeys, request.tauUs) });
+  const tally = new Tally(context, t0, request.tauUs, requestFor);`,
   },
   {
     name: "an extension that a node confirms after the end of the lease counts",
