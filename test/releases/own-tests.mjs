@@ -80,16 +80,19 @@ async function redirectEntries() {
   const installed = join(tree, "build", "today");
   for (const each of ["dist", "package.json"])
     cpSync(join(root, each), join(installed, each), { recursive: true });
-  /** @param {string} entry */
-  const today = (entry) => pathToFileURL(join(installed, "dist", `${entry}.js`)).href;
-  writeFileSync(join(tree, "src", "cli", "main.ts"), `import "${today("cli/main")}";\n`);
+  // The release's bundler leaves such an import alone, and its compiler finds the types behind it.
+  const manifest = JSON.parse(readFileSync(join(tree, "package.json"), "utf8"));
+  manifest.imports = { ...manifest.imports, "#today/*": "./build/today/dist/*.js" };
+  writeFileSync(join(tree, "package.json"), JSON.stringify(manifest));
+  writeFileSync(join(tree, "src", "cli", "main.ts"), 'import "#today/cli/main";\n');
   for (const [entry, source] of Object.entries(ENTRIES)) {
     // vitest loses the names behind an `export *` of a module that has a default export.
-    const names = Object.keys(await import(today(entry))).filter((name) => /^\w+$/.test(name));
-    writeFileSync(
-      join(tree, "src", `${source}.ts`),
-      `export { ${names.join(", ")} } from "${today(entry)}";\n`,
+    const today = await import(pathToFileURL(join(installed, "dist", `${entry}.js`)).href);
+    const names = Object.keys(today).filter((name) => /^\w+$/.test(name));
+    const exports = ["type *", `{ ${names.join(", ")} }`].map(
+      (what) => `export ${what} from "#today/${entry}";\n`,
     );
+    writeFileSync(join(tree, "src", `${source}.ts`), exports.join(""));
   }
   return Object.values(ENTRIES).map((source) => `src/${source}.ts`);
 }
