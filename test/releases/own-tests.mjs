@@ -41,7 +41,8 @@ const filters = process.argv.slice(2);
 
 // With an empty handler, Ctrl-C ends vitest while this script survives to remove the folder.
 process.on("SIGINT", () => {});
-const tree = realpathSync(mkdtempSync(join(tmpdir(), "holdfast-released-")));
+// A short name: tests type this path into a terminal, and expect their command on one line.
+const tree = realpathSync(mkdtempSync(join(tmpdir(), "hf-")));
 try {
   execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: root, stdio: "inherit" });
   checkOut();
