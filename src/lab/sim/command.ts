@@ -31,8 +31,8 @@ const HELP = `usage: holdfast sim [options]
 Runs the library with simulated servers and a simulated clock, while servers,
 network and processes fail, and checks every promise of docs/algorithm.md after
 every run. The seed of a run decides everything that happens in it.
-Its servers are independent, unless --with names a topology. With "any", every
-second seed runs behind Sentinels, behind a moving address or in a cluster.
+Its servers are independent, unless --with names a topology. With "any", the
+seeds take turns on those, on Sentinels, a moving address, a cluster and a quorum.
 
   --seeds N      how many runs (default 1000)
   --from S       the first seed (default: a new one, which is printed)

@@ -1,7 +1,7 @@
 /** One locker of a swarm run, and the traits that set it apart from the other lockers of its process. */
 import type { HoldfastEvent } from "../../events.ts";
 import type { Locker } from "../../locker/locker.ts";
-import type { Trait } from "./plan.ts";
+import { endOfFaults, type Trait } from "./plan.ts";
 import type { Prng } from "./prng.ts";
 import type { SimProcess } from "./process.ts";
 import { LockerRecorder, type RunContext } from "./recorder.ts";
@@ -66,7 +66,7 @@ export class Contender {
   #injects(trait: Trait, chance: number): boolean {
     const { plan, simulation, recorder } = this.#run;
     const { name, traits, prng } = this.role;
-    const isDue = traits.includes(trait) && simulation.clock.now() < plan.faultyMs && prng.chance(chance);
+    const isDue = traits.includes(trait) && simulation.clock.now() < endOfFaults(plan) && prng.chance(chance);
     if (isDue) recorder.fault(trait, name);
     return isDue;
   }

@@ -4,7 +4,7 @@ import type { Condition } from "../history/history.ts";
 import type { WriteRefusal } from "../../node/memory/node-state.ts";
 import { ExtraFaults } from "./extra-faults.ts";
 import type { Path } from "./network.ts";
-import { type Fault, isExtra, silenceMs } from "./plan.ts";
+import { type ClockFault, type Fault, isClockFault, isExtra, silenceMs } from "./plan.ts";
 import type { Prng } from "./prng.ts";
 import type { RunContext } from "./recorder.ts";
 import type { Disk, SimServer } from "./server.ts";
@@ -18,10 +18,6 @@ export interface Target extends RunContext {
   readonly restart: (client: Host) => void;
 }
 
-/** The largest errors of a correct clock: its offset as a fraction of the window, and its rate. */
-const RIGHT_CLOCK = 0.25;
-const RIGHT_RATE = 0.0003;
-
 export class Nemesis {
   readonly #target: Target;
   readonly #prng: Prng;
@@ -31,23 +27,25 @@ export class Nemesis {
   readonly #startedUnseen = new Map<SimServer, boolean>();
   readonly #silentUntil = new Map<SimServer, number>();
   readonly #nextFaults = new Map<Fault, Timer>();
+  /** By process name: how its bad link is repaired. */
+  readonly #badLinks = new Map<string, () => void>();
   #isOn = true;
 
   constructor(target: Target, prng: Prng) {
     this.#target = target;
     this.#prng = prng;
-    const { wrongClocksAtOnce, ttlMs, clockWindowMs } = target.plan;
-    this.#wrongClocks = new WrongClocks(wrongClocksAtOnce, ttlMs / 10 + 3 * clockWindowMs);
+    const later = (run: () => void) => this.#later(run);
+    this.#wrongClocks = new WrongClocks({ ...target, prng, later });
     this.#extraFaults = new ExtraFaults({
       ...target,
       prng: prng.fork("extra faults"),
-      later: (run) => this.#later(run),
+      later,
       lostData: (server) => this.#lostData(server),
     });
   }
 
   begin(): void {
-    for (const server of this.#target.simulation.servers) this.#setClockNearlyRight(server);
+    for (const server of this.#target.simulation.servers) this.#wrongClocks.setNearlyRight(server);
     for (const [fault, meanMs] of this.#target.plan.faults) {
       // The workload injects this fault, when a client makes a call.
       if (fault !== "stop a client in a call") this.#planNext(fault, meanMs);
@@ -59,6 +57,7 @@ export class Nemesis {
     this.#isOn = false;
     for (const timer of this.#nextFaults.values()) timer.cancel();
     const { simulation, clients, plan } = this.#target;
+    for (const repair of this.#badLinks.values()) repair();
     simulation.network.healAll();
     simulation.network.weather = { ...plan.delays, stormChance: 0 };
     for (const server of simulation.servers) this.#repair(server);
@@ -70,10 +69,7 @@ export class Nemesis {
     this.#resume(server);
     this.#reconnect(server);
     server.refuses = undefined;
-    // Stepping a correct clock would be one fault too many for a client that is slewed to the limit.
-    // Its rate is corrected, or it would drift out of the window in a long run.
-    if (this.#wrongClocks.isWrong(server)) server.setClockRight();
-    else server.setClockRate(1);
+    this.#wrongClocks.repair(server);
     if (server.state === "dead") this.#start(server, "everything");
   }
 
@@ -87,9 +83,11 @@ export class Nemesis {
   }
 
   /** Runs after a random delay, unless the run has healed by then. */
-  #later(run: () => void): void {
+  #later(
+    run: () => void,
+    ms: number = this.#prng.pick([50, 300, 1_000, 3_000]) * this.#prng.next() * 2,
+  ): void {
     const { clock } = this.#target.simulation;
-    const ms = this.#prng.pick([50, 300, 1_000, 3_000]) * this.#prng.next() * 2;
     clock.at(clock.now() + ms, () => this.#isOn && run());
   }
 
@@ -153,7 +151,7 @@ export class Nemesis {
       case "disconnect a listener":
         return client.deafen(server.name);
       default:
-        return this.#disruptClock(fault, server);
+        if (isClockFault(fault)) this.#disruptClock(fault, server);
     }
   }
 
@@ -162,22 +160,13 @@ export class Nemesis {
     this.#later(() => paths.forEach((path) => path.heal()));
   }
 
-  #disruptClock(fault: Fault, server: SimServer): void {
-    const { clock, servers } = this.#target.simulation;
-    // Only the first shard gets wrong clocks.
-    const isOfFirst = servers.indexOf(server) < this.#target.plan.nodes;
-    if (!isOfFirst || !this.#wrongClocks.begin(server, clock.now())) {
-      if (!this.#wrongClocks.isWrong(server)) this.#setClockNearlyRight(server);
-      return;
-    }
-    this.#mustBeSilentUntil(server, clock.now());
-    if (fault === "clock rate") server.setClockRate(this.#prng.between(0.5, 2));
-    else server.stepClock(this.#prng.pick([20, 200, 2_000, 20_000, 3_600_000]) * this.#prng.between(-1, 1));
-    if (fault === "clock there and back" && this.#prng.chance(0.5)) server.expire();
-    this.#later(() => {
-      this.#setClockNearlyRight(server);
-      this.#wrongClocks.end(server, clock.now());
-    });
+  #disruptClock(fault: ClockFault, server: SimServer): void {
+    if (this.#wrongClocks.disrupt(fault, server))
+      this.#mustBeSilentUntil(server, this.#target.simulation.clock.now());
+    if (fault !== "restart with a wrong clock") return;
+    // So quickly that the locks which it forgets are still young.
+    server.resetConnections();
+    this.#kill(server, "nothing", this.#prng.between(0, this.#target.plan.unitMs / 4));
   }
 
   #disruptClient(fault: Fault): void {
@@ -192,12 +181,33 @@ export class Nemesis {
         return process.suspend(ms);
       case "hesitate":
         return this.#hesitate(client, ms);
+      case "give a client a bad link":
+        return this.#spoilLink(process.name);
       case "step a client's wall clock":
         return process.stepWall(this.#prng.pick([50, 1_000, 3_600_000]) * this.#prng.between(-1, 1));
       default:
         // A paused process is spared, because the history may already hold its next steps.
         if (process.localNow <= this.#target.simulation.clock.now()) this.#target.restart(client);
     }
+  }
+
+  /**
+   * One link is cut, or slow in one direction, until the process gets its next bad link. That outlasts a restart of the process. A cut keeps
+   * its locks on a bare majority and its reading of that clock old, and a slow direction shifts every reading.
+   */
+  #spoilLink(client: string): void {
+    const { simulation, plan } = this.#target;
+    const { network } = simulation;
+    const { name: server } = this.#prng.pick(simulation.servers);
+    const [requests, replies] = [network.path(client, server), network.path(server, client)];
+    const slow = this.#prng.pick([requests, replies, replies, undefined, undefined]);
+    this.#badLinks.get(client)?.();
+    if (slow === undefined) network.cut(client, server);
+    else slow.delayMs = 2 * plan.unitMs;
+    this.#badLinks.set(client, () => {
+      requests.delayMs = replies.delayMs = 0;
+      network.heal(client, server);
+    });
   }
 
   /** Pauses the process at random clock reads. */
@@ -267,11 +277,11 @@ export class Nemesis {
       for (const { name } of servers) recorder.add({ type: "condition", target: name, condition, isOn });
   }
 
-  #kill(server: SimServer, disk: Disk): void {
+  #kill(server: SimServer, disk: Disk, forMs?: number): void {
     if (server.state === "dead") return;
     server.kill();
     this.#condition([server], "down", true);
-    this.#later(() => this.#start(server, disk));
+    this.#later(() => this.#start(server, disk), forMs);
   }
 
   #start(server: SimServer, disk: Disk): void {
@@ -322,12 +332,5 @@ export class Nemesis {
       silentUntil,
       ...(plan.nodes === 1 && { mayExtend: true }),
     });
-  }
-
-  #setClockNearlyRight(server: SimServer): void {
-    server.setClockRight();
-    const { clockWindowMs } = this.#target.plan;
-    server.stepClock(this.#prng.between(-RIGHT_CLOCK, RIGHT_CLOCK) * clockWindowMs);
-    server.setClockRate(1 + this.#prng.between(-RIGHT_RATE, RIGHT_RATE));
   }
 }

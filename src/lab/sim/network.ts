@@ -18,6 +18,8 @@ export const CALM: Weather = { delayMsMin: 0.1, delayMsMax: 0.5, stormChance: 0,
 
 /** One direction between two hosts. */
 export class Path {
+  /** @internal Added to the delay of every message. */
+  delayMs = 0;
   readonly #clock: VirtualClock;
   #isCut = false;
   #held: (() => void)[] = [];
@@ -62,7 +64,8 @@ export class Stream {
   }
 
   send(sentAt: number, arrive: () => void): void {
-    this.#lastArrival = Math.max(this.#lastArrival, sentAt + this.#network.delayMs(this.#ends));
+    const delayMs = this.#network.delayMs(this.#ends) + this.#path.delayMs;
+    this.#lastArrival = Math.max(this.#lastArrival, sentAt + delayMs);
     this.#network.clock.at(this.#lastArrival, () => this.#path.pass(arrive));
   }
 }

@@ -42,6 +42,13 @@ const FAULTS = [
   "crash a client",
 ] as const;
 
+/** They matter only in combination, and take their sizes from the plan's `unitMs`. */
+export const TIMING_FAULTS = [
+  "step a clock between commands",
+  "restart with a wrong clock",
+  "give a client a bad link",
+] as const;
+
 /** Only variants enable these. */
 const EXTRA_FAULTS = [
   "a stranger comes",
@@ -73,7 +80,7 @@ export type Trait = (typeof TRAITS)[number];
 
 export type ExtraFault = (typeof EXTRA_FAULTS)[number];
 
-export type Fault = (typeof FAULTS)[number] | ExtraFault;
+export type Fault = (typeof FAULTS | typeof TIMING_FAULTS)[number] | ExtraFault;
 
 export function isExtra(fault: Fault): fault is ExtraFault {
   return EXTRA_FAULTS.some((extra) => extra === fault);
@@ -87,6 +94,7 @@ export const FENCES = "fences of nodes do not go back";
 export const DATA_LOSSES: readonly Fault[] = [
   "kill, back with nothing",
   "kill, back with an old snapshot",
+  "restart with a wrong clock",
   "fail over with loss",
   "flush",
   "flush all",
@@ -94,10 +102,22 @@ export const DATA_LOSSES: readonly Fault[] = [
 ];
 
 /** A client slewed to the limit has no drift allowance left for these. */
-const CLOCK_FAULTS: readonly Fault[] = ["step a clock", "clock there and back", "clock rate"];
+const CLOCK_FAULTS = [
+  "step a clock",
+  "clock there and back",
+  "clock rate",
+  "step a clock between commands",
+  "restart with a wrong clock",
+] as const;
+
+export type ClockFault = (typeof CLOCK_FAULTS)[number];
+
+export function isClockFault(fault: Fault): fault is ClockFault {
+  return CLOCK_FAULTS.some((each) => each === fault);
+}
 
 export function withoutClockFaults(faults: Plan["faults"]): Plan["faults"] {
-  return new Map([...faults].filter(([fault]) => !CLOCK_FAULTS.includes(fault)));
+  return new Map([...faults].filter(([fault]) => !isClockFault(fault)));
 }
 
 export interface Plan {
@@ -126,6 +146,10 @@ export interface Plan {
   readonly faults: ReadonlyMap<Fault, number>;
   /** The most server clocks that may be outside the window at once. */
   readonly wrongClocksAtOnce: number;
+  /** Slow links and wrong clocks are off by small multiples of this time, so that one error can hide another. */
+  readonly unitMs: number;
+  /** How old the processes are when work and faults begin. Their clocks have drifted for that long. */
+  readonly idleMs: number;
   readonly faultyMs: number;
   /** The assumptions that this run breaks on purpose. */
   readonly broken: readonly string[];
@@ -142,6 +166,8 @@ export interface Plan {
   readonly hasOtherOptions: boolean;
   /** Undefined for the library's default. */
   readonly fenceTtlMs: number | undefined;
+  /** Undefined for the library's default. A patient client still counts a request that was delayed for most of a ttl. */
+  readonly nodeTimeoutMs: number | undefined;
   readonly waitReplicas: number;
   /** The largest error of a client's clock rate, as a fraction. */
   readonly clockSpread: number;
@@ -175,7 +201,10 @@ export function drawPlan(seed: string, prng: Prng): Plan {
   const wrongClocksAtOnce = hasBrokenClocks ? nodes : prng.int(0, faulty);
   const isStrict = !prng.chance(TRUST_CHANCE);
   const { ttlMs, clockWindowMs } = drawTimes(prng);
-  const faults = drawFaults(prng);
+  const faults = new Map([
+    ...drawFaults(FAULTS, [0, 0.15, 0.3, 0.3, 0.6], prng),
+    ...drawFaults(TIMING_FAULTS, [0, 0, 0.3, 0.7], prng.fork("timing faults")),
+  ]);
   const maxTtlMs = drawMaxTtls(clients, ttlMs, prng);
   const lockersPerClient = prng.fork("lockers").pick([1, 2, 2, 3]);
   return {
@@ -194,6 +223,8 @@ export function drawPlan(seed: string, prng: Prng): Plan {
     delays: drawDelays(prng, ttlMs, clockWindowMs),
     faults,
     wrongClocksAtOnce,
+    unitMs: drawUnit(ttlMs, prng.fork("unit")),
+    idleMs: drawIdleTime(0.15, prng.fork("idle time")),
     faultyMs: prng.int(2_000, 9_000),
     broken: [
       ...(hasBrokenClocks ? [RIGHT_CLOCKS] : []),
@@ -218,6 +249,7 @@ const PLAIN = {
   lists: [],
   hasOtherOptions: false,
   fenceTtlMs: undefined,
+  nodeTimeoutMs: undefined,
   quarantineTtlMs: undefined,
   waitReplicas: 0,
   clockSpread: 0.003,
@@ -229,6 +261,10 @@ const PLAIN = {
   hasPace: false,
   unchecked: [],
 } as const;
+
+export function endOfFaults({ idleMs, faultyMs }: Plan): number {
+  return idleMs + faultyMs;
+}
 
 function rulesOf(clockWindowMs: number): ValidityRules {
   return { driftFactor: DRIFT_FACTOR, clockWindowMs };
@@ -259,7 +295,13 @@ export function optionsOf(plan: Plan): HostOptions {
   if (mode === "memory") return common;
   const restartGuard = isStrict ? "strict" : "trust";
   const guard = { clockWindowMs, restartGuard, quarantineTtlMs, waitReplicas } as const;
-  return { ...common, ...guard, ...placesOf(plan), ...plan.topology?.options };
+  return {
+    ...common,
+    ...guard,
+    nodeTimeoutMs: plan.nodeTimeoutMs,
+    ...placesOf(plan),
+    ...plan.topology?.options,
+  };
 }
 
 /** `changes`: how many node lists have been rolled out. */
@@ -340,8 +382,22 @@ function drawNoticeFaults(prng: Prng, ttlMs: number): NoticeFaults {
   };
 }
 
-/** The kinds of faults, each with the mean time between two of them in ms. */
-function drawFaults(prng: Prng): Map<Fault, number> {
-  const density = prng.pick([0, 0.15, 0.3, 0.3, 0.6]);
-  return new Map(prng.some(FAULTS, density).map((fault) => [fault, prng.pick([500, 2_000, 5_000, 10_000])]));
+/** A link that is slower than two of these is no link: a client gives up a dial after 1 s. */
+const UNIT_MS_MAX = 480;
+
+export function drawUnit(ttlMs: number, prng: Prng): number {
+  return prng.between(0.8, 1) * Math.min(0.44 * ttlMs, UNIT_MS_MAX);
+}
+
+const HOUR_MS = 3_600_000;
+
+export function drawIdleTime(chance: number, prng: Prng): number {
+  return prng.chance(chance) ? Math.round(prng.pick([1, 24, 240]) * HOUR_MS * prng.between(0.5, 3)) : 0;
+}
+
+/** Some of the faults, each with the mean time between two of them in ms. */
+function drawFaults(faults: readonly Fault[], densities: readonly number[], prng: Prng): Map<Fault, number> {
+  return new Map(
+    prng.some(faults, prng.pick(densities)).map((fault) => [fault, prng.pick([500, 2_000, 5_000, 10_000])]),
+  );
 }

@@ -138,6 +138,10 @@ export class SimServer {
   isFull = false;
   /** @internal By replica that is connected: how much of the replication stream it has acknowledged. */
   readonly acknowledged: Map<string, number> = new Map();
+  /** @internal The one address under which all its replicas appear, as behind a sidecar or a NAT. */
+  replicaAddress: string | undefined;
+  /** @internal */
+  beforeCommand: (() => void) | undefined;
   /** @internal */
   readonly connections: Set<ServerSide> = new Set();
   /** Whether INFO reports a memory policy that may evict locks. `evict` evicts one in any case. */
@@ -388,6 +392,7 @@ export class SimServer {
       const execute = this.#backlog.shift();
       if (execute === undefined) return;
       const wasFree = this.#busyUntil;
+      this.beforeCommand?.();
       execute();
       if (this.#busyUntil > wasFree) this.#clock.at(this.#busyUntil, () => this.#work());
     }
@@ -588,7 +593,8 @@ export class SimServer {
   #replicationInfo(): string[] {
     return [
       ...[...this.acknowledged].map(
-        ([ip, offset], index) => `slave${index}:ip=${ip},state=online,offset=${offset}`,
+        ([ip, offset], index) =>
+          `slave${index}:ip=${this.replicaAddress ?? ip},state=online,offset=${offset}`,
       ),
       "repl_backlog_active:1",
       `master_replid2:${Number(this.#facts.wasReplica)}`,

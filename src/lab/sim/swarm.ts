@@ -8,6 +8,7 @@ import { type Variant, withVariants } from "./variants.ts";
 import { Nemesis } from "./nemesis.ts";
 import {
   drawPlan,
+  endOfFaults,
   FENCES,
   longestLockMs,
   optionsOfClient,
@@ -20,29 +21,28 @@ import {
 import { Prng } from "./prng.ts";
 import { Recorder } from "./recorder.ts";
 import { type Host, Simulation } from "./simulation.ts";
+import { QUIET_AFTER_MS } from "./topologies/probes.ts";
 import { TopologyRun } from "./topologies/topology-run.ts";
+import { quarantineOf } from "./topologies/topology.ts";
 import { type Site, Workload } from "./workload.ts";
 
 export interface Run {
   readonly plan: Plan;
   readonly history: History;
   readonly violations: readonly Violation<Property | ProgressProperty>[];
+  /** Without the plan's idle time. */
   readonly virtualMs: number;
 }
 
-/** A run that breaks an assumption is checked only for the unconditional properties. `fixed` overrides parts of the drawn plan. */
-export function runSeed(
-  seed: string,
-  variants: readonly Variant[] = [],
-  fixed?: Partial<Plan>,
-): Promise<Run> {
+/** `fixed` overrides parts of the drawn plan. */
+export function planOf(seed: string, variants: readonly Variant[] = [], fixed?: Partial<Plan>): Plan {
   const prng = new Prng(seed);
-  const plan = withVariants(
-    { ...drawPlan(seed, prng.fork("plan")), ...fixed },
-    variants,
-    prng.fork("variants"),
-  );
-  return new SwarmRun(plan, prng).run();
+  return withVariants({ ...drawPlan(seed, prng.fork("plan")), ...fixed }, variants, prng.fork("variants"));
+}
+
+/** A run that breaks an assumption is checked only for the unconditional properties. */
+export function runSeed(seed: string, variants?: readonly Variant[], fixed?: Partial<Plan>): Promise<Run> {
+  return new SwarmRun(planOf(seed, variants, fixed), new Prng(seed)).run();
 }
 
 const ALL = Object.keys(CHECKERS) as readonly Property[];
@@ -99,7 +99,7 @@ class SwarmRun {
       recorder: this.#recorder,
       resource: new FencedStore(),
       contenders: () => this.#clients.flatMap(({ lockers }) => lockers.filter(({ isClosed }) => !isClosed)),
-      isFaultyPhase: () => simulation.clock.now() < plan.faultyMs,
+      isFaultyPhase: () => simulation.clock.now() < endOfFaults(plan),
     };
     this.#topology =
       plan.topology && new TopologyRun(plan.topology, this.#site, prng.fork("topology"), this.#report);
@@ -114,6 +114,7 @@ class SwarmRun {
     for (let index = 0; index < plan.clients; index++) this.#start(index);
     const [first] = contenders();
     if (plan.isDeclared && first !== undefined) await simulation.run(first.locker.init(), GRACE_MS);
+    if (plan.idleMs > 0) await this.#idle();
     const target = { ...this.#site, clients: this.#clients, restart: (host: Host) => this.#restart(host) };
     const nemesis = new Nemesis(target, this.#prng.fork("nemesis"));
     if (plan.hasPace) clock.at(clock.now() + WARM_UP_MS, () => recorder.add(paceOf(plan, simulation)));
@@ -121,7 +122,7 @@ class SwarmRun {
     this.#topology?.begin(target);
     for (const client of this.#clients) this.#begin(client);
     this.#planNextList();
-    await simulation.pass(Math.max(0, plan.faultyMs - clock.now()));
+    await simulation.pass(Math.max(0, endOfFaults(plan) - clock.now()));
     await this.#topology?.heal().catch(this.#report);
     nemesis.heal();
     recorder.add({ type: "healed" });
@@ -133,7 +134,17 @@ class SwarmRun {
       ...checkProgress(recorder.events, progressOf(plan)),
       ...this.#errors,
     ];
-    return { plan, history: recorder.events, violations, virtualMs: clock.now() };
+    return { plan, history: recorder.events, violations, virtualMs: clock.now() - plan.idleMs };
+  }
+
+  /** An idle process reads its clock every second, 86,400 times a day. So it runs only until it may have become quiet, and is then stopped. */
+  async #idle(): Promise<void> {
+    const simulation = this.#simulation;
+    await simulation.pass(this.#prng.fork("idle").between(0, QUIET_AFTER_MS));
+    const ms = this.#plan.idleMs - simulation.clock.now();
+    for (const { process } of this.#clients) process.stop(ms);
+    this.#topology?.rest(ms);
+    await simulation.pass(ms);
   }
 
   /** Rolls out the next list of nodes, once every lock taken under the previous list has expired. */
@@ -204,7 +215,7 @@ class SwarmRun {
 
   /** Runs at a random time in the rest of the faulty phase, unless the process has ended. */
   #later(client: Member, { name, prng }: Role, trait: Trait, run: () => void): void {
-    client.process.after(prng.next() * Math.max(0, this.#plan.faultyMs - client.process.localNow), () => {
+    client.process.after(prng.next() * Math.max(0, endOfFaults(this.#plan) - client.process.localNow), () => {
       if (!this.#site.isFaultyPhase() || !this.#clients.includes(client)) return;
       this.#recorder.fault(`a locker ${trait}`, name);
       run();
@@ -221,7 +232,9 @@ class SwarmRun {
   }
 
   async #recover(): Promise<void> {
-    const waitMs = recoveryMs(this.#plan);
+    const { ttlMs, topology } = this.#plan;
+    // A long `addressMoveMs` outlasts everything else.
+    const waitMs = Math.max(recoveryMs(this.#plan), topology ? quarantineOf(ttlMs, topology) : 0);
     const confirm = (each: Contender) => new Workload(each, this.#site, this.#prng).confirm(waitMs);
     const confirmed = Promise.all(this.#site.contenders().map(confirm));
     await this.#simulation.run(confirmed, 3 * waitMs * this.#plan.keys.length);

@@ -1,6 +1,15 @@
 /** The variants of `--with`, which modify a plan. Each has its own random stream, so adding one changes no other run. */
 import { quorumOf } from "../../node/quorum.ts";
-import { type Fault, FENCES, DATA_LOSSES, type Plan, RIGHT_CLOCKS, withoutClockFaults } from "./plan.ts";
+import {
+  drawUnit,
+  type Fault,
+  FENCES,
+  DATA_LOSSES,
+  type Plan,
+  RIGHT_CLOCKS,
+  TIMING_FAULTS,
+  withoutClockFaults,
+} from "./plan.ts";
 import { NO_NOTICE_FAULTS } from "./channels.ts";
 import { CALM } from "./network.ts";
 import type { Prng } from "./prng.ts";
@@ -30,6 +39,7 @@ export const VARIANTS = [
   "one key",
   "other options",
   "changing lists",
+  "worst clocks",
 ] as const;
 
 type PlainVariant = (typeof VARIANTS)[number];
@@ -187,6 +197,36 @@ const CHANGES: Readonly<Record<PlainVariant, Change>> = {
     // S5 needs one fixed list of nodes.
     unchecked: ["S5"],
   }),
+
+  /** One clock of three is nearly always wrong, and every process has a bad link. Nothing else fails, so leases meet these faults often. */
+  "worst clocks": (_, prng) => {
+    const ttlMs = prng.int(600, 1_200);
+    return {
+      nodes: 3,
+      clients: 3,
+      lockersPerClient: 1,
+      sectionsAtOnce: 1,
+      traits: [],
+      keys: ["red"],
+      ttlMs,
+      maxTtlMs: Array.from({ length: 5 }, () => ttlMs),
+      nodeTimeoutMs: prng.pick([undefined, Math.round(0.9 * ttlMs)]),
+      clockWindowMs: 20,
+      isStrict: true,
+      isDeclared: true,
+      hasLongHolds: true,
+      delays: CALM,
+      wrongClocksAtOnce: 1,
+      broken: [],
+      unitMs: drawUnit(ttlMs, prng),
+      faultyMs: 20_000,
+      faults: new Map([
+        ...prng.some(TIMING_FAULTS, 0.7).map((fault) => [fault, prng.pick([1, 2]) * ttlMs] as const),
+        ["give a client a bad link", prng.pick([1, 2]) * ttlMs],
+        ["crash a client", prng.pick([1, 4]) * ttlMs],
+      ]),
+    };
+  },
 };
 
 function drawLists(prng: Prng): readonly (readonly string[])[] {
@@ -215,8 +255,21 @@ export function isVariant(name: string): name is Variant {
   return isTopologyVariant(name) || VARIANTS.some((each) => each === name);
 }
 
+/** What "any" stands for, by the last digit of the seed. The other seeds run as they were drawn. */
+const TURNS: Readonly<Partial<Record<number, Variant>>> = {
+  0: "sentinel",
+  2: "address",
+  4: "cluster",
+  5: "quorum",
+  6: "operations",
+  8: "worst failovers",
+  9: "worst clocks",
+};
+
 /** A topology is applied last, since it drops the faults and options that do not fit it. */
-export function withVariants(plan: Plan, variants: readonly Variant[], prng: Prng): Plan {
+export function withVariants(plan: Plan, wanted: readonly Variant[], prng: Prng): Plan {
+  const turn = wanted.includes("any") ? TURNS[Number(plan.seed) % 10] : undefined;
+  const variants = [...(turn === undefined ? [] : [turn]), ...without(wanted, "any")];
   const plain = variants.filter((name) => !isTopologyVariant(name));
   const changed = plain.reduce<Plan>((before, name) => {
     const after = { ...before, ...CHANGES[name](before, prng.fork(name)) };

@@ -14,6 +14,7 @@ import {
 import type { Lease } from "../../lease/lease.ts";
 import type { LeaseToken } from "../../lease/terms.ts";
 import type { Semaphore } from "../../locker/semaphore/semaphore.ts";
+import { MANDATE_MS } from "../../mandate/authority.ts";
 import type { AcquireOptions } from "../../options/options.ts";
 import type { FencedStore } from "../history/fenced-store.ts";
 import type { Operation } from "../history/history.ts";
@@ -228,7 +229,9 @@ export class Workload {
     const prng = this.#prng;
     if (role.traits.includes("signal listener blocks"))
       lease.signal.addEventListener("abort", () => this.#client.mayBlock("signal listener blocks", 1));
-    const sectionMs = prng.pick(plan.hasLongHolds ? LONG_HOLDS : HOLDS) * plan.ttlMs * prng.next();
+    // A lease with a short ttl must be able to outlast a failover too.
+    const unitMs = Math.max(plan.ttlMs, plan.topology === undefined ? 0 : MANDATE_MS);
+    const sectionMs = prng.pick(plan.hasLongHolds ? LONG_HOLDS : HOLDS) * unitMs * prng.next();
     const endsAt = process.localNow + sectionMs;
     while (process.localNow < endsAt && isFaultyPhase()) {
       await process.sleep(prng.next() * Math.max(1, Math.min(sectionMs / 3, plan.ttlMs)));

@@ -27,7 +27,7 @@ export class AddressDeployment extends Deployment {
     super(topology, run, prng);
     const { simulation } = run;
     this.#primary = simulation.server("n1");
-    for (const replica of simulation.servers.slice(1)) this.follow(replica, this.#primary);
+    for (const replica of this.members.slice(1)) this.follow(replica, this.#primary);
     simulation.names.set(SimReplicaSet.BY_ADDRESS, (adapterTo, process) => ({
       name: SimReplicaSet.BY_ADDRESS,
       connectionName: "simulated",
@@ -53,15 +53,15 @@ export class AddressDeployment extends Deployment {
 
   /** For the `stale` processes, the move takes as long as P3 allows. The old primary goes on until the new one grants locks. */
   moveSlowly(stale: readonly string[]): boolean {
-    return this.#move(0.99, 1.5 * quarantineOf(this.ttlMs, this.topology), (process) =>
-      stale.includes(process),
-    );
+    return this.#move(1, 1.5 * quarantineOf(this.ttlMs, this.topology), (process) => stale.includes(process));
   }
 
   /** `share`: of `addressMoveMs`. */
   #move(share: number, demoteMs: number, isStale: Move["isStale"]): boolean {
     const from = this.#primary;
-    const replicas = this.simulation.servers.filter(({ state, isReplica }) => state === "up" && isReplica);
+    const replicas = this.members.filter(
+      (server) => server.state === "up" && server.isReplica && !this.#staysBehind(server),
+    );
     if (replicas.length === 0) return false;
     const [until, demoteAt] = [this.now + share * moveMsOf(this.topology), this.now + demoteMs];
     this.#primary = this.prng.pick(replicas);
@@ -81,7 +81,7 @@ export class AddressDeployment extends Deployment {
     const mustFollow = isNew && this.topology.options.addressMoveMs === undefined;
     if (mustFollow && host === this.#primary && !this.failOver()) {
       // No replica is up, so the provider makes one.
-      const other = this.prng.pick(this.simulation.servers.filter((server) => server !== host));
+      const other = this.prng.pick(this.members.filter((server) => server !== host));
       super.restart(other, disk);
       other.resume();
       this.follow(other, host);
@@ -94,19 +94,24 @@ export class AddressDeployment extends Deployment {
   protected monitor(): void {
     this.#downSince = this.#isPrimaryDown ? Math.min(this.#downSince, this.now) : Infinity;
     if (this.#downSince + this.topology.downAfterMs <= this.now) this.failOver();
-    for (const server of this.simulation.servers) {
+    for (const server of this.members) {
       const move = this.#moves.find(({ from }) => from === server);
-      const isDue = server.isReplica || (move !== undefined && move.demoteAt <= this.now);
+      const isDue = server.isReplica ? !this.#staysBehind(server) : (move?.demoteAt ?? Infinity) <= this.now;
       if (isDue && this.reaches(server, this.#primary)) this.follow(server, this.#primary);
     }
     this.#moves = this.#moves.filter(({ from, until }) => until > this.now || !from.isReplica);
   }
 
+  /** Whether this replica still follows a replaced primary, and will until that is demoted. */
+  #staysBehind(replica: SimServer): boolean {
+    const source = this.sourceOf(replica);
+    const isWaiting = ({ from, demoteAt }: Move) => from === source && demoteAt > this.now;
+    return this.topology.movesReplicasLate && this.#moves.some(isWaiting);
+  }
+
   /** The provider watches the primary from where the replicas are. */
   get #isPrimaryDown(): boolean {
-    return !this.simulation.servers.some(
-      (server) => server !== this.#primary && this.reaches(server, this.#primary),
-    );
+    return !this.members.some((server) => server !== this.#primary && this.reaches(server, this.#primary));
   }
 
   #resolveFor(process: string): SimServer {

@@ -11,13 +11,13 @@ import { PORT } from "../replica-set.ts";
 import type { Disk, Reply, SimServer } from "../server.ts";
 import { POOL } from "../workload.ts";
 import { Deployment } from "./deployment.ts";
-import { CLUSTER_SEEDS, type Topology } from "./topology.ts";
+import type { Topology } from "./topology.ts";
 
 const SHARDS = 3;
 /** One key of each slot that is served. */
 const TAGS = ["red", "blue", POOL, "amber"];
-/** D1 assumes that the winner of an election tells all servers that know its number within 0.5 s. */
-const ANNOUNCEMENT_MS_MAX = 400;
+/** How long the winner of an election takes to tell the servers that it reaches. */
+export const ANNOUNCEMENT_MS_MAX = 400;
 
 /** The primary of a shard, and the election that made it so. */
 interface Claim {
@@ -63,15 +63,15 @@ export class ClusterDeployment extends Deployment {
       };
     });
     for (const [server, view] of this.#views) this.#takeRole(server, view);
-    for (const seed of CLUSTER_SEEDS)
-      simulation.names.set(seed, (adapterTo) => {
+    for (const { name } of simulation.servers)
+      simulation.names.set(`${name}:${PORT}`, (adapterTo) => {
         const at = (host: string): ClientAdapter => ({
           name: `${host}:${PORT}`,
           connectionName: "simulated",
           open: (terms) => adapterTo(simulation.server(host)).open(terms),
           at,
         });
-        return at(seed.replace(/:.*/, ""));
+        return at(name);
       });
   }
 
@@ -92,9 +92,11 @@ export class ClusterDeployment extends Deployment {
     return TAGS.map((tag) => `{${tag}}`);
   }
 
-  /** CLUSTER FAILOVER FORCE: an election without a word to the primary. */
-  failOver(primary: SimServer): boolean {
-    return this.#replicasOf(primary).some(([replica, view]) => this.#runForElection(replica, view, true));
+  /** CLUSTER FAILOVER FORCE: an election without a word to the primary. `won` is called before the winner announces itself. */
+  failOver(primary: SimServer, won?: (winner: SimServer) => void): boolean {
+    return this.#replicasOf(primary).some(([replica, view]) =>
+      this.#runForElection(replica, view, true, won),
+    );
   }
 
   /** An election whose candidate never gets its votes. Its number then belongs to no server. */
@@ -165,7 +167,7 @@ export class ClusterDeployment extends Deployment {
   }
 
   /** Every voter learns the number of the election. The replica may count the votes seconds later. */
-  #runForElection(replica: SimServer, view: View, wins: boolean): boolean {
+  #runForElection(replica: SimServer, view: View, wins: boolean, won?: (winner: SimServer) => void): boolean {
     const { clock } = this.simulation;
     const { shard } = view;
     const voters = this.primaries.filter((primary) => this.reaches(replica, primary));
@@ -180,10 +182,12 @@ export class ClusterDeployment extends Deployment {
     const { starts } = replica;
     this.#electing.add(shard);
     clock.at(countedAt, () => {
-      if (replica.state !== "up" || replica.starts !== starts) return void this.#electing.delete(shard);
+      if (replica.state !== "up" || replica.starts !== starts || !this.#mayFailOver(replica, shard))
+        return void this.#electing.delete(shard);
       this.promote(replica);
       this.#claims[shard] = claim;
       this.#learn(replica, shard, claim);
+      won?.(replica);
       clock.at(this.now + (isRoutine ? 1 : this.prng.between(0, ANNOUNCEMENT_MS_MAX)), () =>
         this.#announce(shard, claim),
       );
@@ -191,9 +195,19 @@ export class ClusterDeployment extends Deployment {
     return true;
   }
 
+  /** D1 assumes that before a shard fails over, its two servers know the other shards' primaries, and those know its present one. */
+  #mayFailOver(replica: SimServer, shard: number): boolean {
+    const knows = (server: SimServer | undefined, its: number) =>
+      server !== undefined && this.#views.get(server)?.claims[its]?.primary === this.primaries[its];
+    return this.primaries.every(
+      (other, its) =>
+        its === shard || (knows(replica, its) && knows(this.primaries[shard], its) && knows(other, shard)),
+    );
+  }
+
   #announce(shard: number, claim: Claim): void {
-    for (const [server, { epoch }] of this.#views)
-      if (epoch >= claim.epoch || this.reaches(claim.primary, server)) this.#learn(server, shard, claim);
+    for (const server of this.#views.keys())
+      if (this.reaches(claim.primary, server)) this.#learn(server, shard, claim);
     this.#electing.delete(shard);
   }
 

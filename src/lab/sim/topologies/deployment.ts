@@ -16,6 +16,10 @@ export abstract class Deployment {
   readonly lagging: Set<SimServer> = new Set();
   /** T2: `ready()` and `nodes()` describe a cluster's primaries, and do not show the quarantine of a hash slot that has moved. */
   slotMovedAt: number = -Infinity;
+  /** The servers that replicate one another, if any do. */
+  readonly members: readonly SimServer[];
+  /** The other nodes of a quorum, if one is replicated. */
+  readonly bystanders: readonly SimServer[];
   protected readonly topology: Topology;
   protected readonly simulation: Simulation;
   protected readonly prng: Prng;
@@ -29,6 +33,11 @@ export abstract class Deployment {
     this.simulation = run.simulation;
     this.prng = prng;
     this.#run = run;
+    const { servers } = run.simulation;
+    const bystanders = topology.kind === "standalone" ? 0 : run.plan.nodes - 1;
+    this.members = servers.slice(0, servers.length - bystanders);
+    this.bystanders = servers.slice(this.members.length);
+    if (topology.hasOneReplicaAddress) for (const server of servers) server.replicaAddress = "sidecar";
   }
 
   /** The servers that should grant locks, by the latest failover. */
@@ -51,7 +60,7 @@ export abstract class Deployment {
   /** Whether every server that is no primary is a replica that has caught up. */
   get isReplicated(): boolean {
     const { primaries } = this;
-    return primaries.reduce((sum, { replicas }) => sum + 1 + replicas, 0) === this.simulation.servers.length;
+    return primaries.reduce((sum, { replicas }) => sum + 1 + replicas, 0) === this.members.length;
   }
 
   /** A prefix for each group of keys that can fail by itself. */
@@ -62,7 +71,12 @@ export abstract class Deployment {
   begin(): void {
     this.#replicate();
     this.monitor();
-    this.#ticker = this.simulation.clock.at(this.now + TICK_MS, () => this.begin());
+    this.tickAfter(TICK_MS);
+  }
+
+  tickAfter(ms: number): void {
+    this.#ticker?.cancel();
+    this.#ticker = this.simulation.clock.at(this.now + ms, () => this.begin());
   }
 
   close(): void {
@@ -142,8 +156,8 @@ export abstract class Deployment {
 
   /** A primary goes on listing a replica that lags or is cut off, and even one that was promoted behind the cut. */
   #countReplicas(): void {
-    const { servers, network } = this.simulation;
-    for (const primary of servers) {
+    const { network } = this.simulation;
+    for (const primary of this.members) {
       primary.replicas = 0;
       for (const name of primary.acknowledged.keys()) {
         const replica = this.simulation.server(name);

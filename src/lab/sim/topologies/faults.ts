@@ -7,7 +7,7 @@ import type { RunContext } from "../recorder.ts";
 import type { SimSentinel } from "../replica-set.ts";
 import type { SimServer } from "../server.ts";
 import { AddressDeployment } from "./address.ts";
-import { ClusterDeployment } from "./cluster.ts";
+import { ANNOUNCEMENT_MS_MAX, ClusterDeployment } from "./cluster.ts";
 import type { Deployment } from "./deployment.ts";
 import { dropIdleConnections, rotatePassword, turnConnectionsAway } from "./disruptions.ts";
 import { SentinelDeployment } from "./sentinels.ts";
@@ -40,6 +40,7 @@ export class TopologyFaults {
   readonly #ends = new Map<() => void, Timer>();
   /** The faults that are still to come. */
   readonly #planned: Timer[] = [];
+  #isHealed = false;
 
   constructor(target: FaultTarget, prng: Prng) {
     this.#target = target;
@@ -56,6 +57,7 @@ export class TopologyFaults {
   }
 
   heal(): void {
+    this.#isHealed = true;
     for (const timer of this.#planned) timer.cancel();
     for (const [end, timer] of this.#ends) {
       timer.cancel();
@@ -101,17 +103,38 @@ export class TopologyFaults {
     }
     recorder.fault(fault, primary.name);
     if (isOfAddress(fault)) return this.#moveAddress(fault, primary);
-    if (fault !== "move a slot" && fault !== "lose an election") return this.#disruptServers(fault, primary);
+    if (isOfCluster(fault)) return this.#disruptCluster(fault, primary);
+    this.#disruptServers(fault, primary);
+  }
+
+  #disruptCluster(fault: OwnFault<"cluster">, primary: SimServer): void {
+    const { deployment } = this.#target;
     if (!(deployment instanceof ClusterDeployment)) return;
     if (fault === "move a slot") deployment.moveSlot();
-    else deployment.loseElection(primary);
+    else if (fault === "lose an election") deployment.loseElection(primary);
+    else deployment.failOver(primary, (winner) => this.#cutOffWinner(winner, primary));
+  }
+
+  /** D1: the winner takes some servers or none to its side of a partition. Clients reach both sides, and one of them starts meanwhile. */
+  #cutOffWinner(winner: SimServer, old: SimServer): void {
+    if (this.#isHealed) return;
+    const prng = this.#prng;
+    const others = this.#hostsBut(winner);
+    const side = prng.some(others, prng.pick([0, 0.2, 0.5]));
+    const rest = others.filter((name) => !side.includes(name));
+    const forMs = prng.between(1, 2) * this.#quarantineMs;
+    this.#after(prng.pick([0, 0, ANNOUNCEMENT_MS_MAX]) * prng.next(), () =>
+      this.#cut([winner.name, ...side], rest, forMs),
+    );
+    const rivals = this.#target.clients().filter((name) => name !== holderOn(old));
+    this.#after(prng.between(0, forMs / 4), () => this.#target.restartOneOf(rivals));
   }
 
   #disruptServers(fault: FailoverFault, primary: SimServer): void {
-    const { deployment, simulation } = this.#target;
-    const replica = this.#prng.pick(
-      simulation.servers.filter((each) => !deployment.primaries.includes(each)),
-    );
+    const { deployment } = this.#target;
+    const replicas = deployment.members.filter((each) => !deployment.primaries.includes(each));
+    // Without replicas, no fault needs one.
+    const replica = this.#prng.pick(replicas.length > 0 ? replicas : [primary]);
     switch (fault) {
       case "fail over as planned":
         return void deployment.failOver(primary);
@@ -163,13 +186,40 @@ export class TopologyFaults {
       deployment instanceof SentinelDeployment && prng.chance(0.5)
         ? [prng.pick(deployment.sentinels).name]
         : [];
-    const rest = this.#hostsBut(primary).filter((name) => !stale.includes(name));
-    this.#cut([primary.name, ...stale, ...clients], rest, prng.between(1.2, 1.8) * this.#quarantineMs);
+    this.#strand([primary.name, ...stale, ...clients], prng.between(1.2, 1.8) * this.#quarantineMs);
     // The replicas lack what the old primary grants meanwhile.
     this.#after(prng.pick([0, 0, 500]) * prng.next(), () => deployment.failOver(primary));
     const rivals = clients.filter((name) => name !== holderOn(primary));
     if (prng.chance(0.7))
       this.#after(prng.between(0.1, 0.35) * MANDATE_MS, () => this.#delayRequests(rivals, primary));
+  }
+
+  /** Cuts these servers and processes off from all other servers, except for as many bystanders as they need for a quorum. */
+  #strand(names: readonly string[], forMs: number): void {
+    const { hosts, bystanders } = this.#target.deployment;
+    const rest = hosts.filter((host) => host !== bystanders[0] && !names.includes(host.name));
+    this.#cut(
+      names,
+      rest.map(({ name }) => name),
+      forMs,
+    );
+  }
+
+  /** E4, P5: the Sentinels change sides in a partition, and name the old primary again before any of them has demoted it. */
+  #failOverThereAndBack(deployment: SentinelDeployment): void {
+    const [old] = deployment.primaries;
+    if (old === undefined) return;
+    const stranded = this.#leftBehind(old);
+    // A last mandate for the other primary then outlasts its quarantine, and a lease on the old one may still be valid.
+    const awayMs = this.#quarantineMs - this.#prng.between(0.5, 1) * MANDATE_MS;
+    this.#strand([old.name, ...stranded], awayMs);
+    deployment.failOver();
+    this.#after(awayMs, () => {
+      const others = this.#target.clients().filter((name) => !stranded.includes(name));
+      const [next = old] = deployment.primaries;
+      this.#strand([next.name, ...others], this.#quarantineMs);
+      deployment.failOverTo(old);
+    });
   }
 
   /** P1: the requests leave under a mandate, and arrive when the lock that was in their way has expired. */
@@ -191,7 +241,11 @@ export class TopologyFaults {
     const stale = this.#leftBehind(old);
     deployment.moveSlowly(stale);
     const [next = old] = deployment.primaries;
-    if (fault === "move the address slowly") return;
+    if (fault === "move the address slowly") {
+      // Once they reach the new primary, they start its quarantine again (G6).
+      if (this.#prng.chance(0.5)) this.#cut(stale, [next.name], 1.2 * this.#quarantineMs);
+      return;
+    }
     // As a pod of a StatefulSet does, it comes back at once, as a primary. A process that starts now sees no sign of replication.
     const downMs = this.#prng.between(0, moveMsOf(topology) / 20);
     const isOld = fault === "restart the old primary during the move";
@@ -217,6 +271,8 @@ export class TopologyFaults {
     const aloneMs = this.#prng.between(0.5, 1) * this.#quarantineMs;
     this.#cut([leader.name], others, aloneMs);
     this.#cut([leader.name], [old.name, ...clients], aloneMs + this.#quarantineMs);
+    const beyondQuorum = deployment.bystanders.slice(1).map(({ name }) => name);
+    this.#cut(clients, beyondQuorum, aloneMs + this.#quarantineMs);
     deployment.failOverBy(leader);
     this.#after(aloneMs, () => this.#cut([old.name, ...clients], others, this.#quarantineMs));
   }
@@ -227,6 +283,8 @@ export class TopologyFaults {
     switch (fault) {
       case "let one Sentinel fail over alone":
         return this.#failOverAlone(sentinel, deployment);
+      case "let the Sentinels fail over there and back":
+        return this.#failOverThereAndBack(deployment);
       case "kill a Sentinel":
         return this.#kill(sentinel);
       case "pause a Sentinel":
@@ -304,6 +362,10 @@ function holderOn(server: SimServer): string | undefined {
 
 function isOfSentinels(fault: TopologyFault): fault is OwnFault<"sentinel"> {
   return fault.includes("Sentinel");
+}
+
+function isOfCluster(fault: TopologyFault): fault is OwnFault<"cluster"> {
+  return fault.includes("slot") || fault.includes("election");
 }
 
 function isOfAddress(fault: TopologyFault): fault is OwnFault<"address"> {

@@ -4,6 +4,7 @@
  */
 import { DRIFT_FACTOR, validityMs } from "../../../clock/validity.ts";
 import { MANDATE_MS } from "../../../mandate/authority.ts";
+import { endOfFaults } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 import type { Disk } from "../server.ts";
 import { ClusterDeployment } from "./cluster.ts";
@@ -46,7 +47,7 @@ export class Operator {
       // Some processes fall idle meanwhile.
       await sleep(this.#prng.between(15_000, 25_000));
       await this.#perform(this.#prng.pick(operations));
-    } while (simulation.clock.now() < plan.faultyMs);
+    } while (simulation.clock.now() < endOfFaults(plan));
   }
 
   async #perform(operation: Operation): Promise<void> {

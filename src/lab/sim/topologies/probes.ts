@@ -26,7 +26,7 @@ interface Context extends RunContext {
 
 const IDLE_PROCESSES = 4;
 /** A locker is quiet after at most 15 s without use (G13). */
-const QUIET_AFTER_MS = 20_000;
+export const QUIET_AFTER_MS = 20_000;
 /** The running process takes a lock this often. */
 const BUSY_MS = 1_500;
 /** Between two looks of a monitor at a locker. The first may only wake it. */

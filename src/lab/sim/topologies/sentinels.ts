@@ -31,6 +31,8 @@ export class SentinelDeployment extends Deployment {
   /** The Sentinels that an operator has not removed. */
   readonly #watches = new Map<SimSentinel, Watch>();
   readonly #byName = new Map<string, SimSentinel>();
+  /** The chance that a leader tells the others at once, and not with its next hello. */
+  readonly #promptChance = this.prng.fork("hellos").pick([0.3, 1]);
   #primary: SimServer;
   #epoch = 0;
 
@@ -38,7 +40,7 @@ export class SentinelDeployment extends Deployment {
     super(topology, run, prng);
     const { simulation } = run;
     this.#primary = simulation.server("n1");
-    for (const replica of simulation.servers.slice(1)) this.follow(replica, this.#primary);
+    for (const replica of this.members.slice(1)) this.follow(replica, this.#primary);
     const first = Array.from({ length: SENTINELS }, () => this.add());
     for (const sentinel of first) sentinel.know(first.filter((other) => other !== sentinel));
     const listed = topology.hasService ? [SERVICE] : first.map(({ name }) => name);
@@ -70,14 +72,19 @@ export class SentinelDeployment extends Deployment {
 
   /** SENTINEL FAILOVER, which needs no other Sentinel. */
   failOver(): boolean {
+    return this.failOverTo(undefined);
+  }
+
+  /** `next`: the server with the best priority, if any has one. */
+  failOverTo(next: SimServer | undefined): boolean {
     const { sentinels } = this;
     // An operator asks one that reaches a replica.
     const first = this.prng.int(0, sentinels.length - 1);
-    return [...sentinels.slice(first), ...sentinels].some((leader) => this.failOverBy(leader));
+    return [...sentinels.slice(first), ...sentinels].some((leader) => this.failOverBy(leader, next));
   }
 
-  failOverBy(leader: SimSentinel): boolean {
-    return leader.state === "up" && this.#lead(leader);
+  failOverBy(leader: SimSentinel, next?: SimServer): boolean {
+    return leader.state === "up" && this.#lead(leader, next);
   }
 
   /** Starts a Sentinel at a new address. Its configuration names the present primary. */
@@ -174,26 +181,24 @@ export class SentinelDeployment extends Deployment {
   }
 
   /** The choice includes a former primary that no Sentinel has demoted yet. The old primary goes on until one does. */
-  #lead(leader: SimSentinel): boolean {
-    const others = this.simulation.servers.filter(
-      (each) => each !== leader.primary && this.reaches(leader, each),
-    );
+  #lead(leader: SimSentinel, preferred?: SimServer): boolean {
+    const others = this.members.filter((each) => each !== leader.primary && this.reaches(leader, each));
     if (others.length === 0) return false;
-    const next = this.prng.pick(others);
+    const next = others.find((each) => each === preferred) ?? this.prng.pick(others);
     this.promote(next);
     next.resetConnections();
     [this.#primary, this.#epoch] = [next, this.#epoch + 1];
     this.#switch(leader, next, this.#epoch);
     for (const replica of others) if (replica.isReplica) this.follow(replica, next);
     const watch = this.#watches.get(leader);
-    const isPrompt = this.topology.isRoutine || this.prng.chance(0.5);
+    const isPrompt = this.topology.isRoutine || this.prng.chance(this.#promptChance);
     if (watch !== undefined && isPrompt) watch.helloAt = this.now + TICK_MS / 2;
     return true;
   }
 
   #correctServers(sentinel: SimSentinel, { strayedAt }: Watch): void {
     const { primary } = sentinel;
-    for (const server of this.simulation.servers) {
+    for (const server of this.members) {
       const isStray =
         server !== primary && this.sourceOf(server) !== primary && this.reaches(sentinel, server);
       const since = strayedAt.get(server) ?? this.now;

@@ -63,6 +63,11 @@ export class TopologyRun {
     this.#deployment.begin();
   }
 
+  /** Nothing happens to the servers for this long. */
+  rest(ms: number): void {
+    this.#deployment.tickAfter(ms);
+  }
+
   begin({ clients, restart }: Pick<Target, "clients" | "restart">): void {
     const [topology, deployment, prng] = [this.#topology, this.#deployment, this.#prng];
     const context = { ...this.#run, topology, deployment };
@@ -76,11 +81,11 @@ export class TopologyRun {
     };
     const faults = new TopologyFaults({ ...context, clients: names, restartOneOf }, prng.fork("faults"));
     this.#begun = { stage, faults, clients };
-    for (const server of this.#run.simulation.servers) {
-      // In a run of minutes, the clocks of a quorum would drift out of the window.
-      if (topology.kind === "standalone") server.setClockRate(1);
-      else server.stepClock(prng.between(0, SKEW_MS_MAX));
-    }
+    if (this.#run.plan.clockWindowMs === 0)
+      for (const server of this.#run.simulation.servers) {
+        if (topology.kind !== "standalone") server.stepClock(prng.between(0, SKEW_MS_MAX));
+        server.setClockRate(1 + prng.fork(server.name).pick([-1, 1, 1]) * topology.serverDrift);
+      }
     faults.begin();
   }
 

@@ -2,11 +2,9 @@
 import { beforeEach, expect, test, vi } from "vitest";
 
 import { eventsOf } from "../../../../src/lab/history/history.ts";
-import { drawPlan } from "../../../../src/lab/sim/plan.ts";
-import { Prng } from "../../../../src/lab/sim/prng.ts";
 import { survivorsOf } from "../../../../src/lab/sim/summary.ts";
-import { runSeed } from "../../../../src/lab/sim/swarm.ts";
-import { withVariants } from "../../../../src/lab/sim/variants.ts";
+import { planOf, runSeed } from "../../../../src/lab/sim/swarm.ts";
+import { isVariant } from "../../../../src/lab/sim/variants.ts";
 import { extent } from "../../../harness/extent.ts";
 
 // Some observers throw on purpose.
@@ -19,7 +17,7 @@ test.each(["sentinel", "address", "cluster"] as const)(
   "random failovers on the topology %s violate no property",
   async (variant) => {
     const granting = new Set<string>();
-    for (let seed = 1; seed <= extent(1, 4); seed++) {
+    for (let seed = 1; seed <= (granting.size === 0 ? 4 : extent(1, 4)); seed++) {
       const { history, violations } = await runSeed(String(seed), [variant]);
       expect(violations, `replay: npm run sim -- --seed ${seed} --with ${variant}`).toEqual([]);
       const promoted = eventsOf(history, "fault").filter(({ fault }) => fault === "promote");
@@ -65,12 +63,25 @@ test.each(["sentinel", "address", "cluster"] as const)(
   },
 );
 
-test('with "any", every second seed has a topology, and ten in a row have all', () => {
-  const plans = Array.from({ length: 10 }, (_, index) => drawPlan(String(41 + index), new Prng(`${index}`)));
-  const topologies = plans.flatMap((plan) => withVariants(plan, ["any"], new Prng(plan.seed)).topology ?? []);
-  expect(topologies).toHaveLength(5);
-  expect(topologies.map(({ kind }) => kind)).toEqual(
-    expect.arrayContaining(["sentinel", "address", "cluster"]),
+test.each(["quorum", "quorum,operations", "quorum,worst failovers"])(
+  "runs with %s violate no property",
+  async (variants) => {
+    for (let seed = 1; seed <= extent(1, 3); seed++) {
+      const { plan, history, violations } = await runSeed(
+        String(seed),
+        variants.split(",").filter(isVariant),
+      );
+      expect(violations, `replay: npm run sim -- --seed ${seed} --with "${variants}"`).toEqual([]);
+      expect(plan.mode).toBe("quorum");
+      expect(eventsOf(history, "acquired").length).toBeGreaterThan(3);
+    }
+  },
+);
+
+test('with "any", a quorum gets the checks of progress and truth as often as any other topology', () => {
+  const probed = Array.from({ length: 1_000 }, (_, seed) => planOf(String(seed), ["any"])).flatMap(
+    ({ mode, topology }) => (topology?.hasProbes === true ? [mode === "quorum" ? mode : topology.kind] : []),
   );
-  expect(topologies.filter(({ isRoutine }) => isRoutine)).toHaveLength(1);
+  for (const kind of ["quorum", "sentinel", "address", "cluster"])
+    expect(probed.filter((each) => each === kind).length, kind).toBeGreaterThan(100);
 });

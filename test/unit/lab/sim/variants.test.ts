@@ -27,6 +27,7 @@ const TRACES: Partial<Record<Variant, string>> = {
   "all kinds of work": "detached",
   readers: "shared",
   pace: "pace",
+  "worst clocks": "give a client a bad link",
 };
 
 /** `npm test` runs every third variant. The full suite runs all in pairs, which halves the cost and covers interactions. */
