@@ -53,4 +53,11 @@ export const TOPOLOGY_MUTANTS: readonly Mutant[] = [
     find: "this.#provenAt + addressMoveMs * (1 - driftFactor) < askedAt",
     replace: "askedAt < 0",
   },
+  {
+    name: "the replica that stays vouches for the one that left",
+    rule: "P6",
+    file: "src/mandate/address.ts",
+    find: "departed === (this.#departed ?? sinceStart) && acknowledged.length >= this.#online",
+    replace: "acknowledged.length > 0 || this.#online === 0",
+  },
 ];
