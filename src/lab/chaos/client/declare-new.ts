@@ -1,28 +1,13 @@
 /** Admits a scenario's new servers for clients that cannot be asked to do so, and would otherwise wait for a quarantine. */
-import { createLocker, type Locker } from "../../../locker/locker.ts";
+import { createLocker } from "../../../locker/locker.ts";
 import { MARKER_KEY } from "../../../node/key-names.ts";
-import { monotonicMs } from "../machine/monotonic.ts";
-import { sleep } from "../machine/wait-for.ts";
 import { replicationOf } from "../servers/replica-set.ts";
 import type { ChaosNode } from "../servers/server-node.ts";
 import type { ClientTerms } from "./terms.ts";
 
 export async function declareNew(options: ClientTerms["locker"]): Promise<void> {
   await using temporary = createLocker(options);
-  await declareAll(temporary);
-}
-
-/** After this time, a node that is still missing begins with its quarantine. */
-const DECLARE_MS = 10_000;
-const POLL_MS = 100;
-
-/** On a busy machine, a new server may reply too late for the first `init`. No lock has been taken yet, so another one is safe. */
-export async function declareAll(locker: Locker): Promise<void> {
-  for (const end = monotonicMs() + DECLARE_MS; monotonicMs() < end; await sleep(POLL_MS)) {
-    const nodes = await locker.init().catch(() => undefined);
-    if (nodes?.every(({ state }) => state === "admitted") === true) return;
-  }
-  await locker.init();
+  await temporary.init();
 }
 
 /** Only catches a hang. */

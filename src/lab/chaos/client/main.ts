@@ -11,7 +11,6 @@ import { monotonicMs } from "../machine/monotonic.ts";
 import { serveClient } from "../machine/processes.ts";
 import { watchOwnStalls } from "../machine/stalls.ts";
 import { sleep } from "../machine/wait-for.ts";
-import { declareAll } from "./declare-new.ts";
 import { remoteResource } from "./resource.ts";
 import type { ClientTerms } from "./terms.ts";
 import { UserCodeWatch } from "./user-code.ts";
@@ -28,7 +27,7 @@ const worker = work.module === undefined ? undefined : workerIn(work.module);
 
 const tell = serveClient({
   ready: () => Promise.all([locker.ready(), worker]).then(() => {}),
-  init: () => declareAll(locker),
+  init: () => locker.init(),
   begin: () => client.begin(),
   end: () => client.end(),
   confirm: (waitMs) => client.confirm(Number(waitMs)),
