@@ -137,10 +137,15 @@ function eventsOf({ failover, limit }: Setup): readonly Event[] {
     world.promote(isCutOff);
     world.movedAt = world.now + (isLate ? 290_000 : 0);
   };
-  const attaching = (world: World) => (world.syncs++, world.replicas.push({}));
+  const attaching = (world: World) => {
+    world.syncs++;
+    world.replicas.push({});
+    if (isLate) world.read();
+  };
   const resetting = (world: World) => (world.syncs = 0);
-  // Only a client that has read the server knows how many replicas it had.
-  const keepsCount = !isLate || limit === "the replica was replaced";
+  // A late move is noticed only by a client that has seen the replica, so it reads each new one, and neither joins nor meets a restart.
+  const mayAttach = (world: World) =>
+    !isLate || limit === "the replica was replaced" || world.promotedAt === Infinity;
   return [
     ["a replica is promoted", mayPromote, promoting(false)],
     ["a replica is promoted behind a partition", mayPromote, promoting(true)],
@@ -149,7 +154,7 @@ function eventsOf({ failover, limit }: Setup): readonly Event[] {
       (world) => failover.includes("any") && world.movedAt === Infinity,
       (world) => (world.movedAt = world.now),
     ],
-    ["a replica attaches", () => keepsCount, attaching],
+    ["a replica attaches", mayAttach, attaching],
     ["a replica leaves", (world) => world.replicas.length > 0, (world) => world.replicas.pop()],
     ["the primary restarts", (world) => !isLate && world.isReachable, (world) => world.restart()],
     ["the statistics are reset", () => limit === "the statistics are reset", resetting],
@@ -219,6 +224,11 @@ const WEAKENINGS: readonly Weakening[] = [
   ["a reading from addressMoveMs before the accepted probe", "since <= this.#unmovedAt", "since <= askedAt"],
   ["a process that is old enough", "isDeclared || startedBy <= this.#unmovedAt", "true"],
   ["as many replicas as before", "acknowledged.length >= this.#online", "true"],
+  [
+    "the largest count",
+    "Math.max(0, ...this.#counts.map(({ online }) => online))",
+    "this.#counts[0]?.online ?? 0",
+  ],
   ["five minutes of memory", "DEPARTED_MS = 300_000", "DEPARTED_MS = 0"],
   [
     "acknowledgements from every replica",

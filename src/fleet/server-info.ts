@@ -63,6 +63,7 @@ const CHANGING = [
   "replicationId",
   "role",
   "replicas",
+  "departedReplicas",
   "evictedKeys",
   "maxMemory",
   "maxMemoryPolicy",
@@ -71,7 +72,7 @@ const CHANGING = [
 /** G13: whether INFO still says what it did. The quiet lockers of a connection share one reply in each period. */
 export async function isUnchanged(connection: Reader, known: ServerInfo, periodMs: number): Promise<boolean> {
   const facts = factsIn(await connection.read(QUIET_INFO, 0.95 * periodMs));
-  return CHANGING.every((name) => facts[name] === known[name]);
+  return CHANGING.every((name) => Object.is(facts[name], known[name]));
 }
 
 function factsIn(info: Fields): Omit<ServerInfo, keyof MarkerReading> {

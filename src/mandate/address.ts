@@ -37,7 +37,7 @@ interface Sample {
   readonly acknowledged: readonly number[];
 }
 
-/** How long a replica that has left, and has no successor, is still missed. Longer stops locks for a refused probe after a scale-down. */
+/** How long a replica that has left is still missed, unless another attaches afterwards. Longer stops locks after a scale-down. */
 const DEPARTED_MS = 300_000;
 /** Replicas acknowledge once a second, so 15 polls span one acknowledgement. */
 const POLL_MS = 100;
@@ -58,7 +58,7 @@ export class RefusedProbes {
   #unmovedAt: Instant;
   /** How many replicas had left by then; undefined if the first reading came later. */
   #departed: number | undefined;
-  /** How many replicas the server had `DEPARTED_MS` earlier, or when it first had any. */
+  /** The most replicas that the server has had since `DEPARTED_MS` before then. */
   #online = 0;
   /** Those whose offset not all replicas have passed. */
   #samples: Sample[] = [];
@@ -104,7 +104,7 @@ export class RefusedProbes {
     this.#unmovedAt = askedAt - this.#terms.addressMoveMs;
     this.#forgetCountsBefore(this.#unmovedAt - DEPARTED_MS);
     this.#departed = this.#counts.findLast(({ since }) => since <= this.#unmovedAt)?.departed;
-    this.#online = this.#counts.find(({ online }) => online > 0)?.online ?? 0;
+    this.#online = Math.max(0, ...this.#counts.map(({ online }) => online));
   }
 
   /** Keeps the count that was in force at `instant`. */

@@ -1,5 +1,5 @@
 /** P6: when a refused probe counts as a confirmation. */
-import { describe, expect, test } from "vitest";
+import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { departedReplicasIn, RefusedProbes } from "../../../src/mandate/address.ts";
@@ -128,24 +128,22 @@ test("a new replica doesn't stand in for one that has left", async () => {
   expect(await confirm()).toEqual(MISSING);
 });
 
-describe.each(["before", "after"])("a replica is replaced by one that attaches %s it leaves", (when) => {
-  test.each([
-    [4_999, MISSING],
-    [5_000, CONFIRMED],
-  ])("with a probe accepted %i ms later, the reply is %j", async (ms, reply) => {
+test.each([
+  [4_999, MISSING],
+  [5_000, CONFIRMED],
+])(
+  "with a replica that was replaced %i ms before the last accepted probe, the reply is %j",
+  async (ms, reply) => {
     const { clock, server, read, attach, confirm } = primary(5_000, "a");
-    clock.skip(10_000);
-    if (when === "before") attach("b");
-    read();
     clock.skip(10_000);
     server.replicas.delete("a");
     read();
-    if (when === "after") attach("b");
+    attach("b");
     clock.skip(ms);
     await confirm(CONFIRMED);
     expect(await confirm()).toEqual(reply);
-  });
-});
+  },
+);
 
 test.each([
   [304_999, MISSING],
@@ -162,8 +160,8 @@ test.each([
   expect(await confirm()).toEqual(reply);
 });
 
-test("a server's first replica is missed too", async () => {
-  const { clock, server, read, attach, confirm } = primary(0);
+test("a replica that was added lately is missed too", async () => {
+  const { clock, server, read, attach, confirm } = primary(0, "b");
   for (const step of [() => attach("a"), () => server.replicas.delete("a")]) {
     clock.skip(10_000);
     step();
