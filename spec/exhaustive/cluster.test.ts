@@ -78,9 +78,9 @@ function withAdmissions({ ClusterMandate }: typeof production, first: State, sta
   const steps = [...state.steps];
   for (const { server, shard, term } of claimsIn(state)) {
     const present = (id: string) => mapOf(state.known[id], 0);
-    const remembered = (id: string) => (id === server ? present(id) : mapOf(first.known[id], -60_000));
+    const remembered = (id: string) => (id === server ? present(id) : mapOf(first.known[id], -1));
     const mayAdmit = [present, remembered].some(
-      (maps) => !("fault" in new ClusterMandate(maps, 0).confirmAdmission(shard, server, 0)),
+      (maps) => !("fault" in new ClusterMandate(maps, 0).confirmAdmission(shard, server, 0, 0)),
     );
     if (!mayAdmit || term <= (admitted[shard] ?? 0)) continue;
     admitted[shard] = term;
@@ -141,7 +141,7 @@ const WEAKENINGS: readonly Weakening[] = [
   ["all primaries for an admission", "length === this.#primariesKnownTo(id).length", "length >= 2"],
   ["witnesses that name the server", " || ownerIn(map.ranges, slot) !== id", ""],
   ["the primaries of the server's own map", "new Set(this.#mapOf(id)?", 'new Set(this.#mapOf("P0")?'],
-  ["a recent map", "now <= mandateEnd(date, this.#driftFactor)", "true"],
+  ["maps from after the reading", "date >= readAt - SETTLE_MS", "true"],
   ["the earlier date", "map.askedAt - SETTLE_MS", "map.askedAt - SETTLE_MS + 1"],
 ];
 

@@ -3,6 +3,7 @@ import type { Instant, Timer } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { ConfigError } from "../errors.ts";
 import { Activity } from "../fleet/activity.ts";
+import { incarnationOf } from "../fleet/node-status.ts";
 import { type Standing, standingOfSeed } from "../fleet/standing.ts";
 import type { Fleet, FleetNodeState, NoticeSource, Pause } from "../node/fleet.ts";
 import type { LeaveRequest, LockNode, Vote } from "../node/lock-node.ts";
@@ -186,7 +187,8 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     return this.#reporters.flatMap(({ number, server }) => {
       const link = this.#topology.ownerOf(number);
       if (server === undefined || link === undefined) return [];
-      const confirmAdmission = (slot: number) => this.#topology.confirmAdmission(slot, link);
+      const confirmAdmission = (slot: number) =>
+        this.#topology.confirmAdmission(slot, link, incarnationOf(server));
       return [{ connection: link, server, slots: this.#topology.slotsOf(link), confirmAdmission }];
     });
   }

@@ -43,7 +43,8 @@ export class SlotConnection implements Connection, SlotUser {
     this.authority = {
       kind: "cluster",
       confirm: () => topology.confirm(slot, this.isReady ? this.#link : undefined),
-      confirmAdmission: () => topology.confirmAdmission(slot, this.isReady ? this.#link : undefined),
+      confirmAdmission: (incarnation) =>
+        topology.confirmAdmission(slot, this.isReady ? this.#link : undefined, incarnation),
     };
   }
 

@@ -22,6 +22,8 @@ import { bestSource, type ClusterView, type ReadMap, readMapOf, type SignedMap, 
 export class Member extends Link {
   view: ClusterView | undefined;
   map: ReadMap | undefined;
+  /** When its present IDs were first offered for an admission, so that all its slots share one poll. */
+  admitting: { readonly incarnation: string; readonly at: Instant } | undefined;
   /** Its error for CLUSTER INFO. */
   refusal: Trouble | undefined;
   /** Why the servers that it names cannot be dialled. */
@@ -127,9 +129,14 @@ export class Topology {
     return this.#decide(slot, link, (id) => this.#mandate.confirm(slot, id, this.#clock.now()));
   }
 
-  /** D1: whether this master may begin a quarantine of the slot. */
-  confirmAdmission(slot: number, link: Member | undefined): Promise<Confirmation> {
-    return this.#decide(slot, link, (id) => this.#mandate.confirmAdmission(slot, id, this.#clock.now()));
+  /** D1: whether this master may begin a quarantine of the slot. `incarnation` has its IDs, from a reading that has come by now. */
+  confirmAdmission(slot: number, link: Member | undefined, incarnation: string): Promise<Confirmation> {
+    const read =
+      link?.admitting?.incarnation === incarnation ? link.admitting : { incarnation, at: this.#clock.now() };
+    if (link !== undefined) link.admitting = read;
+    return this.#decide(slot, link, (id) =>
+      this.#mandate.confirmAdmission(slot, id, this.#clock.now(), read.at),
+    );
   }
 
   attach(user: SlotUser): void {

@@ -126,7 +126,7 @@ export class Admission {
     if (node.isAdmitting || (!declares && this.#listener.waitsForOthers(node))) return;
     node.isAdmitting = true;
     try {
-      const asked = init ? undefined : node.mandate.confirmAdmission();
+      const asked = init ? undefined : askForAdmission(node, status.server);
       if (!asked || this.#isConfirmed(node, status.server, await asked))
         await this.#writeMarker(node, status.server, init);
     } finally {
@@ -304,6 +304,13 @@ export class Admission {
     const { clockWindowMs } = terms;
     return clockWindowMs === 0 || nodeTime.confirming(index, clockWindowMs, clock.now()) >= quorum;
   }
+}
+
+/** D1: a server that its marker names was confirmed then, and has been a primary ever since. */
+function askForAdmission({ mandate }: NodeGuard, server: ServerInfo): Promise<Confirmation> | undefined {
+  return rules.namesIncarnationOf(server, server.marker)
+    ? undefined
+    : mandate.confirmAdmission(incarnationOf(server));
 }
 
 /** Only messages depend on it. */

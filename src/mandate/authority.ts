@@ -33,8 +33,8 @@ export interface Authority {
   readonly kind: "cluster" | "sentinel" | "address";
   /** Asks whether the process `runId`, which the present session reaches, is the primary. Never rejects. */
   confirm(runId: string): Promise<Confirmation>;
-  /** For a cluster: asks whether that process may begin a quarantine (D1). Never rejects. */
-  confirmAdmission?(): Promise<Confirmation>;
+  /** For a cluster: asks whether the server with these IDs may begin a quarantine (D1). Never rejects. */
+  confirmAdmission?(incarnation: string): Promise<Confirmation>;
   /** For an address: how long ago it last led to the server of the present session, which a locker may have joined long after its dial. */
   reachedAgoMs?(): number;
 }

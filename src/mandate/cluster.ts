@@ -40,10 +40,10 @@ export class ClusterMandate {
 
   /**
    * A winner and its predecessor each count themselves, so two majorities need not overlap. But once all primaries name the winner, the
-   * predecessor has no witness left beside itself.
+   * predecessor has no witness left beside itself. `readAt`: when the incarnation was read. An earlier map may mean an earlier term.
    */
-  confirmAdmission(slot: number, id: string, now: Instant): Confirmation {
-    const { length } = this.#datesOfWitnesses(slot, id, now);
+  confirmAdmission(slot: number, id: string, now: Instant, readAt: Instant): Confirmation {
+    const { length } = this.#datesOfWitnesses(slot, id, now).filter((date) => date >= readAt - SETTLE_MS);
     if (length > 0 && length === this.#primariesKnownTo(id).length) return { epoch: 0 };
     return { fault: "not every master of the cluster has confirmed lately that it serves the slot" };
   }

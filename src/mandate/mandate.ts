@@ -129,8 +129,8 @@ export class Mandate {
   }
 
   /** D1: a cluster's quarantine counts from the admission, which therefore waits for this. Undefined elsewhere, and without a guard. */
-  confirmAdmission(): Promise<Confirmation> | undefined {
-    return this.#isGuarded ? this.#connection.authority.confirmAdmission?.() : undefined;
+  confirmAdmission(incarnation: string): Promise<Confirmation> | undefined {
+    return this.#isGuarded ? this.#connection.authority.confirmAdmission?.(incarnation) : undefined;
   }
 
   /** P5: whether the incarnation must not be admitted before `record` has succeeded. */

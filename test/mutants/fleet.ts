@@ -300,7 +300,7 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     name: "a slot's quarantine begins before all masters name its server",
     rule: "D1",
     file: "src/fleet/admission.ts",
-    find: "init ? undefined : node.mandate.confirmAdmission()",
+    find: "init ? undefined : askForAdmission(node, status.server)",
     replace: "undefined",
   },
   {

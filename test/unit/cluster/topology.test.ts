@@ -72,7 +72,8 @@ function isConfirmed(reply: Promise<Confirmation>): Promise<boolean> {
 }
 
 const hasMandate = (topology: Topology) => isConfirmed(topology.confirm(5, topology.ownerOf(5)));
-const mayAdmit = (topology: Topology) => isConfirmed(topology.confirmAdmission(5, topology.ownerOf(5)));
+const mayAdmit = (topology: Topology) =>
+  isConfirmed(topology.confirmAdmission(5, topology.ownerOf(5), "ids"));
 
 test("discovers the masters from one seed, and follows a failover", async () => {
   const servers = new FakeCluster("a", "b", "c", "d");
@@ -149,10 +150,30 @@ test("D1: a winner's quarantine may begin only once every master names it", asyn
   servers.views.set("b", { epoch: 4, own: 2, owner: "d" }).set("d", { epoch: 4, own: 4, owner: "d" });
   const topology = await servers.client("strict", undefined, "d");
   expect([ownerOf(topology), await mayAdmit(topology)]).toEqual(["d:1", false]);
-  const waiting = topology.confirmAdmission(5, topology.ownerOf(5));
+  const waiting = topology.confirmAdmission(5, topology.ownerOf(5), "ids");
   servers.views.set("c", { epoch: 4, own: 3, owner: "d" });
   await servers.clock.advance(200);
   expect(await waiting).toEqual({ epoch: 0 });
+});
+
+test("D1: a server's new IDs cost one poll, which all its slots share", async () => {
+  const servers = new FakeCluster("a", "b", "c");
+  const topology = await servers.client("strict");
+  const polls = [];
+  for (const [slot, ids] of [
+    [5, "first"],
+    [6, "first"],
+    [6, "second"],
+  ] as const) {
+    await servers.clock.advance(1);
+    servers.questions.length = 0;
+    await Promise.all([
+      topology.confirmAdmission(slot, topology.ownerOf(slot), ids),
+      servers.clock.advance(0),
+    ]);
+    polls.push(servers.questions.filter((question) => question === "b SLOTS").length);
+  }
+  expect(polls).toEqual([1, 0, 1]);
 });
 
 test("D1: a server that has lost the slot gets no mandate", async () => {

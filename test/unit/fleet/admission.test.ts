@@ -635,6 +635,15 @@ describe("D1: in a cluster", () => {
     expect(node.status).toMatchObject({ detail: "new" });
   });
 
+  test("a marker that names the server is renewed without a confirmation", async () => {
+    const { cluster, fleet, node } = slot();
+    cluster.reply = { epoch: 0 };
+    await fleet.readAt(0);
+    cluster.reply = { fault: "b is down" };
+    await fleet.admission.admit(node);
+    expect(node.requests).toHaveLength(2);
+  });
+
   test("init and a client without a guard need no confirmation", async () => {
     const [strict, trusting] = [slot(), slot({ restartGuard: "trust" })];
     for (const { fleet } of [strict, trusting]) await fleet.readAt(0);

@@ -31,7 +31,15 @@ test.each([
     { epoch: 0, askedAt: 500 },
     NO_MAJORITY,
   ]);
-  expect([until, until + 1].map((now) => mandate.confirmAdmission(0, "a", now))).toEqual([
+  expect([until, until + 1].map((now) => mandate.confirmAdmission(0, "a", now, 0))).toEqual([
+    { epoch: 0 },
+    NOT_ALL,
+  ]);
+});
+
+test("only maps that were asked for after the reading of an incarnation admit it", () => {
+  const mandate = clusterOf({ a: naming("a", 1_001), b: naming("a", 1_000), c: naming("a", 1_001) });
+  expect([1_000, 1_001].map((readAt) => mandate.confirmAdmission(0, "a", 1_001, readAt))).toEqual([
     { epoch: 0 },
     NOT_ALL,
   ]);
@@ -39,7 +47,7 @@ test.each([
 
 test("the winner of an election gets nothing by its own map", () => {
   const mandate = clusterOf({ a: naming("a"), b: naming("a"), c: naming("a"), d: naming("d") });
-  expect([mandate.confirm(0, "d", 1_000), mandate.confirmAdmission(0, "d", 1_000)]).toEqual([
+  expect([mandate.confirm(0, "d", 1_000), mandate.confirmAdmission(0, "d", 1_000, 0)]).toEqual([
     NO_MAJORITY,
     NOT_ALL,
   ]);
@@ -49,7 +57,7 @@ test("while one other primary names the winner, both have a mandate, and neither
   const mandate = clusterOf({ a: naming("a"), b: naming("a"), c: naming("d"), d: naming("d") });
   for (const id of ["a", "d"]) {
     expect(mandate.confirm(0, id, 1_000)).toEqual({ epoch: 0, askedAt: 500 });
-    expect(mandate.confirmAdmission(0, id, 1_000)).toEqual(NOT_ALL);
+    expect(mandate.confirmAdmission(0, id, 1_000, 0)).toEqual(NOT_ALL);
   }
 });
 
@@ -60,7 +68,7 @@ test("a primary that was replaced is no witness for one that knows it", () => {
 
 test("a server that has given no map gets nothing", () => {
   const mandate = clusterOf({ b: naming("a"), c: naming("a") });
-  expect([mandate.confirm(0, "a", 1_000), mandate.confirmAdmission(0, "a", 1_000)]).toEqual([
+  expect([mandate.confirm(0, "a", 1_000), mandate.confirmAdmission(0, "a", 1_000, 0)]).toEqual([
     NO_MAJORITY,
     NOT_ALL,
   ]);
