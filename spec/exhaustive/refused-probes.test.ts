@@ -9,7 +9,6 @@ import * as production from "../../src/mandate/address.ts";
 import { weakened, type Weakening } from "./weakened.ts";
 
 const TERMS = { addressMoveMs: 5_000, driftFactor: 0.085 };
-const EVENTS_MAX = 4;
 
 /** Where the address moves, and whether the old primary counts refusals of other clients during every probe. */
 type Failover =
@@ -209,6 +208,8 @@ const SAFE: readonly Setup[] = FAILOVERS.flatMap((failover) => [
 ]);
 
 const [AT_ONCE, LATE, ANYWHERE] = FAILOVERS as [Failover, Failover, Failover];
+/** A late move has fewer kinds of events. */
+const eventsMaxOf = ({ failover }: Setup) => (failover === LATE ? 5 : 4);
 const START = { replicas: 1, isDeclared: true, isOld: false };
 
 /** The limits in docs/safety.md. */
@@ -245,7 +246,7 @@ const WEAKENINGS: readonly Weakening[] = [
 
 describe("P6: after the address has moved, a refused probe", () => {
   test.each(SAFE)("confirms nothing if it moved $failover ($replicas replicas)", async (setup) => {
-    expect(await lateConfirmation(production, setup, EVENTS_MAX)).toBeUndefined();
+    expect(await lateConfirmation(production, setup, eventsMaxOf(setup))).toBeUndefined();
   });
 
   test.each(UNSAFE)("can confirm the old primary in this case: $limit", async (setup) => {
@@ -255,7 +256,7 @@ describe("P6: after the address has moved, a refused probe", () => {
   test.each(WEAKENINGS)("can confirm the old primary without %s", async (_, text, weaker) => {
     const rule = await weakened<typeof production>("mandate/address.ts", text, weaker);
     let found: string | undefined;
-    for (const setup of SAFE) found ??= await lateConfirmation(rule, setup, EVENTS_MAX);
+    for (const setup of SAFE) found ??= await lateConfirmation(rule, setup, eventsMaxOf(setup));
     expect(found).toBeDefined();
   });
 });
