@@ -3,7 +3,7 @@
  * has the lock now has had it all along.
  * Kernel: S1 hangs on this file (docs/audit.md).
  */
-import { validityMs } from "../clock/validity.ts";
+import { leadMs, validityMs } from "../clock/validity.ts";
 import type { KernelContext } from "./context.ts";
 import { extendRequest } from "./extend.ts";
 import { Grant, type HeldLock, VotedLock } from "./held-lock.ts";
@@ -30,6 +30,8 @@ export async function adopt(
     lock.standings.doubt(index);
     if (lock.largestProposal > lock.fence) lock.standings.noteTopUp(index, lock.largestProposal);
   });
+  const waitMs = topUpAheadMs(lock);
+  if (waitMs > 0) await new Promise<void>((resolve) => clock.at(clock.now() + waitMs, resolve));
   const finding = await verify(lock, (index, isHeld) => {
     if (isHeld) lock.standings.set(index, "holds");
   });
@@ -49,4 +51,12 @@ export async function adopt(
   if (tally.won || finding !== "lost") return { kind: tally.won ? "slow" : "unknown", tally };
   lock.releaseEverywhere(true); // The remains on a minority of nodes would block other clients.
   return { kind: "lost", tally };
+}
+
+/** K4: until a right clock has reached the proposal of the last top-up, which may be B ahead (N8). No extension counts before then. */
+function topUpAheadMs({ context, fence, largestProposal }: VotedLock): number {
+  const { clock, nodeTime, rules } = context;
+  if (largestProposal <= fence) return 0;
+  const aheadMs = (largestProposal - nodeTime.estimateUs(clock.now())) / 1_000;
+  return Math.min(aheadMs, leadMs(rules.clockWindowMs)) + rules.clockWindowMs / 2;
 }

@@ -10,6 +10,7 @@ const DETACHED = { nodeKeys: ["k"], sharedKeys: undefined, holder: "v", fence: 5
 async function adoption(holders: string, votes: string, tookMs = 0) {
   const nodes = new ScriptedNodes();
   nodes.holders = holders.split(" ");
+  nodes.clock.skip(1); // The last top-up is in the past.
   const outcome = await nodes.round(adopt(nodes.context, DETACHED, TTL_MS, 0), votes, tookMs);
   return { nodes, outcome, ops: nodes.latest.map((request) => request?.op) };
 }
@@ -19,7 +20,7 @@ test("adopt extends only on nodes that hold the lock, and its release covers ear
   expect([ops, nodes.learned]).toEqual([["extend", undefined, "extend"], [9]]);
   if (outcome.kind !== "granted") throw new Error(outcome.kind);
   expect(outcome.lock.releaseEverywhere(true)).toEqual([0, 1, 2]);
-  expect([nodes.latest[1], nodes.releasesUntil]).toMatchObject([{ proposal: 9 }, TTL_MS + 2]);
+  expect([nodes.latest[1], nodes.releasesUntil]).toMatchObject([{ proposal: 9 }, TTL_MS + 3]);
 });
 
 test.each([
@@ -28,6 +29,22 @@ test.each([
 ])("an adoption that reaches a quorum after %d ms is %s", async (tookMs, kind) => {
   expect((await adoption("v v v", "g g g", tookMs)).outcome.kind).toBe(kind);
 });
+
+test.each([
+  { fence: 5, largestProposal: 30_000, waitMs: 80 },
+  { fence: 5, largestProposal: 900_000, waitMs: 150 },
+  { fence: 30_000, largestProposal: 30_000, waitMs: 0 },
+])(
+  "with a window of 100 ms, fence $fence and a top-up at $largestProposal µs, it waits $waitMs ms (K4)",
+  async ({ waitMs, ...token }) => {
+    const nodes = new ScriptedNodes();
+    nodes.holders = ["v", "v", "v"];
+    const context = { ...nodes.context, rules: { ...nodes.context.rules, clockWindowMs: 100 } };
+    void adopt(context, { ...DETACHED, ...token }, TTL_MS, 0);
+    await nodes.clock.advance(200);
+    expect(nodes.latest[0]).toMatchObject({ op: "extend", tauUs: waitMs * 1_000 });
+  },
+);
 
 test("an inconclusive adoption doesn't release the lock", async () => {
   const { outcome, ops } = await adoption("v fault other", "g - -");
