@@ -13,6 +13,8 @@ test.each([
   const nodes = new ScriptedNodes();
   nodes.holders = ["v", "v", "v"];
   const token = { nodeKeys: ["k"], sharedKeys: undefined, holder: "v", fence, largestProposal };
-  const { kind } = await nodes.round(adopt(nodes.context, token, TTL_MS, 0), "g g g");
+  const adoption = adopt(nodes.context, token, TTL_MS, 0);
+  await nodes.clock.advance(1_000); // It waits for the top-up's time, but the nodes' clocks stand still.
+  const { kind } = await nodes.round(adoption, "g g g");
   expect(kind).toBe(isGranted ? "granted" : "unknown");
 });
