@@ -136,8 +136,7 @@ export class LockerRecorder {
     if (event.type === "clock-jump") return this.#jumped(event.jumpMs);
     if (event.type === "clock-rate") return this.#paced(event.rate);
     if (event.type !== "extended" && event.type !== "lost") return;
-    const { fence, keys } = event;
-    const found = [...this.#held].find(([, { lease }]) => lease.fence === fence && lease.key === keys[0]);
+    const found = this.#leaseOf(event);
     if (found === undefined) return;
     const [op, held] = found;
     if (event.type === "extended") {
@@ -149,6 +148,16 @@ export class LockerRecorder {
       this.add({ type: "lost", op, cause: event.cause, until: held.until });
       if (event.cause === "gone") this.#held.delete(op);
     }
+  }
+
+  /** Two readers can have one fence, and then differ in what remains of them. */
+  #leaseOf(event: Extract<HoldfastEvent, { type: "extended" | "lost" }>) {
+    const remainingMs = event.type === "extended" ? event.remainingMs : 0;
+    const errorOf = ({ lease }: { lease: Lease }) =>
+      Math.abs(this.#client.process.undisturbed(() => lease.remainingMs()) - remainingMs);
+    return [...this.#held]
+      .filter(([, { lease }]) => lease.fence === event.fence && lease.key === event.keys[0])
+      .sort(([, one], [, other]) => errorOf(one) - errorOf(other))[0];
   }
 
   /** Only bounds: the process may have paused before or after it measured the duration, which also includes clock jumps. */
