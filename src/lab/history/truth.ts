@@ -9,7 +9,7 @@ const HOPELESS = /waiting will not help/;
 const QUARANTINE_END = /(?:in quarantine for|may vote in) (\d+) ms/g;
 
 /** A message may rest on a failed dial from before a repair: the longest reconnect delay, and a connect timeout. */
-const STALE_MS = 2_000;
+export const STALE_MS = 2_000;
 /** A stated end may be off by clock drift and a few round trips. */
 const EARLY_MS = 150;
 /** A client checks a node whose quarantine has ended, and retries, within this time. */

@@ -17,6 +17,7 @@ import type { Semaphore } from "../../locker/semaphore/semaphore.ts";
 import { MANDATE_MS } from "../../mandate/authority.ts";
 import type { AcquireOptions } from "../../options/options.ts";
 import type { FencedStore } from "../history/fenced-store.ts";
+import { STALE_MS } from "../history/truth.ts";
 import type { Operation } from "../history/history.ts";
 import type { Contender } from "./contender.ts";
 import { permitsOf } from "./plan.ts";
@@ -69,7 +70,7 @@ export class Workload {
     if (permits > 0) await this.#confirm(POOL, () => this.#pool().acquire({ waitMs }));
   }
 
-  /** The first try may fail: a clock jump that the locker only now notices ends its wait at once. */
+  /** The first try may fail: a clock jump that the locker only now notices ends its wait at once, and so does a login that failed before its repair (T1). */
   async #confirm(key: string, acquire: () => Promise<Lease>, mustSucceed = false): Promise<void> {
     const { log } = this.#client;
     const op = log.acquiring([key], mustSucceed);
@@ -80,7 +81,9 @@ export class Workload {
       await lease.release();
     } catch (error) {
       log.add({ type: "not-acquired", op, code: codeOf(error) });
-      if (!mustSucceed) await this.#confirm(key, acquire, true);
+      if (mustSucceed) return;
+      await this.#client.process.sleep(STALE_MS);
+      await this.#confirm(key, acquire, true);
     }
   }
 
