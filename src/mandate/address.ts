@@ -100,7 +100,6 @@ export class RefusedProbes {
 
   #noteAccepted(askedAt: Instant): void {
     this.#probes = "accepted";
-    this.#samples = [];
     this.#unmovedAt = askedAt - this.#terms.addressMoveMs;
     this.#forgetCountsBefore(this.#unmovedAt - DEPARTED_MS);
     this.#departed = this.#counts.findLast(({ since }) => since <= this.#unmovedAt)?.departed;

@@ -12,6 +12,21 @@ const EARLY = "A node's clock is later than the first ms of 1970";
 const ONE_LISTED = "At least one Sentinel is listed";
 
 export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
+  "src/mandate/address.ts": [
+    [
+      "SAMPLES_MAX = «32»",
+      "changed",
+      "It only bounds memory: a later sample proves more than those that it drops",
+    ],
+    [
+      "#counts.at(-«1»)",
+      "changed",
+      "It only saves memory: a count that is noted twice gives the same limits",
+    ],
+    ["«this.#forgetCountsBefore(this.#clock.now()", "removed", MEMORY],
+    ["} «return undefined;»", "removed", LAST],
+    ["Number(count), «0»)", "changed", "Only the difference of two sums counts"],
+  ],
   "src/clock/elapsed-clock.ts": [
     ["SinceBoot = «true»", "negated", "The first reading of the wall clock sets it"],
     ["(jump > «0») this.#onJump", "to 1", "A jump is 0, or larger than the noise of 2 ms"],

@@ -67,7 +67,7 @@ function primary(addressMoveMs: number, ...names: string[]) {
     while (result.length === 0) await clock.advance(100);
     return result[0];
   };
-  return { clock, server, read, attach, confirm };
+  return { clock, server, probes, read, attach, confirm };
 }
 
 test.each([CONFIRMED, { fault: "timed out" }])("the reply %j passes, and costs no command", async (reply) => {
@@ -198,6 +198,13 @@ test.each([
     expect(await confirm()).toEqual(reply);
   },
 );
+
+test("a reading without a number of replicas has none", async () => {
+  const { probes, confirm } = primary(0);
+  probes.noteReading({ departedReplicas: 0 });
+  await confirm(CONFIRMED);
+  expect(await confirm()).toEqual(CONFIRMED);
+});
 
 test("a server that doesn't count its replicas' connections has no number of departures", () => {
   expect(departedReplicasIn("connected_slaves:0")).toBeNaN();

@@ -74,6 +74,14 @@ test("a server that has given no map gets nothing", () => {
   ]);
 });
 
+test("the only primary of a cluster is its own witness", () => {
+  const mandate = clusterOf({ a: { ranges: [{ first: 0, last: 9, id: "a" }], askedAt: 1_000 } });
+  expect([mandate.confirm(0, "a", 1_000), mandate.confirmAdmission(0, "a", 1_000, 0)]).toEqual([
+    { epoch: 0, askedAt: 500 },
+    { epoch: 0 },
+  ]);
+});
+
 test("a range has its first and its last slot", () => {
   const ranges = [{ first: 5, last: 7, id: "a" }];
   expect([4, 5, 7, 8].map((slot) => ownerIn(ranges, slot))).toEqual([undefined, "a", "a", undefined]);

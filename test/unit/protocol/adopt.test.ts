@@ -33,6 +33,7 @@ test.each([
 test.each([
   { fence: 5, largestProposal: 30_000, waitMs: 80 },
   { fence: 5, largestProposal: 900_000, waitMs: 150 },
+  { fence: -60_000, largestProposal: -49_500, waitMs: 0.5 },
   { fence: 30_000, largestProposal: 30_000, waitMs: 0 },
 ])(
   "with a window of 100 ms, fence $fence and a top-up at $largestProposal µs, it waits $waitMs ms (K4)",
