@@ -412,7 +412,7 @@ export class NodeGuard {
   }
 }
 
-export type Decode = (reply: unknown, onVotes?: Answer) => boolean;
+type Decode = (reply: unknown, onVotes?: Answer) => boolean;
 
 const UNCONFIRMED: Faulted = {
   kind: "faulted",

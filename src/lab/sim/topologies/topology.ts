@@ -41,14 +41,13 @@ const SERVER_FAULTS = [
   "rotate the password",
 ] as const;
 
-/** The faults of every topology with replicas. */
+/** The faults that need replicas. */
 const FAILOVER_FAULTS = [
   "fail over as planned",
   "fail over several times",
   "fail over and leave clients behind",
   "kill a replica",
   "let a replica lag",
-  ...SERVER_FAULTS,
 ] as const;
 
 const OWN_FAULTS = {
@@ -74,7 +73,7 @@ const OWN_FAULTS = {
 
 type Replicated = (typeof REPLICATED)[number];
 
-export type FailoverFault = (typeof FAILOVER_FAULTS)[number];
+export type FailoverFault = (typeof FAILOVER_FAULTS | typeof SERVER_FAULTS)[number];
 
 export type OwnFault<Kind extends Replicated> = (typeof OWN_FAULTS)[Kind][number];
 
@@ -288,7 +287,8 @@ function drawFaulty(plan: Plan, site: Topology, prng: Prng): Partial<Plan> {
   const addressMoveMs = kind === "address" ? prng.pick([undefined, 0, 1_000, 3_000]) : undefined;
   const topology = { ...site, options: { ...site.options, addressMoveMs } };
   const roundMs = quarantineOf(ttlMs, topology);
-  const possible = kind === "standalone" ? SERVER_FAULTS : [...FAILOVER_FAULTS, ...OWN_FAULTS[kind]];
+  const possible =
+    kind === "standalone" ? SERVER_FAULTS : [...FAILOVER_FAULTS, ...SERVER_FAULTS, ...OWN_FAULTS[kind]];
   const drawn = prng.some<TopologyFault>(possible, prng.pick([0.1, 0.25, 0.5]));
   // Locks return only between the faults.
   const meanMs = (count: number) => prng.pick([1, 2, 4]) * roundMs * Math.sqrt(count);
