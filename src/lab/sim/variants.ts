@@ -28,7 +28,7 @@ export const VARIANTS = [
   "one node",
   "memory mode",
   "backups",
-  "swapped databases",
+  "worst clocks",
   "evictions",
   "twins",
   "there and back",
@@ -39,7 +39,7 @@ export const VARIANTS = [
   "one key",
   "other options",
   "changing lists",
-  "worst clocks",
+  "swapped databases",
 ] as const;
 
 type PlainVariant = (typeof VARIANTS)[number];

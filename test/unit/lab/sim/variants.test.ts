@@ -30,7 +30,7 @@ const TRACES: Partial<Record<Variant, string>> = {
   "worst clocks": "give a client a bad link",
 };
 
-/** `npm test` runs every third variant. The full suite runs all in pairs, which halves the cost and covers interactions. */
+/** `npm test` runs every third variant. The full suite runs all in pairs, which halves the cost and covers interactions. A variant that replaces all faults must be the first of its pair. */
 const HALF = Math.ceil(VARIANTS.length / 2);
 const tried: Variant[][] = isWhole
   ? VARIANTS.slice(0, HALF).map((name, index) => [name, ...VARIANTS.slice(HALF).slice(index, index + 1)])
