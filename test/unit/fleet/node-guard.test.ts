@@ -498,6 +498,21 @@ describe("P1: a grant from a server that needs a mandate", () => {
     expect([await vote([900, "G", "nonsense"]), asked]).toMatchObject([{ kind: "granted" }, []]);
   });
 
+  test("tells its host once when a reply makes an earlier refusal count", async () => {
+    const { node, vote } = behindAddress(0, { fault: "moved" }, { fault: "moved" }, { fault: "moved" });
+    await node.askAuthority();
+    const changesAfter = async (replicationId: string) => {
+      const before = node.changes;
+      await vote([900, "G", markerText({ ...marker, replicationId })]);
+      return node.changes - before;
+    };
+    expect([
+      await changesAfter(marker.replicationId),
+      await changesAfter("new"),
+      await changesAfter("new"),
+    ]).toEqual([0, 1, 0]);
+  });
+
   test("a new replication id in a reply makes that grant and all later ones need one", async () => {
     const moved = { fault: "moved" };
     const { vote } = behindAddress(0, moved, moved);
