@@ -20,7 +20,7 @@ const ROWS = [...section.matchAll(/^\| ([A-Z]\d[^|]*)\|([^|]*)\|(.*)$/gm)].map(
   ([, rules = "", how = "", rest = ""]) => ({
     rules: rulesIn(rules),
     how: how.trim(),
-    files: [...rest.matchAll(/`((?:spec|test)\/[^`]+\.ts)`/g)].map(([, file = ""]) => file),
+    models: [...rest.matchAll(/`([\w-]+)`/g)].map(([, model = ""]) => model),
   }),
 );
 
@@ -32,9 +32,14 @@ test("the table has each rule of the specification once", () => {
   expect(new Set(ROWS.map(({ how }) => how))).toEqual(new Set(["Proved", "Within bounds", "Only simulated"]));
 });
 
-test.each(ROWS.filter(({ how }) => how === "Proved"))("$rules have claims in $files", ({ rules, files }) => {
-  const titles = files.flatMap((file) =>
-    [...read(file).matchAll(/title:\s+["`]([^:"`]*):/g)].map(([, title = ""]) => title),
-  );
-  expect(titles.flatMap(rulesIn)).toEqual(expect.arrayContaining(rules));
-});
+test.each(ROWS.filter(({ how }) => how === "Proved"))(
+  "$rules have claims in $models",
+  ({ rules, models }) => {
+    const titles = models.flatMap((model) =>
+      [...read(`spec/timing/${model}.ts`).matchAll(/title:\s+["`]([^:"`]*):/g)].map(
+        ([, title = ""]) => title,
+      ),
+    );
+    expect(titles.flatMap(rulesIn)).toEqual(expect.arrayContaining(rules));
+  },
+);
