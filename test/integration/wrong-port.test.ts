@@ -16,10 +16,12 @@ import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { type ServerNode, startNode } from "../../src/lab/chaos/servers/cluster.ts";
 import { tlsArguments } from "../harness/certificates.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
+import { tidyGlide } from "../harness/glide.ts";
 import { hasTwemproxy, startTwemproxy } from "../harness/twemproxy.ts";
 
 const host = "127.0.0.1";
 const cleanUp = afterEachTest();
+tidyGlide();
 let server: ServerNode;
 let tlsPort: number;
 
