@@ -32,7 +32,7 @@ export const LEASES: Model = {
       ...ADOPTION,
       argument: ["Grant", 3],
       where: {
-        "clock.now()": ["anyEarlierClock", "sentClock", "repliedClock"],
+        "clock.now()": ["anyFirstClock", "anyEarlierClock", "sentClock", "repliedClock"],
         ttlMs: "ttl",
         rules: "options",
       },
