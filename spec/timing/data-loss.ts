@@ -4,7 +4,7 @@ import type { Model } from "./terms.ts";
 
 /** `Admission.#accept` for a strict client. `extra` is the addition of P4. */
 export const ACCEPT = {
-  file: "fleet/admission.ts",
+  file: "fleet/guard/admission.ts",
   in: "#accept",
   where: {
     "this.#context": "{ terms: { ...options, restartGuard: 'strict', quarantineTtlMs: quarantineTtl } }",
@@ -31,7 +31,7 @@ export const DATA_LOSS: Model = {
   title: "A data loss",
   definitions: {
     "longestQuarantine(wantedMs, provisionalMs)": {
-      file: "fleet/incarnation-watch.ts",
+      file: "fleet/guard/incarnation-watch.ts",
       in: "quarantineMs",
       where: {
         "this.hasLeftQuarantine": "false",

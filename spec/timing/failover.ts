@@ -7,7 +7,7 @@ import { ALICES_CLOCK, BOB, ONE_HOLDER } from "./margin.ts";
 import type { Model } from "./terms.ts";
 
 const MANDATE = "mandate/mandate.ts";
-const GUARD = "fleet/node-guard.ts";
+const GUARD = "fleet/guard/node-guard.ts";
 
 /** What P2, P3 and D1 promise. `move` is the time by R that an address takes to move, and otherwise 0. */
 export const AUTHORITY = { "nobody names the old primary later": "askedAt <= namedAt + move" };

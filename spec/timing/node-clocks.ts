@@ -11,7 +11,7 @@ const OBSERVE = {
   where: { nodeUs: "1000 * readNow", askedAt: "askedClock", answeredAt: "answeredClock" },
 };
 const ADMISSION = {
-  file: "fleet/admission.ts",
+  file: "fleet/guard/admission.ts",
   where: {
     node: "{ index: 0 }",
     "this.#context": "{ terms: options, quorum: f + 1, clock: { now: () => checkClock }, nodeTime }",

@@ -9,7 +9,7 @@ import { ACCEPT } from "./data-loss.ts";
 import { AUTHORITY } from "./failover.ts";
 import type { Model } from "./terms.ts";
 
-const WATCH = "fleet/incarnation-watch.ts";
+const WATCH = "fleet/guard/incarnation-watch.ts";
 const READING = {
   ...ACCEPT.where,
   server: "{ nodeUs: 1000 * readNow, askedAt: anyAskedClock, answeredAt: readClock }",
@@ -71,7 +71,7 @@ export const OUTLIVING: Model = {
       },
     },
     "isSentInQuarantine(request, extendsFrom)": {
-      file: "fleet/node-guard.ts",
+      file: "fleet/guard/node-guard.ts",
       in: "extendInQuarantine",
       reaches: "this.#call(",
       where: {

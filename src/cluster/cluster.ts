@@ -2,8 +2,8 @@
 import type { Instant, Timer } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { ConfigError } from "../errors.ts";
-import { Activity } from "../fleet/activity.ts";
-import { incarnationOf } from "../fleet/node-status.ts";
+import { Activity } from "../fleet/schedule/activity.ts";
+import { incarnationOf } from "../fleet/guard/node-status.ts";
 import { type Standing, standingOfSeed } from "../fleet/standing.ts";
 import type { Fleet, FleetNodeState, NoticeSource, Pause } from "../node/fleet.ts";
 import type { LeaveRequest, LockNode, Vote } from "../node/lock-node.ts";

@@ -3,10 +3,10 @@
  * hours after a failover. Clients pick slots at random, and slow down where others have done the work.
  */
 import type { Timer } from "../clock/clock.ts";
-import { guardWords } from "../fleet/admission-report.ts";
-import { namesIncarnationOf, reportedFacts } from "../fleet/admission-rules.ts";
-import { ADMIT, runScript } from "../fleet/node-scripts.ts";
-import { incarnationOf, type ServerInfo } from "../fleet/node-status.ts";
+import { guardWords } from "../fleet/guard/admission-report.ts";
+import { namesIncarnationOf, reportedFacts } from "../fleet/guard/admission-rules.ts";
+import { ADMIT, runScript } from "../fleet/scripts/node-scripts.ts";
+import { incarnationOf, type ServerInfo } from "../fleet/guard/node-status.ts";
 import type { Confirmation } from "../mandate/authority.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
 import type { Marker } from "../node/lock-node.ts";

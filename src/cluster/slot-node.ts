@@ -7,7 +7,7 @@ import type { NodeTime } from "../clock/node-time.ts";
 import { surelyExpiredMs } from "../clock/validity.ts";
 import { Events, type HoldfastEvent } from "../events.ts";
 import { type FleetTerms, RedisFleet } from "../fleet/fleet.ts";
-import type { ServerInfo } from "../fleet/node-status.ts";
+import type { ServerInfo } from "../fleet/guard/node-status.ts";
 import type { RedisNode } from "../fleet/redis-node.ts";
 import type { SafetyTerms } from "../node/configuration.ts";
 import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } from "../node/lock-node.ts";

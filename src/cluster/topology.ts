@@ -1,13 +1,13 @@
 /** Which master serves which slot. Every poll asks each server for its slot map, and the mandate rests on those (D1). */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
-import { type Activity, QUIET_CHECK_MS } from "../fleet/activity.ts";
+import { type Activity, QUIET_CHECK_MS } from "../fleet/schedule/activity.ts";
 import { messageOf } from "../text.ts";
 import type { ConnectionTimes, NodeInput } from "../redis/connection.ts";
 import { atAddress } from "../redis/address/other-address.ts";
 import { hasRemedy } from "../redis/remedies.ts";
 import { otherTrouble, type Trouble, TroubleError, troubleOf } from "../redis/trouble.ts";
-import { isOfService } from "../fleet/server-info.ts";
+import { isOfService } from "../fleet/guard/server-info.ts";
 import { Link } from "../redis/link.ts";
 import type { Servers } from "../redis/servers.ts";
 import { quorumOf } from "../node/quorum.ts";

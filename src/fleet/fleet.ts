@@ -10,14 +10,14 @@ import { OWN_KEYS, type OwnKeys } from "../node/key-names.ts";
 import { quorumOf } from "../node/quorum.ts";
 import type { Connection, ConnectionTimes } from "../redis/connection.ts";
 import type { Servers } from "../redis/servers.ts";
-import { Activity } from "./activity.ts";
-import { type AdmissionReport, admissionReport } from "./admission-report.ts";
-import { Admission } from "./admission.ts";
-import { declareAll, JUST_NOW_MS } from "./declaration.ts";
-import { type ListTerms, ListWatch } from "./list-watch.ts";
+import { Activity } from "./schedule/activity.ts";
+import { type AdmissionReport, admissionReport } from "./guard/admission-report.ts";
+import { Admission } from "./guard/admission.ts";
+import { declareAll, JUST_NOW_MS } from "./guard/declaration.ts";
+import { type ListTerms, ListWatch } from "./lists/list-watch.ts";
 import { RedisNode, type RedisNodeEvents, type RedisNodeTerms } from "./redis-node.ts";
-import { Schedule } from "./schedule.ts";
-import { type WarningTerms, warnAbout } from "./server-warnings.ts";
+import { Schedule } from "./schedule/schedule.ts";
+import { type WarningTerms, warnAbout } from "./guard/server-warnings.ts";
 import { pauseAfter, type Standing } from "./standing.ts";
 
 export interface FleetTerms extends WarningTerms, Pick<RedisNodeTerms, "forgetAfterMs"> {

@@ -16,7 +16,7 @@ import type { ConnectionPhase } from "../redis/connection.ts";
 import { hasRemedy, withRemedy } from "../redis/remedies.ts";
 import type { Trouble } from "../redis/trouble.ts";
 import { unsent } from "./faults.ts";
-import type { NodeStatus } from "./node-status.ts";
+import type { NodeStatus } from "./guard/node-status.ts";
 
 export interface NodeFacts {
   readonly phase: ConnectionPhase;

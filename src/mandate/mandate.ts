@@ -1,6 +1,6 @@
 /**
  * The mandate of one node. A replaced primary may go on granting locks, so its votes count only shortly after its authority has named it
- * (P1), and the next primary's quarantine is longer by that time (P4, P5). fleet/next-step.ts only decides when to ask.
+ * (P1), and the next primary's quarantine is longer by that time (P4, P5). fleet/schedule/next-step.ts only decides when to ask.
  * Kernel: S1 to S3 hang on this file (docs/audit.md).
  */
 import type { Clock, Instant } from "../clock/clock.ts";

@@ -24,7 +24,7 @@ export function mandateKey(name: string): string {
   return `${MARKER_KEY}:{mandate}:${name}`;
 }
 
-/** Clients write it from release 0.4.0 on, which brought the mandate, and replicas inherit it. fleet/list-record.ts has its content. */
+/** Clients write it from release 0.4.0 on, which brought the mandate, and replicas inherit it. fleet/lists/list-record.ts has its content. */
 export const LISTS_KEY: string = `${MARKER_KEY}:{lists}`;
 
 export interface RecordRequest {

@@ -1,4 +1,4 @@
-/** A node's questions for its mandate, one at a time, and whether it needs another. fleet/next-step.ts says when that is asked. */
+/** A node's questions for its mandate, one at a time, and whether it needs another. fleet/schedule/next-step.ts says when that is asked. */
 import type { Authority, MandateState } from "./authority.ts";
 
 /** How many questions follow the last request. They span the time between two extensions of a lease with the default ttl. */

@@ -2,7 +2,7 @@
 import { EventEmitter } from "node:events";
 
 import { ConfigError, OptionRangeError } from "../errors.ts";
-import { VOTE } from "../fleet/node-scripts.ts";
+import { VOTE } from "../fleet/scripts/node-scripts.ts";
 import type { Keys } from "../locker/workspace.ts";
 import { disposerOf, resultOf4 } from "./bluebird.ts";
 import type { Callback as AnyCallback } from "./callbacks.ts";

@@ -2,7 +2,7 @@
 import { warn } from "../callbacks.ts";
 import { Slot } from "../cluster/slot-node.ts";
 import { type NodeReport, QuorumUnreachableError } from "../errors.ts";
-import { mayEvict } from "../fleet/node-status.ts";
+import { mayEvict } from "../fleet/guard/node-status.ts";
 import { RedisNode } from "../fleet/redis-node.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import { respelled } from "../options/respelled.ts";

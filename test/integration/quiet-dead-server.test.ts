@@ -1,8 +1,8 @@
 /** A dead server does not make a quiet locker talk to the others (G13). */
 import { expect, onTestFinished, test, vi } from "vitest";
 
-import { Activity } from "../../src/fleet/activity.ts";
-import { ListWatch } from "../../src/fleet/list-watch.ts";
+import { Activity } from "../../src/fleet/schedule/activity.ts";
+import { ListWatch } from "../../src/fleet/lists/list-watch.ts";
 import { createLocker } from "../../src/index.ts";
 import { startCluster, waitFor } from "../harness/index.ts";
 

@@ -1,7 +1,7 @@
 /** Real servers are killed, flushed and failed over while a locker is quiet (G13, G14). The tests wait for that state side by side. */
 import { describe, type TestContext, test, vi } from "vitest";
 
-import { Activity } from "../../src/fleet/activity.ts";
+import { Activity } from "../../src/fleet/schedule/activity.ts";
 import { createLocker, type Locker, type LockerOptions } from "../../src/index.ts";
 import { slotOf } from "../../src/cluster/slots.ts";
 import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";

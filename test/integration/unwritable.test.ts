@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
-import { VOTE } from "../../src/fleet/node-scripts.ts";
+import { VOTE } from "../../src/fleet/scripts/node-scripts.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { fillMemory, freeMemory } from "../../src/lab/chaos/servers/commands.ts";
 import type { ServerNode } from "../../src/lab/chaos/servers/server-node.ts";

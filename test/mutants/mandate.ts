@@ -5,7 +5,7 @@ export const MANDATE_MUTANTS: readonly Mutant[] = [
   {
     name: "a vote counts without a mandate",
     rule: "P1",
-    file: "src/fleet/node-guard.ts",
+    file: "src/fleet/guard/node-guard.ts",
     find: "if (isCovered()) return undefined;",
     replace: "if (now > 0) return undefined;",
   },
@@ -19,7 +19,7 @@ export const MANDATE_MUTANTS: readonly Mutant[] = [
   {
     name: "a first replica is noticed only at the next check-up",
     rule: "P1",
-    file: "src/fleet/node-guard.ts",
+    file: "src/fleet/guard/node-guard.ts",
     find: "return this.mandate.isNeeded(this.server, marker);",
     replace: "return false;",
   },

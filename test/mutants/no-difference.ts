@@ -41,7 +41,9 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["pace > «1» &&", "to 0", "`#follow` leaves a pace of 1 as it is"],
     ["#follow(gain, «0»)", "changed", "A pace that falls has lost no time, over any baseline"],
   ],
-  "src/fleet/admission.ts": [["extraMs > «0»", "changed", "The extra quarantine is 0, or at least 2,000 ms"]],
+  "src/fleet/guard/admission.ts": [
+    ["extraMs > «0»", "changed", "The extra quarantine is 0, or at least 2,000 ms"],
+  ],
   "src/mandate/mandate.ts": [["= reply; «return undefined;»", "removed", LAST]],
   "src/mandate/history.ts": [
     ["reachedUs = «0»", "changed", EARLY],
@@ -57,7 +59,7 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
   "src/protocol/node-standings.ts": [
     ["Math.max(this.#topUps[index] ?? «0»", "to 1", "Every proposal is at least 1"],
   ],
-  "src/fleet/node-guard.ts": [
+  "src/fleet/guard/node-guard.ts": [
     ["(marker, 0), «0», counts", "to 1", EARLY],
     ["...request, tauUs: «0»", "changed", "Any constant leaves this field out of the name"],
     ["notBeforeUs: «0» }]", "changed", "Any constant leaves this field out of the name"],
@@ -80,7 +82,7 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ],
     ["«this.#votesForGood = now", "removed", "A cache"],
   ],
-  "src/fleet/incarnation-watch.ts": [
+  "src/fleet/guard/incarnation-watch.ts": [
     [
       "#turnUs = «0»",
       "changed",
@@ -138,7 +140,7 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
   "src/clock/unref.ts": [
     ["DAY_MS = «86_400_000»", "to 864000000", "The timer is cancelled when the work settles"],
   ],
-  "src/fleet/server-info.ts": [
+  "src/fleet/guard/server-info.ts": [
     ["if (maxAgeMs > «0»", "to 1", "The age is 0 or 250 ms"],
     ["get(REPLICAS) ?? «0»", "changed", "Only for the compiler: `parseInfo` always sets this field"],
     ["parseInt(version, «10»)", "to 0", "A radix of 0 is 10, too"],

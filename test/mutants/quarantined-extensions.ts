@@ -26,7 +26,7 @@ export const QUARANTINED_EXTENSION_MUTANTS: readonly Mutant[] = [
   {
     name: "a late reply counts in quarantine although another primary has had a mandate since the request",
     rule: "E4",
-    file: "src/fleet/node-guard.ts",
+    file: "src/fleet/guard/node-guard.ts",
     find: 'vote.kind === "granted" && !counts() ? UNCONFIRMED : vote',
     replace: "vote",
   },

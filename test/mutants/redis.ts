@@ -89,7 +89,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   {
     name: "lockers with different terms share an admission",
     rule: "sharing",
-    file: "src/fleet/script-calls.ts",
+    file: "src/fleet/scripts/script-calls.ts",
     find: "{ name, ask: (server) => runScript",
     replace: '{ name: "ADMIT", ask: (server) => runScript',
   },

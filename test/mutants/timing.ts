@@ -5,7 +5,7 @@ export const TIMING_MUTANTS: readonly Mutant[] = [
   {
     name: "a renewed quarantine counts from a reading that may be days old",
     rule: "E4",
-    file: "src/fleet/incarnation-watch.ts",
+    file: "src/fleet/guard/incarnation-watch.ts",
     find: "isSame && known.extraMs === extraMs",
     replace: "isSame",
   },
@@ -26,7 +26,7 @@ export const TIMING_MUTANTS: readonly Mutant[] = [
   {
     name: "a mandate is recorded with a τ that no quorum has confirmed",
     rule: "P5",
-    file: "src/fleet/admission.ts",
+    file: "src/fleet/guard/admission.ts",
     find: "this.#clockAgrees(node) ? nodeTime",
     replace: "node.index >= 0 ? nodeTime",
   },
@@ -40,14 +40,14 @@ export const TIMING_MUTANTS: readonly Mutant[] = [
   {
     name: "only the client's clock counts the renewed quarantine of a declared incarnation",
     rule: "P5",
-    file: "src/fleet/admission-rules.ts",
+    file: "src/fleet/guard/admission-rules.ts",
     find: "status.marker.sinceUs + status.silenceMs * 1_000",
     replace: "status.marker.sinceUs",
   },
   {
     name: "clocks are compared by the middles of their readings",
     rule: "G3",
-    file: "src/fleet/admission.ts",
+    file: "src/fleet/guard/admission.ts",
     find: "nodeTime.confirming(",
     replace: "nodeTime.agreeing(",
   },

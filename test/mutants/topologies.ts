@@ -5,21 +5,21 @@ export const TOPOLOGY_MUTANTS: readonly Mutant[] = [
   {
     name: "an extension counts in quarantine before the old primary's mandates have ended",
     rule: "E4",
-    file: "src/fleet/node-guard.ts",
+    file: "src/fleet/guard/node-guard.ts",
     find: "validUntil >= status.extendsFrom",
     replace: "validUntil > -Infinity && status.extendsFrom < Infinity",
   },
   {
     name: "an extension counts in quarantine although the node lacks the lock",
     rule: "E4",
-    file: "src/fleet/node-guard.ts",
+    file: "src/fleet/guard/node-guard.ts",
     find: 'if (vote.kind === "refused") return refusal;',
     replace: 'if (vote.kind === "refused") return { kind: "granted", nowUs: vote.nowUs };',
   },
   {
     name: "an acquire counts in quarantine once the old primary's mandates have ended",
     rule: "E4",
-    file: "src/fleet/node-guard.ts",
+    file: "src/fleet/guard/node-guard.ts",
     find: 'if (request.op !== "extend" || status.kind !== "admitted") return undefined;',
     replace: `if (!("ttlMs" in request) || status.kind !== "admitted") return undefined;
     if (request.op !== "extend") request = { ...request, validUntil: this.#clock.now() } as never;`,
@@ -28,7 +28,7 @@ export const TOPOLOGY_MUTANTS: readonly Mutant[] = [
     // Only about one in a hundred of the worst failovers shows it, so a directed test does too.
     name: "a mandate covers the request, and not its reply",
     rule: "P1",
-    file: "src/fleet/node-guard.ts",
+    file: "src/fleet/guard/node-guard.ts",
     find: "mandated: needsMandate ? server",
     replace: 'mandated: needsMandate && !this.mandate.covers(server?.runId ?? "", session, askedAt) ? server',
   },

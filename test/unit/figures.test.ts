@@ -40,7 +40,7 @@ test("the figures in README.md match the code and the benchmarks", () => {
   const ports = [...read("docker-compose.yml").matchAll(/127\.0\.0\.1:(71\d\d):/g)].map(([, port]) => port);
   expectFigures(prose, [
     `Node ${engines.node.replace(">=", "")}+`,
-    `Redis ${constant("fleet/server-info.ts", "MAJOR_VERSION_MIN")}+`,
+    `Redis ${constant("fleet/guard/server-info.ts", "MAJOR_VERSION_MIN")}+`,
     `${ports.length === 5 ? "five" : ports.length} servers on ports ${ports.at(0)} to ${ports.at(-1)}`,
     `ioredis ${majors(dependencies["ioredis"]).split(" ")[0]}+`,
     `first lock after ${quarantineMs(DEFAULTS.quorum.ttlMs, DEFAULTS.quorum) / 1_000} s`,
@@ -104,7 +104,7 @@ const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
     `Up to ${constant("options/checks.ts", "NOTE_LENGTH_MAX")} characters`,
   ],
   "safety.md": () => [
-    `within ${constant("fleet/node-guard.ts", "PROOF_MS")} ms`,
+    `within ${constant("fleet/guard/node-guard.ts", "PROOF_MS")} ms`,
     `jumps by ${days(DEFAULTS.quorum.fenceTtlMs)}`,
   ],
   "usage.md": () => [
@@ -122,7 +122,7 @@ test.each(Object.entries(QUANTITIES))("%s quotes the limits and defaults of the 
 
 test("performance.md states correctly how long a released lock uses memory", () => {
   expect(read("docs/performance.md")).toContain("until an hour after release");
-  expect(constant("fleet/spent-records.ts", "FORGET_AFTER_MS")).toBe(HOUR_MS);
+  expect(constant("fleet/schedule/spent-records.ts", "FORGET_AFTER_MS")).toBe(HOUR_MS);
 });
 
 test("options.md lists every option, with its default in each mode", () => {

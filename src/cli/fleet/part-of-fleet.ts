@@ -1,7 +1,7 @@
 /** Detects that `init` was given a part of a fleet. Locks on the other nodes are invisible, and could get a second holder. */
-import { writeEntry } from "../../fleet/list-record.ts";
-import { listTermsOf } from "../../fleet/list-watch.ts";
-import { describedList, nextEntry, type OwnList, widerLists } from "../../fleet/other-lists.ts";
+import { writeEntry } from "../../fleet/lists/list-record.ts";
+import { listTermsOf } from "../../fleet/lists/list-watch.ts";
+import { describedList, nextEntry, type OwnList, widerLists } from "../../fleet/lists/other-lists.ts";
 import type { LockerOptions, NodeInput } from "../../index.ts";
 import { resolveOptions, type Settings } from "../../options/settings.ts";
 import { ServerLink } from "./server-link.ts";

@@ -1,6 +1,6 @@
 /** Reads the INFO, clock and marker of one server. */
-import { readEntries } from "../../fleet/list-record.ts";
-import type { SightedNode } from "../../fleet/other-lists.ts";
+import { readEntries } from "../../fleet/lists/list-record.ts";
+import type { SightedNode } from "../../fleet/lists/other-lists.ts";
 import { MARKER_KEY } from "../../node/key-names.ts";
 import type { Marker } from "../../node/lock-node.ts";
 import { parseMarker } from "../../node/marker-text.ts";

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { RedisFleet } from "../../fleet/fleet.ts";
-import { conflictingList, describedList } from "../../fleet/other-lists.ts";
+import { conflictingList, describedList } from "../../fleet/lists/other-lists.ts";
 import type { LockerOptions } from "../../index.ts";
 import { machine } from "../../locker/environment.ts";
 import { PROBE_PREFIX } from "../../node/key-scan.ts";

@@ -64,7 +64,7 @@ export class ReplicaWaits {
     return this.#present?.result;
   }
 
-  /** Set during a shortage. fleet/next-step.ts says when it is checked again. */
+  /** Set during a shortage. fleet/schedule/next-step.ts says when it is checked again. */
   get checks(): ReplicaChecks | undefined {
     return this.#present?.checks;
   }

@@ -1,7 +1,7 @@
 /** P5: when the quarantine of a known incarnation begins anew. */
 import { expect, test } from "vitest";
 
-import { IncarnationWatch } from "../../../src/fleet/incarnation-watch.ts";
+import { IncarnationWatch } from "../../../src/fleet/guard/incarnation-watch.ts";
 import type { Confirmation } from "../../../src/mandate/authority.ts";
 import { recordMandate } from "../../../src/mandate/record.ts";
 import { AdmittingFleet, EPOCH_US } from "../support/admitting-fleet.ts";

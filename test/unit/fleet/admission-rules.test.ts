@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { QUARANTINE_TTL_MS_MAX, quarantineMs } from "../../../src/clock/validity.ts";
-import { guardWords } from "../../../src/fleet/admission-report.ts";
+import { guardWords } from "../../../src/fleet/guard/admission-report.ts";
 import {
   type FirstHand,
   type GuardTerms,
@@ -15,8 +15,8 @@ import {
   uncheckedQuarantineEndUs,
   verdictOn,
   votesUntil,
-} from "../../../src/fleet/admission-rules.ts";
-import type { ServerInfo } from "../../../src/fleet/node-status.ts";
+} from "../../../src/fleet/guard/admission-rules.ts";
+import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";
 import { AdmittingFleet } from "../support/admitting-fleet.ts";
 import { admittedAs, infoOf } from "../support/guarded-nodes.ts";

@@ -1,8 +1,8 @@
 /** Which servers vote, and from when (G1 to G8). */
 import { describe, expect, test } from "vitest";
 
-import { Admission } from "../../../src/fleet/admission.ts";
-import type { ServerInfo } from "../../../src/fleet/node-status.ts";
+import { Admission } from "../../../src/fleet/guard/admission.ts";
+import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import { failed } from "../../../src/node/faults.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";

@@ -1,8 +1,8 @@
 /** What one client knows at first hand of the incarnations behind a name. Instants are ms, node times µs. */
 import { describe, expect, test } from "vitest";
 
-import { outstandingTtlMs } from "../../../src/fleet/admission-rules.ts";
-import { IncarnationWatch } from "../../../src/fleet/incarnation-watch.ts";
+import { outstandingTtlMs } from "../../../src/fleet/guard/admission-rules.ts";
+import { IncarnationWatch } from "../../../src/fleet/guard/incarnation-watch.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";
 import { markerOf } from "../support/markers.ts";
 

@@ -1,9 +1,14 @@
 /** The one answer to "when will this server next be asked, and why?". */
 import { expect, test, vi } from "vitest";
 
-import { type FleetFacts, nextSteps, type StepFacts, type Steps } from "../../../src/fleet/next-step.ts";
+import {
+  type FleetFacts,
+  nextSteps,
+  type StepFacts,
+  type Steps,
+} from "../../../src/fleet/schedule/next-step.ts";
 import { RedisNode } from "../../../src/fleet/redis-node.ts";
-import { Schedule } from "../../../src/fleet/schedule.ts";
+import { Schedule } from "../../../src/fleet/schedule/schedule.ts";
 import { Simulation } from "../../../src/lab/sim/index.ts";
 import { SimReplicaSet } from "../../../src/lab/sim/replica-set.ts";
 import type { FleetNodeState } from "../../../src/node/fleet.ts";

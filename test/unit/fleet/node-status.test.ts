@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 
 import { SystemClock } from "../../../src/clock/system-clock.ts";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { mayEvict, readMarker } from "../../../src/fleet/node-status.ts";
+import { mayEvict, readMarker } from "../../../src/fleet/guard/node-status.ts";
 import { infoOf } from "../support/guarded-nodes.ts";
 
 test("a node reading accounts for a suspend that no timer has noticed yet (K6)", async () => {

@@ -1,14 +1,14 @@
 /** Which other lists of nodes a client warns of. Nodes are letters, and times are seconds. */
 import { describe, expect, test } from "vitest";
 
-import { type ListEntry, readEntries } from "../../../src/fleet/list-record.ts";
+import { type ListEntry, readEntries } from "../../../src/fleet/lists/list-record.ts";
 import {
   conflictingList,
   mayBeDisjoint,
   nextEntry,
   type OwnList,
   widerLists,
-} from "../../../src/fleet/other-lists.ts";
+} from "../../../src/fleet/lists/other-lists.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";
 
 const NOW = 100_000;

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { PendingReleases, RETRIES_MAX } from "../../../src/fleet/pending-releases.ts";
+import { PendingReleases, RETRIES_MAX } from "../../../src/fleet/schedule/pending-releases.ts";
 import type { Faulted, ReleaseRequest, Vote } from "../../../src/node/lock-node.ts";
 
 const START_US = 1_800_000_000_000_000;

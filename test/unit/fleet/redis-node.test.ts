@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import type { ServerInfo } from "../../../src/fleet/node-status.ts";
+import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import { RedisNode } from "../../../src/fleet/redis-node.ts";
 import { argumentsOf } from "../../../src/node/wire/commands.ts";
 import { OWN_KEYS } from "../../../src/node/key-names.ts";

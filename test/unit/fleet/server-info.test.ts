@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import type { ServerInfo } from "../../../src/fleet/node-status.ts";
+import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import {
   guardAdviceIn,
   isOfService,
@@ -11,7 +11,7 @@ import {
   readServerAgain,
   readServerInfo,
   weaknessIn,
-} from "../../../src/fleet/server-info.ts";
+} from "../../../src/fleet/guard/server-info.ts";
 import type { Connection, Reading } from "../../../src/redis/connection.ts";
 import type { Reader } from "../../../src/redis/reader.ts";
 

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { ServerReadings } from "../../../src/fleet/server-readings.ts";
+import { ServerReadings } from "../../../src/fleet/guard/server-readings.ts";
 import { markerText } from "../../../src/node/marker-text.ts";
 import type { Query } from "../../../src/redis/reader.ts";
 import { infoOf } from "../support/guarded-nodes.ts";

@@ -1,7 +1,7 @@
 /** N11: what is left of locks whose keys nobody uses again. */
 import { expect, test } from "vitest";
 
-import { QUIET_CHECK_MS } from "../../../src/fleet/activity.ts";
+import { QUIET_CHECK_MS } from "../../../src/fleet/schedule/activity.ts";
 import { argumentsOf } from "../../../src/node/wire/commands.ts";
 import { decodeSnapshot } from "../../../src/node/wire/replies.ts";
 import { inspectCall } from "../../../src/node/wire/script-codec.ts";

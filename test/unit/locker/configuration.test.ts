@@ -1,7 +1,7 @@
 /** Each test makes a mistake that code outside the kernel could make while it passes on settings, keys or nodes. */
 import { describe, expect, onTestFinished, test } from "vitest";
 
-import { Admission } from "../../../src/fleet/admission.ts";
+import { Admission } from "../../../src/fleet/guard/admission.ts";
 import { LockKeys } from "../../../src/lease/lock-keys.ts";
 import { LockerConfiguration } from "../../../src/locker/configuration.ts";
 import { machine, partsOf } from "../../../src/locker/environment.ts";

@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import { Mandate } from "../../../src/mandate/mandate.ts";
-import type { ServerInfo } from "../../../src/fleet/node-status.ts";
+import type { ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import type { Marker } from "../../../src/node/lock-node.ts";
 import type { MandateRecord } from "../../../src/mandate/record.ts";
 import type { Authority, Confirmation } from "../../../src/mandate/authority.ts";

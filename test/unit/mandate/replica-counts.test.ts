@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { readServerInfo } from "../../../src/fleet/server-info.ts";
+import { readServerInfo } from "../../../src/fleet/guard/server-info.ts";
 import type { Confirmation } from "../../../src/mandate/authority.ts";
 import { Mandate } from "../../../src/mandate/mandate.ts";
 import type { Reader } from "../../../src/redis/reader.ts";

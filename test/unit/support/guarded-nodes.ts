@@ -1,7 +1,12 @@
 /** A `NodeGuard` without a connection: the test gives every reply. */
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
-import { type VoteCall, type GuardHost, NodeGuard, type NodeTerms } from "../../../src/fleet/node-guard.ts";
-import type { NodeStatus, ServerInfo } from "../../../src/fleet/node-status.ts";
+import {
+  type VoteCall,
+  type GuardHost,
+  NodeGuard,
+  type NodeTerms,
+} from "../../../src/fleet/guard/node-guard.ts";
+import type { NodeStatus, ServerInfo } from "../../../src/fleet/guard/node-status.ts";
 import type { Authority } from "../../../src/mandate/authority.ts";
 import type { SafetyTerms } from "../../../src/node/configuration.ts";
 import { failed } from "../../../src/node/faults.ts";

@@ -8,11 +8,11 @@ import {
   type OwnList,
   wasUsed,
   widerLists,
-} from "../../../fleet/other-lists.ts";
+} from "../../../fleet/lists/other-lists.ts";
 import type { Cause } from "../../../cause.ts";
 import { remedyFor } from "../../../redis/remedies.ts";
 import type { Trouble } from "../../../redis/trouble.ts";
-import { evictionDoubtIn, guardAdviceIn, roleIn, weaknessIn } from "../../../fleet/server-info.ts";
+import { evictionDoubtIn, guardAdviceIn, roleIn, weaknessIn } from "../../../fleet/guard/server-info.ts";
 import type { QuarantineCause } from "../../../node/lock-node.ts";
 import type { Settings } from "../../../options/settings.ts";
 import { serverMode, type ServerReport } from "../../fleet/server-report.ts";

@@ -1,5 +1,5 @@
 /** The findings of `doctor` on the Sentinels of one primary. Pure. */
-import { extendsInQuarantine } from "../../../fleet/admission-rules.ts";
+import { extendsInQuarantine } from "../../../fleet/guard/admission-rules.ts";
 import { remedyFor } from "../../../redis/remedies.ts";
 import { outlasts, SENTINEL_OUTAGE_MS, ttlThatOutlasts } from "../../../lease/outlasting.ts";
 import { handOverMs } from "../../../mandate/mandate.ts";

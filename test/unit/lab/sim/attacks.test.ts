@@ -1,7 +1,7 @@
 /** Minimal reproductions of failures found on real servers. Each failed before the rule that it names was changed. */
 import { describe, expect, it, vi } from "vitest";
 
-import { ADMIT } from "../../../../src/fleet/node-scripts.ts";
+import { ADMIT } from "../../../../src/fleet/scripts/node-scripts.ts";
 import type { Lease } from "../../../../src/index.ts";
 import { CALM, type Client, Simulation, type SimLockerOptions } from "../../../../src/lab/sim/index.ts";
 import { extent } from "../../../harness/extent.ts";

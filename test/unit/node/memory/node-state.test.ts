@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { outstandingTtlMs } from "../../../../src/fleet/admission-rules.ts";
+import { outstandingTtlMs } from "../../../../src/fleet/guard/admission-rules.ts";
 import type { Marker, Request, Vote } from "../../../../src/node/lock-node.ts";
 import type { AdmitRequest, ServerFacts } from "../../../../src/node/memory/node-admission.ts";
 import { NodeState, type NodeTerms } from "../../../../src/node/memory/node-state.ts";

@@ -2,11 +2,11 @@
  * Tells other clients of our list of nodes, and warns of theirs. It follows the check-ups, so no lock waits for it, and it sends nothing
  * while the servers grant no locks.
  */
-import type { Clock, Instant } from "../clock/clock.ts";
-import type { Marker } from "../node/lock-node.ts";
-import type { Connection, NodeInput, Reading } from "../redis/connection.ts";
-import { keyPrefixOf } from "../redis/ioredis/ioredis-dialler.ts";
-import type { NodeGuard } from "./node-guard.ts";
+import type { Clock, Instant } from "../../clock/clock.ts";
+import type { Marker } from "../../node/lock-node.ts";
+import type { Connection, NodeInput, Reading } from "../../redis/connection.ts";
+import { keyPrefixOf } from "../../redis/ioredis/ioredis-dialler.ts";
+import type { NodeGuard } from "../guard/node-guard.ts";
 import { ENTRIES_MAX, idOf, type ListEntry, type NodeList, readEntries, writeEntry } from "./list-record.ts";
 import * as lists from "./other-lists.ts";
 

@@ -2,20 +2,20 @@
  * Writes and reads the calls of the VOTE script, under the restart guard and the mandate. No other code turns a reply of Redis into a granted lock.
  * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
-import type { Clock, Instant } from "../clock/clock.ts";
-import type { NodeTime } from "../clock/node-time.ts";
-import type { MandateState } from "../mandate/authority.ts";
-import { Mandate, type NamedConnection, type WriteRecord } from "../mandate/mandate.ts";
-import type { SafetyTerms } from "../node/configuration.ts";
-import type { OwnKeys } from "../node/key-names.ts";
-import type { Faulted, Marker, Request, Vote } from "../node/lock-node.ts";
-import { knownNode, parseMarker } from "../node/marker-text.ts";
-import type { Admission, AdmitRequest } from "../node/memory/node-admission.ts";
-import type { Answer } from "../node/wire/batch.ts";
-import { decodeVotes } from "../node/wire/replies.ts";
-import * as codec from "../node/wire/script-codec.ts";
-import type { Wire } from "../node/wire/wire.ts";
-import type { ReplicaWaits } from "../redis/requests/replica-waits.ts";
+import type { Clock, Instant } from "../../clock/clock.ts";
+import type { NodeTime } from "../../clock/node-time.ts";
+import type { MandateState } from "../../mandate/authority.ts";
+import { Mandate, type NamedConnection, type WriteRecord } from "../../mandate/mandate.ts";
+import type { SafetyTerms } from "../../node/configuration.ts";
+import type { OwnKeys } from "../../node/key-names.ts";
+import type { Faulted, Marker, Request, Vote } from "../../node/lock-node.ts";
+import { knownNode, parseMarker } from "../../node/marker-text.ts";
+import type { Admission, AdmitRequest } from "../../node/memory/node-admission.ts";
+import type { Answer } from "../../node/wire/batch.ts";
+import { decodeVotes } from "../../node/wire/replies.ts";
+import * as codec from "../../node/wire/script-codec.ts";
+import type { Wire } from "../../node/wire/wire.ts";
+import type { ReplicaWaits } from "../../redis/requests/replica-waits.ts";
 import { uncheckedQuarantineEndUs } from "./admission-rules.ts";
 import { IncarnationWatch } from "./incarnation-watch.ts";
 import type { NodeStatus, ServerInfo } from "./node-status.ts";

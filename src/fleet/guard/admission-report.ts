@@ -1,8 +1,8 @@
 /** The part of the restart guard that cannot admit a node: events, explanations and delays. */
-import { ConfigError } from "../errors.ts";
-import type { Events } from "../events.ts";
-import { otherVersionDetail } from "../node/marker-text.ts";
-import { clockDetail } from "../protocol/report.ts";
+import { ConfigError } from "../../errors.ts";
+import type { Events } from "../../events.ts";
+import { otherVersionDetail } from "../../node/marker-text.ts";
+import { clockDetail } from "../../protocol/report.ts";
 import type { GuardTerms } from "./admission-rules.ts";
 import type { AdmissionContext, AdmissionListener } from "./admission.ts";
 import type { NodeGuard } from "./node-guard.ts";

@@ -1,9 +1,9 @@
 /** N11: clients queue released keys on the server. An hour later the floor replaces their records, which would otherwise stay for a day. */
-import type { Clock, Instant } from "../clock/clock.ts";
-import { within } from "../clock/latch.ts";
-import type { ReleaseRequest } from "../node/lock-node.ts";
-import type { ForgetRequest } from "../node/memory/node-state.ts";
-import type { decodeSpent } from "../node/wire/upkeep-codec.ts";
+import type { Clock, Instant } from "../../clock/clock.ts";
+import { within } from "../../clock/latch.ts";
+import type { ReleaseRequest } from "../../node/lock-node.ts";
+import type { ForgetRequest } from "../../node/memory/node-state.ts";
+import type { decodeSpent } from "../../node/wire/upkeep-codec.ts";
 
 /** A clock that steps back by less than this blocks only the keys used meanwhile. */
 export const FORGET_AFTER_MS = 3_600_000;

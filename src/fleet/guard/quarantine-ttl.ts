@@ -1,6 +1,6 @@
 /** Which ttl a node's quarantine waits out (G3). Only messages depend on it. */
-import { quarantineMs, unslewed } from "../clock/validity.ts";
-import type { SafetyValues } from "../node/configuration.ts";
+import { quarantineMs, unslewed } from "../../clock/validity.ts";
+import type { SafetyValues } from "../../node/configuration.ts";
 import type { NodeGuard } from "./node-guard.ts";
 
 /** Undefined unless it is longer than the locker's `quarantineTtlMs`. The guard keeps only the length, so this inverts `quarantineMs`. */

@@ -1,7 +1,7 @@
 /** The scripts that a node runs, with their digests. */
 import { createHash } from "node:crypto";
 
-import { FENCE_KEY_PATTERN, isFenceKey } from "../node/key-scan.ts";
+import { FENCE_KEY_PATTERN, isFenceKey } from "../../node/key-scan.ts";
 import {
   ADMIT_SCRIPT,
   FORGET_SCRIPT,
@@ -10,10 +10,10 @@ import {
   MANDATE_SCRIPT,
   SPENT_SCRIPT,
   VOTE_SCRIPT,
-} from "../node/scripts.ts";
-import type { Wire } from "../node/wire/wire.ts";
-import type { Connection, Script } from "../redis/connection.ts";
-import type { Query } from "../redis/reader.ts";
+} from "../../node/scripts.ts";
+import type { Wire } from "../../node/wire/wire.ts";
+import type { Connection, Script } from "../../redis/connection.ts";
+import type { Query } from "../../redis/reader.ts";
 
 function scriptOf(lua: string): Script {
   return { lua, sha: createHash("sha1").update(lua).digest("hex") };

@@ -3,8 +3,8 @@
  * incarnation's age: the node's clock may jump, and the address may have led to another server in between.
  * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
-import type { Instant } from "../clock/clock.ts";
-import type { Marker } from "../node/lock-node.ts";
+import type { Instant } from "../../clock/clock.ts";
+import type { Marker } from "../../node/lock-node.ts";
 import type { ServerInfo } from "./node-status.ts";
 
 /** The first reading in a quarantine: the incarnation was `ageMs` old at some instant between request and reply. */

@@ -2,12 +2,12 @@
  * The restart guard's pure decisions (N2, G1–G8): whether a marker still describes its server, and how long a quarantine lasts.
  * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
-import type { Instant } from "../clock/clock.ts";
-import { QUARANTINE_TTL_MS_MAX, quarantineMs, type ValidityRules } from "../clock/validity.ts";
-import type { SafetyValues } from "../node/configuration.ts";
-import type { Marker } from "../node/lock-node.ts";
-import type { AdmitRequest } from "../node/memory/node-admission.ts";
-import type { ReportedFacts } from "../node/wire/script-codec.ts";
+import type { Instant } from "../../clock/clock.ts";
+import { QUARANTINE_TTL_MS_MAX, quarantineMs, type ValidityRules } from "../../clock/validity.ts";
+import type { SafetyValues } from "../../node/configuration.ts";
+import type { Marker } from "../../node/lock-node.ts";
+import type { AdmitRequest } from "../../node/memory/node-admission.ts";
+import type { ReportedFacts } from "../../node/wire/script-codec.ts";
 import type { NodeStatus, ServerInfo } from "./node-status.ts";
 
 export type GuardTerms = ValidityRules &

@@ -2,12 +2,12 @@
  * The one timer of a fleet. It runs the steps that next-step.ts names, and decides nothing itself. It is on the clock of the process, so
  * that all lockers ask in one turn and share the readings.
  */
-import type { Clock, Instant, Timer } from "../clock/clock.ts";
-import type { FleetNodeState } from "../node/fleet.ts";
+import type { Clock, Instant, Timer } from "../../clock/clock.ts";
+import type { FleetNodeState } from "../../node/fleet.ts";
 import type { Activity } from "./activity.ts";
-import type { FleetTerms } from "./fleet.ts";
+import type { FleetTerms } from "../fleet.ts";
 import { CHECK_UP_MS, type FleetFacts, nextSteps, staysActive, type Task } from "./next-step.ts";
-import type { RedisNode } from "./redis-node.ts";
+import type { RedisNode } from "../redis-node.ts";
 
 export interface ScheduledFleet {
   readonly nodes: readonly RedisNode[];

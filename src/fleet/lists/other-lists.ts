@@ -3,10 +3,10 @@
  * A client that writes an entry (list-record.ts) is seen while it runs. Older releases write none: only a marker shows the size of their
  * list, and not whether they still run.
  */
-import type { Marker } from "../node/lock-node.ts";
-import { quorumOf } from "../node/quorum.ts";
-import { counted, printable } from "../text.ts";
-import { outstandingTtlMs } from "./admission-rules.ts";
+import type { Marker } from "../../node/lock-node.ts";
+import { quorumOf } from "../../node/quorum.ts";
+import { counted, printable } from "../../text.ts";
+import { outstandingTtlMs } from "../guard/admission-rules.ts";
 import { idOf, type ListedNode, type ListEntry, type NodeList } from "./list-record.ts";
 
 /** What was read from one server. */

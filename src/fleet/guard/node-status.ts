@@ -2,11 +2,11 @@
  * What a client has read from a server, and what it concluded.
  * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
-import type { Cause } from "../cause.ts";
-import type { Clock, Instant } from "../clock/clock.ts";
-import type { Replication } from "../mandate/history.ts";
-import type { Marker, QuarantineCause } from "../node/lock-node.ts";
-import { otherVersionOf, parseMarker } from "../node/marker-text.ts";
+import type { Cause } from "../../cause.ts";
+import type { Clock, Instant } from "../../clock/clock.ts";
+import type { Replication } from "../../mandate/history.ts";
+import type { Marker, QuarantineCause } from "../../node/lock-node.ts";
+import { otherVersionOf, parseMarker } from "../../node/marker-text.ts";
 
 export interface MarkerReading {
   readonly nodeUs: number;

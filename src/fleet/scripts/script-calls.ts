@@ -1,22 +1,22 @@
 /** Runs the scripts of one node, turns errors into faults, and remembers whether the server refuses to vote. */
-import type { Cause } from "../cause.ts";
-import { type Clock, nextMicrotask } from "../clock/clock.ts";
-import { decodeMandate, mandateCall, type MandateRecord, type RecordRequest } from "../mandate/record.ts";
-import type { OwnKeys } from "../node/key-names.ts";
-import type { Faulted, NodeSnapshot, Vote } from "../node/lock-node.ts";
-import type { Admission, AdmitRequest } from "../node/memory/node-admission.ts";
-import type { Answer } from "../node/wire/batch.ts";
-import { decodeAdmission, decodeSnapshot } from "../node/wire/replies.ts";
-import * as codec from "../node/wire/script-codec.ts";
-import { probeOf } from "../node/wire/upkeep-codec.ts";
-import { type Wire, wireOf } from "../node/wire/wire.ts";
-import { type Connection, ConnectionEndedError } from "../redis/connection.ts";
-import { withRemedy } from "../redis/remedies.ts";
-import { isMendedByRedial, type Trouble, troubleOf } from "../redis/trouble.ts";
-import type { NodeGuard, NodeTerms, Requests, VoteCall } from "./node-guard.ts";
+import type { Cause } from "../../cause.ts";
+import { type Clock, nextMicrotask } from "../../clock/clock.ts";
+import { decodeMandate, mandateCall, type MandateRecord, type RecordRequest } from "../../mandate/record.ts";
+import type { OwnKeys } from "../../node/key-names.ts";
+import type { Faulted, NodeSnapshot, Vote } from "../../node/lock-node.ts";
+import type { Admission, AdmitRequest } from "../../node/memory/node-admission.ts";
+import type { Answer } from "../../node/wire/batch.ts";
+import { decodeAdmission, decodeSnapshot } from "../../node/wire/replies.ts";
+import * as codec from "../../node/wire/script-codec.ts";
+import { probeOf } from "../../node/wire/upkeep-codec.ts";
+import { type Wire, wireOf } from "../../node/wire/wire.ts";
+import { type Connection, ConnectionEndedError } from "../../redis/connection.ts";
+import { withRemedy } from "../../redis/remedies.ts";
+import { isMendedByRedial, type Trouble, troubleOf } from "../../redis/trouble.ts";
+import type { NodeGuard, NodeTerms, Requests, VoteCall } from "../guard/node-guard.ts";
 import { ADMIT, INSPECT, MANDATE, runScript, VOTE } from "./node-scripts.ts";
-import { faultOf, oddReply, unsent } from "./faults.ts";
-import { standingOfConnection } from "./standing.ts";
+import { faultOf, oddReply, unsent } from "../faults.ts";
+import { standingOfConnection } from "../standing.ts";
 
 interface Refusal extends Trouble {
   /** If a whole call failed: a harmless request that shows when calls work again. */

@@ -2,11 +2,11 @@
  * G4: one call of `init`. A node refuses a declaration that arrives late, and a busy process cannot compare the clocks (G3), so it is
  * repeated. The first declarations let locks be granted, which a later incarnation may have forgotten: only the first one is ever declared.
  */
-import type { Clock } from "../clock/clock.ts";
-import { sleep, within } from "../clock/latch.ts";
-import type { SafetyTerms } from "../node/configuration.ts";
+import type { Clock } from "../../clock/clock.ts";
+import { sleep, within } from "../../clock/latch.ts";
+import type { SafetyTerms } from "../../node/configuration.ts";
 import { incarnationOf, type ServerInfo } from "./node-status.ts";
-import type { RedisNode } from "./redis-node.ts";
+import type { RedisNode } from "../redis-node.ts";
 
 /** The maximum age of a clock reading for `init`, and its wait for a new one: half of what G3 allows. */
 export const JUST_NOW_MS = 500;

@@ -1,19 +1,19 @@
 /** For the command line: computes what ADMIT and MANDATE would store, so that a locker decides as any other and writes nothing. */
-import type { Clock } from "../clock/clock.ts";
+import type { Clock } from "../../clock/clock.ts";
 import {
   mandateKey,
   type MandateRecord,
   parseMandate,
   recordMandate,
   type RecordRequest,
-} from "../mandate/record.ts";
-import type { SafetyTerms } from "../node/configuration.ts";
-import type { Faulted, Marker } from "../node/lock-node.ts";
-import { markerText } from "../node/marker-text.ts";
-import { type Admission, admit, type AdmitRequest } from "../node/memory/node-admission.ts";
-import type { Connection } from "../redis/connection.ts";
-import type { ServerInfo } from "./node-status.ts";
-import { faultOf } from "./faults.ts";
+} from "../../mandate/record.ts";
+import type { SafetyTerms } from "../../node/configuration.ts";
+import type { Faulted, Marker } from "../../node/lock-node.ts";
+import { markerText } from "../../node/marker-text.ts";
+import { type Admission, admit, type AdmitRequest } from "../../node/memory/node-admission.ts";
+import type { Connection } from "../../redis/connection.ts";
+import type { ServerInfo } from "../guard/node-status.ts";
+import { faultOf } from "../faults.ts";
 
 export class DryRun {
   readonly #connection: Connection;

@@ -5,11 +5,11 @@
  * Besides these steps, a locker sends only what a call needs, and what follows at once from a reply or a new session. A connection that has
  * ended dials by itself (redis/session/dialled-connection.ts). No grant rests on this file.
  */
-import type { Instant } from "../clock/clock.ts";
-import { MANDATE_MS } from "../mandate/authority.ts";
-import type { MandateNeed } from "../mandate/renewal.ts";
-import type { FleetNodeState } from "../node/fleet.ts";
-import type { ReplicaChecks } from "../redis/requests/replica-waits.ts";
+import type { Instant } from "../../clock/clock.ts";
+import { MANDATE_MS } from "../../mandate/authority.ts";
+import type { MandateNeed } from "../../mandate/renewal.ts";
+import type { FleetNodeState } from "../../node/fleet.ts";
+import type { ReplicaChecks } from "../../redis/requests/replica-waits.ts";
 import { QUIET_CHECK_MS } from "./activity.ts";
 
 /**

@@ -2,8 +2,8 @@
  * Reads one node's INFO, time and marker, one reading at a time, and drops a reading whose session has ended: it may describe another server.
  * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
-import type { Clock } from "../clock/clock.ts";
-import type { Reader } from "../redis/reader.ts";
+import type { Clock } from "../../clock/clock.ts";
+import type { Reader } from "../../redis/reader.ts";
 import type { ServerInfo } from "./node-status.ts";
 import { readServerAgain, readServerInfo, type ServerMode } from "./server-info.ts";
 

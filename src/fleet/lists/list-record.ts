@@ -2,8 +2,8 @@
  * The lists of nodes that clients use with a server. A marker has only the size of the list that admitted it, and its format is fixed
  * (A3), so clients describe their lists in a key of its own. Only warnings depend on its content.
  */
-import { LISTS_KEY } from "../mandate/record.ts";
-import type { Connection } from "../redis/connection.ts";
+import { LISTS_KEY } from "../../mandate/record.ts";
+import type { Connection } from "../../redis/connection.ts";
 
 /** Each combination of nodes and key prefix has an entry. The one that was written longest ago goes first. */
 export const ENTRIES_MAX = 32;

@@ -2,9 +2,9 @@
  * G10: a grant counts only once `waitReplicas` replicas have it. A release may be lost in a failover: the lock then expires.
  * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
-import type { Clock, Instant } from "../clock/clock.ts";
-import type { Faulted, Vote } from "../node/lock-node.ts";
-import type { WaitRequest, WaitResult } from "../redis/requests/replica-waits.ts";
+import type { Clock, Instant } from "../../clock/clock.ts";
+import type { Faulted, Vote } from "../../node/lock-node.ts";
+import type { WaitRequest, WaitResult } from "../../redis/requests/replica-waits.ts";
 
 export interface ReplicaTerms {
   readonly waitReplicas: number;

@@ -1,7 +1,7 @@
 /** Warns of a server that votes, but on which the locker's options promise less than its user may expect. */
-import type { SafetyTerms } from "../node/configuration.ts";
+import type { SafetyTerms } from "../../node/configuration.ts";
 import type { ServerInfo } from "./node-status.ts";
-import type { RedisNode } from "./redis-node.ts";
+import type { RedisNode } from "../redis-node.ts";
 
 export interface WarningTerms {
   readonly safety: SafetyTerms;

@@ -1,7 +1,7 @@
 /** Whether a locker is active, quiet or waking (G13), and so which checks of its servers are due. No vote depends on it. */
-import { outside } from "../callbacks.ts";
-import type { Clock, Instant } from "../clock/clock.ts";
-import type { ActivityPhase, FleetActivity } from "../node/fleet.ts";
+import { outside } from "../../callbacks.ts";
+import type { Clock, Instant } from "../../clock/clock.ts";
+import type { ActivityPhase, FleetActivity } from "../../node/fleet.ts";
 
 /** Use is noticed at check-ups, which are 5 s apart. So two of them follow the last use, and renew the markers that it changed (N3). */
 const IDLE_MS = 7_500;

@@ -2,12 +2,12 @@
  * Reads a server's identity and marker (G1), and decides whether it may vote (G2).
  * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
-import type { Clock } from "../clock/clock.ts";
-import { departedReplicasIn } from "../mandate/address.ts";
-import type { Query, Reader } from "../redis/reader.ts";
-import { replicasIn } from "../redis/requests/replica-waits.ts";
+import type { Clock } from "../../clock/clock.ts";
+import { departedReplicasIn } from "../../mandate/address.ts";
+import type { Query, Reader } from "../../redis/reader.ts";
+import { replicasIn } from "../../redis/requests/replica-waits.ts";
 import { type MarkerReading, mayEvict, readMarker, type ServerInfo } from "./node-status.ts";
-import { otherVersionDetail } from "../node/marker-text.ts";
+import { otherVersionDetail } from "../../node/marker-text.ts";
 
 export type ServerMode = "standalone" | "cluster";
 
