@@ -14,6 +14,8 @@ import { Activity } from "./schedule/activity.ts";
 import { type AdmissionReport, admissionReport } from "./guard/admission-report.ts";
 import { Admission } from "./guard/admission.ts";
 import { declareAll, JUST_NOW_MS } from "./guard/declaration.ts";
+import type { NodeGuard } from "./guard/node-guard.ts";
+import type { ServerInfo } from "./guard/node-status.ts";
 import { type ListTerms, ListWatch } from "./lists/list-watch.ts";
 import { RedisNode, type RedisNodeEvents, type RedisNodeTerms } from "./redis-node.ts";
 import { Schedule } from "./schedule/schedule.ts";
@@ -61,6 +63,7 @@ export class RedisFleet implements Fleet {
   #pause: Pause | undefined;
   #openedAt: Instant | undefined;
   #recovery: Promise<void> | undefined;
+  #isJudging = false;
 
   constructor(
     connections: readonly Connection[],
@@ -77,7 +80,7 @@ export class RedisFleet implements Fleet {
     this.activity = terms.activity ?? new Activity(clock);
     const changed = () => this.#changed();
     const nodeEvents: RedisNodeEvents = {
-      read: (guard, server) => this.#admission.judge(guard, server),
+      read: (guard, server) => this.#judge(guard, server),
       changed,
       needsChanged: () => this.#schedule.plan(),
       used: () => this.activity.use(),
@@ -214,13 +217,20 @@ export class RedisFleet implements Fleet {
     return this.activity.phase === "waking" ? this.recovery() : undefined;
   }
 
+  /** The reply for a mandate may call for a new admission (P5). A node that had no session can be asked only in the second turn. */
   async #recovered(): Promise<void> {
-    while (!this.#closed && this.#awaitsRecovery()) await this.#nextChange(RECOVERING_MS);
+    for (let turn = 1; turn <= 2 && !this.#closed; turn++) {
+      for (const node of this.nodes) node.checkMandate();
+      while (!this.#closed && this.#awaitsRecovery()) await this.#nextChange(RECOVERING_MS);
+    }
   }
 
+  /** Whether the recovering nodes decide if a quorum votes now, or at least after its quarantines. */
   #awaitsRecovery(): boolean {
-    const able = this.#count(({ kind }) => kind === "votes" || kind === "quarantined");
-    return able < this.#quorum && able + this.#count(({ kind }) => kind === "recovering") >= this.#quorum;
+    const countOf = (wanted: Standing["kind"]) => this.#count(({ kind }) => kind === wanted);
+    const [votes, recovering] = [countOf("votes"), countOf("recovering")];
+    const isShort = (able: number) => able < this.#quorum && able + recovering >= this.#quorum;
+    return isShort(votes) || isShort(votes + countOf("quarantined"));
   }
 
   /** G3: a declaration needs clocks that were read just now. */
@@ -255,7 +265,19 @@ export class RedisFleet implements Fleet {
     }
   }
 
+  /** Reports only the result: a node is unadmitted for a moment before its admission begins. */
+  #judge(guard: NodeGuard, server: ServerInfo): void {
+    this.#isJudging = true;
+    try {
+      this.#admission.judge(guard, server);
+    } finally {
+      this.#isJudging = false;
+    }
+    this.#changed();
+  }
+
   #changed(reportsAll = false): void {
+    if (this.#isJudging) return;
     if (this.#admission.learnWhetherUsed()) this.#admission.considerAll();
     for (const each of this.#waiting) each.settle();
     if (this.#closed) return;

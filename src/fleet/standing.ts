@@ -16,6 +16,7 @@ import type { ConnectionPhase } from "../redis/connection.ts";
 import { hasRemedy, withRemedy } from "../redis/remedies.ts";
 import type { Trouble } from "../redis/trouble.ts";
 import { unsent } from "./faults.ts";
+import { namesIncarnationOf } from "./guard/admission-rules.ts";
 import type { NodeStatus } from "./guard/node-status.ts";
 
 export interface NodeFacts {
@@ -119,7 +120,7 @@ function byAdmission(facts: NodeFacts): Standing | undefined {
   if (status.kind === "admitted") return undefined;
   if (status.kind === "connecting" || status.kind === "unreachable")
     return recovering("not-admitted", { detail: "not examined yet" });
-  if (status.kind === "unadmitted") return unadmitted(status.detail, facts);
+  if (status.kind === "unadmitted") return unadmitted(status, facts);
   const needsOperator = status.isLasting === true || isLasting(status.cause, wasAdmitted);
   // A demoted primary keeps its connections, but the next one may lead to the new primary.
   if (!needsOperator && formerStatus === "admitted" && (phase === "replacing" || check === "reading"))
@@ -127,8 +128,12 @@ function byAdmission(facts: NodeFacts): Standing | undefined {
   return out("excluded", "excluded", status, needsOperator);
 }
 
-function unadmitted(detail: string, facts: NodeFacts): Standing {
-  if (facts.check === "admission") return recovering("not-admitted", { detail }, "unadmitted");
+function unadmitted({ detail, server }: NodeStatus & { kind: "unadmitted" }, facts: NodeFacts): Standing {
+  if (facts.check === "admission") {
+    // Another client has admitted this server. It is no outage that this one has yet to ask (G6, P5).
+    const isFormality = facts.wasAdmitted && namesIncarnationOf(server, server.marker);
+    return recovering("not-admitted", { detail }, isFormality ? undefined : "unadmitted");
+  }
   const cause = facts.admissionCause ?? facts.denialCause;
   return out("unadmitted", "not-admitted", { detail, cause }, isLasting(cause, facts.wasAdmitted));
 }
@@ -150,11 +155,10 @@ function byVotingRules(facts: NodeFacts, now: Instant): Standing | undefined {
   return isBeingChecked(facts) ? CHECKING : undefined;
 }
 
-/** G14, P1: what the client knows of the server is old, and it is asking. */
+/** G14, P1: what the client knows of the server is old, and it is asking. A reply at a new epoch is followed by a reading (P5). */
 function isBeingChecked({ phase, check, isReadingOld, mandate, isMandateAsked }: NodeFacts): boolean {
-  return (
-    phase === "doubted" || (check === "reading" && isReadingOld) || (mandate === "lapsed" && isMandateAsked)
-  );
+  if (phase === "doubted" || (check === "reading" && isReadingOld)) return true;
+  return mandate === "lapsed" && (isMandateAsked || check === "reading");
 }
 
 /** Its `detail` has the remedy, if there is one. */

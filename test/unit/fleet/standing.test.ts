@@ -44,6 +44,7 @@ test.each<[Partial<NodeFacts>, Standing["kind"], Standing["state"], Standing["wi
   [{ mandate: "lapsed", isMandateAsked: true }, "recovering", "admitted", undefined],
   [{ status: { kind: "unreachable", detail: "" } }, "recovering", undefined, "not-admitted"],
   [{ status: UNADMITTED, check: "admission" }, "recovering", "unadmitted", "not-admitted"],
+  [{ mandate: "lapsed", check: "reading" }, "recovering", "admitted", undefined],
   [{ status: REPLICA, phase: "replacing" }, "recovering", "excluded", "excluded"],
   [{ status: admittedAs(server, marker, { votesUntil: NOW - 1 }) }, "recovering", undefined, "not-admitted"],
   [{ quarantineLeftMs: 1 }, "quarantined", "quarantined", "quarantined"],

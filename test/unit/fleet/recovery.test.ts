@@ -1,0 +1,66 @@
+/** What a locker says, and what a single try gets, while a node is about to vote (L5, T2). */
+import { describe, expect, test } from "vitest";
+
+import type { HoldfastEvent } from "../../../src/events.ts";
+import { Simulation } from "../../../src/lab/sim/index.ts";
+import { SimReplicaSet } from "../../../src/lab/sim/replica-set.ts";
+import { client, world } from "../support/sim-world.ts";
+
+const STRICT = { restartGuard: "strict", ttlMs: 2_000, nodeTimeoutMs: 200 } as const;
+
+describe("beside a quarantined node, a quorum depends on one that is reconnecting", () => {
+  async function reconnecting() {
+    const here = await world("a", STRICT, 3);
+    const [{ simulation }, a] = [here, client(here, 0)];
+    simulation.server("n1").flush();
+    await simulation.run(a.locker.using("k", () => {}));
+    await simulation.pass(500);
+    a.disconnect("n3");
+    await simulation.pass(1);
+    expect(a.locker.nodes().map(({ state }) => state)).toEqual(["quarantined", "admitted", "unreachable"]);
+    return { simulation, locker: a.locker };
+  }
+
+  test("ready() gives it the time of a vote", async () => {
+    const { simulation, locker } = await reconnecting();
+    await expect(simulation.run(locker.ready({ timeoutMs: 0 }))).resolves.toBeUndefined();
+  });
+
+  test("a single try waits for it", async () => {
+    const { simulation, locker } = await reconnecting();
+    expect((await simulation.run(locker.attempt("k"))).outcome).toBe("acquired");
+  });
+});
+
+describe("P5: the Sentinels have named the same primary again while a locker was quiet", () => {
+  async function namedAgain(isAnnounced: boolean) {
+    const simulation = new Simulation({ seed: "named again", nodes: 2 });
+    simulation.network.weather = { delayMsMin: 5, delayMsMax: 5, stormChance: 0, stormMs: 0 };
+    const { sentinels } = new SimReplicaSet(simulation);
+    const states: string[] = [];
+    const observer = (event: HoldfastEvent) => void (event.type === "node" && states.push(event.state));
+    const options = { ...STRICT, mode: "single", knows: [SimReplicaSet.BY_SENTINEL] } as const;
+    const { locker } = simulation.start("quiet", { ...options, observer });
+    await simulation.run(locker.init());
+    await simulation.pass(20_000);
+    for (const sentinel of sentinels) {
+      if (isAnnounced) sentinel.switchTo(simulation.server("n1"), 2);
+      else sentinel.epoch = 2;
+    }
+    await simulation.run(simulation.start("other", options).locker.using("k", () => {}));
+    await simulation.pass(1_000);
+    states.length = 0;
+    return { simulation, locker, states };
+  }
+
+  test.each([true, false])("its single try gets a lock (announced: %s)", async (isAnnounced) => {
+    const { simulation, locker } = await namedAgain(isAnnounced);
+    expect((await simulation.run(locker.attempt("k"))).outcome).toBe("acquired");
+  });
+
+  test("it reports no outage while it reads the record", async () => {
+    const { simulation, locker, states } = await namedAgain(true);
+    await simulation.run(locker.using("k", () => {}));
+    expect(states).toEqual([]);
+  });
+});
