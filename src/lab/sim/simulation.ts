@@ -66,6 +66,7 @@ export class Simulation {
     new Map();
   /** @internal The password in the configuration of a process. */
   passwordOf: (process: string) => string = () => "";
+  #schedules: { readonly process: SimProcess; readonly neglected: () => readonly string[] }[] = [];
 
   constructor({ seed, nodes = 5 }: SimulationOptions) {
     this.prng = new Prng(String(seed));
@@ -107,7 +108,9 @@ export class Simulation {
       [...this.names].map(([address, diallerOf]) => [address, diallerOf(adapterTo, name)]),
     );
     const nodeOf = (address: string): Dialler => named.get(address) ?? adapterTo(this.server(address));
-    const environment = environmentOf(process, prng);
+    const watchSchedule = (neglected: () => readonly string[]) =>
+      this.#schedules.push({ process, neglected });
+    const environment = { ...environmentOf(process, prng), watchSchedule };
     return {
       process,
       createLocker: ({ mode = "quorum", knows, shards, ...options }) => {
@@ -133,6 +136,14 @@ export class Simulation {
         adapter?.break("notices");
       },
     };
+  }
+
+  /** @internal Describes each server that has no vote at some locker, needs no operator, and has no next step. Call between events. */
+  neglected(): string[] {
+    this.#schedules = this.#schedules.filter(({ process }) => process.isAlive);
+    return this.#schedules.flatMap(({ process, neglected }) =>
+      process.undisturbed(neglected).map((text) => `in ${process.name}, ${text}`),
+    );
   }
 
   /** Lets time pass until `work` has settled. Rejects when no event is left that could settle `work`, or after `limitMs` (default: no limit). */
