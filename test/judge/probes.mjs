@@ -81,12 +81,15 @@ function hangs({ at, op, client, waitMs }, facts, last) {
  * @param {readonly Fact[]} probes
  * @param {Fact | undefined} steady
  */
-function isBehindOthers({ at, round, startedAt, waitMs, isGranted, mustSucceed }, probes, steady) {
+function isBehindOthers({ at, age, round, startedAt, waitMs, isGranted, mustSucceed }, probes, steady) {
   const first = probes.find((other) => round !== undefined && other["round"] === round && other["isGranted"]);
   if (first === undefined) return false;
   if (!isGranted && mustSucceed && first["mustSucceed"]) return true;
   if (!isSettled(steady, startedAt) || !steady["isFit"]) return false;
-  if (isGranted) return at - first.at > steady["settleMs"];
+  // Only a process that knew the previous server may know of a failover, and so of a longer quarantine.
+  const mayKnowMore = steady["hidesFailovers"] && first["age"] === "new" && age !== "new";
+  const isExcused = mayKnowMore && at < steady.at + steady["returnMs"];
+  if (isGranted) return at - first.at > steady["settleMs"] && !isExcused;
   return waitMs === undefined || startedAt >= steady.at + steady["returnMs"];
 }
 
@@ -137,5 +140,7 @@ function contradictsLocker({ startedAt, isGranted, before = {}, after = {} }, st
 function isFalseAlarm({ at, client }, probes, steady) {
   if (!steady?.["isFit"] || at < steady.at + steady["returnMs"]) return false;
   const own = probes.filter((probe) => probe["client"] === client && probe["isGranted"]);
-  return own.some((probe) => probe["startedAt"] >= steady.at && probe.at < at);
+  const isWaking = (/** @type {Fact} */ probe) =>
+    probe["age"] === "idle" && at <= probe["startedAt"] + steady["settleMs"];
+  return own.some((probe) => probe["startedAt"] >= steady.at && probe.at < at && !isWaking(probe));
 }

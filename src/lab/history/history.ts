@@ -198,6 +198,8 @@ export interface SteadyFact {
   readonly settleMs: number;
   /** If they are fit: the documented time until locks are back, which includes `settleMs`. */
   readonly returnMs: number;
+  /** P4: only a process that knew the previous server may take this one for a new primary, whose quarantine is longer. */
+  readonly hidesFailovers?: boolean;
 }
 
 /** Whether a locker can lock, by each way of asking it. */

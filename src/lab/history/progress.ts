@@ -78,9 +78,18 @@ function unequalProcesses(history: History): Finding[] {
 function faresWorse(probe: ProbeFact, first: ProbeFact, steady: Steady | undefined): boolean {
   if (!probe.isGranted && probe.mustSucceed && first.mustSucceed) return true;
   if (steady?.isFit !== true || first.startedAt < steady.settledAt || probe.at >= steady.to) return false;
-  if (probe.isGranted) return probe.at > first.at + steady.settleMs;
+  if (probe.isGranted) return probe.at > first.at + steady.settleMs && !mayKnowMore(probe, first, steady);
   // A quarantine may end between two calls that do not wait.
   return probe.waitMs === undefined || probe.startedAt >= steady.returnAt;
+}
+
+/** P4: whether the process may be waiting out a failover of which the first one cannot know. */
+function mayKnowMore(
+  { age, at }: ProbeFact,
+  first: ProbeFact,
+  { hidesFailovers, returnAt }: Steady,
+): boolean {
+  return hidesFailovers === true && first.age === "new" && age !== "new" && at < returnAt;
 }
 
 /** L7: a lease outlives an event that fits into its validity. */

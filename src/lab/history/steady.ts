@@ -2,7 +2,7 @@
 import type { History, SteadyFact } from "./history.ts";
 import type { Span } from "./spans.ts";
 
-export interface Steady extends Span, Pick<SteadyFact, "isFit" | "settleMs"> {
+export interface Steady extends Span, Pick<SteadyFact, "isFit" | "settleMs" | "hidesFailovers"> {
   /** From here on, every process has had the time to notice how the servers are. */
   readonly settledAt: number;
   /** From here on, locks must be back; Infinity while the servers are unfit. */
@@ -15,9 +15,16 @@ export function steadyTimesOf(history: History): Steady[] {
     .sort((a, b) => a.at - b.at);
   return changes.flatMap((event, index) => {
     if (event.type !== "steady") return [];
-    const { at, isFit, settleMs, returnMs } = event;
+    const { at, isFit, settleMs, returnMs, hidesFailovers = false } = event;
     const span = { from: at, to: changes[index + 1]?.at ?? Infinity };
-    return { ...span, isFit, settleMs, settledAt: at + settleMs, returnAt: isFit ? at + returnMs : Infinity };
+    return {
+      ...span,
+      isFit,
+      settleMs,
+      hidesFailovers,
+      settledAt: at + settleMs,
+      returnAt: isFit ? at + returnMs : Infinity,
+    };
   });
 }
 

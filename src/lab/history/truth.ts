@@ -68,7 +68,10 @@ export function falseReadiness(history: History): Finding[] {
   });
 }
 
-/** T2: once locks are back, a process that has had one reports no outage. An idle one may only now learn of an earlier outage. */
+/**
+ * T2: once locks are back, a process that has had one reports no outage. An idle one first gets the time to learn of an earlier outage, since
+ * its lock may come from the other nodes of a quorum or, under `trust`, from a replaced primary.
+ */
 export function falseAlarms(history: History): Finding[] {
   const times = steadyTimesOf(history);
   const grants = eventsOf(history, "probed").filter(({ isGranted }) => isGranted);
@@ -76,8 +79,12 @@ export function falseAlarms(history: History): Finding[] {
     const steady = steadyAt(times, at);
     if (steady === undefined || at < steady.returnAt) return [];
     const wasServed = grants.some(
-      (grant) => grant.client === client && grant.startedAt >= steady.from && grant.at < at,
+      (grant) => grant.client === client && grant.startedAt >= steady.from && informedAt(grant, steady) < at,
     );
     return wasServed ? { at, detail: `${client} reported an outage of fit servers: ${detail}` } : [];
   });
+}
+
+function informedAt({ age, startedAt, at }: ProbeFact, { settleMs }: Steady): number {
+  return age === "idle" ? Math.max(at, startedAt + settleMs) : at;
 }

@@ -121,6 +121,8 @@ export class SimServer {
   state: ServerState = "up";
   /** Called with every request of a script, right after its execution. */
   executed: (execution: Execution) => void = () => {};
+  /** @internal G6: called when a client begins a new incarnation, because it heard from another one `agoMs` ago. */
+  superseded: (agoMs: number) => void = () => {};
   noticeWeather: NoticeFaults = NO_NOTICE_FAULTS;
   /** The writes that the server refuses now: at maxmemory, or without its replicas or its disk. */
   refuses: WriteRefusal | undefined;
@@ -485,6 +487,13 @@ export class SimServer {
     return kind === "admit" && this.refuses !== undefined ? REFUSALS[this.refuses] : undefined;
   }
 
+  #admit({ request, terms }: ScriptCall & { kind: "admit" }, data: NodeState, nowUs: number): unknown {
+    const isTooOld = (data.marker?.sinceUs ?? Infinity) < request.notBeforeUs;
+    const admission = data.admit(request, terms, nowUs);
+    if (admission.kind === "admitted" && isTooOld) this.superseded((nowUs - request.notBeforeUs) / 1_000);
+    return admissionReply(admission);
+  }
+
   /** All keys of a call are in the hash slot of its first. */
   #apply(call: ScriptCall, firstKey: string): unknown {
     const nowUs = this.nowUs();
@@ -503,7 +512,7 @@ export class SimServer {
         if (this.#refuses === "everything" || !data.isPlainRelease(call.request, nowUs)) return 0;
         return "woke" in this.#vote(call.request, NO_TERMS, nowUs) ? 2 : 1;
       case "admit":
-        return admissionReply(data.admit(call.request, call.terms, nowUs));
+        return this.#admit(call, data, nowUs);
       case "mandate": {
         const record = recordMandate(this.#mandates.get(call.key), call, nowUs);
         if ("detail" in record) return STATUS.clock;

@@ -28,6 +28,7 @@ export function rotatePassword({ simulation, recorder }: Target, late?: readonly
   const password = `password of ${simulation.clock.now()}`;
   for (const server of simulation.servers) server.password = password;
   simulation.passwordOf = (process) => (late === undefined || late.includes(process) ? "outdated" : password);
+  if (late !== undefined) recorder.add({ type: "repaired", action: "gives some processes the new password" });
   return () => {
     simulation.passwordOf = () => simulation.server("n1").password;
     recorder.add({ type: "repaired", action: "gives the processes the new password" });

@@ -30,6 +30,8 @@ const EVERY_PROCESS = ["running", "idle", "new"] as const;
 const REJOIN_MS = 1_500;
 const RESTART_MS = 1_000;
 const SILENT_CRASH_MS = 1_000;
+/** The documented default of `waitMs` under `trust`. */
+const TRUSTING_WAIT_MS = 10_000;
 
 export class Operator {
   readonly #stage: Stage;
@@ -129,8 +131,11 @@ export class Operator {
       needsMs: afterMs,
       run: async () => deployment.failOver(primary()),
     };
+    // L5 covers only a crash that is repaired within the default wait. A guard makes that wait longer.
+    const outlastsWait = !plan.isStrict && topology.downAfterMs + moveMsOf(topology) >= TRUSTING_WAIT_MS;
     const crash = {
       name: "kill the primary",
+      ...(outlastsWait && { spares: [] }),
       needsMs: topology.downAfterMs + SILENT_CRASH_MS + afterMs,
       run: () => this.#crash(topology.downAfterMs + this.#prng.between(500, 3_000), "nothing"),
     };

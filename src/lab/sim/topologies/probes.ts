@@ -4,8 +4,9 @@ import type { HoldfastEvent } from "../../../events.ts";
 import type { Locker } from "../../../locker/locker.ts";
 import type { FleetNodeState } from "../../../node/fleet.ts";
 import { quorumOf } from "../../../node/quorum.ts";
+import { safetyValuesOf } from "../../../options/safety-terms.ts";
 import type { Operation, ProbeFact, Readiness } from "../../history/history.ts";
-import { optionsOfClient } from "../plan.ts";
+import { optionsOfClient, type Plan } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 import type { SimProcess } from "../process.ts";
 import { LockerRecorder, type RunContext } from "../recorder.ts";
@@ -70,7 +71,8 @@ export class Probes {
   }
 
   /** Resolves when each process has had its lock, or has given up. */
-  async round({ waitMs, mustSucceed = [] }: Round = {}): Promise<void> {
+  async round({ waitMs: wantedMs, mustSucceed = [] }: Round = {}): Promise<void> {
+    const waitMs = repliesInTime(this.#context.plan) ? wantedMs : undefined;
     const round = ++this.#rounds;
     const { clock } = this.#context.simulation;
     const idle = this.#idle.filter(({ usedAt }) => clock.now() - usedAt > QUIET_AFTER_MS).slice(0, 1);
@@ -94,6 +96,11 @@ export class Probes {
     this.#isClosed = true;
     await Promise.all([this.#running, ...this.#idle].map(({ locker }) => locker.close()));
   }
+}
+
+/** A single try must fail if its round trip exceeds the node timeout (C3), however fit the servers are. */
+function repliesInTime({ delays, mode, nodeTimeoutMs, ttlMs }: Plan): boolean {
+  return 2 * delays.delayMsMax < safetyValuesOf({ mode, nodeTimeoutMs, ttlMs }).nodeTimeoutMs;
 }
 
 type Terms = Pick<ProbeFact, "round" | "waitMs" | "mustSucceed">;

@@ -1,4 +1,5 @@
 /** What a run on a topology has beside the workload: the deployment, its faults or its operator, and the probes. */
+import { steadyAt, steadyTimesOf } from "../../history/steady.ts";
 import type { Target } from "../nemesis.ts";
 import type { Prng } from "../prng.ts";
 import type { RunContext } from "../recorder.ts";
@@ -104,11 +105,25 @@ export class TopologyRun {
     // The servers were declared new, so they have no quarantine.
     if (topology.isRoutine)
       this.#run.recorder.add({ type: "steady", isFit: true, settleMs, returnMs: settleMs });
+    if (this.#run.plan.isStrict)
+      for (const server of this.#run.simulation.servers) server.superseded = (ms) => this.#noteLateNews(ms);
     probes.run().catch(this.#report);
     if (topology.isRoutine)
       this.#operating = new Operator(stage, prng.fork("operator")).work().catch(this.#report);
     else this.#spawn(this.#sleep(prng.between(0, this.#run.plan.faultyMs)).then(() => probes.round()));
     return stage;
+  }
+
+  /**
+   * G6: a quiet or paused process tells only now that it used another server during the last fault. The quarantine begins again, and so do
+   * the times of L5. A process that claims to have heard another server since gets no such allowance.
+   */
+  #noteLateNews(agoMs: number): void {
+    const { recorder, simulation, plan } = this.#run;
+    const now = simulation.clock.now();
+    const steady = steadyAt(steadyTimesOf(recorder.events), now);
+    if (steady?.isFit === true && now - agoMs < steady.from)
+      recorder.add({ type: "steady", isFit: true, ...documentedTimesOf(plan, this.#topology) });
   }
 
   /** Ends the faults, or lets the operator finish. */

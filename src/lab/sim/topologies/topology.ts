@@ -1,6 +1,7 @@
 /** Turns a plan for independent servers into one for Sentinels, a moving address or a cluster, or for a run with an operator. */
 import { DRIFT_FACTOR } from "../../../clock/validity.ts";
 import { MANDATE_MS } from "../../../mandate/authority.ts";
+import type { SteadyFact } from "../../history/history.ts";
 import { NO_NOTICE_FAULTS } from "../channels.ts";
 import { CALM } from "../network.ts";
 import { drawIdleTime, drawUnit, type Fault, isClockFault, longestLockMs, type Plan } from "../plan.ts";
@@ -389,9 +390,11 @@ export function moveMsOf({ kind, options }: Topology): number {
 }
 
 /** The times of L5 for this run. A connection counts as dead after four node timeouts. */
-export function documentedTimesOf(plan: Plan, topology: Topology): { settleMs: number; returnMs: number } {
+export function documentedTimesOf(plan: Plan, topology: Topology): Omit<SteadyFact, "at" | "type" | "isFit"> {
   const settleMs = RECONNECT_MS + 4 * (plan.nodeTimeoutMs ?? 0);
   const moveMs = Math.ceil(moveMsOf(topology) / (1 - DRIFT_FACTOR)); // P4
   const failoverMs = topology.kind === "standalone" ? 0 : MANDATE_MS + moveMs;
-  return { settleMs, returnMs: settleMs + (plan.isStrict ? longestLockMs(plan) + failoverMs : 0) };
+  const returnMs = settleMs + (plan.isStrict ? longestLockMs(plan) + failoverMs : 0);
+  const hidesFailovers = topology.kind === "address" && topology.options.addressMoveMs === undefined;
+  return { settleMs, returnMs, hidesFailovers };
 }

@@ -37,6 +37,9 @@ const survivor = [...lease("a#1", 0, 10), { at: 2, type: "must-survive", client:
 const lost = { at: 96, type: "lost", client: "a", op: "a#1", cause: "expired", until: 101 } as const;
 const idle = { client: "b", age: "idle", round: 1 } as const;
 
+const HIDING = { ...FIT, hidesFailovers: true } as const;
+const NEW_FIRST = probe(5_000, 5_001, true, { age: "new", round: 1 });
+
 const alarm = (at: number): HistoryEvent => ({
   at,
   type: "alarmed",
@@ -47,6 +50,11 @@ const alarm = (at: number): HistoryEvent => ({
 export const PROGRESSING: readonly (readonly [string, History])[] = [
   ["an outage that is reported during the quarantine", [FIT, alarm(5_000)]],
   ["an idle process that learns of an outage late", [FIT, alarm(25_000)]],
+  [
+    "an idle process that learns of an outage just after its first lock",
+    [FIT, probe(25_000, 25_001, true, { age: "idle" }), alarm(26_000)],
+  ],
+  ["a new process that cannot know of a failover", [HIDING, NEW_FIRST, probe(5_000, 15_000, true, idle)]],
   ["a call that waits out the quarantine", [FIT, probe(100, 15_000, true)]],
   ["a single try that fails during the quarantine", [FIT, probe(5_000, 5_001, false, { waitMs: 0 })]],
   ["a call that fails after the next fault", [FIT, fault(25_000), probe(26_000, 36_000, false)]],
@@ -78,6 +86,17 @@ export const STALLED: readonly (readonly [string, History, ProgressProperty[]])[
     "an outage that is reported after a harmless fault",
     [FIT, probe(100, 101, true), { ...fault(24_000), isHarmless: true }, alarm(25_000)],
     ["T2"],
+  ],
+  [
+    "an idle process that reports an outage long after its first lock",
+    [FIT, probe(25_000, 25_001, true, { age: "idle" }), alarm(29_001)],
+    ["T2"],
+  ],
+  ["a new process that is served first", [FIT, NEW_FIRST, probe(5_000, 15_000, true, idle)], ["L6"]],
+  [
+    "two processes that know the same of a failover, and wait unequally",
+    [HIDING, probe(5_000, 5_001, true, { round: 1 }), probe(5_000, 15_000, true, idle)],
+    ["L6"],
   ],
   ["a call that fails during a routine operation", [probe(0, 12_000, false, { mustSucceed: true })], ["L5"]],
   ["a default wait that ends before the quarantine", [FIT, probe(5_000, 17_000, false)], ["L5"]],
