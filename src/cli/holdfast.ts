@@ -70,6 +70,11 @@ const COMMANDS: readonly Entry[] = [
     load: async () => (await import("./commands/doctor/doctor.ts")).doctorCommand,
   },
   {
+    name: "ok-to-stop",
+    summary: "say whether a server of a quorum may stop, or wait for that",
+    load: async () => (await import("./commands/ok-to-stop/ok-to-stop.ts")).okToStopCommand,
+  },
+  {
     name: "bench",
     summary: "measure latency and throughput of locks on your nodes",
     load: async () => (await import("./commands/bench/bench.ts")).benchCommand,

@@ -42,15 +42,16 @@ export interface Voter {
   readonly server: RedisNode;
 }
 
-export class DryLocker implements AsyncDisposable {
+/** The servers of a locker that serves no calls. */
+export class CommandLocker implements AsyncDisposable {
   readonly #closing = new AbortController();
   readonly #parts: LockerParts;
 
-  constructor(options: LockerOptions) {
+  constructor(options: LockerOptions, isDryRun: boolean) {
     if (options.mode === "memory")
       throw new UsageError("memory mode has no nodes to read: give --nodes and --mode");
-    const environment = { ...machine, isDryRun: true as const, warn: () => {} };
-    this.#parts = partsOf({ ...options, readOnly: true }, environment, this.#closing.signal);
+    const environment = { ...machine, isDryRun, warn: () => {} };
+    this.#parts = partsOf({ ...options, readOnly: isDryRun }, environment, this.#closing.signal);
   }
 
   get settings(): Settings {
@@ -76,12 +77,12 @@ export class DryLocker implements AsyncDisposable {
 
   /** Resolves once `members` names the servers. Only a cluster has to be asked for them. */
   mapped(): Promise<void> {
-    return this.#until(({ voter, health }) => voter !== undefined || health.state !== "connecting");
+    return this.until(({ voter, health }) => voter !== undefined || health.state !== "connecting");
   }
 
   /** Resolves once each server has been judged, or has failed. */
   async opened(): Promise<void> {
-    await this.#until(isJudged);
+    await this.until(isJudged);
     for (
       let turn = 0;
       turn < REREADS_MAX && this.members().some(({ health }) => isRefusedAdmission(health));
@@ -89,7 +90,7 @@ export class DryLocker implements AsyncDisposable {
     ) {
       for (const { voter } of this.members()) void voter?.server.reread();
       await sleep(REREAD_MS);
-      await this.#until(isJudged);
+      await this.until(isJudged);
     }
   }
 
@@ -99,13 +100,19 @@ export class DryLocker implements AsyncDisposable {
     this.#parts.closeClocks();
   }
 
-  async #until(isSettled: (member: Member) => boolean): Promise<void> {
+  protected async until(isSettled: (member: Member) => boolean): Promise<void> {
     const polls = (OPENING_TIMEOUTS * this.settings.connectTimeoutMs) / POLL_MS;
     // Counts polls, so that a pause of this process is not held against a server.
     for (let poll = 0; poll < polls && !this.#closing.signal.aborted; poll++) {
       if (this.members().every(isSettled)) return;
       await sleep(POLL_MS);
     }
+  }
+}
+
+export class DryLocker extends CommandLocker {
+  constructor(options: LockerOptions) {
+    super(options, true);
   }
 }
 

@@ -1,5 +1,5 @@
 /** Detects that `init` was given a part of a fleet. Locks on the other nodes are invisible, and could get a second holder. */
-import { writeEntry } from "../../fleet/lists/list-record.ts";
+import { writeRecord } from "../../fleet/lists/list-record.ts";
 import { listTermsOf } from "../../fleet/lists/list-watch.ts";
 import { describedList, nextEntry, type OwnList, widerLists } from "../../fleet/lists/other-lists.ts";
 import type { LockerOptions, NodeInput } from "../../index.ts";
@@ -34,7 +34,7 @@ export async function confirmNodes(options: LockerOptions): Promise<void> {
       const entry = { ...nextEntry(own, sighting, settings.maxTtlMs), confirmedUs: sighting.nowUs };
       await using link = new ServerLink(input, settings);
       await link.opened;
-      await writeEntry(link, entry).catch(() => {});
+      await writeRecord(link, { entries: [entry], notes: [] }).catch(() => {});
     }),
   );
   await Promise.all(writes);

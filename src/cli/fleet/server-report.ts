@@ -1,5 +1,5 @@
 /** Reads the INFO, clock and marker of one server. */
-import { readEntries } from "../../fleet/lists/list-record.ts";
+import { readRecord } from "../../fleet/lists/list-record.ts";
 import type { SightedNode } from "../../fleet/lists/other-lists.ts";
 import { MARKER_KEY } from "../../node/key-names.ts";
 import type { Marker } from "../../node/lock-node.ts";
@@ -39,7 +39,7 @@ export async function readServer(link: ServerLink): Promise<ServerReport> {
     const answeredAt = performance.now();
     const halfway = performance.timeOrigin + (sentAt + answeredAt) / 2;
     const [text] = (await link.call("MGET", MARKER_KEY).catch(() => [])) as unknown[];
-    const entries = await readEntries(link).catch(() => []);
+    const record = await readRecord(link).catch(() => ({ entries: [], notes: [] }));
     const marker = parseMarker(text);
     const nowUs = Number(seconds) * 1_000_000 + Number(micros);
     return {
@@ -49,7 +49,7 @@ export async function readServer(link: ServerLink): Promise<ServerReport> {
       offsetMs: nowUs / 1_000 - halfway,
       uncertaintyMs: (answeredAt - sentAt) / 2,
       marker,
-      listed: { name, runId: info.get("run_id"), sighting: { nowUs, marker, entries } },
+      listed: { name, runId: info.get("run_id"), sighting: { nowUs, marker, ...record } },
     };
   } catch (error) {
     return { ...location, trouble: troubleOf(error), info: new Map(), ...unread };

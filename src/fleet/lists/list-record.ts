@@ -1,14 +1,16 @@
 /**
- * The lists of nodes that clients use with a server. A marker has only the size of the list that admitted it, and its format is fixed
- * (A3), so clients describe their lists in a key of its own. Only warnings depend on its content.
+ * The lists of nodes that clients use with a server, and notes on how long they quarantine it. A marker describes only the client that
+ * admitted it, and its format is fixed (A3), so this is a key of its own. Only warnings and advice depend on its content.
  */
 import { LISTS_KEY } from "../../mandate/record.ts";
 import type { Connection } from "../../redis/connection.ts";
 
 /** Each combination of nodes and key prefix has an entry. The one that was written longest ago goes first. */
 export const ENTRIES_MAX = 32;
+/** Releases 0.4.0 and 0.5.0 keep only `ENTRIES_MAX` lines. The notes come first, and leave them half. */
+export const NOTES_MAX = 16;
 /** Longer than any rollout. Afterwards a server that is no longer used keeps only its marker. */
-const KEPT_MS = 30 * 86_400_000;
+export const KEPT_MS: number = 30 * 86_400_000;
 
 export interface ListedNode {
   readonly name: string;
@@ -32,32 +34,69 @@ export interface ListEntry extends NodeList {
   readonly lastUs: number;
   /** When an operator declared that no other list is in use; 0 if none did. */
   readonly confirmedUs: number;
+  /** Its last writer has also left a `guard` note. Releases before 0.6.0 don't. */
+  readonly hasNote?: boolean;
+}
+
+/**
+ * - `guard`: clients with the options in `text` last ran at the time `value`, in µs.
+ * - `guess`: the same, inferred from what a release before 0.6.0 has left.
+ * - `quarantine`: a client quarantines the incarnation `text` for `value` ms, which is longer than its options show.
+ */
+export interface Note {
+  readonly kind: (typeof NOTE_KINDS)[number];
+  readonly text: string;
+  readonly value: number;
+}
+
+const NOTE_KINDS = ["guard", "guess", "quarantine"] as const;
+
+export interface ListRecord {
+  readonly entries: readonly ListEntry[];
+  readonly notes: readonly Note[];
 }
 
 export function idOf({ nodes, prefix, shard }: NodeList): string {
   return JSON.stringify([nodes.map(({ name }) => name).toSorted(), prefix, shard]);
 }
 
-/** One line for each entry: its id, a tab and the entry. JSON escapes both separators. */
-const WRITE = `local lines = {ARGV[1] .. ARGV[2]}
-for line in string.gmatch(redis.call('MGET', KEYS[1])[1] or '', '[^\\n]+') do
-  if #lines < ${ENTRIES_MAX} and string.sub(line, 1, #ARGV[1]) ~= ARGV[1] then lines[#lines + 1] = line end
+/**
+ * Each line has an id, a tab and a value, both in JSON, which escapes the separators. Only a note's id begins with a string. Earlier releases
+ * keep such lines, and skip them. The readiness probe in docs/kubernetes.yaml reads them too.
+ */
+const WRITE = `local notes, entries, seen = {}, {}, {}
+for line in string.gmatch(ARGV[1] .. '\\n' .. (redis.call('MGET', KEYS[1])[1] or ''), '[^\\n]+') do
+  local id, lines, max = string.match(line, '^[^\\t]*'), entries, ${ENTRIES_MAX}
+  if string.sub(id, 1, 2) == '["' then lines, max = notes, ${NOTES_MAX} end
+  if not seen[id] and #lines < max then lines[#lines + 1] = line end
+  seen[id] = true
 end
-redis.call('SET', KEYS[1], table.concat(lines, '\\n'), 'PX', '${KEPT_MS}')`;
+for _, line in ipairs(entries) do notes[#notes + 1] = line end
+redis.call('SET', KEYS[1], table.concat(notes, '\\n'), 'PX', '${KEPT_MS}')`;
 
 type Server = Pick<Connection, "call">;
 
-/** A script, because clients with different lists write at the same time. */
-export async function writeEntry(server: Server, entry: ListEntry): Promise<void> {
-  await server.call("EVAL", WRITE, 1, LISTS_KEY, `${idOf(entry)}\t`, JSON.stringify(entry));
+/** Adds or replaces these lines. A script, because different clients write at the same time. */
+export async function writeRecord(server: Server, { entries, notes }: ListRecord): Promise<void> {
+  const lines = [
+    ...notes.map(({ kind, text, value }) => `${JSON.stringify([kind, text])}\t${value}`),
+    ...entries.map((entry) => `${idOf(entry)}\t${JSON.stringify(entry)}`),
+  ];
+  await server.call("EVAL", WRITE, 1, LISTS_KEY, lines.join("\n"));
 }
 
-/** Skips lines that are no entries. */
-export async function readEntries(server: Server): Promise<readonly ListEntry[]> {
+/** Skips lines that it cannot read. */
+export async function readRecord(server: Server): Promise<ListRecord> {
   const reply = await server.call("MGET", LISTS_KEY);
   const [text] = Array.isArray(reply) ? (reply as unknown[]) : [];
-  const lines = typeof text === "string" ? text.split("\n", ENTRIES_MAX) : [];
-  return lines.map(parsedLine).filter(isEntry);
+  const lines = typeof text === "string" ? text.split("\n", NOTES_MAX + ENTRIES_MAX) : [];
+  return { entries: lines.map(parsedLine).filter(isEntry), notes: lines.flatMap(noteIn) };
+}
+
+function noteIn(line: string): Note[] {
+  const [, name, text = "", value] = /^\["(\w+)","([^"]*)"\]\t(\d{1,16})$/.exec(line) ?? [];
+  const kind = NOTE_KINDS.find((each) => each === name);
+  return kind === undefined ? [] : [{ kind, text, value: Number(value) }];
 }
 
 function parsedLine(line: string): unknown {

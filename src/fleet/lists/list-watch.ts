@@ -1,22 +1,33 @@
 /**
- * Tells other clients of our list of nodes, and warns of theirs. It follows the check-ups, so no lock waits for it, and it sends nothing
+ * Records our list of nodes and our quarantine on the servers, and warns of other lists. It follows the check-ups, so no lock waits for it, and it sends nothing
  * while the servers grant no locks.
  */
 import type { Clock, Instant } from "../../clock/clock.ts";
+import { quarantineMs, type ValidityRules } from "../../clock/validity.ts";
 import type { Marker } from "../../node/lock-node.ts";
 import type { Connection, NodeInput, Reading } from "../../redis/connection.ts";
 import { keyPrefixOf } from "../../redis/ioredis/ioredis-dialler.ts";
 import type { NodeGuard } from "../guard/node-guard.ts";
-import { ENTRIES_MAX, idOf, type ListEntry, type NodeList, readEntries, writeEntry } from "./list-record.ts";
+import { type ClientGuard, DEFAULT_GUARD, guardText, notesToKeep } from "./client-guards.ts";
+import {
+  ENTRIES_MAX,
+  idOf,
+  type ListEntry,
+  type ListRecord,
+  type NodeList,
+  type Note,
+  readRecord,
+  writeRecord,
+} from "./list-record.ts";
 import * as lists from "./other-lists.ts";
 
 export interface ListTerms extends Omit<NodeList, "nodes"> {
-  readonly maxTtlMs: number;
+  readonly guard: ClientGuard & ValidityRules;
   readonly warn: (code: string, message: string) => void;
 }
 
 /** The settings of a locker that say which keys it may lock on a list. */
-interface KeySettings extends Pick<ListTerms, "maxTtlMs"> {
+interface KeySettings extends ClientGuard, ValidityRules {
   readonly keyPrefix: string;
   readonly shards: readonly { readonly name: string; readonly nodes: readonly NodeInput[] }[];
 }
@@ -24,12 +35,12 @@ interface KeySettings extends Pick<ListTerms, "maxTtlMs"> {
 /** `nodes` is the list of one of the shards. */
 export function listTermsOf(
   nodes: readonly NodeInput[],
-  { keyPrefix, shards, maxTtlMs }: KeySettings,
+  settings: KeySettings,
   warn: ListTerms["warn"] = () => {},
 ): ListTerms {
   const [clientPrefix = ""] = nodes.map(keyPrefixOf);
-  const shard = shards.find((each) => each.nodes === nodes)?.name ?? "";
-  return { prefix: clientPrefix + keyPrefix, shard, maxTtlMs, warn };
+  const shard = settings.shards.find((each) => each.nodes === nodes)?.name ?? "";
+  return { prefix: clientPrefix + settings.keyPrefix, shard, guard: settings, warn };
 }
 
 /** Below the 5 s between check-ups, and above the time that the replies of one check-up take. */
@@ -37,18 +48,26 @@ const ROUND_PAUSE_MS = 2_000;
 /** A younger entry is left alone, so a thousand clients with one list write as little as one. */
 const REWRITE_US = 3_000_000;
 
-const ENTRIES: Reading<readonly ListEntry[]> = { name: "lists", ask: readEntries };
+const RECORD: Reading<ListRecord> = { name: "lists", ask: readRecord };
 
 export class ListWatch {
+  /** Set by a command that admits servers but is no client: it passes on the notes of others, and leaves nothing of its own. */
+  isUnlisted = false;
   readonly #nodes: readonly NodeGuard[];
   readonly #connections: readonly Connection[];
   readonly #terms: ListTerms;
+  readonly #guardText: string;
   readonly #clock: Clock;
   readonly #beganAt: Instant;
-  /** Each node's marker at the last round. */
+  /** By node: what to call once the client that admitted it shows up. */
+  readonly #admitterReports = new Map<NodeGuard, () => void>();
+  /** The nodes that got our note before the first round. */
+  readonly #notedEarly = new Set<NodeGuard>();
+  /** Each node's marker and long quarantine at the last round. */
   #markers: readonly (Marker | undefined)[] = [];
+  #longQuarantinesMs: readonly number[] = [];
   #roundAt: Instant = -Infinity;
-  #isInRound = false;
+  #round: Promise<void> | undefined;
 
   constructor(
     nodes: readonly NodeGuard[],
@@ -59,61 +78,134 @@ export class ListWatch {
     this.#nodes = nodes;
     this.#connections = connections;
     this.#terms = terms;
+    this.#guardText = guardText(terms.guard, nodes.length);
     this.#clock = clock;
     this.#beganAt = clock.coarseNow();
   }
 
   /** Call after each reading of a node and each change of its state, unless the client is read-only. */
   consider(): void {
-    if (!this.#isInRound && this.#isDue()) void this.#round();
+    if (this.#nodes.some(({ status }) => status.kind === "connecting")) this.#noteEarly();
+    else if (this.#round === undefined && this.#isDue()) this.#round = this.#exchange();
   }
 
-  /** Reads the entries of all nodes that are connected. */
+  /** Resolves once the round that is under way has ended. */
+  async settled(): Promise<void> {
+    await this.#round;
+  }
+
+  /** Reads the records of all nodes that are connected. */
   async read(): Promise<lists.OwnList> {
     const { prefix, shard } = this.#terms;
     return { prefix, shard, nodes: await Promise.all(this.#nodes.map((node) => this.#sighted(node))) };
   }
 
+  /** Calls `report` once, when clients like the one that admitted `node` may be locking. A marker outlives its client by months. */
+  whenAdmitterRuns(node: NodeGuard, report: () => void): void {
+    const { marker, nodeUs = 0 } = node.status.server ?? {};
+    this.#admitterReports.delete(node);
+    if (marker !== undefined && lists.wasJustAdmitted(marker, nodeUs)) return report();
+    this.#admitterReports.set(node, report);
+    // A client that only reads has no rounds.
+    void this.read().then((own) => this.#reportAdmitters(own));
+  }
+
+  #reportAdmitters(own: lists.OwnList): void {
+    if (this.#nodes.some(({ status }) => status.kind === "connecting")) return;
+    for (const [node, report] of this.#admitterReports) {
+      const sighting = own.nodes[node.index]?.sighting;
+      if (sighting === undefined || !lists.mayAdmitterRun(own, sighting)) continue;
+      this.#admitterReports.delete(node);
+      report();
+    }
+  }
+
   #isDue(): boolean {
-    if (this.#nodes.some(({ status }) => status.kind === "connecting")) return false;
     const hasPaused = this.#clock.coarseNow() - this.#roundAt >= ROUND_PAUSE_MS;
     return this.#nodes.some((node, index) => {
       const [marker, last] = [admittedMarker(node), this.#markers[index]];
       if (marker === undefined) return false;
       if (marker.incarnation !== last?.incarnation) return true;
+      if (this.#longQuarantineMs(node) > (this.#longQuarantinesMs[index] ?? 0)) return true;
       // N3: a grant notes its ttl, and the check-up that clears the note moves the turn.
       return hasPaused && (marker.ttlMs + marker.earlierTtlMs > 0 || marker.turnUs !== last.turnUs);
     });
   }
 
-  async #round(): Promise<void> {
-    this.#isInRound = true;
+  async #exchange(): Promise<void> {
     this.#roundAt = this.#clock.coarseNow();
     this.#markers = this.#nodes.map(admittedMarker);
+    this.#longQuarantinesMs = this.#nodes.map((node) => this.#longQuarantineMs(node));
     const own = await this.read();
     const other = lists.conflictingList(own, this.#roundAt - this.#beganAt);
     if (other !== undefined) this.#terms.warn("HOLDFAST_NODES", warningOf(other, own.nodes.length));
-    await Promise.all(own.nodes.map((_, index) => this.#enter(own, index)));
-    this.#isInRound = false;
+    this.#reportAdmitters(own);
+    // A restart takes a server's notes, and the clients behind them may be asleep.
+    const kept = own.nodes.length > 1 ? notesToKeep(lists.sightingsOf(own)) : [];
+    await Promise.all(own.nodes.map((_, index) => this.#enter(own, index, kept)));
+    this.#round = undefined;
     this.consider();
   }
 
   async #sighted({ name, status, index }: NodeGuard): Promise<lists.SightedNode> {
     if (status.kind !== "admitted" && status.kind !== "unadmitted") return { name };
     const { runId, marker, nodeUs, answeredAt } = status.server;
-    const entries = await this.#connections[index]?.read(ENTRIES).catch(() => undefined);
+    const record = await this.#connections[index]?.read(RECORD).catch(() => undefined);
     const nowUs = nodeUs + Math.round((this.#clock.coarseNow() - answeredAt) * 1_000);
-    return { name, runId, sighting: entries && { nowUs, marker, entries } };
+    return { name, runId, sighting: record && { nowUs, marker, ...record } };
   }
 
-  /** A server may refuse the entry, for lack of memory or rights. Other clients then don't learn of this one. */
-  async #enter(own: lists.OwnList, index: number): Promise<void> {
-    const sighting = own.nodes[index]?.sighting;
-    if (sighting === undefined || this.#markers[index] === undefined || !needsEntry(own, sighting)) return;
-    const entry = lists.nextEntry(own, sighting, this.#terms.maxTtlMs);
-    const write: Reading<void> = { name: idOf(own), ask: (server) => writeEntry(server, entry) };
-    await this.#connections[index]?.read(write).catch(() => {});
+  async #enter(own: lists.OwnList, index: number, kept: readonly Note[]): Promise<void> {
+    const [sighting, marker] = [own.nodes[index]?.sighting, this.#markers[index]];
+    if (sighting === undefined || marker === undefined) return;
+    const hasEntry = !this.isUnlisted && needsEntry(own, sighting);
+    const entries = hasEntry ? [lists.nextEntry(own, sighting, this.#terms.guard.maxTtlMs)] : [];
+    // All of `kept` go along, so that other notes never push them out.
+    const notes = [...(this.isUnlisted ? [] : this.#ownNotes(index, marker, sighting)), ...kept];
+    if (hasEntry || notes.some((note) => isNews(note, sighting)))
+      await this.#write(index, idOf(own), { entries, notes });
   }
+
+  #ownNotes(index: number, { incarnation }: Marker, sighting: lists.Sighting): Note[] {
+    const long: Note = { kind: "quarantine", text: incarnation, value: this.#longQuarantinesMs[index] ?? 0 };
+    return [this.#ownNote(sighting.nowUs), ...(isNews(long, sighting) ? [long] : [])];
+  }
+
+  /** A round waits for all nodes, and a short job may end sooner. Readers of the notes assume the default anyway. */
+  #noteEarly(): void {
+    if (this.isUnlisted || this.#terms.guard.quarantineTtlMs <= DEFAULT_GUARD.quarantineTtlMs) return;
+    for (const node of this.#nodes) {
+      if (node.status.kind !== "admitted" || this.#notedEarly.has(node)) continue;
+      this.#notedEarly.add(node);
+      void this.#write(node.index, "early", {
+        entries: [],
+        notes: [this.#ownNote(node.status.server.nodeUs)],
+      });
+    }
+  }
+
+  /** A server may refuse, for lack of memory or rights. Other clients then don't learn of this one. */
+  async #write(index: number, name: string, record: ListRecord): Promise<void> {
+    const ask: Reading<void>["ask"] = (server) => writeRecord(server, record);
+    await this.#connections[index]?.read({ name: name + this.#guardText, ask }).catch(() => {});
+  }
+
+  #ownNote(nowUs: number): Note {
+    return { kind: "guard", text: this.#guardText, value: nowUs };
+  }
+
+  /** G3, P4: Z if a longer lock or a failover has raised it, and otherwise 0. A strict client's Z is provisional until `forgot` is set. */
+  #longQuarantineMs({ status }: NodeGuard): number {
+    const { guard } = this.#terms;
+    if (status.kind !== "admitted" || status.votesFrom <= this.#clock.coarseNow()) return 0;
+    if (guard.restartGuard === "strict" && status.marker.forgotTtlMs === undefined) return 0;
+    return status.silenceMs > quarantineMs(guard.quarantineTtlMs, guard) ? status.silenceMs : 0;
+  }
+}
+
+function isNews({ kind, text, value }: Note, { notes }: ListRecord): boolean {
+  const known = notes.find((note) => note.kind === kind && note.text === text)?.value ?? 0;
+  return value - known > (kind === "quarantine" ? 0 : REWRITE_US);
 }
 
 function admittedMarker({ status }: NodeGuard): Marker | undefined {

@@ -7,13 +7,12 @@ import type { Marker } from "../../node/lock-node.ts";
 import { quorumOf } from "../../node/quorum.ts";
 import { counted, printable } from "../../text.ts";
 import { outstandingTtlMs } from "../guard/admission-rules.ts";
-import { idOf, type ListedNode, type ListEntry, type NodeList } from "./list-record.ts";
+import { idOf, type ListedNode, type ListEntry, type ListRecord, type NodeList } from "./list-record.ts";
 
 /** What was read from one server. */
-export interface Sighting {
+export interface Sighting extends ListRecord {
   readonly nowUs: number;
   readonly marker: Marker | undefined;
-  readonly entries: readonly ListEntry[];
 }
 
 export interface SightedNode extends ListedNode {
@@ -97,7 +96,31 @@ export function nextEntry(own: OwnList, sighting: Sighting, maxTtlMs: number): L
     firstUs: isContinued ? last.firstUs : nowUs,
     lastUs: nowUs,
     confirmedUs: last?.confirmedUs ?? 0,
+    hasNote: true,
   };
+}
+
+export function wasJustAdmitted(marker: Marker, nowUs: number): boolean {
+  return nowUs - admittedUsOf(marker) <= RECENT_US;
+}
+
+/** Whether clients like the one that admitted this server may still be locking, as far as the servers show. */
+export function mayAdmitterRun(own: OwnList, sighting: Sighting): boolean {
+  const { nowUs, marker, entries, notes } = sighting;
+  if (marker === undefined) return false;
+  const isRecent = (us: number): boolean => nowUs - us <= RECENT_US;
+  const admittedUs = admittedUsOf(marker);
+  if (wasJustAdmitted(marker, nowUs)) return true;
+  const noted = notes.filter(({ kind, text }) => kind === "guard" && text.startsWith(`${marker.options} `));
+  const size = sizeIn(marker) ?? own.nodes.length;
+  const earlier = entries.filter(({ nodes, hasNote }) => nodes.length === size && hasNote !== true);
+  const usedUs = noted.length > 0 ? noted.map(({ value }) => value) : earlier.map(({ lastUs }) => lastUs);
+  if (usedUs.length > 0) return usedUs.some(isRecent);
+  return !(
+    hasSteps(own, size, admittedUs) ||
+    hasOutlasted(own, sighting, admittedUs) ||
+    isConfirmed(own, sighting, admittedUs)
+  );
 }
 
 /** Whether a client has recorded this list. */
@@ -117,11 +140,13 @@ interface EnteredList extends OtherList {
 /** The lists whose clients run, or whose locks may not have expired. */
 function listsInUse(own: OwnList, watchedMs: number): EnteredList[] {
   return enteredLists(own, ({ nowUs, marker, entries }) =>
-    entries.filter(({ nodes, lastUs, maxTtlMs }) => {
+    entries.filter((entry) => {
+      const { nodes, lastUs, maxTtlMs } = entry;
       const ageUs = Math.abs(nowUs - lastUs);
       const ttlMs = marker === undefined ? 0 : Math.min(maxTtlMs, outstandingTtlMs(marker, nowUs));
       if (ageUs <= ttlMs * 1_000) return true;
-      return ageUs <= RECENT_US && (ageUs < watchedMs * 1_000 || !hasSteps(own, nodes.length, lastUs));
+      if (ageUs > RECENT_US) return false;
+      return ageUs < watchedMs * 1_000 || !(hasSteps(own, nodes.length, lastUs) || hasReplaced(own, entry));
     }),
   );
 }
@@ -178,6 +203,20 @@ function hasSteps(own: OwnList, size: number, sinceUs: number): boolean {
   return size !== length && path.every((step, index) => !mayBeDisjoint(step, path[index + 1] ?? step));
 }
 
+/** Whether our list is that of `old` with one server replaced, and a list in between, with both servers or neither, was used since. */
+function hasReplaced(own: OwnList, old: ListEntry): boolean {
+  const { length } = own.nodes;
+  if (old.nodes.length !== length || sharedNodes(own, old) !== length - 1) return false;
+  const inCommon = (step: ListEntry): number =>
+    step.nodes.filter((node) => old.nodes.some((other) => isSame(node, other))).length;
+  const isBetween = (step: ListEntry): boolean =>
+    Math.abs(step.nodes.length - length) === 1 &&
+    Math.min(inCommon(step), sharedNodes(own, step)) === Math.min(step.nodes.length, length);
+  return sightingsOf(own).some(({ entries }) =>
+    entries.some((step) => sharesKeys(own, step) && step.lastUs > old.lastUs - RECENT_US && isBetween(step)),
+  );
+}
+
 function hasOutlasted(own: OwnList, sighting: Sighting, admittedUs: number): boolean {
   const { firstUs = Infinity, lastUs = 0 } = ownEntry(own, sighting) ?? {};
   return lastUs >= admittedUs && sighting.nowUs - firstUs > ROLLOUT_US;
@@ -200,8 +239,6 @@ function sharesKeys(one: NodeList, other: NodeList): boolean {
 
 /** A server that one side could not identify counts as shared: clients may know it under different addresses. */
 function sharedNodes(own: OwnList, { nodes, lastUs }: ListEntry): number {
-  const isSame = (a: ListedNode, b: ListedNode): boolean =>
-    a.name === b.name || (a.runId !== undefined && a.runId === b.runId);
   const ours = own.nodes.filter((node) => !nodes.some((other) => isSame(node, other)));
   const theirs = nodes.filter((node) => !own.nodes.some((other) => isSame(node, other)));
   // A restart changes the run id.
@@ -212,7 +249,11 @@ function sharedNodes(own: OwnList, { nodes, lastUs }: ListEntry): number {
   return matched + Math.min(unknown, ours.length, theirs.length);
 }
 
-function sightingsOf({ nodes }: OwnList): Sighting[] {
+function isSame(a: ListedNode, b: ListedNode): boolean {
+  return a.name === b.name || (a.runId !== undefined && a.runId === b.runId);
+}
+
+export function sightingsOf({ nodes }: OwnList): Sighting[] {
   return nodes.flatMap(({ sighting }) => sighting ?? []);
 }
 

@@ -1,7 +1,7 @@
 /** Which other lists of nodes a client warns of. Nodes are letters, and times are seconds. */
 import { describe, expect, test } from "vitest";
 
-import { type ListEntry, readEntries } from "../../../src/fleet/lists/list-record.ts";
+import { type ListEntry, readRecord } from "../../../src/fleet/lists/list-record.ts";
 import {
   conflictingList,
   mayBeDisjoint,
@@ -43,6 +43,7 @@ function own(letters: string, entries: readonly ListEntry[], markers: Record<str
     ...node,
     sighting: {
       nowUs: us(0),
+      notes: [],
       marker: markers[node.name] ?? marker(letters.length, 90_000),
       entries: entries.filter((each) => each.nodes.some(({ runId }) => runId === node.runId)),
     },
@@ -157,5 +158,8 @@ test("skips malformed node list entries", async () => {
     `x\t${JSON.stringify({ ...good, nodes: [7] })}`,
     `x\t${JSON.stringify(good)}`,
   ];
-  expect(await readEntries({ call: () => Promise.resolve([lines.join("\n")]) })).toEqual([good]);
+  expect(await readRecord({ call: () => Promise.resolve([lines.join("\n")]) })).toEqual({
+    entries: [good],
+    notes: [],
+  });
 });

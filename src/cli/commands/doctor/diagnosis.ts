@@ -17,7 +17,8 @@ import type { QuarantineCause } from "../../../node/lock-node.ts";
 import type { Settings } from "../../../options/settings.ts";
 import { serverMode, type ServerReport } from "../../fleet/server-report.ts";
 import { lowerMedian } from "../../fleet/fleet-view.ts";
-import type { SentinelReport } from "../../../redis/sentinel/report.ts";
+import type { CheckedNode, Examination } from "../../fleet/examination.ts";
+import { type Readiness, readinessOf, type StopVerdict, stopVerdict } from "../../fleet/stop-verdict.ts";
 import type { NoticeResult } from "../../fleet/notice-trial.ts";
 import {
   describeFailover,
@@ -34,7 +35,7 @@ interface DoctorSettings extends Settings {
   readonly quarantineCauses: readonly QuarantineCause[];
 }
 
-export interface Diagnosis {
+interface Diagnosis {
   readonly findings: readonly Finding[];
   /** Whether a quorum of nodes is reachable. */
   readonly hasQuorum: boolean;
@@ -42,38 +43,76 @@ export interface Diagnosis {
   readonly voters: number;
   readonly quorum: number;
   readonly canLock: boolean;
+  /** As `holdfast ok-to-stop` answers. False outside a quorum. */
+  readonly okToStop: boolean;
 }
 
-export interface CheckedNode {
-  readonly server: ServerReport;
-  /** Undefined unless Sentinels name the server. */
-  readonly sentinels: SentinelReport | undefined;
-  readonly trial: NodeHealth;
-  /** Undefined if no lock was released, or notices are off. */
-  readonly notice: NoticeResult | undefined;
+type FleetVerdict = LockVerdict & { readonly readiness: Readiness | undefined };
+
+export interface ShardDiagnosis extends Diagnosis {
+  readonly shard: string;
+}
+
+export function diagnoseAll({ settings, shards }: Examination): ShardDiagnosis[] {
+  const quarantineCauses = shards.flatMap(({ checked }) =>
+    checked.flatMap(({ trial }) => trial.quarantine?.cause ?? []),
+  );
+  return shards.map(({ shard, checked, list }) => ({
+    shard,
+    ...diagnose(checked, { ...settings, quarantineCauses }, list),
+  }));
 }
 
 /** Checks each node of one shard, then the shard as a whole. `list` is the node list of this client; a cluster has none. */
-export function diagnose(
-  checked: readonly CheckedNode[],
-  settings: DoctorSettings,
-  list?: OwnList,
-): Diagnosis {
+function diagnose(checked: readonly CheckedNode[], settings: DoctorSettings, list?: OwnList): Diagnosis {
   const servers = checked.map(({ server }) => server);
   const reached = servers.filter(({ trouble }) => trouble === undefined);
   const median = lowerMedian(reached.map(({ offsetMs }) => offsetMs)) ?? 0;
   const verdict = lockVerdict(checked.map(({ trial }) => trial));
+  const readiness = settings.mode === "quorum" ? readinessOf(checked, settings) : undefined;
+  const stop = readiness && stopVerdict(readiness);
   const findings = [
-    ...checked.flatMap((each) => [
-      ...checkNode(each, median, settings).map((found) => ({ node: each.server.node, ...found })),
+    ...checked.flatMap((each, index) => [
+      ...[...checkNode(each, median, settings), ...checkOtherClients(each, readiness, index)].map(
+        (found) => ({ node: each.server.node, ...found }),
+      ),
       ...sentinelFindings(each, settings),
     ]),
-    ...[...checkFleet(checked, reached, verdict, settings), ...(list ? checkOtherLists(list) : [])].map(
-      (each) => ({ node: "fleet", ...each }),
-    ),
+    ...[
+      ...checkFleet(checked, reached, { ...verdict, readiness }, settings),
+      // `checkFleetSize` has warned of a list that has no spare.
+      ...(stop && checked.length > 2 ? [checkStop(stop)] : []),
+      ...(list ? checkOtherLists(list) : []),
+    ].map((each) => ({ node: "fleet", ...each })),
   ];
   const { canLock, voters, quorum } = verdict;
-  return { findings, hasQuorum: reached.length >= quorum, voters, quorum, canLock };
+  return {
+    findings,
+    hasQuorum: reached.length >= quorum,
+    voters,
+    quorum,
+    canLock,
+    okToStop: stop?.isOk === true,
+  };
+}
+
+function checkOtherClients({ trial }: CheckedNode, readiness: Readiness | undefined, index: number): Check[] {
+  const { state, detail = "" } = readiness?.servers[index] ?? {};
+  if (trial.votes !== true || state !== "quarantined") return [];
+  return [
+    {
+      check: "other clients",
+      verdict: "warning",
+      detail,
+      advice: "wait: those clients get no vote from this node yet",
+    },
+  ];
+}
+
+function checkStop({ isOk, reason }: StopVerdict): Check {
+  if (isOk) return { check: "ok-to-stop", verdict: "good", detail: reason };
+  const advice = "stop no other server now; `holdfast ok-to-stop --wait 5m` waits until one may";
+  return { check: "ok-to-stop", verdict: "warning", detail: reason, advice };
 }
 
 function sentinelFindings({ server, sentinels, trial }: CheckedNode, settings: DoctorSettings): Finding[] {
@@ -407,7 +446,7 @@ const END_OF_QUARANTINE = "`holdfast init` ends the quarantine, if no lock can b
 function checkFleet(
   checked: readonly CheckedNode[],
   reached: readonly ServerReport[],
-  verdict: LockVerdict,
+  verdict: FleetVerdict,
   settings: DoctorSettings,
 ): Check[] {
   const { quorum } = verdict;
@@ -437,10 +476,21 @@ const NEW_SERVERS =
 
 function checkVotes(
   checked: readonly CheckedNode[],
-  { canLock, voters, quorum, recoversByWaiting }: LockVerdict,
+  { canLock, voters, quorum, recoversByWaiting, readiness }: FleetVerdict,
   settings: DoctorSettings,
 ): Check {
   const detail = `${voters} of ${checked.length} nodes vote now, ${quorum} needed`;
+  const forAll = voters - checked.flatMap((each, index) => checkOtherClients(each, readiness, index)).length;
+  if (canLock && forAll < voters)
+    return {
+      check: "votes",
+      verdict: "warning",
+      detail: `${forAll} of ${checked.length} nodes vote now for every client, and ${voters} with these options; ${quorum} needed`,
+      advice:
+        forAll < quorum
+          ? "wait: some clients get no lock until a quarantine ends"
+          : "wait until the quarantine ends",
+    };
   if (canLock) return { check: "votes", verdict: "good", detail };
   const isNew = checked.every(({ server }) => server.trouble === undefined && server.marker === undefined);
   const waitAdvice =
@@ -524,7 +574,7 @@ function checkRecentRestarts(reached: readonly ServerReport[]): Check[] {
           verdict: "warning",
           detail: `${restarted} of ${reached.length} nodes were started within the last ${RECENT_START_S} s`,
           advice:
-            "restart one node at a time, and wait until it votes again: a majority that restarts together stops all locking",
+            "restart one node at a time, each when `holdfast ok-to-stop` allows it: a majority that restarts together stops all locking",
         },
       ]
     : [];

@@ -6,7 +6,8 @@ import { lockerOptions, NODE_FLAGS, parsedFlags } from "../../flags.ts";
 import { printable, table, wrapText } from "../../output/layout.ts";
 import type { Terminal } from "../../output/terminal.ts";
 import type { Finding, Verdict } from "./finding.ts";
-import { examine, type ShardDiagnosis } from "./examination.ts";
+import { examine } from "../../fleet/examination.ts";
+import { diagnoseAll, type ShardDiagnosis } from "./diagnosis.ts";
 
 const HELP = `usage: holdfast doctor [--probe-prefix P] [--json] [--nodes ...]
 
@@ -16,6 +17,9 @@ eviction policy, memory, persistence, clock, right to vote. Behind Sentinel: wha
 each Sentinel names, and whether the ttl carries a lease through a failover.
 Then acquires a test lock on each node, as your clients do, and releases it at
 once. Give it their options: the result depends on restartGuard and others.
+
+For a quorum, it also says whether a server may stop. That changes no exit code:
+in scripts, use holdfast ok-to-stop.
 
 Nothing else on the nodes changes, and nothing is left after 2 s.
 
@@ -33,7 +37,7 @@ export const doctorCommand: Command = {
       "probe-prefix": { type: "string", default: "holdfast-probe:" },
     });
     if (positionals.length > 0) throw new UsageError(`unexpected ${shown(positionals[0])}`);
-    const diagnoses = await examine(lockerOptions(values), values["probe-prefix"]);
+    const diagnoses = diagnoseAll(await examine(lockerOptions(values), values["probe-prefix"]));
     if (values.json) out.line(printableJson({ shards: diagnoses }, 2));
     else for (const diagnosis of diagnoses) print(diagnosis, out);
     if (diagnoses.some(({ hasQuorum }) => !hasQuorum)) return EXIT.unreachable;

@@ -1,17 +1,31 @@
-/** Collects what `doctor` diagnoses: the servers of a real locker, their INFO, and a test lock on each. */
-import type { LockerOptions } from "../../../index.ts";
-import type { SentinelReport } from "../../../redis/sentinel/report.ts";
-import type { Member } from "../../fleet/dry-locker.ts";
-import { NoticeTrial } from "../../fleet/notice-trial.ts";
-import { buildOwnList } from "../../fleet/part-of-fleet.ts";
-import { ServerLink } from "../../fleet/server-link.ts";
-import { readServer, type ServerReport } from "../../fleet/server-report.ts";
-import { Trial, trialLocker } from "../../fleet/trial.ts";
-import { groupByShard } from "../../fleet/verdict.ts";
-import { diagnose, type Diagnosis } from "./diagnosis.ts";
+/** Collects what `doctor` and `ok-to-stop` judge: the servers of a real locker, their INFO, and a test lock on each. */
+import type { OwnList } from "../../fleet/lists/other-lists.ts";
+import type { LockerOptions } from "../../index.ts";
+import type { Settings } from "../../options/settings.ts";
+import type { SentinelReport } from "../../redis/sentinel/report.ts";
+import type { Member } from "./dry-locker.ts";
+import { type NoticeResult, NoticeTrial } from "./notice-trial.ts";
+import { buildOwnList } from "./part-of-fleet.ts";
+import { ServerLink } from "./server-link.ts";
+import { readServer, type ServerReport } from "./server-report.ts";
+import { Trial, trialLocker } from "./trial.ts";
+import { groupByShard, type NodeHealth } from "./verdict.ts";
 
-export interface ShardDiagnosis extends Diagnosis {
-  readonly shard: string;
+export interface CheckedNode {
+  readonly server: ServerReport;
+  /** Undefined unless Sentinels name the server. */
+  readonly sentinels: SentinelReport | undefined;
+  readonly trial: NodeHealth;
+  /** The one that the trial was about. The report may be of an earlier one. */
+  readonly incarnation: string | undefined;
+  /** Undefined if no lock was released, or notices are off. */
+  readonly notice: NoticeResult | undefined;
+}
+
+export interface Examination {
+  readonly settings: Settings;
+  /** `list` is the node list of this client; a cluster has none. */
+  readonly shards: readonly { shard: string; checked: readonly CheckedNode[]; list: OwnList | undefined }[];
 }
 
 interface Visit {
@@ -20,10 +34,7 @@ interface Visit {
   readonly noticeTrial: NoticeTrial | undefined;
 }
 
-export async function examine(
-  options: LockerOptions,
-  probePrefix: string,
-): Promise<readonly ShardDiagnosis[]> {
+export async function examine(options: LockerOptions, probePrefix: string): Promise<Examination> {
   await using locker = trialLocker(options);
   const { settings } = locker;
   const links: ServerLink[] = [];
@@ -45,11 +56,11 @@ export async function examine(
     const trial = new Trial(locker, { keyPrefix: settings.keyPrefix + probePrefix, noticeTrialOf });
     const checking = (await trial.run(locker.members())).map(async (member) => {
       const { noticeTrial, ...found } = await visit(member);
-      return { ...found, shard: member.shard, trial: member.health, notice: await noticeTrial?.result() };
+      const { shard, health, marker } = member;
+      const notice = await noticeTrial?.result();
+      return { ...found, shard, trial: health, incarnation: marker?.incarnation, notice };
     });
-    const all = await Promise.all(checking);
-    const quarantineCauses = all.flatMap((each) => each.trial.quarantine?.cause ?? []);
-    return [...groupByShard(all)].map(([shard, checked]) => {
+    const shards = [...groupByShard(await Promise.all(checking))].map(([shard, checked]) => {
       // A cluster has no list of nodes, and its shards have the names of its masters.
       const nodes = settings.shards.find(({ name }) => name === shard)?.nodes;
       const list =
@@ -59,8 +70,9 @@ export async function examine(
           checked.map(({ server }) => server),
           settings,
         );
-      return { shard, ...diagnose(checked, { ...settings, quarantineCauses }, list) };
+      return { shard, checked, list };
     });
+    return { settings, shards };
   } finally {
     await Promise.all(links.map((link) => link.close()));
   }
