@@ -3,6 +3,7 @@ import type { Instant, Timer } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { ConfigError } from "../errors.ts";
 import { Activity } from "../fleet/schedule/activity.ts";
+import { JUST_NOW_MS } from "../fleet/guard/declaration.ts";
 import { incarnationOf } from "../fleet/guard/node-status.ts";
 import { type Standing, standingOfSeed } from "../fleet/standing.ts";
 import type { Fleet, FleetNodeState, NoticeSource, Pause } from "../node/fleet.ts";
@@ -169,17 +170,30 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
     return this.state();
   }
 
-  /** Retries slots that move meanwhile. A slot that is missed stays in quarantine, which is safe. */
+  /**
+   * G4: declares the slots of each master while the incarnation that its reporter has declared lasts. Only refused slots, which may have
+   * moved, are tried again. A slot that is missed stays in quarantine, which is safe.
+   */
   async #declareAll(resetsFences: boolean): Promise<void> {
-    for (let turns = 1; turns <= DECLARATION_TURNS; turns++) {
+    const { clock, terms } = this.#context;
+    const declaredIn = ({ server: { marker } }: AdmittedMaster) =>
+      marker?.declared === "init" ? marker.incarnation : undefined;
+    const first = this.#admittedMasters().flatMap((master) => declaredIn(master) ?? []);
+    let left: ReadonlySet<number> | undefined;
+    for (let turns = 1; ; turns++) {
+      const isLeft = (slot: number) => left?.has(slot) ?? true;
+      const masters = this.#admittedMasters()
+        .filter((master) => first.some((name) => name === declaredIn(master)))
+        .map((master) => ({ ...master, slots: master.slots.filter(isLeft) }));
       const refused = await Promise.all(
-        this.#admittedMasters().map((master) =>
-          declareSlots(master, this.#context.terms.safety, resetsFences),
-        ),
+        masters.map((each) => declareSlots(each, terms.safety, resetsFences)),
       );
-      if (refused.flat().length === 0 || this.#isClosed) return;
+      left = new Set(refused.flat());
+      if (left.size === 0 || turns === DECLARATION_TURNS || this.#isClosed) return;
       this.#topology.noteMove();
       await this.#nextChange();
+      // Only a new reading shows a flush.
+      await within(clock, JUST_NOW_MS, Promise.all(this.#reporters.map((slot) => slot.reread())));
     }
   }
 

@@ -105,6 +105,10 @@ export class Slot implements LockNode {
     this.isOpen = true;
   }
 
+  reread(): Promise<void> {
+    return this.#node.reread();
+  }
+
   /** Whether nothing is lost when this client forgets the slot. */
   isIdle(forMs: number): boolean {
     return this.#clock.coarseNow() > this.#usedUntil + forMs;

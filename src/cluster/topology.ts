@@ -1,4 +1,4 @@
-/** Which master serves which slot. Every poll asks each server for its slot map, and the mandate rests on those (D1). */
+/** Which master serves which slot. With a guard, every poll asks each server for its slot map, and the mandate rests on those (D1). */
 import type { Clock, Instant, Timer } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { type Activity, QUIET_CHECK_MS } from "../fleet/schedule/activity.ts";
@@ -22,6 +22,8 @@ import { bestSource, type ClusterView, type ReadMap, readMapOf, type SignedMap, 
 export class Member extends Link {
   view: ClusterView | undefined;
   map: ReadMap | undefined;
+  /** When the last poll began to which it has replied, with or without a map. */
+  polledAt: Instant = -Infinity;
   /** When its present IDs were first offered for an admission, so that all its slots share one poll. */
   admitting: { readonly incarnation: string; readonly at: Instant } | undefined;
   /** Its error for CLUSTER INFO. */
@@ -55,8 +57,8 @@ const POLL_MS = 5_000;
 const POLL_IN_TROUBLE_MS = 200;
 /** With a guard, an answer must come several times in one mandate. */
 const POLLS_PER_MANDATE = 4;
-/** The signature for a service that has no slot map. */
-const ONE_SERVER = "one server";
+/** How long a candidate may count votes: twice the default `cluster-node-timeout`. */
+const ELECTION_MS = 30_000;
 const NOT_SERVED: Confirmation = { fault: "it no longer serves the slot" };
 
 export class Topology {
@@ -78,6 +80,7 @@ export class Topology {
   #isStale = true;
   /** The latest election that any server reported. */
   #epoch = 0;
+  #epochHeardAt: Instant = -Infinity;
   #next: Timer | undefined;
   #nextAt: Instant = Infinity;
   /** Those who wait for replies, each with the test that ends its wait. */
@@ -219,7 +222,10 @@ export class Topology {
     const ready = this.servers.filter(({ isReady }) => isReady);
     // The servers may all have new addresses: the user's names lead there.
     if (ready.length === 0) this.#dialSeeds();
-    for (const link of ready) void this.#ask(link);
+    // Without a guard, the map is read only if it may have changed.
+    const withMap =
+      this.#isGuarded || isInTrouble || this.#clock.coarseNow() < this.#epochHeardAt + ELECTION_MS;
+    for (const link of ready) void this.#ask(link, withMap);
     const usualMs = this.#isGuarded ? MANDATE_MS / POLLS_PER_MANDATE : POLL_MS;
     this.#planPoll(isInTrouble ? Math.min(POLL_IN_TROUBLE_MS, usualMs) : usualMs);
   }
@@ -227,10 +233,8 @@ export class Topology {
   #wake(): void {
     const { silenceMs, connectTimeoutMs } = this.#terms.times;
     const wokeAt = this.#clock.now();
-    const hasMajority = () => {
-      const replied = this.masters.filter(({ map }) => map !== undefined && map.askedAt >= wokeAt);
-      return replied.length >= quorumOf(this.masters.length) || this.#map.signature === ONE_SERVER;
-    };
+    const hasMajority = () =>
+      this.masters.filter(({ polledAt }) => polledAt >= wokeAt).length >= quorumOf(this.masters.length);
     this.#waking = this.#pollUntil(hasMajority, silenceMs + 2 * connectTimeoutMs).then(
       () => (this.#waking = undefined),
     );
@@ -242,14 +246,18 @@ export class Topology {
     link: Member | undefined,
     rule: (id: string) => Confirmation,
   ): Promise<Confirmation> {
-    const serves = () => link !== undefined && this.#owners[slot] === link;
-    const decision = () => (serves() ? rule(ownerIn(this.#map.ranges, slot) ?? "") : NOT_SERVED);
-    await this.#pollUntil(() => !serves() || "epoch" in decision(), 2 * this.#terms.times.connectTimeoutMs);
-    return decision();
+    let decision = NOT_SERVED;
+    const isFinal = () => {
+      const isServed = link !== undefined && this.#owners[slot] === link;
+      decision = isServed ? rule(ownerIn(this.#map.ranges, slot) ?? "") : NOT_SERVED;
+      return !isServed || "epoch" in decision;
+    };
+    await this.#pollUntil(isFinal, 2 * this.#terms.times.connectTimeoutMs);
+    return decision;
   }
 
   async #pollUntil(isDone: () => boolean, withinMs: number): Promise<void> {
-    if (this.#isClosed || isDone()) return;
+    if (isDone() || this.#isClosed) return;
     const latch = new Latch(this.#clock, withinMs);
     this.#waits.set(latch, isDone);
     if (this.#waits.size === 1) this.#poll();
@@ -257,7 +265,7 @@ export class Topology {
     this.#waits.delete(latch);
   }
 
-  /** A quiet client only watches for elections. */
+  /** Without the map, it only watches for elections. */
   async #ask(link: Member, withMap = true): Promise<void> {
     const askedAt = this.#clock.now();
     try {
@@ -275,6 +283,7 @@ export class Topology {
     } catch (error) {
       await this.#onRefusal(link, troubleOf(error));
     }
+    if (link.isReady) link.polledAt = askedAt;
     for (const [latch, isDone] of this.#waits) if (isDone()) latch.settle();
   }
 
@@ -292,13 +301,14 @@ export class Topology {
     if (this.masters.length > 0) return;
     const [, port] = /:(\d+)$/.exec(link.name) ?? [];
     const all = { first: 0, last: SLOT_COUNT - 1, host: hostOf(link), port: Number(port), id: link.name };
-    this.#tryToApplyMap({ ranges: [all], signature: ONE_SERVER }, link);
+    this.#tryToApplyMap({ ranges: [all], signature: link.name }, link);
   }
 
   /** The voters learn of an election before its winner has announced itself. */
   #noteEpoch(epoch: number): void {
     if (epoch <= this.#epoch) return;
     this.#epoch = epoch;
+    this.#epochHeardAt = this.#clock.coarseNow();
     this.#terms.activity?.use();
     this.#planPoll(SETTLE_MS);
   }

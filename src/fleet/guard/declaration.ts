@@ -1,6 +1,8 @@
 /**
  * G4: one call of `init`. A node refuses a declaration that arrives late, and a busy process cannot compare the clocks (G3), so it is
- * repeated. The first declarations let locks be granted, which a later incarnation may have forgotten: only the first one is ever declared.
+ * repeated. The first declarations let locks be granted, which a later incarnation may have forgotten: a repeat declares only the first one.
+ * It tells them apart by the server's ids and, once the node is admitted, by its marker. So it misses the flush of a node that it has not
+ * seen admitted, and any flush between its last reading and the declaration.
  */
 import type { Clock } from "../../clock/clock.ts";
 import { sleep, within } from "../../clock/latch.ts";

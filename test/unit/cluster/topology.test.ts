@@ -215,3 +215,18 @@ test.each(["trust", "strict"] as const)(
     expect(await seen).toEqual(["b:1", true]);
   },
 );
+
+test("under trust, a poll reads the slot map only after an election or a sign of trouble", async () => {
+  const servers = new FakeCluster("a", "b", "c");
+  const topology = await servers.client("trust");
+  await servers.clock.advance(60_000);
+  servers.questions.length = 0;
+  await servers.clock.advance(60_000);
+  expect(new Set(servers.questions)).toEqual(new Set(["a INFO", "b INFO", "c INFO"]));
+  // b and c vote for d, which counts the votes 20 s later.
+  for (const name of ["b", "c"]) servers.views.set(name, { epoch: 4, own: 2, owner: "a" });
+  await servers.clock.advance(20_000);
+  for (const name of ["b", "c", "d"]) servers.views.set(name, { epoch: 4, own: 2, owner: "d" });
+  await servers.clock.advance(5_000);
+  expect(ownerOf(topology)).toBe("d:1");
+});
