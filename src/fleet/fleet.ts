@@ -92,7 +92,7 @@ export class RedisFleet implements Fleet {
     const guards = this.nodes.map(({ guard }) => guard);
     const context = { nodes: guards, terms: safety, quorum: this.#quorum, learnFloor, clock, nodeTime };
     this.lists = terms.lists && new ListWatch(guards, connections, terms.lists, clock);
-    this.#report = admissionReport(context, events, changed);
+    this.#report = admissionReport(context, events, changed, this.lists);
     this.#admission = new Admission(context, this.#report);
     // A server under two addresses shows only when it is read (G2).
     const names = this.nodes.map(({ name }) => name);

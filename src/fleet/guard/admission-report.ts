@@ -16,10 +16,17 @@ export interface AdmissionReport extends AdmissionListener {
   misconfigured(): ConfigError | undefined;
 }
 
+/** What the servers' list records add. A cluster has none. */
+interface OtherClients {
+  readonly isUnlisted: boolean;
+  whenAdmitterRuns(node: NodeGuard, report: () => void): void;
+}
+
 export function admissionReport(
   context: AdmissionContext,
   events: Events,
   settled: () => void,
+  lists?: OtherClients,
 ): AdmissionReport {
   const { nodes, terms, nodeTime, clock } = context;
   const waitsUntil = terms.restartGuard === "first-use" ? clock.coarseNow() + DECLARING_MS : -Infinity;
@@ -27,7 +34,9 @@ export function admissionReport(
   const duplicates = new Set<NodeGuard>();
   const reportedOptions = new Map<string, string>();
   return {
-    options: own,
+    get options() {
+      return lists?.isUnlisted === true ? "" : own;
+    },
     settled,
     objection: (_, server) => objection(server, terms, nodes.length === 1),
     clockRead: ({ name, index }) =>
@@ -40,12 +49,15 @@ export function admissionReport(
       const [{ status }, detail] = [node, disagreement(node, context)];
       if (status.kind === "unadmitted" && status.detail !== detail) node.become({ ...status, detail });
     },
-    admitted({ name }, { options }) {
+    admitted(node, { options }) {
+      const { name } = node;
       // Release 0.2.0 appends its lists of nodes.
       const [others = ""] = options.split(" lists=", 1);
       if (others === "" || others === own || reportedOptions.get(name) === others) return;
       reportedOptions.set(name, others);
-      events.emit(() => ({ type: "mixed-options", node: name, own, others }));
+      const report = () => events.emit(() => ({ type: "mixed-options", node: name, own, others }));
+      if (lists === undefined) report();
+      else lists.whenAdmitterRuns(node, report);
     },
     duplicate(node, first, runId) {
       if (node.status.kind === "connecting") duplicates.add(node);
