@@ -8,6 +8,7 @@ import { incarnationOf } from "../fleet/guard/node-status.ts";
 import { type Standing, standingOfSeed } from "../fleet/standing.ts";
 import type { Fleet, FleetNodeState, NoticeSource, Pause } from "../node/fleet.ts";
 import type { LeaveRequest, LockNode, Vote } from "../node/lock-node.ts";
+import { withCause } from "../node/with-cause.ts";
 import type {
   Adoption,
   AttemptRequest,
@@ -323,10 +324,5 @@ function standingOf({ phase, lastError, refusal, mapFault }: Member): Standing {
 
 function stateOf(seed: Member): FleetNodeState {
   const { state = "connecting", detail, cause } = standingOf(seed);
-  return {
-    node: seed.name,
-    state,
-    detail: seed.phase === "connecting" ? state : detail,
-    ...(cause && { cause }),
-  };
+  return withCause({ node: seed.name, state, detail: seed.phase === "connecting" ? state : detail }, cause);
 }

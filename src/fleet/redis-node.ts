@@ -10,6 +10,7 @@ import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } f
 import * as codec from "../node/wire/script-codec.ts";
 import { decodeSpent, forgetCall, spentCall } from "../node/wire/upkeep-codec.ts";
 import type { Wire } from "../node/wire/wire.ts";
+import { withCause } from "../node/with-cause.ts";
 import { type Connection, ConnectionEndedError, type Script } from "../redis/connection.ts";
 import type { Reader } from "../redis/reader.ts";
 import type { WaitResult } from "../redis/requests/replica-waits.ts";
@@ -183,14 +184,14 @@ export class RedisNode implements LockNode {
   state(last: FleetNodeState["state"] = "connecting"): FleetNodeState {
     const { state = last, detail, cause, quarantine } = this.standing();
     const address = this.#primaryAddress;
-    return {
+    const shown = {
       node: this.name,
       state,
       detail: state === "connecting" ? state : detail,
       ...(address !== undefined && { address }),
-      ...(cause !== undefined && { cause }),
       ...(quarantine && { quarantine: { cause: quarantine.cause, remainingMs: quarantine.leftMs } }),
     };
+    return withCause(shown, cause);
   }
 
   open(): void {

@@ -132,5 +132,5 @@ function healthOf(state: FleetNodeState, voter: Voter | undefined): NodeHealth {
   const isPending = (votes || state.quarantine !== undefined) && voter?.server.isAdmittedInDryRun === true;
   return isPending
     ? { ...state, state: "unadmitted", detail: "waits for its admission", votes }
-    : { ...state, votes };
+    : { ...state, ...(state.cause && { cause: state.cause }), votes };
 }

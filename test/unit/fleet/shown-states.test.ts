@@ -1,0 +1,19 @@
+/** The objects that describe a node to users have only documented fields. */
+import { expect, test } from "vitest";
+
+import { Simulation } from "../../../src/lab/sim/index.ts";
+
+async function withoutServer() {
+  const simulation = new Simulation({ seed: "cause", nodes: 1 });
+  simulation.server("n1").kill();
+  const { locker } = simulation.start("a", { mode: "single" });
+  await simulation.pass(3_000);
+  return { simulation, locker };
+}
+
+test("nodes() does not show the internal cause", async () => {
+  const { locker } = await withoutServer();
+  expect(locker.nodes().map((state) => [state.state, Object.keys(state)])).toEqual([
+    ["unreachable", ["node", "state", "detail"]],
+  ]);
+});
