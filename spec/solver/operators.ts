@@ -39,7 +39,7 @@ export function operate(
     case "or":
       return formula.choose(isLeft(), left, right);
     case "??":
-      return formula.choose(left().isSet, left, right);
+      return formula.choose(left().isSet, left, () => fallback(right()));
     case "?":
       return formula.choose(isLeft(), right, third);
     case "+":
@@ -47,9 +47,24 @@ export function operate(
     case "*":
     case "/":
       return numberValue(formula.arithmetic(operator, ...operands.map((operand) => numberOf(operand()))));
+    case "%":
+      return numberValue(remainder(formula, numberOf(left()), numberOf(right())));
     default:
       throw new Error(`the operator ${operator} is unknown`);
   }
+}
+
+/** A formula can't tell false from undefined. */
+function fallback(value: Value): Value {
+  if (isBoolean(value) && value.isSet !== false) throw new Error("a default of true would replace false too");
+  return value;
+}
+
+/** Of positive numbers. */
+function remainder(formula: Formula, a: Term, b: Term): Term {
+  if (typeof a === "number" && typeof b === "number") return a % b;
+  const whole = formula.rounded("floor", formula.arithmetic("/", a, b));
+  return formula.arithmetic("-", a, formula.arithmetic("*", whole, b));
 }
 
 function compare(formula: Formula, operator: string, a: Value, b: Value): Term {
@@ -59,7 +74,12 @@ function compare(formula: Formula, operator: string, a: Value, b: Value): Term {
     return areSet !== false && formula.and(areSet, formula.compare(operator, numberOf(a), numberOf(b)));
   const areUnset = formula.and(formula.not(a.isSet), formula.not(b.isSet));
   if (areSet === false) return areUnset;
+  if (isBoolean(a) && isBoolean(b)) return formula.or(areUnset, areSet);
   return formula.or(areUnset, formula.and(areSet, formula.compare("=", numberOf(a), numberOf(b))));
+}
+
+function isBoolean({ number, field, items, call }: Value): boolean {
+  return (number ?? field ?? items ?? call) === undefined;
 }
 
 /** By the callee's text. */
@@ -106,6 +126,8 @@ export function memberOfList(formula: Formula, items: readonly Lazy[], name: str
     );
   if (name === "length") return numberValue(items.length);
   if (name === "map") return { isSet: true, call: (values) => ({ isSet: true, items: mapped(values) }) };
+  if (name === "some")
+    return { isSet: true, call: (values) => ({ isSet: formula.compare(">", numberOf(count(values)), 0) }) };
   if (name !== "filter") return undefined;
   return {
     isSet: true,

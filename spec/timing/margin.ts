@@ -22,10 +22,11 @@ export const BOB = {
 export const ALICES_CLOCK = {
   "Alice's clock keeps pace": "keepsPace(aSentAt, aSentClock, T, TClock)",
   "her round gives her a lease":
-    "aSentAt <= T && aSentClock <= TClock && aUntil == validUntil(aSentClock, aRepliedClock, aTtl)",
+    "aSentClock < aUntil && aUntil == validUntil(aSentClock, aRepliedClock, aTtl)",
 };
 
-export const ONE_HOLDER = "!isHeld(TClock, aUntil)";
+/** T may be the moment of any grant to Bob by a right clock, and unanimous.ts relies on that. */
+export const ONE_HOLDER = "aSentAt <= T && !isHeld(TClock, aUntil)";
 
 const STANDINGS = "protocol/node-standings.ts";
 

@@ -9,6 +9,7 @@ import { NODE_CLOCKS } from "./node-clocks.ts";
 import { NODES } from "./nodes.ts";
 import { OUTLIVING } from "./outliving.ts";
 import { QUORUMS } from "./quorums.ts";
+import { UNANIMOUS } from "./unanimous.ts";
 import { type Claim, type Model, OPTIONS, TERMS } from "./terms.ts";
 
 export const MODELS: readonly Model[] = [
@@ -20,6 +21,7 @@ export const MODELS: readonly Model[] = [
   DATA_LOSS,
   FAILOVER,
   OUTLIVING,
+  UNANIMOUS,
 ];
 export const CLAIMS: readonly Claim[] = MODELS.flatMap(({ claims }) => claims);
 

@@ -115,12 +115,14 @@ export const OUTLIVING: Model = {
       proves: "!isCovered(bRepliedAt)",
     },
     {
-      title: "E4: only an extension is sent in a quarantine, to one standalone server, without staleAfterMs",
+      title:
+        "E4: only an extension or a top-up is sent in a quarantine, outside a cluster, without staleAfterMs, to an odd list, and after a failover only to a lone server",
       given: {
         "a request is sent":
-          "isSentInQuarantine({ op, validUntil: aUntil }, extendsFrom(extra, nodes, serverMode, staleAfter))",
+          "isSentInQuarantine({ op, isTopUp, validUntil: aUntil }, extendsFrom(extra, nodes, serverMode, staleAfter))",
       },
-      proves: "op == 'extend' && nodes == 1 && serverMode == 'standalone' && staleAfter == 0",
+      proves: `(op == 'extend' || (op == 'acquire' && isTopUp)) && serverMode == 'standalone' && staleAfter == 0 &&
+        (nodes == 1 || (nodes % 2 == 1 && extra <= 0))`,
     },
   ],
 };

@@ -4,29 +4,31 @@
  */
 import type { Claim, Model } from "./terms.ts";
 
-/** The whole tally. `isGrant2` says that node 2 has granted, at its time `now2`. */
+/** The whole tally. `isGrant2` says that node 2 has granted, at its time `now2`, and `isYoung2` that it is in quarantine. */
 function checkedMajority(size: number): Claim {
   const each = (fact: (node: number) => string) =>
     Array.from({ length: size }, (_, node) => `(${fact(node)})`);
   const most = (fact: (node: number) => string) =>
     `${each((node) => `${fact(node)} ? 1 : 0`).join(" + ")} > ${size} / 2`;
   const isChecked = (i: number) =>
-    each((g) => `isGrant${g} && isRight${g} && isBeside(now${i}, now${g})`).join(" || ");
+    `isGrant${i} && (${each((g) => `isGrant${g} && isRight${g} && isBeside(now${i}, now${g})`).join(" || ")})`;
   return {
-    title: `C3, C4: with ${size} nodes, a round wins only with a majority of grants whose times are within W of a right clock's`,
+    title: `C3, C4, E4: with ${size} nodes, a round wins only with grants whose times are within W of a right clock's: from a majority outside quarantine, or from all`,
     given: {
       "there is a window": "W > 0",
-      "the round has won": `wins([${each((i) => `voteOf(isGrant${i}, now${i})`).join(", ")}])`,
+      "the round has won": `wins([${each((i) => `grantOf(isGrant${i}, now${i}, isYoung${i})`).join(", ")}])`,
       "all but f clocks are right": most((i) => `isRight${i}`),
     },
-    proves: most((i) => `isGrant${i} && (${isChecked(i)})`),
+    proves: `${most((i) => `!isYoung${i} && ${isChecked(i)}`)} || ${each(isChecked).join(" && ")}`,
   };
 }
 
 export const QUORUMS: Model = {
   title: "Quorums",
   definitions: {
-    "voteOf(isGrant, now)": "{ kind: isGrant ? 'granted' : 'refused', nowUs: 1000 * now }",
+    "voteOf(isGrant, now)":
+      "{ kind: isGrant ? 'granted' : 'refused', nowUs: 1000 * now, quarantine: undefined }",
+    "grantOf(isGrant, now, isYoung)": "{ ...voteOf(isGrant, now), quarantine: isYoung ? 1 : undefined }",
     "wins(votes)": {
       file: "protocol/tally.ts",
       in: "#count",

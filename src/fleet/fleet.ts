@@ -50,6 +50,7 @@ export class RedisFleet implements Fleet {
   readonly nodes: readonly RedisNode[];
   readonly lists: ListWatch | undefined;
   readonly activity: Activity;
+  onNodeReturn: (() => void) | undefined;
   readonly #terms: FleetTerms;
   readonly #quorum: number;
   readonly #clock: Clock;
@@ -295,6 +296,8 @@ export class RedisFleet implements Fleet {
       this.#events.emit(() => watchable({ type: "node", node, state, detail }, this.activity));
     if (changed.length > 0) this.#schedule.noteNewStates(former);
     this.#schedule.plan();
+    if (states.length > 1 && states.some((state, index) => hasReturned(former[index], state)))
+      this.onNodeReturn?.();
   }
 
   async #nextChange(withinMs: number = CHANGE_MS, signal?: AbortSignal): Promise<void> {
@@ -308,6 +311,10 @@ export class RedisFleet implements Fleet {
 /** How long a standing may last without an event that reports its end. */
 function lastsMs({ kind, quarantine, withholds }: Standing): number {
   return quarantine?.leftMs ?? (kind === "recovering" && withholds === undefined ? RECOVERING_MS : Infinity);
+}
+
+function hasReturned(former: FleetNodeState | undefined, { state }: FleetNodeState): boolean {
+  return former?.state === "quarantined" ? state === "admitted" : state === "quarantined";
 }
 
 /** A request would be withheld now, and may be sent in a moment. */

@@ -8,6 +8,7 @@ import { reportsOfTally } from "../protocol/report.ts";
 import { quoted } from "../text.ts";
 import type { Beat } from "./beats.ts";
 import type { LeaseControl } from "./lease-control.ts";
+import { inRounds, mayRestoreMore, mayWinLater } from "./rounds.ts";
 import type { LeaseTerms } from "./terms.ts";
 
 /** K3: the part of the ttl after which a lease is extended. */
@@ -118,9 +119,33 @@ export class Extender {
     this.control.noteWaiters();
   }
 
+  /** K4: puts the lock back on a restarted node, before the next one restarts. */
+  async restore(): Promise<void> {
+    const { control } = this;
+    const ask = async (): Promise<Pick<Renewal, "tally">> => {
+      while (control.extension !== undefined) await control.extension;
+      if (this.isStopped || !control.isOpen) return {};
+      const asked = control.lock.restore();
+      control.extension = asked.then(() => (control.extension = undefined));
+      return asked;
+    };
+    await inRounds({ clock: this.#home.clock, lock: control.lock, ask, needsAnother: mayRestoreMore });
+  }
+
   #renew(ttlMs: number): Promise<Renewal> {
     const { control } = this;
-    if (control.extension !== undefined) return control.extension.then(() => this.#renew(ttlMs));
+    const needsAnother: typeof mayWinLater = (tally, lock) => control.isOpen && mayWinLater(tally, lock);
+    return inRounds({
+      clock: this.#home.clock,
+      lock: control.lock,
+      ask: () => this.#extendOnce(ttlMs),
+      needsAnother,
+    });
+  }
+
+  #extendOnce(ttlMs: number): Promise<Renewal> {
+    const { control } = this;
+    if (control.extension !== undefined) return control.extension.then(() => this.#extendOnce(ttlMs));
     const beganAt = this.#home.clock.now();
     if (!control.isOpenAt(beganAt)) return Promise.resolve({ kind: "unknown" });
     const { maxHoldMs, lockDelayMs, reserveMs } = control.terms.call;

@@ -2,12 +2,13 @@
 import { Acquirer } from "../acquire/acquirer.ts";
 import { deadlineOf, type Wait } from "../acquire/deadline.ts";
 import { Failures } from "../acquire/failures.ts";
-import type { Instant } from "../clock/clock.ts";
+import { type Instant, nextMicrotask } from "../clock/clock.ts";
 import { Latch, sleep, within } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import { keepAliveDuring } from "../clock/unref.ts";
 import { doesRedisRun, quarantineAdvice, QuorumUnreachableError } from "../errors.ts";
 import { RedisFleet } from "../fleet/fleet.ts";
+import { controlOf } from "../lease/lease.ts";
 import type { Fleet, FleetNodeState } from "../node/fleet.ts";
 import type { ShardSettings } from "../options/shard-settings.ts";
 import { reportsOfStates } from "../protocol/report.ts";
@@ -47,6 +48,7 @@ export class Shard {
     });
     this.failures = new Failures({ ...context, ...this.backend, enclosingLeases: leasesAround });
     this.fleet.activity?.stayAwakeWhile(() => this.acquirer.isBusy);
+    this.fleet.onNodeReturn = () => nextMicrotask(() => this.#restoreLocks());
   }
 
   /** Otherwise a call that cannot retry must await `opened`, which also ends a quiet time (G13). */
@@ -91,6 +93,10 @@ export class Shard {
     const recovery = fleet instanceof RedisFleet ? fleet.recovery() : undefined;
     if (recovery !== undefined) await within(clock, this.#contactMs, recovery, [signal, closing]);
     return recovery !== undefined;
+  }
+
+  #restoreLocks(): void {
+    for (const lease of this.acquirer.leases()) void controlOf(lease).extender.restore();
   }
 
   #checkStates(): void {

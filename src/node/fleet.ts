@@ -30,6 +30,8 @@ export interface Fleet {
   readonly nodes: readonly LockNode[];
   /** Absent if the fleet sends nothing by itself. */
   readonly activity?: FleetActivity;
+  /** Called when a node of a quorum begins or ends a quarantine, and may lack locks that it would now take (K4). */
+  onNodeReturn?: (() => void) | undefined;
   /** Settles when a quorum is connected, or every node has been tried once. */
   opened(): Promise<void>;
   /** True once a quorum may vote; false at the deadline, on abort, or if waiting cannot help. May reject with a ConfigError. */

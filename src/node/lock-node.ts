@@ -27,6 +27,8 @@ export interface AcquireRequest {
   readonly shared?: SharedKeys;
   /** Restores a lock that other nodes still have (K4). Such a reader passes waiting writers (J5). */
   readonly isTopUp?: boolean | undefined;
+  /** E4, for a top-up: when the validity of its lock ends. */
+  readonly validUntil?: Instant | undefined;
 }
 
 /** The keys that are shared with other readers (J1); undefined if none is. */
@@ -104,6 +106,8 @@ export interface Granted extends Reply {
   readonly waiting?: number;
   /** R2: the lock is released, but its tombstone is incomplete. Repeat the release, or a late acquire could still be granted. */
   readonly owesTombstone?: true;
+  /** E4: the node is in quarantine, and this is its vote unless every node grants. */
+  readonly quarantine?: Vote;
 }
 
 export type Refused = { readonly kind: "refused" } & Reply & Refusal;
@@ -140,6 +144,8 @@ export type Refusal =
       readonly primary?: string | undefined;
       /** The ttl that makes the quarantine longer than the client's options would. */
       readonly ttlMs?: number | undefined;
+      /** E4: why the node refused, if it was asked all the same. */
+      readonly reply?: Refusal["reason"];
     }
   /** E1, E2: `keys[key]` is free, or has another `holder`. */
   | { readonly reason: "missing"; readonly key: number; readonly holder: string | undefined };

@@ -29,17 +29,8 @@ export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant
   const wantedTtlMs = Math.min(askedTtlMs, ttlForValidityMs(until - t0, rules));
   const ttlMs = Math.min(Math.max(wantedTtlMs, ttlForValidityMs(remainingMs, rules)), rules.maxTtlMs);
   const request = extendRequest(lock, ttlMs, t0);
-  let topUp: AcquireRequest | undefined;
-  const requestFor = (index: number): Request => {
-    if (standings.mayHold(index)) return request;
-    standings.noteLacking(index);
-    topUp ??= topUpRequest(lock, request);
-    standings.noteTopUp(index, topUp.proposal);
-    return topUp;
-  };
-
   // E2: only nodes that had the lock before this round count.
-  const tally = new Tally(context, t0, request.tauUs, requestFor, standings.countsFromUs());
+  const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request), standings.countsFromUs());
   await voters.poll(tally, extensionPoll(rules.nodeTimeoutMs, remainingMs));
   lock.follow(tally, ttlMs);
   const now = clock.now();
@@ -47,6 +38,37 @@ export async function extend(lock: VotedLock, askedTtlMs: number, until: Instant
   tally.onLateVote(() => renewLate(lock, tally, ttlMs));
   if (now >= lock.validUntil) return { kind: "lost", cause: "expired", tally };
   return isGone(lock) ? { kind: "lost", cause: "gone", tally } : { kind: "unknown", tally };
+}
+
+/** K4: a round that moves no validity, and ends no lease. It finds the nodes that lack the lock, or puts the lock back there. */
+export async function restore(lock: VotedLock): Promise<Pick<Renewal, "tally">> {
+  const { context, standings } = lock;
+  const { clock, rules, voters } = context;
+  const t0 = clock.now();
+  const remainingMs = lock.validUntil - t0;
+  if (isGone(lock) || lock.state !== "open" || remainingMs <= 0) return {};
+
+  const ttlMs = Math.min(ttlForValidityMs(remainingMs, rules), rules.maxTtlMs);
+  const request = extendRequest(lock, ttlMs, t0);
+  const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request), standings.countsFromUs());
+  await voters.poll(tally, extensionPoll(rules.nodeTimeoutMs, remainingMs));
+  lock.follow(tally, ttlMs);
+  if (tally.won && clock.now() < lock.validUntil) standings.renew();
+  return { tally };
+}
+
+/** By node: the extension, or a top-up if the node lacks the lock. */
+function withTopUps(lock: VotedLock, request: ExtendRequest): (index: number) => Request {
+  const { standings } = lock;
+  let topUp: AcquireRequest | undefined;
+  const requestFor = (index: number): Request => {
+    if (!standings.needsTopUp(index)) return request;
+    standings.noteLacking(index);
+    topUp ??= topUpRequest(lock, request);
+    standings.noteTopUp(index, topUp.proposal);
+    return topUp;
+  };
+  return requestFor;
 }
 
 /** K3: an extension counts only if a quorum confirmed it within the old validity. */
@@ -97,9 +119,9 @@ export function extendRequest(lock: VotedLock, ttlMs: number, t0: Instant): Exte
 /** K4: puts the lock back on a node, by an ACQUIRE of the same holder with a fresh proposal. */
 function topUpRequest(
   lock: VotedLock,
-  { keys, holder, tauUs, ttlMs, shared }: ExtendRequest,
+  { keys, holder, tauUs, ttlMs, shared, validUntil }: ExtendRequest,
 ): AcquireRequest {
   const proposal = lock.context.proposals.next(keys, tauUs);
   lock.largestProposal = Math.max(lock.largestProposal, proposal);
-  return { op: "acquire", keys, holder, proposal, tauUs, ttlMs, shared, isTopUp: true };
+  return { op: "acquire", keys, holder, proposal, tauUs, ttlMs, shared, validUntil, isTopUp: true };
 }

@@ -10,7 +10,7 @@ import type { Configured } from "../node/configuration.ts";
 import type { AcquireRequest, Extended, LockNode, Request, SharedKeys, Vote } from "../node/lock-node.ts";
 import type { AttemptRequest } from "./attempt.ts";
 import type { KernelContext } from "./context.ts";
-import { extend, type Renewal } from "./extend.ts";
+import { extend, type Renewal, restore } from "./extend.ts";
 import { NodeStandings } from "./node-standings.ts";
 import type { Tally } from "./tally.ts";
 import { type Finding, verify } from "./verify.ts";
@@ -97,6 +97,16 @@ export class VotedLock implements Extended {
   /** Never rejects, and never shortens the validity. No validity is needed after `until`. */
   extend(ttlMs: number, until: Instant = Infinity): Promise<Renewal> {
     return this.context.limitExtension(() => extend(this, ttlMs, until));
+  }
+
+  /** Never rejects: see extend.ts. */
+  restore(): Promise<Pick<Renewal, "tally">> {
+    return this.context.limitExtension(() => restore(this));
+  }
+
+  /** E2: whether a node that has lost the lock in its quarantine gets it back. */
+  get isRestorable(): boolean {
+    return this.standings.isRestorable;
   }
 
   verify(): Promise<Finding> {

@@ -3,11 +3,13 @@
  * Kernel: S1 hangs on this file, which notices an interrupted lock (docs/audit.md).
  */
 import { assert } from "../assert.ts";
-import type { Vote } from "../node/lock-node.ts";
+import type { Refused, Vote } from "../node/lock-node.ts";
+import { quorumOf } from "../node/quorum.ts";
 
 export type Standing =
   | "holds" // The node confirmed the lock.
   | "unsure" // It was asked, and may have the lock now or later.
+  | "emptied" // It lacks the lock, but is in quarantine, so no other client has it there.
   | "ended" // It reported the lock missing, but may keep other keys, or regain it if its clock steps back (N10).
   | "absent"; // It certainly has nothing.
 
@@ -34,7 +36,18 @@ export class NodeStandings {
   }
 
   mayHold(index: number): boolean {
-    return this.of(index) === "holds" || this.of(index) === "unsure";
+    return this.of(index) !== "ended" && this.of(index) !== "absent";
+  }
+
+  /** K4 */
+  needsTopUp(index: number): boolean {
+    return !this.mayHold(index) || (this.of(index) === "emptied" && this.isRestorable);
+  }
+
+  /** E2: a node that is topped up has lacked the lock. With too many of them, the lease would be lost although the quarantine protects it. */
+  get isRestorable(): boolean {
+    const lacking = this.#nodes.filter((standing, index) => standing === "emptied" || this.#hasLacked(index));
+    return lacking.length < quorumOf(this.#nodes.length);
   }
 
   /** By node: whether it confirmed the lock. */
@@ -62,8 +75,7 @@ export class NodeStandings {
 
   /** Whether a quorum lacks or lacked the lock, so that another client may have acquired it. */
   isGoneFrom(quorum: number): boolean {
-    const lacking = this.#nodes.filter((_, index) => !this.mayHold(index) || this.#lacking?.has(index));
-    return lacking.length >= quorum;
+    return this.#nodes.filter((_, index) => this.#hasLacked(index)).length >= quorum;
   }
 
   /** Records a vote on an acquire or extension, or the lack of one. Refusals that are not listed changed nothing on the node. */
@@ -81,9 +93,7 @@ export class NodeStandings {
       // A top-up met either this lock or a larger fence. The next extension shows which.
       this.set(index, "unsure");
     } else if (["unadmitted", "quarantined"].includes(vote.reason)) {
-      // E1, E2: the node may have lost its data, and must confirm the lock again before it counts. A lone node gets no top-up (K4),
-      // so it has the lock only if it never lacked it.
-      if (this.of(index) === "holds" && this.#nodes.length > 1) this.set(index, "unsure");
+      this.#recordNewIncarnation(index, vote);
     }
   }
 
@@ -109,5 +119,17 @@ export class NodeStandings {
   set(index: number, standing: Standing): void {
     assert(index in this.#nodes, "no node has this index");
     this.#nodes[index] = standing;
+  }
+
+  #hasLacked(index: number): boolean {
+    return !this.mayHold(index) || this.#lacking?.has(index) === true;
+  }
+
+  /** E1, E2: the node may have lost its data, and must confirm the lock again before it counts. */
+  #recordNewIncarnation(index: number, vote: Refused): void {
+    // A lone node gets no top-up (K4), so it has the lock only if it never lacked it.
+    if (this.#nodes.length === 1) return;
+    if (vote.reason === "quarantined" && vote.reply === "missing") this.set(index, "emptied");
+    else if (this.of(index) === "holds") this.set(index, "unsure");
   }
 }

@@ -21,7 +21,9 @@ export function reportsOfTally(tally: Tally | undefined, nodeKeys: readonly stri
   const { clockWindowMs } = context.rules;
   // The late grant of a single node would hide why the request failed.
   const votes = timeout !== undefined && asked.length === 1 ? [timeout] : tally.votes;
-  return reportsOf(context.voters.nodes, { won, asked, votes }, { nodeKeys, tauUs, clockWindowMs });
+  // E4: a grant in quarantine would hide it too.
+  const counted = won ? votes : votes.map((vote) => (vote?.kind === "granted" && vote.quarantine) || vote);
+  return reportsOf(context.voters.nodes, { won, asked, votes: counted }, { nodeKeys, tauUs, clockWindowMs });
 }
 
 export function reportsOf(nodes: readonly LockNode[], ballot: Ballot, question: Asked): NodeReport[] {

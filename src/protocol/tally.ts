@@ -11,7 +11,7 @@ import { quorumOf } from "../node/quorum.ts";
 
 interface TallyContext {
   readonly voters: { readonly nodes: readonly LockNode[] };
-  readonly rules: { readonly clockWindowMs: number };
+  readonly rules: { readonly clockWindowMs: number; readonly nodeTimeoutMs: number };
 }
 
 /** One request for all nodes, or one for each; undefined leaves a node out. */
@@ -79,12 +79,16 @@ export class Tally {
     return this.#won;
   }
 
-  /** C4: the number of grants, late ones included, whose node clocks lie within one window. */
+  /** C4: the number of grants, late ones included, whose node clocks lie within one window. E4: those in quarantine count only if all do. */
   grants(): number {
+    const { clockWindowMs } = this.context.rules;
     const timesUs = this.votes.map((vote, index) =>
       vote?.kind === "granted" && vote.nowUs >= (this.#countsFromUs?.[index] ?? 0) ? vote.nowUs : NaN,
     );
-    return agreeing(timesUs, this.context.rules.clockWindowMs);
+    const all = agreeing(timesUs, clockWindowMs);
+    if (all === this.votes.length || !this.votes.some(isGrantInQuarantine)) return all;
+    const ofVotersUs = timesUs.map((us, index) => (isGrantInQuarantine(this.votes[index]) ? NaN : us));
+    return agreeing(ofVotersUs, clockWindowMs);
   }
 
   /** Asks every node that was not asked yet. `onVote` also gets late votes. */
@@ -164,11 +168,22 @@ export class Tally {
       this.#voted++;
       const silent = this.votes.length - this.#voted;
       this.#won = granted >= quorum;
-      if (this.#won || granted + silent < quorum) this.close();
+      if (this.#won || (granted + silent < quorum && !this.#mayBeUnanimous())) this.close();
     } else if (this.#lateListeners !== undefined) {
       for (const listener of this.#lateListeners) listener(vote, index);
       if (this.#pending === 0) this.#lateListeners = undefined;
     }
     onVote(vote, index);
   }
+
+  /** E4 */
+  #mayBeUnanimous(): boolean {
+    const { votes } = this;
+    const isUndecided = votes.includes(undefined) && votes.some(isGrantInQuarantine);
+    return isUndecided && votes.every((vote) => vote === undefined || vote.kind === "granted");
+  }
+}
+
+function isGrantInQuarantine(vote: Vote | undefined): boolean {
+  return vote?.kind === "granted" && vote.quarantine !== undefined;
 }

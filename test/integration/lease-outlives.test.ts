@@ -5,7 +5,7 @@ import type * as Holdfast from "../../src/index.ts";
 import { createLocker, type Lease, type Locker } from "../../src/index.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
-import { startNode } from "../../src/lab/chaos/servers/cluster.ts";
+import { startCluster, startNode } from "../../src/lab/chaos/servers/cluster.ts";
 import { startReplicaSet } from "../../src/lab/chaos/servers/replica-set.ts";
 import type { ChaosNode } from "../../src/lab/chaos/servers/server-node.ts";
 import * as users from "../../src/lab/chaos/servers/users.ts";
@@ -178,6 +178,65 @@ describe.concurrent("a lease goes on with its fence, and no rival gets its key",
     run.child.stdin?.end();
     expect(await run.end()).toMatchObject({ code: 0 });
     await held.end();
+    await Promise.all(rivals);
+  });
+});
+
+/** The next restart waits only for one round that all servers grant, which is long before the last one votes. */
+function inARow(restart: (node: ChaosNode) => Promise<void>) {
+  return async (nodes: readonly ChaosNode[], confirm: (node: ChaosNode) => Promise<unknown>) => {
+    for (const node of nodes) await restart(node).then(() => confirm(node));
+  };
+}
+
+describe.concurrent("a quorum's lease goes on with its fence, and no rival gets its key", () => {
+  test.for<[string, number, ReturnType<typeof inARow>]>([
+    [
+      "all restart at once",
+      3,
+      async (nodes) => void (await Promise.all(nodes.map((node) => node.restart()))),
+    ],
+    ["they restart in a row without their data", 3, inARow((node) => node.restartEmpty())],
+    ["they restart in a row with their data", 5, inARow((node) => node.restart())],
+  ])("%s, on %i servers", async ([, size, happen], { expect, onTestFinished }) => {
+    const cluster = await startCluster(size, { ...USERS, aof: true });
+    onTestFinished(() => cluster.stop());
+    const nodes = cluster.nodes.map(({ port }) => `redis://${LOGIN}@127.0.0.1:${port}`);
+    const open = (create: typeof createLocker): Locker => {
+      const locker = create({ mode: "quorum", ttlMs: TTL_MS, nodes });
+      onTestFinished(() => locker.close({ withinMs: 0 }));
+      return locker;
+    };
+    const released = await Promise.all(
+      RELEASES.map((each) => releasedModule<typeof Holdfast>(each, "index.js")),
+    );
+    const holder = open(createLocker);
+    await holder.init();
+    const held = await holdEveryKind(holder);
+    const job = await holder.acquire("job", { autoExtend: true });
+    const before = held.state();
+    const won: string[] = [];
+    const rivals = [createLocker, ...released.map((build) => build.createLocker)].map((create) =>
+      rival(open(create), won),
+    );
+    const keys = holder.leases().flatMap((lease) => lease.keys);
+
+    await happen(cluster.nodes, async (node) => {
+      const isBack = () =>
+        holder.nodes()[cluster.nodes.findIndex((each) => each === node)]?.state === "quarantined";
+      await waitFor(async () => (await node.cli("EXISTS", ...keys)) === keys.length && isBack(), {
+        what: "the server has the locks",
+      });
+      await Promise.all(holder.leases().map((lease) => lease.extend()));
+    });
+    await waitFor(() => holder.nodes().every(({ state }) => state === "quarantined"), {
+      what: "no server votes",
+    });
+    await job.extend();
+    await holder.using("free", { waitMs: Infinity }, () => {});
+
+    expect({ ...held.state(), won }).toEqual({ ...before, won: [] });
+    await Promise.all([held.end(), job.release()]);
     await Promise.all(rivals);
   });
 });

@@ -50,15 +50,17 @@ export function operationsPerHolder(facts) {
 }
 
 /**
- * S10: a node grants nothing while quarantined after data loss. A later loss overrides an earlier one, even with no quarantine.
+ * S10: a node grants no new lock while quarantined after data loss. A later loss overrides an earlier one, even with no quarantine.
  *
  * @param {readonly Fact[]} facts the votes and data losses of one node
  * @returns {import("./search.mjs").Operation<number>[]} the state: the number of the current quarantine, or 0
  */
 export function quarantineOperations(facts) {
   const losses = facts.filter(({ type }) => type === "memory-lost");
-  const allowed = losses.some(({ mayExtend }) => mayExtend) ? ["release", "extend"] : ["release"];
-  const votes = facts.filter(({ request, vote }) => vote === "granted" && !allowed.includes(request));
+  const mayContinue = losses.some(({ mayExtend }) => mayExtend);
+  const isAllowed = (/** @type {Fact} */ { request, isTopUp }) =>
+    request === "release" || (mayContinue && (request === "extend" || isTopUp));
+  const votes = facts.filter((fact) => fact.vote === "granted" && !isAllowed(fact));
   return [
     ...losses.flatMap(({ at, silentUntil }, index) => {
       const isQuarantined = silentUntil > at;
@@ -114,7 +116,7 @@ export function stolenLock({ at, node, request, holder, from, before, after, rea
 export function invalidGrant({ at, quorum, remainingMs, minValidityMs }, lease, votes) {
   const requests = lease.adopts === undefined ? GRANTING_REQUESTS : ["extend"];
   const nodes = votes
-    .filter(({ vote, request }) => vote === "granted" && requests.includes(request))
+    .filter(({ vote, request, isTopUp }) => vote === "granted" && requests.includes(request) && !isTopUp)
     .filter((vote) => vote.at <= at && (vote.by ?? vote.at) >= lease.askedAt)
     .filter(({ keys }) => lease.keys.every((key) => keys.includes(key)))
     .map(({ node }) => node);

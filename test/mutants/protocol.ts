@@ -41,8 +41,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "an extension counts nodes on which it put the lock back",
     rule: "E2",
     file: "src/protocol/extend.ts",
-    find: "requestFor, standings.countsFromUs())",
-    replace: "requestFor)",
+    find: "count.\n  const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request), standings.countsFromUs())",
+    replace: "count.\n  const tally = new Tally(context, t0, request.tauUs, withTopUps(lock, request))",
   },
   {
     name: "that a node was without the lock is forgotten when it has it again",
@@ -90,8 +90,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "one of many leases whose lock is gone is put back",
     rule: "E2",
     file: "src/protocol/extend.ts",
-    find: "if (isGone(lock) || lock.state",
-    replace: "if (lock.state",
+    find: 'if (isGone(lock) || lock.state !== "open")',
+    replace: 'if (lock.state !== "open")',
   },
   {
     name: "a node that says a lock has ended is not notified of the release",
@@ -104,7 +104,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "nodes that lost one of several keys are not given it again",
     rule: "K4",
     file: "src/protocol/extend.ts",
-    find: "if (standings.mayHold(index))",
+    find: "if (!standings.needsTopUp(index))",
     replace: 'if (standings.of(index) !== "absent")',
   },
   {
@@ -147,8 +147,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "doubts prove that a lock is gone",
     rule: "K3",
     file: "src/protocol/node-standings.ts",
-    find: "!this.mayHold(index)",
-    replace: 'this.of(index) !== "holds"',
+    find: "!this.mayHold(index) || this.#lacking",
+    replace: 'this.of(index) !== "holds" || this.#lacking',
   },
   {
     name: "a lease is adopted however little validity is left",
@@ -338,8 +338,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "grants count together whatever the clocks of their nodes say",
     rule: "C4",
     file: "src/protocol/tally.ts",
-    find: "return agreeing(timesUs, this.context.rules.clockWindowMs);",
-    replace: "return timesUs.filter((us) => us >= 0).length;",
+    find: "agreeing(timesUs, clockWindowMs);",
+    replace: "timesUs.filter((us) => us >= 0).length;",
   },
   {
     name: "a node that was left out of a round is counted again whenever all are asked",

@@ -3,6 +3,13 @@ import type { Mutant } from "./mutants.ts";
 
 export const QUARANTINED_EXTENSION_MUTANTS: readonly Mutant[] = [
   {
+    name: "a majority with nodes in quarantine extends a lock",
+    rule: "E4",
+    file: "src/protocol/tally.ts",
+    find: "return agreeing(ofVotersUs, clockWindowMs);",
+    replace: "return all;",
+  },
+  {
     name: "an adoption counts in quarantine",
     rule: "E4",
     file: "src/protocol/adopt.ts",
@@ -27,7 +34,7 @@ export const QUARANTINED_EXTENSION_MUTANTS: readonly Mutant[] = [
     name: "a late reply counts in quarantine although another primary has had a mandate since the request",
     rule: "E4",
     file: "src/fleet/guard/node-guard.ts",
-    find: 'vote.kind === "granted" && !counts() ? UNCONFIRMED : vote',
-    replace: "vote",
+    find: "counts() ? { ...vote, quarantine: refusal } : UNCONFIRMED",
+    replace: "{ ...vote, quarantine: refusal }",
   },
 ];

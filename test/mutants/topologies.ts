@@ -13,16 +13,16 @@ export const TOPOLOGY_MUTANTS: readonly Mutant[] = [
     name: "an extension counts in quarantine although the node lacks the lock",
     rule: "E4",
     file: "src/fleet/guard/node-guard.ts",
-    find: 'if (vote.kind === "refused") return refusal;',
-    replace: 'if (vote.kind === "refused") return { kind: "granted", nowUs: vote.nowUs };',
+    find: "withReply(refusal, vote) : vote",
+    replace: '{ kind: "granted", nowUs: vote.nowUs, quarantine: refusal } : vote',
   },
   {
     name: "an acquire counts in quarantine once the old primary's mandates have ended",
     rule: "E4",
     file: "src/fleet/guard/node-guard.ts",
-    find: 'if (request.op !== "extend" || status.kind !== "admitted") return undefined;',
+    find: 'if (!continuesLease(request) || status.kind !== "admitted") return undefined;',
     replace: `if (!("ttlMs" in request) || status.kind !== "admitted") return undefined;
-    if (request.op !== "extend") request = { ...request, validUntil: this.#clock.now() } as never;`,
+    if (!continuesLease(request)) request = { ...request, validUntil: this.#clock.now() } as never;`,
   },
   {
     // Only about one in a hundred of the worst failovers shows it, so a directed test does too.

@@ -65,12 +65,17 @@ export function uncheckedQuarantineEndUs(status: NodeStatus): number {
   return status.marker.sinceUs + status.silenceMs * 1_000;
 }
 
-/** E4 is proven for one standalone server. It would break G7, by which a short-lived stand-in has cast no vote. */
+/**
+ * Where E4 is proved. A quorum's node may have a wrong clock, so after a failover it cannot say when the mandates for its predecessor
+ * end. An even list tolerates fewer wrong clocks than a rival's list with one more node. By G7, a short-lived stand-in has cast no vote.
+ */
 export function extendsInQuarantine(
   nodes: number,
   terms: Pick<SafetyValues, "serverMode" | "staleAfterMs">,
+  hasFailedOver: boolean,
 ): boolean {
-  return nodes === 1 && terms.serverMode === "standalone" && terms.staleAfterMs === 0;
+  const isProved = nodes === 1 || (nodes % 2 === 1 && !hasFailedOver);
+  return isProved && terms.serverMode === "standalone" && terms.staleAfterMs === 0;
 }
 
 /** G3: Z until a client has read enough markers to know that ttl. */

@@ -243,7 +243,7 @@ export class Admission {
     const silenceMs = watch.quarantineMs(wantedMs, provisionalMs) + extraMs;
     const votesFrom = silenceMs === 0 || declared === "init" ? -Infinity : watch.oldEnoughAt(silenceMs);
     const votesUntil = rules.votesUntil(server, marker, terms.staleAfterMs);
-    const extendsFrom = rules.extendsInQuarantine(nodes.length, terms)
+    const extendsFrom = rules.extendsInQuarantine(nodes.length, terms, extraMs > 0)
       ? watch.oldEnoughAt(extraMs)
       : Infinity;
     const period = { silenceMs, votesFrom, extendsFrom, votesUntil, cause: causeOf(node, server, marker) };

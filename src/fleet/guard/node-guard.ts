@@ -8,7 +8,15 @@ import type { MandateState } from "../../mandate/authority.ts";
 import { Mandate, type NamedConnection, type WriteRecord } from "../../mandate/mandate.ts";
 import type { SafetyTerms } from "../../node/configuration.ts";
 import type { OwnKeys } from "../../node/key-names.ts";
-import type { Faulted, Marker, Request, Vote } from "../../node/lock-node.ts";
+import type {
+  AcquireRequest,
+  ExtendRequest,
+  Faulted,
+  Marker,
+  Refused,
+  Request,
+  Vote,
+} from "../../node/lock-node.ts";
 import { knownNode, parseMarker } from "../../node/marker-text.ts";
 import type { Admission, AdmitRequest } from "../../node/memory/node-admission.ts";
 import type { Answer } from "../../node/wire/batch.ts";
@@ -245,18 +253,18 @@ export class NodeGuard {
   }
 
   /**
-   * E4: the call for an extension although the node is in quarantine, if the lock's validity outlasts every mandate for another primary. Undefined if
-   * the request is anything else. `refusal` replaces each vote but a grant: the quarantine still protects a lease whose lock the node lacks.
+   * E4: the call for an extension or a top-up although the node is in quarantine, if the lock's validity outlasts every mandate for another
+   * primary. Undefined otherwise. `refusal` replaces each vote but a grant: the quarantine still protects a lease whose lock the node lacks.
    */
   extendInQuarantine(request: Request, refusal: Vote, reply: (vote: Vote) => void): VoteCall | undefined {
     const { status } = this;
-    if (request.op !== "extend" || status.kind !== "admitted") return undefined;
+    if (!continuesLease(request) || status.kind !== "admitted") return undefined;
     const { marker } = status;
     const counts = () => this.#outlastsOtherMandates(marker, request.validUntil);
     if (!counts()) return undefined;
     const counted = (vote: Vote): Vote => {
-      if (vote.kind === "refused") return refusal;
-      return vote.kind === "granted" && !counts() ? UNCONFIRMED : vote;
+      if (vote.kind === "granted") return counts() ? { ...vote, quarantine: refusal } : UNCONFIRMED;
+      return vote.kind === "refused" ? withReply(refusal, vote) : vote;
     };
     return this.#call([this.encode(request)], this.#headFor(marker, 0), 0, counts, ([vote = refusal]) =>
       reply(withEach(vote, counted)),
@@ -422,6 +430,16 @@ const UNCONFIRMED: Faulted = {
 };
 
 const IN_QUARANTINE: Faulted = { ...UNCONFIRMED, detail: "granted, but before its quarantine had ended" };
+
+function continuesLease(request: Request): request is AcquireRequest | ExtendRequest {
+  return request.op === "extend" || (request.op === "acquire" && request.isTopUp === true);
+}
+
+function withReply(refusal: Vote, { reason }: Refused): Vote {
+  return refusal.kind === "refused" && refusal.reason === "quarantined"
+    ? { ...refusal, reply: reason }
+    : refusal;
+}
 
 /** Replaces the grants of locks and extensions. A release counts anyway. */
 function withoutLocks(requests: Requests, votes: readonly Vote[], fault: Faulted): readonly Vote[] {

@@ -152,7 +152,7 @@ function noSecondQuorumWhileValid(history: History): Violation[] {
 function grantedByQuorumInTime(history: History): Violation[] {
   const grants = new Map<string, Set<string>>();
   return history.flatMap((event) => {
-    if (event.type === "vote" && isBid(event) && event.vote === "granted") {
+    if (event.type === "vote" && isBid(event) && event.vote === "granted" && event.isTopUp !== true) {
       const nodes = grants.get(event.holder) ?? new Set();
       grants.set(event.holder, nodes.add(event.node));
     }
@@ -275,17 +275,34 @@ function leavesLock(vote: HistoryEvent & { type: "vote" }, releasedAt?: number, 
   return lostAt <= releasedAt || !vote.before.includes(vote.holder);
 }
 
-/** S10: a node that lost its data grants nothing until its quarantine ends. */
+/** S10: a node that lost its data grants no new lock until its quarantine ends. E4: its extension counts only if every node grants. */
 function quarantineAfterDataLoss(history: History): Violation[] {
   const losses = new Map<string, HistoryEvent & { type: "memory-lost" }>();
-  return history.flatMap((event) => {
+  const inQuarantine = new Set<VoteFact>();
+  const early = history.flatMap((event) => {
     if (event.type === "memory-lost") losses.set(event.node, event);
     if (event.type !== "vote" || event.request === "release" || event.vote !== "granted") return [];
     const { silentUntil: until = -Infinity, mayExtend = false } = losses.get(event.node) ?? {};
-    if (mayExtend && event.request === "extend") return [];
     const executedBy = event.by ?? event.at;
     if (executedBy >= until) return [];
+    inQuarantine.add(event);
+    if (mayExtend && (event.request === "extend" || event.isTopUp === true)) return [];
     const detail = `${event.node} granted an ${event.request} ${(until - executedBy).toFixed(1)} ms too early`;
+    return [violation("S10", event.at, detail)];
+  });
+  return inQuarantine.size === 0 ? early : [...early, ...extendedInQuarantine(history, inQuarantine)];
+}
+
+function extendedInQuarantine(history: History, inQuarantine: ReadonlySet<VoteFact>): Violation[] {
+  const leases = new Map(eventsOf(history, "acquired").map((lease) => [lease.op, lease]));
+  const votes = groupedBy(eventsOf(history, "vote"), (vote) => vote.holder);
+  return eventsOf(history, "extended").flatMap((event) => {
+    const { holder = "", quorum = 0 } = leases.get(event.op) ?? {};
+    const grants = (votes.get(holder) ?? []).filter((vote) => isExtensionWithin(vote, event));
+    const nodes = (some: VoteFact[]) => new Set(some.map(({ node }) => node)).size;
+    const [all, voters] = [nodes(grants), nodes(grants.filter((vote) => !inQuarantine.has(vote)))];
+    if (all === voters || voters >= quorum || all >= 2 * quorum - 1) return [];
+    const detail = `${event.op} was extended by ${all} nodes, ${all - voters} of them in quarantine`;
     return [violation("S10", event.at, detail)];
   });
 }

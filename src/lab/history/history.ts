@@ -88,7 +88,7 @@ export type ScenarioEvent =
       readonly type: "memory-lost";
       readonly node: string;
       readonly silentUntil: number;
-      /** The node decides alone, so it may extend the locks that it still has (L7). */
+      /** E4: the node may extend or restore the lock of a lease meanwhile. */
       readonly mayExtend?: boolean;
     }
   | {
@@ -179,6 +179,8 @@ export interface VoteFact {
   readonly holder: string;
   /** Only of an exchange: the holder whose lock counts as free. */
   readonly from?: string;
+  /** Only of an acquire that puts the lock of a lease back on the node (K4). */
+  readonly isTopUp?: true;
   /** `granted`, or the reason of the refusal; `owed` is a release that left no whole tombstone (R2). */
   readonly vote: string;
   /** The holder of each key before and after the request; null for a free key. */

@@ -330,7 +330,7 @@ export class Nemesis {
       type: "memory-lost",
       node: name,
       silentUntil,
-      ...(plan.nodes === 1 && { mayExtend: true }),
+      ...(plan.nodes % 2 === 1 && { mayExtend: true }),
     });
   }
 }

@@ -45,6 +45,7 @@ export class Recorder {
       keys,
       holder,
       ...(op === "exchange" && { from: request.from }),
+      ...(op === "acquire" && request.isTopUp === true && { isTopUp: true }),
       vote: wordFor(vote),
       before: before.map((each) => each ?? null),
       after: after.map((each) => each ?? null),

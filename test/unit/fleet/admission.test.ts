@@ -471,7 +471,9 @@ test.each<[number, Partial<SafetyTerms>, number]>([
   [1, {}, 0],
   [1, { staleAfterMs: 1_000 }, Infinity],
   [1, { serverMode: "cluster" }, Infinity],
-  [3, {}, Infinity],
+  [2, {}, Infinity],
+  [3, {}, 0],
+  [4, {}, Infinity],
 ])(
   "E4: on %i new nodes with %j, extensions count for a validity until %d",
   async (size, terms, extendsFrom) => {

@@ -110,7 +110,7 @@ describe("E4: an extension during a quarantine", () => {
     const { node, extend, voteOn } = quarantined();
     expect(extend(2_000)).toBe(true);
     expect(node.sent.fields).toMatchObject({ marker: marker.incarnation, votesFromUs: "0", silenceUs: "0" });
-    expect(await voteOn(900)).toMatchObject({ kind: "granted" });
+    expect(await voteOn(900)).toMatchObject({ kind: "granted", quarantine: REFUSAL });
   });
 
   test.each([1_999, -Infinity, undefined])("is not sent for a validity until %s", (validUntil) => {
@@ -123,7 +123,7 @@ describe("E4: an extension during a quarantine", () => {
     expect(extend(2_000)).toBe(false);
   });
 
-  test("lets no acquire, top-up or hand-over through", () => {
+  test("lets a top-up through, but no acquire or hand-over", () => {
     const { node, ask } = quarantined();
     const bid = { ...BID, validUntil: Infinity };
     const requests = [
@@ -131,14 +131,14 @@ describe("E4: an extension during a quarantine", () => {
       { op: "acquire", isTopUp: true },
       { op: "exchange", from: "o#0" },
     ] as const;
-    expect(requests.map((request) => ask({ ...bid, ...request }))).toEqual([false, false, false]);
+    expect(requests.map((request) => ask({ ...bid, ...request }))).toEqual([false, true, false]);
     expect(node.send("extend").fields["marker"]).toBe("");
   });
 
   test("leaves the lease its old validity if the node lacks the lock", async () => {
     const { extend, voteOn } = quarantined();
     extend(2_000);
-    expect(await voteOn([900, "X", "", [0, null]])).toBe(REFUSAL);
+    expect(await voteOn([900, "X", "", [0, null]])).toEqual({ ...REFUSAL, reply: "missing" });
   });
 
   test("doesn't count without a mandate", async () => {

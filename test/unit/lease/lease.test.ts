@@ -23,6 +23,7 @@ class TestLock {
   readonly isBatchable = false;
   sharedKeys: readonly string[] | undefined;
   readonly waiting = 0;
+  readonly nodes = [{ name: "n1" }];
   readonly nodeKeys = ["k"];
   readonly holder = "o#1";
   readonly fence = 7;

@@ -1,5 +1,5 @@
 /**
- * Who may hold a value, as votes come in (E2, C5, K4). Standings as pictures: `H` holds, `?` unsure, `e` ended, `.` absent;
+ * Who may hold a value, as votes come in (E2, C5, K4). Standings as pictures: `H` holds, `?` unsure, `o` emptied, `e` ended, `.` absent;
  * votes: support/votes.ts.
  */
 import { describe, expect, test } from "vitest";
@@ -10,7 +10,13 @@ import { voteOf } from "../support/votes.ts";
 
 const MISSING: Vote = { kind: "refused", reason: "missing", key: 0, holder: undefined, nowUs: 0 };
 
-const LETTERS: Readonly<Record<Standing, string>> = { holds: "H", unsure: "?", ended: "e", absent: "." };
+const LETTERS: Readonly<Record<Standing, string>> = {
+  holds: "H",
+  unsure: "?",
+  emptied: "o",
+  ended: "e",
+  absent: ".",
+};
 
 function standingsOf(picture: string): NodeStandings {
   const standings = new NodeStandings(picture.length);

@@ -18,7 +18,10 @@ const WORDS = { granted: "g", refused: "h", faulted: "f", "-": "-" };
 function tally(voices: readonly Voice[]): Verdict {
   const replies: ((vote: Vote) => void)[] = [];
   const node = { ask: (_, reply) => void replies.push(reply) } as LockNode;
-  const context = { voters: { nodes: voices.map(() => node) }, rules: { clockWindowMs: 0 } };
+  const context = {
+    voters: { nodes: voices.map(() => node) },
+    rules: { nodeTimeoutMs: 250, clockWindowMs: 0 },
+  };
   const count = new Tally(context, 0, 0, { op: "leave", keys: ["k"], waiter: "w" });
   count.askAll(() => {});
   voices.forEach((voice, index) => {

@@ -13,6 +13,8 @@ const FAULT = { kind: "faulted", reason: "error", detail: "NOPERM", sent: true }
 const REFUSED = { kind: "refused", nowUs: NODE_US } as const;
 const HELD = { ...REFUSED, reason: "held", key: 0, remainingMs: 5, fence: NODE_US - 1 } as const;
 
+const QUARANTINED = { ...REFUSED, reason: "quarantined", untilUs: NODE_US + 2_500 } as const;
+
 const VOTES: Readonly<Record<string, Vote | undefined>> = {
   g: { kind: "granted", nowUs: NODE_US },
   h: { ...HELD, holder: "ann#1" },
@@ -22,7 +24,9 @@ const VOTES: Readonly<Record<string, Vote | undefined>> = {
   F: { ...REFUSED, reason: "stale", fence: NODE_US + 1_000 * WINDOW_MS },
   c: { ...REFUSED, reason: "clock" },
   u: { ...REFUSED, reason: "unadmitted" },
-  q: { ...REFUSED, reason: "quarantined", untilUs: NODE_US + 2_500 },
+  q: QUARANTINED,
+  G: { kind: "granted", nowUs: NODE_US, quarantine: QUARANTINED },
+  M: { ...QUARANTINED, reply: "missing" },
   m: { ...REFUSED, reason: "missing", key: 0, holder: undefined },
   f: FAULT,
   n: { kind: "faulted", reason: "unreachable", detail: "not connected", sent: false },
@@ -36,6 +40,7 @@ const VOTES: Readonly<Record<string, Vote | undefined>> = {
  * - `h`, `i`, `x`: held by ann, by bob, by another library. `h9` has 9 ms left, `h-1` has no ttl, `h:2` has two waiters ahead.
  * - `s`: stale. `F`: stale, with a fence too far ahead for any proposal.
  * - `c`: clock. `u`: unadmitted. `q`: quarantined. `m`: missing.
+ * - `G`, `M`: granted or missing, from a node in quarantine.
  * - `f`: faulted. `n`: faulted before the request was sent. `L`: faulted permanently.
  * - `-`: no reply yet.
  */
@@ -59,7 +64,7 @@ export function ballotOf(votes: readonly (Vote | undefined)[], more: Partial<Bal
 
 /** Sends the nodes a request, with a timeout of 100 ms. */
 export async function pollOf(voters: Voters, poll: Partial<Poll> = {}, clockWindowMs = 0): Promise<Tally> {
-  const tally = new Tally({ voters, rules: { clockWindowMs } }, 0, 0, {
+  const tally = new Tally({ voters, rules: { clockWindowMs, nodeTimeoutMs: 100 } }, 0, 0, {
     op: "leave",
     keys: ["k"],
     waiter: "w",

@@ -74,7 +74,7 @@ const ENDS_ANYWAY: Check = {
 export function checkTtl({ downAfterMs }: SentinelReport, settings: Settings): Check[] {
   if (downAfterMs === undefined) return [];
   const { ttlMs, restartGuard } = settings;
-  if (restartGuard !== "trust" && !extendsInQuarantine(1, { ...settings, serverMode: "standalone" }))
+  if (restartGuard !== "trust" && !extendsInQuarantine(1, { ...settings, serverMode: "standalone" }, true))
     return [ENDS_ANYWAY];
   const handOver = { handOverMs: restartGuard === "trust" ? 0 : handOverMs("sentinel", settings) };
   const planned = { ...handOver, outageMs: SENTINEL_OUTAGE_MS.planned };

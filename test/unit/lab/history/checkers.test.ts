@@ -49,3 +49,26 @@ describe("the end of a recorded lease", () => {
     expect(leasesOf([...start, ...events])[0]?.endedAt).toBe(endedAt);
   });
 });
+
+describe("E4: an extension with a grant from a node in quarantine", () => {
+  const loss = { at: 20, type: "memory-lost", node: "n1", silentUntil: 50, mayExtend: true } as const;
+  const [first, ...rest] = extended("a#1", 30, 31);
+  const historyWith = (...more: object[]) =>
+    [...lease("a#1", 0, 10), loss, first, ...more.map((fact) => ({ ...first, ...fact })), ...rest] as History;
+
+  test("violates S10 if the node is needed for a bare quorum", () => {
+    expect(brokenIn(historyWith())).toEqual(["S10"]);
+  });
+
+  test("is sound if every node grants, and so is a top-up there", () => {
+    const topUp = {
+      request: "acquire",
+      isTopUp: true,
+      holder: "another",
+      keys: ["l"],
+      before: [null],
+      after: ["another"],
+    };
+    expect(brokenIn(historyWith({ node: "n3" }, topUp))).toEqual([]);
+  });
+});

@@ -1,0 +1,64 @@
+/**
+ * Repeats a round while the next one can do better. A restarted node needs three: one finds the lock missing, one puts it back, and the
+ * third counts it (K4). Each round is safe by itself.
+ */
+import type { Clock } from "../clock/clock.ts";
+import { sleep, within } from "../clock/latch.ts";
+import { leadMs } from "../clock/validity.ts";
+import type { Vote } from "../node/lock-node.ts";
+import { quorumOf } from "../node/quorum.ts";
+import type { HeldLock } from "../protocol/held-lock.ts";
+import type { Tally } from "../protocol/tally.ts";
+
+/** A new incarnation's floor is B ahead of its clock (A2), which can cost a top-up and an extension. So the last two rounds wait that long. */
+const PROMPT_ROUNDS = 3;
+const ROUNDS_MAX = 5;
+
+export interface Rounds<Result> {
+  readonly clock: Clock;
+  readonly lock: HeldLock;
+  readonly ask: () => Promise<Result>;
+  /** Silent nodes must count as able, so that it can be asked before they have replied. */
+  readonly needsAnother: (tally: Tally, lock: HeldLock) => boolean;
+}
+
+export async function inRounds<Result extends { readonly tally?: Tally | undefined }>({
+  clock,
+  lock,
+  ask,
+  needsAnother,
+}: Rounds<Result>): Promise<Result> {
+  for (let round = 1; ; round++) {
+    const result = await ask();
+    const { tally } = result;
+    if (round === ROUNDS_MAX || lock.nodes.length === 1 || !tally || !needsAnother(tally, lock))
+      return result;
+    const { clockWindowMs, nodeTimeoutMs } = tally.context.rules;
+    await within(clock, nodeTimeoutMs, tally.complete());
+    if (tally.votes.includes(undefined) || !needsAnother(tally, lock)) return result;
+    if (round >= PROMPT_ROUNDS) await sleep(clock, leadMs(clockWindowMs));
+  }
+}
+
+/** Whether a round has failed, and a later one can win: with a quorum that may vote, or with every node (E4). */
+export function mayWinLater({ won, votes }: Tally, lock: HeldLock): boolean {
+  const able = votes.filter((vote) => vote?.kind === "granted" || mayGetLock(vote, lock));
+  const voters = able.filter((vote) => !isInQuarantine(vote));
+  return !won && (voters.length >= quorumOf(votes.length) || able.length === votes.length);
+}
+
+/** Whether a later round can put the lock on a node, or show that no other client has had it (E2). */
+export function mayRestoreMore(tally: Tally, lock: HeldLock): boolean {
+  return mayWinLater(tally, lock) || tally.votes.some((vote) => mayGetLock(vote, lock));
+}
+
+function mayGetLock(vote: Vote | undefined, { isRestorable }: HeldLock): boolean {
+  if (vote?.kind !== "refused") return vote === undefined;
+  const reason = vote.reason === "quarantined" ? isRestorable && vote.reply : vote.reason;
+  return reason === "missing" || reason === "stale";
+}
+
+function isInQuarantine(vote: Vote | undefined): boolean {
+  if (vote?.kind === "granted") return vote.quarantine !== undefined;
+  return vote?.kind === "refused" && vote.reason === "quarantined";
+}

@@ -1,0 +1,167 @@
+/** E4, K4: what becomes of a quorum's leases when its servers restart. */
+import { describe, expect, test } from "vitest";
+
+import type { Lease } from "../../../../src/index.ts";
+import { Simulation } from "../../../../src/lab/sim/index.ts";
+import type { SimServer } from "../../../../src/lab/sim/server.ts";
+
+const TTL_MS = 10_000;
+/** The longest reconnect delay, and the rounds that restore a lock. */
+const RETURN_MS = 1_500;
+
+type Disk = Parameters<SimServer["start"]>[0];
+
+async function quorumOf(nodes: number, seed = "restarts") {
+  const simulation = new Simulation({ seed, nodes });
+  const servers = Array.from({ length: nodes }, (_, index) => simulation.server(`n${index + 1}`));
+  const start = (name: string) => simulation.start(name, { mode: "quorum" }).locker;
+  const [holder, rival] = [start("holder"), start("rival")];
+  await simulation.run(holder.init());
+  await simulation.pass(RETURN_MS);
+  const restart = async (some: readonly SimServer[], disk: Disk, downMs = 300) => {
+    // As when a process exits. After a crash of its host, a client notices nothing until its next request.
+    for (const server of some) server.resetConnections();
+    for (const server of some) server.kill();
+    await simulation.pass(downMs);
+    for (const server of some) server.start(disk);
+    await simulation.pass(RETURN_MS);
+  };
+  return { simulation, servers, holder, rival, restart };
+}
+
+/** A lease of each kind. `failures` has the errors of the one that its holder extends. */
+async function leasesOf({ simulation, holder }: Awaited<ReturnType<typeof quorumOf>>) {
+  const automatic = { autoExtend: true };
+  const manual = await simulation.run(holder.acquire("manual"));
+  const leases = await simulation.run(
+    Promise.all([
+      holder.acquire("batched-1", automatic),
+      holder.acquire("batched-2", automatic),
+      holder.acquire(["first", "second"], automatic),
+      holder.acquire("read", { ...automatic, shared: true }),
+    ]),
+  );
+  const failures: unknown[] = [];
+  const extend = () => simulation.run(manual.extend().catch((error: unknown) => failures.push(error)));
+  const outliveQuarantine = async () => {
+    for (let step = 0; step < 8; step++) await extend().then(() => simulation.pass(TTL_MS / 3));
+  };
+  return { leases: [manual, ...leases], failures, extend, outliveQuarantine };
+}
+
+const lostOf = (leases: readonly Lease[]) => leases.filter((lease) => !lease.isHeld()).map(({ key }) => key);
+
+describe.each([3, 5])("on %i servers, every kind of lease outlives", (nodes) => {
+  test("a restart of all at once, with their data", async () => {
+    const quorum = await quorumOf(nodes);
+    const { leases, failures, outliveQuarantine } = await leasesOf(quorum);
+    await quorum.restart(quorum.servers, "everything");
+    await outliveQuarantine();
+    expect([lostOf(leases), failures]).toEqual([[], []]);
+    expect(await quorum.simulation.run(quorum.rival.tryAcquire("manual"))).toBeUndefined();
+  });
+
+  test.each<Disk>(["everything", "nothing"])("restarts in a row that keep %s", async (disk) => {
+    const quorum = await quorumOf(nodes);
+    const { leases, failures, extend, outliveQuarantine } = await leasesOf(quorum);
+    for (const [index, server] of quorum.servers.entries()) {
+      await quorum.restart([server], disk);
+      if (index % 3 === 2) await extend();
+    }
+    await outliveQuarantine();
+    expect([lostOf(leases), failures]).toEqual([[], []]);
+  });
+});
+
+// With an even list, no node is asked in its quarantine, so the restarted one has no lock when it votes again.
+test.each([3, 4, 5])("no call of extend() fails in a paced restart of %i servers", async (nodes) => {
+  const quorum = await quorumOf(nodes);
+  const { simulation, holder } = quorum;
+  const { leases, failures, extend } = await leasesOf(quorum);
+  for (const [index, server] of quorum.servers.entries()) {
+    server.kill();
+    await extend();
+    server.start("nothing");
+    await simulation.pass(RETURN_MS);
+    for (let step = 0; holder.nodes()[index]?.state !== "admitted"; step++)
+      await (step % 300 === 0 ? extend() : simulation.pass(10));
+  }
+  expect([lostOf(leases), failures]).toEqual([[], []]);
+});
+
+test("one call of extend() puts the lock on a server that missed the acquire, and counts it", async () => {
+  const { simulation, servers, holder } = await quorumOf(3);
+  simulation.network.cut("holder", "n1");
+  await simulation.pass(TTL_MS);
+  const lease = await simulation.run(holder.acquire("k"));
+  simulation.network.healAll();
+  await simulation.pass(4_000);
+  servers[1]?.kill();
+  await simulation.run(lease.extend());
+  expect(servers[0]?.holderOf("k")).toBe(lease.holder);
+});
+
+test("restoring a lock moves no validity", async () => {
+  const { simulation, servers, holder, restart } = await quorumOf(3);
+  const lease = await simulation.run(holder.acquire("k"));
+  const endOf = () => simulation.clock.now() + lease.remainingMs();
+  const before = endOf();
+  await restart(servers.slice(0, 1), "nothing");
+  expect(servers[0]?.holderOf("k")).toBe(lease.holder);
+  expect(endOf()).toBeCloseTo(before, 3);
+});
+
+describe("a lease keeps its old validity, and gets no more,", () => {
+  async function expectToRunOut(
+    quorum: Awaited<ReturnType<typeof quorumOf>>,
+    happen: () => Promise<unknown>,
+  ) {
+    const { simulation, holder } = quorum;
+    const lease = await simulation.run(holder.acquire("k", { autoExtend: true }));
+    const endsAt = simulation.clock.now() + lease.remainingMs();
+    await happen();
+    await expect(simulation.run(lease.extend())).rejects.toThrow(/not confirmed.*quarantine/s);
+    await simulation.pass(endsAt - simulation.clock.now() - 1_000);
+    expect(lease.isHeld()).toBe(true);
+    await simulation.pass(1_001);
+    expect(lease.isHeld()).toBe(false);
+  }
+
+  test("if a quorum loses its data at once", async () => {
+    const quorum = await quorumOf(3);
+    await expectToRunOut(quorum, () => quorum.restart(quorum.servers.slice(1), "nothing"));
+  });
+
+  test("if one server is dead and another in quarantine", async () => {
+    const quorum = await quorumOf(3);
+    quorum.servers[0]?.kill();
+    await expectToRunOut(quorum, () => quorum.restart(quorum.servers.slice(2), "everything"));
+  });
+
+  test("if all of an even number restart", async () => {
+    const quorum = await quorumOf(4);
+    await expectToRunOut(quorum, () => quorum.restart(quorum.servers, "everything"));
+  });
+
+  test("if all restart, and one has a wrong clock", async () => {
+    const quorum = await quorumOf(3);
+    await expectToRunOut(quorum, async () => {
+      await quorum.restart(quorum.servers, "everything");
+      quorum.servers[0]?.stepClock(500);
+    });
+  });
+});
+
+test.each([0, 1, 2, 3])(
+  "a release by another client is final, if %i servers then restart empty",
+  async (count) => {
+    const { simulation, servers, holder, rival, restart } = await quorumOf(3);
+    const lease = await simulation.run(holder.acquire("k", { autoExtend: true }));
+    const { keys, fence } = lease;
+    const token = { keys, holder: lease.holder, fence, proposal: fence, ttlMs: TTL_MS };
+    await simulation.run(rival.adopt(token).then((adopted) => adopted.release()));
+    for (const server of servers.slice(0, count)) await restart([server], "nothing", 10);
+    await simulation.pass(TTL_MS - count * RETURN_MS);
+    expect(lease.isHeld()).toBe(false);
+  },
+);
