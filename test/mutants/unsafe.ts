@@ -132,6 +132,7 @@ export const OUT_OF_REACH: Readonly<Record<string, Readonly<Record<string, strin
     "only the client's clock counts the renewed quarantine of a declared incarnation": "unit/timing-holes",
     "clocks are compared by the middles of their readings": "unit/timing-holes",
     "a topped-up node counts before its time has reached the proposal": "unit/timing-holes",
+    "a majority with nodes in quarantine extends a lock": "unit/timing-holes",
     "an adoption ignores the top-ups of the token": "unit/timing-holes",
     "a batch of extensions ignores top-ups": "unit/protocol/extend-together",
     "a reservation forgets the end of the readers that it replaces": "unit/timing-holes",

@@ -1,6 +1,6 @@
 /**
- * Counterexamples of the models in spec/timing, played against the real Locker. Each gave two holders in release 0.5.0. The last ones still
- * do: they break an assumption of S1, and docs/safety.md lists them.
+ * Counterexamples of the models in spec/timing, played against the real Locker. Each gives two holders without its rule. The last ones do
+ * anyway: they break an assumption of S1, and docs/safety.md lists them.
  */
 import { describe, expect, test } from "vitest";
 
@@ -303,14 +303,13 @@ test("G3, K4: with round trips of 1, 150 and 180 ms, restarted nodes are admitte
 });
 
 describe("a node whose clock jumps ahead", () => {
-  /**
-   * One wrong clock at a time misleads the τ of both clients. Bob gets n1's vote, and his request to n3 is delayed. Alice's top-up replaces
-   * that vote. Returns her lease, with n1's clock right again.
-   */
-  async function replaceVote(site: Site, options: { shared?: boolean }): Promise<[Client, Lease]> {
+  /** One wrong clock at a time misleads the τ of both clients. Bob gets n1's vote, and his request to n3 is delayed. Returns Alice's lease. */
+  async function giveBobVote(site: Site, options: { shared?: boolean }): Promise<[Client, Lease]> {
     const [n1, n2, n3] = site.servers;
     const alice = await site.open("alice");
     const lease = await site.take(alice, options);
+    await site.until(100);
+    n1.takeSnapshot();
     // Each client keeps a reading of n3 from when it was ahead, so its median will follow n1.
     n3.stepClock(3_000);
     alice.disconnect("n3");
@@ -331,6 +330,13 @@ describe("a node whose clock jumps ahead", () => {
     site.cut("bob", n3);
     void site.ask(bob);
     await site.until(1_460);
+    return [alice, lease];
+  }
+
+  /** Alice's top-up replaces that vote. Afterwards, n1's clock is right again. */
+  async function replaceVote(site: Site, options: { shared?: boolean }): Promise<[Client, Lease]> {
+    const [n1] = site.servers;
+    const [alice, lease] = await giveBobVote(site, options);
     n1.stepClock(2_400);
     await extendTwice(site, lease);
     n1.setClockRight();
@@ -356,6 +362,20 @@ describe("a node whose clock jumps ahead", () => {
   ])("K4: a %s's top-up there replaces a rival's vote", async (_, options) => {
     const site = new Site(3, { ttlMs: 2_000, nodeTimeoutMs: 1_000 });
     const [, lease] = await replaceVote(site, options);
+    await extendTwice(site, lease);
+    await letBobWin(site);
+    site.expectOneHolderAtATime();
+  });
+
+  test("E4: it restarts from a disk without a rival's vote, and the holder reaches only a majority", async () => {
+    const site = new Site(3, { ttlMs: 2_000, nodeTimeoutMs: 1_000 });
+    const [n1] = site.servers;
+    const [alice, lease] = await giveBobVote(site, {});
+    n1.setClockRight();
+    n1.resetConnections();
+    n1.start("old-snapshot");
+    await site.until(1_520);
+    expect([alice.locker.nodes()[0]?.state, n1.holderOf("k")]).toEqual(["quarantined", lease.holder]);
     await extendTwice(site, lease);
     await letBobWin(site);
     site.expectOneHolderAtATime();
