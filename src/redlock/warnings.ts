@@ -53,8 +53,12 @@ export function warnOfSharedServers(clients: readonly RedlockClient[]): void {
 
 /** These servers reply, so redlock would have locked on them. Without a warning, the error would look like contention. */
 export function warnOfRejectedServers(error: Error): void {
-  if (error instanceof QuorumUnreachableError && error.nodes.some(isRejected))
-    warnOnce("rejected", withFacadeNames(error.message));
+  if (!(error instanceof QuorumUnreachableError)) return;
+  // Once for each reason, or a server that was slow at startup would silence the warning about one that evicts.
+  const topics = error.nodes.filter(isRejected).map(({ reason }) => `rejected: ${reason}`);
+  const topic = topics.find((each) => !warned.has(each));
+  if (topic !== undefined) warnOnce(topic, withFacadeNames(error.message));
+  for (const each of topics) warned.add(each);
 }
 
 function isRejected({ reason }: NodeReport): boolean {
