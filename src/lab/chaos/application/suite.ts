@@ -14,10 +14,9 @@ export const TRUSTED_SERVERS = 'its servers keep their data (restartGuard "trust
 
 const CAUGHT = { once: { holds: "any client" } } as const;
 const HOLDER = { clients: [] } as const;
-/** With the clean-up and the report, six minutes. */
-export const TIME_LIMIT_MS = 350_000;
-/** Above this time limit, faults last longer in proportion. */
-const SUITE_MS = 290_000;
+/** With the clean-up and the report, five minutes. Above this time limit, faults last longer in proportion. */
+export const SUITE_MS = 290_000;
+export const NO_LOCK = "no-lock";
 /** Long enough for the default TTL of 10 s. */
 const OUTAGE = { untilExpiry: true, forMs: 15_000 } as const;
 /** Outlasts a client's mandate for the old primary, so later locks come from the new one. */
@@ -177,7 +176,7 @@ const CLUSTER_FAULTS: readonly Plan[] = [
  */
 function noLock(nodes: readonly number[], wired: readonly number[]): Plan {
   return {
-    name: "no-lock",
+    name: NO_LOCK,
     title:
       "The program gets no lock until its calls fail: first a stranger holds its keys, then the servers are unreachable.",
     steps: [

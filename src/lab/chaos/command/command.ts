@@ -4,7 +4,7 @@ import { printable, printableJson } from "../../../text.ts";
 import { type CommandOutput, exitCodeOrUsage, folded, orUsage } from "../../../usage.ts";
 import { checkAdapterCommand } from "../adapters/command.ts";
 import { Application, withCheck } from "../application/application.ts";
-import { TIME_LIMIT_MS } from "../application/suite.ts";
+import { NO_LOCK, SUITE_MS } from "../application/suite.ts";
 import { sharesData } from "../subject/subject.ts";
 import { type Arguments, argumentsIn, HELP, namedIn } from "./command-arguments.ts";
 import { entriesOf } from "../compare/comparison.ts";
@@ -75,8 +75,9 @@ function applicationOptions(args: Arguments, application: Application | undefine
     ...(own.length > 0 && { timeAdvice: "raise --time-limit, or lower the TTL" }),
     ...(isBuiltIn &&
       args.timeLimitMs === undefined && {
-        timeLimitMs: TIME_LIMIT_MS,
-        timeAdvice: "6 minutes; raise --time-limit, or lower the TTL",
+        timeLimitMs: SUITE_MS,
+        mayBeCut: NO_LOCK,
+        timeAdvice: "5 minutes; raise --time-limit, or lower the TTL",
       }),
   };
 }

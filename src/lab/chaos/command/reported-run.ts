@@ -27,7 +27,7 @@ interface RunTerms
   extends
     Pick<ReportAbout, "title" | "seed" | "command">,
     Pick<RunOptions, "nodes" | "simulated">,
-    Pick<Criteria, "limits" | "baseline" | "caveat"> {
+    Pick<Criteria, "limits" | "baseline" | "caveat" | "mayBeCut"> {
   readonly out: string;
   readonly json?: boolean;
   readonly timeLimitMs?: number | undefined;
@@ -250,11 +250,10 @@ function progressLine(record: ScenarioRecord, elapsedMs: number): string {
   ].join("\n");
 }
 
-function remarksOn({ remedy, warning, note, evidence }: ScenarioRecord): string[] {
+function remarksOn({ remedy, warning, finding, evidence }: ScenarioRecord): string[] {
   return [
     remedy && `likely remedy: ${remedy}`,
-    warning && `warning: ${warning}`,
-    note && `note: ${note}`,
+    warning && `warning: ${warning}${finding ? "" : " (no finding)"}`,
     evidence?.faults && describeEvidence(evidence),
     evidence?.met?.length && `the program met ${listFailures(evidence.met)}`,
   ].flatMap((words) => words || []);

@@ -39,9 +39,9 @@ const COUNTS: Readonly<Record<string, Count>> = {
     ]),
   ),
   warnings: (all) => {
-    const warned = all.filter(({ warning }) => warning !== undefined);
+    const warned = all.filter(({ finding }) => finding !== undefined);
     const [first] = warned;
-    return [warned.length, `with a warning${first ? `, first ${first.name}: ${first.warning}` : ""}`];
+    return [warned.length, `with a warning${first ? `, first ${first.name}: ${first.finding}` : ""}`];
   },
 };
 

@@ -28,6 +28,8 @@ export interface Criteria {
   readonly caveat?: string | undefined;
   /** Whether every scenario needs a verdict, as in the test of an application. */
   readonly needsEveryVerdict?: boolean | undefined;
+  /** A scenario that the default time limit may cut without failing the run: the others may need all of that time. */
+  readonly mayBeCut?: string | undefined;
   /** Why a file could not be written. */
   readonly trouble?: string | undefined;
 }
@@ -62,11 +64,14 @@ function check(name: string, lead: string, found: string | undefined): RunCheck 
 }
 
 /** The unmet conditions that say that the run is incomplete, not that anything is wrong. */
-function gapsIn(records: readonly ScenarioRecord[], { locks, needsEveryVerdict }: Criteria): RunCheck[] {
+function gapsIn(
+  records: readonly ScenarioRecord[],
+  { locks, needsEveryVerdict, mayBeCut }: Criteria,
+): RunCheck[] {
   const open = locks?.filter(({ verdict }) => verdict === "not judged").map(({ lock }) => lock);
   const gap = missingVerdicts(records, needsEveryVerdict);
   return [
-    { name: "complete run", failure: gap === undefined ? whyIncomplete(records) : undefined },
+    { name: "complete run", failure: gap === undefined ? whyIncomplete(records, mayBeCut) : undefined },
     check("every scenario judged", "no verdict on", gap),
     check("every lock judged", "no verdict on", open?.join(", ")),
   ].filter(({ failure }) => failure !== undefined);
@@ -101,12 +106,12 @@ function tallyOfLocks(locks: readonly LockVerdict[]): string {
   return `of ${counted(locks.length, "lock")}, ${count("holds")} held, ${count("broken")} broke${open}`;
 }
 
-function whyIncomplete(records: readonly ScenarioRecord[]): string | undefined {
+function whyIncomplete(records: readonly ScenarioRecord[], mayBeCut: string | undefined): string | undefined {
   if (records.every(({ verdict }) => verdict.startsWith("not "))) {
     const reasons = new Set(records.flatMap(({ reasons: [first = ""] }) => first.split("; ")));
     return `no scenario could be judged: ${[...reasons].slice(0, 3).join("; ") || "there was none"}`;
   }
-  const cut = records.filter(({ isCut }) => isCut);
+  const cut = records.filter(({ isCut, name }) => isCut && name !== mayBeCut);
   return cut[0] && `${cut[0].reasons[0]} before ${counted(cut.length, "scenario")} had ended`;
 }
 

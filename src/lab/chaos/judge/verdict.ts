@@ -148,14 +148,16 @@ function overlapWarning(history: History, { scenario, used }: Observed): string 
   return breaks && subjectOf(scenario).standard.permittedOverlap?.(duration(ms), breaks);
 }
 
-type Remarks = Pick<PlayedScenario, "warning" | "note">;
+type Remarks = Pick<PlayedScenario, "warning" | "finding">;
 
-function remarksOn({ history, figures }: PlayedScenario, observed: Observed, ofLateWork: Remarks): Remarks {
+function remarksOn(
+  { history, figures }: PlayedScenario,
+  observed: Observed,
+  ofLateWork: { readonly warning?: string | undefined; readonly note?: string | undefined },
+): Remarks {
   const { warnings = [], notes = [] } = observed;
   if (figures.leases === 0) return {};
   const sentence = (all: readonly (string | undefined)[]) => all.filter(Boolean).join("; ") || undefined;
-  return {
-    warning: sentence([overlapWarning(history, observed), ofLateWork.warning, ...warnings]),
-    note: sentence([ofLateWork.note, ...notes]),
-  };
+  const finding = sentence([overlapWarning(history, observed), ofLateWork.warning, ...warnings]);
+  return { warning: sentence([finding, ofLateWork.note, ...notes]), finding };
 }

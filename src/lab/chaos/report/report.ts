@@ -166,11 +166,10 @@ function renderScenario(result: PlayedScenario, timeline: Markup): Markup {
   );
 }
 
-function renderFindings({ remedy, warning, note, evidence }: PlayedScenario): Content {
+function renderFindings({ remedy, warning, evidence }: PlayedScenario): Content {
   return [
     remedy && tag("p", {}, `Likely remedy: ${remedy}.`),
     warning && tag("p", { class: "warning" }, `Warning: ${warning}.`),
-    note && tag("p", {}, `Note: ${note}.`),
     evidence?.met?.length ? tag("p", {}, `The program met ${listFailures(evidence.met)}.`) : undefined,
   ];
 }

@@ -26,7 +26,7 @@ export interface ScenarioRecord {
   /** The worst moment, in a sentence. */
   readonly worst?: string;
   readonly warning?: string;
-  readonly note?: string;
+  readonly finding?: string;
   readonly remedy?: string;
   /** The time limit or a signal ended the run first. */
   readonly isCut?: true;
@@ -61,8 +61,8 @@ export function recordOf(result: ReportedScenario): ScenarioRecord {
   };
 }
 
-function remarksOf({ warning, note, remedy }: PlayedScenario): Partial<ScenarioRecord> {
-  return { ...(warning && { warning }), ...(note && { note }), ...(remedy && { remedy }) };
+function remarksOf({ warning, finding, remedy }: PlayedScenario): Partial<ScenarioRecord> {
+  return { ...(warning && { warning }), ...(finding && { finding }), ...(remedy && { remedy }) };
 }
 
 function reasonsOf(result: PlayedScenario, worst: string | undefined): string[] {

@@ -32,8 +32,8 @@ export interface FinishedScenario {
   readonly worst?: Moment | undefined;
   /** A risk that does not fail the scenario. */
   readonly warning?: string | undefined;
-  /** What the scenario could not show about your own code. Unlike a warning, it is no finding. */
-  readonly note?: string | undefined;
+  /** The part of `warning` that `--fail-if` counts. The rest is what the scenario could not show, or what no program can avoid. */
+  readonly finding?: string | undefined;
   /** What most likely repairs your own code, if the scenario failed. */
   readonly remedy?: string | undefined;
   /** The user's check failed, so later scenarios may find the same damage. */

@@ -6,7 +6,6 @@ import type { LockFailure } from "../results/result.ts";
 import { type Play, until } from "./conduct.ts";
 import type { Cues } from "./cues.ts";
 import { notesOf } from "./notes.ts";
-import { Untested } from "./world.ts";
 
 /** A call may begin this long after the fault, or fail this long after its wait. */
 const SLACK_MS = 3_000;
@@ -30,11 +29,6 @@ export async function outlastCalls(play: Play, cues: Cues, lasting: Lasting): Pr
   const { world, placed, deadline } = play;
   const began = world.now();
   const leftMs = deadline - began;
-  if (leftMs < 2 * SLACK_MS)
-    throw new Untested(
-      "the time limit left no time for a call to fail",
-      "raise --time-limit, or lower the TTL",
-    );
   const mostMs = Math.min(lasting.withinMs, Math.max(leftMs - RESERVE_MS, leftMs / 3));
   const { known, hasUnknown } = waitsOf(play, lasting);
   const fitting = known.filter((ms) => ms + SLACK_MS <= mostMs);

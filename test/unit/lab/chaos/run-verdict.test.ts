@@ -39,11 +39,11 @@ test("a --fail-if limit names the scenarios that exceed it, except those that de
   expect(limitIn("recovery > 0 s").exceededIn(RECORDS)).toBeUndefined();
 });
 
-test("the limit on warnings counts those of every scenario, and no note", () => {
+test("the limit on warnings counts the findings of every scenario, and no other remark", () => {
   const { exceededIn } = limitIn("warnings > 0");
   const records = [
-    record("a", 0, { note: "short" }),
-    record("b", 9, { breaks: "data", warning: "two holders" }),
+    record("a", 0, { warning: "short" }),
+    record("b", 9, { breaks: "data", warning: "two holders; short", finding: "two holders" }),
   ];
   expect(exceededIn(records)).toBe("1 with a warning, first b: two holders");
   expect(exceededIn(records.slice(0, 1))).toBeUndefined();
@@ -243,4 +243,13 @@ test("a stall between request and reply excuses an overlap only up to the stall'
   expect(explainingStall(withNext(3_000))).toBeUndefined();
   // The stall came before the request.
   expect(explainingStall(withNext(5_200, 590))).toBeUndefined();
+});
+
+test("a run passes if the default time limit cuts only no-lock, and not if it cuts another scenario", () => {
+  const cut = (name: string) =>
+    record(name, 0, { verdict: "not run", reasons: ["time was over"], isCut: true });
+  const verdictWith = (...more: ScenarioRecord[]) =>
+    runVerdictOf([record("first", 0), ...more], { needsEveryVerdict: true, mayBeCut: "no-lock" }).headline;
+  expect(verdictWith(cut("no-lock"))).toMatch(/^Passed: .*1 not run/);
+  expect(verdictWith(cut("second"), cut("no-lock"))).toMatch(/^NOT JUDGED/);
 });

@@ -124,14 +124,14 @@ const APPLICATION = {
   judgesWork: true,
 } as const;
 
-test("late work of an application is a warning, unless chaos paused it or the machine stalled", () => {
+test("late work of an application is a finding, unless chaos paused it or the machine stalled", () => {
   const late = { ...APPLICATION, claims: [["c1", 0, 1_600, { until: 1_000 }]] } as const;
-  expect(forgedRun(late).warning).toContain("went on for 600 ms");
+  expect(forgedRun(late).finding).toContain("went on for 600 ms");
   for (const more of [{ events: stopped(100, 1_590) }, { stalls: [{ who: "c1", from: 900, to: 1_590 }] }])
     expect(forgedRun({ ...late, ...more })).toMatchObject({
       verdict: "passed",
-      warning: undefined,
-      note: expect.stringContaining("finished a step") as string,
+      finding: undefined,
+      warning: expect.stringContaining("finished a step") as string,
     });
 });
 
