@@ -16,7 +16,7 @@ for (const page of readdirSync(`${root}docs`).filter((name) => name.endsWith(".m
   if (before === after) continue;
   if (!process.argv.includes("--check")) writeFileSync(`${root}docs/${page}`, after);
   else {
-    console.error(`docs/${page} differs from examples/: run npm run docs:api`);
+    console.error(`docs/${page} differs from examples/: run npm run docs:examples`);
     process.exitCode = 1;
   }
 }
