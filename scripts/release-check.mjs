@@ -1,71 +1,145 @@
-// `npm run release:check`: runs every pre-release check in turn, and prints a summary. `-- sim model` runs only those two.
-// Random tests get a new seed, unless HOLDFAST_SEED names one; `sim` and `chaos` draw their own.
-// The output of each check is kept in reports/release/SEED/, and the histories of failed runs in reports/.
+// `npm run release:check`: runs the pre-release checks that this commit has not passed yet, and prints a summary. RELEASING.md explains it.
 
-import { spawn } from "node:child_process";
-import { randomInt } from "node:crypto";
+import { execFileSync, spawn } from "node:child_process";
+import { createHash, randomInt } from "node:crypto";
 import { once } from "node:events";
-import { createWriteStream, mkdirSync, readFileSync } from "node:fs";
+import { createWriteStream, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
+import { parseArgs } from "node:util";
 
-/** Fastest first, so that failures show early. */
-const COMMANDS = [
-  "check",
-  "docs",
-  "test:all",
-  "model",
-  "spec",
-  "sim",
-  "chaos",
-  "test:released",
-  "test:docker",
-  "projects",
-  "matrix",
-  "mutants",
-  "mutants:kernel",
-  "mutants:random",
-  "soak",
-];
+import { CHECKS } from "./release-checks.mjs";
 
-const FAILED = "FAILED";
+const USAGE = `usage: npm run release:check -- [--status | --list] [--again] [CHECK...]
+checks: ${Object.keys(CHECKS).join(", ")}`;
+const EXIT = { passed: 0, failed: 1, usage: 2, unfinished: 3 };
 /** A check succeeds without a tool that it needs, such as Spin or Docker, but then prints this. */
 const NOT_RUN = /\bnot run[:,]/;
 
-const asked = process.argv.slice(2);
-const unknown = asked.find((name) => !COMMANDS.includes(name));
-if (unknown !== undefined) throw new RangeError(`there is no check ${unknown}, only ${COMMANDS.join(", ")}`);
+/** @typedef {{ verdict: "passed" | "FAILED" | "incomplete", minutes: number }} Result */
+/** @typedef {{ seed: string, results: Record<string, Result | undefined> }} Progress */
 
-const seed = process.env["HOLDFAST_SEED"] || String(randomInt(2, 1_000_000_000));
-const folder = join("reports", "release", seed);
-mkdirSync(folder, { recursive: true });
+const { flags, names } = parsed();
+if (flags.list) console.log(JSON.stringify(names));
+else await main();
 
-const rows = [];
-for (const name of COMMANDS.filter((each) => asked.length === 0 || asked.includes(each))) {
-  console.log(`\n== npm run ${name}\n`);
-  const began = Date.now();
-  const verdict = await run(name);
-  rows.push({ name, verdict, minutes: ((Date.now() - began) / 60_000).toFixed(1) });
+async function main() {
+  const source = sourceName();
+  const folder = join("reports", "release", source);
+  const file = join(folder, "progress.json");
+  const progress = progressIn(file);
+  let isStopped = false;
+  const stop = new AbortController();
+  for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => ((isStopped = true), stop.abort()));
+
+  for (const name of flags.status ? [] : names) {
+    if (progress.results[name]?.verdict === "passed") continue;
+    mkdirSync(folder, { recursive: true });
+    const result = await run(name, progress.seed, folder, stop.signal);
+    if (isStopped) break;
+    if (sourceName() !== source) {
+      console.error("The files changed during this check, so its result is for neither version.");
+      break;
+    }
+    progress.results[name] = result;
+    writeFileSync(`${file}.new`, JSON.stringify(progress, undefined, 2));
+    renameSync(`${file}.new`, file);
+  }
+  process.exitCode = summarize(
+    progress,
+    `${source}, HOLDFAST_SEED=${progress.seed}; the output is in ${folder}`,
+  );
 }
 
-console.log("");
-for (const { name, verdict, minutes } of rows)
-  console.log(`${name.padEnd(14)} ${minutes.padStart(6)} min  ${verdict}`);
-console.log(`HOLDFAST_SEED=${seed}; the output is in ${folder}`);
-process.exitCode = rows.some(({ verdict }) => verdict === FAILED) ? 1 : 0;
+function parsed() {
+  try {
+    const flag = /** @type {const} */ ({ type: "boolean", default: false });
+    const options = { status: flag, list: flag, again: flag };
+    const { values, positionals } = parseArgs({ options, allowPositionals: true });
+    const unknown = positionals.find((name) => !Object.hasOwn(CHECKS, name));
+    if (unknown !== undefined) throw new RangeError(`there is no check ${unknown}`);
+    const isAsked = (/** @type {string} */ name) => positionals.length === 0 || positionals.includes(name);
+    return { flags: values, names: Object.keys(CHECKS).filter(isAsked) };
+  } catch (error) {
+    console.error(`${error instanceof Error ? error.message : String(error)}\n${USAGE}`);
+    return process.exit(EXIT.usage);
+  }
+}
 
-/** @param {string} name */
-async function run(name) {
+/** The commit, and a digest of any changes to it: a result holds only for the files that were checked. */
+function sourceName() {
+  const git = (/** @type {string[]} */ ...args) =>
+    execFileSync("git", args, { encoding: "utf8", maxBuffer: 2 ** 30 });
+  const added = git("ls-files", "-z", "--others", "--exclude-standard").split("\0").filter(Boolean);
+  const changes =
+    git("diff", "--binary", "HEAD") + added.map((path) => path + readFileSync(path, "hex")).join();
+  const digest = changes && `-changed-${createHash("sha1").update(changes).digest("hex").slice(0, 8)}`;
+  return git("rev-parse", "--short=12", "HEAD").trim() + digest;
+}
+
+/**
+ * @param {string} file
+ * @returns {Progress}
+ */
+function progressIn(file) {
+  const seed = process.env["HOLDFAST_SEED"] || undefined;
+  /** @type {Progress | undefined} */
+  const earlier = existsSync(file) && !flags.again ? JSON.parse(readFileSync(file, "utf8")) : undefined;
+  if (earlier !== undefined && (seed ?? earlier.seed) === earlier.seed) return earlier;
+  return { seed: seed ?? String(randomInt(2, 1_000_000_000)), results: {} };
+}
+
+/**
+ * @param {string} name
+ * @param {string} seed
+ * @param {string} folder
+ * @param {AbortSignal} stop
+ * @returns {Promise<Result>}
+ */
+async function run(name, seed, folder, stop) {
+  const [script = name, ...args] = CHECKS[name]?.(seed) ?? [];
+  console.log(`\n== npm run ${[script, ...(args.length > 0 ? ["--", ...args] : [])].join(" ")}\n`);
+  const began = Date.now();
   const file = join(folder, `${name.replace(":", "-")}.log`);
   const log = createWriteStream(file);
   // The mutant runs keep the fixed seed, with which the tests are known to find each seeded bug.
-  const env = { ...process.env, HOLDFAST_SEED: name.startsWith("mutants") ? "" : seed };
-  const child = spawn("npm", ["run", "--silent", name], { env, stdio: ["ignore", "pipe", "pipe"] });
+  const env = { ...process.env, HOLDFAST_SEED: script.startsWith("mutants") ? "" : seed };
+  // In a group of its own, so that a signal reaches all its processes, and only once.
+  const child = spawn("npm", ["run", "--silent", script, "--", ...args], {
+    env,
+    detached: true,
+    stdio: ["ignore", "pipe", "pipe"],
+  });
+  const interrupt = () => child.pid !== undefined && process.kill(-child.pid, "SIGINT");
+  stop.addEventListener("abort", interrupt);
   child.stdout.pipe(process.stdout);
   child.stderr.pipe(process.stderr);
   for (const stream of [child.stdout, child.stderr]) stream.pipe(log, { end: false });
   const [status] = await once(child, "close");
+  stop.removeEventListener("abort", interrupt);
   await once(log.end(), "close");
-  if (status !== 0) return FAILED;
-  return NOT_RUN.test(readFileSync(file, "utf8")) ? 'incomplete: search its log for "not run"' : "passed";
+  const minutes = (Date.now() - began) / 60_000;
+  if (status !== 0) return { verdict: "FAILED", minutes };
+  return { verdict: NOT_RUN.test(readFileSync(file, "utf8")) ? "incomplete" : "passed", minutes };
+}
+
+/**
+ * @param {Progress} progress
+ * @param {string} about
+ */
+function summarize({ results }, about) {
+  console.log("");
+  for (const name of names) {
+    const { verdict = "left", minutes } = results[name] ?? {};
+    const time = minutes === undefined ? "" : `${minutes.toFixed(1)} min`;
+    const hint = verdict === "incomplete" ? ': search its log for "not run"' : "";
+    console.log(`${name.padEnd(16)} ${time.padStart(9)}  ${verdict}${hint}`);
+  }
+  console.log(about);
+  const open = names.filter((name) => results[name]?.verdict !== "passed");
+  if (open.length === 0) return EXIT.passed;
+  console.log(
+    `${open.length} of ${names.length} checks have not passed. The same command continues with them.`,
+  );
+  return open.some((name) => results[name]?.verdict === "FAILED") ? EXIT.failed : EXIT.unfinished;
 }
