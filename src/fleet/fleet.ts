@@ -286,6 +286,10 @@ export class RedisFleet implements Fleet {
     if (this.#terms.safety.access === "writer" && this.activity.phase !== "quiet") this.lists?.consider();
     for (const node of this.nodes) warnAbout(node, this.#terms);
     this.#pause = pauseAfter(this.#pause, this.#standings(), this.#clock.coarseNow());
+    this.#reportStates(reportsAll);
+  }
+
+  #reportStates(reportsAll: boolean): void {
     const [former, states] = [this.#reported, this.#states()];
     // A hash slot takes the name of each master that serves it.
     const changed = states.filter(

@@ -286,11 +286,15 @@ function quarantineAfterDataLoss(history: History): Violation[] {
     const executedBy = event.by ?? event.at;
     if (executedBy >= until) return [];
     inQuarantine.add(event);
-    if (mayExtend && (event.request === "extend" || event.isTopUp === true)) return [];
+    if (mayExtend && continuesLease(event)) return [];
     const detail = `${event.node} granted an ${event.request} ${(until - executedBy).toFixed(1)} ms too early`;
     return [violation("S10", event.at, detail)];
   });
   return inQuarantine.size === 0 ? early : [...early, ...extendedInQuarantine(history, inQuarantine)];
+}
+
+function continuesLease({ request, isTopUp }: VoteFact): boolean {
+  return request === "extend" || isTopUp === true;
 }
 
 function extendedInQuarantine(history: History, inQuarantine: ReadonlySet<VoteFact>): Violation[] {
