@@ -1,4 +1,5 @@
 /** What a run on a topology has beside the workload: the deployment, its faults or its operator, and the probes. */
+import { MANDATE_MS } from "../../../mandate/authority.ts";
 import { steadyAt, steadyTimesOf } from "../../history/steady.ts";
 import type { Target } from "../nemesis.ts";
 import type { Prng } from "../prng.ts";
@@ -53,6 +54,7 @@ export class TopologyRun {
       }
     | undefined;
   #operating: Promise<void> | undefined;
+  #lateNews: { readonly at: number; readonly faultEndedAt: number } | undefined;
 
   /** Call before any process starts. `report` gets the errors of background work. */
   constructor(topology: Topology, run: RunContext, prng: Prng, report: (error: unknown) => void) {
@@ -116,14 +118,17 @@ export class TopologyRun {
 
   /**
    * G6: a quiet or paused process tells only now that it used another server during the last fault. The quarantine begins again, and so do
-   * the times of L5. A process that claims to have heard another server since gets no such allowance.
+   * the times of L5. A server counts as used until its last mandate ends. Later claims get no such allowance.
    */
   #noteLateNews(agoMs: number): void {
     const { recorder, simulation, plan } = this.#run;
     const now = simulation.clock.now();
     const steady = steadyAt(steadyTimesOf(recorder.events), now);
-    if (steady?.isFit === true && now - agoMs < steady.from)
-      recorder.add({ type: "steady", isFit: true, ...documentedTimesOf(plan, this.#topology) });
+    if (steady?.isFit !== true) return;
+    const faultEndedAt = steady.from === this.#lateNews?.at ? this.#lateNews.faultEndedAt : steady.from;
+    if (now - agoMs >= faultEndedAt + MANDATE_MS) return;
+    this.#lateNews = { at: now, faultEndedAt };
+    recorder.add({ type: "steady", isFit: true, ...documentedTimesOf(plan, this.#topology) });
   }
 
   /** Ends the faults, or lets the operator finish. */
