@@ -188,7 +188,7 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     name: "an excluded server is never dialled again",
     rule: "redial",
     file: "src/fleet/guard/node-guard.ts",
-    find: '    if (status.kind === "excluded") this.host.redial(status.detail);\n',
+    find: '    if (status.kind === "excluded") this.host.redial();\n',
     replace: "",
   },
   {

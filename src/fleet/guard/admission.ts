@@ -93,7 +93,7 @@ export class Admission {
     else
       node.become({ kind: "excluded", server, detail: this.#listener.duplicate(node, first, server.runId) });
     // Either of the two addresses may be the one that moved.
-    first?.host.redial(`${node.name} leads to the same server`);
+    first?.host.redial();
     this.considerAll();
   }
 

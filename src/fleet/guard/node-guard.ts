@@ -49,7 +49,7 @@ interface Transport extends NamedConnection {
 export interface GuardHost {
   /** Resolves once a new reading of the server, or one that was under way, has been judged. */
   reread(): Promise<void>;
-  redial(reason: string): void;
+  redial(): void;
   /** Resolves once `askAuthority` has settled, whether this call started it or an earlier one. */
   renewMandate(): Promise<void>;
   readonly changed: () => void;
@@ -121,8 +121,6 @@ export class NodeGuard {
   #proof = { session: -1, until: -Infinity, untilUs: 0 };
   /** Saves `mayVote` its clock reading. */
   #votesForGood = false;
-  /** P1, for the admitted incarnation. */
-  #needsMandate = false;
   /** When the last INFO was asked for. */
   #readAt: Instant = -Infinity;
 
@@ -148,8 +146,9 @@ export class NodeGuard {
     return this.#transport.name;
   }
 
+  /** P1, by the last reading or a later marker. */
   get needsMandate(): boolean {
-    return this.#needsMandate;
+    return this.watch.needsMandate;
   }
 
   become(status: NodeStatus): void {
@@ -160,7 +159,7 @@ export class NodeGuard {
     this.wasAdmitted ||= status.kind === "admitted";
     if (status.kind === "admitted") this.#learn(status.marker);
     // A new session may reach another server, or pass the login.
-    if (status.kind === "excluded") this.host.redial(status.detail);
+    if (status.kind === "excluded") this.host.redial();
     this.host.changed();
   }
 
@@ -174,7 +173,7 @@ export class NodeGuard {
 
   mandateState(now?: Instant): MandateState {
     const { status } = this;
-    if (!this.#needsMandate || status.kind !== "admitted") return "held";
+    if (!this.needsMandate || status.kind !== "admitted") return "held";
     if (this.mandate.covers(status.server.runId, this.#transport.session, now ?? this.#clock.now()))
       return "held";
     return this.mandate.fault === undefined ? "lapsed" : "denied";
@@ -182,7 +181,7 @@ export class NodeGuard {
 
   /** P1: whether the authority has refused a mandate that the server needs. An earlier one may still last. */
   get isMandateRefused(): boolean {
-    return this.status.kind === "admitted" && this.#needsMandate && this.mandate.fault !== undefined;
+    return this.status.kind === "admitted" && this.needsMandate && this.mandate.fault !== undefined;
   }
 
   async askAuthority(): Promise<void> {
@@ -282,7 +281,7 @@ export class NodeGuard {
     const nodeTime = this.#nodeTime;
     const { session } = this.#transport;
     const { server } = this;
-    const neededMandate = this.#needsMandate;
+    const neededMandate = this.needsMandate;
     const askedAt = this.#clock.coarseNow();
     const isProven = session === this.#proof.session && askedAt < this.#proof.until;
     const provenUntilUs = this.skipsInfo ? Number.MAX_SAFE_INTEGER : isProven ? this.#proof.untilUs : 0;
@@ -332,7 +331,7 @@ export class NodeGuard {
     if (!this.#isConfirmedByReading(sent)) return answer(withoutLocks(requests, votes, UNCONFIRMED));
     // G6: not before now. A refusal from a later incarnation would make that one look as if it had replaced the known one just now.
     this.watch.heard(askedAt, this.#clock.coarseNow());
-    const mandated = sent.mandated ?? (this.#needsMandate ? this.server : undefined);
+    const mandated = sent.mandated ?? (this.needsMandate ? this.server : undefined);
     this.#answer(requests, votes, { session, mandated }, answer);
   }
 
@@ -410,7 +409,7 @@ export class NodeGuard {
     const { status } = this;
     if (status.kind !== "admitted" || marker.incarnation !== status.marker.incarnation) return;
     this.#head = this.#headFor(marker, status.silenceMs);
-    this.watch.needsMandate = this.#needsMandate = this.mandate.isNeeded(status.server, marker);
+    this.watch.needsMandate = this.mandate.isNeeded(status.server, marker);
   }
 
   #headFor(marker: Marker | undefined, silenceMs: number): Wire {
