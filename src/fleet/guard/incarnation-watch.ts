@@ -36,6 +36,8 @@ export class IncarnationWatch {
   #lastIncarnation: string | undefined;
   #runId: string | undefined;
   #askedAt: Instant = -Infinity;
+  /** The same, for the last reply that showed which incarnation gave it. */
+  #shownAt: Instant = -Infinity;
   #heardAt: Instant = -Infinity;
   /** When another server or incarnation last replied at this address. */
   #otherHeardAt: Instant = -Infinity;
@@ -56,11 +58,13 @@ export class IncarnationWatch {
     return this.#askedAt;
   }
 
-  /** Call with every vote. */
-  heard(askedAt: Instant, at: Instant): void {
+  /** Call with every vote. `hasPassed`: the check of the incarnation (N1). Otherwise the next incarnation may have given the reply. */
+  heard(askedAt: Instant, at: Instant, hasPassed: boolean = true): void {
     if (!this.needsMandate) this.#heardAt = at;
-    this.#justRead = undefined;
     if (askedAt > this.#askedAt) this.#askedAt = askedAt;
+    if (!hasPassed) return;
+    this.#justRead = undefined;
+    if (askedAt > this.#shownAt) this.#shownAt = askedAt;
   }
 
   /** Call with every mandate. `usedUntil`: its beginning if the next server will wait for it to end (P4), and otherwise its end. */
@@ -73,10 +77,10 @@ export class IncarnationWatch {
     if (this.#runId !== runId) {
       this.#otherHeardAt = Math.min(this.#heardAt, askedAt);
       this.#accepted = undefined;
-    } else if (marker !== undefined && this.#isUnrelated(marker)) this.#otherHeardAt = this.#askedAt;
+    } else if (marker !== undefined && this.#isUnrelated(marker)) this.#otherHeardAt = this.#shownAt;
     this.#runId = runId;
     if (!this.needsMandate) this.#heardAt = askedAt;
-    this.#askedAt = askedAt;
+    this.#askedAt = this.#shownAt = askedAt;
     this.#justRead = marker?.incarnation;
     if (marker !== undefined) this.#turnUs = marker.turnUs;
   }

@@ -295,9 +295,10 @@ export class NodeGuard {
       if (found === undefined) return false;
       const { nowUs, marker } = found;
       const votes = nowUs < fromUs ? withoutLocks(requests, found.votes, IN_QUARANTINE) : found.votes;
-      if (incarnation === undefined) this.watch.heard(askedAt, at);
+      const hasPassed = isProof(requests, votes);
+      if (incarnation === undefined) this.watch.heard(askedAt, at, hasPassed);
       nodeTime.observe(this.index, nowUs, askedAt, at);
-      if (this.#terms.restartGuard === "trust" && nowUs > provenUntilUs && isProof(requests, votes))
+      if (this.#terms.restartGuard === "trust" && nowUs > provenUntilUs && hasPassed)
         this.#proof = { session, until: at + PROOF_MS, untilUs: nowUs + PROOF_MS * 1_000 };
       const needsMandate = (marker !== undefined && this.#noteMarker(marker, session)) || neededMandate;
       onVotes?.(votes);
@@ -446,7 +447,7 @@ function withoutLocks(requests: Requests, votes: readonly Vote[], fault: Faulted
   return votes.map((vote, index) => (isAffected[index] ? withoutGrant(vote, fault) : vote));
 }
 
-/** G11: the script checks the incarnation only for acquires and extensions. */
+/** G6, G11: the script checks the incarnation only for acquires and extensions. */
 function isProof(requests: Requests, votes: readonly Vote[]): boolean {
   const passed = (vote?: Vote) =>
     vote?.kind === "granted" || (vote?.kind === "refused" && vote.reason !== "unadmitted");

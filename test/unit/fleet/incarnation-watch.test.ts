@@ -210,8 +210,20 @@ describe("time limits of G3, G6 and G8", () => {
     const watch = watchOf(FIRST);
     watch.heard(30, 31);
     watch.heard(20, 32);
+    expect(watch.askedAt).toBe(30);
     watch.noteReading({ runId: "run", marker: SECOND, askedAt: 50 });
     expect(watch.notBeforeUs(NOW_US, 50)).toBe(NOW_US - 20_000);
+  });
+
+  test("G6: a reply that names no incarnation counts against another server, but not against the next incarnation", () => {
+    const notBeforeUs = (runId: string) => {
+      const watch = watchOf(FIRST);
+      watch.heard(10, 11);
+      watch.heard(30, 31, false);
+      watch.noteReading({ runId, marker: SECOND, askedAt: 50 });
+      return watch.notBeforeUs(NOW_US, 50);
+    };
+    expect([notBeforeUs("other"), notBeforeUs("run")]).toEqual([NOW_US - 19_000, NOW_US - 40_000]);
   });
 
   test("A2: a marker with the same TTL generation counts as a successor", () => {
