@@ -25,6 +25,17 @@ function wasCutOff({ tally }: Denial): boolean {
   );
 }
 
+/**
+ * After a quiet time, τ may be far off. The release of such a proposal raises the key's fence as far as each node allows (R2), which a node
+ * with a slower clock accepts only up to one clock window later.
+ */
+function fenceAheadMs({ tally }: Denial): number {
+  const isAhead = tally?.votes.some(
+    (vote) => vote?.kind === "refused" && (vote.reason === "clock" || vote.reason === "stale"),
+  );
+  return isAhead === true ? (tally?.context.rules.clockWindowMs ?? 0) : 0;
+}
+
 export class RetryLoop implements AttemptOptions {
   bypassesLimit = false;
   probeFirst = false;
@@ -75,7 +86,7 @@ export class RetryLoop implements AttemptOptions {
   #mayHaveMetDeadConnection({ why, isLasting }: Denial): boolean {
     const { attempts, call } = this.#acquisition;
     return (
-      why === "unreachable" &&
+      (why === "unreachable" || (why === "stale" && this.#followsQuietTime)) &&
       !isLasting &&
       attempts === 1 &&
       (isSingleTry(call) || this.#followsQuietTime) &&
@@ -87,6 +98,8 @@ export class RetryLoop implements AttemptOptions {
   async #askOnNewConnection(denial: Denial): Promise<void> {
     const { nodeKeys, signal } = this.#acquisition.call;
     const hasWaited = await this.#parts.reconnected?.(nodeKeys[0] ?? "", signal);
+    const pauseMs = this.#followsQuietTime ? fenceAheadMs(denial) : 0;
+    if (pauseMs > 0) await sleep(this.#parts.clock, pauseMs, this.#ends);
     const isWorthIt = hasWaited === true || wasCutOff(denial) || this.#followsQuietTime;
     if (isWorthIt && !this.#parts.closing.aborted) this.#ask();
     else this.#onDenial(denial);

@@ -64,3 +64,17 @@ describe("P5: the Sentinels have named the same primary again while a locker was
     expect(states).toEqual([]);
   });
 });
+
+test("after a quiet time, a single try outlasts the fence that its own outdated time has raised", async () => {
+  const here = await world("a", STRICT, 3);
+  const [{ simulation }, { locker }] = [here, client(here, 0)];
+  await simulation.pass(20_000);
+  simulation.server("n1").stepClock(-520);
+  simulation.server("n3").stepClock(-500);
+  simulation.server("n2").resetConnections();
+  simulation.server("n2").kill();
+  // Its reply comes after the attempt is lost, so it gets a release.
+  simulation.network.distanceMs.set("n3", 1);
+  await simulation.pass(100);
+  expect((await simulation.run(locker.attempt("k"))).outcome).toBe("acquired");
+});
