@@ -3,6 +3,7 @@ import { leadMs } from "../clock/validity.ts";
 import type { NodeReport } from "../errors.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import type { Granted, LockNode, Refused, Vote } from "../node/lock-node.ts";
+import { withCause } from "../node/with-cause.ts";
 import { printable, printableJson } from "../text.ts";
 import type { Tally } from "./tally.ts";
 
@@ -34,7 +35,7 @@ export function reportsOf(nodes: readonly LockNode[], ballot: Ballot, question: 
     const report = { node, ...terms, detail: detailOf(vote, isAsked, ballot, question), latencyMs };
     if (vote?.kind === "refused" && vote.reason === "quarantined" && vote.cause !== undefined)
       return { ...report, quarantineCause: vote.cause };
-    if (vote?.kind === "faulted" && vote.cause !== undefined) return { ...report, cause: vote.cause };
+    if (vote?.kind === "faulted") return withCause(report, vote.cause);
     if (!isHeldVote(vote)) return report;
     const { holder, remainingMs } = vote;
     return { ...report, holder, remainingMs: remainingMs < 0 ? Infinity : remainingMs };
@@ -88,15 +89,18 @@ function grantDetail({ nowUs }: Granted, { votes }: Ballot, clockWindowMs: numbe
 
 /** Reports on nodes that were not asked for a vote, from their states. */
 export function reportsOfStates(states: readonly FleetNodeState[]): NodeReport[] {
-  return states.map(({ node, state, detail, cause, quarantine }) => ({
+  return states.map((each) => withCause(reportOfState(each), each.cause));
+}
+
+function reportOfState({ node, state, detail, quarantine }: FleetNodeState): NodeReport {
+  return {
     node,
     verdict: state === "admitted" ? "unanswered" : "faulted",
     latencyMs: undefined,
     reason: REASONS[state] ?? state,
     detail: SENTENCES[state]?.(detail) ?? detail,
-    ...(cause && { cause }),
     ...(quarantine && { quarantineCause: quarantine.cause }),
-  }));
+  };
 }
 
 const REASONS: Partial<Record<FleetNodeState["state"], string>> = {
