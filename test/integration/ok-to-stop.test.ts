@@ -98,7 +98,7 @@ test("without any client, it begins the quarantine of a restarted or flushed ser
 test("waits for a cron job's long quarantine, even after every server has lost its data, until --seen-within rules the job out", async () => {
   const cluster = await startQuorum();
   const cron = createLocker({ mode: "quorum", nodes: cluster.urls, ...SHORT, maxTtlMs: HOUR_MS });
-  await cron.using("report", { waitMs: Infinity }, () => {});
+  await (await cron.acquire("report", { waitMs: Infinity })).release();
   await cron.close();
   for (const node of cluster.nodes) {
     await node.restartEmpty();
@@ -127,7 +127,7 @@ test("a short job records its quarantine although one server hangs", async () =>
 test("waits for holdfast/redlock, and doctor agrees but still exits with 0", async () => {
   const cluster = await startQuorum();
   const redlock = new Redlock(redisClients(cluster)).on("error", () => {});
-  await redlock.using(["job"], 700, { retryCount: -1 }, () => Promise.resolve());
+  await redlock.acquire(["job"], 2_000, { retryCount: -1 });
   await cluster.nodes[0].restartEmpty();
   expect((await quarantineOf(cluster, 0)).detail).toContain("quarantineTtlMs 60000");
 
@@ -241,9 +241,14 @@ test("of five servers, one more may stop beside a dead one, but not two, and non
 test("no server may stop if the other two clocks disagree", async () => {
   const cluster = await startQuorum(3, { clockShim: true });
   const [a, b, c] = cluster.nodes;
-  a.clock?.step(-800);
-  c.clock?.step(800);
-  const env = { HOLDFAST_CLOCK_WINDOW_MS: "1000", HOLDFAST_NODES: cluster.urls.join() };
+  a.clock?.step(-3_000);
+  c.clock?.step(3_000);
+  const env = {
+    HOLDFAST_CLOCK_WINDOW_MS: "5000",
+    HOLDFAST_TTL_MS: "60000",
+    HOLDFAST_NODE_TIMEOUT_MS: "2000",
+    HOLDFAST_NODES: cluster.urls.join(),
+  };
   const refusal = await runCli(["ok-to-stop", "--seen-within", "1ms", nameOf(b)], env);
   expect(refusal).toMatchObject({ code: 1, out: expect.stringContaining("remaining clocks") as string });
   expect(await runCli(["ok-to-stop", "--seen-within", "1ms", nameOf(a), ...WAIT], env)).toMatchObject({

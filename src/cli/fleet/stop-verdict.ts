@@ -87,7 +87,8 @@ function standingOf(
   const others = all.flatMap((other) => (other === node ? [] : (other.server.listed.sighting ?? [])));
   const { leftMs: seenLeftMs, guard } = quarantineLeft({ ...sighting, marker }, others, guards);
   const leftMs = Math.max(seenLeftMs, trial.quarantine?.remainingMs ?? -Infinity);
-  const readyInMs = Math.max(0, leftMs + SETTLE_MS);
+  const restoredInMs = quarantineLeft({ ...sighting, marker }, others, guards.map(asGuarded)).leftMs;
+  const readyInMs = Math.max(0, Math.max(leftMs, restoredInMs) + SETTLE_MS);
   if (leftMs > 0)
     return {
       state: "quarantined",
@@ -96,9 +97,17 @@ function standingOf(
     };
   return {
     state: "votes",
-    detail: readyInMs > 0 ? "has just left its quarantine" : "votes for every client",
+    detail:
+      readyInMs > 0
+        ? `votes, and clients need ${formatDuration(readyInMs)} more to restore their locks on it`
+        : "votes for every client",
     readyInMs,
   };
+}
+
+/** A `trust` client has no quarantine, but its leases need as long to get back onto an empty server (K4). */
+function asGuarded(guard: Guard): Guard {
+  return guard.restartGuard === "trust" ? { ...guard, restartGuard: "first-use" } : guard;
 }
 
 function forWhom(guard: Guard | undefined): string {

@@ -62,7 +62,7 @@ export function guardsSeen(sightings: readonly Sighting[]): SeenGuard[] {
 export function notesToKeep(sightings: readonly Sighting[]): Note[] {
   const oldestUs = Math.min(...sightings.map(({ nowUs }) => nowUs)) - KEPT_MS * 1_000;
   return guardNotes(sightings)
-    .filter(({ note, guard }) => note.value >= oldestUs && guard.restartGuard !== "trust")
+    .filter(({ note }) => note.value >= oldestUs)
     .toSorted((a, b) => b.guard.quarantineTtlMs - a.guard.quarantineTtlMs)
     .slice(0, NOTES_MAX / 2)
     .map(({ note }) => note);
