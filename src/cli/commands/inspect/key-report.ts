@@ -18,7 +18,7 @@ export async function readKey(key: string, locker: Locker, options: LockerOption
   // A read-only locker asks for no mandate, and so misses a failover. A cluster's state is that of the key's own slot.
   const healths = options.mode === "cluster" ? [] : dryLocker.members().map(({ health }) => health);
   const nodes = inspection.nodes.map((node) => {
-    const { votes, ...state } = healths.find((health) => health.node === node.node) ?? {};
+    const { votes, cause: _, ...state } = healths.find((health) => health.node === node.node) ?? {};
     return node.answered && votes === false ? { ...node, ...state } : node;
   });
   return { inspection: { ...inspection, nodes }, queue };
