@@ -54,9 +54,9 @@ export const releaseCommand: Command = {
     const isDryRun = values["dry-run"];
     if (!values.force && !isDryRun)
       throw new UsageError("release takes locks from their holders: give --force to confirm, or --dry-run");
-    const releaseOptions: ReleaseOptions = { ...values, prefix, owner, isDryRun, out };
     const work = async (locker: Locker, options: LockerOptions) => {
       const { ttlMs = 10_000 } = options;
+      const releaseOptions: ReleaseOptions = { ...values, prefix, owner, isDryRun, options, out };
       if (key !== undefined) return releaseOne(key, locker, ttlMs, releaseOptions);
       const view = filterLocks(await scanFleet(options, out), { prefix, owner });
       return releaseMany(view, locker, ttlMs, releaseOptions);
@@ -71,6 +71,7 @@ interface ReleaseOptions {
   readonly isDryRun: boolean;
   readonly yes: boolean;
   readonly json: boolean;
+  readonly options: LockerOptions;
   readonly out: Terminal;
 }
 
@@ -78,7 +79,7 @@ async function releaseOne(
   key: string,
   locker: Locker,
   ttlMs: number,
-  { isDryRun, yes, json, out }: ReleaseOptions,
+  { isDryRun, yes, json, options, out }: ReleaseOptions,
 ): Promise<number> {
   const inspection = await locker.inspect(key);
   const { state, holder, remainingMs, largestFence } = inspection;
@@ -112,7 +113,7 @@ async function releaseOne(
     return EXIT.failed;
   }
   const lock = { key, holder, readers, largestFence, endsAtMs, ttlMs };
-  const { outcome, isDone } = await forceRelease(locker, lock);
+  const { outcome, isDone } = await forceRelease(locker, lock, options);
   print(outcome, holder);
   return isDone ? EXIT.ok : EXIT.failed;
 }
@@ -121,7 +122,7 @@ async function releaseMany(
   view: FleetView,
   locker: Locker,
   ttlMs: number,
-  { owner, isDryRun, yes, json, out }: ReleaseOptions,
+  { owner, isDryRun, yes, json, options, out }: ReleaseOptions,
 ): Promise<number> {
   if (!view.isComplete) {
     for (const line of scanWarnings(view)) out.error(line);
@@ -141,7 +142,7 @@ async function releaseMany(
     out.error("Cancelled: nothing was released.");
     return EXIT.failed;
   }
-  return releaseAll(locks, locker, { ttlMs, shownAtMs, owner, json, out });
+  return releaseAll(locks, locker, { ttlMs, shownAtMs, owner, json, options, out });
 }
 
 /** With --owner, only that owner's readers of a shared lock are released. */
@@ -155,7 +156,7 @@ function selectReaders(
   return { readers: own, staying: readers.filter((reader) => !own.includes(reader)) };
 }
 
-interface BatchOptions extends Pick<ReleaseOptions, "json" | "out" | "owner"> {
+interface BatchOptions extends Pick<ReleaseOptions, "json" | "options" | "out" | "owner"> {
   readonly ttlMs: number;
   /** When the locks were listed, on this process's clock. */
   readonly shownAtMs: number;
@@ -165,18 +166,22 @@ interface BatchOptions extends Pick<ReleaseOptions, "json" | "out" | "owner"> {
 async function releaseAll(
   locks: readonly LockView[],
   locker: Locker,
-  { ttlMs, shownAtMs, owner, json, out }: BatchOptions,
+  { ttlMs, shownAtMs, owner, json, options, out }: BatchOptions,
 ): Promise<number> {
   const results: { key: string; outcome: string; holder: string }[] = [];
   let failed = 0;
   for (const lock of locks) {
     const { key, holder } = lock;
-    const { outcome, isDone } = await forceRelease(locker, {
-      ...lock,
-      ...selectReaders(lock, owner),
-      ttlMs,
-      endsAtMs: shownAtMs + lock.remainingMs,
-    });
+    const { outcome, isDone } = await forceRelease(
+      locker,
+      {
+        ...lock,
+        ...selectReaders(lock, owner),
+        ttlMs,
+        endsAtMs: shownAtMs + lock.remainingMs,
+      },
+      options,
+    );
     if (!isDone) failed++;
     results.push({ key, outcome, holder });
     if (!json) out.line(`${printableKey(key)}: ${outcome} (${describeOwner(lock)})`);

@@ -2,11 +2,12 @@
  * Force-releases a lock by adopting it first, so that no request in flight can restore it. Only the holder that the operator saw
  * is affected: a later holder keeps the lock (S7).
  */
-import { LeaseLostError, type Locker } from "../../index.ts";
+import { LeaseLostError, type Locker, type LockerOptions } from "../../index.ts";
 import { fenceIn } from "../../node/holder-parts.ts";
 import { OTHER_TYPE } from "../../node/memory/lock-record.ts";
 import { READERS } from "../../node/memory/readers.ts";
 import { messageOf } from "../../text.ts";
+import { openLocker } from "../flags.ts";
 import type { LockView } from "./fleet-view.ts";
 import { printable } from "../output/layout.ts";
 
@@ -42,9 +43,16 @@ export function describeHolders(holder: string, readers: readonly string[]): str
   return (readers.length > 0 ? readers : [holder]).map(printable).join(" and ");
 }
 
-export async function forceRelease(locker: Locker, lock: ShownLock): Promise<ReleaseResult> {
+/** With `options`, those of `guarded`, it also works during a quarantine. */
+export async function forceRelease(
+  guarded: Locker,
+  lock: ShownLock,
+  options?: LockerOptions,
+): Promise<ReleaseResult> {
   if (lock.holder === OTHER_TYPE) return { outcome: NOT_A_STRING, isDone: false };
   try {
+    await using unguarded = options && (await unguardedIfNeeded(guarded, options, lock.key));
+    const locker = unguarded ?? guarded;
     if (lock.holder === READERS) return await releaseReaders(locker, lock);
     if (!(await isSameAcquisition(locker, lock)))
       return { outcome: "left as it is: it may have been extended or taken anew meanwhile", isDone: false };
@@ -52,6 +60,18 @@ export async function forceRelease(locker: Locker, lock: ShownLock): Promise<Rel
   } catch (error) {
     return { outcome: `not released: ${messageOf(error)}`, isDone: false };
   }
+}
+
+/** A quarantine refuses an adoption, while the holder may still extend (E4). The adopted lease guards no work, so it needs no restart guard. */
+async function unguardedIfNeeded(
+  locker: Locker,
+  options: LockerOptions,
+  key: string,
+): Promise<Locker | undefined> {
+  await locker.inspect(key); // Waits for the first connections.
+  if (!locker.nodes().some(({ state }) => state === "quarantined" || state === "unadmitted"))
+    return undefined;
+  return openLocker({ ...options, readOnly: false, restartGuard: "trust", staleAfterMs: 0 } as LockerOptions);
 }
 
 /** The key has only a placeholder, so each reader is released by its own holder value. */

@@ -63,7 +63,7 @@ class Releaser implements AsyncDisposable {
   async release(lock: LockView): Promise<string> {
     this.#locker ??= openLocker({ ...this.#options, readOnly: false } as LockerOptions);
     const { ttlMs = 10_000 } = this.#options;
-    return (await forceRelease(this.#locker, { ...lock, ttlMs })).outcome;
+    return (await forceRelease(this.#locker, { ...lock, ttlMs }, this.#options)).outcome;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
