@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import { type ListEntry, readRecord } from "../../../src/fleet/lists/list-record.ts";
 import {
   conflictingList,
+  mayAdmitterRun,
   mayBeDisjoint,
   nextEntry,
   type OwnList,
@@ -90,6 +91,16 @@ describe("conflicts between recorded node lists", () => {
     expect(conflictingList(list, 5_000)).toMatchObject({ node: "a", size: 1 });
   });
 
+  test("a replacement in steps clears the old list, and one in a single step doesn't", () => {
+    const conflict = (...steps: ListEntry[]) => conflictingList(own("abd", [entry("abc", 8), ...steps]));
+    expect(conflict(entry("abcd", 4))).toBeUndefined();
+    expect(conflict(entry("ab", 4))).toBeUndefined();
+    expect(conflict()).toBeDefined();
+    expect(conflict(entry("ab", 500))).toBeDefined();
+    expect(conflict(entry("ad", 4))).toBeDefined();
+    expect(conflictingList(own("abd", [entry("abc", 8), entry("ab", 4)]), 9_000)).toBeDefined();
+  });
+
   test("node lists conflict only if their clients can lock the same keys", () => {
     const conflict = (ours: object, theirs: object) =>
       conflictingList({ ...own("abc", [entry("a", 0, theirs)], { a: marker(1, 50) }), ...ours });
@@ -139,6 +150,20 @@ describe("a marker with a different node count", () => {
     expect(conflictingList(own("abc", confirmed("abc"), single))).toBeUndefined();
     expect(conflictingList(own("abc", confirmed("abc"), { a: marker(1, 2) }))).toBeDefined();
   });
+});
+
+test("the client that admitted a server counts while its note or its entry is recent, or nothing shows that it has gone", () => {
+  const mayRun = (admittedAgo: number, entries: ListEntry[], notedAgo?: number) => {
+    const admitted = marker(1, admittedAgo);
+    const notes =
+      notedAgo === undefined
+        ? []
+        : [{ kind: "guard", text: `${admitted.options} maxTtlMs=1`, value: us(notedAgo) } as const];
+    return mayAdmitterRun(own("abc", entries), { nowUs: us(0), marker: admitted, entries, notes });
+  };
+  expect([mayRun(1, [], 500), mayRun(900, [], 4), mayRun(900, [], 500)]).toEqual([true, true, false]);
+  expect([mayRun(900, [entry("a", 4)]), mayRun(900, [entry("a", 500)])]).toEqual([true, false]);
+  expect([mayRun(900, []), mayRun(900, [entry("ab", 500)])]).toEqual([true, false]);
 });
 
 test("detects a partial node list from a marker or the most recently used list", () => {
