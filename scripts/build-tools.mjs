@@ -23,7 +23,7 @@ const PROGRAMS = [
   "src/lab/sim/worker",
   "test/harness/lock-client",
   "test/harness/scratch-user",
-  ...["chaos", "model", "mutants", "projects", "sim"].map((name) => `test/${name}/main`),
+  ...["chaos", "kubernetes", "model", "mutants", "projects", "sim"].map((name) => `test/${name}/main`),
   "test/mutants/random",
   "test/mutants/kernel",
   "test/mutants/kernel-worker",

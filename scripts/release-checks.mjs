@@ -25,7 +25,7 @@ export const CHECKS = {
   ...plain("proofs", "check", "docs", "model", "spec", "mutants:kernel", "mutants", "mutants:random"),
   chaos: (seed) => ["chaos", "--seed", seed],
   operations: (seed) => ["chaos", "--operations", "--seed", seed],
-  ...plain("test:all", "test:released", "test:docker", "projects", "matrix"),
+  ...plain("test:all", "test:released", "test:docker", "test:kubernetes", "projects", "matrix"),
   ...Object.fromEntries(Array.from({ length: SIM_PARTS }, (_, part) => simulation(part))),
   ...plain("soak"),
 };

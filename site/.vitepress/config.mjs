@@ -33,6 +33,7 @@ const sidebar = [
       { text: "Going to production", link: "/docs/production" },
       { text: "Servers", link: "/docs/servers" },
       { text: "Operations", link: "/docs/operations" },
+      { text: "Kubernetes", link: "/docs/kubernetes" },
       { text: "Routine operations", link: "/docs/routine-operations" },
       { text: "Observability", link: "/docs/observability" },
       { text: "Performance", link: "/docs/performance" },

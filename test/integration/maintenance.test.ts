@@ -156,7 +156,7 @@ describe.concurrent.each([3, 5])("%i servers", (size) => {
   });
 });
 
-test.concurrent.each([1])(
+test.concurrent.each([1, 3])(
   "release --force ends a lease while all of %i servers are in quarantine",
   async (size) => {
     await using cluster = await startCluster(size, { aof: true });
