@@ -101,9 +101,10 @@ export class Failures {
     events.emit(() => ({ type: "acquire-failed", keys, code, attempts, waitedMs, nodes }));
   }
 
-  /** Lets the error report the nodes that reply just after the verdict. */
+  /** Lets the error report the nodes that reply just after the verdict. `close` ends the wait, since it drops all timers. */
   async #awaitStragglers({ roundTripMs, tally }: Denial): Promise<void> {
-    if (tally) await within(this.#context.clock, 2 * roundTripMs + STRAGGLERS_MS, tally.complete());
+    const { clock, closing } = this.#context;
+    if (tally) await within(clock, 2 * roundTripMs + STRAGGLERS_MS, tally.complete(), [closing]);
   }
 
   #errorOf(failure: Exclude<AcquireFailure, { kind: "given-up" }>, call: AcquireCall): AcquireError {
