@@ -18,6 +18,8 @@ export interface CheckedNode {
   readonly trial: NodeHealth;
   /** The one that the trial was about. The report may be of an earlier one. */
   readonly incarnation: string | undefined;
+  /** P4: what a failover adds to its quarantine. */
+  readonly failoverMs: number;
   /** Undefined if no lock was released, or notices are off. */
   readonly notice: NoticeResult | undefined;
 }
@@ -56,9 +58,10 @@ export async function examine(options: LockerOptions, probePrefix: string): Prom
     const trial = new Trial(locker, { keyPrefix: settings.keyPrefix + probePrefix, noticeTrialOf });
     const checking = (await trial.run(locker.members())).map(async (member) => {
       const { noticeTrial, ...found } = await visit(member);
-      const { shard, health, marker } = member;
+      const { shard, health, marker, voter } = member;
+      const failoverMs = (marker && voter?.server.guard.mandate.extraQuarantineMs(marker)) ?? 0;
       const notice = await noticeTrial?.result();
-      return { ...found, shard, trial: health, incarnation: marker?.incarnation, notice };
+      return { ...found, shard, trial: health, incarnation: marker?.incarnation, failoverMs, notice };
     });
     const shards = [...groupByShard(await Promise.all(checking))].map(([shard, checked]) => {
       // A cluster has no list of nodes, and its shards have the names of its masters.

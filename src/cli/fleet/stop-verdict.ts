@@ -78,16 +78,17 @@ function standingOf(
   all: readonly CheckedNode[],
   guards: readonly Guard[],
 ): Omit<ServerReadiness, "server"> {
-  const { server, trial, incarnation } = node;
+  const { server, trial, incarnation, failoverMs } = node;
   if (isOut(node)) return outOf(node);
   const { sighting } = server.listed;
   const marker = sighting?.marker;
   if (trial.state === "unadmitted" || !sighting || marker === undefined || marker.incarnation !== incarnation)
     return { state: "unadmitted", detail: "waits for a client to begin its quarantine", readyInMs: Infinity };
+  const admitted = { ...sighting, marker, failoverMs };
   const others = all.flatMap((other) => (other === node ? [] : (other.server.listed.sighting ?? [])));
-  const { leftMs: seenLeftMs, guard } = quarantineLeft({ ...sighting, marker }, others, guards);
+  const { leftMs: seenLeftMs, guard } = quarantineLeft(admitted, others, guards);
   const leftMs = Math.max(seenLeftMs, trial.quarantine?.remainingMs ?? -Infinity);
-  const restoredInMs = quarantineLeft({ ...sighting, marker }, others, guards.map(asGuarded)).leftMs;
+  const restoredInMs = quarantineLeft(admitted, others, guards.map(asGuarded)).leftMs;
   const readyInMs = Math.max(0, Math.max(leftMs, restoredInMs) + SETTLE_MS);
   if (leftMs > 0)
     return {

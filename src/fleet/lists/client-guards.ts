@@ -71,29 +71,37 @@ export function notesToKeep(sightings: readonly Sighting[]): Note[] {
 export interface QuarantineLeft<Guard> {
   /** Negative once it has ended; -Infinity if there was none. */
   readonly leftMs: number;
-  /** The one that waits longest. Undefined if a longer lock or a failover decides instead. */
+  /** The one that waits longest. Undefined if a longer lock or a client's `quarantine` note decides instead. */
   readonly guard: Guard | undefined;
 }
 
-/** N2, G3: until the admitted server of `sighting` votes for all of `guards`. `others` are the other servers of its quorum. */
+export interface AdmittedSighting extends Sighting {
+  readonly marker: Marker;
+  /** P4: what a failover adds to every quarantine. It also voids a declaration. */
+  readonly failoverMs: number;
+}
+
+/** N2, G3: until this server votes for all of `guards`. `others` are the other servers of its quorum. */
 export function quarantineLeft<Guard extends ClientGuard>(
-  { nowUs, marker, notes }: Sighting & { readonly marker: Marker },
+  { nowUs, marker, notes, failoverMs }: AdmittedSighting,
   others: readonly Sighting[],
   guards: readonly Guard[],
 ): QuarantineLeft<Guard> {
-  const { forgotTtlMs, declared, incarnation, sinceUs } = marker;
+  const { forgotTtlMs, incarnation, sinceUs } = marker;
+  const declared = failoverMs > 0 ? undefined : marker.declared;
+  if (declared === "init") return { leftMs: -Infinity, guard: undefined };
   const notedMs = others.map((other) => (other.marker ? outstandingTtlMs(other.marker, other.nowUs) : 0));
   const lengthMs = (guard: Guard, ttlMs: number): number => {
-    if (declared === "init") return 0;
+    if (guard.restartGuard === "trust") return 0;
     const terms = termsOf(guard);
     const provisionalMs = provisionalQuarantineMs(forgotTtlMs !== undefined, others.length + 1, terms);
-    return Math.max(quarantineOf(declared, ttlMs, terms), provisionalMs);
+    return Math.max(quarantineOf(declared, ttlMs, terms), provisionalMs) + failoverMs;
   };
   const longestMs = Math.max(
     0,
     ...guards.map((guard) => lengthMs(guard, forgotTtlMs ?? Math.max(0, ...notedMs))),
     ...notes
-      .filter(({ kind, text }) => kind === "quarantine" && text === incarnation && declared !== "init")
+      .filter(({ kind, text }) => kind === "quarantine" && text === incarnation)
       .map(({ value }) => value),
   );
   return {

@@ -102,7 +102,10 @@ async function awaitYes(
   await using admitter = new Admitter(question.options);
   using progress = progressOn(out);
   for (;;) {
-    const answer = await Promise.race([admitter.admitAll().then(() => ask(question)), aborted]);
+    const answer = await Promise.race([
+      admitter.admitAll().then(() => (signal.aborted ? undefined : ask(question))),
+      aborted,
+    ]);
     const waitedMs = performance.now() - began;
     if (answer === undefined || answer.isOk || waitedMs >= waitMs) return answer;
     progress.show(answer, `holdfast: waiting (${formatDuration(waitedMs)} of ${formatDuration(waitMs)})`);
