@@ -9,7 +9,8 @@ import { sharesData } from "../subject/subject.ts";
 import { type Arguments, argumentsIn, HELP, namedIn } from "./command-arguments.ts";
 import { entriesOf } from "../compare/comparison.ts";
 import { userContestant } from "../compare/contestants.ts";
-import { CONCURRENCY, operationsTable } from "../operations/trials.ts";
+import { operationsTables } from "../operations/tables.ts";
+import { CONCURRENCY } from "../operations/trials.ts";
 import { drawScenario } from "../definition/random.ts";
 import { sideBySide, summaryIn } from "../report/side-by-side.ts";
 import { forShell, repeatCommand } from "./repeat-command.ts";
@@ -96,7 +97,7 @@ async function runAndReport(
     title: titleOf(args),
     command,
     commandFor,
-    table: args.operations ? operationsTable : undefined,
+    table: args.operations ? operationsTables : undefined,
   };
   using reported = new ReportedRun(terms, output);
   const { signal } = reported;

@@ -16,6 +16,14 @@ const PATIENT_CLIENT = {
   sentinelRetryStrategy: () => 100,
 } as const;
 
+/** In a quorum, a server that is down or silent must fail its command soon, or a library that awaits all replies hangs. The timeout is holdfast's. */
+const IMPATIENT_CLIENT = {
+  enableOfflineQueue: false,
+  maxRetriesPerRequest: 0,
+  commandTimeout: 250,
+  retryStrategy: () => 100,
+} as const;
+
 export async function openForOperations(
   name: LibraryName,
   { servers, sentinel }: Greeting,
@@ -25,13 +33,13 @@ export async function openForOperations(
   const login = { username, password, sentinelUsername: username, sentinelPassword: password };
   const urls = servers.map((url) => url.replace("//", `//${username}:${password}@`));
   const set = sentinel && { ...sentinel, ...login };
-  if (isHoldfast) return openHoldfast(set ?? urls[0] ?? "", name === "holdfast" ? "strict" : "trust");
+  if (isHoldfast) return openHoldfast(set ? [set] : urls, name === "holdfast" ? "strict" : "trust");
   const tuning = { retryMs: RETRY_MS, ttlMs: TTL_MS };
-  const library = await openLibrary(name, urls, {
-    failover: { sentinel: set },
-    client: PATIENT_CLIENT,
-    tuning,
-  });
+  const isQuorum = set === undefined && urls.length > 1;
+  const clients = isQuorum
+    ? { client: IMPATIENT_CLIENT }
+    : { client: PATIENT_CLIENT, failover: { sentinel: set } };
+  const library = await openLibrary(name, urls, { ...clients, tuning });
   return { ...library, acquire: withRetries(library.acquire) };
 }
 

@@ -7,6 +7,7 @@ import { pathToFileURL } from "node:url";
 import type { Redis, RedisOptions } from "ioredis";
 
 import { createLocker } from "../../../locker/locker.ts";
+import { quorumOf } from "../../../node/quorum.ts";
 import type { Ability } from "../adapters/messages.ts";
 import type { SentinelOptions } from "../servers/sentinels.ts";
 import {
@@ -216,10 +217,23 @@ async function openClients(
     : urls.map((url) => new loaded.default(url, options));
   for (const each of clients) each.on("error", () => {});
   // Without its offline queue, a client rejects commands until it is connected.
-  if (client.enableOfflineQueue === false)
-    await Promise.all(clients.map((each) => new Promise((ready) => each.once("ready", ready))));
+  if (client.enableOfflineQueue === false) await mostConnected(clients);
   // ioredis 5 ends for good if a Sentinel announces a switch while it reconnects.
   if (failover?.sentinel)
     for (const each of clients) each.on("end", () => void each.connect().catch(() => {}));
   return clients;
+}
+
+/** How long the last clients may take once most are connected. */
+const LAGGARDS_MS = 250;
+
+async function mostConnected(clients: readonly Redis[]): Promise<void> {
+  let connected = 0;
+  await new Promise<void>((resolve) => {
+    for (const each of clients)
+      each.once("ready", () => {
+        if (++connected === clients.length) resolve();
+        else if (connected === quorumOf(clients.length)) setTimeout(resolve, LAGGARDS_MS).unref();
+      });
+  });
 }

@@ -2,6 +2,7 @@
 import { AcquireTimeoutError, QuorumUnreachableError } from "../../../errors.ts";
 import { createLocker } from "../../../locker/locker.ts";
 import type { NodeInput } from "../../../index.ts";
+import { quorumOf } from "../../../node/quorum.ts";
 import type { Readiness } from "../../history/history.ts";
 import { holdfast } from "../compare/bindings.ts";
 import type { Library } from "../compare/libraries.ts";
@@ -17,21 +18,23 @@ export interface Probe {
 }
 
 export function openHoldfast(
-  node: NodeInput,
+  nodes: readonly NodeInput[],
   restartGuard: "strict" | "trust",
 ): Library & { probe(key: string): Promise<Probe> } {
-  /** The state in the last event, which is what the gauge `node_state` shows. */
-  let gauge: string | undefined;
+  /** By node, the state in its last event, which is what the gauge `node_state` shows. */
+  const gauges = new Map<string, string>();
   const locker = createLocker({
-    mode: "single",
-    nodes: [node],
+    mode: nodes.length === 1 ? "single" : "quorum",
+    nodes: [...nodes],
     restartGuard,
-    observer: (event) => void (event.type === "node" && (gauge = event.state)),
+    observer: (event) => void (event.type === "node" && gauges.set(event.node, event.state)),
   });
+  const isQuorum = (states: readonly string[]) =>
+    states.filter((state) => state === "admitted").length >= quorumOf(nodes.length);
   const readiness = async (): Promise<Readiness> => ({
     ready: (await refusalOf(locker.ready({ timeoutMs: 0 }))) === undefined,
-    nodes: locker.nodes()[0]?.state === "admitted",
-    gauge: gauge === "admitted",
+    nodes: isQuorum(locker.nodes().map(({ state }) => state)),
+    gauge: isQuorum([...gauges.values()]),
   });
   const acquire = holdfast(locker);
   return {

@@ -7,11 +7,14 @@ import type { SentinelPlan, Sentinels } from "../servers/sentinels.ts";
 import type { ChaosNode } from "../servers/server-node.ts";
 import * as users from "../servers/users.ts";
 import { IDLE, type Routine } from "./load.ts";
+import { QUORUM_OPERATIONS } from "./quorum-operations.ts";
 
 export interface Operation extends Routine {
   readonly name: string;
   readonly title: string;
-  /** Undefined for one server with an append-only file. */
+  /** It has three independent servers. */
+  readonly isQuorum?: boolean;
+  /** Undefined for servers with an append-only file and no replica. */
   readonly failover: "sentinel" | "address" | undefined;
   readonly start: StartServers;
   /** The next server may have a lock whose release only the last one got, and keeps that until it expires. */
@@ -50,6 +53,7 @@ const BEHIND_AN_ADDRESS: Servers = {
 };
 
 export const OPERATIONS: readonly Operation[] = [
+  ...QUORUM_OPERATIONS,
   {
     name: "no-operation",
     title: "Nothing happens, as a control.",

@@ -1,4 +1,4 @@
-/** `chaos --operations`: a trial for each library in each operation, and the table of what the operations cost. */
+/** `chaos --operations`: a trial for each library in each operation. */
 import { didYouMean } from "../../../options/suggestion.ts";
 import { counted, shown } from "../../../text.ts";
 import { groupedBy } from "../../history/history.ts";
@@ -7,7 +7,6 @@ import { type Contestant, libraryContestant } from "../compare/contestants.ts";
 import { installed, type LibraryName } from "../compare/libraries.ts";
 import type { Site } from "../compare/site.ts";
 import { type Script, type Trial, trialOf } from "../compare/trial.ts";
-import type { ScenarioRecord } from "../results/record.ts";
 import type { Measurements } from "../results/result.ts";
 import { costOf, PROCESSES, type Promised } from "./load.ts";
 import { type Operation, OPERATIONS } from "./operations.ts";
@@ -20,18 +19,25 @@ export const CONCURRENCY = 8;
 const FAILOVER_PAUSE_MS = { sentinel: 2_000, address: 7_000 } as const;
 
 /** By their names in `--only`. Only `strict` promises one holder through a failover. */
-const LOCKS: Readonly<Record<string, LibraryName>> = {
+export const LOCKS: Readonly<Record<string, LibraryName>> = {
   strict: "holdfast",
   trust: "holdfast single",
   redlock: "redlock 5",
   "redis-semaphore": "redis-semaphore",
 };
 
+/** A quorum is strict by default, and has no use for `trust`. */
+function locksIn({ isQuorum }: Operation): string[] {
+  return Object.keys(LOCKS).filter((lock) => isQuorum !== true || lock !== "trust");
+}
+
 /** `only` names operations, locks, or trials such as `restart/strict`. By default, a library that is not installed is left out. */
 export function operationTrials(only: readonly string[] | undefined, seed: string): Trial[] {
   const names = only ?? [];
   const [operations, locks] = [OPERATIONS.map(({ name }) => name), Object.keys(LOCKS)];
-  const all = OPERATIONS.flatMap((operation) => locks.map((lock) => trialFor(operation, lock, seed)));
+  const all = OPERATIONS.flatMap((operation) =>
+    locksIn(operation).map((lock) => trialFor(operation, lock, seed)),
+  );
   const known = [...operations, ...locks, ...all.map(({ name }) => name)];
   const unknown = names.find((name) => !known.includes(name));
   if (unknown !== undefined)
@@ -44,17 +50,17 @@ export function operationTrials(only: readonly string[] | undefined, seed: strin
   return all.filter((trial) => names.includes(trial.name) || (!areAllTrials && isChosen(trial)));
 }
 
-function contestantFor(lock: string): Contestant {
+function contestantFor(lock: string, servers: number): Contestant {
   const library = LOCKS[lock] ?? "holdfast";
   const contestant = libraryContestant(library);
   const command = [...contestant.command, "operations"];
   const isThere = library.startsWith("holdfast") || installed(library) !== undefined;
   const missing = isThere ? undefined : `${library} is not installed in this project`;
-  return { ...contestant, name: lock, command, forFailover: command, servers: 1, missing };
+  return { ...contestant, name: lock, command, forFailover: command, servers, missing };
 }
 
 function trialFor(operation: Operation, lock: string, seed: string): Trial {
-  const { name, title, failover, start } = operation;
+  const { name, title, failover, start, isQuorum = false } = operation;
   const script: Script = {
     name,
     title,
@@ -64,9 +70,10 @@ function trialFor(operation: Operation, lock: string, seed: string): Trial {
     ttlMs: TTL_MS,
     play: (site) => measure(operation, site),
   };
-  const trial = trialOf(script, contestantFor(lock), seed);
-  const expect = lock === "strict" ? {} : { breaks: "its server is neither replaced nor restarted" };
-  return { ...trial, name: `${name}/${lock}`, locker: { ...trial.locker, mode: "single" }, expect };
+  const trial = trialOf(script, contestantFor(lock, isQuorum ? 3 : 1), seed);
+  const breaks = isQuorum ? "its servers keep their data" : "its server is neither replaced nor restarted";
+  const locker = { ...trial.locker, mode: isQuorum ? "quorum" : "single" } as const;
+  return { ...trial, name: `${name}/${lock}`, locker, expect: lock === "strict" ? {} : { breaks } };
 }
 
 function promisedIn(operation: Operation, lock: string): Promised | undefined {
@@ -74,6 +81,7 @@ function promisedIn(operation: Operation, lock: string): Promised | undefined {
   if (lock === "trust")
     return { returnMs: SETTLE_MS + (replacesServer ? 1.01 * TTL_MS : 0), keepsLease: false };
   if (lock !== "strict") return undefined;
+  if (operation.isQuorum === true && !replacesServer) return { returnMs: SETTLE_MS, keepsLease: true };
   const pauseMs = failover === undefined ? 0 : FAILOVER_PAUSE_MS[failover];
   return { returnMs: SETTLE_MS + 1.01 * TTL_MS + pauseMs, keepsLease: !outlastsLease };
 }
@@ -100,38 +108,4 @@ async function measure(operation: Operation, site: Site): Promise<Measurements> 
     "longest pause ms": Math.round(longestPauseMs),
     "first failure": first,
   };
-}
-
-const HEADINGS = ["Operation", "Lock", "Failed calls", "Lost leases", "Two holders", "Longest pause"];
-
-/** As Markdown, which also reads well in a terminal. */
-export function operationsTable(records: readonly ScenarioRecord[]): string {
-  const rows = OPERATIONS.flatMap(({ name }) =>
-    Object.keys(LOCKS)
-      .flatMap((lock) =>
-        records.filter((each) => each.name === `${name}/${lock}`).map((each) => [lock, ...cellsOf(each)]),
-      )
-      .map((cells, index) => [index === 0 ? name : "", ...cells]),
-  );
-  const widths = HEADINGS.map((heading, at) =>
-    Math.max(heading.length, ...rows.map((row) => row[at]?.length ?? 0)),
-  );
-  const line = (cells: readonly string[]) =>
-    `| ${widths.map((width, at) => (cells[at] ?? "").padEnd(width)).join(" | ")} |`;
-  return [HEADINGS, widths.map((width) => "-".repeat(width)), ...rows].map(line).join("\n");
-}
-
-/** A trial that did not reach its end has no figures, and says why in its own line of the output. */
-function cellsOf({ measured = {}, verdict }: ScenarioRecord): string[] {
-  if (measured["calls"] === undefined) return [verdict];
-  const seconds = (name: string) => {
-    const ms = Number(measured[name]);
-    return ms === 0 ? "0" : `${(ms / 1_000).toFixed(ms < 100 ? 2 : 1)} s`;
-  };
-  return [
-    String(measured["failed calls"]),
-    String(measured["lost leases"]),
-    seconds("overlap ms"),
-    seconds("longest pause ms"),
-  ];
 }
