@@ -40,6 +40,9 @@ export type Cause =
   | "lacks-replicas"
   | "no-script"
   | "wrong-type"
+  // The list of nodes.
+  | "too-far"
+  | "several-servers"
   // A cluster.
   | "moved"
   | "migrating"

@@ -285,8 +285,9 @@ function describeShortage(quorum: number, nodes: readonly NodeReport[]): string 
 
 function quorumAdvice(nodes: readonly NodeReport[]): string {
   const question = doesRedisRun(nodes);
-  const causes = nodes.flatMap(({ reason, quarantineCause = "data-loss" }) =>
-    reason === "quarantined" ? [quarantineCause] : [],
+  // Locks don't return by themselves where a name leads to several servers.
+  const causes = nodes.flatMap(({ reason, cause, quarantineCause = "data-loss" }) =>
+    reason === "quarantined" && cause !== "several-servers" ? [quarantineCause] : [],
   );
   return (question && `\n${question}`) + (causes.length > 0 ? `\n${quarantineAdvice(causes)}` : "");
 }

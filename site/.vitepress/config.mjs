@@ -32,6 +32,7 @@ const sidebar = [
     items: [
       { text: "Going to production", link: "/docs/production" },
       { text: "Servers", link: "/docs/servers" },
+      { text: "Zones and regions", link: "/docs/regions" },
       { text: "Operations", link: "/docs/operations" },
       { text: "Kubernetes", link: "/docs/kubernetes" },
       { text: "Routine operations", link: "/docs/routine-operations" },

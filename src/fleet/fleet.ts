@@ -93,7 +93,7 @@ export class RedisFleet implements Fleet {
     const guards = this.nodes.map(({ guard }) => guard);
     const context = { nodes: guards, terms: safety, quorum: this.#quorum, learnFloor, clock, nodeTime };
     this.lists = terms.lists && new ListWatch(guards, connections, terms.lists, clock);
-    this.#report = admissionReport(context, events, changed, this.lists);
+    this.#report = admissionReport({ ...context, warn: terms.warn }, events, changed, this.lists);
     this.#admission = new Admission(context, this.#report);
     // A server under two addresses shows only when it is read (G2).
     const names = this.nodes.map(({ name }) => name);
@@ -126,7 +126,7 @@ export class RedisFleet implements Fleet {
       const fault = this.misconfigured();
       if (fault !== undefined) throw fault;
       for (const node of this.nodes) node.checkMandate();
-      if (this.#closed || !this.isOut) {
+      if (this.#closed || this.#count(isGranting) >= this.#quorum) {
         await this.#allDecided(LAGGARDS_MS);
         return true;
       }
@@ -165,6 +165,7 @@ export class RedisFleet implements Fleet {
       decided,
       declare: async ({ guard }, isWanted) => {
         while (guard.isAdmitting) await this.#nextChange();
+        this.#admission.learnWhetherUsed(false);
         if (isWanted()) await this.#admission.admit(guard, { resetsFloor: resetsFences });
       },
     });
@@ -315,6 +316,10 @@ export class RedisFleet implements Fleet {
 /** How long a standing may last without an event that reports its end. */
 function lastsMs({ kind, quarantine, withholds }: Standing): number {
   return quarantine?.leftMs ?? (kind === "recovering" && withholds === undefined ? RECOVERING_MS : Infinity);
+}
+
+function isGranting({ kind, isTooFar }: Standing): boolean {
+  return kind === "votes" && isTooFar !== true;
 }
 
 function hasReturned(former: FleetNodeState | undefined, { state }: FleetNodeState): boolean {

@@ -20,6 +20,7 @@ import { withRemedy } from "../redis/remedies.ts";
 import { troubleOf } from "../redis/trouble.ts";
 import { QUIET_CHECK_MS } from "./schedule/activity.ts";
 import { DryRun } from "./scripts/dry-run.ts";
+import { Distance } from "./distance.ts";
 import { faultOf } from "./faults.ts";
 import { type GuardHost, NodeGuard, type NodeTerms } from "./guard/node-guard.ts";
 import { FORGET, HAS_VOTE, loadVote, resetFences, runScript, SPENT, VOTE } from "./scripts/node-scripts.ts";
@@ -31,6 +32,7 @@ import { ScriptCalls } from "./scripts/script-calls.ts";
 import { isUnchanged, weaknessOf } from "./guard/server-info.ts";
 import { ServerReadings } from "./guard/server-readings.ts";
 import { SpentRecords } from "./schedule/spent-records.ts";
+import { SeveralServers } from "./several-servers.ts";
 import { type NodeFacts, type Standing, standingOf, withheldVote } from "./standing.ts";
 
 export interface RedisNodeEvents {
@@ -75,6 +77,9 @@ export class RedisNode implements LockNode {
   readonly #pendingReleases: PendingReleases;
   readonly #spent: SpentRecords;
   readonly #dryRun: DryRun | undefined;
+  /** Undefined for a hash slot, of which there are thousands. */
+  readonly #distance: Distance | undefined;
+  readonly #severalServers = new SeveralServers();
   #reportedShortage: WaitResult | undefined;
   /** Why the last script of an admission failed. */
   #admissionCause: Cause | undefined;
@@ -89,12 +94,16 @@ export class RedisNode implements LockNode {
     this.guard = new NodeGuard(connection, terms, clock, this.#guardHost());
     this.scripts = new ScriptCalls(connection, this.guard, terms, clock);
     this.#dryRun = safety.access === "dry-run" ? new DryRun(connection, safety, clock) : undefined;
+    this.#distance = safety.serverMode === "cluster" ? undefined : new Distance(safety);
     this.#renewal = new MandateRenewal(this.guard, connection.authority.kind, events);
     this.#sender = { batches: [], unwritten: 0, isOnly: terms.fleetSize === 1, send: this.scripts.send };
     const where = { markerKey: ownKeys.marker, serverMode: safety.serverMode };
     this.#readings = new ServerReadings(connection, where, clock, {
       read: (server) => this.#onReading(this.#dryRun?.overlaid(server) ?? server),
-      markerRead: (server) => events.read(this.guard, server),
+      markerRead: (server) => {
+        this.#distance?.note(server);
+        events.read(this.guard, server);
+      },
       refused: (error) => this.#onRefusedReading(error),
     });
     this.#spent = new SpentRecords(clock, {
@@ -142,6 +151,13 @@ export class RedisNode implements LockNode {
     return weaknessOf(status.server, this.scripts.refusesInfo);
   }
 
+  get obstacle(): LockNode["obstacle"] {
+    const several = this.#severalServers.detailAt(this.#clock.coarseNow());
+    if (several !== undefined) return { cause: "several-servers", detail: several };
+    const far = this.#distance?.tooFar;
+    return far && { cause: "too-far", detail: far.detail };
+  }
+
   get isHealthy(): boolean {
     const isSilent = this.#connection.server?.connection.health?.isSilent === true;
     return this.guard.status.kind === "admitted" && !isSilent;
@@ -176,6 +192,7 @@ export class RedisNode implements LockNode {
     return {
       mandate: this.#renewal.need,
       replicaChecks: server?.replicas.checks,
+      distance: isReady && this.guard.status.server ? this.#distance : undefined,
       owesReleases: isReady && this.#pendingReleases.size > 0,
     };
   }
@@ -352,6 +369,8 @@ export class RedisNode implements LockNode {
       admissionCause: this.#admissionCause,
       shortage: shortage && { ...shortage, wanted: this.#terms.safety.waitReplicas },
       refusal: this.scripts.refusal,
+      distance: this.#distance,
+      severalServers: this.#severalServers.detailAt(now),
       address: () => this.#primaryAddress ?? this.name,
     };
   }
@@ -400,6 +419,8 @@ export class RedisNode implements LockNode {
     const server = guard.skipsInfo ? { ...read, evictedKeys: 0 } : read;
     if (guard.server !== undefined && guard.server.runId !== server.runId) scripts.forgetRefusal();
     guard.noteReading(server);
+    this.#distance?.note(server);
+    this.#severalServers.note(server);
     this.#connection.server?.identify(server.runId);
     this.#events.read(guard, server);
     if (this.#connection.isReady) scripts.probe();

@@ -1,6 +1,6 @@
 /**
  * May this server vote, and if not, why not and until when? Requests, retries, `ready()`, `nodes()`, events, metrics and errors all read
- * the answer of `standingOf`. To add a reason, add a line to one of its three steps.
+ * the answer of `standingOf`. To add a reason, add a line to one of its four steps.
  *
  * No grant rests on this file: node-guard.ts and the scripts check every vote themselves.
  */
@@ -15,6 +15,7 @@ import { prolongedBy } from "../protocol/report.ts";
 import type { ConnectionPhase } from "../redis/connection.ts";
 import { hasRemedy, withRemedy } from "../redis/remedies.ts";
 import type { Trouble } from "../redis/trouble.ts";
+import type { Distance } from "./distance.ts";
 import { unsent } from "./faults.ts";
 import { namesIncarnationOf } from "./guard/admission-rules.ts";
 import type { NodeStatus } from "./guard/node-status.ts";
@@ -48,6 +49,9 @@ export interface NodeFacts {
   readonly shortage: { readonly acknowledged: number; readonly wanted: number } | undefined;
   /** The error with which the server last refused to vote. */
   readonly refusal: Trouble | undefined;
+  readonly distance?: Pick<Distance, "tooFar" | "mayRefuseAll"> | undefined;
+  /** Set if the node's name leads to several servers. */
+  readonly severalServers?: string | undefined;
 }
 
 export interface Standing {
@@ -60,6 +64,8 @@ export interface Standing {
   readonly cause?: Cause | undefined;
   /** The reason with which a request for a lock fails without being sent. Undefined if it is sent. */
   readonly withholds?: Faulted["reason"] | "quarantined";
+  /** It is asked like any node that votes, but refuses each request as late. */
+  readonly isTooFar?: boolean;
   /** Waiting will not help. */
   readonly needsOperator?: boolean;
   readonly quarantine?: {
@@ -82,9 +88,7 @@ const CHECKING: Standing = { kind: "recovering", state: "admitted", detail: "may
 export function standingOf(facts: NodeFacts, now: Instant): Standing {
   return (
     standingOfConnection(facts, now - facts.heardAt > IDLE_MS) ??
-    byAdmission(facts) ??
-    byVotingRules(facts, now) ??
-    VOTES
+    byList(byAdmission(facts) ?? byVotingRules(facts, now) ?? VOTES, facts)
   );
 }
 
@@ -153,6 +157,19 @@ function byVotingRules(facts: NodeFacts, now: Instant): Standing | undefined {
     return { kind: "out", state: "excluded", detail, cause: refusal.cause };
   }
   return isBeingChecked(facts) ? CHECKING : undefined;
+}
+
+/** Step 4: does the server fit the user's list and options? This changes what is said of it, and never what is sent. */
+function byList(standing: Standing, { distance, severalServers }: NodeFacts): Standing {
+  const isAsked = standing.withholds === undefined && standing.kind !== "out";
+  if (severalServers !== undefined && !isAsked)
+    return { ...standing, cause: "several-servers", detail: severalServers };
+  const { tooFar, mayRefuseAll = false } = distance ?? {};
+  if (tooFar === undefined) return isAsked && mayRefuseAll ? CHECKING : standing;
+  const { detail, refusesAll } = tooFar;
+  if (isAsked && refusesAll)
+    return { ...standing, state: "excluded", cause: "too-far", detail, isTooFar: true };
+  return { ...standing, cause: standing.cause ?? "too-far", detail: `${standing.detail}; ${detail}` };
 }
 
 /** G14, P1: what the client knows of the server is old, and it is asking. A reply at a new epoch is followed by a reading (P5). */

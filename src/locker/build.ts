@@ -161,7 +161,8 @@ function fleetTermsOf({
   const isExclusive = settings.waitReplicas > 0;
   const times = { connectTimeoutMs, silenceMs, clientName: clientName(owner), isExclusive, unref };
   const keptMs = settings.hasFenceTtl ? Infinity : (forgetAfterMs ?? FORGET_AFTER_MS);
-  return { safety, servers: servers(), times, forgetAfterMs: keptMs, hasChosenGuard, warn, watchSchedule };
+  const warningTerms = { hasChosenGuard, isQuorum: settings.mode === "quorum", warn };
+  return { safety, servers: servers(), times, forgetAfterMs: keptMs, watchSchedule, ...warningTerms };
 }
 
 /** Longer than several node timeouts, so that releases can still queue behind their unanswered acquires. */

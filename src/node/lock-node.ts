@@ -214,6 +214,8 @@ export interface LockNode extends Voter {
   readonly heardAt?: Instant | undefined;
   /** K5: whether it is connected, and has passed all its requests to the connection. Never affects a vote. */
   readonly isFlushed?: boolean;
+  /** Why its votes fail, if they would blame something else, such as its clock. Affects only messages. */
+  readonly obstacle?: { readonly cause: Cause; readonly detail: string } | undefined;
   /** Whether it supports `ExtendRequest.others`. */
   readonly extendsTogether?: boolean;
 

@@ -1,4 +1,5 @@
 /** Describes votes for errors and events. The texts are for operators, so they cite no rule numbers. */
+import type { Cause } from "../cause.ts";
 import { leadMs } from "../clock/validity.ts";
 import type { NodeReport } from "../errors.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
@@ -28,18 +29,31 @@ export function reportsOfTally(tally: Tally | undefined, nodeKeys: readonly stri
 }
 
 export function reportsOf(nodes: readonly LockNode[], ballot: Ballot, question: Asked): NodeReport[] {
-  return nodes.map(({ name: node }, index) => {
+  return nodes.map(({ name: node, obstacle }, index) => {
     const [vote, isAsked] = [ballot.votes[index], ballot.asked[index] === true];
     const terms = termsOf(vote, isAsked, question.clockWindowMs);
     const latencyMs = vote === undefined || vote.kind === "faulted" ? undefined : vote.tookMs;
     const report = { node, ...terms, detail: detailOf(vote, isAsked, ballot, question), latencyMs };
-    if (vote?.kind === "refused" && vote.reason === "quarantined" && vote.cause !== undefined)
-      return { ...report, quarantineCause: vote.cause };
-    if (vote?.kind === "faulted") return withCause(report, vote.cause);
-    if (!isHeldVote(vote)) return report;
-    const { holder, remainingMs } = vote;
-    return { ...report, holder, remainingMs: remainingMs < 0 ? Infinity : remainingMs };
+    const isExplained = obstacle !== undefined && EXPLAINS[obstacle.cause]?.includes(terms.reason) === true;
+    return isExplained && !ballot.won
+      ? withCause({ ...withFacts(report, vote), detail: obstacle.detail }, obstacle.cause)
+      : withFacts(report, vote);
   });
+}
+
+/** By a node's obstacle, the reasons that follow from it. */
+const EXPLAINS: Partial<Record<Cause, readonly string[]>> = {
+  "too-far": ["clock", "timeout", "pending"],
+  "several-servers": ["quarantined", "not-admitted", "unadmitted"],
+};
+
+function withFacts(report: NodeReport, vote: Vote | undefined): NodeReport {
+  if (vote?.kind === "refused" && vote.reason === "quarantined" && vote.cause !== undefined)
+    return { ...report, quarantineCause: vote.cause };
+  if (vote?.kind === "faulted") return withCause(report, vote.cause);
+  if (!isHeldVote(vote)) return report;
+  const { holder, remainingMs } = vote;
+  return { ...report, holder, remainingMs: remainingMs < 0 ? Infinity : remainingMs };
 }
 
 /** The same report for every node. */

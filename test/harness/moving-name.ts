@@ -15,8 +15,12 @@ interface LookupOptions {
 
 type LookupCallback = (error: Error | null, address: unknown, family?: number) => void;
 
-/** `lookupMs` delays each lookup. */
-export function movingName(host: string, address: string, lookupMs = 0): MovingName {
+/** `lookupMs` delays each lookup. A function gives the addresses of each answer. */
+export function movingName(
+  host: string,
+  address: string | (() => readonly string[]),
+  lookupMs = 0,
+): MovingName {
   const real = dns.lookup;
   let currentAddress = address;
   const lookup = (
@@ -27,8 +31,15 @@ export function movingName(host: string, address: string, lookupMs = 0): MovingN
     if (name !== host) return (real as (...args: unknown[]) => void)(name, options, callback);
     const answer = typeof options === "function" ? options : callback;
     const isAll = typeof options === "object" && options.all === true;
-    const respond = () =>
-      isAll ? answer?.(null, [{ address: currentAddress, family: 4 }]) : answer?.(null, currentAddress, 4);
+    const respond = () => {
+      const all = typeof currentAddress === "string" ? [currentAddress] : currentAddress();
+      return isAll
+        ? answer?.(
+            null,
+            all.map((each) => ({ address: each, family: 4 })),
+          )
+        : answer?.(null, all[0], 4);
+    };
     setTimeout(respond, lookupMs);
   };
   dns.lookup = lookup as unknown as typeof dns.lookup;

@@ -70,7 +70,9 @@ export class CommandLocker implements AsyncDisposable {
         if (link === undefined) return [];
         const shard = this.settings.mode === "cluster" ? state.node : home.name;
         const { runId, marker } = voter?.server.guard.status.server ?? {};
-        return [{ shard, link, health: healthOf(state, voter), runId, marker, voter }];
+        return [
+          { shard, link, health: { ...healthOf(state, voter), ...distanceOf(voter) }, runId, marker, voter },
+        ];
       });
     });
   }
@@ -117,13 +119,21 @@ export class DryLocker extends CommandLocker {
 }
 
 function isJudged({ voter, health }: Member): boolean {
-  return voter ? voter.server.standing().kind !== "recovering" : health.state !== "connecting";
+  if (voter === undefined) return health.state !== "connecting";
+  return (
+    voter.server.standing().kind !== "recovering" && voter.server.stepFacts().distance?.isUnsure !== true
+  );
 }
 
 function voterOf(home: Shard, index: number): Voter | undefined {
   const node = home.fleet.nodes[index];
   const server = node instanceof Slot ? node.fleet.nodes[0] : node;
   return node !== undefined && server instanceof RedisNode ? { home, node, server } : undefined;
+}
+
+function distanceOf(voter: Voter | undefined): Pick<NodeHealth, "tooFar"> {
+  const obstacle = voter?.server.obstacle;
+  return obstacle?.cause === "too-far" ? { tooFar: obstacle.detail } : {};
 }
 
 /** The locker acts as if it had admitted a new incarnation. The server still awaits that. */

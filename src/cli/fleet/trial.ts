@@ -11,6 +11,7 @@ import { machine } from "../../locker/environment.ts";
 import { fenceKey } from "../../node/key-names.ts";
 import type { Faulted, NodeSnapshot, Vote } from "../../node/lock-node.ts";
 import { NEUTRAL_ADMISSION } from "../../node/memory/node-admission.ts";
+import { quorumOf } from "../../node/quorum.ts";
 import { leastFenceTtlMs } from "../../options/safety-terms.ts";
 import { resolveOptions } from "../../options/settings.ts";
 import type { AttemptRequest, Denial, Grant, LockProtocol } from "../../protocol/contract.ts";
@@ -57,6 +58,9 @@ export class Trial {
   /** The members with the results in their health. Tries them in parallel, so that the timeouts of dead nodes do not add up. */
   async run(members: readonly Member[]): Promise<readonly Member[]> {
     const shards = [...groupByShard(members).values()].map(async (shard) => {
+      // The locker's estimate of the time follows the far majority, so a near server would be blamed for its clock.
+      const near = shard.filter(({ health }) => health.votes === true || health.cause !== "too-far");
+      if (near.length < quorumOf(shard.length)) return shard;
       const tried = shard.map(async (member) => ({ ...member, health: await this.#tryNode(member) }));
       return this.#tryTogether(await Promise.all(tried));
     });
@@ -119,7 +123,9 @@ export class Trial {
     if (outcome.kind === "granted") return shard;
     const reports = outcome.reports();
     return shard.map((member, index) =>
-      proven.includes(member) ? { ...member, health: denied(member, reports[index]) } : member,
+      proven.includes(member) && reports[index]?.detail !== "granted"
+        ? { ...member, health: denied(member, reports[index]) }
+        : member,
     );
   }
 

@@ -11,6 +11,8 @@ export interface NodeHealth extends FleetNodeState {
   readonly isUntested?: boolean | undefined;
   /** A risk to exclusion that does not stop the node from voting. */
   readonly warning?: string | undefined;
+  /** Set if the server is too far for the options. */
+  readonly tooFar?: string | undefined;
   /** The server's weaker guarantee, if the trial found one. */
   readonly weakness?: string | undefined;
 }

@@ -1,15 +1,14 @@
 /** The part of the restart guard that cannot admit a node: events, explanations and delays. */
-import { ConfigError } from "../../errors.ts";
+import type { ConfigError } from "../../errors.ts";
 import type { Events } from "../../events.ts";
 import { otherVersionDetail } from "../../node/marker-text.ts";
 import { clockDetail } from "../../protocol/report.ts";
 import type { GuardTerms } from "./admission-rules.ts";
 import type { AdmissionContext, AdmissionListener } from "./admission.ts";
+import { Duplicates } from "./duplicates.ts";
+import { firstStart } from "./first-start.ts";
 import type { NodeGuard } from "./node-guard.ts";
 import { objection } from "./server-info.ts";
-
-/** G4: how long a client that missed a node of a new fleet waits for another client to declare it. */
-const DECLARING_MS = 3_000;
 
 export interface AdmissionReport extends AdmissionListener {
   /** G2: the error for two addresses that have led to one server since the first contact. */
@@ -23,15 +22,14 @@ interface OtherClients {
 }
 
 export function admissionReport(
-  context: AdmissionContext,
+  context: AdmissionContext & { readonly warn?: (code: string, message: string) => void },
   events: Events,
   settled: () => void,
   lists?: OtherClients,
 ): AdmissionReport {
-  const { nodes, terms, nodeTime, clock } = context;
-  const waitsUntil = terms.restartGuard === "first-use" ? clock.coarseNow() + DECLARING_MS : -Infinity;
+  const { nodes, terms, nodeTime } = context;
   const own = guardWords(terms, nodes.length);
-  const duplicates = new Set<NodeGuard>();
+  const duplicates = new Duplicates(context);
   const reportedOptions = new Map<string, string>();
   return {
     get options() {
@@ -41,10 +39,7 @@ export function admissionReport(
     objection: (_, server) => objection(server, terms, nodes.length === 1),
     clockRead: ({ name, index }) =>
       events.emit(() => ({ type: "node-clock", node: name, skewMs: nodeTime.skewMs(index) ?? 0 })),
-    waitsForOthers({ watch, server }) {
-      const isBlank = server?.marker === undefined && watch.incarnation === undefined;
-      return isBlank && clock.coarseNow() < waitsUntil && nodes.every(isBlankOrJustDeclared);
-    },
+    ...firstStart(context),
     clockDisagrees(node) {
       const [{ status }, detail] = [node, disagreement(node, context)];
       if (status.kind === "unadmitted" && status.detail !== detail) node.become({ ...status, detail });
@@ -60,8 +55,9 @@ export function admissionReport(
       else lists.whenAdmitterRuns(node, report);
     },
     duplicate(node, first, runId) {
-      if (node.status.kind === "connecting") duplicates.add(node);
-      return `it is the same server as ${first.name} (run_id ${runId}), which has its vote under that name`;
+      const detail = `it is the same server as ${first.name} (run_id ${runId}), which has its vote under that name`;
+      duplicates.note(node, first, detail);
+      return detail;
     },
     refused(reply, tauUs) {
       if (reply.kind === "faulted") return `not admitted: ${reply.detail}`;
@@ -70,22 +66,8 @@ export function admissionReport(
         return "not admitted: the server was restarted, promoted or replaced while it was asked";
       return `not admitted: ${clockDetail((reply.nowUs - tauUs) / 1_000, terms.clockWindowMs)}`;
     },
-    misconfigured() {
-      for (const node of duplicates) {
-        const { status } = node;
-        if (status.kind === "excluded")
-          return new ConfigError(`nodes: ${node.name}: ${status.detail}; a quorum needs independent servers`);
-        duplicates.delete(node);
-      }
-      return undefined;
-    },
+    misconfigured: () => duplicates.error(),
   };
-}
-
-function isBlankOrJustDeclared({ status }: NodeGuard): boolean {
-  const { marker, nodeUs = 0 } = status.server ?? {};
-  if (marker === undefined) return true;
-  return marker.declared === "first-use" && nodeUs - marker.sinceUs < DECLARING_MS * 1_000;
 }
 
 function disagreement(

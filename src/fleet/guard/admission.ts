@@ -27,6 +27,8 @@ export interface AdmissionListener {
   objection(node: NodeGuard, server: ServerInfo): { readonly detail: string } | undefined;
   clockRead(node: NodeGuard): void;
   admitted(node: NodeGuard, marker: Marker): void;
+  /** G4: whether to wait for the rest, if the servers that were reached are new. */
+  waitsForServers(reached: number): boolean;
   waitsForOthers(node: NodeGuard): boolean;
   settled(): void;
   duplicate(node: NodeGuard, first: NodeGuard, runId: string): string;
@@ -110,12 +112,17 @@ export class Admission {
     }
   }
 
-  /** G4: decided once and early, since a fleet that loses all data later also looks unused. True in the deciding call. */
-  learnWhetherUsed(): boolean {
+  /** G4: decided once and before any admission, since a fleet that loses all data later also looks unused. True in the deciding call. */
+  learnWhetherUsed(mayWait: boolean = true): boolean {
     const { nodes } = this.#context;
     if (this.#unused !== undefined || nodes.some(({ status }) => status.kind === "connecting")) return false;
     const servers = nodes.flatMap(({ status }) => status.server ?? []);
-    this.#wasUnused = servers.length === nodes.length && servers.every(({ marker }) => marker === undefined);
+    const [areNew, areAll] = [
+      servers.every(({ marker }) => marker === undefined),
+      servers.length === nodes.length,
+    ];
+    if (mayWait && areNew && !areAll && this.#listener.waitsForServers(servers.length)) return false;
+    this.#wasUnused = areNew && areAll;
     this.#unused = new Set(this.#wasUnused ? servers.map(incarnationOf) : []);
     return true;
   }

@@ -215,7 +215,7 @@ export interface ServerTerms {
 export function objection(server: ServerInfo, terms: ServerTerms, isOnly: boolean): Objection | undefined {
   const wrongKind = kindObjection(server, terms.serverMode) ?? identityObjection(server, terms, isOnly);
   if (wrongKind !== undefined) return { detail: wrongKind, isLasting: true };
-  const detail = stateObjection(server, terms.allowEviction);
+  const detail = stateObjection(server, terms.allowEviction, isOnly);
   return detail === undefined ? undefined : { detail, isLasting: server.role === "master" };
 }
 
@@ -269,10 +269,13 @@ function guardAdviceFor({ lacks, serverMode }: Pick<ServerInfo, "lacks" | "serve
   return `give one such server and restartGuard: "trust", and fence your writes${withReplicas}; or give servers of Redis or Valkey, see docs/servers.md`;
 }
 
-function stateObjection(server: ServerInfo, allowEviction: boolean): string | undefined {
+export const REPLICAS_ARE_NO_QUORUM =
+  'A master and its replicas are one node, not a quorum: list independent servers, or give only that node, with mode: "single" and restartGuard: "strict"';
+
+function stateObjection(server: ServerInfo, allowEviction: boolean, isOnly: boolean): string | undefined {
   if (!Number.isSafeInteger(server.nodeUs)) return "it does not report its time";
   if (server.role !== "master")
-    return `it is not a master but has the role ${server.role}: a replica may lack writes that its master acknowledged; unless a failover is under way, give the address of the master`;
+    return `it is not a master but has the role ${server.role}: a replica may lack writes that its master acknowledged; unless a failover is under way, give the address of the master${isOnly ? "" : `. ${REPLICAS_ARE_NO_QUORUM}`}`;
   if (mayEvict(server) && !allowEviction)
     return `its maxmemory-policy is ${server.maxMemoryPolicy}: it may evict held locks; set noeviction (or allowEviction)`;
   return undefined;

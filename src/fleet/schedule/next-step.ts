@@ -10,17 +10,19 @@ import { MANDATE_MS } from "../../mandate/authority.ts";
 import type { MandateNeed } from "../../mandate/renewal.ts";
 import type { FleetNodeState } from "../../node/fleet.ts";
 import type { ReplicaChecks } from "../../redis/requests/replica-waits.ts";
+import type { Distance } from "../distance.ts";
 import { QUIET_CHECK_MS } from "./activity.ts";
 
 /**
  * - `check-up`: read INFO, the time and the marker, and renew a lapsed mandate. A quiet locker reads only INFO (G13).
  * - `clocks`: read the time and the marker, together with all other nodes, since an admission needs q fresh clocks (G3).
  * - `quarantine`: read the time and the marker of this node.
+ * - `distance`: read the server again, to tell whether its slow replies are its distance.
  * - `mandate`: ask whoever names the primary (P1).
  * - `replicas`: ask whether the replicas have caught up (G10).
  * - `releases`: repeat the releases that it has not confirmed (C5).
  */
-export type Task = "check-up" | "clocks" | "quarantine" | "mandate" | "replicas" | "releases";
+export type Task = "check-up" | "clocks" | "quarantine" | "distance" | "mandate" | "replicas" | "releases";
 
 export type Steps = Readonly<Record<Task, Instant | undefined>>;
 
@@ -46,6 +48,8 @@ export interface StepFacts {
   readonly mandate: MandateNeed;
   /** Set while too few replicas acknowledge writes. */
   readonly replicaChecks: ReplicaChecks | undefined;
+  /** Undefined while the server can't be read. */
+  readonly distance?: Pick<Distance, "isUnsure" | "tooFar" | "slowReadings"> | undefined;
   /** False without a session, since the next one repeats them all. */
   readonly owesReleases: boolean;
 }
@@ -58,6 +62,7 @@ const CLOCKS_MS_MIN = 250;
 const CLOCKS_ROUND_TRIPS = 3;
 /** Another client may end a quarantine with `init` (G4). */
 const QUARANTINE_MS = 1_000;
+const DISTANCE_MS_MIN = 50;
 /** Leaves nearly half of a mandate for the reply. Behind an address, each renewal is a new connection. */
 const RENEW_MS = MANDATE_MS / 2;
 /** While a node has no mandate, every lock waits for the next question. */
@@ -76,6 +81,7 @@ export function nextSteps(node: StepFacts, fleet: FleetFacts, now: Instant): Ste
     clocks: clocksAt(fleet, now),
     // Also at its end, which only a reading makes final (G3) and reports.
     quarantine: isQuarantined ? now + Math.min(QUARANTINE_MS, quarantineLeftMs) : undefined,
+    distance: distanceAt(node, now),
     mandate: mandateAt(node.mandate, fleet),
     replicas:
       replicaChecks &&
@@ -104,6 +110,13 @@ function clocksAt(fleet: FleetFacts, now: Instant): Instant | undefined {
   );
   // A check-up reads the clocks too.
   return pauseMs < checkUpMs(fleet) ? now + pauseMs : undefined;
+}
+
+/** At once while it is unsure, since `ready()` waits. Then ever more rarely, in case the process was only busy. */
+function distanceAt({ distance }: StepFacts, now: Instant): Instant | undefined {
+  if (distance?.isUnsure === true) return now;
+  const pauseMs = distance?.tooFar === undefined ? Infinity : DISTANCE_MS_MIN * 2 ** distance.slowReadings;
+  return pauseMs < CHECK_UP_MS ? now + pauseMs : undefined;
 }
 
 function mandateAt(need: MandateNeed, { nextBeat }: FleetFacts): Instant | undefined {

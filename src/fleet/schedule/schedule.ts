@@ -104,6 +104,7 @@ export class Schedule {
     if (checkUp === "full") node.checkFully();
     else if (checkUp === "rare") node.checkQuietly();
     else if (tasks.has("clocks") || tasks.has("quarantine")) node.checkMarker();
+    if (tasks.has("distance")) void this.#await(plan, "distance", node.reread());
     if (tasks.has("mandate")) node.renewMandate();
     if (tasks.has("releases")) node.repeatReleases();
     if (tasks.has("replicas")) void this.#await(plan, "replicas", node.checkReplicas());

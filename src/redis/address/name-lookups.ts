@@ -28,6 +28,19 @@ const underWay = new Map<string, Lookup>();
 const lateNames = new Set<string>();
 let lastOfLate: Promise<unknown> = Promise.resolve();
 
+/** The names whose last answer had several addresses of one family. */
+const manifoldNames = new Set<string>();
+
+export function hasSeveralAddresses(host: string | undefined): boolean {
+  return manifoldNames.has(host ?? "");
+}
+
+/** The host in a node's name, if a resolver decides where it leads. */
+export function hostIn(nodeName: string): string | undefined {
+  const [, host] = /^([^:/[]+):\d+(?:\/\d+)?$/.exec(nodeName) ?? [];
+  return host === undefined || host === "localhost" || isIP(host) !== 0 ? undefined : host;
+}
+
 /** Settles when the name has an address; rejects with the resolver's error, or when the dial is given up. */
 export async function resolvable(name: ServerName, signal: AbortSignal): Promise<void> {
   const { host } = name;
@@ -60,7 +73,7 @@ function begun(key: string, host: string, family: 0 | 4 | 6): Lookup {
   const isLate = lateNames.has(key);
   const answered = (isLate ? lastOfLate : Promise.resolve())
     // Its turn may come after all dials were given up: a look-up would keep the process alive.
-    .then(() => (lookup.waiting > 0 ? promisify(dns.lookup)(host, { family, all: true }) : undefined))
+    .then(() => (lookup.waiting > 0 ? lookUp(host, family) : undefined))
     .finally(() => {
       underWay.delete(key);
       if (!lookup.isLate) lateNames.delete(key);
@@ -70,6 +83,14 @@ function begun(key: string, host: string, family: 0 | 4 | 6): Lookup {
   if (isLate) lastOfLate = settled;
   underWay.set(key, lookup);
   return lookup;
+}
+
+async function lookUp(host: string, family: 0 | 4 | 6): Promise<void> {
+  const answer = [await promisify(dns.lookup)(host, { family, all: true })].flat();
+  const countOf = (wanted: number) =>
+    new Set(answer.flatMap((each) => (each.family === wanted ? each.address : []))).size;
+  if (Math.max(countOf(4), countOf(6)) > 1) manifoldNames.add(host);
+  else manifoldNames.delete(host);
 }
 
 function unlessAborted(promise: Promise<unknown>, signal: AbortSignal): Promise<unknown> {

@@ -359,6 +359,22 @@ describe("G4: first-use", () => {
     expect(node.requests).toMatchObject([{ declared: undefined }]);
   });
 
+  test.each<[string, boolean, (fleet: AdmittingFleet) => unknown]>([
+    ["the others are new", false, () => {}],
+    ["init can't wait", true, (fleet) => fleet.admission.learnWhetherUsed(false)],
+    ["one has a marker", true, (fleet) => (fleet.node(0).establish(), fleet.read(fleet.node(0)))],
+    ["it is reached", true, (fleet) => fleet.read(fleet.node(1))],
+  ])(
+    "while it waits for an unreachable server and %s, first-use has decided: %s",
+    async (_, hasDecided, happen) => {
+      const fleet = new AdmittingFleet(2, TERMS);
+      fleet.listener.waitsForServers = (reached) => reached > 0;
+      await fleet.readAt(0, 0);
+      fleet.node(1).become({ kind: "unreachable", detail: "" });
+      expect(happen(fleet) === true || fleet.admission.learnWhetherUsed()).toBe(hasDecided);
+    },
+  );
+
   test("first-use doesn't declare a server new once another client has admitted it", async () => {
     const { fleet, node } = await decided();
     node.establish();

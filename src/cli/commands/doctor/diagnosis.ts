@@ -10,9 +10,17 @@ import {
   widerLists,
 } from "../../../fleet/lists/other-lists.ts";
 import type { Cause } from "../../../cause.ts";
+import { LIST_EACH_SERVER } from "../../../fleet/several-servers.ts";
+import { hasSeveralAddresses } from "../../../redis/address/name-lookups.ts";
 import { remedyFor } from "../../../redis/remedies.ts";
 import type { Trouble } from "../../../redis/trouble.ts";
-import { evictionDoubtIn, guardAdviceIn, roleIn, weaknessIn } from "../../../fleet/guard/server-info.ts";
+import {
+  evictionDoubtIn,
+  guardAdviceIn,
+  REPLICAS_ARE_NO_QUORUM,
+  roleIn,
+  weaknessIn,
+} from "../../../fleet/guard/server-info.ts";
 import type { QuarantineCause } from "../../../node/lock-node.ts";
 import type { Settings } from "../../../options/settings.ts";
 import { serverMode, type ServerReport } from "../../fleet/server-report.ts";
@@ -47,6 +55,8 @@ interface Diagnosis {
   readonly okToStop: boolean;
 }
 
+type ClockReading = Pick<ServerReport, "offsetMs" | "uncertaintyMs">;
+
 type FleetVerdict = LockVerdict & { readonly readiness: Readiness | undefined };
 
 export interface ShardDiagnosis extends Diagnosis {
@@ -67,7 +77,8 @@ export function diagnoseAll({ settings, shards }: Examination): ShardDiagnosis[]
 function diagnose(checked: readonly CheckedNode[], settings: DoctorSettings, list?: OwnList): Diagnosis {
   const servers = checked.map(({ server }) => server);
   const reached = servers.filter(({ trouble }) => trouble === undefined);
-  const median = lowerMedian(reached.map(({ offsetMs }) => offsetMs)) ?? 0;
+  const medianMs = lowerMedian(reached.map(({ offsetMs }) => offsetMs));
+  const median = reached.find(({ offsetMs }) => offsetMs === medianMs) ?? { offsetMs: 0, uncertaintyMs: 0 };
   const verdict = lockVerdict(checked.map(({ trial }) => trial));
   const readiness = settings.mode === "quorum" ? readinessOf(checked, settings) : undefined;
   const stop = readiness && stopVerdict(readiness);
@@ -127,7 +138,7 @@ function sentinelFindings({ server, sentinels, trial }: CheckedNode, settings: D
 
 function checkNode(
   { server, trial, notice }: CheckedNode,
-  medianOffsetMs: number,
+  median: ClockReading,
   settings: DoctorSettings,
 ): Check[] {
   const { trouble, info } = server;
@@ -141,13 +152,14 @@ function checkNode(
   const checks: (Check | undefined)[] = [
     { check: "reachable", verdict: "good", detail: describeProduct(info) + describeUptime(info) },
     checkMode(info, settings),
-    checkRole(server),
+    checkRole(server, settings),
     defeatsGuard ? undefined : checkFailover(server, settings, allowsStrict),
     weakness === undefined ? undefined : checkIdentity(weakness, info),
     checkEviction(info, settings),
     checkMemory(info),
     defeatsGuard ? undefined : checkPersistence(info, settings, allowsStrict),
-    checkClock(server, medianOffsetMs, settings),
+    checkClock(server, median, settings),
+    checkDistance(trial),
     checkAdmission(server, trial, settings),
     checkLock(trial),
     notice && checkNotices(notice),
@@ -175,8 +187,11 @@ function checkLock({ state, votes, detail, cause, quarantine }: NodeHealth): Che
 const ACL_ADVICE =
   "grant its user the permissions that docs/operations.md lists under ACL rules; if they restrict keys, give --probe-prefix";
 
+const DISTANCE_ADVICE = "set those options, or use a nearer server; see docs/regions.md";
+
 /** For causes that may pass by themselves, and so have no remedy in a locker's errors. */
 const ADVICE: Partial<Record<Cause, string>> = {
+  "too-far": DISTANCE_ADVICE,
   "out-of-memory": "raise maxmemory, or move other data away; held locks are still extended and released",
   busy: "another client's script blocks the server: wait for it, or stop it with SCRIPT KILL",
   "cannot-save":
@@ -268,7 +283,7 @@ function unreachableFinding({ cause, detail }: Trouble): Check {
   return { check: "reachable", verdict: "bad", detail, advice };
 }
 
-function checkRole({ info, sentinel }: ServerReport): Check {
+function checkRole({ info, sentinel }: ServerReport, { mode }: DoctorSettings): Check {
   const found = roleIn(info);
   if (found === "master")
     return {
@@ -281,7 +296,8 @@ function checkRole({ info, sentinel }: ServerReport): Check {
     verdict: "bad",
     detail: found,
     advice:
-      "only masters vote, since a replica may lack writes that its master acknowledged: name the master, or promote this server",
+      "only masters vote, since a replica may lack writes that its master acknowledged: name the master, or promote this server" +
+      (mode === "quorum" ? `. ${REPLICAS_ARE_NO_QUORUM}` : ""),
   };
 }
 
@@ -375,14 +391,20 @@ function checkRestartRisk(
   };
 }
 
+/** `checkLock` reports a server that is too far to vote at all. */
+function checkDistance({ tooFar, state }: NodeHealth): Check | undefined {
+  if (tooFar === undefined || state === "excluded") return undefined;
+  return { check: "distance", verdict: "warning", detail: tooFar, advice: DISTANCE_ADVICE };
+}
+
 function checkClock(
   { offsetMs, uncertaintyMs }: ServerReport,
-  medianOffsetMs: number,
+  median: ClockReading,
   { clockWindowMs }: DoctorSettings,
 ): Check {
-  const skewMs = offsetMs - medianOffsetMs;
+  const skewMs = offsetMs - median.offsetMs;
   const detail = `${skewMs >= 0 ? "+" : ""}${skewMs.toFixed(1)} ms against the median of the nodes (± ${uncertaintyMs.toFixed(1)} ms)`;
-  const provenSkewMs = Math.max(0, Math.abs(skewMs) - uncertaintyMs);
+  const provenSkewMs = Math.max(0, Math.abs(skewMs) - uncertaintyMs - median.uncertaintyMs);
   const maximum = clockWindowMs > 0 ? clockWindowMs : 1_000;
   if (provenSkewMs < maximum / 4) return { check: "clock", verdict: "good", detail };
   return {
@@ -465,6 +487,7 @@ function checkFleet(
     checkVotes(checked, verdict, settings),
     // A cluster master fails over to its replicas, so the node count says nothing about availability.
     ...(settings.mode === "cluster" ? [] : [checkFleetSize(servers.length)]),
+    ...checkSharedName(servers, settings),
     ...checkDuplicates(reached),
     ...checkSharedHosts(servers),
     ...checkRecentRestarts(reached),
@@ -535,6 +558,14 @@ function checkOtherLists(ownList: OwnList): Check[] {
         ? `${risk}. ${LISTS_ADVICE}`
         : `if clients with that list still run, ${risk}. ${LISTS_ADVICE}. If none does, this ends an hour after the first client with your list started`,
     },
+  ];
+}
+
+function checkSharedName([only, ...others]: readonly ServerReport[], { mode }: DoctorSettings): Check[] {
+  if (mode !== "quorum" || others.length > 0 || !hasSeveralAddresses(only?.host)) return [];
+  const advice = `if they are several servers, two processes can hold one lock; ${LIST_EACH_SERVER}`;
+  return [
+    { check: "independence", verdict: "warning", detail: `${only?.host} has several addresses`, advice },
   ];
 }
 

@@ -59,6 +59,38 @@ describe("first-use on nodes that were never admitted", () => {
     await simulation.run(hasty.locker.acquire("another", { waitMs: 3_000 }));
   });
 
+  test.each([
+    [1, [5_000]],
+    [3, [300, 600, 900]],
+    [3, [0, 90_000, 91_000]],
+    [3, [20_000, 0, 30_000]],
+    [5, [4_000, 0, 8_000, 2_000, 6_000]],
+  ])(
+    "clients that start before their %i servers lock once those have come up, at %j ms",
+    async (nodes, times) => {
+      const simulation = new Simulation({ seed: `early ${times.join()}`, nodes });
+      for (const [index, server] of simulation.servers.entries()) {
+        server.kill();
+        simulation.clock.at(times[index] ?? 0, () => server.start("nothing"));
+      }
+      const options = { ...OPTIONS, ttlMs: 60_000 };
+      const clients = ["a", "b", "c"].map((name) => simulation.start(name, options));
+      await simulation.pass(Math.max(...times) + DECLARING_MS);
+      for (const { locker, process } of clients) {
+        await simulation.run(locker.acquire(process.name, { waitMs: 0 }));
+        expect(locker.nodes().filter(({ state }) => state !== "admitted")).toEqual([]);
+      }
+    },
+  );
+
+  test("init declares the servers that a waiting first-use client has reached", async () => {
+    const simulation = new Simulation({ seed: "init", nodes: 3 });
+    simulation.servers[2]?.kill();
+    const { locker } = simulation.start("a", { ...OPTIONS, ttlMs: 60_000 });
+    await simulation.run(locker.init());
+    await simulation.run(locker.acquire("k", { waitMs: 0 }));
+  });
+
   test("first-use still skips the quarantine if busy nodes answer the first admission late", async () => {
     const simulation = new Simulation({ seed: "late", nodes: 3 });
     const client = simulation.start("a", OPTIONS);

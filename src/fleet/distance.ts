@@ -1,0 +1,95 @@
+/**
+ * Whether a server is too far for the locker's options, judged by the round trips of its readings. Only messages and `ready()` depend on it:
+ * the server is still asked, and its own clock check (N8) decides.
+ */
+import { validityMs } from "../clock/validity.ts";
+import type { SafetyValues } from "../node/configuration.ts";
+import type { MarkerReading } from "./guard/node-status.ts";
+
+type Terms = Pick<SafetyValues, "clockWindowMs" | "nodeTimeoutMs" | "ttlMs" | "driftFactor">;
+
+export interface TooFar {
+  /** Beyond the clock window, no request is granted. Beyond only the node timeout, a retry is. */
+  readonly refusesAll: boolean;
+  readonly detail: string;
+}
+
+/** A distance repeats itself, and the delays of a busy process don't: this many round trips in a row must be alike. */
+const ALIKE = 3;
+const ALIKE_FACTOR = 1.5;
+/** The first readings of a server follow each other at once, until they show one or the other. */
+const FIRST_READINGS_MAX = 6;
+/** A server that has been near may only be busy. */
+const NEAR_FOR_MS = 10_000;
+
+export class Distance {
+  tooFar: TooFar | undefined;
+  /** The number of slow readings in a row. */
+  slowReadings = 0;
+  readonly #terms: Terms;
+  #lastTripsMs: number[] = [];
+  #nearAt = -Infinity;
+  #readAt = -Infinity;
+
+  constructor(terms: Terms) {
+    this.#terms = terms;
+  }
+
+  /** The first readings were slow, and are too few to tell why. */
+  get isUnsure(): boolean {
+    const isEarly = this.#nearAt === -Infinity && this.slowReadings < FIRST_READINGS_MAX;
+    return this.slowReadings > 0 && isEarly && this.tooFar === undefined;
+  }
+
+  /** Whether its requests would be refused if those readings are typical. */
+  get mayRefuseAll(): boolean {
+    return this.isUnsure && Math.min(...this.#lastTripsMs) > windowLimitMs(this.#terms);
+  }
+
+  note({ askedAt, answeredAt }: Pick<MarkerReading, "askedAt" | "answeredAt">): void {
+    if (answeredAt <= this.#readAt) return;
+    this.#readAt = answeredAt;
+    const tripMs = answeredAt - askedAt;
+    if (tripMs <= Math.min(windowLimitMs(this.#terms), this.#terms.nodeTimeoutMs)) {
+      [this.tooFar, this.slowReadings, this.#lastTripsMs, this.#nearAt] = [undefined, 0, [], answeredAt];
+      return;
+    }
+    this.slowReadings++;
+    const trips = (this.#lastTripsMs = [...this.#lastTripsMs, tripMs].slice(-ALIKE));
+    const isSteady = trips.length === ALIKE && Math.max(...trips) <= ALIKE_FACTOR * Math.min(...trips);
+    if (isSteady && answeredAt >= this.#nearAt + NEAR_FOR_MS)
+      this.tooFar = tooFarFor(Math.min(...trips), this.#terms);
+  }
+}
+
+/** N8: a request must arrive within W, and takes about half a round trip. */
+function windowLimitMs({ clockWindowMs }: Terms): number {
+  return 2 * clockWindowMs || Infinity;
+}
+
+/** The advised values leave room for twice the round trip. */
+function tooFarFor(tripMs: number, terms: Terms): TooFar {
+  const refusesAll = tripMs > windowLimitMs(terms);
+  const clockWindowMs = refusesAll ? roundedUp(tripMs) : terms.clockWindowMs;
+  const nodeTimeoutMs = Math.max(terms.nodeTimeoutMs, roundedUp(2 * tripMs));
+  const values = [refusesAll && `clockWindowMs to ${clockWindowMs} in every client`];
+  if (nodeTimeoutMs > terms.nodeTimeoutMs) values.push(`nodeTimeoutMs to ${nodeTimeoutMs}`);
+  // A lease must outlast the first third of its ttl (K3), and then a few extensions that fail.
+  const isLongEnough = (ttlMs: number) =>
+    validityMs(ttlMs, { ...terms, clockWindowMs }) >= ttlMs / 2 + 2 * nodeTimeoutMs;
+  let { ttlMs } = terms;
+  while (!isLongEnough(ttlMs)) ttlMs = 1_000 * (Math.floor(ttlMs / 1_000) + 1);
+  if (ttlMs > terms.ttlMs) values.push(`ttlMs to at least ${ttlMs}`);
+  const limit = refusesAll
+    ? `clockWindowMs ${terms.clockWindowMs} allows ${windowLimitMs(terms)} ms, so it has no vote`
+    : `nodeTimeoutMs is ${terms.nodeTimeoutMs}, so only a retry gets its vote`;
+  const advice = values.filter(Boolean).join(", and ");
+  return {
+    refusesAll,
+    detail: `it is too far: a round trip takes ${Math.round(tripMs)} ms, and ${limit}; set ${advice}`,
+  };
+}
+
+function roundedUp(ms: number): number {
+  return 50 * Math.ceil(ms / 50);
+}
