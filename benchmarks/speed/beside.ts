@@ -22,6 +22,7 @@ export interface Comparison {
 const LOADS = [
   { nodes: 1, concurrencies: [1, 2, 3, 5, 10, 50, 200] },
   { nodes: 3, concurrencies: [1, 3, 10, 200] },
+  { nodes: 5, concurrencies: [1, 10, 200] },
 ];
 /** Short runs, so that both builds meet the same state of the machine. */
 const LOAD_MS = 100;

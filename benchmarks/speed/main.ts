@@ -10,11 +10,20 @@ import { ROOT } from "../chaos/places.ts";
 import { columns, environmentWith, rounded, save } from "../output.ts";
 import { whileIdle } from "../round-trips/idle.ts";
 import { latencies, NODES } from "../round-trips/latency.ts";
+import { DATA_CENTERS, REGIONS, type ServiceCost, serviceCosts } from "../round-trips/service.ts";
 import { ROUND_TRIPS_LEGEND, roundTripsTable } from "../round-trips/table.ts";
 import { libraryPrograms, type ProcessCost, processCosts } from "../round-trips/whole-process.ts";
 import { chosen, flagsOf, usage, wholeNumbers } from "../usage.ts";
 import { compareBuilds, comparisonTable } from "./beside.ts";
-import { firstLockTable, oneServerTable, type Table, throughputTable, withTable } from "./manual.ts";
+import {
+  firstLockTable,
+  oneServerTable,
+  regionsTable,
+  serviceTable,
+  type Table,
+  throughputTable,
+  withTable,
+} from "./manual.ts";
 import type { Report } from "./measure.ts";
 import { leftOut, overview } from "./overview.ts";
 import { benchPage } from "./page.ts";
@@ -24,6 +33,10 @@ import { LEGEND, smallCurve, summaryOf } from "./summary.ts";
 
 const HELP = `npm run bench -- [--quick] [--write] [--json FILE] [--html FILE]
     compares all libraries in speed and in round trips, in about six minutes
+
+npm run bench -- --service [--quick] [--write] [--json FILE]
+    a process that locks 50 times a second, on near and on distant servers,
+    in about seven minutes
 
 npm run bench -- --round-trips [--quick] [--write] [--json FILE]
     only the first lock, the round trips of using, and idle commands
@@ -36,7 +49,7 @@ npm run bench -- --suite A,B|all [--nodes 1,3,5] [--quick] [--json FILE] [--html
     runs the named suites (all: half an hour), and compares with bare commands
 
   --quick      fewer rounds
-  --write      renews the tables of docs/performance.md
+  --write      renews the tables of the manual
   --nodes N,M  the numbers of servers
   --json FILE  all figures
   --html FILE  the page with the plots (default reports/bench.html)
@@ -51,7 +64,6 @@ const [OVERVIEW_MS, QUICK_OVERVIEW_MS] = [180_000, 90_000];
 /** Rounds for the table of round trips, of about 30 s each. */
 const [ROUNDS, QUICK_ROUNDS] = [3, 1];
 const PROCESS_RUNS_PER_ROUND = 7;
-const MANUAL_PAGE = `${ROOT}docs/performance.md`;
 
 const FULL: Scale = {
   concurrencies: [1, 2, 3, 5, 10, 50, 200, 1_000],
@@ -74,6 +86,7 @@ const values = flagsOf(HELP, {
   suite: { type: "string" },
   nodes: { type: "string" },
   "round-trips": { type: "boolean", default: false },
+  service: { type: "boolean", default: false },
   beside: { type: "string" },
   write: { type: "boolean", default: false },
   quick: { type: "boolean", default: false },
@@ -81,13 +94,14 @@ const values = flagsOf(HELP, {
   html: { type: "string", default: "reports/bench.html" },
 });
 if (values.suite === undefined && values.nodes !== undefined) usage("--nodes needs --suite");
-if ([values.suite, values.beside, values["round-trips"]].filter(Boolean).length > 1)
-  usage("give only one of --suite, --beside and --round-trips");
+if ([values.suite, values.beside, values.service, values["round-trips"]].filter(Boolean).length > 1)
+  usage("give only one of --suite, --beside, --service and --round-trips");
 if (values.write && (values.suite ?? values.beside) !== undefined)
   usage("--write can't be combined with --suite or --beside");
 const rounds = values.quick ? QUICK_ROUNDS : ROUNDS;
 const environment = environmentWith(LIBRARIES);
 if (values.beside !== undefined) await compareWith(values.beside);
+if (values.service) await compareServices();
 const { rows: results, ...roundTrips } =
   values.suite === undefined ? await compareWhileIdle() : { rows: await runSuites() };
 if (!values["round-trips"]) {
@@ -107,8 +121,21 @@ async function compareWith(folder: string): Promise<never> {
   process.exit();
 }
 
-function renew(heading: string, table: Table): void {
-  if (values.write) save(MANUAL_PAGE, withTable(readFileSync(MANUAL_PAGE, "utf8"), heading, table));
+async function compareServices(): Promise<never> {
+  const [near, far]: [ServiceCost[], ServiceCost[]] = [[], []];
+  for (const place of DATA_CENTERS) near.push(...(await serviceCosts(place, rounds, PROCESS_RUNS_PER_ROUND)));
+  console.log(columns(serviceTable(near)));
+  renew("A service", serviceTable(near));
+  for (const place of REGIONS) far.push(...(await serviceCosts(place, 1, 1)));
+  console.log(`\nusing, on three servers\n${columns(regionsTable(far))}`);
+  renew("What a lock costs", regionsTable(far), "regions");
+  save(values.json, { environment, services: [...near, ...far] });
+  process.exit();
+}
+
+function renew(heading: string, table: Table, page = "performance"): void {
+  const file = `${ROOT}docs/${page}.md`;
+  if (values.write) save(file, withTable(readFileSync(file, "utf8"), heading, table));
 }
 
 /** The idle processes are watched during all other measurements. */

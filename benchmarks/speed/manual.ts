@@ -1,6 +1,7 @@
-/** The tables of docs/performance.md, which `npm run bench -- --write` renews. */
+/** The tables of docs/performance.md and docs/regions.md, which `npm run bench -- --write` renews. */
 import type { IdleCommands } from "../round-trips/idle.ts";
 import { DISTANCES, type Latencies, type Step } from "../round-trips/latency.ts";
+import type { Place, ServiceCost } from "../round-trips/service.ts";
 import type { ProcessCost } from "../round-trips/whole-process.ts";
 import { counted } from "../../src/text.ts";
 import { isOurs, type Name, oursFor, PEERS, PIPELINED } from "./contestants.ts";
@@ -20,6 +21,38 @@ function figure(value: number, unit = "", digits = 0): string {
 }
 
 const ms = (value: number): string => figure(value, " ms", value < 10 ? 1 : 0);
+
+/** A row for each place, with holdfast's time as a multiple of the fastest other library's. */
+function costRows(
+  costs: readonly ServiceCost[],
+  of: "usingMs" | "firstLockMs",
+  label: (place: Place) => string,
+) {
+  return [...new Set(costs.map(({ place }) => place))].map((place) => {
+    const [ours = NaN, ...others] = SHOWN.map(
+      (name) => costs.find((cost) => cost.place === place && cost.name === name)?.[of] ?? NaN,
+    );
+    const cell = (value: number) => figure(value, " ms", value < 10 ? 2 : 0);
+    return [label(place), ...[ours, ...others].map(cell), figure(ours / Math.min(...others), "", 2)];
+  });
+}
+
+export function serviceTable(costs: readonly ServiceCost[]): Table {
+  const where = ({ tripsMs }: Place) =>
+    `${tripsMs.length} servers, ${tripsMs[0] ? `${tripsMs[0]} ms away` : "near"}`;
+  return [
+    ["Median", ...SHOWN, "Times the fastest"],
+    ...costRows(costs, "usingMs", (place) => `\`using\`, ${where(place)}`),
+    ...costRows(costs, "firstLockMs", (place) => `First lock, ${where(place)}`),
+  ];
+}
+
+export function regionsTable(costs: readonly ServiceCost[]): Table {
+  return [
+    ["Round trips", ...SHOWN, "Times the fastest"],
+    ...costRows(costs, "usingMs", ({ tripsMs }) => `${tripsMs.join(", ")} ms`),
+  ];
+}
 
 export function firstLockTable(costs: readonly ProcessCost[]): Table {
   const rows = [...new Set(costs.map(({ nodes }) => nodes))].flatMap((nodes) => {
