@@ -244,8 +244,8 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     name: "a fleet is new where most of its nodes are",
     rule: "G4",
     file: "src/fleet/guard/admission.ts",
-    find: "servers.length === nodes.length && servers.every(",
-    replace: "servers.some(",
+    find: "this.#wasUnused = areNew && areAll;",
+    replace: "this.#wasUnused = 2 * servers.filter(({ marker }) => marker === undefined).length > nodes.length;",
   },
   {
     name: "an old master goes on with the replicas that are left",
