@@ -23,11 +23,11 @@ const CALL_PAUSE_MS = 100;
 
 let loads = 0;
 
-/** Holds two leases by `autoExtend` and one by `extend()`. A short call waits for half a TTL, so a quarantine of the majority fails it. */
+/** Holds two leases by `autoExtend` and one by `extend()`. A call waits for half a TTL, so a quarantine of the majority fails it. */
 export async function startLoad(locker: Locker, ttlMs: number): Promise<Load> {
   const name = `load:${loads++}`;
   const hold = (job: string, autoExtend: boolean): Promise<Lease> =>
-    locker.acquire(`${name}:${job}`, { ttlMs, autoExtend, waitMs: 60_000 });
+    locker.acquire(`${name}:${job}`, { ttlMs, autoExtend, waitMs: ttlMs / 2 });
   const leases = await Promise.all([hold("a", true), hold("b", true), hold("manual", false)]);
   const calls = new Repeating();
   calls.every(CALL_PAUSE_MS, () => locker.using(`${name}:short`, { waitMs: ttlMs / 2 }, () => {}));
