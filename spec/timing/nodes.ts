@@ -107,7 +107,8 @@ export const NODES: Model = {
         "load_module('readers')": "{ view: () => readersView }",
         holder: "'bob'",
         proposal_text: "1000 * proposal",
-        waiter: "''",
+        waiter: "isWaiting && 'the waiter'",
+        "load_module('queue').yields(call, key, waiter, since_us)": "isYielding",
         from: "'an earlier holder in this process'",
         "fence == proposal": "false",
       },
@@ -144,7 +145,7 @@ export const NODES: Model = {
     reserves: {
       file: lua("release"),
       in: "release_key",
-      reaches: "store.set(key, 'lock', writer",
+      reaches: "store.set(key, 'lock', reservation",
       where: reservation(),
     },
 
@@ -350,6 +351,7 @@ function reservation() {
     is_quiet: "false",
     "call.has_waiters": "true",
     writer: "true",
+    reservation: "true",
     "string.sub(writer, -1) == KEEPABLE": "true",
   };
 }

@@ -18,6 +18,7 @@ import type { AttemptRequest, Denial, DetachedLock, LockProtocol } from "../prot
 import type { Grant, ReleaseReport } from "../protocol/held-lock.ts";
 import { reportsOfTally } from "../protocol/report.ts";
 import { type AcquireCall, isSingleTry } from "./call.ts";
+import { RecentClaims } from "./claim.ts";
 import { deadlineOf } from "./deadline.ts";
 import type { AcquireFailure } from "./failures.ts";
 import { HandOver } from "./hand-over.ts";
@@ -53,6 +54,7 @@ export type AcquireResult = Lease | AcquireFailure | Promise<AcquireFailure>;
 export interface AcquireParts extends AcquirerContext, LeaseServices<Acquisition> {
   readonly queue: LocalQueue<Acquisition>;
   readonly pace: AttemptPace;
+  readonly recentClaims: RecentClaims;
   readonly notices: ReleaseNotices | undefined;
   /** Calls and releases that `close` waits for. */
   readonly open: OpenCalls;
@@ -114,6 +116,7 @@ export class Acquirer {
       queue,
       notices: this.notices,
       pace: new AttemptPace(clock),
+      recentClaims: new RecentClaims(),
       open: new OpenCalls(),
       beats: new Beats(clock, context.protocol, settings.ttlMs),
       checkTtl: (ttlMs) => checkTtl(settings, ttlMs),
@@ -127,13 +130,14 @@ export class Acquirer {
 
   /** Never rejects. */
   acquire(call: AcquireCall): Promise<Lease | AcquireFailure> {
-    const { open, pace, protocol, queue } = this.#parts;
+    const { open, pace, protocol, queue, recentClaims } = this.#parts;
     const acquisition = new Acquisition(call, this.#parts);
     if (queue.isIdle(call.nodeKeys)) queue.join(acquisition);
     else if (!isSingleTry(call)) return this.#waitForTurn(acquisition);
     open.begin();
     const holdBackMs = pace.holdBackMs(call.nodeKeys);
-    if (call.signal !== undefined || holdBackMs > 0 || open.count > DIRECT_CALLS_MAX)
+    const mayLose = holdBackMs > 0 || recentClaims.has(call.nodeKeys);
+    if (call.signal !== undefined || mayLose || open.count > DIRECT_CALLS_MAX)
       return this.#start(acquisition, holdBackMs);
     // Most first attempts are granted. Without a retry loop, 200 locks in flight take 7 % less CPU.
     return protocol.attempt(call).then((first) => {

@@ -3,6 +3,7 @@ import { syncResult } from "../callbacks.ts";
 import { OptionRangeError } from "../errors.ts";
 import type { RetryFunction, RetryState } from "../options/retry-strategies.ts";
 import type { Denial } from "../protocol/contract.ts";
+import { NEAR_MS } from "./claim.ts";
 
 /** What triggers the next attempt. The wait lasts from `notBeforeMs` to `afterMs`. */
 export type Next =
@@ -18,9 +19,12 @@ export interface Situation {
   readonly attempts: number;
   /** Denials in a row for the same reason, from 1. */
   readonly failures: number;
-  /** Notices in a row that led to no lock. */
-  readonly futileNotices: number;
+  /** Q9: whether the call claims its keys, and the longest wait that keeps its reservations, if it must keep them. */
+  readonly claims?: boolean;
+  readonly renewalMs?: number | undefined;
   readonly once: boolean;
+  /** The caller of this single try queues if it fails. */
+  readonly isSpare?: boolean | undefined;
   readonly retry: RetryFunction | undefined;
   readonly leftMs: number;
   /** C9: the least delay that the rate limit allows. */
@@ -54,14 +58,13 @@ const WATCHED_MS = 300_000;
 const PROBED = { roundTrips: 16, msMin: 20, msPerWaiter: 10, msMax: 2_000 };
 /** Polling nodes that cannot vote; rarely if their recovery is reported, since polls delay reconnects. */
 const UNREACHABLE = { msMax: 200, outageMs: 10_000 };
-/** After three futile notices (forged, or others are faster), notices are ignored for up to 63 round trips. */
-const FUTILE = { free: 3, doublingsMax: 6 };
 
 /** Throws what the user's strategy throws. */
 export function nextAttempt(denial: Denial, situation: Situation): Next {
-  const { once, leftMs, paceMs, place } = situation;
+  const { once, leftMs, paceMs, place, renewalMs = Infinity } = situation;
   if (isFinal(denial, situation)) return { on: "never" };
-  const listens = place !== undefined && waitsForHolder(denial, situation.failures);
+  const listens =
+    place !== undefined && (situation.claims === true || waitsForHolder(denial, situation.failures));
   // Q1: only an attempt can join the queue.
   if (listens && place === "can join" && paceMs === 0) return { on: "now", afterMs: 0, notBeforeMs: 0 };
   const delay = delayMs(denial, situation);
@@ -69,14 +72,15 @@ export function nextAttempt(denial: Denial, situation: Situation): Next {
 
   const roomMs = once ? Infinity : leftMs - LAST_ATTEMPT_ROUND_TRIPS * roundTripMs(denial);
   const hasRoom = roomMs >= Math.max(ROUND_TRIP_MS_MIN, paceMs);
-  const afterMs = hasRoom ? Math.min(Math.max(delay, paceMs), roomMs) : leftMs;
-  const ignoreMs = listens ? ignoresNoticesMs(denial, situation.futileNotices, situation.chance) : 0;
-  const notBeforeMs = Math.min(afterMs, Math.max(ignoreMs, paceMs));
+  const afterMs = hasRoom ? Math.min(Math.max(Math.min(delay, renewalMs), paceMs), roomMs) : leftMs;
+  const notBeforeMs = Math.min(afterMs, paceMs);
   return { on: triggerOf(situation, listens, hasRoom), afterMs, notBeforeMs };
 }
 
-function isFinal({ why, isLasting }: Denial, { once, attempts }: Situation): boolean {
-  return isLasting || (once && !(isContested(why) && attempts < SINGLE_TRY_ATTEMPTS_MAX));
+function isFinal(denial: Denial, { once, attempts, isSpare }: Situation): boolean {
+  // L8: a distant client would lose the repeats too, and queue many round trips later.
+  const attemptsMax = isSpare === true && denial.roundTripMs > NEAR_MS ? 1 : SINGLE_TRY_ATTEMPTS_MAX;
+  return denial.isLasting || (once && !(isContested(denial.why) && attempts < attemptsMax));
 }
 
 function triggerOf({ isOut, retry }: Situation, listens: boolean, hasRoom: boolean) {
@@ -94,10 +98,23 @@ export function delayMs(denial: Denial, situation: Situation): number | undefine
     const pollMs = Math.max(POLL.ms, POLL.roundTrips * roundTripMs(denial));
     return chosenMs(situation, "held", Math.min(expiryMs(denial), pollMs * (0.5 + 0.5 * chance)));
   }
-  if (isContested(denial.why))
-    return chance * Math.min(2 ** failures, SPLIT.roundTripsMax) * roundTripMs(denial);
+  if (isContested(denial.why)) return contestedMs(denial, situation);
   if (isOut === true && retry === undefined) return UNREACHABLE.outageMs * (0.5 + 0.5 * chance);
   return chosenMs(situation, "unreachable", chance * Math.min(10 * 2 ** failures, UNREACHABLE.msMax));
+}
+
+/** C7. Q9: among claims, the first waiter asks again while its reservations stand, and the others give it time to win. */
+function contestedMs(denial: Denial, { chance, claims, failures, place }: Situation): number {
+  const isQueued = place === "asked" || place === "watched";
+  if (claims !== true || !isQueued)
+    return chance * Math.min(2 ** failures, SPLIT.roundTripsMax) * roundTripMs(denial);
+  const { ahead = 0 } = denial;
+  return ahead === 0 ? chance * roundTripMs(denial) : winnerMs(denial, ahead, chance);
+}
+
+function winnerMs(denial: Denial, ahead: number, chance: number): number {
+  const crowdMs = Math.min(ahead * PROBED.msPerWaiter, PROBED.msMax);
+  return Math.max(PROBED.msMin, PROBED.roundTrips * roundTripMs(denial), crowdMs) * (0.5 + chance);
 }
 
 function queuedMs(
@@ -111,9 +128,7 @@ function queuedMs(
   const recheckMs = Math.min(Math.max(RECHECK.ms + ahead * RECHECK.msPerWaiter, shareMs), RECHECK.msMax);
   const delay = Math.min(Math.max(turnMs, shareMs), recheckMs * (0.5 + chance));
   if (wasProbe !== true || denial.freeInMs !== undefined) return delay;
-  const crowdMs = Math.min(ahead * PROBED.msPerWaiter, PROBED.msMax);
-  const probedMs = Math.max(PROBED.msMin, PROBED.roundTrips * roundTripMs(denial), crowdMs);
-  return Math.min(delay, probedMs * (0.5 + chance));
+  return Math.min(delay, winnerMs(denial, ahead, chance));
 }
 
 function chosenMs({ failures, chance, retry }: Situation, why: RetryState["why"], defaultMs: number) {
@@ -122,11 +137,6 @@ function chosenMs({ failures, chance, retry }: Situation, why: RetryState["why"]
   syncResult(delay); // An async strategy is refused below; its rejection must not end the process.
   if (delay === undefined || delay >= 0) return delay;
   throw new OptionRangeError("retry", "give delays of at least 0 ms", delay);
-}
-
-export function ignoresNoticesMs(denial: Denial, futileNotices: number, chance: number): number {
-  const doublings = Math.min(Math.max(0, futileNotices - FUTILE.free), FUTILE.doublingsMax);
-  return chance * roundTripMs(denial) * (2 ** doublings - 1);
 }
 
 /** C7. Every eighth attempt asks all nodes, in case the probed node is the problem. */

@@ -25,6 +25,8 @@ export interface AcquireCall extends AttemptRequest, LeaseRequest, Wait {
   readonly once: boolean;
   /** Another process may end the lock, so later calls ask the nodes instead of waiting for the lease in the local queue. */
   readonly leavesQueue?: boolean;
+  /** Q9: a semaphore's call for one of several slots that would do. It claims only once it has been overtaken. */
+  readonly isSpare?: boolean;
   readonly signal: AbortSignal | undefined;
   readonly retry: RetryFunction | undefined;
   /** For a call made on behalf of another: emits `acquired` in that call's async context. */
@@ -119,6 +121,7 @@ function callTemplate(options: UsingOptions, terms: CallTerms, settings: Setting
     holdAtLeastMs: holdAtLeastOf(options, settings),
     once: terms.once,
     leavesQueue: false,
+    isSpare: false,
     signal: options.signal,
     began: 0,
     retry: undefined,

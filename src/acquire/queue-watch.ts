@@ -4,6 +4,7 @@
  */
 import type { Instant, Timer } from "../clock/clock.ts";
 import type { Vote } from "../node/lock-node.ts";
+import { scoreOf } from "../node/memory/claims.ts";
 import type { NoticeSubscription as Call, ReleaseNotices } from "./release-notices.ts";
 
 /** Fewer calls poll for themselves, which finds a dead holder sooner. */
@@ -145,10 +146,10 @@ export class QueueWatch {
       if (++replies === quorum) this.#onQuorum();
     };
     this.#pending++;
-    // Only a sleeping writer joins, since an attempt in flight may be granted. A writer's place is even (J5).
+    // Only a sleeping writer joins, since an attempt in flight may be granted.
     const since = call.isReader || call.latch === undefined ? undefined : call.since;
     const us = since === undefined ? undefined : nodeTime?.estimateUs(since);
-    const request = { op: "stay", keys: call.keys, waiter, sinceUs: us && us - (us % 2) } as const;
+    const request = { op: "stay", keys: call.keys, waiter, sinceUs: us && scoreOf(us) } as const;
     for (const source of noticeSources) source.ask(request, onVote);
   }
 

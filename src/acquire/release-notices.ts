@@ -10,6 +10,7 @@ import type { SharedKeys } from "../node/lock-node.ts";
 import type { Denial, QueuePlace } from "../protocol/contract.ts";
 import type { AcquirerContext } from "./acquirer.ts";
 import type { Situation } from "./backoff.ts";
+import type { Claim } from "./claim.ts";
 import { QueueWatch } from "./queue-watch.ts";
 import { addTo, removeFrom } from "./rows.ts";
 
@@ -146,13 +147,16 @@ export class NoticeSubscription {
   }
 
   /** The place that the next attempt asks for. */
-  join(): QueuePlace | undefined {
+  join(claim?: Pick<Claim, "ms" | "isGathering">): QueuePlace | undefined {
     this.#lastAttemptJoined = this.canJoin;
     if (this.since === undefined || !this.#lastAttemptJoined) return undefined;
     this.hasJoined = true;
     // Q4: a locker has one place per key, which another of its calls may still need.
-    const leavesOthers = this.keys.length > 1 && !this.#notices.isShared(this.keys);
-    return { id: this.#notices.terms.waiter, since: this.since, leavesOthers };
+    const hasOthers = this.keys.length > 1 && claim?.isGathering !== true;
+    const leavesOthers = hasOthers && !this.#notices.isShared(this.keys);
+    // Q9: a claim covers every key whose queue the call doesn't leave.
+    const claimMs = hasOthers && !leavesOthers ? 0 : (claim?.ms ?? 0);
+    return { id: this.#notices.terms.waiter, since: this.since, leavesOthers, claimMs };
   }
 
   /** Q5: joins without an attempt, if the watch takes the call. */

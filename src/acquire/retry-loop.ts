@@ -10,6 +10,7 @@ import type { AttemptOptions, Denial, Grant, QueuePlace } from "../protocol/cont
 import type { AcquireParts, Acquisition, AcquireResult } from "./acquirer.ts";
 import { type Next, nextAttempt, probesFirst, waitsForHolder } from "./backoff.ts";
 import { isSingleTry } from "./call.ts";
+import { Claim } from "./claim.ts";
 import { deadlineOf } from "./deadline.ts";
 import type { AcquireFailure } from "./failures.ts";
 import type { NoticeSubscription } from "./release-notices.ts";
@@ -48,7 +49,7 @@ export class RetryLoop implements AttemptOptions {
   /** The denial that the error reports: the last one that was no probe. */
   #reported: Denial | undefined;
   #failures = 0;
-  #futileNotices = 0;
+  #claim: Claim | undefined;
 
   constructor(acquisition: Acquisition, resolve: (result: AcquireResult) => void) {
     const { call, home } = acquisition;
@@ -60,9 +61,13 @@ export class RetryLoop implements AttemptOptions {
 
   /** Makes the first attempt, after notified waiters have had `holdBackMs` for theirs (Q6). */
   start(holdBackMs: number): void {
+    const { clock, recentClaims } = this.#parts;
+    const { isSpare, nodeKeys } = this.#acquisition.call;
+    if (isSpare !== true) this.#claim = recentClaims.claimFor(nodeKeys, clock.coarseNow());
+    if (this.#claim !== undefined) this.#subscription?.open();
     if (holdBackMs <= 0) return this.#ask();
     this.#subscription?.open();
-    void sleep(this.#parts.clock, Math.min(holdBackMs, this.#leftMs), this.#ends).then(() => this.#ask());
+    void sleep(clock, Math.min(holdBackMs, this.#leftMs), this.#ends).then(() => this.#ask());
   }
 
   /** Undefined if the deadline came first. */
@@ -79,7 +84,29 @@ export class RetryLoop implements AttemptOptions {
     const { pace, queue } = this.#parts;
     queue.noteBlocked(this.#acquisition, denial.heldNodeKeys);
     pace.noteFailure(this.#acquisition.nodeKeys, denial);
+    this.#updateClaim(denial);
     this.retryAfter(denial);
+  }
+
+  /** Q9 */
+  #updateClaim(denial: Denial): void {
+    if (this.#subscription === undefined || denial.tally === undefined) return;
+    const { clock, recentClaims, settings } = this.#parts;
+    const now = clock.coarseNow();
+    const tookMs = Math.min(now - denial.tally.t0, settings.nodeTimeoutMs); // C7: longer means a paused process.
+    const isSpare = this.#acquisition.call.isSpare === true;
+    const loss = {
+      tookMs,
+      isSpare,
+      wasQueued: this.#subscription.hasJoined,
+      wasNotified: this.bypassesLimit,
+    };
+    (this.#claim ??= new Claim()).noteDenial(denial, loss, now);
+    if (this.#claims) recentClaims.note(this.#acquisition.nodeKeys, tookMs, now);
+  }
+
+  get #claims(): boolean {
+    return this.#claim !== undefined && this.#claim.ms > 0;
   }
 
   /** A call that may wait retries anyway. But after a quiet time, finding out about the connection may take longer than its wait. */
@@ -113,7 +140,7 @@ export class RetryLoop implements AttemptOptions {
     acquisition.denial = denial;
     if (!this.probeFirst) this.#reported = denial;
     if (this.#subscription !== undefined) this.#parts.notices?.noteAsleep(this.#subscription);
-    if (waitsForHolder(denial, this.#failures)) this.#subscription?.open();
+    if (waitsForHolder(denial, this.#failures) || this.#claims) this.#subscription?.open();
     try {
       const next = this.#decide(denial);
       if (next.on === "never") return this.#giveUp();
@@ -130,7 +157,7 @@ export class RetryLoop implements AttemptOptions {
   }
 
   queuePlace(): QueuePlace | undefined {
-    return this.#subscription?.join();
+    return this.#subscription?.join(this.#claim);
   }
 
   /** G13 */
@@ -175,8 +202,10 @@ export class RetryLoop implements AttemptOptions {
     return nextAttempt(denial, {
       attempts,
       failures: this.#failures,
-      futileNotices: this.#futileNotices,
+      claims: this.#claims,
+      renewalMs: this.#claim?.renewalMs,
       once: call.once,
+      isSpare: call.isSpare,
       retry: call.retry,
       leftMs: this.#leftMs,
       paceMs: pace.delayMs(call.nodeKeys),
@@ -212,9 +241,10 @@ export class RetryLoop implements AttemptOptions {
     const isNotified = this.#subscription?.isNotified === true;
     const wasLastWait = on === "deadline" || (on === "notice" && !isNotified);
     if (this.#parts.closing.aborted || (wasLastWait && this.#deadline <= deadline)) return this.#giveUp();
-    if (on.startsWith("notice")) this.#futileNotices = isNotified ? this.#futileNotices + 1 : 0;
     this.bypassesLimit = isNotified;
-    this.probeFirst = probesFirst(last, this.#failures);
+    // Q9: among claims the oldest wins, and a probe would only add a round trip.
+    const hasClaim = this.#claims && this.#subscription?.canJoin === true;
+    this.probeFirst = !hasClaim && probesFirst(last, this.#failures);
     this.#subscription?.beginAttempt();
     this.#ask();
   }

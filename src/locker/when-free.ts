@@ -7,6 +7,7 @@ import { Latch, sleep } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import { ConfigError, type NodeReport, QueueFullError, QuorumUnreachableError } from "../errors.ts";
 import { holderOf } from "../node/holder.ts";
+import { isReservation, scoreOf } from "../node/memory/claims.ts";
 import type { AcquireRequest, Vote } from "../node/lock-node.ts";
 import { namedOptions, number } from "../options/checks.ts";
 import type { FreeOptions } from "../options/options.ts";
@@ -46,8 +47,8 @@ const RECHECK_MS = 500;
 const POLL_MS = 50;
 /** Redis drops a key only once its clock is past the expiry. */
 const EXPIRY_MS = 2;
-/** Last in every queue, so that a probe delays no acquire. Odd, which marks a reader. */
-const LAST_US = Number.MAX_SAFE_INTEGER;
+/** Last in every queue, so that a probe delays no acquire. It has no claim (Q9). */
+const LAST_US = scoreOf(Number.MAX_SAFE_INTEGER);
 
 export class FreeWaits {
   readonly #parts: LockerParts;
@@ -188,5 +189,6 @@ export class FreeWaits {
 }
 
 function isFreeOn(vote: Vote | undefined): boolean {
-  return vote?.kind === "refused" && vote.reason === "stale";
+  if (vote?.kind !== "refused") return false;
+  return vote.reason === "stale" || (vote.reason === "held" && isReservation(vote.holder));
 }

@@ -1,5 +1,5 @@
 /** Names that identify a client in CLIENT LIST, queues and channels. */
-import { KEEPABLE } from "./memory/wait-queue.ts";
+import { CLAIMING } from "./memory/claims.ts";
 
 /** Keeps CLIENT LIST readable; Redis itself has no limit. */
 const CLIENT_NAME_LENGTH_MAX = 100;
@@ -11,6 +11,7 @@ export function clientName(owner: string): string {
   return `holdfast:${owner}`.replaceAll(/[^!-~]/gu, "_").slice(0, CLIENT_NAME_LENGTH_MAX);
 }
 
+/** The suffix ends in `KEEPABLE`, so the scripts of earlier releases still apply J7 to this waiter. */
 export function waiterName(owner: string, unique: string): string {
-  return `${WAITER_OWNER.exec(owner)?.[0] ?? ""}#${unique}${KEEPABLE}`;
+  return `${WAITER_OWNER.exec(owner)?.[0] ?? ""}#${unique}${CLAIMING}`;
 }

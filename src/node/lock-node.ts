@@ -34,9 +34,10 @@ export interface AcquireRequest {
 /** The keys that are shared with other readers (J1); undefined if none is. */
 export type SharedKeys = readonly string[] | undefined;
 
-/** A waiting client. The oldest is notified first, but has no claim to the lock. */
+/** A waiting client. The oldest is notified first. */
 export interface Waiter {
   readonly id: string;
+  /** Its low bits carry the waiter's claim (Q9): see memory/claims.ts. */
   readonly sinceUs: number;
   /** Leaves the queues of the request's other keys (Q4). False if another call of this client waits there. */
   readonly leavesOthers: boolean;

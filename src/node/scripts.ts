@@ -21,8 +21,15 @@ redis.call('DEL', lock_name)
 if not has_waiters then
 return 1
 end
+local function reservation_for(waiter, score)
+local steps = math.floor(score % 64 / 2)
+if steps > 0 and string.sub(waiter, -2) == '++' then
+return waiter .. string.format('%.0f', score + 0), string.format('%.0f', steps * 32)
+end
+end
 local function wake(lock_name, queue_name, only_readers)
 local has_notified_reader = false
+local reservation, reserved_ms
 local dead_count = 0
 while dead_count < 8 do
 if has_notified_reader or only_readers then
@@ -39,15 +46,24 @@ end
 local listener_count = redis.pcall('PUBLISH', 'holdfast:wake:' .. waiter, lock_name)
 if type(listener_count) ~= 'number' or listener_count == 0 then
 dead_count = dead_count + 1
-elseif score % 2 == 0 then
-return true, waiter
 else
+local value, ttl_ms = reservation_for(waiter, score)
+if value and ttl_ms + 0 > (reserved_ms or 0) + 0 then
+reservation, reserved_ms = value, ttl_ms
+end
+if score % 2 == 0 then
+return true, reservation, reserved_ms, waiter
+end
 has_notified_reader = true
 end
 end
-return has_notified_reader
+return has_notified_reader, reservation, reserved_ms
 end
-return wake(lock_name, KEYS[4]) and 2 or 1
+local is_notified, reservation, reserved_ms = wake(lock_name, KEYS[4])
+if reservation then
+redis.pcall('SET', lock_name, reservation, 'PX', reserved_ms, 'NX')
+end
+return is_notified and 2 or 1
 end
 local function read_time_us()
 local time = redis.call('TIME')
@@ -299,7 +315,9 @@ end
 local is_own = key_holder == holder
 holds_a_key = holds_a_key or is_own
 is_duplicate = is_duplicate and is_own and was_granted
-local is_free = not key_holder or key_holder == from or key_holder == waiter
+local may_be_reserved = key_holder and not end_ms and (waiter or key.is_shared)
+key.has_yielded = may_be_reserved and load_module('queue').yields(call, key, waiter, since_us)
+local is_free = not key_holder or key_holder == from or key_holder == waiter or key.has_yielded
 if not is_free and not is_own and not held then
 held = { position = position, holder = key_holder, end_ms = end_ms }
 end
@@ -377,10 +395,18 @@ local remaining_ms = held.end_ms and held.end_ms - call.now_ms or redis.call('PT
 return 'H', { held.position - 1, held.holder, remaining_ms, largest_fence, rank or -1 }
 end
 if proposal <= largest_fence then
+if waiter then
+load_module('queue').claim(call, keys, waiter, since_us)
+end
 return 'S', largest_fence
 end
 if not call.is_in_window or proposal > call.proposal_max then
 return 'C'
+end
+for position = 1, #keys do
+if keys[position].has_yielded then
+load_module('queue').put_back(call, keys[position], waiter)
+end
 end
 local failure = take_keys(call, keys, holder, proposal_text, ttl_ms)
 if failure then
@@ -426,12 +452,15 @@ local other_holder, end_ms = store.holder_of(call, key)
 if is_quiet or not call.has_waiters or other_holder then
 return false
 end
-local is_notified, writer = load_module('queue').wake(key.name, key.queue_name)
-if writer and not was_writer and string.sub(writer, -1) == '+' then
+local is_notified, reservation, reserved_ms, writer = load_module('queue').wake(key.name, key.queue_name)
+if writer and not reservation and not was_writer and string.sub(writer, -1) == '+' then
+reservation, reserved_ms = writer, 100
+end
+if reservation then
 if end_ms then
 raise_fence(call, key, end_ms * 1000)
 end
-store.set(key, 'lock', writer, 100)
+store.set(key, 'lock', reservation, reserved_ms)
 end
 return is_notified
 end
@@ -532,8 +561,15 @@ end
 return extend
 elseif name == 'queue' then
 local store = load_module('store')
+local function reservation_for(waiter, score)
+local steps = math.floor(score % 64 / 2)
+if steps > 0 and string.sub(waiter, -2) == '++' then
+return waiter .. string.format('%.0f', score + 0), string.format('%.0f', steps * 32)
+end
+end
 local function wake(lock_name, queue_name, only_readers)
 local has_notified_reader = false
+local reservation, reserved_ms
 local dead_count = 0
 while dead_count < 8 do
 if has_notified_reader or only_readers then
@@ -550,13 +586,18 @@ end
 local listener_count = redis.pcall('PUBLISH', 'holdfast:wake:' .. waiter, lock_name)
 if type(listener_count) ~= 'number' or listener_count == 0 then
 dead_count = dead_count + 1
-elseif score % 2 == 0 then
-return true, waiter
 else
+local value, ttl_ms = reservation_for(waiter, score)
+if value and ttl_ms + 0 > (reserved_ms or 0) + 0 then
+reservation, reserved_ms = value, ttl_ms
+end
+if score % 2 == 0 then
+return true, reservation, reserved_ms, waiter
+end
 has_notified_reader = true
 end
 end
-return has_notified_reader
+return has_notified_reader, reservation, reserved_ms
 end
 local is_flag_renewed = false
 local function renew(call, key)
@@ -567,36 +608,89 @@ is_flag_renewed = true
 end
 call.has_waiters = true
 end
+local function claimant_of(call, key)
+local holder, end_ms = store.holder_of(call, key)
+if type(holder) == 'string' and not end_ms then
+return string.match(holder, '^([^#]*#[^#.]*%+%+)(%d+)$')
+end
+end
+local function offer(key)
+local is_notified, reservation, reserved_ms = wake(key.name, key.queue_name)
+if reservation and not key.lock then
+store.set(key, 'lock', reservation, reserved_ms)
+end
+return is_notified
+end
 local function leave_queue(call, key, waiter)
 local was_queued = redis.pcall('ZREM', key.queue_name, waiter) == 1
 local holder = store.holder_of(call, key)
-if holder == waiter and redis.pcall('DEL', key.name) == 1 then
+if (holder == waiter or claimant_of(call, key) == waiter) and redis.pcall('DEL', key.name) == 1 then
 key.lock = false
-holder = false
+return offer(key)
 end
 if holder == 'readers#shared' and was_queued then
-return wake(key.name, key.queue_name, true)
+return (wake(key.name, key.queue_name, true))
 end
 if not holder and not was_queued then
-return wake(key.name, key.queue_name)
+return offer(key)
 end
 return false
 end
-local function join(call, keys, held_key, waiter, since_us, leaves_others)
-local queue_name = held_key.queue_name
-local score = store.integer_text(since_us - since_us % 2 + (held_key.is_shared and 1 or 0))
-local length = tonumber(redis.pcall('ZCARD', queue_name))
-local rank
-if length and length < 10000 and tonumber(redis.pcall('ZADD', queue_name, score, waiter)) then
-renew(call, held_key)
-rank = tonumber(redis.pcall('ZRANK', queue_name, waiter))
+local function score_in(key, since_us)
+return since_us - since_us % 2 + (key.is_shared and 1 or 0)
 end
+local function enqueue(call, key, waiter, score)
+local name = key.queue_name
+local length = tonumber(redis.pcall('ZCARD', name))
+if not length or length >= 10000 then
+return nil
+end
+if tonumber(redis.pcall('ZADD', name, store.integer_text(score), waiter)) then
+renew(call, key)
+return tonumber(redis.pcall('ZRANK', name, waiter))
+end
+end
+local function is_reserved_from(call, key, waiter, since_us)
+local claimant, score = claimant_of(call, key)
+return claimant and waiter and (claimant == waiter or score_in(key, since_us) < score + 0)
+end
+local function yields(call, key, waiter, since_us)
+if is_reserved_from(call, key, waiter, since_us) then
+return true
+end
+local _, score = claimant_of(call, key)
+local is_among_readers = key.is_shared and score and score % 2 == 1
+return is_among_readers and not load_module('readers').is_behind_writer(call, key, waiter, since_us)
+end
+local function put_back(call, key, waiter)
+local claimant, score = claimant_of(call, key)
+if claimant and claimant ~= waiter then
+enqueue(call, key, claimant, score + 0)
+end
+end
+local function claim(call, keys, waiter, since_us, held_key)
+for _, key in ipairs(keys) do
+local score = score_in(key, since_us)
+local reservation, reserved_ms = reservation_for(waiter, score)
+local rank = reservation and key ~= held_key and enqueue(call, key, waiter, score)
+if rank and rank > 0 and not key.lock then
+offer(key)
+elseif rank and (not key.lock or is_reserved_from(call, key, waiter, since_us)) then
+put_back(call, key, waiter)
+store.set(key, 'lock', reservation, reserved_ms)
+end
+end
+end
+local function join(call, keys, held_key, waiter, since_us, leaves_others)
+local rank = enqueue(call, held_key, waiter, score_in(held_key, since_us))
 if leaves_others == '1' then
 for _, key in ipairs(keys) do
 if key ~= held_key then
 leave_queue(call, key, waiter)
 end
 end
+elseif keys[2] then
+claim(call, keys, waiter, since_us, held_key)
 end
 return rank
 end
@@ -623,7 +717,7 @@ return status
 end
 local function stay(call, key, waiter, score)
 local holder, end_ms = store.holder_of(call, key)
-if not holder or holder == waiter then
+if not holder or holder == waiter or claimant_of(call, key) == waiter then
 return 'X', { 0, holder }
 end
 local added = score and end_ms and redis.pcall('ZADD', key.queue_name, 'NX', score, waiter)
@@ -640,6 +734,9 @@ end
 return {
 wake = wake,
 join = join,
+yields = yields,
+put_back = put_back,
+claim = claim,
 remove = remove,
 longest = longest,
 leave = leave,
@@ -822,6 +919,7 @@ return true
 end
 return {
 has = has,
+is_behind_writer = is_behind_writer,
 view = view,
 open_all = open_all,
 add_to_all = add_to_all,

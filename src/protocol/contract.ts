@@ -39,6 +39,8 @@ export interface QueuePlace {
   readonly since: Instant;
   /** Q4: whether it gives up its places for the other keys of the request. */
   readonly leavesOthers: boolean;
+  /** Q9: for how long a node reserves a key for it; 0 or absent if it has no claim. */
+  readonly claimMs?: number;
 }
 
 export interface Denial {

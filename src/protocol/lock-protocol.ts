@@ -1,7 +1,7 @@
 /** Connects the kernel to what can only cost time: the limits (C8), timeouts and the nodes' queues. */
 import { validityMs } from "../clock/validity.ts";
 import { readAll } from "../node/inspection.ts";
-import type { Vote, Waiter } from "../node/lock-node.ts";
+import type { Waiter } from "../node/lock-node.ts";
 import { adopt, type Adoption, type DetachedLock } from "./adopt.ts";
 import type { AttemptLimit } from "./attempt-limit.ts";
 import { attempt, type AttemptPlan, type AttemptRequest } from "./attempt.ts";
@@ -11,8 +11,9 @@ import { denialOf, queuedDenial } from "./denial.ts";
 import { extendTogether } from "./extend-together.ts";
 import { handOver } from "./hand-over.ts";
 import type { Grant, HeldLock, VotedLock } from "./held-lock.ts";
+import { Queueing } from "./queueing.ts";
 import { release } from "./release.ts";
-import { isClockVote, isHeldVote } from "./report.ts";
+import { isClockVote } from "./report.ts";
 import { attemptTimeoutMs } from "./silence.ts";
 import type { Tally } from "./tally.ts";
 
@@ -108,6 +109,7 @@ class Plan implements AttemptPlan<Denial> {
   readonly timeoutMs: number;
   readonly patienceMs: number;
   readonly waiter: Waiter | undefined;
+  readonly queueing: Queueing | undefined;
   readonly #context: ProtocolContext;
   readonly #nodeKeys: readonly string[];
 
@@ -119,11 +121,8 @@ class Plan implements AttemptPlan<Denial> {
     const longerMs = options?.timeoutsInARow ? attemptTimeoutMs(nodeTimeoutMs, options.timeoutsInARow) : 0;
     this.timeoutMs = Math.max(Math.min(nodeTimeoutMs, validMs), Math.min(longerMs, this.patienceMs));
     const place = options?.queuePlace?.();
-    this.waiter = place && {
-      id: place.id,
-      sinceUs: context.nodeTime.estimateUs(place.since),
-      leavesOthers: place.leavesOthers,
-    };
+    this.queueing = place && new Queueing(context, call, place, options);
+    this.waiter = this.queueing?.waiter;
     this.#context = context;
     this.#nodeKeys = call.nodeKeys;
   }
@@ -136,17 +135,7 @@ class Plan implements AttemptPlan<Denial> {
 
   readonly end = (outcome: Grant | Denial): Grant | Denial => {
     this.#context.attemptLimit.freeSlot(outcome.tally?.t0 ?? -Infinity);
-    if (outcome.kind === "granted" && this.waiter !== undefined) this.#leaveQueues(this.waiter, outcome);
+    if (outcome.kind === "granted" && outcome.tally !== undefined) this.queueing?.onGranted(outcome.tally);
     return outcome;
   };
-
-  /** Q2: a node that refused has queued the winner, and would keep readers out for it (J5). */
-  #leaveQueues({ id }: Waiter, { tally }: Grant): void {
-    const request = { op: "leave", keys: this.#nodeKeys, waiter: id } as const;
-    const leave = (vote: Vote | undefined, index: number): void => {
-      if (isHeldVote(vote)) this.#context.voters.nodes[index]?.ask(request, () => {});
-    };
-    tally?.votes.forEach(leave);
-    tally?.onLateVote(leave);
-  }
 }

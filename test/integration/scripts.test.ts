@@ -15,6 +15,7 @@ import type { Marker, Request, Vote } from "../../src/node/lock-node.ts";
 import { knownNode, markerText, parseMarker } from "../../src/node/marker-text.ts";
 import { OTHER_TYPE } from "../../src/node/memory/lock-record.ts";
 import { type AdmitRequest, type ServerFacts } from "../../src/node/memory/node-admission.ts";
+import { isReservation, scoreOf } from "../../src/node/memory/claims.ts";
 import { NodeState, type NodeTerms, type WriteRefusal } from "../../src/node/memory/node-state.ts";
 import { decodeAdmission, decodeSnapshot, decodeVotes } from "../../src/node/wire/replies.ts";
 import {
@@ -359,6 +360,65 @@ describe.skipIf(clockShimUnavailable())("the Lua scripts and their TypeScript mo
     await fc.assert(property, { numRuns: extent(100, 1_000) });
   });
 
+  test("the Lua scripts match the model on claims and reservations (Q9)", async () => {
+    const request = fc.record({
+      op: fc.constantFrom("acquire", "acquire", "acquire", "release", "release", "leave", "stay"),
+      keys: fc.constantFrom(["a"], ["a"], ["a"], ["a", "b"], ["b"]),
+      holder: fc.constantFrom("x#1", "x#1", "y#1"),
+      id: fc.constantFrom(...PRESENT.slice(1), "w#4++"),
+      // Three times of arrival, each with three claims.
+      sinceUs: fc.tuple(fc.nat(2), fc.nat(2)).map(([at, claim]) => scoreOf(START_US + 64 * at, 64 * claim)),
+      flags: fc.record({
+        isReader: fc.nat(3),
+        waits: fc.nat(3),
+        proposes: fc.nat(2),
+        leavesOthers: fc.nat(1),
+      }),
+      pauseMs: fc.constantFrom(1, 1, 1, 1, 1, 1, 63, 64, USUAL_TTL_MS),
+    });
+    let reservations = 0;
+    const property = fc.asyncProperty(fc.array(request, { minLength: 30, maxLength: 40 }), async (all) => {
+      const start = await startAnew();
+      const terms = { ...start.terms, lingerMs: 3_000 };
+      known = parseMarker(await redis.get(MARKER_KEY));
+      const state = new NodeState(server, known, (waiter) => PRESENT.includes(waiter));
+      const proposals = new Map<string, number>();
+      let { nowUs } = start;
+      for (const { op, keys, holder, id, sinceUs, flags, pauseMs } of all) {
+        clock()?.setMicros(BigInt((nowUs += 1_000 * pauseMs)));
+        const lock = { keys, holder, shared: flags.isReader === 0 ? keys : undefined };
+        const waiter =
+          flags.waits === 0 ? undefined : { id, sinceUs, leavesOthers: flags.leavesOthers === 1 };
+        const bid = { proposal: flags.proposes === 0 ? 0 : nowUs, tauUs: nowUs, ttlMs: USUAL_TTL_MS, waiter };
+        const made = {
+          acquire: { op: "acquire", ...lock, ...bid },
+          release: {
+            op: "release",
+            ...lock,
+            proposal: proposals.get(holder) ?? nowUs,
+            wakes: flags.waits > 0,
+          },
+          leave: { op: "leave", keys, waiter: id },
+          stay: { op: "stay", keys: keys.slice(0, 1), waiter: id },
+        } as const;
+        const votes = (await loneRelease([made[op]], nowUs)) ?? (await votesOn([made[op]], terms));
+        expect(votes).toEqual([state.apply(made[op], terms, nowUs)]);
+        if (op === "acquire" && votes?.[0]?.kind === "granted") proposals.set(holder, nowUs);
+        if (!isReservation(state.holders(["a"], nowUs)[0] ?? "")) continue;
+        expect([await redis.get("a")]).toEqual(state.holders(["a"], nowUs));
+        reservations++;
+      }
+    });
+    await fc.assert(property, { numRuns: extent(60, 300) });
+    expect(reservations).toBeGreaterThan(100);
+    // The other tests compare notices.
+    await Promise.all([
+      new Promise<void>((resolve) => (endHeard = resolve)),
+      redis.publish(LISTENING, "end"),
+    ]);
+    notices.redis.length = 0;
+  });
+
   test("removes a waiter from the queue once it gets the lock (Q2)", async () => {
     const { terms, nowUs } = await startAnew();
     const waiter = { id: "w1+", sinceUs: START_US, leavesOthers: false };
@@ -613,9 +673,9 @@ end
 local math = {abs = math.abs, floor = math.floor, min = strict(math.min), max = strict(math.max)}
 `;
 
-/** Two subscribed waiters, and two that are gone. */
-const PRESENT = ["w1+", "w2"];
-const GONE = ["w3", "w4"];
+/** Subscribed waiters, and two that are gone. Those that end in `++` may have claims (Q9). */
+const PRESENT = ["w1+", "w2", "w#5++", "w#6++", "w#7++"];
+const GONE = ["w3", "w#4++"];
 const waiterOf = new Map(PRESENT.map((waiter) => [noticeChannel(waiter), waiter]));
 const LISTENING = "test:listening";
 
@@ -755,10 +815,13 @@ function opening(): fc.Arbitrary<readonly Step[]> {
     tauUs: nowUs,
     ttlMs: USUAL_TTL_MS,
   });
-  const waits = (nowUs: number): Request => ({
-    ...bid("y#1")(nowUs),
-    waiter: { id: "w1+", sinceUs: START_US, leavesOthers: false },
-  });
+  const waits =
+    (id: string, isReader: boolean) =>
+    (nowUs: number): Request => ({
+      ...bid("y#1")(nowUs),
+      waiter: { id, sinceUs: scoreOf(START_US + 64, 900), leavesOthers: false },
+      shared: isReader ? ["a"] : undefined,
+    });
   const vote = (requests: ((nowUs: number) => Request)[], refuses?: WriteRefusal): Step["action"] => ({
     kind: "vote",
     traces: { fenceTtlMs: 3_000, lingerMs: 3_000 },
@@ -805,11 +868,13 @@ function opening(): fc.Arbitrary<readonly Step[]> {
     { waitUs: 0, action: admission },
     // By now proposals are above the floor of the new memory.
     { waitUs: 200_000, action: vote([bid("x#1")]) },
-    { waitUs: 1_000, action: vote([waits]) },
   ];
+  const waiting = fc
+    .tuple(fc.constantFrom("w1+", "w#5++"), fc.boolean())
+    .map(([id, isReader]) => ({ waitUs: 1_000, action: vote([waits(id, isReader)]) }));
   return fc.oneof(
     fc.constant([]),
-    end.map((last) => [...first, last]),
+    fc.tuple(waiting, end).map((last) => [...first, ...last]),
   );
 }
 
@@ -845,7 +910,7 @@ function step(): fc.Arbitrary<Step> {
     }));
   const acquire = bid.map((make) => (nowUs: number): Request => ({ op: "acquire", ...make(nowUs) }));
   const wait = fc
-    .tuple(bid, waiter, fc.nat(3), fc.boolean())
+    .tuple(bid, waiter, fc.oneof(fc.nat(3), fc.nat(191)), fc.boolean())
     .map(([make, id, sinceUs, leavesOthers]) => (nowUs: number): Request => ({
       op: "acquire",
       ...make(nowUs),

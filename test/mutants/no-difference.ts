@@ -105,7 +105,6 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["«assert(this.#marker !== undefined", "removed", "Unreachable: N1 has refused a node without a marker"],
     ["«assert(marker !== undefined", "removed", "Unreachable: N1 has refused a node without a marker"],
     ["«assert(proposal > fence", "removed", "Unreachable: N7 has refused such a proposal"],
-    ["leavesOthers: «false»", "negated", "Joining a queue does not read it"],
     ["provenUntilUs = «0»", "changed", EARLY],
     ["} «return undefined;»", "removed", LAST],
   ],

@@ -281,9 +281,9 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: "a writer that has its lock keeps readers out of other nodes",
     rule: "Q2",
-    file: "src/protocol/lock-protocol.ts",
-    find: "if (isHeldVote(vote)) ",
-    replace: "if (false) ",
+    file: "src/protocol/queueing.ts",
+    find: "if (isHeldVote(vote) || ",
+    replace: "if (false && ",
   },
   {
     name: "a reader that a node forgot waits behind a writer",

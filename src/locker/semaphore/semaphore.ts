@@ -60,6 +60,8 @@ export interface SemaphoreInspection {
   readonly slots: readonly Inspection[];
 }
 
+/** How long a waiting call tries slots that appear free before it queues. A distant client finds each one taken when it gets there. */
+const TRYING_MS = 50;
 const PERMITS = { least: 1, most: PERMITS_MAX };
 const { retry: _retry, within: _within, shared: _shared, ...ACQUIRE_OPTION_NAMES } = CALL_OPTION_NAMES;
 const OPTION_NAMES = { ...ACQUIRE_OPTION_NAMES, all: true, permits: true };
@@ -186,21 +188,22 @@ export class Semaphore {
   async #takeOne(call: AcquireCall): Promise<Lease | AcquireFailure> {
     const mayWait = !isSingleTry(call);
     const mustWait = mayWait && (!this.#waiting.isEmpty || this.#slots.next() === undefined);
-    const first = mustWait ? undefined : await this.#tryFreeSlots(call);
+    const first = mustWait ? undefined : await this.#tryFreeSlots(call, mayWait);
     if (first !== undefined && (first instanceof Lease || !mayWait || isFinal(first))) return first;
     return (await this.#waiting.wait(call)) ?? this.#tryFreeSlots(call);
   }
 
-  /** Tries the most likely slot, then every slot that appears free. */
-  async #tryFreeSlots(call: AcquireCall): Promise<Lease | AcquireFailure> {
+  /** Tries the most likely slot, then every slot that appears free. A call that `mayWait` stops after `TRYING_MS`. */
+  async #tryFreeSlots(call: AcquireCall, mayWait = false): Promise<Lease | AcquireFailure> {
     const first = this.#slots.next() ?? 0;
-    let outcome = await this.#trySlot(call, first);
+    let outcome = await this.#trySlot(call, first, mayWait);
     if (!(await this.#isTaken(outcome)) || this.permits === 1) return outcome;
     const free = (await this.#freeSlots()).filter((slot) => slot !== first);
     for (const slot of rotated(free, this.#parts.entropy.random())) {
       if (this.#slots.isInUse(slot)) continue;
-      outcome = await this.#trySlot(call, slot);
+      outcome = await this.#trySlot(call, slot, mayWait);
       if (!(await this.#isTaken(outcome))) break;
+      if (mayWait && this.#parts.clock.coarseNow() - call.began > TRYING_MS) break;
     }
     return outcome;
   }
@@ -210,9 +213,9 @@ export class Semaphore {
     return (await this.#shard.failures.meaningOf(outcome.denial)) === "held";
   }
 
-  async #trySlot(call: AcquireCall, slot: number): Promise<Lease | AcquireFailure> {
+  async #trySlot(call: AcquireCall, slot: number, mayWait: boolean): Promise<Lease | AcquireFailure> {
     this.#slots.requested.add(slot);
-    const outcome = await this.#acquireSlot({ ...call, once: true }, slot);
+    const outcome = await this.#acquireSlot({ ...call, once: true, isSpare: mayWait }, slot);
     this.#slots.requested.delete(slot);
     return outcome;
   }

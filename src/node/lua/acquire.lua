@@ -8,7 +8,7 @@
     holder         v: the lock's value, unique to the attempt
     proposal       p: the fence that the client proposes, in µs
     waiter         the name under which to queue if a key is held (Q1)
-    since_us       when the client began to wait
+    since_us       when the client began to wait, and its claim (claim.lua)
     ttl_ms         the lock's ttl, if it isn't the usual one
     leaves_others  '1': a waiter that joins one key's queue leaves those of the other keys
     from           the holder that hands the lock over (X1)
@@ -70,8 +70,10 @@ local function examine_keys(call, keys, holder, proposal, waiter, since_us, from
     holds_a_key = holds_a_key or is_own
     is_duplicate = is_duplicate and is_own and was_granted
 
-    -- A key also counts as free if it is handed over (X1), or reserved for this waiter (J7).
-    local is_free = not key_holder or key_holder == from or key_holder == waiter
+    -- A key also counts as free if it is handed over (X1), or has a reservation that yields (J7, Q9).
+    local may_be_reserved = key_holder and not end_ms and (waiter or key.is_shared)
+    key.has_yielded = may_be_reserved and load_module('queue').yields(call, key, waiter, since_us)
+    local is_free = not key_holder or key_holder == from or key_holder == waiter or key.has_yielded
     if not is_free and not is_own and not held then
       held = { position = position, holder = key_holder, end_ms = end_ms }
     end
@@ -184,14 +186,24 @@ local function acquire(call, keys, holder, proposal_text, waiter, since_us, ttl_
     return STATUS.held, { held.position - 1, held.holder, remaining_ms, largest_fence, rank or -1 }
   end
 
-  -- N7: fences only grow.
+  -- N7: fences only grow. Q9: a waiter's claim keeps the keys for its next proposal.
   if proposal <= largest_fence then
+    if waiter then
+      load_module('queue').claim(call, keys, waiter, since_us)
+    end
     return STATUS.stale, largest_fence
   end
 
   -- N8: the request is on time, and its proposal is at most B ahead of the node's clock.
   if not call.is_in_window or proposal > call.proposal_max then
     return STATUS.clock
+  end
+
+  -- Q9: a waiter that loses its reservation keeps its place.
+  for position = 1, #keys do
+    if keys[position].has_yielded then
+      load_module('queue').put_back(call, keys[position], waiter)
+    end
   end
 
   -- N9: the holder becomes the lock, and the proposal the fence.

@@ -11,6 +11,7 @@ import { QUEUE_TTL_MS } from "../memory/wait-queue.ts";
 export { QUARANTINE_TTL_MS_MAX } from "../../clock/validity.ts";
 export { REPLICATION_ID_PREFIX } from "../marker-text.ts";
 export { BID_FIELDS, STATUS } from "../wire/opcodes.ts";
+export { CLAIM_MODULUS, CLAIM_STEP_MS, CLAIMING } from "../memory/claims.ts";
 export { OTHER_TYPE } from "../memory/lock-record.ts";
 export { READERS, RELEASED_KEPT_US, RELEASED_MAX } from "../memory/readers.ts";
 export * from "../memory/wait-queue.ts";

@@ -47,4 +47,8 @@ if not has_waiters then
 end
 
 -- include wake.lua
-return wake(lock_name, KEYS[4]) and 2 or 1 -- Q3
+local is_notified, reservation, reserved_ms = wake(lock_name, KEYS[4]) -- Q3
+if reservation then
+  redis.pcall('SET', lock_name, reservation, 'PX', reserved_ms, 'NX') -- Q9
+end
+return is_notified and 2 or 1

@@ -1,13 +1,13 @@
 --[[
-  The waiters of a key (Q1 to Q7), and the requests LEAVE and STAY.
+  The waiters of a key (Q1 to Q9), and the requests LEAVE and STAY.
 
   A queue is a sorted set. A waiter's score is the time in µs at which it began to wait, made odd for a
   reader and even for a writer (J5). A queue is only a hint, so all its commands use pcall: neither another
   program's value nor a rejected write may fail a request.
 
-  Kernel: S1 hangs on this file, which may delete a reservation but never a lock (docs/audit.md).
+  Kernel: S1 hangs on this file, which may delete or replace a reservation but never a lock (docs/audit.md).
 
-  Takes  the module store
+  Takes  the modules store and readers
   Gives  the table at the end
 ]]
 
@@ -27,6 +27,24 @@ local function renew(call, key)
   call.has_waiters = true
 end
 
+-- Q9: returns the waiter for whose claim a key is reserved, and its score; nothing for any other value.
+local function claimant_of(call, key)
+  local holder, end_ms = store.holder_of(call, key)
+  if type(holder) == 'string' and not end_ms then
+    return string.match(holder, '^([^#]*#[^#.]*%+%+)(%d+)$')
+  end
+end
+
+-- Q3, Q9: notifies the first waiter of a free key, and returns whether there was one.
+local function offer(key)
+  local is_notified, reservation, reserved_ms = wake(key.name, key.queue_name)
+  -- N4: a lock that has ended stays, since its end counts as a fence.
+  if reservation and not key.lock then
+    store.set(key, 'lock', reservation, reserved_ms)
+  end
+  return is_notified
+end
+
 --[[
   Q4: takes a waiter out of one queue.
 
@@ -37,20 +55,88 @@ local function leave_queue(call, key, waiter)
   local was_queued = redis.pcall('ZREM', key.queue_name, waiter) == 1
   local holder = store.holder_of(call, key)
 
-  -- J7: the key was reserved for this waiter.
-  if holder == waiter and redis.pcall('DEL', key.name) == 1 then
+  -- J7, Q9: the key was reserved for this waiter.
+  if (holder == waiter or claimant_of(call, key) == waiter) and redis.pcall('DEL', key.name) == 1 then
     key.lock = false
-    holder = false
+    return offer(key)
   end
   -- J5: the waiter may have kept readers from joining.
   if holder == READERS and was_queued then
-    return wake(key.name, key.queue_name, true)
+    return (wake(key.name, key.queue_name, true))
   end
   -- Q4: a waiter that is no longer queued may have been notified, and passes that on.
   if not holder and not was_queued then
-    return wake(key.name, key.queue_name)
+    return offer(key)
   end
   return false
+end
+
+-- J5: returns the score of a request's waiter in a key's queue.
+local function score_in(key, since_us)
+  return since_us - since_us % 2 + (key.is_shared and 1 or 0)
+end
+
+-- Q1: adds a waiter to a key's queue, and returns its rank from 0, or nil if it couldn't join.
+local function enqueue(call, key, waiter, score)
+  local name = key.queue_name
+  local length = tonumber(redis.pcall('ZCARD', name))
+  if not length or length >= QUEUE_LENGTH_MAX then
+    return nil
+  end
+  if tonumber(redis.pcall('ZADD', name, store.integer_text(score), waiter)) then
+    renew(call, key)
+    return tonumber(redis.pcall('ZRANK', name, waiter))
+  end
+end
+
+-- Q9: returns whether a key is reserved for this waiter, or for one that began to wait later.
+local function is_reserved_from(call, key, waiter, since_us)
+  local claimant, score = claimant_of(call, key)
+  return claimant and waiter and (claimant == waiter or score_in(key, since_us) < score + 0)
+end
+
+--[[
+  Q9: whether a key is reserved, but counts as free for an acquire. A reader's reservation admits other
+  readers, unless a writer waits before them (J5).
+
+  Input   the call; a key; the fields of acquire.lua with these names
+]]
+local function yields(call, key, waiter, since_us)
+  if is_reserved_from(call, key, waiter, since_us) then
+    return true
+  end
+  local _, score = claimant_of(call, key)
+  local is_among_readers = key.is_shared and score and score % 2 == 1
+  return is_among_readers and not load_module('readers').is_behind_writer(call, key, waiter, since_us)
+end
+
+-- Q9: a waiter whose reservation another one takes gets its place in the queue back.
+local function put_back(call, key, waiter)
+  local claimant, score = claimant_of(call, key)
+  if claimant and claimant ~= waiter then
+    enqueue(call, key, claimant, score + 0)
+  end
+end
+
+--[[
+  Q9: a refused waiter that has a claim joins the queues of its keys, and reserves those that no other
+  client holds. A free key goes to the first waiter instead, if that is another one.
+
+  Input   the call; the request's keys; the fields of acquire.lua with these names; a key to leave out
+  Output  nothing
+]]
+local function claim(call, keys, waiter, since_us, held_key)
+  for _, key in ipairs(keys) do
+    local score = score_in(key, since_us)
+    local reservation, reserved_ms = reservation_for(waiter, score)
+    local rank = reservation and key ~= held_key and enqueue(call, key, waiter, score)
+    if rank and rank > 0 and not key.lock then
+      offer(key)
+    elseif rank and (not key.lock or is_reserved_from(call, key, waiter, since_us)) then
+      put_back(call, key, waiter)
+      store.set(key, 'lock', reservation, reserved_ms)
+    end
+  end
 end
 
 --[[
@@ -60,21 +146,15 @@ end
   Output  the waiter's rank from 0, or nil if it couldn't join
 ]]
 local function join(call, keys, held_key, waiter, since_us, leaves_others)
-  local queue_name = held_key.queue_name
-  local score = store.integer_text(since_us - since_us % 2 + (held_key.is_shared and 1 or 0))
-  local length = tonumber(redis.pcall('ZCARD', queue_name))
-  local rank
-  if length and length < QUEUE_LENGTH_MAX and tonumber(redis.pcall('ZADD', queue_name, score, waiter)) then
-    renew(call, held_key)
-    rank = tonumber(redis.pcall('ZRANK', queue_name, waiter))
-  end
-
+  local rank = enqueue(call, held_key, waiter, score_in(held_key, since_us))
   if leaves_others == '1' then
     for _, key in ipairs(keys) do
       if key ~= held_key then
         leave_queue(call, key, waiter)
       end
     end
+  elseif keys[2] then
+    claim(call, keys, waiter, since_us, held_key)
   end
   return rank
 end
@@ -120,7 +200,7 @@ end
 ]]
 local function stay(call, key, waiter, score)
   local holder, end_ms = store.holder_of(call, key)
-  if not holder or holder == waiter then
+  if not holder or holder == waiter or claimant_of(call, key) == waiter then
     return STATUS.missing, { 0, holder }
   end
 
@@ -141,6 +221,9 @@ end
 return {
   wake = wake,
   join = join,
+  yields = yields,
+  put_back = put_back,
+  claim = claim,
   remove = remove,
   longest = longest,
   leave = leave,

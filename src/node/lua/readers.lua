@@ -280,6 +280,7 @@ end
 
 return {
   has = has,
+  is_behind_writer = is_behind_writer,
   view = view,
   open_all = open_all,
   add_to_all = add_to_all,

@@ -67,14 +67,17 @@ local function release_key(call, key, holder, is_quiet)
   if is_quiet or not call.has_waiters or other_holder then
     return false
   end
-  local is_notified, writer = load_module('queue').wake(key.name, key.queue_name)
-  if writer and not was_writer and string.sub(writer, -1) == KEEPABLE then
+  local is_notified, reservation, reserved_ms, writer = load_module('queue').wake(key.name, key.queue_name)
+  -- J7: after readers, a writer needs no claim, or new readers could keep overtaking it.
+  if writer and not reservation and not was_writer and string.sub(writer, -1) == KEEPABLE then
+    reservation, reserved_ms = writer, KEPT_FOR_WRITER_MS
+  end
+  if reservation then
     -- N4: the reservation replaces readers that ended without a release, so their end becomes the fence.
     if end_ms then
       raise_fence(call, key, end_ms * 1000)
     end
-    -- J7: the key is reserved for the writer, or new readers could keep overtaking it.
-    store.set(key, 'lock', writer, KEPT_FOR_WRITER_MS)
+    store.set(key, 'lock', reservation, reserved_ms) -- Q9
   end
   return is_notified
 end

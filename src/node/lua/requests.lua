@@ -13,6 +13,7 @@
     queue_name    the Redis key of its queue, if the current request declares it
     readers_name  the Redis key of its readers, if the current request declares it
     is_new        whether the current acquire found no lock in Redis (acquire.lua)
+    has_yielded   whether it is reserved, but free for the current acquire (acquire.lua)
 
   Kernel: S1 to S3 hang on this file, which gives each request its keys and fields (docs/audit.md).
 

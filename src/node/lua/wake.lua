@@ -4,18 +4,22 @@
   Kernel: S1 hangs on this file only in that it must leave locks alone (docs/audit.md).
 
   Takes  nothing
-  Gives  wake
+  Gives  wake, and reservation_for of claim.lua
 ]]
+
+-- include claim.lua
 
 --[[
   Q3, J5: notifies the first waiter that still listens, or all readers at the front of the queue, and
   removes them from it. A waiter's score is odd for a reader and even for a writer (queue.lua).
 
   Input   the Redis keys of a lock and of its queue; whether to stop at a writer
-  Output  whether a waiter was notified; and its name, if it is a writer
+  Output  whether a waiter was notified; the reservation for the longest claim among them, and its
+          expiry in ms (Q9); the name of the notified writer, if it was one
 ]]
 local function wake(lock_name, queue_name, only_readers)
   local has_notified_reader = false
+  local reservation, reserved_ms
   local dead_count = 0
   while dead_count < DEAD_WAITERS_MAX do
     if has_notified_reader or only_readers then
@@ -34,11 +38,17 @@ local function wake(lock_name, queue_name, only_readers)
     local listener_count = redis.pcall('PUBLISH', NOTICE_CHANNEL .. waiter, lock_name)
     if type(listener_count) ~= 'number' or listener_count == 0 then
       dead_count = dead_count + 1
-    elseif score % 2 == 0 then
-      return true, waiter
     else
+      -- Of several readers, the most distant comes last, and the others may share its reservation.
+      local value, ttl_ms = reservation_for(waiter, score)
+      if value and ttl_ms + 0 > (reserved_ms or 0) + 0 then
+        reservation, reserved_ms = value, ttl_ms
+      end
+      if score % 2 == 0 then
+        return true, reservation, reserved_ms, waiter
+      end
       has_notified_reader = true
     end
   end
-  return has_notified_reader
+  return has_notified_reader, reservation, reserved_ms
 end

@@ -3,6 +3,8 @@
  * Kernel: S1 to S3 hang on this file in memory mode, and when a client reads a lock (docs/audit.md).
  */
 
+import { isReservation } from "./claims.ts";
+
 export interface LockRecord {
   /** The largest proposal accepted for the key. */
   readonly fence: number;
@@ -57,7 +59,7 @@ export interface KeySnapshot extends KeyState {
 export function keySnapshotOf(value: unknown, pttl: unknown, text: unknown, nowUs: number): KeySnapshot {
   const record = typeof text === "string" ? parseRecord(text) : undefined;
   // -2: the lock expired between GET and PTTL.
-  const holder = typeof value === "string" && pttl !== -2 ? value : undefined;
+  const holder = typeof value === "string" && pttl !== -2 && !isReservation(value) ? value : undefined;
   const state = keyStateOf(holder, Number(pttl ?? 0), record, Math.floor(nowUs / 1_000));
   const remainingMs = state.remainingMs === -1 ? Infinity : state.remainingMs;
   return { holder: state.holder, remainingMs, fence: record?.fence ?? 0 };

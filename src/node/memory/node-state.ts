@@ -16,7 +16,6 @@ import type {
   Refusal,
   ReleaseRequest,
   Request,
-  StayRequest,
   Vote,
 } from "../lock-node.ts";
 import {
@@ -30,7 +29,8 @@ import {
 } from "./node-admission.ts";
 import { isShared, READERS } from "./readers.ts";
 import { type KeptTerms, StoredKey } from "./stored-keys.ts";
-import { KEEPABLE, KEPT_FOR_WRITER_MS, type Notify } from "./wait-queue.ts";
+import { type Notify, reservationAfterReaders } from "./wait-queue.ts";
+import { Waiters, type WriteRefusal } from "./waiters.ts";
 
 /** The client's settings, sent with every call. */
 export interface NodeTerms extends KeptTerms {
@@ -45,8 +45,7 @@ export interface NodeTerms extends KeptTerms {
   readonly provenUntilUs?: number;
 }
 
-/** `growth`: at maxmemory. `everything`: on a replica, with too few replicas, or after a disk error. */
-export type WriteRefusal = "growth" | "everything";
+export type { WriteRefusal };
 
 type Done = Pick<Granted, "woke" | "owesTombstone" | "waiting">;
 
@@ -190,13 +189,17 @@ export class NodeState {
     return { nowUs, keys: keys.map((key) => this.#at(key, nowUs).snapshot), marker: this.#marker };
   }
 
+  get #waiters(): Waiters {
+    return new Waiters(this.#notify, this.refuses);
+  }
+
   #decide(request: Request, terms: NodeTerms, nowUs: number): Outcome {
     const keys = this.#load(request.keys, nowUs);
     if (request.op === "leave") {
-      const notified = keys.map((key) => this.#leaveQueue(key, request.waiter));
+      const notified = keys.map((key) => this.#waiters.leave(key, request.waiter));
       return doneOf(notified.includes(true));
     }
-    if (request.op === "stay") return keys[0] && this.#stay(keys[0], request);
+    if (request.op === "stay") return keys[0] && this.#waiters.stay(keys[0], request);
     if (request.op === "release") return this.#release(request, keys, terms, nowUs);
     const refusal = this.#admission(terms, nowUs);
     if (refusal !== undefined) return refusal;
@@ -221,15 +224,19 @@ export class NodeState {
       return views.every(({ isGranted }) => isGranted) ? undefined : { reason: "stale", fence }; // N5
     const isFree = (present: string | undefined) =>
       present === undefined || present === from || present === waiter?.id; // X1, J7
-    const held = views.find((view) => !isFree(view.holder));
+    const waiters = this.#waiters;
+    const held = views.find((view) => !isFree(view.holder) && !waiters.yields(view.key, request)); // Q9
     if (held !== undefined) return this.#held(request, keys, held.key, fence); // N6
-    if (proposal <= fence) return { reason: "stale", fence }; // N7
+    if (proposal <= fence) {
+      waiters.claim(keys, request); // Q9
+      return { reason: "stale", fence }; // N7
+    }
     if (!isInTime) return { reason: "clock" };
     if (this.refuses !== undefined) return UNWRITTEN;
     assert(proposal > fence, "a grant would not raise the fence");
     this.#noteTtl(ttlMs);
     for (const key of keys) {
-      if (waiter !== undefined) key.queue?.delete(waiter.id); // Q2
+      waiters.beforeGrant(key, waiter); // Q2, Q9
       if (isShared(shared, key.name)) key.addReader(request, terms);
       else key.grant(request, terms); // N9
     }
@@ -249,29 +256,17 @@ export class NodeState {
     if (isGranted) return { key, holder, bound, isGranted };
     if (readers?.isReleased(holder) === true)
       return { key, holder, bound: Math.max(bound, proposal), isGranted }; // J4
-    const isOpen = present === READERS && readers !== undefined && !this.#isBehindWriter(key, request);
+    const isOpen =
+      present === READERS && readers !== undefined && !this.#waiters.isBehindWriter(key, request);
     return { key, holder: isOpen ? undefined : present, bound, isGranted };
   }
 
-  /** J5. A top-up counts as older than every waiting writer. */
-  #isBehindWriter({ queue }: StoredKey, { tauUs, isTopUp, waiter }: AcquireOrExchange): boolean {
-    const sinceUs = waiter?.sinceUs ?? (isTopUp === true ? 0 : tauUs);
-    return queue?.hasWriterBefore(sinceUs, waiter?.id, this.#notify) === true;
-  }
-
   /** N6. The waiter joins only the queue of the held key (Q1). */
-  #held(
-    { waiter, shared }: AcquireOrExchange,
-    keys: readonly StoredKey[],
-    key: StoredKey,
-    fence: number,
-  ): Refusal {
+  #held(request: AcquireOrExchange, keys: readonly StoredKey[], key: StoredKey, fence: number): Refusal {
     const { holder = "", remainingMs } = key.state;
     const refusal = { reason: "held", key: keys.indexOf(key), holder, remainingMs, fence } as const;
-    if (waiter === undefined) return refusal;
-    const ahead = this.refuses === undefined ? key.join(waiter, isShared(shared, key.name)) : undefined;
-    if (waiter.leavesOthers) for (const other of keys) if (other !== key) this.#leaveQueue(other, waiter.id);
-    return { ...refusal, ahead };
+    if (request.waiter === undefined) return refusal;
+    return { ...refusal, ahead: this.#waiters.join(keys, key, request.waiter, request.shared) };
   }
 
   #extend(request: ExtendRequest, keys: readonly StoredKey[], terms: NodeTerms, isInTime: boolean): Outcome {
@@ -285,7 +280,7 @@ export class NodeState {
     this.#noteTtl(ttlMs);
     for (const key of keys) {
       if (!isShared(shared, key.name)) key.extend(ttlMs, terms);
-      else if (key.extendReader(request, terms)) this.#wakeFirst(key, true); // J6
+      else if (key.extendReader(request, terms)) this.#waiters.wakeFirst(key, true); // J6
     }
     const waiting = Math.max(...keys.map(({ queue }) => queue?.size ?? 0)); // Q7
     return waiting === 0 ? undefined : { waiting };
@@ -298,9 +293,12 @@ export class NodeState {
     let woke = false;
     for (const key of ownKeys) {
       const wasShared = key.value === READERS;
-      const notified = key.release(holder, terms) && wakes ? this.#wakeFirst(key) : undefined; // Q3
-      if (notified !== undefined) woke = true;
-      if (notified?.endsWith(KEEPABLE) && wasShared) key.reserve(notified, KEPT_FOR_WRITER_MS, terms);
+      const woken = key.release(holder, terms) && wakes ? this.#waiters.wakeFirst(key) : undefined; // Q3
+      if (woken === undefined) continue;
+      woke = true;
+      const reservation =
+        woken.reservation ?? (wasShared ? reservationAfterReaders(woken.writer) : undefined);
+      if (reservation !== undefined) key.reserve(reservation, terms); // J7, Q9
     }
     // At maxmemory a deletion makes room for the tombstone.
     const isWritten = this.refuses === undefined || ownKeys.length > 0;
@@ -309,33 +307,6 @@ export class NodeState {
       key.writeTombstone(tombstone, isShared(shared, key.name) ? holder : undefined, isWritten, terms),
     );
     return doneOf(woke, tombstone < proposal || !isWhole);
-  }
-
-  /** Q4: a waiter that is no longer queued may have been notified, and passes that on. J5: a writer that leaves unblocks readers. */
-  #leaveQueue(key: StoredKey, waiter: string): boolean {
-    if (this.refuses === "everything") return false;
-    const wasThere = key.queue?.delete(waiter) === true;
-    if (key.value === waiter) key.free(); // J7
-    const { holder } = key.state;
-    if (wasThere) return holder === READERS && this.#wakeFirst(key, true) !== undefined;
-    return holder === undefined && this.#wakeFirst(key) !== undefined;
-  }
-
-  /** Q5 */
-  #stay(key: StoredKey, { waiter, sinceUs }: StayRequest): Refusal | undefined {
-    const { holder } = key.state;
-    const missing = { reason: "missing", key: 0, holder } as const;
-    if (holder === undefined || holder === waiter) return missing;
-    if (key.queue?.has(waiter) === true) {
-      if (this.refuses !== "everything") key.renewQueue();
-      return undefined;
-    }
-    if (sinceUs === undefined || !key.isRecorded || this.refuses !== undefined) return missing;
-    return key.join({ id: waiter, sinceUs, leavesOthers: false }, false) === undefined ? missing : undefined;
-  }
-
-  #wakeFirst({ name, queue }: StoredKey, onlyReaders = false): string | undefined {
-    return queue?.wakeFirst((waiter) => this.#notify(waiter, name), onlyReaders);
   }
 
   /** N1, N2 */

@@ -4,6 +4,7 @@
  */
 import { assert } from "../../assert.ts";
 import type { AcquireRequest, ExtendRequest, NodeSnapshot, Waiter } from "../lock-node.ts";
+import { type Claimant, claimantIn, isReservation, type Reservation } from "./claims.ts";
 import { type KeyState, keyStateOf, type LockRecord, OTHER_TYPE } from "./lock-record.ts";
 import { Readers, READERS } from "./readers.ts";
 import { QUEUE_TTL_MS, WaitQueue } from "./wait-queue.ts";
@@ -75,6 +76,7 @@ export class StoredKey {
 
   get snapshot(): NodeSnapshot["keys"][number] {
     const { state, fence } = this;
+    if (isReservation(this.value ?? "")) return { holder: undefined, remainingMs: 0, fence };
     if (state.holder !== READERS) return { ...state, fence };
     return { ...state, fence, readers: this.readers?.unexpired(this.#nowMs) ?? [] };
   }
@@ -108,6 +110,11 @@ export class StoredKey {
     return this.value !== undefined && this.#record?.value.lock?.holder === this.value;
   }
 
+  /** Q9: the waiter for whose claim the key is reserved. */
+  get claimant(): Claimant | undefined {
+    return this.value === undefined || this.isRecorded ? undefined : claimantIn(this.value);
+  }
+
   get #isReadersRecord(): boolean {
     return this.#record?.value.lock?.holder === READERS;
   }
@@ -127,10 +134,10 @@ export class StoredKey {
     this.#lock = { value, expiresMs: this.#nowMs + ttlMs };
   }
 
-  /** J7. N4: it may replace readers that ended without a release, so their end becomes the fence. */
-  reserve(writer: string, ttlMs: number, terms: KeptTerms): void {
+  /** J7, Q9. N4: it may replace readers that ended without a release, so their end becomes the fence. */
+  reserve({ value, ttlMs }: Reservation, terms: KeptTerms): void {
     if (this.fence < this.bound) this.#raiseFence(this.bound, terms);
-    this.setValue(writer, ttlMs);
+    this.setValue(value, ttlMs);
   }
 
   /** N9 */
@@ -215,7 +222,7 @@ export class StoredKey {
     this.#record = { value: { fence, lock }, expiresMs };
   }
 
-  join(waiter: Waiter, isReader: boolean): number | undefined {
+  join(waiter: Pick<Waiter, "id" | "sinceUs">, isReader: boolean): number | undefined {
     const queue = this.queue ?? new WaitQueue();
     const ahead = queue.join(waiter, isReader);
     if (ahead !== undefined) this.#queue = { value: queue, expiresMs: this.#nowMs + QUEUE_TTL_MS };

@@ -3,6 +3,7 @@
  * Kernel: S1 hangs on this file only in that it must leave locks alone (docs/audit.md).
  */
 import type { Waiter } from "../lock-node.ts";
+import { type Reservation, reservationFor } from "./claims.ts";
 
 /** A queue expires unless a waiter joins or renews it within this time (Q5). */
 export const QUEUE_TTL_MS = 60_000;
@@ -21,30 +22,38 @@ export type Notify = (waiter: string, key?: string) => boolean;
 /** J5: how many waiters are searched for a writer. */
 export const WRITERS_SOUGHT = 100;
 
+/** What a release has notified. `reservation` is for the longest claim among these waiters (Q9). */
+export interface Woken {
+  readonly writer?: string;
+  readonly reservation: Reservation | undefined;
+}
+
 type Entry = readonly [id: string, sinceUs: number];
 
 /** Arrival times in µs by waiter: odd for readers, even for writers (J5). */
 export class WaitQueue extends Map<string, number> {
   /** Q1: returns the waiter's rank; undefined if the queue is full. */
-  join({ id, sinceUs }: Waiter, isReader: boolean): number | undefined {
+  join({ id, sinceUs }: Pick<Waiter, "id" | "sinceUs">, isReader: boolean): number | undefined {
     if (this.size >= QUEUE_LENGTH_MAX) return undefined;
-    const place = sinceUs - (sinceUs % 2) + (isReader ? 1 : 0);
+    const place = scoreIn(sinceUs, isReader);
     this.set(id, place);
     return [...this].filter((each) => order(each, [id, place]) < 0).length;
   }
 
-  /** Q3, J5: notifies the first subscribed writer, or all readers at the front. Returns that writer, "" for readers, or undefined. */
-  wakeFirst(notify: (waiter: string) => boolean, onlyReaders: boolean): string | undefined {
-    let [isNotified, dead] = [false, 0];
+  /** Q3, J5: notifies the first subscribed writer, or all readers at the front. Undefined if there is none. */
+  wakeFirst(notify: (waiter: string) => boolean, onlyReaders: boolean): Woken | undefined {
+    let woken: Woken | undefined;
+    let dead = 0;
     while (dead < DEAD_WAITERS_MAX && this.size > 0) {
       const [waiter, sinceUs] = [...this].reduce((first, each) => (order(each, first) < 0 ? each : first));
-      if ((isNotified || onlyReaders) && !isReader(sinceUs)) break;
+      if ((woken !== undefined || onlyReaders) && !isReader(sinceUs)) break;
       this.delete(waiter);
       if (!notify(waiter)) dead++;
-      else if (isReader(sinceUs)) isNotified = true;
-      else return waiter;
+      else if (isReader(sinceUs))
+        woken = { reservation: longer(woken?.reservation, reservationFor(waiter, sinceUs)) };
+      else return { writer: waiter, reservation: reservationFor(waiter, sinceUs) };
     }
-    return isNotified ? "" : undefined;
+    return woken;
   }
 
   /** J5: only subscribed writers count. */
@@ -57,7 +66,21 @@ export class WaitQueue extends Map<string, number> {
   }
 }
 
-function isReader(sinceUs: number): boolean {
+/** Of several readers, the most distant comes last, and the others may share its reservation. */
+function longer(first: Reservation | undefined, second: Reservation | undefined): Reservation | undefined {
+  return (second?.ttlMs ?? 0) > (first?.ttlMs ?? 0) ? second : first;
+}
+
+/** J7: after readers, a notified writer needs no claim. */
+export function reservationAfterReaders(writer: string | undefined): Reservation | undefined {
+  return writer?.endsWith(KEEPABLE) === true ? { value: writer, ttlMs: KEPT_FOR_WRITER_MS } : undefined;
+}
+
+export function scoreIn(sinceUs: number, isReader: boolean): number {
+  return sinceUs - (sinceUs % 2) + (isReader ? 1 : 0);
+}
+
+export function isReader(sinceUs: number): boolean {
   return sinceUs % 2 === 1;
 }
 

@@ -3,7 +3,6 @@ import { describe, expect, test } from "vitest";
 
 import {
   delayMs,
-  ignoresNoticesMs,
   isContested,
   type Next,
   nextAttempt,
@@ -31,11 +30,12 @@ function denied(why: RefusalKind, said: Said = {}): Denial {
 }
 
 function situation(more: Partial<Situation> = {}): Situation {
-  const call = { attempts: 1, futileNotices: 0, once: false, leftMs: Infinity, paceMs: 0 };
+  const call = { attempts: 1, once: false, leftMs: Infinity, paceMs: 0 };
   return { ...call, failures: 1, chance: 0.5, retry: undefined, ...more };
 }
 
 describe("the next attempt", () => {
+  const claiming = { place: "asked", claims: true, failures: 5 } as const;
   const [held, queued, split, out] = [
     denied("held"),
     denied("held", { ahead: 0 }),
@@ -73,13 +73,22 @@ describe("the next attempt", () => {
       300_000,
       0,
     ],
+    ["within a round trip if its claim is first (Q9)", split, claiming, "notice or timer", 0.5, 0],
     [
-      "with a minimum delay after futile notices",
-      queued,
-      { place: "asked", futileNotices: 5 },
+      "after the first waiter's turn if it is not (Q9)",
+      { ...split, ahead: 3 },
+      claiming,
       "notice or timer",
-      500,
-      1.5,
+      30,
+      0,
+    ],
+    [
+      "in time to renew its reservations (Q9)",
+      queued,
+      { ...claiming, renewalMs: 40 },
+      "notice or timer",
+      40,
+      0,
     ],
     ["four round trips before the deadline", held, { leftMs: 10 }, "timer", 6, 0],
     ["at the deadline if it is too close for a timer", held, { leftMs: 4 }, "deadline", 4, 0],
@@ -266,27 +275,6 @@ describe("custom retry strategy", () => {
     },
   );
 });
-
-/** After repeated futile notices, a call ignores notices for a growing random time. */
-test.each<[number, number, number]>([
-  [0, 1, 0],
-  [3, 1, 0],
-  [4, 1, 1],
-  [5, 1, 3],
-  [5, 10, 30],
-  [6, 1, 7],
-  [9, 1, 63],
-  [1_000, 1, 63],
-  [4, 0.001, 0.2],
-])(
-  "after %d futile notices with %d ms round trips, ignores notices for up to %d ms",
-  (futile, roundTripMs, mostMs) => {
-    const denial = denied("held", { roundTripMs });
-    expect(ignoresNoticesMs(denial, futile, 1)).toBeCloseTo(mostMs, 9);
-    expect(ignoresNoticesMs(denial, futile, 0.5)).toBeCloseTo(mostMs / 2, 9);
-    expect(ignoresNoticesMs(denial, futile, 0)).toBe(0);
-  },
-);
 
 describe("polling before release notices are available", () => {
   test.each([

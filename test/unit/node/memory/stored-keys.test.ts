@@ -150,6 +150,6 @@ test("N4, J7: a reservation keeps the end of an expired lock as the fence", () =
   const earlier = new StoredKey("k", START_US);
   earlier.grant({ holder: "crashed", proposal: START_US, ttlMs: 1_000 }, terms);
   const key = new StoredKey("k", START_US + 1_001_000, earlier);
-  key.reserve("writer", 100, terms);
+  key.reserve({ value: "writer", ttlMs: 100 }, terms);
   expect([key.value, key.fence]).toEqual(["writer", START_US + 1_000_000]);
 });

@@ -13,7 +13,7 @@ test("Q1: waiters rank by arrival, then by name", () => {
   const queue = new WaitQueue();
   const arrivals = [waiter("b", 4), waiter("c", 4), waiter("a", 5), waiter("z", 2), waiter("y", 6)];
   expect(arrivals.map((each) => queue.join(each, false))).toEqual([0, 1, 0, 0, 4]);
-  expect(arrivals.map(() => queue.wakeFirst(() => true, false))).toEqual(["z", "a", "b", "c", "y"]);
+  expect(arrivals.map(() => queue.wakeFirst(() => true, false)?.writer)).toEqual(["z", "a", "b", "c", "y"]);
 });
 
 test("Q1: a queue holds at most 10,000 waiters", () => {
@@ -27,14 +27,14 @@ test.each([
 ])(
   "Q3: one release skips at most 8 unsubscribed waiters: with only %s subscribed, it notifies %s",
   (id, notified) => {
-    expect(queueOf(10).wakeFirst((each) => each === id, false)).toBe(notified);
+    expect(queueOf(10).wakeFirst((each) => each === id, false)?.writer).toBe(notified);
   },
 );
 
 test("J5: all readers at the front of the queue are notified together", () => {
   const queue = queueOf(3, true);
   queue.join(waiter("writer", 100), false);
-  expect(queue.wakeFirst(() => true, false)).toBe("");
+  expect(queue.wakeFirst(() => true, false)).toEqual({});
   expect([...queue.keys()]).toEqual(["writer"]);
 });
 

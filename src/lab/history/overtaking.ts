@@ -1,0 +1,84 @@
+/** Judges L8: how many turns in a row go to later calls while a call waits. Pure. */
+
+/** One call, by a time that all clients share. */
+export interface TimedCall {
+  readonly client: string;
+  readonly keys: readonly string[];
+  readonly isReader: boolean;
+  /** Of its semaphore; 0 for a lock. */
+  readonly permits: number;
+  /** Its client's longest round trip to a node. */
+  readonly roundTripMs: number;
+  readonly began: number;
+  /** When it got its lease, or gave up. */
+  readonly ended: number;
+  readonly isGranted: boolean;
+  /** It got the lock from a call of its own client (X3), or joined a reader of that client. */
+  readonly continuesTurn: boolean;
+  /** Whether L8 covers it: it waits for one key, and not behind a call of its own client. */
+  readonly isCovered: boolean;
+}
+
+export interface Starved {
+  readonly call: TimedCall;
+  /** The most turns in a row that went to later calls. */
+  readonly turns: number;
+}
+
+/** A call is in the nodes' queues after this many round trips, and this time. */
+const QUEUED = { roundTrips: 10, extraMs: 50 };
+/** Later calls may get this many turns in a row, or as many as fit into these round trips. */
+const IN_A_ROW = { turns: 3, roundTrips: 2 };
+/** A semaphore adds these, since most of its bids claim only after three lost races (Q9). */
+const SPARE = { turnsPerPermit: 3, roundTrips: 3 };
+/** A wanted key goes to some call within these round trips, and one timer of Q5. */
+const IDLE = { roundTrips: 8, extraMs: 750 };
+
+/** The calls for which L8 was broken. */
+export function starvedCalls(calls: readonly TimedCall[]): Starved[] {
+  const turns = calls
+    .filter((call) => call.isGranted && !call.continuesTurn)
+    .sort((a, b) => a.ended - b.ended);
+  return calls
+    .filter(({ isCovered }) => isCovered)
+    .map((call) => ({ call, turns: longestRun(call, turns) }))
+    .filter((each) => each.turns > IN_A_ROW.turns + SPARE.turnsPerPermit * each.call.permits);
+}
+
+/** The calls that waited while no call got any of their keys, for longer than `holdMs` and the slowest client's attempts explain. */
+export function stalledCalls(calls: readonly TimedCall[], holdMs: number): TimedCall[] {
+  const slowestMs = calls.reduce((most, { roundTripMs }) => Math.max(most, roundTripMs), 0);
+  const limitMs = holdMs + IDLE.roundTrips * slowestMs + IDLE.extraMs;
+  const grants = calls.filter(({ isGranted }) => isGranted).sort((a, b) => a.ended - b.ended);
+  return calls.filter(({ began, ended, isCovered, keys }) => {
+    if (!isCovered || ended - began <= limitMs) return false;
+    const between = grants.filter(
+      (grant) => grant.ended > began && grant.ended < ended && overlap(grant.keys, keys),
+    );
+    const instants = [began, ...between.map((grant) => grant.ended), ended];
+    return instants.some((instant, index) => instant - (instants[index - 1] ?? instant) > limitMs);
+  });
+}
+
+/** Runs that fit into the round trips don't count. */
+function longestRun(call: TimedCall, turns: readonly TimedCall[]): number {
+  const queuedBy = call.began + QUEUED.roundTrips * call.roundTripMs + QUEUED.extraMs;
+  if (call.ended <= queuedBy) return 0;
+  const roundTrips = IN_A_ROW.roundTrips + (call.permits > 0 ? SPARE.roundTrips : 0);
+  let [longest, length, from] = [0, 0, 0];
+  for (const turn of turns) {
+    if (turn.ended <= queuedBy || turn.ended >= call.ended || !conflict(call, turn)) continue;
+    length = turn.began > queuedBy ? length + 1 : 0;
+    if (length === 1) from = turn.ended;
+    if (turn.ended - from > roundTrips * call.roundTripMs) longest = Math.max(longest, length);
+  }
+  return longest;
+}
+
+function conflict(one: TimedCall, other: TimedCall): boolean {
+  return !(one.isReader && other.isReader) && overlap(one.keys, other.keys);
+}
+
+function overlap(keys: readonly string[], others: readonly string[]): boolean {
+  return keys.some((key) => others.includes(key));
+}

@@ -1,0 +1,20 @@
+--[[
+  Q9: a waiter's claim, and the reservation that it leads to. memory/claims.ts describes both formats.
+
+  Kernel: S1 hangs on this file only in that a reservation must differ from every lock (docs/audit.md).
+
+  Takes  nothing
+  Gives  reservation_for
+]]
+
+--[[
+  Input   a waiter; its score in a queue
+  Output  the value that reserves a key for it, and that value's Redis expiry in ms.
+          Nothing if the waiter has no claim.
+]]
+local function reservation_for(waiter, score)
+  local steps = math.floor(score % CLAIM_MODULUS / 2)
+  if steps > 0 and string.sub(waiter, -2) == CLAIMING then
+    return waiter .. string.format('%.0f', score + 0), string.format('%.0f', steps * CLAIM_STEP_MS)
+  end
+end

@@ -1,0 +1,129 @@
+/**
+ * What a node does for the waiters of its keys (Q1 to Q9, J5). lua/queue.lua has the same rules.
+ * Kernel: S1 hangs on this file, which may delete or replace a reservation but never a lock (docs/audit.md).
+ */
+import type { AcquireRequest, Refusal, SharedKeys, StayRequest, Waiter } from "../lock-node.ts";
+import { reservationFor } from "./claims.ts";
+import { isShared, READERS } from "./readers.ts";
+import type { StoredKey } from "./stored-keys.ts";
+import { isReader, type Notify, scoreIn, type Woken } from "./wait-queue.ts";
+
+/** `growth`: at maxmemory. `everything`: on a replica, with too few replicas, or after a disk error. */
+export type WriteRefusal = "growth" | "everything";
+
+type Asker = Pick<AcquireRequest, "waiter" | "shared" | "tauUs" | "isTopUp">;
+
+export class Waiters {
+  readonly #notify: Notify;
+  readonly #refuses: WriteRefusal | undefined;
+
+  constructor(notify: Notify, refuses: WriteRefusal | undefined) {
+    this.#notify = notify;
+    this.#refuses = refuses;
+  }
+
+  /** Q1: queues the waiter of an acquire that found `held` held, and returns its rank. */
+  join(keys: readonly StoredKey[], held: StoredKey, waiter: Waiter, shared: SharedKeys): number | undefined {
+    const ahead = this.#refuses === undefined ? held.join(waiter, isShared(shared, held.name)) : undefined;
+    const others = keys.filter((key) => key !== held);
+    if (waiter.leavesOthers) for (const other of others) this.leave(other, waiter.id);
+    else this.claim(others, { waiter, shared });
+    return ahead;
+  }
+
+  /** Q4: a waiter that is no longer queued may have been notified, and passes that on. J5: a writer that leaves unblocks readers. */
+  leave(key: StoredKey, waiter: string): boolean {
+    if (this.#refuses === "everything") return false;
+    const wasThere = key.queue?.delete(waiter) === true;
+    if (key.value === waiter || key.claimant?.id === waiter) {
+      key.free(); // J7, Q9
+      return this.#offer(key);
+    }
+    const { holder } = key.state;
+    if (wasThere) return holder === READERS && this.wakeFirst(key, true) !== undefined;
+    return holder === undefined && this.#offer(key);
+  }
+
+  /** Q5 */
+  stay(key: StoredKey, { waiter, sinceUs }: StayRequest): Refusal | undefined {
+    const { holder } = key.state;
+    const missing = { reason: "missing", key: 0, holder } as const;
+    if (holder === undefined || holder === waiter || key.claimant?.id === waiter) return missing;
+    if (key.queue?.has(waiter) === true) {
+      if (this.#refuses !== "everything") key.renewQueue();
+      return undefined;
+    }
+    if (sinceUs === undefined || !key.isRecorded || this.#refuses !== undefined) return missing;
+    return key.join({ id: waiter, sinceUs }, false) === undefined ? missing : undefined;
+  }
+
+  /** Q3 */
+  wakeFirst({ name, queue }: StoredKey, onlyReaders = false): Woken | undefined {
+    return queue?.wakeFirst((waiter) => this.#notify(waiter, name), onlyReaders);
+  }
+
+  /** J5. A top-up counts as older than every waiting writer. */
+  isBehindWriter({ queue }: StoredKey, { tauUs, isTopUp, waiter }: Asker): boolean {
+    const sinceUs = waiter?.sinceUs ?? (isTopUp === true ? 0 : tauUs);
+    return queue?.hasWriterBefore(sinceUs, waiter?.id, this.#notify) === true;
+  }
+
+  /** Q9: whether the key is reserved, but counts as free for an acquire. A reader's reservation admits other readers. */
+  yields(key: StoredKey, request: Asker): boolean {
+    const { claimant } = key;
+    if (claimant === undefined) return false;
+    if (isReservedFrom(key, request)) return true;
+    return (
+      isShared(request.shared, key.name) && isReader(claimant.score) && !this.isBehindWriter(key, request)
+    );
+  }
+
+  /** Q2: the new holder waits no longer. */
+  beforeGrant(key: StoredKey, waiter: Waiter | undefined): void {
+    putBack(key, waiter?.id);
+    if (waiter !== undefined) key.queue?.delete(waiter.id);
+  }
+
+  /**
+   * Q9: a refused waiter that has a claim joins the queues of its keys, and reserves those that no other client holds.
+   * A free key goes to the first waiter instead, if that is another one.
+   */
+  claim(keys: readonly StoredKey[], request: Pick<Asker, "waiter" | "shared">): void {
+    const { waiter, shared } = request;
+    if (waiter === undefined || this.#refuses !== undefined) return;
+    for (const key of keys) {
+      const reads = isShared(shared, key.name);
+      const reservation = reservationFor(waiter.id, scoreIn(waiter.sinceUs, reads));
+      const ahead = reservation && key.join(waiter, reads);
+      if (reservation === undefined || ahead === undefined) continue;
+      if (key.value === undefined && ahead > 0) {
+        this.#offer(key);
+      } else if (key.value === undefined || isReservedFrom(key, request)) {
+        putBack(key, waiter.id);
+        key.setValue(reservation.value, reservation.ttlMs);
+      }
+    }
+  }
+
+  /** Q3, Q9: notifies the first waiter of a free key. N4: a lock that has ended stays, since its end counts as a fence. */
+  #offer(key: StoredKey): boolean {
+    const woken = this.wakeFirst(key);
+    const reservation = key.value === undefined ? woken?.reservation : undefined;
+    if (reservation !== undefined) key.setValue(reservation.value, reservation.ttlMs);
+    return woken !== undefined;
+  }
+}
+
+/** Q9: a waiter whose reservation another one takes gets its place in the queue back. */
+function putBack(key: StoredKey, taker: string | undefined): void {
+  const { claimant } = key;
+  if (claimant === undefined || claimant.id === taker) return;
+  key.join({ id: claimant.id, sinceUs: claimant.score }, isReader(claimant.score));
+}
+
+/** Q9: whether the key is reserved for the request's waiter, or for one that began to wait later. */
+function isReservedFrom(key: StoredKey, { waiter, shared }: Pick<Asker, "waiter" | "shared">): boolean {
+  const { claimant } = key;
+  if (claimant === undefined || waiter === undefined) return false;
+  return claimant.id === waiter.id || scoreIn(waiter.sinceUs, isShared(shared, key.name)) < claimant.score;
+}

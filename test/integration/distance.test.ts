@@ -1,0 +1,125 @@
+/** L8, Q9: a distant client behind delaying proxies gets its turn on real servers. The tests count turns, not time. */
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { Redis } from "ioredis";
+import { expect, onTestFinished, test } from "vitest";
+
+import { createLocker, type Locker } from "../../src/index.ts";
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { type Proxy, startProxy } from "../../src/lab/chaos/network/proxy.ts";
+import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { waiterName } from "../../src/node/client-name.ts";
+import { reservationFor, scoreOf } from "../../src/node/memory/claims.ts";
+import { Redlock } from "../../src/redlock/index.ts";
+import { startFleet } from "../harness/fleet.ts";
+
+/** Without Q9, the near clients take hundreds of turns. A busy machine may let a reservation or two expire. */
+const TURNS_MAX = 30;
+
+let fleet: Cluster;
+
+async function start(size: number): Promise<void> {
+  const started = (fleet = await startFleet(size));
+  onTestFinished(() => started.stop());
+}
+
+async function behind(roundTripsMs: readonly number[]): Promise<Proxy[]> {
+  const proxies = await Promise.all(
+    fleet.nodes.slice(0, roundTripsMs.length).map(({ port }) => startProxy(port)),
+  );
+  proxies.forEach((proxy, index) => proxy.delay((roundTripsMs[index] ?? 0) / 2));
+  onTestFinished(async () => void (await Promise.all(proxies.map((proxy) => proxy.close()))));
+  return proxies;
+}
+
+function lockerOn(urls: readonly string[]): Locker {
+  const options = { nodeTimeoutMs: 2_000, clockWindowMs: 500, waitMs: 120_000 };
+  const locker = createLocker({ ...options, mode: urls.length === 1 ? "single" : "quorum", nodes: urls });
+  onTestFinished(() => locker.close());
+  return locker;
+}
+
+/** Makes a client, which runs a body under a lock on `key`. */
+type Kind = (urls: readonly string[], key: string) => (body: () => Promise<unknown>) => Promise<unknown>;
+
+const lock: Kind = (urls, key) => {
+  const locker = lockerOn(urls);
+  return (body) => locker.using(key, body);
+};
+const reader: Kind = (urls, key) => {
+  const locker = lockerOn(urls);
+  return (body) => locker.using(key, { shared: true }, body);
+};
+const permit: Kind = (urls, key) => {
+  const semaphore = lockerOn(urls).semaphore(key, { permits: 2 });
+  return (body) => semaphore.using(body);
+};
+const redlock: Kind = (urls, key) => {
+  const client = new Redlock(
+    urls.map((url) => new Redis(url)),
+    { retryCount: -1 },
+  ).on("error", () => {});
+  onTestFinished(() => client.quit());
+  return (body) => client.using([key], 10_000, body);
+};
+
+test.each<[string, number[], Kind, Kind]>([
+  ["a lock on one server", [80], lock, lock],
+  ["a lock on three", [80, 80, 0], lock, lock],
+  ["a lock on five", [120, 40, 120, 0, 80], lock, lock],
+  ["a shared lock", [80, 80, 0], reader, lock],
+  ["a permit", [80, 80, 0], permit, permit],
+  ["a lock of holdfast/redlock", [80, 80, 0], redlock, redlock],
+])("L8: a distant client gets %s within a few turns", async (_, roundTripsMs, farKind, nearKind) => {
+  await start(roundTripsMs.length);
+  const key = "busy";
+  const far = farKind(
+    (await behind(roundTripsMs)).map(({ url }) => url),
+    key,
+  );
+  const near = [1, 2, 3].map(() => nearKind(fleet.urls, key));
+  await Promise.all([far, ...near].map((client) => client(() => sleep(0))));
+
+  // A turn lasts one round trip through another proxy, so a slow machine slows it like the distant client.
+  const clock = new Redis((await behind([40]))[0]?.url ?? "");
+  onTestFinished(() => clock.disconnect());
+  let [turns, isBusy] = [0, true];
+  const loops = near.map(async (client) => {
+    while (isBusy && turns < 10 * TURNS_MAX) await client(() => (turns++, clock.ping()));
+  });
+  await waitFor(async () => turns > 3, { what: "the near clients take turns" });
+  const overtaken = [];
+  for (let call = 0; call < 2; call++) {
+    const before = turns;
+    overtaken.push(await far(async () => turns - before));
+  }
+  isBusy = false;
+  await Promise.all(loops);
+  expect(Math.max(...(overtaken as number[]))).toBeLessThan(nearKind === permit ? 3 * TURNS_MAX : TURNS_MAX);
+});
+
+test("Q9: a reservation shows as no holder, and keeps other clients out", async () => {
+  await start(1);
+  const locker = lockerOn(fleet.urls);
+  const reservation = reservationFor(waiterName("far", "1"), scoreOf(1_000 * Date.now(), 100));
+  await fleet.nodes[0]?.cli("SET", "reserved", reservation?.value ?? "", "PX", "600000");
+  expect(await locker.inspect("reserved")).toMatchObject({ state: "free", holder: undefined });
+  expect(await locker.whenFree("reserved", { waitMs: 0 })).toBe(true);
+  expect(await locker.tryAcquire("reserved")).toBeUndefined();
+});
+
+test("Q9: a hung waiter loses its turn, and gets the lock when it goes on", async () => {
+  await start(1);
+  const [proxy] = await behind([80]);
+  const [near, far] = [lockerOn(fleet.urls), lockerOn([proxy?.url ?? ""])];
+  const queued = () => fleet.nodes[0]?.cli("ZCARD", "{hung}:line");
+  const lease = await near.acquire("hung", { autoExtend: true });
+  const waiting = far.acquire("hung");
+  await waitFor(async () => (await queued()) === 1, { what: "the distant client is queued" });
+  proxy?.hold();
+  await lease.release();
+  await near.using("hung", () => {});
+  expect([await queued(), await fleet.nodes[0]?.cli("GET", "hung")]).toEqual([0, null]);
+  proxy?.flush();
+  await (await waiting).release();
+});
