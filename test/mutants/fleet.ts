@@ -245,7 +245,7 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     rule: "G4",
     file: "src/fleet/guard/admission.ts",
     find: "this.#wasUnused = areNew && areAll;",
-    replace: "this.#wasUnused = 2 * servers.filter(({ marker }) => marker === undefined).length > nodes.length;",
+    replace: "this.#wasUnused = servers.some(({ marker }) => marker === undefined);",
   },
   {
     name: "an old master goes on with the replicas that are left",
