@@ -4,7 +4,7 @@ import { Application, Comment, ReflectionKind } from "typedoc";
 
 /** @import { DeclarationReflection } from "typedoc" */
 
-/** The entry points that are checked. docs/testing.md describes the other two. */
+/** The entry points that are checked. docs/fault-injection.md describes the other two. */
 const CHECKED = /^holdfast(?!\/sim|\/chaos)/;
 /** The optional properties of these interfaces are options. */
 const OPTIONS = /(Options|Sources|Retry)(\.\w+)?$/;

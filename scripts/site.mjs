@@ -13,12 +13,12 @@ const PAGES = `${SITE}pages/`;
 
 /** Redirects for removed pages. */
 const MOVED = {
-  adapters: "testing.html#adapters",
-  chaos: "testing.html#fault-injection",
-  cluster: "servers.html#redis-cluster",
+  adapters: "testing-locks.html#adapters",
+  chaos: "fault-injection.html#fault-injection",
+  cluster: "failover.html#redis-cluster",
   comparison: "performance.html",
   scaling: "operations.html#shards",
-  simulation: "testing.html#simulation",
+  simulation: "fault-injection.html#simulation",
   waiting: "usage.html#waiting",
 };
 

@@ -1,4 +1,4 @@
-/** Runs the example in docs/testing.md. `documented.ts` repeats it for type checking. */
+/** Runs the example in docs/fault-injection.md. `documented.ts` repeats it for type checking. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,14 +9,14 @@ import { expect, test } from "vitest";
 import { runProgram } from "../harness/program.ts";
 import { SEED } from "../harness/seed.ts";
 
-const page = readFileSync(new URL("../../docs/testing.md", import.meta.url), "utf8");
+const page = readFileSync(new URL("../../docs/fault-injection.md", import.meta.url), "utf8");
 const scenario = readFileSync(new URL("./documented.ts", import.meta.url), "utf8");
 
-test("the scenario in testing.md matches its type-checked copy", () => {
+test("the scenario in fault-injection.md matches its type-checked copy", () => {
   expect(page).toContain(`\`\`\`typescript\n${scenario}\`\`\``);
 });
 
-test("the example worker in testing.md passes the example scenario", async () => {
+test("the example worker in fault-injection.md passes the example scenario", async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-documented-"));
   try {
     const [, worker = ""] = /```javascript\n(.*?)```/s.exec(page) ?? [];

@@ -27,7 +27,7 @@ async function run(...args: string[]) {
 
 test("the restricted users have the permissions that the manual lists", () => {
   expect(page("operations")).toContain(`-@all ${SERVER_PERMISSIONS} \`\`\``);
-  expect(page("servers")).toContain(`\`${SENTINEL_PERMISSIONS}\``);
+  expect(page("failover")).toContain(`\`${SENTINEL_PERMISSIONS}\``);
 });
 
 test("the manual's table has every operation", () => {

@@ -1,12 +1,16 @@
 /** Runs every snippet of the manual as printed, with its addresses replaced by those of real test servers. */
-import { readdirSync, readFileSync } from "node:fs";
+import { execFile } from "node:child_process";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 
-import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
+import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { type RedisCluster, startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
+import { runCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
 import { runModules, runProgram, runScript } from "../harness/program.ts";
 
@@ -39,6 +43,35 @@ describe("the README and docs", () => {
       ...cluster.urls.map((url, index) => [`redis://10.0.0.${index + 1}:6379`, url] as const),
       ...redisCluster.urls.map((url, index) => [`redis://10.1.0.${index + 1}:6379`, url] as const),
     ].reduce((text, [address, url]) => text.replaceAll(address, url), code);
+
+  test("the README's config file and commands move its first program to a quorum", async () => {
+    const readme = readFileSync(join(root, "README.md"), "utf8");
+    const [json = "", program = ""] = ["json", "js"].map(
+      (kind) => readme.split(`\`\`\`${kind}\n`)[1]?.split("```")[0],
+    );
+    await using servers = await startCluster(3);
+    const { folder, remove } = makeScratch("readme");
+    onTestFinished(remove);
+    const env = { HOLDFAST_CONFIG: join(folder, "holdfast.json") };
+    writeFileSync(
+      env.HOLDFAST_CONFIG,
+      json.replaceAll(/redis:[^"]+710(\d)/g, (_, n: number) => servers.urls[n - 1] ?? ""),
+    );
+    const commands = [...readme.matchAll(/^npx holdfast (\w+(?: --\w+)?)/gm)].map(
+      ([, command = ""]) => command,
+    );
+    expect(commands).toEqual(["init --yes", "doctor"]);
+    for (const command of commands) expect(await runCli(command.split(" "), env)).toMatchObject({ code: 0 });
+    const changed = program
+      .replace("createLocker }", "createLocker, loadConfig }")
+      .replace(/createLocker\(\{.*\}\)/, "createLocker(loadConfig())");
+    const file = join(folder, "lock.mjs");
+    writeFileSync(file, changed.replace('"holdfast"', JSON.stringify(join(root, "build/src/index.js"))));
+    const { stdout } = await promisify(execFile)(process.execPath, [file], {
+      env: { ...process.env, ...env },
+    });
+    expect(stdout).toContain("invoice:42 is locked");
+  });
 
   test("the docs contain both TypeScript and JavaScript snippets", () => {
     expect(snippetsIn("ts").length).toBeGreaterThanOrEqual(4);

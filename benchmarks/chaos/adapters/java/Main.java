@@ -1,4 +1,4 @@
-// The adapter of the Java libraries; the argument selects one. Protocol: docs/testing.md.
+// The adapter of the Java libraries; the argument selects one. Protocol: docs/testing-locks.md.
 import java.util.*;
 import java.util.stream.Collectors;
 import org.yaml.snakeyaml.Yaml;

@@ -15,7 +15,7 @@ import { SETTLE_MS, TTL_MS } from "./times.ts";
 /** Trials mostly wait. More at once would delay the Sentinels on two cores. */
 export const CONCURRENCY = 8;
 
-/** What docs/servers.md adds to the TTL, as the pause after a failover. */
+/** What docs/failover.md adds to the TTL, as the pause after a failover. */
 const FAILOVER_PAUSE_MS = { sentinel: 2_000, address: 7_000 } as const;
 
 /** By their names in `--only`. Only `strict` promises one holder through a failover. */
