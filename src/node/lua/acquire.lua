@@ -186,8 +186,9 @@ local function acquire(call, keys, holder, proposal_text, waiter, since_us, ttl_
     return STATUS.held, { held.position - 1, held.holder, remaining_ms, largest_fence, rank or -1 }
   end
 
-  -- N7: fences only grow. Q9: a waiter's claim keeps the keys for its next proposal.
+  -- N7: fences only grow.
   if proposal <= largest_fence then
+    -- Q9: a waiter's claim keeps the keys for its next proposal.
     if waiter then
       load_module('queue').claim(call, keys, waiter, since_us)
     end

@@ -68,7 +68,8 @@ export class WaitQueue extends Map<string, number> {
 
 /** Of several readers, the most distant comes last, and the others may share its reservation. */
 function longer(first: Reservation | undefined, second: Reservation | undefined): Reservation | undefined {
-  return (second?.ttlMs ?? 0) > (first?.ttlMs ?? 0) ? second : first;
+  if (first === undefined || second === undefined) return first ?? second;
+  return second.ttlMs > first.ttlMs ? second : first;
 }
 
 /** J7: after readers, a notified writer needs no claim. */

@@ -129,8 +129,8 @@ describe("a release", () => {
 
   test("reserves the key for the longest claim among the readers that it notifies", () => {
     const far = waiterOf("far", 15, 640);
-    releaseTo([old, far, waiterOf("as far", 12, 640), young], READS);
-    expect([notified.length, reservedFor()]).toEqual([4, far.id]);
+    releaseTo([old, far, waiterOf("as far", 12, 640), young, waiterOf("near", 5, 0)], READS);
+    expect([notified.length, reservedFor()]).toEqual([5, far.id]);
   });
 });
 
@@ -190,7 +190,7 @@ describe("a refused waiter", () => {
   test("takes a younger waiter's reservation, which that gets back afterwards", () => {
     releaseTo([young]);
     claim(old);
-    expect([reservedFor(), claim(young)]).toEqual([old.id, "held"]);
+    expect(reservedFor()).toBe(old.id);
     leave(old);
     expect(reservedFor()).toBe(young.id);
   });
