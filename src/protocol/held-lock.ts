@@ -205,7 +205,8 @@ export class VotedLock implements Extended {
 
   #recordVote(vote: Vote | undefined, index: number): void {
     this.standings.recordVote(index, vote);
-    if (vote?.kind === "refused" && (vote.reason === "held" || vote.reason === "stale"))
+    // Not from HELD: a loser would outbid a distant waiter's proposal on the nodes that it has yet to reach (Q9, R2).
+    if (vote?.kind === "refused" && vote.reason === "stale")
       this.context.proposals.learn(this.nodeKeys, vote.fence);
   }
 }

@@ -38,6 +38,13 @@ export const ACQUIRE_MUTANTS: readonly Mutant[] = [
     replace: "false",
   },
   {
+    name: "a distant waiter's proposal is always outbid",
+    rule: "L8",
+    file: "src/protocol/queueing.ts",
+    find: "const AHEAD = 0.75;",
+    replace: "const AHEAD = 0;",
+  },
+  {
     name: "a waiter loses its place where its lost attempt was granted",
     rule: "L8",
     file: "src/protocol/queueing.ts",

@@ -146,14 +146,14 @@ describe("requests of an attempt (C1, C5, C6, X1)", () => {
     expect(nodes.latest).toMatchObject([{ op: "release", wakes }, { op: "acquire" }, { op: "acquire" }]);
   });
 
-  test("C6: learns the fence from every refusal, and retries a stale attempt once", async () => {
+  test("C6: learns the fence from STALE but not from HELD (Q9), and retries a stale attempt once", async () => {
     const nodes = new ScriptedNodes();
     const outcome = nodes.attempt({}, "stale");
     await nodes.reply("s h c");
     await nodes.reply("c c c");
     expect(nodes.polls).toHaveLength(2);
     expect(await outcome).toEqual({ why: "stale" });
-    expect(nodes.learned).toEqual([NODE_US + 1, NODE_US - 1]);
+    expect(nodes.learned).toEqual([NODE_US + 1]);
   });
 
   test.each([

@@ -48,6 +48,10 @@ describe("L8: no waiter starves", () => {
       "if the key is mostly free, and its proposal always too old",
       [rival([80]), rival([0], { holdMs: 0, pauseMs: 20 })],
     ],
+    [
+      "beside single tries that are near every server",
+      [rival([200, 30, 200]), rival([1, 1, 1], { polls: true, loops: 3 })],
+    ],
     ["as a reader", [rival(far, { isReader: true }), rival(near), rival(near, { isReader: true })]],
     ["for a permit", [rival(far), rival(near), rival(near), rival(near)], 2],
     [
