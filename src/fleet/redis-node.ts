@@ -163,6 +163,10 @@ export class RedisNode implements LockNode {
     return this.guard.status.kind === "admitted" && !isSilent;
   }
 
+  get isQuarantined(): boolean {
+    return this.standing().kind === "quarantined";
+  }
+
   get isAskingAuthority(): boolean {
     return this.#renewal.isAsking;
   }

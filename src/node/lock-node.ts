@@ -211,6 +211,8 @@ export interface LockNode extends Voter {
   readonly identity: string | undefined;
   /** Whether the node probably can vote. Affects only the order of requests. */
   readonly isHealthy: boolean;
+  /** Affects only for how many replies an adoption waits. */
+  readonly isQuarantined?: boolean;
   /** The last reply to any request, or the first request after being idle: tells a busy server from a dead one. */
   readonly heardAt?: Instant | undefined;
   /** K5: whether it is connected, and has passed all its requests to the connection. Never affects a vote. */

@@ -32,8 +32,9 @@ export async function adopt(
   });
   const waitMs = topUpAheadMs(lock);
   if (waitMs > 0) await new Promise<void>((resolve) => clock.at(clock.now() + waitMs, resolve));
-  const finding = await verify(lock, (index, isHeld) => {
-    if (isHeld) lock.standings.set(index, "holds");
+  const finding = await verify(lock, (index) => {
+    lock.standings.set(index, "holds");
+    return voters.nodes[index]?.isQuarantined !== true;
   });
 
   // E2: only the nodes that had the lock are asked.

@@ -58,8 +58,10 @@ export async function restore(lock: VotedLock): Promise<Pick<Renewal, "tally">> 
 }
 
 /** By node: the extension, or a top-up if the node lacks the lock. */
-function withTopUps(lock: VotedLock, request: ExtendRequest): (index: number) => Request {
+function withTopUps(lock: VotedLock, extension: ExtendRequest): (index: number) => Request {
   const { standings } = lock;
+  // E4: the nodes in quarantine may have restarted from a disk without the release. A request without a validity isn't sent there.
+  const request = standings.mayBeReleased ? { ...extension, validUntil: undefined } : extension;
   let topUp: AcquireRequest | undefined;
   const requestFor = (index: number): Request => {
     if (!standings.needsTopUp(index)) return request;

@@ -17,6 +17,8 @@ export class NodeStandings {
   readonly #nodes: Standing[];
   /** E2: nodes that lacked the lock at any time since the last successful acquire or extension. */
   #lacking: Set<number> | undefined;
+  /** E4: whether one of them voted, so that its lock may have been released by force. */
+  mayBeReleased = false;
   /** K4: by node, the largest proposal of a top-up that it was sent, whatever became of it. */
   #topUps: number[] | undefined;
 
@@ -88,6 +90,7 @@ export class NodeStandings {
       this.set(index, "holds");
     } else if (vote.reason === "missing") {
       this.set(index, "ended");
+      this.mayBeReleased = true;
       this.noteLacking(index);
     } else if (vote.reason === "stale" && this.of(index) === "ended") {
       // A top-up met either this lock or a larger fence. The next extension shows which.
@@ -114,6 +117,7 @@ export class NodeStandings {
   /** A successful extension proves that no other client has had a quorum. */
   renew(): void {
     this.#lacking = undefined;
+    this.mayBeReleased = false;
   }
 
   set(index: number, standing: Standing): void {

@@ -9,17 +9,18 @@ import { quorumOf } from "../node/quorum.ts";
 /** `held` and `lost` are the replies of a quorum. */
 export type Finding = "held" | "lost" | "unknown";
 
+/** `onHeld` is called for each node that has the lock. It returns false if that node alone is no reason to stop listening. */
 export async function verify(
   { context, nodeKeys, holder }: VotedLock,
-  onReply?: (index: number, isHeld: boolean) => void,
+  onHeld: (index: number) => boolean = () => true,
 ): Promise<Finding> {
   const quorum = quorumOf(context.voters.nodes.length);
-  let [held, gone] = [0, 0];
+  let [held, useful, gone] = [0, 0, 0];
   await context.readAll(nodeKeys, (reply, index) => {
     if ("kind" in reply) return false;
-    const isHeld = reply.keys.every((key) => isHeldBy(key, holder));
-    onReply?.(index, isHeld);
-    return (isHeld ? ++held : ++gone) >= quorum;
+    if (!reply.keys.every((key) => isHeldBy(key, holder))) return ++gone >= quorum;
+    held++;
+    return onHeld(index) && ++useful >= quorum;
   });
   if (gone >= quorum) return "lost";
   return held >= quorum ? "held" : "unknown";

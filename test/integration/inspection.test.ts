@@ -158,7 +158,8 @@ describe("lock states", () => {
 
   test("inspect reports 'unknown' if one node has the lock and another lost its data", async () => {
     const { cluster, holder } = await fleet();
-    await holder.acquire(KEY);
+    // A live holder would put the lock back.
+    await (await holder.acquire(KEY)).detach();
     const [first, second] = cluster.nodes;
     await first?.cli("FLUSHALL");
     await second?.cli("DEL", KEY);
@@ -167,7 +168,7 @@ describe("lock states", () => {
 
   test("inspect reports 'unknown' if one node lost its data and another is down", async () => {
     const { cluster, holder } = await fleet();
-    await holder.acquire(KEY);
+    await (await holder.acquire(KEY)).detach();
     const [first, second, third] = cluster.nodes;
     await first?.cli("FLUSHALL");
     await second?.cli("DEL", KEY);

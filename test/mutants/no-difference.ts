@@ -1,6 +1,7 @@
 /** Mutants of the kernel that no test needs to find, each with its reason. `npm run mutants:kernel -- --listed` tries them anyway. */
 import type { Entry } from "./kernel-sites.ts";
 
+const EXTRA = "The extra quarantine is 0, or at least 2,000 ms";
 const SIGN = "Sorting asks only whether a comparison is negative";
 const LAST = "The function returns undefined anyway";
 const MEMORY = "It only frees memory earlier";
@@ -42,7 +43,8 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["#follow(gain, «0»)", "changed", "A pace that falls has lost no time, over any baseline"],
   ],
   "src/fleet/guard/admission.ts": [
-    ["extraMs > «0»", "changed", "The extra quarantine is 0, or at least 2,000 ms"],
+    ["declared = extraMs > «0»", "changed", EXTRA],
+    ["terms, extraMs > «0»", "changed", EXTRA],
   ],
   "src/mandate/mandate.ts": [["= reply; «return undefined;»", "removed", LAST]],
   "src/mandate/history.ts": [

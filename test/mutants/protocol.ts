@@ -111,8 +111,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     name: "a lock that moved is not released where it was not seen",
     rule: "H1",
     file: "src/protocol/adopt.ts",
-    find: 'if (isHeld) lock.standings.set(index, "holds");',
-    replace: 'lock.standings.set(index, isHeld ? "holds" : "absent");',
+    find: "lock.standings.doubt(index);",
+    replace: "",
   },
   {
     name: "a failed attempt leaves its votes",

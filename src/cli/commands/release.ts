@@ -19,8 +19,8 @@ const HELP = `usage: holdfast release KEY --force [--yes] [--dry-run] [--json] [
 
 Releases a lock that another client holds, on all nodes, and notifies the next
 waiting client. Use it only if the holder is certainly dead and you cannot wait
-for the ttl: a live holder notices the loss at its next extension, and may write
-until then.
+for the ttl: a live holder notices the loss at its next extension, or in a
+quarantine only when its lease expires, and may write until then.
 
   --prefix TEXT   all locks whose keys begin with TEXT
   --owner NAME    all locks of this owner; * matches any text ('web-3:*'). With

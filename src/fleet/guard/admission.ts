@@ -58,6 +58,8 @@ export class Admission {
   /** G4: the incarnations that `first-use` may still declare; undefined until decided. */
   #unused: Set<string> | undefined;
   #wasUnused = false;
+  /** G4: only readings from this instant on can show that the fleet is new. */
+  #freshFrom = -Infinity;
   #isClosed = false;
 
   constructor(context: AdmissionContext, listener: AdmissionListener) {
@@ -121,10 +123,20 @@ export class Admission {
       servers.every(({ marker }) => marker === undefined),
       servers.length === nodes.length,
     ];
-    if (mayWait && areNew && !areAll && this.#listener.waitsForServers(servers.length)) return false;
+    if (mayWait && areNew && this.#awaitsReadings(servers, areAll)) return false;
     this.#wasUnused = areNew && areAll;
     this.#unused = new Set(this.#wasUnused ? servers.map(incarnationOf) : []);
     return true;
+  }
+
+  /** G4: a server that was read during the wait may have been used since, so all are read again once the last has come. */
+  #awaitsReadings(servers: readonly ServerInfo[], areAll: boolean): boolean {
+    if (!areAll) {
+      this.#freshFrom = Infinity;
+      return this.#listener.waitsForServers(servers.length);
+    }
+    this.#freshFrom = Math.min(this.#freshFrom, this.#context.clock.now());
+    return servers.some(({ askedAt }) => askedAt < this.#freshFrom);
   }
 
   /** Writes or updates the node's marker, if q clocks agree with the time that the node will write (G3). */

@@ -1,6 +1,6 @@
 /**
  * G4: how long a `first-use` client leaves new servers alone. Once it has admitted one, the fleet no longer looks new to any client, and all
- * servers are quarantined. Waiting admits nothing, so no grant rests on this file.
+ * servers are quarantined. admission.ts reads them all again after a wait, so its length decides no grant.
  */
 import type { Instant } from "../../clock/clock.ts";
 import { quarantineMs } from "../../clock/validity.ts";

@@ -363,7 +363,7 @@ describe("G4: first-use", () => {
     ["the others are new", false, () => {}],
     ["init can't wait", true, (fleet) => fleet.admission.learnWhetherUsed(false)],
     ["one has a marker", true, (fleet) => (fleet.node(0).establish(), fleet.read(fleet.node(0)))],
-    ["it is reached", true, (fleet) => fleet.read(fleet.node(1))],
+    ["it is reached at once", true, (fleet) => fleet.read(fleet.node(1))],
   ])(
     "while it waits for an unreachable server and %s, first-use has decided: %s",
     async (_, hasDecided, happen) => {
@@ -374,6 +374,22 @@ describe("G4: first-use", () => {
       expect(happen(fleet) === true || fleet.admission.learnWhetherUsed()).toBe(hasDecided);
     },
   );
+
+  test("after a wait, first-use decides only by readings from when the last server had come", async () => {
+    const fleet = new AdmittingFleet(2, TERMS);
+    fleet.listener.waitsForServers = () => true;
+    await fleet.readAt(0, 0);
+    fleet.node(1).become({ kind: "unreachable", detail: "" });
+    const decisions = [fleet.admission.learnWhetherUsed()];
+    for (const [at, index] of [
+      [10, 1],
+      [20, 0],
+    ] as const) {
+      await fleet.readAt(at, index);
+      decisions.push(fleet.admission.learnWhetherUsed());
+    }
+    expect(decisions).toEqual([false, false, true]);
+  });
 
   test("first-use doesn't declare a server new once another client has admitted it", async () => {
     const { fleet, node } = await decided();

@@ -1,6 +1,7 @@
 /** A quorum's extensions while nodes are in quarantine (E4), and the rounds that restore a lock (K4). Votes: support/votes.ts. */
 import { describe, expect, test } from "vitest";
 
+import { adopt } from "../../../src/protocol/adopt.ts";
 import { reportsOfTally } from "../../../src/protocol/report.ts";
 import { ScriptedNodes, TTL_MS, VALID_MS } from "../support/scripted-nodes.ts";
 
@@ -78,6 +79,17 @@ describe("E4: an extension", () => {
     expect([await extend("g M g"), await extend("g M g")]).toEqual(["unknown", "renewed"]);
   });
 
+  test("is not sent into a quarantine from when a node that votes lacks the lock until a round has won", async () => {
+    const { nodes, extend } = await held();
+    const hasValidity = () =>
+      nodes.latest.map((request) => request && "validUntil" in request && request.validUntil !== undefined);
+    await extend("m G G");
+    await extend("g g g");
+    expect(hasValidity()).toEqual([false, false, false]);
+    await extend("g g g");
+    expect(hasValidity()).toEqual([true, true, true]);
+  });
+
   test("takes another refusal in quarantine for no sign that the lock is gone", async () => {
     const { extend, sent } = await held();
     for (const votes of ["q g g", "u g g"]) await extend(votes);
@@ -139,3 +151,18 @@ describe("K4: a round that restores a lock", () => {
     expect(lock.isRestorable).toBe(false);
   });
 });
+
+test.each([
+  [false, ["extend", "extend", undefined]],
+  [true, ["extend", "extend", "extend"]],
+])(
+  "H1: if the first holder's node is in quarantine (%s), an adoption sends %j",
+  async (isQuarantined, sent) => {
+    const nodes = new ScriptedNodes();
+    Object.assign(nodes.context.voters.nodes[0] ?? {}, { isQuarantined });
+    nodes.holders = ["v", "v", "v"];
+    const detached = { nodeKeys: ["k"], holder: "v", fence: 1, largestProposal: 1, sharedKeys: undefined };
+    await nodes.round(adopt(nodes.context, detached, TTL_MS, 1), "g g g");
+    expect(nodes.latest.map((request) => request?.op)).toEqual(sent);
+  },
+);

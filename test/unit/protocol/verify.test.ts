@@ -15,8 +15,14 @@ test.each([
     const nodes = new ScriptedNodes();
     const { lock } = await nodes.acquire();
     nodes.holders = picture.split(" ").map((word) => (word === "mine" ? lock.holder : word));
+    const readAll = nodes.context.readAll.bind(nodes.context);
     let replies = 0;
-    expect([await verify(lock, () => replies++), replies]).toEqual([finding, count]);
+    nodes.context.readAll = (keys, onReply) =>
+      readAll(keys, (reply, index) => {
+        if (!("kind" in reply)) replies++;
+        return onReply(reply, index);
+      });
+    expect([await verify(lock), replies]).toEqual([finding, count]);
   },
 );
 

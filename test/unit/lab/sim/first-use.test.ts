@@ -83,6 +83,30 @@ describe("first-use on nodes that were never admitted", () => {
     },
   );
 
+  test.each([500, 21_000])(
+    "a client that has waited %i ms for two servers doesn't go by its old reading of the third (S1)",
+    async (waitedMs) => {
+      const simulation = new Simulation({ seed: 1, nodes: 3 });
+      const [late, options] = [simulation.servers.slice(1), { ...OPTIONS, ttlMs: 30_000 }];
+      for (const server of late) server.kill();
+      const bob = simulation.start("bob", options).locker;
+      await simulation.run(bob.attempt("warm"));
+      await simulation.pass(waitedMs);
+      for (const server of late) server.start("nothing");
+      for (const { name } of simulation.servers) simulation.network.cut("bob", name);
+      const lease = await simulation.run(simulation.start("alice", options).locker.acquire("k"));
+      await simulation.pass(20);
+      for (const server of late) {
+        simulation.network.cut("alice", server.name);
+        server.kill();
+        server.start("nothing");
+        simulation.network.heal("bob", server.name);
+      }
+      await expect(simulation.run(bob.acquire("k", { waitMs: 15_000 }))).rejects.toThrow();
+      expect(lease.isHeld()).toBe(true);
+    },
+  );
+
   test("init declares the servers that a waiting first-use client has reached", async () => {
     const simulation = new Simulation({ seed: "init", nodes: 3 });
     simulation.servers[2]?.kill();

@@ -165,3 +165,29 @@ test.each([0, 1, 2, 3])(
     expect(lease.isHeld()).toBe(false);
   },
 );
+
+test("a release by another client is final, if a majority then restarts from a disk without it", async () => {
+  const { simulation, servers, holder, rival, restart } = await quorumOf(3);
+  const lease = await simulation.run(holder.acquire("k", { autoExtend: true }));
+  await simulation.pass(50);
+  for (const server of servers) server.takeSnapshot();
+  const { keys, fence } = lease;
+  const token = { keys, holder: lease.holder, fence, proposal: fence, ttlMs: TTL_MS };
+  await simulation.run(rival.adopt(token).then((adopted) => adopted.release()));
+  await restart(servers.slice(1), "old-snapshot");
+  expect(servers[1]?.holderOf("k")).toBe(lease.holder);
+  await simulation.pass(TTL_MS);
+  expect(lease.isHeld()).toBe(false);
+});
+
+test.each<Disk>(["everything", "nothing"])(
+  "a lease is adopted while the nearest server is in quarantine with %s",
+  async (disk) => {
+    const { simulation, servers, holder, rival, restart } = await quorumOf(3);
+    simulation.network.distanceMs.set("n3", 20);
+    const lease = await simulation.run(holder.acquire("k"));
+    await restart(servers.slice(0, 1), disk);
+    const adopted = await simulation.run(lease.detach().then((token) => rival.adopt(token)));
+    expect(adopted.fence).toBe(lease.fence);
+  },
+);
