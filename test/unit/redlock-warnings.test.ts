@@ -11,8 +11,8 @@ test("holdfast/redlock warns once for each reason why a server that replies has 
     warnOfRejectedServers(new QuorumUnreachableError("no lock", 2, nodes));
     return emit.mock.calls.length;
   };
-  const counts = [["timeout"], ["not-admitted", "clock"], ["clock"], ["excluded"], ["excluded"]].map((reasons) =>
-    failWith(...reasons),
+  const counts = [["timeout"], ["not-admitted", "clock"], ["clock"], ["excluded"], ["excluded"]].map(
+    (reasons) => failWith(...reasons),
   );
   emit.mockRestore();
   expect(counts).toEqual([0, 1, 1, 2, 2]);

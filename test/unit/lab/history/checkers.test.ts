@@ -54,7 +54,13 @@ describe("E4: an extension with a grant from a node in quarantine", () => {
   const loss = { at: 20, type: "memory-lost", node: "n1", silentUntil: 50, mayExtend: true } as const;
   const [first, ...rest] = extended("a#1", 30, 31);
   const historyWith = (...more: object[]) =>
-    [...lease("a#1", 0, 10), loss, first, ...more.map((fact) => ({ ...first, ...fact })), ...rest] as unknown as History;
+    [
+      ...lease("a#1", 0, 10),
+      loss,
+      first,
+      ...more.map((fact) => ({ ...first, ...fact })),
+      ...rest,
+    ] as unknown as History;
 
   test("violates S10 if the node is needed for a bare quorum", () => {
     expect(brokenIn(historyWith())).toEqual(["S10"]);

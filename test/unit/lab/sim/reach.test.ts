@@ -42,7 +42,7 @@ const SEARCHES: readonly Search[] = [
   {
     bug: "a node's clock counts the move of an address without drift",
     variants: ["address", "worst failovers"],
-    from: 106,
+    from: 124,
     isWorthRunning: ({ topology }) => (topology?.options.addressMoveMs ?? 0) > 60_000,
   },
   {
@@ -61,7 +61,7 @@ const SEARCHES: readonly Search[] = [
   {
     bug: "clocks are compared by the middles of their readings",
     variants: ["worst clocks"],
-    from: 622,
+    from: 650,
     isWorthRunning: ({ faults }) => faults.has("restart with a wrong clock"),
   },
 ];
