@@ -99,8 +99,17 @@ export class Nemesis {
     else this.#disruptServer(fault);
   }
 
+  /** In the worst failovers, the clock that matters is that of the next primary. It is among the first servers. */
+  #victimsOf(fault: Fault): readonly SimServer[] {
+    const { plan, simulation } = this.#target;
+    const isAimed = fault === "step a clock between commands" && (plan.topology?.series.length ?? 0) > 0;
+    return isAimed && this.#prng.chance(0.8)
+      ? simulation.servers.slice(1, 1 + plan.spares)
+      : simulation.servers;
+  }
+
   #disruptServer(fault: Fault): void {
-    const server = this.#prng.pick(this.#target.simulation.servers);
+    const server = this.#prng.pick(this.#victimsOf(fault));
     this.#target.recorder.fault(fault, server.name);
     switch (fault) {
       case "kill":
