@@ -123,6 +123,7 @@ export class NodeGuard {
   #votesForGood = false;
   /** When the last INFO was asked for. */
   #readAt: Instant = -Infinity;
+  #readSession: number | undefined;
 
   constructor(transport: Transport, terms: NodeTerms, clock: Clock, host: GuardHost) {
     const { safety, index, ownKeys } = terms;
@@ -204,10 +205,16 @@ export class NodeGuard {
   /** G10, G14, P1: call with each new INFO, before the status changes. */
   noteReading(server: ServerInfo): void {
     this.#readAt = server.askedAt;
+    this.#readSession = this.#transport.session;
     if (server.runId !== this.server?.runId) this.#replicas = new ReplicaWatch(this.#clock);
     this.#replicas.see(server.replicas ?? 0);
     this.mandate.noteReading(server);
     this.watch.needsMandate = this.mandate.isNeeded(server, server.marker);
+  }
+
+  /** G6. `hasPassed`: the check of the incarnation (N1). Any other reply on a session that hasn't been read may come from the next server. */
+  noteReply(askedAt: Instant, at: Instant, hasPassed: boolean): void {
+    if (hasPassed || this.#readSession === this.#transport.session) this.watch.heard(askedAt, at, hasPassed);
   }
 
   noteInfo(isLacking: boolean): void {
@@ -296,7 +303,7 @@ export class NodeGuard {
       const { nowUs, marker } = found;
       const votes = nowUs < fromUs ? withoutLocks(requests, found.votes, IN_QUARANTINE) : found.votes;
       const hasPassed = isProof(requests, votes);
-      if (incarnation === undefined) this.watch.heard(askedAt, at, hasPassed);
+      if (incarnation === undefined) this.noteReply(askedAt, at, hasPassed);
       nodeTime.observe(this.index, nowUs, askedAt, at);
       if (this.#terms.restartGuard === "trust" && nowUs > provenUntilUs && hasPassed)
         this.#proof = { session, until: at + PROOF_MS, untilUs: nowUs + PROOF_MS * 1_000 };

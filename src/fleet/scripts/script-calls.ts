@@ -140,7 +140,7 @@ export class ScriptCalls {
       (reply) => {
         const at = this.#clock.coarseNow();
         if (reply !== 1 && reply !== 2) return inFull();
-        this.#guard.watch.heard(askedAt, at, false);
+        this.#guard.noteReply(askedAt, at, false);
         const granted = {
           kind: "granted",
           nowUs: this.#nodeTime.estimateUs(at),

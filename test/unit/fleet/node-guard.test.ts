@@ -210,6 +210,24 @@ describe("what a node learns from a status or reply", () => {
   });
 
   test.each([
+    ["release", 0, 7_000],
+    ["release", 1, 0],
+    ["acquire", 1, 7_000],
+  ] as const)(
+    "G6: a granted %s, %i sessions after the last reading, dates the former server at %i µs",
+    (op, later, us) => {
+      const clock = new VirtualClock(0);
+      const node = new ScriptedNode(safetyOf(), clock).read(infoOf({ marker: MARKER }));
+      node.watch.noteReading({ runId: "run", marker: MARKER, askedAt: 0 });
+      node.transport.session += later;
+      clock.skip(7);
+      node.send(op).reply(900);
+      node.watch.noteReading({ runId: "other", marker: undefined, askedAt: 8 });
+      expect(node.watch.notBeforeUs(8_000, 8)).toBe(us);
+    },
+  );
+
+  test.each([
     ["the same incarnation raises the floor", {}, 1, "7"],
     ["another incarnation is ignored", { incarnation: "run:id:9" }, 1, "0"],
     ["an earlier connection is ignored", {}, 2, "0"],
