@@ -62,20 +62,27 @@ function wantedSpans(events: History): Map<string, Span[]> {
   return spans;
 }
 
-/** From the call to its answer, or to the end of its process. */
 function wantedSpan(asked: HistoryEvent, events: History): (Span & { readonly key: string })[] {
   if (asked.type !== "acquiring" || asked.keys.length !== 1) return [];
+  return asked.keys.map((key) => ({ key, ...callSpan(asked, events) }));
+}
+
+/** From the call to its answer, or to the end of its process. */
+function callSpan(asked: HistoryEvent & { readonly type: "acquiring" }, events: History): Span {
   const end = events.find((event) => {
     if (event.type === "crashed") return event.client === asked.client && event.at >= asked.at;
     return (event.type === "acquired" || event.type === "not-acquired") && event.op === asked.op;
   });
-  return asked.keys.map((key) => ({ key, from: asked.at, to: end?.at ?? Infinity }));
+  return { from: asked.at, to: end?.at ?? Infinity };
 }
 
 /** When no lease had the key, and no unreleased lock of an ended lease or a crashed process could be left. */
 function freeSpans(events: History, key: string, { at, lockMs }: Pace): Span[] {
   const taken = events.flatMap((event) => {
     if (event.type === "crashed") return [{ from: event.at, to: event.at + lockMs }];
+    // Q9: a call for several keys may reserve this one while it waits for another.
+    if (event.type === "acquiring")
+      return event.keys.length > 1 && event.keys.includes(key) ? [callSpan(event, events)] : [];
     if (event.type !== "acquired" || !event.keys.includes(key)) return [];
     return [{ from: event.at, to: leftUntil(event, events, lockMs) }];
   });

@@ -145,8 +145,9 @@ test("reports by how much an admission missed the clock window, and admits the n
   const [node] = client.locker.nodes();
   expect(node).toMatchObject({
     state: "unadmitted",
-    detail:
-      "not admitted: its clock is 150 ms ahead of the other nodes', or the request came so late (see clockWindowMs, 100 ms)",
+    detail: expect.stringContaining(
+      "not admitted: its clock is 150 ms ahead of the other nodes', or the request came so late (see clockWindowMs, 100 ms); it is too far",
+    ) as string,
   });
   simulation.network.weather = CALM;
   await simulation.run(client.locker.ready());
