@@ -314,8 +314,8 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     name: "a refusal after a quiet time counts as word from the old incarnation",
     rule: "G14",
     file: "src/fleet/guard/node-guard.ts",
-    find: "if (incarnation === undefined) this.watch.heard(askedAt, at, hasPassed);",
-    replace: "this.watch.heard(askedAt, at, hasPassed);",
+    find: "if (incarnation === undefined) this.noteReply(askedAt, at, hasPassed);",
+    replace: "this.noteReply(askedAt, at, hasPassed);",
   },
   {
     name: "a locker with staleAfterMs becomes quiet",

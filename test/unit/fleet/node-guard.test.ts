@@ -219,6 +219,7 @@ describe("what a node learns from a status or reply", () => {
       const clock = new VirtualClock(0);
       const node = new ScriptedNode(safetyOf(), clock).read(infoOf({ marker: MARKER }));
       node.watch.noteReading({ runId: "run", marker: MARKER, askedAt: 0 });
+      node.watch.needsMandate = false;
       node.transport.session += later;
       clock.skip(7);
       node.send(op).reply(900);
