@@ -19,8 +19,9 @@ export interface Situation {
   readonly attempts: number;
   /** Denials in a row for the same reason, from 1. */
   readonly failures: number;
-  /** Q9: whether the call claims its keys, and the longest wait that keeps its reservations, if it must keep them. */
+  /** Q9: whether the call claims its keys. claim.ts explains the next two. */
   readonly claims?: boolean;
+  readonly settlesByAge?: boolean | undefined;
   readonly renewalMs?: number | undefined;
   readonly once: boolean;
   /** The caller of this single try queues if it fails. */
@@ -103,10 +104,10 @@ export function delayMs(denial: Denial, situation: Situation): number | undefine
   return chosenMs(situation, "unreachable", chance * Math.min(10 * 2 ** failures, UNREACHABLE.msMax));
 }
 
-/** C7. Q9: among claims, the first waiter asks again while its reservations stand, and the others give it time to win. */
-function contestedMs(denial: Denial, { chance, claims, failures, place }: Situation): number {
+/** C7. Q9: among distant waiters, the first waiter asks again while its reservations stand, and the others give it time to win. */
+function contestedMs(denial: Denial, { chance, settlesByAge, failures, place }: Situation): number {
   const isQueued = place === "asked" || place === "watched";
-  if (claims !== true || !isQueued)
+  if (settlesByAge !== true || !isQueued)
     return chance * Math.min(2 ** failures, SPLIT.roundTripsMax) * roundTripMs(denial);
   const { ahead = 0 } = denial;
   return ahead === 0 ? chance * roundTripMs(denial) : winnerMs(denial, ahead, chance);

@@ -80,6 +80,11 @@ export class Claim {
     this.ms = tookMs > 0 ? reservedMs(tookMs) : 0;
   }
 
+  /** Whether the call settles a split vote by its age. A near call probes instead (C7): its quick repeats would split the votes of those who probe. */
+  get settlesByAge(): boolean {
+    return this.ms > 0 && (this.isGathering || this.#slowestMs > NEAR_MS);
+  }
+
   /** The longest pause after which the reservations of a gathering call still stand. */
   get renewalMs(): number | undefined {
     return this.isGathering ? this.ms / GATHERING.renewals : undefined;

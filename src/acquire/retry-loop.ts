@@ -203,6 +203,7 @@ export class RetryLoop implements AttemptOptions {
       attempts,
       failures: this.#failures,
       claims: this.#claims,
+      settlesByAge: this.#claim?.settlesByAge,
       renewalMs: this.#claim?.renewalMs,
       once: call.once,
       isSpare: call.isSpare,
@@ -243,8 +244,8 @@ export class RetryLoop implements AttemptOptions {
     if (this.#parts.closing.aborted || (wasLastWait && this.#deadline <= deadline)) return this.#giveUp();
     this.bypassesLimit = isNotified;
     // Q9: among claims the oldest wins, and a probe would only add a round trip.
-    const hasClaim = this.#claims && this.#subscription?.canJoin === true;
-    this.probeFirst = !hasClaim && probesFirst(last, this.#failures);
+    const winsByAge = this.#claim?.settlesByAge === true && this.#subscription?.canJoin === true;
+    this.probeFirst = !winsByAge && probesFirst(last, this.#failures);
     this.#subscription?.beginAttempt();
     this.#ask();
   }

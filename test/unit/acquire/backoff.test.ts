@@ -35,7 +35,7 @@ function situation(more: Partial<Situation> = {}): Situation {
 }
 
 describe("the next attempt", () => {
-  const claiming = { place: "asked", claims: true, failures: 5 } as const;
+  const claiming = { place: "asked", claims: true, settlesByAge: true, failures: 5 } as const;
   const [held, queued, split, out] = [
     denied("held"),
     denied("held", { ahead: 0 }),
