@@ -170,6 +170,8 @@ export const HARMLESS: Readonly<Record<string, readonly string[]>> = {
   "Redis then refuses every call, whose keys lie in different hash slots": ["a server in cluster mode votes"],
   "Votes do not depend on the queue": [
     "no waiter is notified of a release",
+    "a release reserves no key for a distant waiter",
+    "a lone release reserves no key",
     "a reader comes between the last one and the writer that was notified",
     "the one who came last is notified first",
     "a waiter that is notified stays queued",
