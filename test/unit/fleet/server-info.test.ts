@@ -60,6 +60,12 @@ test.each<[Partial<ServerInfo>, RegExp | undefined, boolean]>([
   expect(found?.isLasting === true).toBe(lasts);
 });
 
+test("tells only a quorum that a master and its replicas are one node", () => {
+  const detail = (isOnly: boolean) => objection({ ...MET, role: "slave" }, TRUST, isOnly)?.detail;
+  expect(detail(false)).toContain("are one node, not a quorum");
+  expect(detail(true)).toMatch(/give the address of the master$/);
+});
+
 test("doesn't exclude an evicting server if allowEviction is set", () => {
   const met = { ...MET, maxMemory: 1, maxMemoryPolicy: "allkeys-lru" };
   expect(objection(met, { ...TRUST, allowEviction: true }, true)).toBeUndefined();
