@@ -6,12 +6,13 @@ import type { Socket } from "node:net";
 
 import { nextMicrotask } from "../../clock/clock.ts";
 import { Fifo } from "../../clock/fifo.ts";
-import { type Answered, ConnectionEndedError, type Failed } from "../connection.ts";
+import { type Answered, ConnectionEndedError, type Failed, PLAINLY, type Sending } from "../connection.ts";
 
 /**
  * With up to this many open commands, a reply's caller may send its next command before the following reply is delivered, so that
  * client and server work at the same time: 1.2 to 1.5 times the throughput with two to five locks at once (`npm run bench`).
- * With more, replies are delivered together, so that small script calls merge again.
+ * With more, replies are delivered together, so that small script calls merge again. So are those of a quorum's server: its late reply
+ * often arrives with the next one, which a caller is waiting for.
  */
 const STAGGERED_COMMANDS_MAX = 3;
 /** Enough for the promises between a reply and the next request. `process.nextTick` would be exact, but fake timers replace it. */
@@ -24,6 +25,7 @@ export class DirectSocket {
   /** The calls of callbacks whose replies have been read. All are made before the next timer or socket event. */
   readonly #due: (() => void)[] = [];
   #microtasksLeft = 0;
+  #staggeredMax = 0;
   #unwritten = "";
   /** Set on a socket that subscribes. */
   notified: ((channel: string, message: string) => void) | undefined;
@@ -52,8 +54,9 @@ export class DirectSocket {
   }
 
   /** `mayWait`: shares one write with the later commands of this turn, which costs more than a small command. */
-  send(command: string, answered: Answered, failed: Failed, mayWait = false): void {
+  send(command: string, answered: Answered, failed: Failed, { mayWait, isOnly }: Sending = PLAINLY): void {
     if (!this.#socket.writable) return nextMicrotask(() => failed(new ConnectionEndedError()));
+    this.#staggeredMax = isOnly ? STAGGERED_COMMANDS_MAX : 0;
     this.#open.push(answered);
     this.#open.push(failed);
     if (this.#unwritten === "") {
@@ -79,7 +82,7 @@ export class DirectSocket {
     return () => (reply instanceof Error ? failed : answered)?.(reply);
   }
 
-  #deliver(count = this.#due.length + this.#open.size / 2 > STAGGERED_COMMANDS_MAX ? Infinity : 1): void {
+  #deliver(count = this.#due.length + this.#open.size / 2 > this.#staggeredMax ? Infinity : 1): void {
     for (const delivery of this.#due.splice(0, count)) {
       try {
         delivery();

@@ -5,6 +5,7 @@ import { LOCKS_PER_CALL_MAX } from "../../node/wire/commands.ts";
 import { notAsked } from "../../node/faults.ts";
 import type { Vote } from "../../node/lock-node.ts";
 import type { EncodedRequest } from "../../node/wire/script-codec.ts";
+import { PLAINLY, type Sending } from "../connection.ts";
 import { UNWRITTEN_MAX, WRITTEN_MAX } from "./limit.ts";
 
 /** Keeps a call within the 8,000 values that Lua passes to one command. A larger request gets a call of its own. */
@@ -24,8 +25,8 @@ export interface Sender {
 }
 
 export class RequestQueue {
-  /** Whether another call follows the present one in this turn, so that both can share a write. */
-  hasMore = false;
+  /** Describes the present call. */
+  sending: Sending = PLAINLY;
   /** Those with unwritten requests. */
   readonly #senders = new Set<Sender>();
   #written = 0;
@@ -77,7 +78,7 @@ export class RequestQueue {
     const { size } = batch;
     sender.unwritten -= size;
     this.#written += size;
-    this.hasMore = this.#senders.size > 0;
+    this.sending = { mayWait: this.#senders.size > 0, isOnly: sender.isOnly };
     if (sender.unwritten > 0) this.#senders.add(sender);
     batch.send(sender.send, () => {
       this.#written -= size;

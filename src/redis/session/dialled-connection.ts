@@ -17,7 +17,9 @@ import {
   type DialTerms,
   type Endpoint,
   type Failed,
+  PLAINLY,
   type Script,
+  type Sending,
   type Session,
   SESSION_DONE,
 } from "../connection.ts";
@@ -139,8 +141,8 @@ export class DialledConnection {
     return reply;
   }
 
-  /** After NOSCRIPT the server has executed nothing, so EVAL repeats nothing. `mayWait`: more calls follow in this turn. */
-  run(script: Script, call: Wire, answered: Answered, failed: Failed, mayWait = false): void {
+  /** After NOSCRIPT the server has executed nothing, so EVAL repeats nothing. */
+  run(script: Script, call: Wire, answered: Answered, failed: Failed, sending: Sending = PLAINLY): void {
     const dial = this.#current;
     const byArguments = (...head: string[]) =>
       ask(dial, (session) => session.send([...head, ...argumentsOf(call)]));
@@ -159,7 +161,8 @@ export class DialledConnection {
       dial.health.replied();
       refused(errorOf(dial, error));
     };
-    dial.session.sendScript(script.sha, call, heard, missed, mayWait || this.#times.isBusy === true);
+    const how = this.#times.isBusy === true ? { ...sending, mayWait: true } : sending;
+    dial.session.sendScript(script.sha, call, heard, missed, how);
   }
 
   /** Lasts until the session ends. */

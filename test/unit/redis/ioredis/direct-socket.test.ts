@@ -115,7 +115,10 @@ test("a deferrable command shares one write with the commands after it", async (
   const write = socket.write.bind(socket);
   socket.write = (text: string) => writes.push(text) > 0 && write(text);
   const replies = ["a", "b", "c"].map(
-    (command) => new Promise((resolve, reject) => line.send(command, resolve, reject, command === "b")),
+    (command) =>
+      new Promise((resolve, reject) =>
+        line.send(command, resolve, reject, { mayWait: command === "b", isOnly: false }),
+      ),
   );
   expect(await Promise.all(replies)).toEqual(["a", "b", "c"]);
   expect(writes).toEqual(["a", "bc"]);

@@ -16,13 +16,16 @@ function connected() {
 }
 
 test.each([
-  ["with 3 open commands, each caller reacts before the next reply is delivered", 3, "0.1.2."],
-  ["with 4 open commands, the replies are delivered together", 4, "0123...."],
-])("%s", async (_, count, expected) => {
+  ["with 3 open commands, each caller reacts before the next reply is delivered", 3, true, "0.1.2."],
+  ["with 4 open commands, the replies are delivered together", 4, true, "0123...."],
+  ["the replies of a quorum's server are delivered together", 2, false, "01.."],
+])("%s", async (_, count, isOnly, expected) => {
   const { direct, answer } = connected();
   let order = "";
   const callers = Array.from({ length: count }, async (_, index) => {
-    await new Promise((resolve) => direct.send("PING\r\n", () => resolve((order += index)), resolve));
+    await new Promise((resolve) =>
+      direct.send("PING\r\n", () => resolve((order += index)), resolve, { mayWait: false, isOnly }),
+    );
     // A lock's caller is several promises away from the reply.
     for (let step = 0; step < 10; step++) await Promise.resolve();
     order += ".";
