@@ -39,6 +39,8 @@ export class IncarnationWatch {
   /** The same, for the last reply that showed which incarnation gave it. */
   #shownAt: Instant = -Infinity;
   #heardAt: Instant = -Infinity;
+  /** When a cluster last named the address as a primary. */
+  #namedAt: Instant = -Infinity;
   /** When another server or incarnation last replied at this address. */
   #otherHeardAt: Instant = -Infinity;
   /** The incarnation in the last reading, unless a vote came since. */
@@ -67,15 +69,20 @@ export class IncarnationWatch {
     if (askedAt > this.#shownAt) this.#shownAt = askedAt;
   }
 
-  /** Call with every mandate. `usedUntil`: its beginning if the next server will wait for it to end (P4), and otherwise its end. */
-  confirmed(usedUntil: Instant): void {
-    this.#heardAt = Math.max(this.#heardAt, usedUntil);
+  /**
+   * Call with every mandate. `usedUntil`: its beginning if the next server will wait for it to end (P4), and otherwise its end. A cluster
+   * names an address, whichever process has it, so its mandate counts only until the server's last reply.
+   */
+  confirmed(usedUntil: Instant, isOfCluster: boolean): void {
+    if (isOfCluster) this.#namedAt = usedUntil;
+    else this.#heardAt = Math.max(this.#heardAt, usedUntil);
   }
 
   /** Call with every reading of the server's identity or marker. */
   noteReading({ runId, marker, askedAt }: Pick<ServerInfo, "runId" | "marker" | "askedAt">): void {
     if (this.#runId !== runId) {
-      this.#otherHeardAt = Math.min(this.#heardAt, askedAt);
+      const usedUntil = Math.max(this.#heardAt, Math.min(this.#namedAt, this.#shownAt));
+      this.#otherHeardAt = Math.min(usedUntil, askedAt);
       this.#accepted = undefined;
     } else if (marker !== undefined && this.#isUnrelated(marker)) this.#otherHeardAt = this.#shownAt;
     this.#runId = runId;

@@ -133,7 +133,9 @@ export class NodeGuard {
     this.fleetSize = terms.fleetSize;
     this.database = safety.databases?.[index];
     this.#replicas = new ReplicaWatch(clock);
-    this.mandate = new Mandate(transport, safety, clock, (usedUntil) => this.watch.confirmed(usedUntil));
+    this.mandate = new Mandate(transport, safety, clock, (usedUntil) =>
+      this.watch.confirmed(usedUntil, transport.authority.kind === "cluster"),
+    );
     this.#transport = transport;
     this.#terms = safety;
     this.#nodeTime = terms.nodeTime;

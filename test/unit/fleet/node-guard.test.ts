@@ -539,6 +539,25 @@ describe("P1: a grant from a server that needs a mandate", () => {
     expect([await vote(reply), await vote()]).toMatchObject([uncounted("moved"), uncounted("moved")]);
   });
 
+  test.each([
+    ["sentinel", 0, 2_000],
+    ["cluster", 0, 0],
+    ["cluster", 1_000, 1_000],
+    ["cluster", 2_500, 2_000],
+  ] as const)(
+    "G6: after a mandate of a %s at 2,000 ms, a server that last replied at %i ms was in use until %i ms",
+    async (kind, repliedAt, usedUntil) => {
+      const clock = new VirtualClock(0);
+      const authority = { kind, confirm: () => Promise.resolve({ epoch: 0 }) };
+      const node = new ScriptedNode(safetyOf(), clock, { authority }).read(infoOf({ marker }));
+      node.watch.noteReading({ runId: "run", marker, askedAt: repliedAt });
+      clock.skip(2_000);
+      await node.askAuthority();
+      node.watch.noteReading({ runId: "other", marker: undefined, askedAt: 3_000 });
+      expect(node.watch.notBeforeUs(4_000_000, 3_000)).toBe((1_000 + usedUntil) * 1_000);
+    },
+  );
+
   test("G6: the server was last in use at its last mandate, not at its last reply", async () => {
     const { clock, node, vote } = behindAddress(1);
     clock.skip(1_000);
