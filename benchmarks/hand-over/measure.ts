@@ -27,6 +27,7 @@ const WAITING_MS = 2_000;
 /** Two processes pass a lock back and forth. `requests` is per hand-over, `waitingRequests` per second; both cover all nodes. */
 export async function handOvers(library: LibraryName, nodes: number, times: number) {
   await using cluster = await startCluster(nodes);
+  await prepare(library, cluster.urls);
   await using workers = startWorkers<typeof methods>("hand-over", [library, library], cluster.urls);
   await warmUp(workers, WARM_MS);
   let [holding, waiting] = [workers[0]!, workers[1]!];
@@ -62,6 +63,7 @@ export async function contention(
   warmMs = WARM_MS,
 ) {
   await using cluster = await startCluster(nodes);
+  await prepare(library, cluster.urls);
   const names = Array<string>(processes).fill(library);
   await using workers = startWorkers<typeof methods>("hand-over", names, cluster.urls, instances);
   await warmUp(workers, warmMs);
@@ -85,9 +87,14 @@ export async function contention(
   };
 }
 
+/** In a process of its own: a contender that connected first would find the new servers in quarantine, and warn. */
+async function prepare(library: LibraryName, urls: readonly string[]): Promise<void> {
+  await using workers = startWorkers<typeof methods>("hand-over", [library], urls);
+  await workers[0]?.call("prepare");
+}
+
 /** Opens connections, loads scripts and lets the JIT compile. */
 async function warmUp(workers: readonly Worker<typeof methods>[], ms: number): Promise<void> {
-  await workers[0]?.call("prepare");
   for (const worker of workers) await worker.call("contend", "warm", 1, 0);
   await Promise.all(workers.map((worker) => worker.call("contend", "warm", ms, 0)));
 }
