@@ -30,8 +30,11 @@ test("the restricted users have the permissions that the manual lists", () => {
   expect(page("failover")).toContain(`\`${SENTINEL_PERMISSIONS}\``);
 });
 
-test("the manual's table has every operation", () => {
-  for (const { name } of OPERATIONS) expect(page("routine-operations")).toContain(`| ${name} | strict |`);
+test("the manual has the cost and the description of every operation", () => {
+  for (const { name } of OPERATIONS) {
+    expect(page("routine-operations")).toMatch(new RegExp(`\\| ${name} \\| [\\d.]+ s`));
+    expect(page("routine-operations")).toContain(`| \`${name}\` |`);
+  }
 });
 
 test.for([
