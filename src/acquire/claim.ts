@@ -4,7 +4,9 @@ import type { Denial } from "../protocol/contract.ts";
 
 /** A call whose attempt takes longer loses every race against a near one, and claims at once. Lower, a busy machine would count as far. */
 export const NEAR_MS = 5;
-/** A near call claims once it has been queued, or has lost this many attempts without a place. */
+/** A near call claims after it has lost this many races. After one, five processes on loopback lost 15% of their turns to reservations. */
+const RACES_MAX = 2;
+/** The same for attempts without a place in the queues. */
 const LOSSES_MAX = 3;
 /** A spare bid claims after it has lost this many races. If all bids claimed, one waiter would idle every slot, and halve the turns at 10 ms. */
 const SPARE_RACES_MAX = 3;
@@ -110,7 +112,8 @@ export class Claim {
 
   #isDue({ isSpare, wasQueued }: Loss): boolean {
     if (isSpare) return this.#lostRaces >= SPARE_RACES_MAX;
-    return wasQueued || this.#slowestMs > NEAR_MS || this.#losses >= LOSSES_MAX;
+    if (this.#slowestMs > NEAR_MS) return true;
+    return wasQueued ? this.#lostRaces >= RACES_MAX : this.#losses >= LOSSES_MAX;
   }
 
   /** A call that is blocked on one key after another may never find them free together. */

@@ -28,7 +28,7 @@ export interface Starved {
 /** A call is in the nodes' queues after this many round trips, and this time. */
 const QUEUED = { roundTrips: 10, extraMs: 50 };
 /** Later calls may get this many turns in a row, or as many as fit into these round trips. */
-const IN_A_ROW = { turns: 3, roundTrips: 2 };
+const IN_A_ROW = { turns: 3, roundTrips: 3 };
 /** A semaphore adds these, since most of its bids claim only after three lost races (Q9). */
 const SPARE = { turnsPerPermit: 3, roundTrips: 3 };
 /** A wanted key goes to some call within these round trips, and one timer of Q5. */

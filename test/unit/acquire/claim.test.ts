@@ -15,13 +15,15 @@ function after(...steps: Step[]): Claim {
   return claim;
 }
 
+const queued = { wasQueued: true };
 const far = { tookMs: 80 };
 const stale = { ...far, why: "stale" } as const;
 const overtaken = { ...far, isSpare: true, wasNotified: true };
 
 test.each<[string, Step[], number]>([
   ["a near call that hasn't been queued", [{}, {}], 0],
-  ["a near call that has", [{}, { wasQueued: true }], 30],
+  ["a queued near call that has lost one race", [{}, queued, queued, { ...queued, wasNotified: true }], 0],
+  ["a queued near call that has lost two", [{ why: "split" }, { ...queued, wasNotified: true }], 30],
   ["a near call after three lost attempts", [{}, {}, {}], 30],
   ["a distant call, by its slowest attempt", [far, {}], 225],
   ["a spare bid that has lost two races", [{ ...far, isSpare: true }, overtaken, overtaken], 0],
@@ -35,7 +37,7 @@ test.each<[string, Step[], number]>([
 });
 
 test("a call claims all its keys once it was blocked on different ones, each time for twice as long", () => {
-  const on = (key: string, at: number) => ({ heldNodeKeys: [key], wasQueued: true, at });
+  const on = (key: string, at: number) => ({ heldNodeKeys: [key], tookMs: 6, at });
   const first = [on("a", 0), on("b", 0)];
   const second = [...first, on("a", 1_000)];
   const runs = [[on("a", 0), on("a", 0)], first, [...first, on("b", 400)], [...second, on("a", 1_400)]];

@@ -36,6 +36,10 @@ describe("L8: no waiter starves", () => {
     }
   });
 
+  test("a near client that loses two races against a nearer one stays within the bound", async () => {
+    expect(broken(await runTurns(turnsPlanOf("777-17", "several keys")))).toEqual([]);
+  });
+
   const [near, far] = [
     [0, 0, 80],
     [80, 80, 0],
