@@ -36,7 +36,7 @@ const HELP = `npm run bench -- [--quick] [--write] [--json FILE] [--html FILE]
 
 npm run bench -- --service [--quick] [--write] [--json FILE]
     a process that locks 50 times a second, on near and on distant servers,
-    in about seven minutes
+    in about five minutes
 
 npm run bench -- --round-trips [--quick] [--write] [--json FILE]
     only the first lock, the round trips of using, and idle commands

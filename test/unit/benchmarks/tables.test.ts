@@ -116,7 +116,7 @@ test("renewing the manual's tables keeps its prose and Prettier's layout", async
   expect(renewed).toMatch(/\| Time, 3 servers +\| – +\| 120 ms +\| – +\|/);
   expect(renewed).toMatch(/\| `using`, 1 ms away +\| 2\.5 ms +\| – /);
   expect(renewed).toMatch(/\| 1 +\| 2 +\| 123,500 +\| 0\.67 +\| 0\.50 +\|/);
-  expect(renewed.match(/^\| -/gm)).toHaveLength(3);
+  expect(renewed.match(/^\| -/gm)).toHaveLength(page.match(/^\| -/gm)?.length ?? 0);
   const proseOf = (text: string) => text.split("\n").filter((line) => /^[^|]/.test(line));
   expect(proseOf(renewed)).toEqual(proseOf(page));
   expect(await format(renewed, { parser: "markdown" })).toBe(renewed);
