@@ -4,7 +4,7 @@
  * Kernel: S1 and S2 hang on this file (docs/audit.md).
  */
 import { assert } from "../../assert.ts";
-import type { Clock } from "../../clock/clock.ts";
+import type { Clock, Instant } from "../../clock/clock.ts";
 import type { NodeTime } from "../../clock/node-time.ts";
 import { unslewed } from "../../clock/validity.ts";
 import type { Confirmation } from "../../mandate/authority.ts";
@@ -58,8 +58,8 @@ export class Admission {
   /** G4: the incarnations that `first-use` may still declare; undefined until decided. */
   #unused: Set<string> | undefined;
   #wasUnused = false;
-  /** G4: only readings from this instant on can show that the fleet is new. */
-  #freshFrom = -Infinity;
+  /** G4: when all servers had first been read as new. */
+  #firstRound: { readonly endedAt: Instant; readonly incarnations: readonly string[] } | undefined;
   #isClosed = false;
 
   constructor(context: AdmissionContext, listener: AdmissionListener) {
@@ -123,20 +123,29 @@ export class Admission {
       servers.every(({ marker }) => marker === undefined),
       servers.length === nodes.length,
     ];
-    if (mayWait && areNew && this.#awaitsReadings(servers, areAll)) return false;
-    this.#wasUnused = areNew && areAll;
-    this.#unused = new Set(this.#wasUnused ? servers.map(incarnationOf) : []);
+    const incarnations = servers.map(incarnationOf);
+    if (
+      mayWait &&
+      areNew &&
+      (areAll ? this.#readsAgain(servers) : this.#listener.waitsForServers(servers.length))
+    )
+      return false;
+    const areSame = this.#firstRound?.incarnations.every((each) => incarnations.includes(each)) ?? true;
+    this.#wasUnused = areNew && areAll && areSame;
+    this.#unused = new Set(this.#wasUnused ? incarnations : []);
     return true;
   }
 
-  /** G4: a server that was read during the wait may have been used since, so all are read again once the last has come. */
-  #awaitsReadings(servers: readonly ServerInfo[], areAll: boolean): boolean {
-    if (!areAll) {
-      this.#freshFrom = Infinity;
-      return this.#listener.waitsForServers(servers.length);
+  /** G4: between two servers' readings, the fleet may have been used and have lost data. So all are read again once the last has come. */
+  #readsAgain(servers: readonly ServerInfo[]): boolean {
+    const { clock, nodes } = this.#context;
+    if (nodes.length === 1) return false;
+    if (this.#firstRound === undefined) {
+      this.#firstRound = { endedAt: clock.now(), incarnations: servers.map(incarnationOf) };
+      for (const node of nodes) void node.host.reread();
     }
-    this.#freshFrom = Math.min(this.#freshFrom, this.#context.clock.now());
-    return servers.some(({ askedAt }) => askedAt < this.#freshFrom);
+    const { endedAt } = this.#firstRound;
+    return servers.some(({ askedAt }) => askedAt < endedAt);
   }
 
   /** Writes or updates the node's marker, if q clocks agree with the time that the node will write (G3). */

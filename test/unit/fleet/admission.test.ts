@@ -375,11 +375,9 @@ describe("G4: first-use", () => {
     },
   );
 
-  test("after a wait, first-use decides only by readings from when the last server had come", async () => {
+  test("first-use decides only by readings from when the last server had come", async () => {
     const fleet = new AdmittingFleet(2, TERMS);
-    fleet.listener.waitsForServers = () => true;
     await fleet.readAt(0, 0);
-    fleet.node(1).become({ kind: "unreachable", detail: "" });
     const decisions = [fleet.admission.learnWhetherUsed()];
     for (const [at, index] of [
       [10, 1],
@@ -390,6 +388,25 @@ describe("G4: first-use", () => {
     }
     expect(decisions).toEqual([false, false, true]);
   });
+
+  test.each([
+    [1, "the same", [], "first-use"],
+    [2, "the same", ["reread"], "first-use"],
+    [2, "restarted", ["reread"], undefined],
+  ])(
+    "first-use on %i servers, the last of them %s, asks for %j and declares %s",
+    async (size, last, calls, declared) => {
+      const fleet = new AdmittingFleet(size, TERMS);
+      await fleet.readAt(0);
+      fleet.clock.skip(5);
+      fleet.admission.learnWhetherUsed();
+      if (last === "restarted") Object.assign(fleet.node(size - 1).facts, { runId: "next" });
+      await fleet.readAt(10);
+      fleet.admission.learnWhetherUsed();
+      await fleet.readAt(20);
+      expect([fleet.node(0).calls, fleet.node(0).requests[0]?.declared]).toEqual([calls, declared]);
+    },
+  );
 
   test("first-use doesn't declare a server new once another client has admitted it", async () => {
     const { fleet, node } = await decided();

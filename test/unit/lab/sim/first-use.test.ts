@@ -107,6 +107,27 @@ describe("first-use on nodes that were never admitted", () => {
     },
   );
 
+  test.each([20, 900])(
+    "nor does a client whose connections to those two hung for %i ms (S1)",
+    async (hungMs) => {
+      const simulation = new Simulation({ seed: 1, nodes: 3 });
+      const [late, options] = [simulation.servers.slice(1), { ...OPTIONS, ttlMs: 30_000 }];
+      for (const { name } of late) simulation.network.cut("bob", name);
+      const asked = simulation.start("bob", options).locker.attempt("k", { waitMs: 15_000 });
+      await simulation.pass(hungMs);
+      const lease = await simulation.run(simulation.start("alice", options).locker.acquire("k"));
+      await simulation.pass(20);
+      for (const server of late) {
+        simulation.network.cut("alice", server.name);
+        server.kill();
+        server.start("nothing");
+        simulation.network.heal("bob", server.name);
+      }
+      expect((await simulation.run(asked)).outcome).not.toBe("acquired");
+      expect(lease.isHeld()).toBe(true);
+    },
+  );
+
   test("init declares the servers that a waiting first-use client has reached", async () => {
     const simulation = new Simulation({ seed: "init", nodes: 3 });
     simulation.servers[2]?.kill();
