@@ -184,7 +184,7 @@ export class VotedLock implements Extended {
   /** Records the votes so far, and each late one. */
   follow(tally: Tally, ttlMs: number): void {
     this.record(tally, ttlMs);
-    tally.onLateVote((vote, index) => this.#recordVote(vote, index));
+    tally.onLateVote((vote, index) => this.#recordVote(vote, index, tally.won));
   }
 
   /** A node that grants the exchange no longer has this lock. */
@@ -203,8 +203,8 @@ export class VotedLock implements Extended {
     this.validUntil = validUntil;
   }
 
-  #recordVote(vote: Vote | undefined, index: number): void {
-    this.standings.recordVote(index, vote);
+  #recordVote(vote: Vote | undefined, index: number, isOutvoted?: boolean): void {
+    this.standings.recordVote(index, vote, isOutvoted);
     // Not from HELD: a loser would outbid a distant waiter's proposal on the nodes that it has yet to reach (Q9, R2).
     if (vote?.kind === "refused" && vote.reason === "stale")
       this.context.proposals.learn(this.nodeKeys, vote.fence);

@@ -17,7 +17,7 @@ export class NodeStandings {
   readonly #nodes: Standing[];
   /** E2: nodes that lacked the lock at any time since the last successful acquire or extension. */
   #lacking: Set<number> | undefined;
-  /** E4: whether one of them voted, so that its lock may have been released by force. */
+  /** E4: whether one of them voted, in a round that was not won, so that its lock may have been released by force. */
   mayBeReleased = false;
   /** K4: by node, the largest proposal of a top-up that it was sent, whatever became of it. */
   #topUps: number[] | undefined;
@@ -81,7 +81,7 @@ export class NodeStandings {
   }
 
   /** Records a vote on an acquire or extension, or the lack of one. Refusals that are not listed changed nothing on the node. */
-  recordVote(index: number, vote: Vote | undefined): void {
+  recordVote(index: number, vote: Vote | undefined, isOutvoted: boolean = false): void {
     if (vote === undefined) {
       this.doubt(index);
     } else if (vote.kind === "faulted") {
@@ -90,7 +90,7 @@ export class NodeStandings {
       this.set(index, "holds");
     } else if (vote.reason === "missing") {
       this.set(index, "ended");
-      this.mayBeReleased = true;
+      this.mayBeReleased ||= !isOutvoted;
       this.noteLacking(index);
     } else if (vote.reason === "stale" && this.of(index) === "ended") {
       // A top-up met either this lock or a larger fence. The next extension shows which.

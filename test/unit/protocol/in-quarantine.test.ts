@@ -90,6 +90,20 @@ describe("E4: an extension", () => {
     expect(hasValidity()).toEqual([true, true, true]);
   });
 
+  test.each([
+    ["- g g", true],
+    ["- - g", false],
+  ])(
+    "after %s and a late word that the lock is missing, is sent into a quarantine: %s",
+    async (votes, is) => {
+      const { nodes, extend } = await held();
+      await extend(votes);
+      await nodes.reply("m - -");
+      await extend("g g g");
+      expect(nodes.latest[2]).toMatchObject({ validUntil: is ? (expect.any(Number) as number) : undefined });
+    },
+  );
+
   test("takes another refusal in quarantine for no sign that the lock is gone", async () => {
     const { extend, sent } = await held();
     for (const votes of ["q g g", "u g g"]) await extend(votes);

@@ -166,6 +166,22 @@ test.each([0, 1, 2, 3])(
   },
 );
 
+test.each([1_000, 2_500, 4_000, 5_500])(
+  "a lease outlives a restart of all servers, %i ms after a distant one has returned without its lock",
+  async (afterMs) => {
+    const { simulation, servers, holder, restart } = await quorumOf(3);
+    simulation.network.distanceMs.set("n1", 3);
+    const lease = await simulation.run(holder.acquire("k", { autoExtend: true }));
+    simulation.network.cut("holder", "n1");
+    await simulation.pass(1.5 * TTL_MS);
+    simulation.network.healAll();
+    await simulation.pass(afterMs);
+    await restart(servers, "everything");
+    await simulation.pass(2.5 * TTL_MS);
+    expect(lease.isHeld()).toBe(true);
+  },
+);
+
 test("a release by another client is final, if a majority then restarts from a disk without it", async () => {
   const { simulation, servers, holder, rival, restart } = await quorumOf(3);
   const lease = await simulation.run(holder.acquire("k", { autoExtend: true }));
