@@ -1,7 +1,7 @@
 // Compares the outcomes of a release's own tests with the list of intended differences.
 
 /** @typedef {{ file: string, test: string, status: string }} Outcome */
-/** @typedef {{ file: string, test: string, reason: string }} Difference */
+/** @typedef {{ file: string, test: string, reason: string, isRace?: boolean }} Difference */
 
 /**
  * A skipped test shows neither that a difference occurs nor that it doesn't.
@@ -20,7 +20,9 @@ export function problemsIn(outcomes, listed) {
   const intended = listed.map(nameOf);
   return [
     ...failed.filter((name) => !intended.includes(name)).map((name) => `differs, and is not listed: ${name}`),
-    ...intended
+    ...listed
+      .filter((each) => each.isRace !== true || !namesOf(() => true).includes(nameOf(each)))
+      .map(nameOf)
       .filter((name) => !notPassed.includes(name))
       .map((name) => `is listed, but no longer differs: ${name}`),
   ];
