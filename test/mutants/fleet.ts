@@ -244,7 +244,7 @@ export const FLEET_MUTANTS: readonly Mutant[] = [
     name: "a fleet is new where most of its nodes are",
     rule: "G4",
     file: "src/fleet/guard/admission.ts",
-    find: "this.#wasUnused = areNew && areAll;",
+    find: "this.#wasUnused = areNew && areAll && areSame;",
     replace: "this.#wasUnused = servers.some(({ marker }) => marker === undefined);",
   },
   {
