@@ -55,13 +55,13 @@ const SEARCHES: readonly Search[] = [
   {
     bug: "a node records its first mandate with an unchecked clock",
     variants: ["quorum", "sentinel", "worst failovers"],
-    from: 142,
+    from: 705,
     isWorthRunning: (plan) => has(plan, "let one Sentinel fail over alone"),
   },
   {
     bug: "clocks are compared by the middles of their readings",
     variants: ["worst clocks"],
-    from: 650,
+    from: 949,
     isWorthRunning: ({ faults }) => faults.has("restart with a wrong clock"),
   },
 ];
