@@ -119,17 +119,10 @@ export class Admission {
     const { nodes } = this.#context;
     if (this.#unused !== undefined || nodes.some(({ status }) => status.kind === "connecting")) return false;
     const servers = nodes.flatMap(({ status }) => status.server ?? []);
-    const [areNew, areAll] = [
-      servers.every(({ marker }) => marker === undefined),
-      servers.length === nodes.length,
-    ];
+    const areNew = servers.every(({ marker }) => marker === undefined);
+    if (mayWait && areNew && this.#awaitsReadings(servers)) return false;
+    const areAll = servers.length === nodes.length;
     const incarnations = servers.map(incarnationOf);
-    if (
-      mayWait &&
-      areNew &&
-      (areAll ? this.#readsAgain(servers) : this.#listener.waitsForServers(servers.length))
-    )
-      return false;
     const areSame = this.#firstRound?.incarnations.every((each) => incarnations.includes(each)) ?? true;
     this.#wasUnused = areNew && areAll && areSame;
     this.#unused = new Set(this.#wasUnused ? incarnations : []);
@@ -137,8 +130,9 @@ export class Admission {
   }
 
   /** G4: between two servers' readings, the fleet may have been used and have lost data. So all are read again once the last has come. */
-  #readsAgain(servers: readonly ServerInfo[]): boolean {
+  #awaitsReadings(servers: readonly ServerInfo[]): boolean {
     const { clock, nodes } = this.#context;
+    if (servers.length < nodes.length) return this.#listener.waitsForServers(servers.length);
     if (nodes.length === 1) return false;
     if (this.#firstRound === undefined) {
       this.#firstRound = { endedAt: clock.now(), incarnations: servers.map(incarnationOf) };
