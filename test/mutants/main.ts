@@ -18,6 +18,7 @@ const HELP = `npm run mutants -- [OPTIONS]
   --only TEXT   the bugs whose name, rule or file contains the text; may be repeated
   --new         the bugs that are new or have changed since their last run
   --tests NAME  a test file to try first, such as integration/scripts; may be repeated
+  --dry-run     leaves found-by.json as it is
   --jobs N      bugs that are tried at the same time; default 2
 
 The same command continues a run that was stopped, unless src/ or test/ has changed.`;
@@ -26,6 +27,7 @@ const { jobs, ...flags } = flagsOf(HELP, {
   only: { type: "string", multiple: true, default: [""] },
   new: { type: "boolean", default: false },
   tests: { type: "string", multiple: true, default: [] },
+  "dry-run": { type: "boolean", default: false },
   jobs: { type: "string", default: "2" },
 });
 
@@ -51,7 +53,7 @@ const journal = new Journal<{ finder: Finder | undefined }>(["seeded", flags]);
 const counts = { found: 0, survived: 0, undecided: 0 };
 console.log(`${chosen.length} bugs`);
 await share(chosen, workers, tryOut);
-writeFindings(findings);
+record();
 console.log(`${counts.found} found, ${counts.survived} survived, ${counts.undecided} undecided`);
 if (counts.found < chosen.length) process.exitCode = 1;
 if (counts.undecided === 0) journal.finish();
@@ -68,8 +70,12 @@ async function tryOut(bug: Mutant, worker: Worker): Promise<void> {
   counts[verdict]++;
   if (finder !== undefined) findings.set(bug.name, findingOf(bug, finder));
   else if (verdict === "survived") findings.delete(bug.name);
-  writeFindings(findings);
+  record();
   console.log(`${bug.rule.padEnd(8)} ${bug.name.padEnd(80)} ${finder?.file ?? verdict.toUpperCase()}`);
+}
+
+function record(): void {
+  if (!flags["dry-run"]) writeFindings(findings);
 }
 
 /** The cheapest and likeliest first: the test that found the bug last, the module's own tests, the quick unit tests, then all without a server. */
