@@ -11,6 +11,7 @@ import { expect, test } from "vitest";
 import { createLocker } from "../../src/index.ts";
 import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { CLI_MAIN, runCli, type RunningCli, startCli } from "../harness/cli.ts";
@@ -111,6 +112,24 @@ test("by default, run stops its command before another client's quarantine ends 
   await using application = createLocker({ mode: "quorum", nodes: cluster.urls });
   await using _lease = await application.acquire("job", { waitMs: 60_000 });
   expect(cli.child.exitCode).toBe(74);
+});
+
+test("run keeps its command alive when a whole quorum restarts with its data (E4)", async () => {
+  await using cluster = await startCluster(3, { aof: true });
+  await using operator = createLocker({ mode: "quorum", nodes: cluster.urls });
+  await operator.init();
+  const flags = ["--key", "job", "--ttl", "30s", "--nodes", cluster.urls.join()];
+  const cli = startCli(cleanUp, ["run", ...flags, "--", "sh", "-c", "echo begins; exec sleep 600"]);
+  await new Promise((resolve) => cli.child.stdout?.once("data", resolve));
+  await Promise.all(cluster.nodes.map((node) => node.kill()));
+  await Promise.all(cluster.nodes.map((node) => node.start()));
+  // Each extension changes the key's record.
+  const records = new Set();
+  await waitFor(async () => records.add(await cluster.nodes[0]?.cli("GET", "{job}:fence")).size > 2, {
+    what: "the lock was extended twice",
+  });
+  cli.child.kill("SIGTERM");
+  expect(await cli.end()).toMatchObject({ code: 128 + 15, out: "begins\n" });
 });
 
 test.each(["run", "lead"])(
