@@ -74,9 +74,9 @@ function partOf(frame: Profiler.ProfileNode["callFrame"]): string {
   if (functionName === "(idle)") return WAITING;
   if (functionName === "(garbage collector)") return "garbage collection";
   const url = sourceOf(frame);
-  const room = /\/src\/(\w+)\/[\w-]+\.[jt]s$/.exec(url)?.[1];
+  const room = /\/src\/(\w+)\/[\w/-]+\.[jt]s$/.exec(url)?.[1];
   if (room !== undefined) return `src/${room}`;
-  if (/\/src\/[\w-]+\.[jt]s$/.test(url)) return "src/locker, acquirer";
+  if (/\/src\/[\w-]+\.[jt]s$/.test(url)) return "src";
   if (url.includes("/node_modules/")) return /node_modules\/(@?[\w-]+)/.exec(url)?.[1] ?? "packages";
   if (/^write\w*String$|^writev$|^writeBuffer$/.test(functionName)) return "writing to sockets";
   return url.includes("/benchmarks/") ? "benchmark" : "node";
