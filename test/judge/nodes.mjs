@@ -146,14 +146,14 @@ export function invalidExtension({ at, startedAt, startedBy }, { op, acquiredAt 
   // A paused client may report a start earlier than its lease.
   const begunBy = Math.max(startedBy, acquiredAt);
   const inTime = votes.filter((vote) => vote.vote === "granted" && vote.at >= startedAt && vote.at <= at);
-  const kept = inTime.filter(
-    ({ request, before, holder }) => request === "extend" && holdsAllKeys(before, holder),
-  );
-  const nodes = new Set(kept.map(({ node }) => node));
-  // A lock that came back during the extension was gone before.
-  for (const { node, at: votedAt, before, after, holder } of inTime)
-    if (votedAt >= begunBy && !holdsAllKeys(before, holder) && holdsAllKeys(after, holder))
-      nodes.delete(node);
+  const nodes = new Set();
+  const interrupted = new Set();
+  for (const { node, at: votedAt, request, before, after, holder } of inTime) {
+    const hadLock = holdsAllKeys(before, holder);
+    // A lock that came back during the extension was gone before.
+    if (votedAt >= begunBy && !hadLock && holdsAllKeys(after, holder)) interrupted.add(node);
+    if (request === "extend" && hadLock && !interrupted.has(node)) nodes.add(node);
+  }
   if (nodes.size >= quorum) return undefined;
   const why = `${op} was extended on ${nodes.size} nodes that had its lock all the time, and needed ${quorum}`;
   return { at, refusal: new Refusal("S8", why) };

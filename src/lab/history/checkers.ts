@@ -214,14 +214,13 @@ function extendedOnlyWhileHeld(history: History): Violation[] {
   return history.flatMap((event) => {
     const lease = event.type === "extended" ? leases.get(event.op) : undefined;
     if (event.type !== "extended" || lease === undefined) return [];
-    const ownVotes = votes.get(lease.holder) ?? [];
-    const counted = new Set(
-      ownVotes.filter((vote) => isExtensionWithin(vote, event)).map(({ node }) => node),
-    );
-    // A node that got the lock back by a top-up did not hold it all along.
     const since = Math.max(event.startedBy, lease.acquiredAt);
-    for (const vote of ownVotes)
-      if (isTopUp(vote) && vote.at > since && vote.at <= event.at) counted.delete(vote.node);
+    const [counted, toppedUp] = [new Set<string>(), new Set<string>()];
+    // A node that got the lock back by a top-up did not hold it all along. Its earlier grant stands, however late the reply.
+    for (const vote of votes.get(lease.holder) ?? []) {
+      if (isTopUp(vote) && vote.at > since) toppedUp.add(vote.node);
+      if (isExtensionWithin(vote, event) && !toppedUp.has(vote.node)) counted.add(vote.node);
+    }
     const quorum = quorums.get(event.op) ?? 0;
     if (counted.size >= quorum) return [];
     const detail = `${event.op} was extended with ${counted.size} nodes that held it, of ${quorum}`;

@@ -271,6 +271,10 @@ export const KEPT: readonly (readonly [string, History])[] = [
       }),
     ),
   ],
+  [
+    "a node that gets a top-up after it has granted an extension, and before the last reply",
+    plus(vote({ at: 30.8, node: "n1", holder: "holder of a#1", isTopUp: true })),
+  ],
   ["a third permit for a process configured with three", [...SOUND, ...permit("d#7", 340, 2, 3)]],
 ];
 
