@@ -29,6 +29,7 @@ export abstract class ElapsedClock implements Paced {
   #bootOffset: number | undefined;
   /** Monotonic time; Infinity once the boot clock is dropped. */
   #bootReadAt = -Infinity;
+  /** Since `#bootOffset` was set: short suspends add up there before they count. */
   #hasWallMovedSinceBoot = true;
 
   constructor(
@@ -94,7 +95,6 @@ export abstract class ElapsedClock implements Paced {
     if (offset === undefined) return 0;
     const jump = offset - (this.#bootOffset ?? offset);
     const isAlone = !this.#hasWallMovedSinceBoot;
-    this.#hasWallMovedSinceBoot = false;
     if (isAlone && jump < -BOOT_NOISE_MS) return this.#dropBoot("it runs slower than the monotonic clock");
     // A shorter suspend can hide in the noise of the wall clock.
     if (isAlone && jump > BOOT_NOISE_MS + WALL_NOISE_MS) {
@@ -104,6 +104,7 @@ export abstract class ElapsedClock implements Paced {
     }
     if (jump > 0 && jump <= BOOT_NOISE_MS) return 0;
     this.#bootOffset = offset;
+    this.#hasWallMovedSinceBoot = false;
     return Math.max(0, jump);
   }
 

@@ -1,4 +1,5 @@
 /** K6: noise, pauses and small jumps of the machine's clocks. */
+import fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { ElapsedClock } from "../../../src/clock/elapsed-clock.ts";
@@ -72,4 +73,41 @@ test("ignores an infinite wall clock reading", () => {
   const { time, ahead } = machine();
   time.wall = Infinity;
   expect(ahead()).toBe(0);
+});
+
+test("keeps the boot clock after short suspends that the wall clock saw", () => {
+  const { time, ahead } = machine();
+  // 15 ms in all, of which the boot clock's grid first hides 5.
+  Object.assign(time, { wall: 15, boot: 10 });
+  ahead();
+  time.boot = 15;
+  const before = ahead();
+  // The wall clock is set back during a long suspend, so only the boot clock shows that.
+  Object.assign(time, { wall: -60_000, boot: 5_015 });
+  expect(ahead() - before).toBe(5_000);
+});
+
+test("no series of suspends makes a client drop a sound boot clock, or lose more than 3 ms", () => {
+  const microseconds = (max: number) => fc.integer({ min: 0, max }).map((us) => us / 1_000);
+  const turns = fc.array(fc.tuple(microseconds(20_000), fc.oneof(fc.constant(0), microseconds(15_000))), {
+    minLength: 40,
+    maxLength: 60,
+  });
+  fc.assert(
+    fc.property(turns, (series) => {
+      let [runMs, realMs] = [0, 0];
+      const source = {
+        monotonicMs: () => runMs,
+        wallMs: () => Math.floor(realMs),
+        bootMs: () => Math.floor(realMs / 10) * 10,
+      };
+      const clock = new BareClock(source, undefined, (why) => expect.unreachable(why));
+      clock.now();
+      for (const [ms, suspendedMs] of series) {
+        runMs += ms;
+        realMs += ms + suspendedMs;
+        expect(realMs - clock.now()).toBeLessThanOrEqual(3.001);
+      }
+    }),
+  );
 });
