@@ -1,7 +1,8 @@
 // Bundles entries into a few JavaScript files, which halves the startup time.
 
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
-import { join, relative, sep } from "node:path";
+import { dirname, join, relative, sep } from "node:path";
 
 import { rolldown } from "rolldown";
 
@@ -46,14 +47,28 @@ export async function bundle({
       ...(output.format === "cjs" || packages.includes("ioredis") ? [requiredLate] : []),
     ],
   });
-  const written = await made.write({
+  const generated = await made.generate({
     ...output,
     ...(!output.preserveModules && {
       codeSplitting: { groups: [{ name: "output-url", test: (id) => id === OUTPUT_URL }, ...groups] },
     }),
     chunkFileNames: (chunk) => (chunk.name === "output-url" ? "[name].js" : sharedFile(chunk)),
   });
-  return written.output;
+  for (const file of generated.output)
+    update(join(output.dir ?? "", file.fileName), file.type === "chunk" ? file.code : file.source);
+  return generated.output;
+}
+
+/**
+ * Leaves a file alone that is up to date. Tests may be loading it, and would find it empty while it's rewritten.
+ *
+ * @param {string} path
+ * @param {string | Uint8Array} content
+ */
+function update(path, content) {
+  if (existsSync(path) && readFileSync(path).equals(Buffer.from(content))) return;
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, content);
 }
 
 /**
