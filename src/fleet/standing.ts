@@ -139,6 +139,9 @@ function unadmitted({ detail, server }: NodeStatus & { kind: "unadmitted" }, fac
     return recovering("not-admitted", { detail }, isFormality ? undefined : "unadmitted");
   }
   const cause = facts.admissionCause ?? facts.denialCause;
+  // G4: a new server is read a second time before `first-use` admits it.
+  if (facts.check === "reading" && !facts.wasAdmitted && server.marker === undefined && cause === undefined)
+    return recovering("not-admitted", { detail }, "unadmitted");
   return out("unadmitted", "not-admitted", { detail, cause }, isLasting(cause, facts.wasAdmitted));
 }
 

@@ -21,6 +21,12 @@ describe("first-use on nodes that were never admitted", () => {
     expect(states(client)).toEqual({ n1: "admitted", n2: "admitted", n3: "admitted" });
   });
 
+  test("with first-use, a single try waits for the second reading of new nodes", async () => {
+    const simulation = new Simulation({ seed: "single try", nodes: 3 });
+    const { locker } = simulation.start("a", OPTIONS);
+    expect((await simulation.run(locker.attempt("k"))).outcome).toBe("acquired");
+  });
+
   test("with first-use, several clients can start on new nodes at the same time", async () => {
     for (let seed = 0; seed < 50; seed++) {
       const simulation = new Simulation({ seed: `together ${seed}`, nodes: 5 });
