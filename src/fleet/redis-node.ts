@@ -101,6 +101,7 @@ export class RedisNode implements LockNode {
     this.#readings = new ServerReadings(connection, where, clock, {
       read: (server) => this.#onReading(this.#dryRun?.overlaid(server) ?? server),
       markerRead: (server) => {
+        if (this.#isOvertaken(server)) return;
         this.#distance?.note(server);
         events.read(this.guard, server);
       },
@@ -416,7 +417,15 @@ export class RedisNode implements LockNode {
     this.#events.changed();
   }
 
+  /** If the replies to a reading and to a later ADMIT arrive together, the ADMIT is judged first. The reading must not undo it. */
+  #isOvertaken({ marker, answeredAt }: ServerInfo): boolean {
+    const { status } = this.guard;
+    if (status.kind !== "admitted") return false;
+    return answeredAt < status.server.answeredAt && marker?.incarnation !== status.marker.incarnation;
+  }
+
   #onReading(read: ServerInfo): void {
+    if (this.#isOvertaken(read)) return;
     const { guard, scripts } = this;
     guard.noteInfo(scripts.refusesInfo || read.lacks.length > 0);
     // Scripts without INFO see no evictions, and the marker must match this reading.

@@ -207,6 +207,20 @@ test("discards an INFO reply from a connection that has since been replaced", as
 });
 
 test.each([
+  ["before", 1, 0],
+  ["after", -1, 1],
+])("only a reading that came after the admission can undo it: %s", async (_, admittedAt, judged) => {
+  const readings: ServerInfo[] = [];
+  const call = (command: string) => Promise.resolve(command === "INFO" ? `run_id:${"1".repeat(40)}` : []);
+  const node = nodeOver({ call }, 0, (server) => readings.push(server));
+  const reading = node.reread();
+  const marker = markerOf("run:id", 0);
+  node.guard.become(admittedAs(infoOf({ marker, answeredAt: admittedAt }), marker));
+  await reading;
+  expect(readings).toHaveLength(judged);
+});
+
+test.each([
   ["cluster", true],
   ["standalone", false],
 ] as const)("the periodic check of an unadmitted %s node rereads INFO: %s", (mode, readsInfo) => {
