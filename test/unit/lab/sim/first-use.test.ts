@@ -12,6 +12,23 @@ function states(client: ReturnType<Simulation["start"]>): Record<string, string>
   return Object.fromEntries(client.locker.nodes().map(({ node, state }) => [node, state]));
 }
 
+/** Alice takes the lock. Then the servers restart empty, cut off from her and open to Bob. */
+async function forgottenLease(
+  simulation: Simulation,
+  servers: Simulation["servers"],
+  options: SimLockerOptions,
+) {
+  const lease = await simulation.run(simulation.start("alice", options).locker.acquire("k"));
+  await simulation.pass(20);
+  for (const server of servers) {
+    simulation.network.cut("alice", server.name);
+    server.kill();
+    server.start("nothing");
+    simulation.network.heal("bob", server.name);
+  }
+  return lease;
+}
+
 describe("first-use on nodes that were never admitted", () => {
   test("with first-use, never-used nodes grant locks at once, without init", async () => {
     const simulation = new Simulation({ seed: "new", nodes: 3 });
@@ -100,14 +117,7 @@ describe("first-use on nodes that were never admitted", () => {
       await simulation.pass(waitedMs);
       for (const server of late) server.start("nothing");
       for (const { name } of simulation.servers) simulation.network.cut("bob", name);
-      const lease = await simulation.run(simulation.start("alice", options).locker.acquire("k"));
-      await simulation.pass(20);
-      for (const server of late) {
-        simulation.network.cut("alice", server.name);
-        server.kill();
-        server.start("nothing");
-        simulation.network.heal("bob", server.name);
-      }
+      const lease = await forgottenLease(simulation, late, options);
       await expect(simulation.run(bob.acquire("k", { waitMs: 15_000 }))).rejects.toThrow();
       expect(lease.isHeld()).toBe(true);
     },
@@ -121,14 +131,7 @@ describe("first-use on nodes that were never admitted", () => {
       for (const { name } of late) simulation.network.cut("bob", name);
       const asked = simulation.start("bob", options).locker.attempt("k", { waitMs: 15_000 });
       await simulation.pass(hungMs);
-      const lease = await simulation.run(simulation.start("alice", options).locker.acquire("k"));
-      await simulation.pass(20);
-      for (const server of late) {
-        simulation.network.cut("alice", server.name);
-        server.kill();
-        server.start("nothing");
-        simulation.network.heal("bob", server.name);
-      }
+      const lease = await forgottenLease(simulation, late, options);
       expect((await simulation.run(asked)).outcome).not.toBe("acquired");
       expect(lease.isHeld()).toBe(true);
     },
