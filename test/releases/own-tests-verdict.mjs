@@ -18,12 +18,13 @@ export function problemsIn(outcomes, listed) {
   const failed = namesOf((status) => status !== "passed" && status !== "skipped");
   const notPassed = namesOf((status) => status !== "passed");
   const intended = listed.map(nameOf);
+  const all = namesOf(() => true);
+  const stillDiffers = (/** @type {Difference} */ each) =>
+    (each.isRace === true ? all : notPassed).includes(nameOf(each));
   return [
     ...failed.filter((name) => !intended.includes(name)).map((name) => `differs, and is not listed: ${name}`),
     ...listed
-      .filter((each) => each.isRace !== true || !namesOf(() => true).includes(nameOf(each)))
-      .map(nameOf)
-      .filter((name) => !notPassed.includes(name))
-      .map((name) => `is listed, but no longer differs: ${name}`),
+      .filter((each) => !stillDiffers(each))
+      .map((each) => `is listed, but no longer differs: ${nameOf(each)}`),
   ];
 }
