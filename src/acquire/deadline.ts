@@ -17,7 +17,7 @@ export interface Wait {
 /** A call ignores a quarantine that begins later than this many waits after it, so that it settles even while a server keeps restarting. */
 const WAITS_MAX = 3;
 
-/** For clocks that differ, and a quarantine's end that is measured again. */
+/** For clocks that differ. */
 const MEASURING_MS = 1_000;
 
 export function deadlineOf(

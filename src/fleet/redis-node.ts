@@ -361,7 +361,7 @@ export class RedisNode implements LockNode {
       lastError,
       heardAt: guard.watch.askedAt,
       status: guard.status,
-      formerStatus: guard.formerStatus,
+      wasJustAdmitted: guard.wasJustAdmitted,
       wasAdmitted: guard.wasAdmitted,
       check: guard.isAdmitting && guard.status.kind !== "admitted" ? "admission" : reading,
       isReadingOld: guard.isReadingOldAt(now),

@@ -28,9 +28,10 @@ export interface NodeFacts {
   readonly heardAt: Instant;
   /** The primary's address as Sentinels announce it, or else the node's name. */
   readonly address: () => string;
-  /** What the restart guard concluded from its last reading, and from the one before. */
+  /** What the restart guard concluded from its last reading. */
   readonly status: NodeStatus;
-  readonly formerStatus: NodeStatus["kind"];
+  /** Whether it has lost its admission, and no later session has been judged yet. */
+  readonly wasJustAdmitted: boolean;
   readonly wasAdmitted: boolean;
   /** What the restart guard is waiting for. */
   readonly check: "nothing" | "reading" | "admission";
@@ -120,14 +121,14 @@ export function standingOfConnection(
 
 /** Step 2: is the server fit, and has the restart guard admitted its incarnation (G1 to G3)? */
 function byAdmission(facts: NodeFacts): Standing | undefined {
-  const { status, formerStatus, check, phase, wasAdmitted } = facts;
+  const { status, wasJustAdmitted, check, phase, wasAdmitted } = facts;
   if (status.kind === "admitted") return undefined;
   if (status.kind === "connecting" || status.kind === "unreachable")
     return recovering("not-admitted", { detail: "not examined yet" });
   if (status.kind === "unadmitted") return unadmitted(status, facts);
   const needsOperator = status.isLasting === true || isLasting(status.cause, wasAdmitted);
   // A demoted primary keeps its connections, but the next one may lead to the new primary.
-  if (!needsOperator && formerStatus === "admitted" && (phase === "replacing" || check === "reading"))
+  if (!needsOperator && wasJustAdmitted && (phase === "replacing" || check === "reading"))
     return recovering("excluded", status, "excluded");
   return out("excluded", "excluded", status, needsOperator);
 }
@@ -256,6 +257,7 @@ export function pauseAfter(
   if (endsAt === Infinity) return last;
   // `init` can end a quarantine early.
   if (endsAt <= now) return last !== undefined && last.endsAt > now ? { ...last, endsAt } : last;
-  const isKnown = last !== undefined && endsAt <= last.endsAt + SAME_END_MS;
-  return { noticedAt: isKnown ? last.noticedAt : now, endsAt };
+  if (last === undefined || endsAt > last.endsAt + SAME_END_MS) return { noticedAt: now, endsAt };
+  // Keeps the earlier end, or a quarantine that begins again every half second would add up to one long one.
+  return endsAt < last.endsAt ? { ...last, endsAt } : last;
 }

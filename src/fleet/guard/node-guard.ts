@@ -100,7 +100,8 @@ export class NodeGuard {
   readonly watch: IncarnationWatch = new IncarnationWatch();
   readonly mandate: Mandate;
   status: NodeStatus = { kind: "connecting" };
-  formerStatus: NodeStatus["kind"] = "connecting";
+  /** Whether the status is from the session on which the last admission ended. */
+  wasJustAdmitted = false;
   /** The last reading, kept while the node is unreachable. */
   server: ServerInfo | undefined;
   wasAdmitted = false;
@@ -124,6 +125,7 @@ export class NodeGuard {
   /** When the last INFO was asked for. */
   #readAt: Instant = -Infinity;
   #readSession: number | undefined;
+  #admittedSession: number | undefined;
 
   constructor(transport: Transport, terms: NodeTerms, clock: Clock, host: GuardHost) {
     const { safety, index, ownKeys } = terms;
@@ -155,7 +157,8 @@ export class NodeGuard {
   }
 
   become(status: NodeStatus): void {
-    this.formerStatus = this.status.kind;
+    if (this.status.kind === "admitted") this.#admittedSession = this.#transport.session;
+    this.wasJustAdmitted = this.#admittedSession === this.#transport.session;
     this.status = status;
     this.server = status.server ?? this.server;
     this.#votesForGood = false;

@@ -38,6 +38,19 @@ test("N2, G7: a request names the incarnation only while the node may vote", () 
   expect(isNamed()).toBe(false);
 });
 
+test("a demoted server counts as just admitted for as long as its session lasts", () => {
+  const { node } = nodeOf();
+  const exclude = () => {
+    node.become({ kind: "excluded", detail: "a replica", server: SERVER });
+    return node.wasJustAdmitted;
+  };
+  expect([node.wasJustAdmitted, exclude()]).toEqual([false, false]);
+  node.read(SERVER);
+  expect([exclude(), exclude()]).toEqual([true, true]);
+  node.transport.session++;
+  expect(exclude()).toBe(false);
+});
+
 test.each<[Partial<SafetyTerms>, number, boolean]>([
   [{ restartGuard: "trust" }, 1, true],
   [{ restartGuard: "trust" }, 3, false],
@@ -467,7 +480,7 @@ describe("P1: a grant from a server that needs a mandate", () => {
     const asking = isRefused();
     node.become({ kind: "unreachable", detail: "" });
     expect([await asking, await isRefused(), asked.length]).toEqual([false, false, 3]);
-    expect([node.formerStatus, node.changes]).toEqual(["admitted", 2]);
+    expect(node.changes).toBe(2);
   });
 
   test("P5: has the server read again if its mandate lacks a record", async () => {

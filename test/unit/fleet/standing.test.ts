@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 
 import { type NodeFacts, pauseAfter, type Standing, standingOf } from "../../../src/fleet/standing.ts";
+import type { Pause } from "../../../src/node/fleet.ts";
 import { troubleOf } from "../../../src/redis/trouble.ts";
 import { admittedAs, infoOf } from "../support/guarded-nodes.ts";
 import { markerOf } from "../support/markers.ts";
@@ -14,7 +15,7 @@ const HEALTHY: NodeFacts = {
   heardAt: NOW - 1_000,
   address: () => "10.0.0.2:6379",
   status: admittedAs(server, marker),
-  formerStatus: "admitted",
+  wasJustAdmitted: true,
   wasAdmitted: true,
   check: "nothing",
   isReadingOld: false,
@@ -50,7 +51,7 @@ test.each<[Partial<NodeFacts>, Standing["kind"], Standing["state"], Standing["wi
   [{ quarantineLeftMs: 1 }, "quarantined", "quarantined", "quarantined"],
   [{ phase: "down" }, "out", "unreachable", "unreachable"],
   [{ status: UNADMITTED }, "out", "unadmitted", "not-admitted"],
-  [{ status: REPLICA, phase: "replacing", formerStatus: "excluded" }, "out", "excluded", "excluded"],
+  [{ status: REPLICA, phase: "replacing", wasJustAdmitted: false }, "out", "excluded", "excluded"],
   [{ mandate: "denied", quarantineLeftMs: 1 }, "out", "unadmitted", "not-admitted"],
   [{ shortage: { acknowledged: 0, wanted: 1 } }, "out", "excluded", "replicas"],
   [{ refusal: troubleOf("OOM") }, "out", "excluded", undefined],
@@ -91,4 +92,15 @@ test("a pause lasts until a quorum has left its quarantines", () => {
   expect(pauseAfter(pause, [down, down, soon], NOW)).toEqual(pause);
   expect(pauseAfter(pause, [down, late, soon], NOW)).toEqual({ noticedAt: NOW, endsAt: NOW + 9_000 });
   expect(pauseAfter(pause, [votes, votes, soon], NOW)).toEqual({ noticedAt: 7, endsAt: NOW });
+});
+
+test("a quarantine that keeps beginning again never looks longer than it is", () => {
+  const quarantined = (now: number) => standingOf({ ...HEALTHY, quarantineLeftMs: 9_000 }, now);
+  let pause: Pause | undefined;
+  const lengths = Array.from({ length: 10 }, (_, turn) => {
+    pause = pauseAfter(pause, [quarantined(NOW + 400 * turn)], NOW + 400 * turn);
+    return (pause?.endsAt ?? 0) - (pause?.noticedAt ?? 0);
+  });
+  expect(new Set(lengths)).toEqual(new Set([9_000]));
+  expect(pause?.noticedAt).toBe(NOW + 3_600);
 });
