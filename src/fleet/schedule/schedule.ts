@@ -145,8 +145,8 @@ export class Schedule {
     const soon = this.#clock.coarseNow() + CHECK_UP_MS + 1;
     return [...this.#plans].flatMap(([node, plan]) => {
       const { kind, withholds, needsOperator, detail } = node.standing();
-      if (kind === "votes" || kind === "recovering" || withholds === "unreachable" || needsOperator)
-        return [];
+      const isUnderWay = kind === "recovering" || withholds === "unreachable" || node.isAskingAuthority;
+      if (kind === "votes" || isUnderWay || needsOperator) return [];
       const task = node.stepFacts().mandate === "retry" ? "mandate" : "check-up";
       const isPlanned = this.#timerAt <= soon && (plan.get(task) ?? Infinity) <= soon;
       return isPlanned ? [] : [`${node.name} has no next ${task}: ${detail}`];

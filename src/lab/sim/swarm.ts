@@ -117,7 +117,9 @@ class SwarmRun {
     for (const server of servers) Object.assign(server, { noticeWeather: plan.noticeFaults, replicas: 1 });
     for (let index = 0; index < plan.clients; index++) this.#start(index);
     const [first] = contenders();
-    if (plan.isDeclared && first !== undefined) await simulation.run(first.locker.init(), GRACE_MS);
+    // Its observer may block the process at any time in the faulty phase.
+    if (plan.isDeclared && first !== undefined)
+      await simulation.run(first.locker.init(), endOfFaults(plan) + recoveryMs(plan)).catch(this.#report);
     if (plan.idleMs > 0) await this.#idle();
     const target = { ...this.#site, clients: this.#clients, restart: (host: Host) => this.#restart(host) };
     const nemesis = new Nemesis(target, this.#prng.fork("nemesis"));

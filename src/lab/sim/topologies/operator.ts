@@ -8,6 +8,7 @@ import { endOfFaults } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 import type { Disk } from "../server.ts";
 import { ClusterDeployment } from "./cluster.ts";
+import { TICK_MS } from "./deployment.ts";
 import { dropIdleConnections, rotatePassword, turnConnectionsAway } from "./disruptions.ts";
 import type { Round } from "./probes.ts";
 import { SentinelDeployment } from "./sentinels.ts";
@@ -65,7 +66,8 @@ export class Operator {
     const leftMs =
       validityMs(plan.ttlMs, { ...plan, driftFactor: DRIFT_FACTOR }) - (1 / 3 + 0.05) * plan.ttlMs;
     const release = plan.isStrict && needsMs < leftMs ? await probes.holdThroughout() : undefined;
-    await sleep(this.#prng.between(0, plan.ttlMs / 3));
+    // L7 assumes that the next server has the lock.
+    await sleep(this.#prng.between(TICK_MS, plan.ttlMs / 3));
     const meanwhile = [300, 8_000].map(async (withinMs) => {
       await sleep(this.#prng.between(0, withinMs));
       await probes.round({ mustSucceed: spares });
