@@ -1,6 +1,7 @@
 /**
  * K6: the clock by which leases end. The monotonic clock stops during a suspend, and the wall clock may step. So this one follows the
- * monotonic clock and adds every forward jump of the wall or boot clock. It is never behind any of them; at worst, leases end early.
+ * monotonic clock and adds every forward jump of the wall or boot clock, plus the noise by which it may be measured too short. At worst,
+ * leases end early.
  * Kernel: S1 hangs on this file (docs/audit.md).
  */
 import { assert } from "../assert.ts";
@@ -51,7 +52,8 @@ export abstract class ElapsedClock implements Paced {
       const bootJump = this.#bootJump();
       // A suspend came between the two readings: read both again, so that it counts once.
       if (bootJump === "again") return this.now();
-      const jump = Math.max(bootJump, hasWallMoved ? wallOffset - (this.#wallOffset ?? wallOffset) : 0);
+      const wallJump = hasWallMoved ? wallOffset - (this.#wallOffset ?? Infinity) + WALL_NOISE_MS : 0;
+      const jump = Math.max(bootJump, wallJump);
       if (hasWallMoved) this.#wallOffset = wallOffset;
       this.#ahead += jump * this.pace; // A slewed machine measures its suspend with slewed clocks.
       if (jump > 0) this.#onJump?.(jump);
@@ -105,7 +107,7 @@ export abstract class ElapsedClock implements Paced {
     if (jump > 0 && jump <= BOOT_NOISE_MS) return 0;
     this.#bootOffset = offset;
     this.#hasWallMovedSinceBoot = false;
-    return Math.max(0, jump);
+    return jump > 0 ? jump + BOOT_NOISE_MS : 0;
   }
 
   /** Undefined without a boot clock, or if every reading was interrupted. */

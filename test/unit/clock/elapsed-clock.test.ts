@@ -4,6 +4,9 @@ import { expect, test } from "vitest";
 
 import { ElapsedClock } from "../../../src/clock/elapsed-clock.ts";
 
+/** What a jump of each clock gains, since it may be measured that much too short. */
+const [WALL_NOISE, BOOT_NOISE] = [2, 12];
+
 class BareClock extends ElapsedClock {
   protected arm(): void {}
 }
@@ -37,7 +40,7 @@ test("detects a 3 ms wall clock step on a machine without a boot clock", () => {
   time.wall = 2;
   expect(ahead()).toBe(0);
   time.wall = 3;
-  expect([ahead(), events]).toEqual([3, [3]]);
+  expect([ahead(), events]).toEqual([3 + WALL_NOISE, [3 + WALL_NOISE]]);
 });
 
 test("a pause between two clock readings counts as a jump only if it happens three times in a row", () => {
@@ -45,7 +48,7 @@ test("a pause between two clock readings counts as a jump only if it happens thr
   time.wallPauses = [5, 5];
   expect(ahead()).toBe(0);
   time.wallPauses = [5, 5, 5];
-  expect(ahead()).toBe(5);
+  expect(ahead()).toBe(5 + WALL_NOISE);
 });
 
 test("reads the boot clock up to three times if the process pauses", () => {
@@ -53,14 +56,14 @@ test("reads the boot clock up to three times if the process pauses", () => {
   Object.assign(time, { boot: 13, bootPauses: [5, 5, 5] });
   expect(ahead()).toBe(0);
   time.bootPauses = [5, 5];
-  expect(ahead()).toBe(13);
+  expect(ahead()).toBe(13 + BOOT_NOISE);
 });
 
 test("ignores boot clock noise, but adds up short suspends", () => {
   const { time, events, ahead } = machine();
   const aheadAt = (boot: number) => Object.assign(time, { boot }) && ahead();
-  expect([1, 12, 13].map(aheadAt)).toEqual([0, 0, 13]);
-  expect(events).toEqual([13]);
+  expect([1, 12, 13].map(aheadAt)).toEqual([0, 0, 13 + BOOT_NOISE]);
+  expect(events).toEqual([13 + BOOT_NOISE]);
 });
 
 test("doesn't repeat a clock reading that had no pause", () => {
@@ -84,7 +87,26 @@ test("keeps the boot clock after short suspends that the wall clock saw", () => 
   const before = ahead();
   // The wall clock is set back during a long suspend, so only the boot clock shows that.
   Object.assign(time, { wall: -60_000, boot: 5_015 });
-  expect(ahead() - before).toBe(5_000);
+  expect(ahead() - before).toBe(5_000 + BOOT_NOISE);
+});
+
+test("a suspend never counts as shorter than it was, even if the wall clock is set back during it (S11)", () => {
+  const microseconds = (min: number, max: number) => fc.integer({ min, max }).map((us) => us / 1_000);
+  const suspends = fc.tuple(microseconds(0, 20_000), microseconds(25_000, 90_000), fc.constantFrom(0, 500));
+  fc.assert(
+    fc.property(suspends, ([startMs, suspendedMs, setBackMs]) => {
+      let [realMs, wallErrorMs] = [startMs, 0];
+      const source = {
+        monotonicMs: () => startMs,
+        wallMs: () => Math.floor(realMs - wallErrorMs),
+        bootMs: () => Math.floor(realMs / 10) * 10,
+      };
+      const clock = new BareClock(source, undefined, (why) => expect.unreachable(why));
+      const before = clock.now();
+      [realMs, wallErrorMs] = [startMs + suspendedMs, setBackMs];
+      expect(clock.now() - before).toBeGreaterThanOrEqual(suspendedMs);
+    }),
+  );
 });
 
 test("no series of suspends makes a client drop a sound boot clock, or lose more than 3 ms", () => {

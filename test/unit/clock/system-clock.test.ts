@@ -51,6 +51,9 @@ interface Setting {
   readonly dropped: string[];
 }
 
+/** What a jump of each clock gains, since it may be measured that much too short. */
+const [WALL_NOISE, BOOT_NOISE] = [2, 12];
+
 function setUp(clocks = new Clocks()): Setting {
   const [jumps, dropped]: [number[], string[]] = [[], []];
   const clock = new SystemClock(
@@ -74,8 +77,8 @@ test("a forward step of the wall clock counts as elapsed time and is reported", 
   const before = clock.now();
   clocks.pass(100);
   clocks.wall += 3_600_000;
-  expect(clock.now() - before).toBe(3_600_100);
-  expect(jumps).toEqual([3_600_000]);
+  expect(clock.now() - before).toBe(3_600_100 + WALL_NOISE);
+  expect(jumps).toEqual([3_600_000 + WALL_NOISE]);
 });
 
 test("ignores a backward step of the wall clock", () => {
@@ -116,8 +119,8 @@ test("a suspend between the readings of two clocks counts once", () => {
     clocks.suspend(60_000);
     return (boot ?? 0) + 60_000;
   };
-  expect(clock.now() - before).toBe(60_010);
-  expect([jumps, dropped]).toEqual([[60_000], []]);
+  expect(clock.now() - before).toBe(60_010 + BOOT_NOISE);
+  expect([jumps, dropped]).toEqual([[60_000 + BOOT_NOISE], []]);
 });
 
 /** Observed and plausible faults of /proc/uptime in containers. */
@@ -153,8 +156,8 @@ test.each(Object.keys(LIES))("drops a boot clock that %s, reports it once and ke
   expect([jumps, dropped.length]).toEqual([[], 1]);
   const last = readings;
   clocks.suspend(30_000);
-  expect(clock.now() - before).toBe(150_000);
-  expect([jumps, readings]).toEqual([[30_000], last]);
+  expect(clock.now() - before).toBe(150_000 + WALL_NOISE);
+  expect([jumps, readings]).toEqual([[30_000 + WALL_NOISE], last]);
 });
 
 test("drops a boot clock that returns NaN from the start", () => {
@@ -176,8 +179,8 @@ test("tolerates a wall clock that temporarily returns NaN", () => {
   expect(clock.now() - before).toBe(100);
   clocks.wall = wall + 100;
   clocks.suspend(5_000);
-  expect(clock.now() - before).toBe(5_100);
-  expect(jumps).toEqual([5_000]);
+  expect(clock.now() - before).toBe(5_100 + WALL_NOISE);
+  expect(jumps).toEqual([5_000 + WALL_NOISE]);
 });
 
 test("tolerates a wall clock that returns NaN at startup", () => {
@@ -188,8 +191,8 @@ test("tolerates a wall clock that returns NaN at startup", () => {
   clocks.wall = wall;
   const before = clock.now();
   clocks.suspend(5_000);
-  expect(clock.now() - before).toBe(5_000);
-  expect(jumps).toEqual([5_000]);
+  expect(clock.now() - before).toBe(5_000 + BOOT_NOISE);
+  expect(jumps).toEqual([5_000 + BOOT_NOISE]);
 });
 
 test("keeps the boot clock after a 13 ms discrepancy, and still detects a later hidden suspend", () => {
@@ -211,7 +214,7 @@ test("scales a suspend by the corrected clock rate", () => {
   clock.follow(1.1, 0);
   const before = clock.now();
   clocks.suspend(1_000);
-  expect(clock.now() - before).toBeCloseTo(1_100, 6);
+  expect(clock.now() - before).toBeCloseTo(1.1 * (1_000 + BOOT_NOISE), 6);
 });
 
 test("a rate change applies to elapsed time and reschedules pending timers", () => {
@@ -284,7 +287,9 @@ test("reads the boot clock once per 10 ms, and all clocks in the process still s
   expect(clocks.bootReadings).toBe(readings + 1);
   clocks.pass(5);
   clocks.suspend(1_000);
-  expect(all.map((each, index) => each.now() - (before[index] ?? 0))).toEqual(all.map(() => 1_015));
+  expect(all.map((each, index) => each.now() - (before[index] ?? 0))).toEqual(
+    all.map(() => 1_015 + BOOT_NOISE),
+  );
 });
 
 test("elapsed time never goes backward or lags any system clock by more than its noise", () => {
