@@ -68,6 +68,10 @@ export class SlotConnection implements Connection, SlotUser {
     return this.#link?.server;
   }
 
+  get hasInheritedLogin(): boolean {
+    return (this.server?.connection.session ?? 0) > 0;
+  }
+
   open(events: ConnectionEvents): void {
     this.#events = events;
     this.#topology.attach(this);

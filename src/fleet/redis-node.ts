@@ -359,6 +359,7 @@ export class RedisNode implements LockNode {
     return {
       phase,
       lastError,
+      hasLoggedIn: this.scripts.hasLoggedIn,
       heardAt: guard.watch.askedAt,
       status: guard.status,
       wasJustAdmitted: guard.wasJustAdmitted,

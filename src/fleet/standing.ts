@@ -24,6 +24,8 @@ export interface NodeFacts {
   readonly phase: ConnectionPhase;
   /** Why the last session ended, or the last dial failed. */
   readonly lastError: Trouble;
+  /** Whether the server has accepted the credentials before. */
+  readonly hasLoggedIn: boolean;
   /** When the server was last asked something that it has answered. */
   readonly heardAt: Instant;
   /** The primary's address as Sentinels announce it, or else the node's name. */
@@ -99,7 +101,7 @@ export function standingOfSeed(
   objection: Trouble | undefined,
 ): Standing {
   if (objection !== undefined) return out("excluded", "excluded", explained(objection), true);
-  const standing = standingOfConnection({ ...facts, wasAdmitted: false }, false);
+  const standing = standingOfConnection({ ...facts, hasLoggedIn: false }, false);
   if (standing?.needsOperator === true) return { ...standing, state: "excluded" };
   return (
     standing ?? recovering("unreachable", { detail: "connected, the slots are not known yet" }, "connecting")
@@ -108,14 +110,14 @@ export function standingOfSeed(
 
 /** Step 1: is there a session? */
 export function standingOfConnection(
-  { phase, lastError, wasAdmitted }: Pick<NodeFacts, "phase" | "lastError" | "wasAdmitted">,
+  { phase, lastError, hasLoggedIn }: Pick<NodeFacts, "phase" | "lastError" | "hasLoggedIn">,
   wasIdle: boolean,
 ): Standing | undefined {
   if (phase === "connecting") return recovering("unreachable", { detail: lastError.detail }, "connecting");
   if (phase === "reconnecting")
     return recovering("unreachable", explained(lastError), wasIdle ? undefined : "unreachable");
   if (phase === "down" || phase === "closed")
-    return out("unreachable", "unreachable", explained(lastError), isLasting(lastError.cause, wasAdmitted));
+    return out("unreachable", "unreachable", explained(lastError), isLasting(lastError.cause, hasLoggedIn));
   return undefined;
 }
 
@@ -140,7 +142,7 @@ function unadmitted({ detail, server }: NodeStatus & { kind: "unadmitted" }, fac
     return recovering("not-admitted", { detail }, isFormality ? undefined : "unadmitted");
   }
   const cause = facts.admissionCause ?? facts.denialCause;
-  // G4: a new server is read a second time before `first-use` admits it.
+  // The reading may be all that a new server's admission awaits: for its clock (G3), or as the second of `first-use` (G4).
   if (facts.check === "reading" && !facts.wasAdmitted && server.marker === undefined && cause === undefined)
     return recovering("not-admitted", { detail }, "unadmitted");
   return out("unadmitted", "not-admitted", { detail, cause }, isLasting(cause, facts.wasAdmitted));
@@ -227,8 +229,8 @@ function shortageDetail({ acknowledged, wanted }: NonNullable<NodeFacts["shortag
 }
 
 /** Credentials that worked once may be in rotation, so the next connection decides. */
-function isLasting(cause: Cause | undefined, wasAdmitted: boolean): boolean {
-  return !wasAdmitted && hasRemedy(cause);
+function isLasting(cause: Cause | undefined, hasWorked: boolean): boolean {
+  return !hasWorked && hasRemedy(cause);
 }
 
 /** The vote on a request that is not sent. */

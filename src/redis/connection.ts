@@ -241,6 +241,8 @@ export interface Connection {
   readonly lastError: Trouble;
   /** Changes with every session, which may reach another server. */
   readonly session: number;
+  /** Whether it is a hash slot whose server has accepted the credentials, if only for other slots. */
+  readonly hasInheritedLogin?: boolean;
   /** Who names the primary (P1). */
   readonly authority: Authority;
   /** Why the authority confirmed nothing when it was last asked. */

@@ -319,6 +319,19 @@ describe("cluster with restartGuard trust (the default)", () => {
     expect(locker.nodes().map(({ node }) => node)).toContain(`localhost:${(await ownerOf("a")).port}`);
   });
 
+  test("a call for a new slot waits while credentials that have worked are refused", async () => {
+    const onAll = (...command: string[]) => Promise.all(cluster.nodes.map((node) => node.cli(...command)));
+    await onAll("ACL", "SETUSER", "rotating", "on", ">old", "~*", "&*", "+@all");
+    const locker = await client({ nodes: cluster.urls.map((url) => url.replace("//", "//rotating:old@")) });
+    await onAll("ACL", "SETUSER", "rotating", "<old", ">new");
+    await onAll("CLIENT", "KILL", "USER", "rotating");
+    const isRefused = ({ detail }: { detail: string }) => detail.includes("WRONGPASS");
+    await waitFor(() => locker.nodes().every(isRefused), { what: "every login has been refused" });
+    const { message } = await failure(locker.acquire("never used", { waitMs: 2_500 }));
+    expect(message).toContain("WRONGPASS");
+    expect(message).not.toContain("waiting will not help");
+  });
+
   test.each([
     ["node-redis", (url: string) => nodeRedis(createClient({ url }))],
     ["iovalkey", (url: string) => iovalkey(new Valkey(url, { lazyConnect: true }))],

@@ -66,9 +66,13 @@ export class ScriptCalls {
     else this.run(this.#guard.vote(requests, answer));
   };
 
+  get hasLoggedIn(): boolean {
+    return this.#guard.wasAdmitted || this.#connection.hasInheritedLogin === true;
+  }
+
   notConnected(): Faulted {
     const { lastError, phase } = this.#connection;
-    const standing = standingOfConnection({ lastError, phase, wasAdmitted: this.#guard.wasAdmitted }, false);
+    const standing = standingOfConnection({ lastError, phase, hasLoggedIn: this.hasLoggedIn }, false);
     return unsent("unreachable", `not connected: ${withRemedy(lastError)}`, standing);
   }
 

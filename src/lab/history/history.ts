@@ -10,8 +10,14 @@ export type HistoryEvent = ScenarioEvent | ProgressFact;
 type ProgressFact =
   | SteadyFact
   | ProbeFact
-  /** The text of an error that a call or `ready()` gave the client. */
-  | { readonly at: number; readonly type: "told"; readonly client: string; readonly message: string }
+  /** The text of an error that a call or `ready()` gave the client. `since`: when the first failed, if several calls fail as one. */
+  | {
+      readonly at: number;
+      readonly type: "told";
+      readonly client: string;
+      readonly message: string;
+      readonly since?: number;
+    }
   /** A `node` event, and so the gauge, says that a node which could vote for the client no longer can. */
   | { readonly at: number; readonly type: "alarmed"; readonly client: string; readonly detail: string }
   /** An operator did something that waiting would not have brought about, such as correcting a password. */

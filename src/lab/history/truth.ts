@@ -23,7 +23,8 @@ export function falseMessages(history: History): Finding[] {
   return eventsOf(history, "told").flatMap((told) => {
     const later = probes.filter(({ client, startedAt }) => client === told.client && startedAt >= told.at);
     const grant = later.find(({ isGranted }) => isGranted);
-    const isRepaired = repairs.some(({ at }) => at >= told.at - STALE_MS && at <= (grant?.at ?? Infinity));
+    const staleFrom = (told.since ?? told.at) - STALE_MS;
+    const isRepaired = repairs.some(({ at }) => at >= staleFrom && at <= (grant?.at ?? Infinity));
     if (isRepaired) return [];
     if (grant !== undefined && HOPELESS.test(told.message))
       return found(told, `but got a lock ${(grant.at - told.at).toFixed(0)} ms later, without an operator`);

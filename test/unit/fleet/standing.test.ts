@@ -12,6 +12,7 @@ const [server, marker] = [infoOf(), markerOf("run:id", 0)];
 const HEALTHY: NodeFacts = {
   phase: "open",
   lastError: troubleOf("connect ECONNREFUSED"),
+  hasLoggedIn: true,
   heardAt: NOW - 1_000,
   address: () => "10.0.0.2:6379",
   status: admittedAs(server, marker),
@@ -64,7 +65,7 @@ test.each<[Partial<NodeFacts>, Standing["kind"], Standing["state"], Standing["wi
 test.each<[string, Partial<NodeFacts>, boolean]>([
   [
     "a password that never worked",
-    { phase: "down", lastError: troubleOf("WRONGPASS"), wasAdmitted: false },
+    { phase: "down", lastError: troubleOf("WRONGPASS"), hasLoggedIn: false },
     true,
   ],
   ["a password that may be in rotation", { phase: "down", lastError: troubleOf("WRONGPASS") }, false],

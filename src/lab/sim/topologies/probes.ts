@@ -206,6 +206,8 @@ class Prober {
 
   /** Records the messages of the calls that fail as one. */
   async #succeeds(calls: readonly Promise<unknown>[]): Promise<boolean> {
+    let since: number | undefined;
+    for (const call of calls) call.catch(() => (since ??= this.process.localNow));
     const messages = (await Promise.allSettled(calls)).flatMap((result) => {
       if (result.status === "fulfilled") return [];
       const error: unknown = result.reason;
@@ -213,8 +215,13 @@ class Prober {
         return error.message;
       throw error;
     });
-    if (messages.length > 0)
-      this.#context.recorder.add({ type: "told", client: this.process.name, message: messages.join("\n") });
+    if (since !== undefined)
+      this.#context.recorder.add({
+        type: "told",
+        client: this.process.name,
+        message: messages.join("\n"),
+        since,
+      });
     return messages.length === 0;
   }
 
