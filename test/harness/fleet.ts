@@ -1,7 +1,8 @@
 /** Starts servers for each locker mode. */
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
-import { createLocker } from "../../src/index.ts";
+import { createLocker, type Locker } from "../../src/index.ts";
 
 type ServerMode = "memory" | "single" | "quorum" | "cluster";
 
@@ -23,4 +24,16 @@ export async function startFleet(size: number): Promise<Cluster> {
   await using operator = createLocker({ mode: "quorum", nodes: cluster.urls });
   await operator.init();
   return cluster;
+}
+
+/** `ready` resolves on a quorum, and a node that is still connecting is not asked for a lock. */
+export async function untilAllVote(locker: Pick<Locker, "nodes">): Promise<void> {
+  await waitFor(() => locker.nodes().every(({ state }) => state === "admitted"), { what: "all nodes vote" });
+}
+
+/** `acquire` resolves on a quorum's votes. A test that then changes single nodes must wait for the rest. */
+export async function untilOnAllNodes({ nodes }: Pick<Cluster, "nodes">, ...keys: string[]): Promise<void> {
+  const haveAll = async () =>
+    (await Promise.all(nodes.map((node) => node.cli("EXISTS", ...keys)))).every((n) => n === keys.length);
+  await waitFor(haveAll, { what: `every node has ${keys.join(" and ")}` });
 }

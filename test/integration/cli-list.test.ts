@@ -5,7 +5,7 @@ import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { type Ended, startCli } from "../harness/cli.ts";
-import { startFleet } from "../harness/fleet.ts";
+import { startFleet, untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 import { untilSubscribed } from "../harness/waiters.ts";
 
 const cleanUp = afterEachTest();
@@ -19,7 +19,7 @@ async function fleet(size = 3) {
 async function lockerOf(urls: readonly string[], owner: string, more: object = {}): Promise<Locker> {
   const locker = createLocker({ mode: "quorum", nodes: urls, owner, ttlMs: 30_000, ...more });
   cleanUp(() => locker.close({ withinMs: 0 }));
-  await locker.ready();
+  await untilAllVote(locker);
   return locker;
 }
 
@@ -154,6 +154,7 @@ describe("holdfast list", () => {
     const cluster = await fleet();
     const locker = await lockerOf(cluster.urls, "web");
     await Promise.all([locker.acquire("two"), locker.acquire("one")]);
+    await untilOnAllNodes(cluster, "one", "two");
     const [first, second, third] = cluster.nodes;
     await third?.cli("DEL", "two");
     await first?.cli("DEL", "one");
@@ -170,7 +171,9 @@ describe("holdfast list", () => {
 
   test("list and inspect both report 'unknown' if a node that lost its data may have had the lock", async () => {
     const cluster = await fleet();
-    await (await lockerOf(cluster.urls, "web")).acquire("k");
+    // A live holder would put the lock back.
+    await (await (await lockerOf(cluster.urls, "web")).acquire("k")).detach();
+    await untilOnAllNodes(cluster, "k");
     const [first, second] = cluster.nodes;
     await first?.cli("FLUSHALL");
     await second?.cli("DEL", "k");

@@ -2,7 +2,9 @@
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { replicationOf } from "../../src/lab/chaos/servers/replica-set.ts";
 import { createLocker } from "../../src/index.ts";
+import { replicasIn } from "../../src/redis/requests/replica-waits.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { runScript } from "../harness/program.ts";
@@ -18,9 +20,8 @@ async function masterWithTwo() {
   if (master === undefined || first === undefined || second === undefined)
     throw new Error("three were asked for");
   for (const replica of [first, second]) await replica.cli("REPLICAOF", "127.0.0.1", master.port);
-  await waitFor(() => replicates(master, "connected_slaves:2"), { what: "both replicas follow" });
-  for (const replica of [first, second])
-    await waitFor(() => replicates(replica, "master_link_status:up"), { what: "it has its master's data" });
+  // A locker counts only those that the master lists as online, which may be after a replica reports its link as up.
+  await waitFor(async () => replicasIn(await replicationOf(master)) === 2, { what: "both are online" });
   return { master, first, second };
 }
 
