@@ -7,7 +7,7 @@ import { kernelFiles } from "./scripts/kernel.mjs";
 /** Lowest first, as in the table of CONTRIBUTING.md. A module is a folder or a single file. */
 const LAYERS = [
   ["assert.ts", "callbacks.ts", "cause.ts", "text.ts", "variables.ts"],
-  ["errors.ts"],
+  ["errors.ts", "warn-once.ts"],
   ["clock/", "events.ts"],
   ["node/", "observe/"],
   ["mandate/"],

@@ -75,7 +75,7 @@ const common = {
   ],
   // Tests leave no state in their process, and reloading the library would take longer than most of them.
   isolate: false,
-  setupFiles: ["test/harness/seed-properties.ts"],
+  setupFiles: ["test/harness/seed-properties.ts", "test/harness/forget-warnings.ts"],
 };
 
 /** The other end of the peer range: `npm run matrix`. */

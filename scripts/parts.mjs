@@ -18,7 +18,7 @@ const isLab = among(/^lab\//);
 
 /** For programs that take no lock and must start fast: `holdfast --help`, and the watchdog of `holdfast run`. */
 const BASICS =
-  /^(?:(?:assert|callbacks|errors|events|text|variables)\.ts|clock\/(?:system-clock|machine-clocks)|locker\/stop-requests|options\/suggestion)/;
+  /^(?:(?:assert|callbacks|errors|events|text|variables|warn-once)\.ts|clock\/(?:system-clock|machine-clocks)|locker\/stop-requests|options\/suggestion)/;
 
 /**
  * The library is two files. A group includes what its modules import, unless an earlier group has that.

@@ -17,6 +17,7 @@ import { resolveOptions, type Settings } from "../options/settings.ts";
 import { Servers } from "../redis/servers.ts";
 import { isWorkerd } from "../redis/workerd.ts";
 import { variable } from "../variables.ts";
+import { warnOnce } from "../warn-once.ts";
 import type { FleetTerms } from "../fleet/fleet.ts";
 import type { ShardContext } from "./build.ts";
 import { type Embedding, LockerConfiguration } from "./configuration.ts";
@@ -58,15 +59,6 @@ function machineServers(): Servers {
   source.close();
   const clock = new SystemClock(source);
   return new Servers(clock, () => systemEntropy.random());
-}
-
-const warned = new Set<string>();
-
-/** Warns once per process, since all lockers of a process have the same operator. */
-function warnOnce(code: string, message: string): void {
-  if (warned.has(code)) return;
-  warned.add(code);
-  process.emitWarning(message, { code });
 }
 
 /** What the calls of one locker share. */

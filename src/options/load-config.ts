@@ -1,11 +1,11 @@
 /** Reads a locker's options from a JSON file and from environment variables, which take precedence. */
 import { existsSync } from "node:fs";
 
-import { warn } from "../callbacks.ts";
 import { ConfigError } from "../errors.ts";
 import { messageOf, shown, shownName } from "../text.ts";
 import { addressesIn } from "../redis/address/redis-url.ts";
 import { flagIn, plainText, variable as valueOf, type Variables } from "../variables.ts";
+import { warnOnce } from "../warn-once.ts";
 import { isObject } from "./checks.ts";
 import { dataInFile, numberIn, withTexts } from "./data-file.ts";
 import { warningsOnReadings } from "./earlier-readings.ts";
@@ -33,14 +33,7 @@ const PARSERS: Readonly<Record<string, (text: string, place: string) => unknown>
 
 /** Reads and checks options for `createLocker`. Variables override the file. Throws `ConfigError` or `OptionRangeError`. */
 export function loadConfig(sources: ConfigSources = {}): LockerOptions {
-  return configOf(sources, warnOnce);
-}
-
-const warned = new Set<string>();
-
-function warnOnce(message: string): void {
-  if (!warned.has(message)) warn(message, "HOLDFAST_VARIABLE");
-  warned.add(message);
+  return configOf(sources, (message) => warnOnce("HOLDFAST_VARIABLE", message, message));
 }
 
 /** `loadConfig`, with its warnings passed to `onWarning`. */

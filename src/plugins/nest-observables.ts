@@ -17,9 +17,9 @@ import {
 } from "rxjs";
 import { map, switchMap, take, takeUntil } from "rxjs/operators";
 
-import { warn } from "../callbacks.ts";
 import { ConfigError, type LeaseLostError } from "../errors.ts";
 import type { Lease } from "../lease/lease.ts";
+import { warnOnce } from "../warn-once.ts";
 
 /** How long a lease waits for the first subscriber. Longer blocks the key for a result that is never used; shorter locks twice more often. */
 const SUBSCRIBER_WAIT_MS = 1_000;
@@ -92,15 +92,12 @@ function subjectBehind(observable: SubjectLike): SubjectLike | undefined {
   return typeof observable.next === "function" ? observable : undefined;
 }
 
-const warnedMethods = new Set<string>();
-
 function warnOfOpenSubject(title: string): void {
-  if (warnedMethods.has(title)) return;
-  warnedMethods.add(title);
-  warn(
+  warnOnce(
+    "HOLDFAST_UNLOCKED_WORK",
     `${title} has released its lock before the Subject that it returned has completed, so any work that reports to that Subject runs WITHOUT the lock. ` +
       "Await that work inside the method. If the Subject is a feed that needs no lock, return it inside an object, as in { feed }",
-    "HOLDFAST_UNLOCKED_WORK",
+    title,
   );
 }
 

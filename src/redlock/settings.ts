@@ -5,7 +5,7 @@ import type { AcquireOptions, LockerOptions, QuorumOptions } from "../options/op
 import { TTL_MS_MAX, TTL_MS_MIN } from "../options/settings.ts";
 import { nodesOf, type RedlockClient } from "./clients.ts";
 import { reworded } from "./errors.ts";
-import { warnOnce } from "./warnings.ts";
+import { warnOf } from "./warnings.ts";
 
 /** The settings of redlock. */
 export interface Settings {
@@ -77,7 +77,7 @@ export function settingsOf(given: object | null | undefined, base: Settings = DE
 function usableValue(name: string, value: unknown, fallback: unknown): unknown {
   const used = typeof value === "number" ? inRange(name, value) : fallback;
   if (used !== value)
-    warnOnce(name, `the setting ${name} cannot be ${shown(value)}, and counts as ${shown(used)}`);
+    warnOf(name, `the setting ${name} cannot be ${shown(value)}, and counts as ${shown(used)}`);
   return used;
 }
 

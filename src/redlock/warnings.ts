@@ -1,5 +1,4 @@
 /** Process warnings for what redlock's results and messages cannot express. Each comes once per process. */
-import { warn } from "../callbacks.ts";
 import { Slot } from "../cluster/slot-node.ts";
 import { type NodeReport, QuorumUnreachableError } from "../errors.ts";
 import { mayEvict } from "../fleet/guard/node-status.ts";
@@ -7,13 +6,13 @@ import { RedisNode } from "../fleet/redis-node.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import { respelled } from "../options/respelled.ts";
 import { counted, printable } from "../text.ts";
+import { topicsOf, warnOnce } from "../warn-once.ts";
 import { databaseOf, type RedlockClient, selectedDatabaseOf, serverCountOf } from "./clients.ts";
 
-const warned = new Set<string>();
+const CODE = "HOLDFAST_REDLOCK";
 
-export function warnOnce(topic: string, message: string): void {
-  if (!warned.has(topic)) warn(`holdfast/redlock: ${message}`, "HOLDFAST_REDLOCK");
-  warned.add(topic);
+export function warnOf(topic: string, message: string): void {
+  warnOnce(CODE, `holdfast/redlock: ${message}`, topic);
 }
 
 /** Redlock ignores the locker's options unless they are inside the setting `holdfast`. */
@@ -25,7 +24,7 @@ export function withFacadeNames(message: string): string {
 }
 
 export function warnOfEviction(lease: Lease): void {
-  if (warned.has("eviction")) return;
+  if (topicsOf(CODE).has("eviction")) return;
   for (const voter of controlOf(lease).lock.nodes) {
     const node = voter instanceof Slot ? voter.fleet.nodes[0] : voter;
     const server = node instanceof RedisNode ? node.guard.status.server : undefined;
@@ -33,7 +32,7 @@ export function warnOfEviction(lease: Lease): void {
     const policy = mayEvict(server)
       ? `has the maxmemory-policy ${server.maxMemoryPolicy}`
       : "hides whether it evicts keys";
-    warnOnce(
+    warnOf(
       "eviction",
       `${printable(`${voter.name} ${policy}`)}. When its memory is full, it may evict a held lock, ` +
         "and a second holder can get it. Set noeviction, or accept that with the setting holdfast: { allowEviction: true }",
@@ -44,7 +43,7 @@ export function warnOfEviction(lease: Lease): void {
 export function warnOfSharedServers(clients: readonly RedlockClient[]): void {
   const servers = serverCountOf(clients);
   if (servers === clients.length) return;
-  warnOnce(
+  warnOf(
     "shared",
     `${clients.length} clients lead to ${counted(servers, "server")}, so the failure of one server costs several votes. ` +
       "In production, give each client a server of its own, or give only one client",
@@ -56,9 +55,9 @@ export function warnOfRejectedServers(error: Error): void {
   if (!(error instanceof QuorumUnreachableError)) return;
   // Once for each reason, or a server that was slow at startup would silence the warning about one that evicts.
   const topics = error.nodes.filter(isRejected).map(({ reason }) => `rejected: ${reason}`);
-  const topic = topics.find((each) => !warned.has(each));
-  if (topic !== undefined) warnOnce(topic, withFacadeNames(error.message));
-  for (const each of topics) warned.add(each);
+  const topic = topics.find((each) => !topicsOf(CODE).has(each));
+  if (topic !== undefined) warnOf(topic, withFacadeNames(error.message));
+  for (const each of topics) topicsOf(CODE).add(each);
 }
 
 function isRejected({ reason }: NodeReport): boolean {
@@ -71,7 +70,7 @@ export function warnOfSelect(clients: Iterable<RedlockClient>): void {
     const configured = databaseOf(client);
     const selected = selectedDatabaseOf(client);
     if (selected === configured) continue;
-    warnOnce(
+    warnOf(
       "select",
       `a client has selected database ${selected}, but its locks are in database ${configured}, that of its options. ` +
         `To exclude processes that still use redlock, give the setting db: ${selected}`,

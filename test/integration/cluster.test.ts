@@ -320,7 +320,8 @@ describe("cluster with restartGuard trust (the default)", () => {
   });
 
   test("a call for a new slot waits while credentials that have worked are refused", async () => {
-    const onAll = (...command: string[]) => Promise.all(cluster.nodes.map((node) => node.cli(...command)));
+    const onAll = (...command: [string, ...string[]]) =>
+      Promise.all(cluster.nodes.map((node) => node.cli(...command)));
     await onAll("ACL", "SETUSER", "rotating", "on", ">old", "~*", "&*", "+@all");
     const locker = await client({ nodes: cluster.urls.map((url) => url.replace("//", "//rotating:old@")) });
     await onAll("ACL", "SETUSER", "rotating", "<old", ">new");

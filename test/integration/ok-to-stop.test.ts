@@ -2,7 +2,6 @@
 import { Redis } from "ioredis";
 import { expect, test } from "vitest";
 
-import type * as holdfast from "../../src/index.ts";
 import { createLocker } from "../../src/index.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import type { Cluster, ClusterOptions, ServerNode } from "../../src/lab/chaos/servers/cluster.ts";
@@ -13,7 +12,8 @@ import type * as facade from "../../src/redlock/index.ts";
 import { Redlock } from "../../src/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";
-import { releasedModule } from "../releases/released.ts";
+import { runScript } from "../harness/program.ts";
+import { releasedModule, releasedUrl } from "../releases/released.ts";
 
 const cleanUp = afterEachTest();
 const startServers = serversFor(cleanUp);
@@ -178,17 +178,19 @@ test("a 0.5.0 client keeps the notes, and still finds another list behind them",
   await using current = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: HOUR_MS });
   await using _ = await current.acquire("job");
   await hasRecorded(cluster, `quarantineTtlMs=${HOUR_MS}`);
-  const released = await releasedModule<typeof holdfast>("0.5.0", "index.js");
-  const warnings: string[] = [];
-  const listener = ({ message }: Error) => void warnings.push(message);
-  process.on("warning", listener);
-  cleanUp(() => process.off("warning", listener));
-  const old = released.createLocker({ mode: "single", nodes: cluster.urls.slice(0, 1), keyPrefix: "old:" });
-  cleanUp(() => old.close());
-  const record = async () => String(await cluster.nodes[0].cli("GET", LISTS_KEY));
-  await waitFor(async () => (await record()).includes('"old:"'), { what: "its entry" });
-  expect(await record()).toContain(`quarantineTtlMs=${HOUR_MS}`);
-  expect(warnings.join()).toContain(`other clients name ${cluster.nodes.map(nameOf).join(", ")}`);
+  // The warning appears once per process, so this needs a new one.
+  const warning = await runScript(`
+    import { once } from "node:events";
+    import { Redis } from "ioredis";
+    import { createLocker } from "${releasedUrl("0.5.0", "index.js")}";
+    const old = createLocker({ mode: "single", nodes: ["${cluster.urls[0]}"], keyPrefix: "old:" });
+    const redis = new Redis("${cluster.urls[0]}");
+    const [{ message }] = await once(process, "warning");
+    while (!(await redis.get("${LISTS_KEY}")).includes('"old:"'));
+    await Promise.all([old.close(), redis.quit()]);
+    console.log(message);`);
+  expect(warning).toContain(`other clients name ${cluster.nodes.map(nameOf).join(", ")}`);
+  expect(await cluster.nodes[0].cli("GET", LISTS_KEY)).toContain(`quarantineTtlMs=${HOUR_MS}`);
 });
 
 test.each([

@@ -71,6 +71,9 @@ export function scratchFolder(name: string): string {
 
 /** A module of a released build, by its path in `dist/`. */
 export async function releasedModule<Module>(release: Release, file: string): Promise<Module> {
-  const url = pathToFileURL(join(unpacked(release), "dist", file)).href;
-  return (await import(/* @vite-ignore */ url)) as Module;
+  return (await import(/* @vite-ignore */ releasedUrl(release, file))) as Module;
+}
+
+export function releasedUrl(release: Release, file: string): string {
+  return pathToFileURL(join(unpacked(release), "dist", file)).href;
 }
