@@ -43,7 +43,7 @@ export function describeHolders(holder: string, readers: readonly string[]): str
   return (readers.length > 0 ? readers : [holder]).map(printable).join(" and ");
 }
 
-/** With `options`, those of `guarded`, it also works during a quarantine. */
+/** With `options`, those of `guarded`, it also works during a quarantine, except in a cluster. */
 export async function forceRelease(
   guarded: Locker,
   lock: ShownLock,
@@ -68,6 +68,8 @@ async function unguardedIfNeeded(
   options: LockerOptions,
   key: string,
 ): Promise<Locker | undefined> {
+  // A cluster lacks E4. And a locker without a guard would begin a slot's quarantine without its witnesses (D1).
+  if (locker.settings.mode === "cluster") return undefined;
   await locker.inspect(key); // Waits for the first connections.
   if (!locker.nodes().some(({ state }) => state === "quarantined" || state === "unadmitted"))
     return undefined;
