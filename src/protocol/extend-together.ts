@@ -39,8 +39,9 @@ export async function extendTogether(due: readonly VotedLock[], ttlMs: number): 
   });
   tally.onLateVote((vote, index) =>
     locks.forEach((lock, place) => {
-      lock.standings.recordVote(index, vote.each?.[place] ?? vote);
-      if (lock.extendedAt < t0) renewLate(lock, tally.part(place), ttlMs);
+      const isRenewed = lock.extendedAt >= t0;
+      lock.standings.recordVote(index, vote.each?.[place] ?? vote, isRenewed);
+      if (!isRenewed) renewLate(lock, tally.part(place), ttlMs);
     }),
   );
   return { tally };

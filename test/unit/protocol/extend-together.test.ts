@@ -92,6 +92,19 @@ test("a late refusal of a whole batch counts for each lock in it", async () => {
   expect(locks.map(({ isBatchable }) => isBatchable)).toEqual([false, false]);
 });
 
+test.each([
+  ["g g -", false],
+  ["g - -", true],
+])(
+  "E4: after the votes %s on a batch, a late word that a lock is missing may mean its release: %s",
+  async (votes, may) => {
+    const { nodes, locks } = await twoLocksAfter(10);
+    await nodes.round(extendTogether(locks, TTL_MS), votes);
+    await nodes.reply([undefined, undefined, each("m m")]);
+    expect(locks.map(({ standings }) => standings.mayBeReleased)).toEqual([may, may]);
+  },
+);
+
 test("a batched extension throws unless every node supports batching", async () => {
   const { nodes, locks } = await twoLocksAfter(10);
   Object.assign(nodes.context.voters.nodes[2] ?? {}, { extendsTogether: false });

@@ -166,19 +166,25 @@ test.each([0, 1, 2, 3])(
   },
 );
 
-test.each([1_000, 2_500, 4_000, 5_500])(
-  "a lease outlives a restart of all servers, %i ms after a distant one has returned without its lock",
-  async (afterMs) => {
+// Two leases are extended in one batch.
+test.each(
+  [["a"], ["a", "b"]].flatMap((keys) => [1_000, 2_500, 4_000, 5_500].map((ms) => [keys, ms] as const)),
+)(
+  "leases on %j outlive a restart of all servers, %i ms after a distant one has returned without their locks",
+  async (keys, afterMs) => {
     const { simulation, servers, holder, restart } = await quorumOf(3);
     simulation.network.distanceMs.set("n1", 3);
-    const lease = await simulation.run(holder.acquire("k", { autoExtend: true }));
+    const leases = await simulation.run(
+      Promise.all(keys.map((key) => holder.acquire(key, { autoExtend: true }))),
+    );
+    await simulation.pass(50);
     simulation.network.cut("holder", "n1");
     await simulation.pass(1.5 * TTL_MS);
     simulation.network.healAll();
     await simulation.pass(afterMs);
     await restart(servers, "everything");
     await simulation.pass(2.5 * TTL_MS);
-    expect(lease.isHeld()).toBe(true);
+    expect(leases.filter((lease) => !lease.isHeld())).toEqual([]);
   },
 );
 
