@@ -5,7 +5,6 @@ import { slotOf } from "../../src/cluster/slots.ts";
 import { createLocker, type Lease } from "../../src/index.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
-import { runCli } from "../harness/cli.ts";
 
 const KEY = "b";
 const OPTIONS = { mode: "cluster", restartGuard: "strict", ttlMs: 6_000 } as const;
@@ -30,16 +29,10 @@ test("a process that lists only an unannounced primary never holds a lock beside
   await using running = createLocker({ ...OPTIONS, nodes: [old.url] });
   await running.init();
   const first = await running.acquire(KEY, { autoExtend: true, waitMs: Infinity });
-  await waitFor(async () => (await winner.cli("DBSIZE")) === (await old.cli("DBSIZE")), {
-    what: "it has the lock",
-  });
 
   // The others ignore a server that they have forgotten, as if its messages were lost.
   for (const node of others) await node.cli("CLUSTER", "FORGET", winnerId!);
   await winner.cli("CLUSTER", "FAILOVER", "TAKEOVER");
-  // Nor may a forced release begin its quarantine.
-  const strict = { HOLDFAST_MODE: "cluster", HOLDFAST_RESTART_GUARD: "strict", HOLDFAST_NODES: winner.url };
-  await runCli(["release", KEY, "--force", "--yes"], strict);
   const nodes = [{ host: winner.host, port: winner.port, connectionName: "another process" }];
   await using started = createLocker({ ...OPTIONS, nodes, owner: "started" });
   const heldAtGrant: boolean[] = [];

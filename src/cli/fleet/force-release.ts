@@ -69,7 +69,7 @@ async function unguardedIfNeeded(
   key: string,
 ): Promise<Locker | undefined> {
   // A cluster lacks E4. And a locker without a guard would begin a slot's quarantine without its witnesses (D1).
-  if (locker.settings.mode === "cluster") return undefined;
+  if (options.mode === "cluster") return undefined;
   await locker.inspect(key); // Waits for the first connections.
   if (!locker.nodes().some(({ state }) => state === "quarantined" || state === "unadmitted"))
     return undefined;
