@@ -151,7 +151,10 @@ describe("attempt statistics", () => {
   test("emits 'error' for unreachable nodes, even if the acquire fails", async () => {
     const cluster = await servers(3);
     const redlock = over(clientsOf(cluster), { retryCount: 1, retryDelay: 20, retryJitter: 0 });
-    await (await redlock.acquire(["a"], 1_000)).release();
+    const warm = await redlock.acquire(["a"], 1_000);
+    // Otherwise the kill could fail a late vote for this lock, which is an error too.
+    await statsOf(warm);
+    await warm.release();
     const told = faultsTold(redlock);
     for (const node of cluster.nodes.slice(1)) await node.kill();
     const tries = await statsOf(await failed(redlock.acquire(["a"], 1_000)));
