@@ -31,6 +31,7 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
   "src/clock/elapsed-clock.ts": [
     ["SinceBoot = «true»", "negated", "The first reading of the wall clock sets it"],
     ["(jump > «0») this.#onJump", "to 1", "A jump is 0, or larger than the noise of 2 ms"],
+    ["return jump > «0» ?", "to 1", "A jump of up to 12 ms has returned before"],
     ["} «return undefined;»", "removed", LAST],
   ],
   "src/clock/machine-time.ts": [
