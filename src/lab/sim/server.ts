@@ -2,6 +2,7 @@
  * A simulated Redis server with its own wall clock and the commands that holdfast uses. It recognizes scripts by their text and runs
  * node-state.ts instead. A test against real servers checks that both behave alike.
  */
+import { leadMs } from "../../clock/validity.ts";
 import type { VirtualClock } from "../../clock/virtual-clock.ts";
 import { fenceIn, ownerIn } from "../../node/holder-parts.ts";
 import { noticeChannel } from "../../node/key-names.ts";
@@ -240,7 +241,14 @@ export class SimServer {
     if (this.state === "dead" || !isAdmitted || marker === undefined) return false;
     const isOld = marker.declared === "init" || this.nowUs() >= marker.sinceUs + silenceMs * 1_000;
     const isInTime = clockWindowMs === 0 || Math.abs(this.skewMs) <= clockWindowMs;
-    return isOld && isInTime && keys.some((key) => !this.isHeldBy(key, holder));
+    const isFree = (key: string) => !this.isHeldBy(key, holder) && this.#hasRoomForFence(key, clockWindowMs);
+    return isOld && isInTime && keys.some(isFree);
+  }
+
+  /** N7, N8: a fence that is B ahead of the clock leaves no proposal to accept. N4 relies on that after an early expiry. */
+  #hasRoomForFence(key: string, clockWindowMs: number): boolean {
+    const [state] = this.#data.of(key).inspect([key], this.nowUs()).keys;
+    return (state?.fence ?? 0) < this.nowUs() + leadMs(clockWindowMs) * 1_000;
   }
 
   forgetScripts(): void {

@@ -129,3 +129,17 @@ test("a simulated address redirect affects only the process it was set for", asy
   expect([server.holderOf("x"), other.holderOf("y")]).toEqual([undefined, undefined]);
   expect([other.holderOf("x"), server.holderOf("y")]).not.toContain(undefined);
 });
+
+test("S5: a server that has granted a key early is open to others only once its clock nears that fence", async () => {
+  const { simulation, server, a } = await holding("early", { restartGuard: "trust" });
+  const isOpen = () => server.isOpenTo(["k"], "a holder", { clockWindowMs: 0, silenceMs: 0 });
+  a.crash();
+  server.stepClock(5_000);
+  const b = simulation.start("b", { mode: "single", knows: ["n1"], ttlMs: TTL_MS });
+  await simulation.run(b.locker.using("k", () => {}));
+  server.setClockRight();
+  await simulation.pass(3_900);
+  expect(isOpen()).toBe(false);
+  await simulation.pass(2_000);
+  expect(isOpen()).toBe(true);
+});
