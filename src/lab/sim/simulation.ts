@@ -62,8 +62,10 @@ export class Simulation {
   readonly network: Network;
   readonly servers: readonly SimServer[];
   /** @internal Names of nodes that are no server's own, such as the address of a replica set. */
-  readonly names: Map<string, (adapterTo: (server: SimServer) => SimAdapter, process: string) => Dialler> =
-    new Map();
+  readonly names: Map<
+    string,
+    (adapterTo: (server: SimServer) => SimAdapter, process: SimProcess) => Dialler
+  > = new Map();
   /** @internal The password in the configuration of a process. */
   passwordOf: (process: string) => string = () => "";
   #schedules: { readonly process: SimProcess; readonly neglected: () => readonly string[] }[] = [];
@@ -105,7 +107,7 @@ export class Simulation {
     };
     // Lockers share their connections only if they are given the same object.
     const named = new Map(
-      [...this.names].map(([address, diallerOf]) => [address, diallerOf(adapterTo, name)]),
+      [...this.names].map(([address, diallerOf]) => [address, diallerOf(adapterTo, process)]),
     );
     const nodeOf = (address: string): Dialler => named.get(address) ?? adapterTo(this.server(address));
     const watchSchedule = (neglected: () => readonly string[]) =>

@@ -31,7 +31,12 @@ export class AddressDeployment extends Deployment {
     simulation.names.set(SimReplicaSet.BY_ADDRESS, (adapterTo, process) => ({
       name: SimReplicaSet.BY_ADDRESS,
       connectionName: "simulated",
-      open: (terms) => adapterTo(this.#resolveFor(process)).open(terms),
+      open: async (terms) => {
+        // A process that has paused in this turn looks the address up when it resumes.
+        if (process.localNow > this.now) await process.sleep(0);
+        terms.signal.throwIfAborted();
+        return adapterTo(this.#resolveFor(process.name)).open(terms);
+      },
     }));
   }
 
