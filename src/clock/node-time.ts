@@ -10,7 +10,7 @@ import { UNSLEWED } from "./validity.ts";
 /** How fast a sample loses precision: 200 ppm, twice the error that NTP allows. */
 const AGEING_US_PER_MS = 0.2;
 /** Older replies do not vouch for another node's time: the clock may have been corrected since. */
-const WITNESS_MS = 1_000;
+export const WITNESS_MS = 1_000;
 /** G3: how far a witness's clock may be from τ, in windows. A quarantine covers no more; less would exclude distant nodes. */
 const WITNESS_WINDOWS = 2;
 

@@ -1,4 +1,5 @@
 /** The faults of the servers' clocks. At most f are wrong at once, as S1 allows. */
+import { WITNESS_MS } from "../../clock/node-time.ts";
 import type { FaultContext } from "./extra-faults.ts";
 import type { ClockFault } from "./plan.ts";
 import type { SimServer } from "./server.ts";
@@ -15,6 +16,9 @@ export class WrongClocks {
   readonly #context: Context;
   /** By server: until when its fault counts; Infinity while its clock is wrong. */
   readonly #countsUntil = new Map<SimServer, number>();
+  /** The errors of the clocks that were repaired, and until when a client may count a reading of them in an admission (G3). */
+  readonly #witnesses: { readonly server: SimServer; readonly errors: number[]; readonly until: number }[] =
+    [];
 
   constructor(context: Context) {
     this.#context = context;
@@ -32,12 +36,14 @@ export class WrongClocks {
     }
     const { plan, simulation, later } = this.#context;
     this.#countsUntil.set(server, Infinity);
-    this.#setWrong(fault, server);
+    const errors = this.#setWrong(fault, server);
     later(() => {
       this.setNearlyRight(server);
       // A repaired clock counts for one more attempt, or that attempt could see more than f.
       const attemptMs = plan.nodeTimeoutMs ?? plan.ttlMs / 10;
-      this.#countsUntil.set(server, simulation.clock.now() + attemptMs + 3 * plan.clockWindowMs);
+      const until = simulation.clock.now() + attemptMs + 3 * plan.clockWindowMs;
+      this.#countsUntil.set(server, until);
+      this.#witnesses.push({ server, errors, until: until + WITNESS_MS });
     });
     return true;
   }
@@ -70,19 +76,36 @@ export class WrongClocks {
     return new Set([...this.#countsUntil.keys(), server].map(nodeOf)).size <= plan.wrongClocksAtOnce;
   }
 
-  #setWrong(fault: ClockFault, server: SimServer): void {
+  /** Returns the errors that it has drawn. */
+  #setWrong(fault: ClockFault, server: SimServer): number[] {
     const { plan, prng } = this.#context;
-    if (fault === "clock rate") return server.setClockRate(prng.between(0.5, 2));
     if (fault === "step a clock between commands") return this.#stepBetweenCommands(server);
-    if (fault === "restart with a wrong clock") return server.stepClock(prng.pick(ERRORS) * plan.unitMs);
-    server.stepClock(prng.pick([20, 200, 2_000, 20_000, 3_600_000]) * prng.between(-1, 1));
+    if (fault === "restart with a wrong clock") {
+      const error = this.#drawError(server);
+      server.stepClock(error * plan.unitMs);
+      return [error];
+    }
+    if (fault === "clock rate") server.setClockRate(prng.between(0.5, 2));
+    else server.stepClock(prng.pick([20, 200, 2_000, 20_000, 3_600_000]) * prng.between(-1, 1));
     if (fault === "clock there and back" && prng.chance(0.5)) server.expire();
+    return [];
+  }
+
+  /** Not the error of a repaired clock that could still confirm it: the admission would see more than f wrong clocks agree. */
+  #drawError(server: SimServer): number {
+    const { prng, simulation } = this.#context;
+    const taken = this.#witnesses
+      .filter((witness) => witness.server !== server && witness.until > simulation.clock.now())
+      .flatMap(({ errors }) => errors);
+    let error = prng.pick(ERRORS);
+    while (taken.includes(error)) error *= 3;
+    return error;
   }
 
   /** The clock changes between the right time and two wrong ones, so a script may see another time than the reading before it. */
-  #stepBetweenCommands(server: SimServer): void {
+  #stepBetweenCommands(server: SimServer): number[] {
     const { plan, prng } = this.#context;
-    const errors = [0, 0, prng.pick(ERRORS), prng.pick(ERRORS)];
+    const errors = [0, 0, this.#drawError(server), this.#drawError(server)];
     const chance = prng.pick([0.1, 0.5, 1]);
     let error = 0;
     server.beforeCommand = () => {
@@ -91,6 +114,7 @@ export class WrongClocks {
       server.stepClock((next - error) * plan.unitMs);
       error = next;
     };
+    return errors;
   }
 }
 

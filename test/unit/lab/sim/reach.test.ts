@@ -61,7 +61,7 @@ const SEARCHES: readonly Search[] = [
   {
     bug: "clocks are compared by the middles of their readings",
     variants: ["worst clocks"],
-    from: 949,
+    from: 1259,
     isWorthRunning: ({ faults }) => faults.has("restart with a wrong clock"),
   },
 ];
