@@ -17,6 +17,10 @@ const NAMES = [
   "cut-from-a-majority",
   "holder-killed",
 ];
+const FOR_CONTAINERS: Record<string, object> = {
+  // The silence counts from the last restart, which can come seconds after the first. The first quarantines must outlast it.
+  "all-restart-empty": { locker: { ttlMs: 6_000 } },
+};
 
 describe.skipIf(why !== undefined)(
   `servers in containers${why === undefined ? "" : ` (not run: ${why})`}`,
@@ -41,8 +45,9 @@ describe.skipIf(why !== undefined)(
     });
 
     test.each(NAMES)("the scenario %s passes on containerised servers", async (name) => {
-      const scenario = SCENARIOS.find((each) => each.name === name);
-      if (scenario === undefined) throw new Error(`there is no scenario ${name}`);
+      const found = SCENARIOS.find((each) => each.name === name);
+      if (found === undefined) throw new Error(`there is no scenario ${name}`);
+      const scenario = { ...found, ...FOR_CONTAINERS[name] };
       const world = new RealWorld(scenario, "docker", { start: startDockerCluster });
       const { failures, violations } = await runIn(world, scenario, "docker");
       expect({ failures, violations }).toEqual({ failures: [], violations: [] });
