@@ -24,6 +24,7 @@ const LOADS = [
   { nodes: 3, concurrencies: [1, 3, 10, 200] },
   { nodes: 5, concurrencies: [1, 10, 200] },
 ];
+const EXTENSIONS_AT_ONCE = 50;
 /** Short runs, so that both builds meet the same state of the machine. */
 const LOAD_MS = 100;
 const WARM_UP_MS = 1_000;
@@ -64,20 +65,19 @@ async function throughputs(
   for (const worker of workers) {
     await worker.call("prepare");
     for (const atOnce of [50, 3]) await worker.call("load", atOnce, WARM_UP_MS);
+    await worker.call("extensions", EXTENSIONS_AT_ONCE, WARM_UP_MS);
   }
-  const all: Comparison[] = [];
-  for (const atOnce of concurrencies) {
+  const compare = async (work: "load" | "extensions", atOnce: number): Promise<Comparison> => {
     const values = await inTurns(workers, rounds, async (worker) => {
-      const { pairs, tookMs } = await worker.call("load", atOnce, LOAD_MS);
+      const { pairs, tookMs } = await worker.call(work, atOnce, LOAD_MS);
       return (1_000 * pairs) / tookMs;
     });
-    all.push({
-      figure: `${counted(nodes, "node")}, ${atOnce} at once, pairs/s`,
-      values,
-      ratio: values[0] / values[1],
-    });
-  }
-  return all;
+    const figure = `${counted(nodes, "node")}, ${atOnce} at once, ${work === "load" ? "pairs" : work}/s`;
+    return { figure, values, ratio: values[0] / values[1] };
+  };
+  const all: Comparison[] = [];
+  for (const atOnce of concurrencies) all.push(await compare("load", atOnce));
+  return [...all, await compare("extensions", EXTENSIONS_AT_ONCE)];
 }
 
 async function inTurns<T>(

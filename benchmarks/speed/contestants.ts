@@ -4,6 +4,7 @@ import { randomUUID } from "node:crypto";
 import { Redis } from "ioredis";
 
 import { quorumOf } from "../../src/node/quorum.ts";
+import type { Held } from "../../src/lab/chaos/compare/bindings.ts";
 import { LIBRARIES, type LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
 import { openInWorker } from "../builds.ts";
 
@@ -18,11 +19,13 @@ export const PIPELINED: readonly Name[] = PEERS.map((name) => `${name}, pipeline
 export interface Contestant {
   /** One acquire and release. */
   readonly pair: (key: string) => Promise<void>;
+  /** An acquire alone. The floors have none. */
+  readonly hold?: (key: string) => Promise<Held>;
   readonly prepare: () => Promise<unknown>;
   readonly close: () => void;
 }
 
-const TTL_MS = 10_000;
+export const TTL_MS = 10_000;
 const COMPARE_AND_DELETE =
   "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0";
 
@@ -45,11 +48,13 @@ export async function open(name: Name, urls: readonly string[]): Promise<Contest
   if (isFloor(name)) return openFloor(name, urls);
   const client = { enableAutoPipelining: PIPELINED.includes(name) };
   const library = await openInWorker(name.replace(", pipelined", "") as LibraryName, urls, { client });
+  const hold = (key: string) => library.acquire({ key, ttlMs: TTL_MS, automatic: false });
   return {
     pair: async (key) => {
-      const held = await library.acquire({ key, ttlMs: TTL_MS, automatic: false });
+      const held = await hold(key);
       await held.release();
     },
+    hold,
     prepare: async () => library.prepare?.(),
     close: () => library.close(),
   };

@@ -1,8 +1,10 @@
 /** The measured loops. */
 import { cpuUs } from "../counters.ts";
-import type { Contestant } from "./contestants.ts";
+import { type Contestant, TTL_MS } from "./contestants.ts";
 
 type Pairs = Pick<Contestant, "pair">;
+
+const loadKey = (index: number): string => `load:${index}`;
 
 /** The duration in ms of each of `pairs` sequential pairs. */
 export async function pairTimes({ pair }: Pairs, keys: string, pairs: number): Promise<number[]> {
@@ -24,7 +26,7 @@ export async function load({ pair }: Pairs, atOnce: number, ms: number) {
   const work = async (index: number): Promise<void> => {
     while (performance.now() < end) {
       // A failed pair costs the library time but does not end the run.
-      await pair(`load:${index}`).then(
+      await pair(loadKey(index)).then(
         () => doneAt.push(performance.now()),
         () => {},
       );
@@ -36,6 +38,16 @@ export async function load({ pair }: Pairs, atOnce: number, ms: number) {
   const bestPerSecond =
     bestWindow(doneAt, Math.max(WINDOW_PAIRS, 2 * atOnce)) ?? (1_000 * doneAt.length) / tookMs;
   return { pairs: doneAt.length, tookMs, cpuUs: usedUs, bestPerSecond };
+}
+
+/** Keeps `atOnce` extensions of separate locks in flight for `ms`. Each counts as a pair. */
+export async function extensions({ hold }: Contestant, atOnce: number, ms: number) {
+  if (hold === undefined) throw new Error("this contestant can't hold a lock");
+  const keys = Array.from({ length: atOnce }, (_, index) => loadKey(index));
+  const locks = new Map(await Promise.all(keys.map(async (key) => [key, await hold(key)] as const)));
+  const done = await load({ pair: async (key) => void (await locks.get(key)!.extend!(TTL_MS)) }, atOnce, ms);
+  await Promise.all([...locks.values()].map((lock) => lock.release()));
+  return done;
 }
 
 /** The size of a window. Pairs end in bursts, so it also covers two for each lock in flight. */
