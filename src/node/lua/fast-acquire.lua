@@ -6,8 +6,8 @@
   acquire.lua, which has the general rules. vote.lua has checked N1, N2 and the window of N8, and a marker
   that the client knows covers the usual ttl (N3).
 
-  End to end, on one node, it gives 1.1 times the locks per second with one lock in flight, and 1.25 times
-  with 64 (benchmarks/costs.md).
+  End to end, on one node, it gives 1.1 times the locks per second with one lock in flight, and 1.3 times
+  with 50 (benchmarks/costs.md).
 
   Kernel: S1 to S3 hang on this file (docs/audit.md).
 

@@ -6,7 +6,7 @@
   extend.lua, which has the general rules. vote.lua has checked N1, N2 and the window of E1, and a marker
   that the client knows covers the usual ttl (N3).
 
-  End to end, with 64 extensions in flight, it gives 1.07 to 1.2 times the extensions per second
+  End to end, with 50 extensions in flight, it gives 1.06 times the extensions per second
   (benchmarks/costs.md).
 
   Kernel: S1 hangs on this file (docs/audit.md).

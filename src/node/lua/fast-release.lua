@@ -5,7 +5,7 @@
   It stops at the first other request, and leaves that one and the rest to release.lua, which has the
   general rules. vote.lua has checked that no key has waiters (Q3).
 
-  End to end, with 64 locks in flight, it gives 1.04 to 1.12 times the locks per second
+  End to end, with 50 locks in flight, it gives 1.06 times the locks per second
   (benchmarks/costs.md).
 
   Kernel: S1 hangs on this file (docs/audit.md).

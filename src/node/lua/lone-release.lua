@@ -2,8 +2,8 @@
   A fast path of VOTE: a call with a single release of one exclusive key, whose fence is its tombstone
   already. It needs neither the time nor the marker. release.lua has the general rules.
 
-  End to end, on one node, it gives 1.15 times the locks per second with three or five locks in flight, and
-  1.03 to 1.07 times with one (benchmarks/costs.md).
+  End to end, on one node, it gives 1.08 times the locks per second with one lock in flight
+  (benchmarks/costs.md).
 
   Kernel: S1 hangs on this file (docs/audit.md).
 
