@@ -22,7 +22,7 @@ import {
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { extent } from "../harness/extent.ts";
-import { aborted, failure } from "../harness/failure.ts";
+import { aborted, failure, isSignalledInTime } from "../harness/failure.ts";
 import {
   clientPauseWrite,
   debugSleep,
@@ -152,16 +152,14 @@ describe("nodes that die or hang", () => {
     const cluster = await servers(3);
     const [mine, theirs] = [await pioneer(cluster.urls), await settler(cluster.urls)];
     const lease = await mine.acquire(KEY, { autoExtend: true });
-    const lost = new Promise<number>((resolve) =>
-      lease.signal.addEventListener("abort", () => resolve(lease.remainingMs())),
-    );
+    const isInTime = isSignalledInTime(lease);
     for (const node of cluster.nodes.slice(0, 2)) node.pause();
     const error = await failure(theirs.acquire(KEY, { waitMs: TTL_MS }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
     expect(
       error.nodes?.filter(({ reason }) => reason === "timeout" || reason === "unreachable"),
     ).toHaveLength(2);
-    expect(await lost).toBeGreaterThan(0);
+    expect(await isInTime).toBe(true);
     for (const node of cluster.nodes.slice(0, 2)) node.resume();
   });
 

@@ -10,7 +10,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { clientTls, tlsArguments } from "../harness/certificates.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { configure } from "../../src/lab/chaos/servers/commands.ts";
-import { failure } from "../harness/failure.ts";
+import { failure, isSignalledInTime } from "../harness/failure.ts";
 import type { LeaseState } from "../harness/lock-client.ts";
 import { clockShimEnv, clockShimUnavailable, NodeClock } from "../../src/lab/chaos/servers/node-clock.ts";
 import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
@@ -110,15 +110,13 @@ describe("ACL changes while a lock is held", () => {
     const cluster = await servers(3);
     const locker = await pioneer({ mode: "quorum", nodes: cluster.urls });
     const lease = await locker.acquire(KEY);
-    const aborted = new Promise<number>((resolve) =>
-      lease.signal.addEventListener("abort", () => resolve(lease.remainingMs())),
-    );
+    const isInTime = isSignalledInTime(lease);
     for (const node of cluster.nodes) await node.cli("ACL", "SETUSER", "default", "-@scripting");
     const error = await failure(lease.extend());
     expect(error).toBeInstanceOf(QuorumUnreachableError);
     expect(error.nodes?.map(({ detail }) => detail).join()).toContain("NOPERM");
     expect(lease.isHeld()).toBe(true);
-    expect(await aborted).toBeGreaterThan(0);
+    expect(await isInTime).toBe(true);
     const refused = await failure(locker.acquire("other", { waitMs: 200 }));
     expect(refused.message).toContain("NOPERM");
     expect(await commandsWithin(cluster, 1_000)).toBeLessThan(100);
