@@ -29,6 +29,12 @@ test.each([
   ["clock/node-time.ts", "WITNESS_WINDOWS = 2", "WITNESS_WINDOWS = 3"],
   ["clock/node-time.ts", "WITNESS_MS = 1_000", "WITNESS_MS = 2_000"],
   ["clock/node-time.ts", "node.askedAt = askedAt", "node.askedAt = answeredAt"],
+  ["clock/node-time.ts", "(now - heardAt)", "(now - askedAt)"],
+  [
+    "fleet/guard/incarnation-watch.ts",
+    "Math.max(this.#longestWantedMs, provisionalMs)",
+    "this.#longestWantedMs",
+  ],
   ["node/quorum.ts", "Math.floor(size / 2) + 1", "Math.ceil(size / 2)"],
   ["protocol/tally.ts", "agreeing(timesUs, clockWindowMs)", "agreeing(timesUs, 0)"],
   ["protocol/tally.ts", "agreeing(ofVotersUs, clockWindowMs)", "agreeing(ofVotersUs, 0)"],

@@ -10,7 +10,7 @@ export const ACCEPT = {
     "this.#context": "{ terms: { ...options, restartGuard: 'strict', quarantineTtlMs: quarantineTtl } }",
     marker: "{ ...marker, forgotTtlMs: forgottenTtl }",
     "node.mandate.extraQuarantineMs(marker)": "extra",
-    "watch.quarantineMs": "longestQuarantine",
+    "watch.quarantineMs": "runningQuarantine",
     provisionalMs: "anyProvisional",
   },
 };
@@ -27,17 +27,28 @@ export const KNOWN_TTL = {
   "the quarantine is for a TTL as long as Alice's (N3, G3)": "Math.max(quarantineTtl, forgottenTtl) >= aTtl",
 };
 
+const QUARANTINE = {
+  file: "fleet/guard/incarnation-watch.ts",
+  in: "quarantineMs",
+  where: {
+    "this.hasLeftQuarantine": "false",
+    "this.#longestWantedMs": "anyEarlierQuarantine",
+    wantedMs: "wantedMs",
+    provisionalMs: "provisionalMs",
+  },
+};
+
 export const DATA_LOSS: Model = {
   title: "A data loss",
   definitions: {
-    "longestQuarantine(wantedMs, provisionalMs)": {
-      file: "fleet/guard/incarnation-watch.ts",
-      in: "quarantineMs",
+    "runningQuarantine(wantedMs, provisionalMs)": QUARANTINE,
+    "keptQuarantine(wantedMs, provisionalMs)": { ...QUARANTINE, assigns: "this.#quarantineMs" },
+    /** What a later reading gives, once the client believes that the quarantine has ended. Wrong clocks can make it believe that early. */
+    "endedQuarantine(wantedMs, provisionalMs)": {
+      ...QUARANTINE,
       where: {
-        "this.hasLeftQuarantine": "false",
-        "this.#quarantineMs": "anyEarlierQuarantine",
-        wantedMs: "wantedMs",
-        provisionalMs: "provisionalMs",
+        "this.hasLeftQuarantine": "true",
+        "this.#quarantineMs": "keptQuarantine(wantedMs, provisionalMs)",
       },
     },
     /** Z, and the addition of P4. */
@@ -55,6 +66,11 @@ export const DATA_LOSS: Model = {
         "it grants Bob after its quarantine (N2)": "bNow >= since + quarantineWith(0)",
       },
       proves: ONE_HOLDER,
+    },
+    {
+      title: "G3, N2: a quarantine that seems to have ended keeps its length, also a provisional one",
+      given: {},
+      proves: "endedQuarantine(wanted, provisional) >= Math.max(wanted, provisional)",
     },
     {
       title:

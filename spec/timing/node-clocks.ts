@@ -18,11 +18,11 @@ const ADMISSION = {
   },
 };
 
-/** All but f clocks are right in the second before the check, so any other reading may be of a wrong one. */
+/** All but f clocks are right in the 1 s + 4 W before the check, so any earlier reading may be of a wrong one. */
 const WITNESS = {
   "there is a window": "W > 0",
-  "the witness's clock was right, if it answered within the last second":
-    "implies(answeredClock >= checkClock - 1000, isRight(readNow, readAt))",
+  "the witness's clock was right, if it answered within the last second, to a request of the last 1 s + 4 W":
+    "implies(answeredClock >= checkClock - 1000 && askedClock >= checkClock - 1000 - 4 * W, isRight(readNow, readAt))",
   "at most f wrong clocks confirm": "wrongClocks <= f",
 };
 
@@ -91,15 +91,25 @@ export const NODE_CLOCKS: Model = {
       proves: "isConfirmed(tau, checkAt)",
     },
     {
-      title: "G3: such a τ is at most 2.5 W ahead, and the node's clock is estimated within 3 W of it",
+      title: "G3: such a τ is at most 2.5 W ahead, whatever older sample the client has kept",
       given: {
         ...WITNESS,
-        "the sample is of the last reply": "!hasOlderSample",
-        "the client's clock doesn't run back": "askedClock <= answeredClock && askedClock <= checkClock",
-        "nor fast, since the witness's reading": "checkClock - answeredClock <= checkAt - readAt",
+        "the client's clock isn't fast since the witness's reading":
+          "checkClock - answeredClock <= checkAt - readAt",
         "the client sends ADMIT": "sendsAdmit",
       },
-      proves: "tau <= checkAt + 2.5 * W && near(estimate, tau, 3 * W)",
+      proves: "tau <= checkAt + 2.5 * W",
+    },
+    {
+      title: "G3: the node's clock is estimated within 3 W of such a τ",
+      given: {
+        "there is a window": "W > 0",
+        "at most f wrong clocks confirm": "wrongClocks <= f",
+        "the sample is of the last reply": "!hasOlderSample",
+        "the client's clock doesn't run back": "askedClock <= answeredClock && askedClock <= checkClock",
+        "the client sends ADMIT": "sendsAdmit",
+      },
+      proves: "near(estimate, tau, 3 * W)",
     },
   ],
 };

@@ -12,7 +12,7 @@ const AGEING_US_PER_MS = 0.2;
 /** Older replies do not vouch for another node's time: the clock may have been corrected since. */
 export const WITNESS_MS = 1_000;
 /** G3: how far a witness's clock may be from τ, in windows. A quarantine covers no more; less would exclude distant nodes. */
-const WITNESS_WINDOWS = 2;
+export const WITNESS_WINDOWS = 2;
 
 export class NodeTime {
   readonly #nodes: readonly HeardNode[];
@@ -119,15 +119,15 @@ function agrees(node: HeardNode, other: Offset | undefined, windowUs: number, no
 
 /**
  * G3: whether the node's clock is near τ at both ends of what is known of it. The middle won't do: a slow reply moves it by half the delay.
- * The upper end comes from the last reply, which fits any older sample if it is slow enough.
+ * Both ends come from the last reply, which fits any older sample if it is slow enough.
  */
 function confirms(
-  { sample, nodeUs, askedAt }: HeardNode,
+  { nodeUs, askedAt, heardAt }: HeardNode,
   tauUs: number,
   windowUs: number,
   now: Instant,
 ): boolean {
-  const earliestUs = now * 1_000 + (sample?.low ?? -Infinity);
+  const earliestUs = nodeUs + (now - heardAt) * 1_000;
   const latestUs = nodeUs + ((now - askedAt) * 1_000) / (1 - UNSLEWED);
   return latestUs - tauUs <= WITNESS_WINDOWS * windowUs && tauUs - earliestUs <= WITNESS_WINDOWS * windowUs;
 }

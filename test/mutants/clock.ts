@@ -105,6 +105,13 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     replace: "heardAt <= now",
   },
   {
+    name: "a late reply renews an old sample of a wrong clock",
+    rule: "G3",
+    file: "src/clock/node-time.ts",
+    find: "nodeUs + (now - heardAt) * 1_000",
+    replace: "nodeUs + (now - askedAt) * 1_000",
+  },
+  {
     name: "no margin for clocks",
     rule: "C4",
     file: "src/clock/validity.ts",

@@ -57,7 +57,7 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
     ["largest : «0»", "to 1", ONE_LISTED],
   ],
   "src/clock/node-time.ts": [
-    ["undefined, nodeUs: «0»", "changed", "A node without a sample confirms nothing"],
+    ["undefined, nodeUs: «0»", "changed", "A node that was never heard confirms nothing"],
   ],
   "src/protocol/node-standings.ts": [
     ["Math.max(this.#topUps[index] ?? «0»", "to 1", "Every proposal is at least 1"],

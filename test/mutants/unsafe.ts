@@ -131,6 +131,7 @@ export const OUT_OF_REACH: Readonly<Record<string, Readonly<Record<string, strin
     "a vote that waits for its mandate skips a renewed quarantine": "unit/mandate/mandate",
     "only the client's clock counts the renewed quarantine of a declared incarnation": "unit/timing-holes",
     "clocks are compared by the middles of their readings": "unit/timing-holes",
+    "a late reply renews an old sample of a wrong clock": "unit/timing-holes",
     "a topped-up node counts before its time has reached the proposal": "unit/timing-holes",
     "a majority with nodes in quarantine extends a lock": "unit/timing-holes",
     "an adoption ignores the top-ups of the token": "unit/timing-holes",

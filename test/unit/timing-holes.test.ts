@@ -239,6 +239,32 @@ describe("a restarted node whose clock is 0.9 s behind", () => {
     site.expectOneHolderAtATime();
   });
 
+  test("G3: a clock that was as far behind 3 s ago doesn't confirm it, although a paused client has only just taken the reply", async () => {
+    const [site, alice] = await withoutN3();
+    const [, n2] = site.servers;
+    const { clock, network } = site.simulation;
+    await site.simulation.pass(2_000);
+    n2.stepClock(-900);
+    // Carol's first reply gives her a narrow sample, which the late one fits.
+    const carol = site.start("carol");
+    await site.simulation.pass(100);
+    site.cut("alice", n2); // She would keep a sample of the wrong clock too.
+    let pausedAt: number | undefined;
+    const pause = () => {
+      pausedAt = clock.now();
+      carol.process.stop(3_000);
+      // The rest of that reading arrives, and no later request.
+      clock.at(pausedAt + 100, () => network.path("carol", "n2").cut());
+      n2.setClockRight();
+      site.heal("alice", n2);
+    };
+    around(n2, /^TIME/, () => {}, pause);
+    while (pausedAt === undefined) await site.simulation.pass(10);
+    await site.until(pausedAt + 2_980);
+    await restart(site, alice, carol);
+    site.expectOneHolderAtATime();
+  });
+
   test("the assumption of S1: a second clock that was as far behind within the last second does confirm it", async () => {
     const [site, alice] = await withoutN3();
     const [, n2] = site.servers;
@@ -251,6 +277,52 @@ describe("a restarted node whose clock is 0.9 s behind", () => {
     await restart(site, alice, carol);
     expect(site.overlapMs).toBeGreaterThan(0);
   });
+});
+
+test("G3: a slow request and two clocks that are ahead 6 s apart don't cut a provisional quarantine short", async () => {
+  const site = new Site(3, { ttlMs: 1_000, maxTtlMs: 3_000, quarantineTtlMs: 1_000 });
+  const { clock, network } = site.simulation;
+  const [n1, n2, n3] = site.servers;
+  const alice = await site.open("alice");
+  site.cut("alice", n3);
+  await site.simulation.pass(3_000);
+  site.cut("bob", n1, n2);
+  const bob = site.start("bob");
+  await site.until(6_000);
+  // Bob keeps a sample from one check-up, during which n3 is ahead.
+  let nextCheckAt: number | undefined;
+  around(
+    n3,
+    /^TIME/,
+    () => n3.stepClock(950),
+    () => {
+      nextCheckAt = clock.now() + 5_000;
+      n3.setClockRight();
+    },
+  );
+  while (nextCheckAt === undefined) await site.simulation.pass(10);
+  await site.until(nextCheckAt - 1_350);
+  await site.simulation.run(site.ask(alice, { ttlMs: 3_000 }));
+  site.cut("alice", n1, n2);
+  n1.resetConnections();
+  n1.start("nothing");
+  site.cut("carol", n2);
+  const carol = site.start("carol"); // She admits n1.
+  await site.simulation.pass(50);
+  carol.crash();
+  // His next request to n3 is slow enough to fit that sample. He then reads n1, while that is as far ahead.
+  await site.until(nextCheckAt - 20);
+  network.path("bob", "n3").cut();
+  await site.until(nextCheckAt + 960);
+  network.path("bob", "n3").heal();
+  n1.stepClock(950);
+  site.heal("bob", n1);
+  await site.watch(20);
+  n1.setClockRight();
+  for (const server of [n1, n3]) server.resetConnections();
+  void site.ask(bob);
+  await site.watch(3_000);
+  site.expectOneHolderAtATime();
 });
 
 test("the assumption of S1: a node is flushed while an ADMIT is in transit, and its clock is behind by that delay", async () => {

@@ -47,6 +47,7 @@ export class IncarnationWatch {
   #justRead: string | undefined;
   #accepted: Accepted | undefined;
   #turnUs = 0;
+  #longestWantedMs = 0;
   #quarantineMs = 0;
   #noted: Noted | undefined;
   #notedBefore: Noted | undefined;
@@ -117,7 +118,7 @@ export class IncarnationWatch {
     this.#lastIncarnation = incarnation;
     const ageMs = Math.max(0, (nowUs - sinceUs) / 1_000);
     this.#accepted = { incarnation, sinceUs, extraMs, askedAt, readAt, ageMs };
-    if (!isSame) this.#quarantineMs = 0;
+    if (!isSame) this.#longestWantedMs = 0;
     this.hasLeftQuarantine = false;
   }
 
@@ -136,11 +137,12 @@ export class IncarnationWatch {
     return jumpMs > JUMP_MS_MIN + driftFactor * ageMs ? Math.floor(nowUs - ageMs * 1_000) : 0;
   }
 
-  /** N2: the largest `wantedMs` so far, frozen once the quarantine has ended. `provisionalMs` is not remembered. */
+  /** N2: the largest `wantedMs` so far, or the current `provisionalMs`. Frozen once the quarantine has ended, which a wrong clock can feign. */
   quarantineMs(wantedMs: number, provisionalMs: number): number {
     if (this.hasLeftQuarantine) return this.#quarantineMs;
-    this.#quarantineMs = Math.max(this.#quarantineMs, wantedMs);
-    return Math.max(this.#quarantineMs, provisionalMs);
+    this.#longestWantedMs = Math.max(this.#longestWantedMs, wantedMs);
+    this.#quarantineMs = Math.max(this.#longestWantedMs, provisionalMs);
+    return this.#quarantineMs;
   }
 
   oldEnoughAt(ageMs: number): Instant {

@@ -1,5 +1,6 @@
 /** The faults of the servers' clocks. At most f are wrong at once, as S1 allows. */
-import { WITNESS_MS } from "../../clock/node-time.ts";
+import { WITNESS_MS, WITNESS_WINDOWS } from "../../clock/node-time.ts";
+import { UNSLEWED } from "../../clock/validity.ts";
 import type { FaultContext } from "./extra-faults.ts";
 import type { ClockFault } from "./plan.ts";
 import type { SimServer } from "./server.ts";
@@ -41,9 +42,15 @@ export class WrongClocks {
       this.setNearlyRight(server);
       // A repaired clock counts for one more attempt, or that attempt could see more than f.
       const attemptMs = plan.nodeTimeoutMs ?? plan.ttlMs / 10;
-      const until = simulation.clock.now() + attemptMs + 3 * plan.clockWindowMs;
-      this.#countsUntil.set(server, until);
-      this.#witnesses.push({ server, errors, until: until + WITNESS_MS });
+      const now = simulation.clock.now();
+      this.#countsUntil.set(server, now + attemptMs + 3 * plan.clockWindowMs);
+      // The oldest reading that can confirm τ. A client measures that by its own clock, which may be slow.
+      const spanMs = WITNESS_MS + 2 * WITNESS_WINDOWS * plan.clockWindowMs;
+      this.#witnesses.push({
+        server,
+        errors,
+        until: now + spanMs / (1 - UNSLEWED),
+      });
     });
     return true;
   }

@@ -56,6 +56,14 @@ describe("G3: a clock confirms τ only if both bounds of its reading are within 
     expect([time.agreeing(0, WINDOW_MS, 2_000), time.confirming(0, WINDOW_MS, 2_000)]).toEqual([2, 1]);
   });
 
+  test("a slow request doesn't renew an earlier sample from when the clock was ahead", () => {
+    const time = new NodeTime(3);
+    hear(time, 1, 0, 900);
+    time.observe(1, EPOCH_US + 5_900_000, 5_000, 5_900);
+    hear(time, 0, 5_900, 900);
+    expect([time.agreeing(0, WINDOW_MS, 5_900), time.confirming(0, WINDOW_MS, 5_900)]).toEqual([2, 1]);
+  });
+
   test("a node whose clock is far from the others', or unknown, has no confirmation", () => {
     const time = new NodeTime(4);
     for (const [index, aheadMs] of [0, 0, 150].entries()) hear(time, index, 0, aheadMs);

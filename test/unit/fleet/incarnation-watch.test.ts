@@ -156,6 +156,14 @@ describe("N2: how old an incarnation must be", () => {
     expect(watch.quarantineMs(10, 100)).toBe(20);
   });
 
+  test("a provisional quarantine that seems to have ended keeps its length, for the node to check", () => {
+    const watch = new IncarnationWatch();
+    watch.accept(marker(nodeUs(0)), nodeUs(0), 0, 0);
+    expect(watch.quarantineMs(10, 100)).toBe(100);
+    watch.hasLeftQuarantine = true;
+    expect(watch.quarantineMs(10, 0)).toBe(100);
+  });
+
   test("remembers the TTLs of earlier incarnations until their locks have expired", () => {
     const watch = new IncarnationWatch();
     watch.note(marker(1, "first"), 1_000, 0);
