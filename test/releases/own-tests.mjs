@@ -1,7 +1,8 @@
 // `npm run test:released [-- PART_OF_A_PATH…]`: runs the last release's own tests of public behaviour against today's build.
 // Fails on a difference that VERSION/own-tests.json doesn't list, and on a listed one that no longer occurs. See README.md.
 
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import {
   cpSync,
   existsSync,
@@ -39,8 +40,9 @@ const planFile = join(here, release, "own-tests.json");
 const plan = JSON.parse(readFileSync(planFile, "utf8"));
 const filters = process.argv.slice(2);
 
-// With an empty handler, Ctrl-C ends vitest while this script survives to remove the folder.
-process.on("SIGINT", () => {});
+// Ctrl-C ends the step that is running, and this script survives to remove the folder.
+const interrupted = new AbortController();
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => interrupted.abort());
 // A short name: tests type this path into a terminal, and expect their command on one line.
 const tree = realpathSync(mkdtempSync(join(tmpdir(), "hf-")));
 try {
@@ -49,7 +51,7 @@ try {
   const files = publicTests(await redirectEntries());
   const chosen = files.filter((file) => filters.length === 0 || filters.some((part) => file.includes(part)));
   if (chosen.length === 0) throw new RangeError(`no test of ${release} matches ${filters.join(", ")}`);
-  const outcomes = run(chosen);
+  const outcomes = await run(chosen);
   const listed = plan.differences.filter(({ file }) => chosen.includes(file) || !files.includes(file));
   const problems = problemsIn(outcomes, listed);
   const passed = outcomes.filter(({ status }) => status === "passed").length;
@@ -129,17 +131,35 @@ function sourcesOf(test) {
 
 /**
  * @param {readonly string[]} files
- * @returns {Outcome[]}
+ * @returns {Promise<Outcome[]>}
  */
-function run(files) {
+async function run(files) {
   const report = join(tree, "outcomes.json");
   const reporters = ["--reporter=default", `--reporter=${join(here, "own-tests-reporter.mjs")}`];
-  spawnSync(process.execPath, ["node_modules/vitest/vitest.mjs", "run", ...reporters, ...files], {
+  interrupted.signal.throwIfAborted();
+  // In a group of its own: a test that expected a command to exit leaves it running.
+  const vitest = spawn(process.execPath, ["node_modules/vitest/vitest.mjs", "run", ...reporters, ...files], {
     cwd: tree,
-    stdio: "inherit",
+    detached: true,
+    stdio: ["ignore", "inherit", "inherit"],
     // The list of differences holds for the release's own seed and sizes.
     env: { ...process.env, HOLDFAST_SEED: "", HOLDFAST_TESTS: "" },
   });
+  interrupted.signal.addEventListener("abort", () => signalGroup(vitest.pid, "SIGINT"));
+  await once(vitest, "exit");
+  signalGroup(vitest.pid, "SIGTERM");
   if (!existsSync(report)) throw new Error("vitest ended before its tests did");
   return JSON.parse(readFileSync(report, "utf8"));
+}
+
+/**
+ * @param {number | undefined} leader
+ * @param {NodeJS.Signals} signal
+ */
+function signalGroup(leader, signal) {
+  try {
+    if (leader !== undefined) process.kill(-leader, signal);
+  } catch {
+    // No process is left.
+  }
 }
