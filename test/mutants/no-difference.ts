@@ -91,6 +91,11 @@ export const NO_DIFFERENCE: Readonly<Record<string, readonly Entry[]>> = {
       "changed",
       "It counts only once a marker is accepted, and meeting that marker overwrites it",
     ],
+    [
+      "#quarantineMs = «0»",
+      "changed",
+      "It counts only once a quarantine has ended, and beginning one overwrites it",
+    ],
   ],
   "src/locker/rendezvous.ts": [
     ["«if (shards.length === 1)", "removed", "A shortcut: one shard has the highest score"],

@@ -48,6 +48,14 @@ describe("G3: a clock confirms τ only if both bounds of its reading are within 
     expect(confirming(requestMs, replyMs)).toBe(count);
   });
 
+  test("a reply that was too slow confirms nothing later either", () => {
+    const time = new NodeTime(3);
+    hear(time, 2, 1_000);
+    time.observe(2, EPOCH_US + 1_000_000, 1_000, 1_201);
+    for (const index of [0, 1]) hear(time, index, 2_000);
+    expect(time.confirming(0, WINDOW_MS, 2_000)).toBe(2);
+  });
+
   test("a slow reply doesn't renew an earlier sample from when the clock was behind", () => {
     const time = new NodeTime(3);
     hear(time, 1, 0, -900);
