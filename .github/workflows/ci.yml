@@ -20,6 +20,8 @@ jobs:
         with:
           node-version: 20 # The oldest supported version.
       - run: .ci/run
+      - name: the package beside old versions of its peers, and with pnpm, Jest and esbuild
+        run: npm run projects -- old-peers pnpm pnpm-old-peers jest esbuild
       - name: keep the histories of failed runs
         if: failure()
         uses: actions/upload-artifact@v4
