@@ -10,50 +10,57 @@ import { runCli } from "../harness/cli.ts";
 
 const KEY = "b";
 const OPTIONS = { mode: "cluster", restartGuard: "strict" } as const;
-/** Longer than the quarantine of a new primary. */
-const WAIT_MS = 16_000;
+/** Another program's lock in the same slot, which the operator releases. */
+const STUCK = "stuck:642";
 
-test.each([
-  ["the clients' guard", { HOLDFAST_RESTART_GUARD: "strict" }],
-  ["only the nodes", {}],
-])(
-  "after a forced release with %s, a half-announced winner grants no lock beside the old primary",
-  async (_, guard) => {
-    await using cluster = await startRedisCluster({ args: ["--cluster-node-timeout", "60000"] });
-    const old = (await cluster.ownerOf(slotOf(KEY)))!;
-    const winner = await cluster.replicaOf(old);
-    const informed = cluster.nodes.slice(0, 3).find((node) => node !== old)!;
-    const winnerId = String(await winner.cli("CLUSTER", "MYID"));
-    const viewOf = async (node: ServerNode) => String(await node.cli("CLUSTER", "NODES"));
-    const knowsAll = (view: string) => view.trim().split("\n").length === 6 && !view.includes("handshake");
-    await waitFor(async () => (await Promise.all(cluster.nodes.map(viewOf))).every(knowsAll), {
-      what: "all know each other",
-    });
-    await using alice = createLocker({ ...OPTIONS, nodes: [old.url], owner: "alice" });
-    await alice.init();
-    // The lock of a dead holder: no lease is valid at the release.
-    await (await alice.acquire(KEY, { waitMs: Infinity })).detach();
-    const hasCaughtUp = async () => (await winner.cli("DBSIZE")) === (await old.cli("DBSIZE"));
-    await waitFor(hasCaughtUp, { what: "the replica has the lock" });
+test("after a forced release, a half-announced winner grants no lock beside the old primary", async () => {
+  const { out, holders } = await afterForcedRelease({ HOLDFAST_RESTART_GUARD: "strict" }, 16_000);
+  expect(out).toMatch(/: (not released: adoption not confirmed|unknown)/);
+  expect(holders.length, holders.join(" and ")).toBeLessThanOrEqual(1);
+});
 
-    // The others ignore a server that they have forgotten, as if its messages were lost.
-    for (const node of cluster.nodes)
-      if (node !== winner && node !== informed) await node.cli("CLUSTER", "FORGET", winnerId);
-    await winner.cli("CLUSTER", "FAILOVER", "TAKEOVER");
-    await waitFor(async () => new RegExp(`${winnerId} \\S+ master`).test(await viewOf(informed)), {
-      what: "one other primary names the winner",
-    });
-    const env = { HOLDFAST_MODE: "cluster", HOLDFAST_NODES: winner.url, ...guard };
-    const { out } = await runCli(["release", KEY, "--force", "--yes"], env);
-    // On a busy machine, the lock may have expired.
-    expect(out).toMatch(/^b: (not released: adoption not confirmed|free already|unknown)/);
+test("the assumption of S1: after a forced release without the clients' guard, it does", async () => {
+  const { out, holders } = await afterForcedRelease({}, 45_000);
+  expect(out).toMatch(/: released/);
+  expect(holders).toHaveLength(2);
+});
 
-    const nodes = [{ host: winner.host, port: winner.port, connectionName: "another process" }];
-    await using bob = createLocker({ ...OPTIONS, nodes, owner: "bob" });
-    const calls = [alice, bob].map((locker) => locker.acquire(KEY, { autoExtend: true, waitMs: WAIT_MS }));
-    const leases = (await Promise.allSettled(calls)).flatMap((call) => ("value" in call ? call.value : []));
-    const holders = leases.filter((lease) => lease.isHeld()).map(({ holder }) => holder);
-    await Promise.all(leases.map((lease) => lease.release()));
-    expect(holders.length, holders.join(" and ")).toBeLessThanOrEqual(1);
-  },
-);
+/** Returns what the command printed, and which of two strict clients then hold the key. `waitMs` must exceed a new primary's quarantine. */
+async function afterForcedRelease(
+  guard: Record<string, string>,
+  waitMs: number,
+): Promise<{ out: string; holders: string[] }> {
+  await using cluster = await startRedisCluster({ args: ["--cluster-node-timeout", "60000"] });
+  const old = (await cluster.ownerOf(slotOf(KEY)))!;
+  const winner = await cluster.replicaOf(old);
+  const informed = cluster.nodes.slice(0, 3).find((node) => node !== old)!;
+  const winnerId = String(await winner.cli("CLUSTER", "MYID"));
+  const viewOf = async (node: ServerNode) => String(await node.cli("CLUSTER", "NODES"));
+  const knowsAll = (view: string) => view.trim().split("\n").length === 6 && !view.includes("handshake");
+  await waitFor(async () => (await Promise.all(cluster.nodes.map(viewOf))).every(knowsAll), {
+    what: "all know each other",
+  });
+  await using alice = createLocker({ ...OPTIONS, nodes: [old.url], owner: "alice" });
+  await alice.init();
+  expect(await old.cli("SET", STUCK, "a dead holder", "PX", "600000")).toBe("OK");
+  const hasCaughtUp = async () => (await winner.cli("DBSIZE")) === (await old.cli("DBSIZE"));
+  await waitFor(hasCaughtUp, { what: "the replica has the lock" });
+
+  // The others ignore a server that they have forgotten, as if its messages were lost.
+  for (const node of cluster.nodes)
+    if (node !== winner && node !== informed) await node.cli("CLUSTER", "FORGET", winnerId);
+  await winner.cli("CLUSTER", "FAILOVER", "TAKEOVER");
+  await waitFor(async () => new RegExp(`${winnerId} \\S+ master`).test(await viewOf(informed)), {
+    what: "one other primary names the winner",
+  });
+  const env = { HOLDFAST_MODE: "cluster", HOLDFAST_NODES: winner.url, ...guard };
+  const { out } = await runCli(["release", STUCK, "--force", "--yes"], env);
+
+  const nodes = [{ host: winner.host, port: winner.port, connectionName: "another process" }];
+  await using bob = createLocker({ ...OPTIONS, nodes, owner: "bob" });
+  const calls = [alice, bob].map((locker) => locker.acquire(KEY, { autoExtend: true, waitMs }));
+  const leases = (await Promise.allSettled(calls)).flatMap((call) => ("value" in call ? call.value : []));
+  const holders = leases.filter((lease) => lease.isHeld()).map(({ holder }) => holder);
+  await Promise.all(leases.map((lease) => lease.release()));
+  return { out, holders };
+}

@@ -4,8 +4,7 @@ import { OTHER_TYPE } from "../../node/memory/lock-record.ts";
 import { counted, printableJson } from "../../text.ts";
 import type { Command } from "../command.ts";
 import { EXIT, UsageError } from "../exit.ts";
-import { lockerOptions, NODE_FLAGS, openLocker, requireOneKey, parsedFlags } from "../flags.ts";
-import { withClusterGuard } from "../fleet/clients-guard.ts";
+import { NODE_FLAGS, requireOneKey, parsedFlags, withLocker } from "../flags.ts";
 import { type FleetView, type LockView, lockToJson, readersOwnedBy, sortLocks } from "../fleet/fleet-view.ts";
 import { formatRemaining, whyUnknown } from "./inspect/inspect.ts";
 import { printableKey } from "../output/layout.ts";
@@ -33,6 +32,10 @@ quarantine only when its lease expires, and may write until then.
 A lock that another client has acquired meanwhile stays. Of a shared lock, only
 the readers that held it at the start are released.
 
+In a cluster with strict clients, give their --config or
+HOLDFAST_RESTART_GUARD=strict: during a failover, a release without the guard
+can let two of them hold one key.
+
 exit codes: 0 the lock is released, or was free; ${EXIT.failed} some locks are not released;
 ${EXIT.unreachable} too few nodes answered, and nothing was released`;
 
@@ -55,16 +58,14 @@ export const releaseCommand: Command = {
     const isDryRun = values["dry-run"];
     if (!values.force && !isDryRun)
       throw new UsageError("release takes locks from their holders: give --force to confirm, or --dry-run");
-    const given = lockerOptions(values);
-    const options = isDryRun
-      ? ({ ...given, readOnly: true } as LockerOptions)
-      : await withClusterGuard(given);
-    await using locker = openLocker(options);
-    const { ttlMs = 10_000 } = options;
-    const releaseOptions: ReleaseOptions = { ...values, prefix, owner, isDryRun, options, out };
-    if (key !== undefined) return await releaseOne(key, locker, ttlMs, releaseOptions);
-    const view = filterLocks(await scanFleet(options, out), { prefix, owner });
-    return await releaseMany(view, locker, ttlMs, releaseOptions);
+    const work = async (locker: Locker, options: LockerOptions) => {
+      const { ttlMs = 10_000 } = options;
+      const releaseOptions: ReleaseOptions = { ...values, prefix, owner, isDryRun, options, out };
+      if (key !== undefined) return releaseOne(key, locker, ttlMs, releaseOptions);
+      const view = filterLocks(await scanFleet(options, out), { prefix, owner });
+      return releaseMany(view, locker, ttlMs, releaseOptions);
+    };
+    return withLocker(values, work, isDryRun ? { readOnly: true } : {});
   },
 };
 

@@ -1,7 +1,6 @@
 /** Finds the quarantines that follow a failover. They guard locks that no node shows, and `init` would end them. */
 import { ConfigError, type LockerOptions } from "../../../index.ts";
-import { optionsOfGuardedClients } from "../../fleet/clients-guard.ts";
-import { DryLocker } from "../../fleet/dry-locker.ts";
+import { DryLocker, type Member } from "../../fleet/dry-locker.ts";
 import { describeFailover } from "../../fleet/verdict.ts";
 
 export const FAILOVER_WARNING: string =
@@ -20,4 +19,20 @@ export async function failoversIn(options: LockerOptions): Promise<readonly stri
     if (error instanceof ConfigError) return [];
     throw error;
   });
+}
+
+/** An operator's shell seldom has the application's options. A marker has those of the client that wrote it. */
+function optionsOfGuardedClients(
+  options: LockerOptions,
+  members: readonly Member[],
+): LockerOptions | undefined {
+  const ttlsMs = members.flatMap(({ marker }) => {
+    const [, ttlMs] =
+      /restartGuard=(?:strict|first-use) .*quarantineTtlMs=(\d+)/.exec(marker?.options ?? "") ?? [];
+    return ttlMs === undefined ? [] : [Number(ttlMs)];
+  });
+  if (ttlsMs.length === 0) return undefined;
+  const ttlMs = Math.max(...ttlsMs);
+  const limits = { ttlMs, maxTtlMs: ttlMs, quarantineTtlMs: ttlMs, fenceTtlMs: undefined };
+  return { ...options, ...limits, restartGuard: "strict" } as LockerOptions;
 }

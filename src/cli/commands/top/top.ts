@@ -6,7 +6,6 @@ import { messageOf, shown } from "../../../text.ts";
 import type { Command } from "../../command.ts";
 import { EXIT, UsageError } from "../../exit.ts";
 import { parseDuration, lockerOptions, NODE_FLAGS, openLocker, parsedFlags } from "../../flags.ts";
-import { withClusterGuard } from "../../fleet/clients-guard.ts";
 import type { FleetReader } from "../../fleet/fleet-reader.ts";
 import type { LockView } from "../../fleet/fleet-view.ts";
 import { FleetWatch } from "../../fleet/fleet-watch.ts";
@@ -55,27 +54,20 @@ export const topCommand: Command = {
 /** Creates a writing locker only for the first release, so that watching alone admits no node. */
 class Releaser implements AsyncDisposable {
   readonly #options: LockerOptions;
-  #opened: Promise<{ locker: Locker; options: LockerOptions }> | undefined;
+  #locker: Locker | undefined;
 
   constructor(options: LockerOptions) {
     this.#options = options;
   }
 
   async release(lock: LockView): Promise<string> {
-    const { locker, options } = await (this.#opened ??= this.#open());
-    const { ttlMs = 10_000 } = options;
-    return (await forceRelease(locker, { ...lock, ttlMs }, options)).outcome;
+    this.#locker ??= openLocker({ ...this.#options, readOnly: false } as LockerOptions);
+    const { ttlMs = 10_000 } = this.#options;
+    return (await forceRelease(this.#locker, { ...lock, ttlMs }, this.#options)).outcome;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    // `release` has thrown the error of a locker that could not be opened.
-    const opened = await this.#opened?.catch(() => undefined);
-    await opened?.locker.close({ withinMs: 0 });
-  }
-
-  async #open(): Promise<{ locker: Locker; options: LockerOptions }> {
-    const options = await withClusterGuard({ ...this.#options, readOnly: false } as LockerOptions);
-    return { locker: openLocker(options), options };
+    await this.#locker?.close({ withinMs: 0 });
   }
 }
 
