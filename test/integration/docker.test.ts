@@ -5,6 +5,7 @@ import { RealWorld } from "../../src/lab/chaos/real/real-world.ts";
 import { runIn } from "../../src/lab/chaos/run/runner.ts";
 import { SCENARIOS } from "../../src/lab/chaos/scenarios/index.ts";
 import type { Servers } from "../../src/lab/chaos/servers/server-node.ts";
+import { MISSING_MS, Verdicts } from "../chaos/verdicts.ts";
 import { dockerUnavailable, startDockerCluster } from "../harness/docker-cluster.ts";
 
 const why = await dockerUnavailable();
@@ -44,13 +45,31 @@ describe.skipIf(why !== undefined)(
       expect(await node?.cli("PING")).toBe("PONG");
     });
 
-    test.each(NAMES)("the scenario %s passes on containerised servers", async (name) => {
-      const found = SCENARIOS.find((each) => each.name === name);
-      if (found === undefined) throw new Error(`there is no scenario ${name}`);
-      const scenario = { ...found, ...FOR_CONTAINERS[name] };
-      const world = new RealWorld(scenario, "docker", { start: startDockerCluster });
-      const { failures, violations } = await runIn(world, scenario, "docker");
-      expect({ failures, violations }).toEqual({ failures: [], violations: [] });
+    const verdicts = new Verdicts();
+
+    test.for(NAMES)("the scenario %s passes on containerised servers", async (name, { skip }) => {
+      const reason = await verdicts.play([name], () => play(name));
+      skip(reason !== undefined, reason);
+    });
+
+    test("each scenario was judged", { timeout: MISSING_MS }, async () => {
+      expect(await verdicts.missing()).toEqual({});
     });
   },
 );
+
+/** Resolves to why the run was not judged, if a stall of the machine explains all that it found. */
+async function play(name: string): Promise<string | undefined> {
+  const found = SCENARIOS.find((each) => each.name === name);
+  if (found === undefined) throw new Error(`there is no scenario ${name}`);
+  const scenario = { ...found, ...FOR_CONTAINERS[name] };
+  const result = await runIn(
+    new RealWorld(scenario, "docker", { start: startDockerCluster }),
+    scenario,
+    "docker",
+  );
+  if (result.verdict === "not judged") return result.reason;
+  const { failures, violations } = result;
+  expect({ failures, violations }).toEqual({ failures: [], violations: [] });
+  return undefined;
+}
