@@ -2,6 +2,7 @@
  * Whether a server is too far for the locker's options, judged by the round trips of its readings. Only messages and `ready()` depend on it:
  * the server is still asked, and its own clock check (N8) decides.
  */
+import type { IdleMs } from "../clock/idle-time.ts";
 import { validityMs } from "../clock/validity.ts";
 import type { SafetyValues } from "../node/configuration.ts";
 import type { MarkerReading } from "./guard/node-status.ts";
@@ -17,6 +18,8 @@ export interface TooFar {
 /** A distance repeats itself, and the delays of a busy process don't: this many round trips in a row must be alike. */
 const ALIKE = 3;
 const ALIKE_FACTOR = 1.5;
+/** Steady work repeats itself too, such as the check-ups of many lockers. So the process must have waited for this share of each. */
+const IDLE_SHARE_MIN = 0.5;
 /** The first readings of a server follow each other at once, until they show one or the other. */
 const FIRST_READINGS_MAX = 6;
 /** A server that has been near may only be busy. */
@@ -27,12 +30,17 @@ export class Distance {
   /** The number of slow readings in a row. */
   slowReadings = 0;
   readonly #terms: Terms;
+  readonly #idleMs: IdleMs | undefined;
+  #idleMsAtRequest: number | undefined;
+  /** The number of slow readings in a row for which the process has waited. */
+  #awaitedReadings = 0;
   #lastTripsMs: number[] = [];
   #nearAt = -Infinity;
   #readAt = -Infinity;
 
-  constructor(terms: Terms) {
+  constructor(terms: Terms, idleMs?: IdleMs) {
     this.#terms = terms;
+    this.#idleMs = idleMs;
   }
 
   /** The first readings were slow, and are too few to tell why. */
@@ -46,17 +54,27 @@ export class Distance {
     return this.isUnsure && Math.min(...this.#lastTripsMs) > windowLimitMs(this.#terms);
   }
 
+  /** Call before each reading. */
+  noteRequest(): void {
+    this.#idleMsAtRequest ??= this.#idleMs?.();
+  }
+
   note({ askedAt, answeredAt }: Pick<MarkerReading, "askedAt" | "answeredAt">): void {
+    const waitedMs = (this.#idleMs?.() ?? Infinity) - (this.#idleMsAtRequest ?? 0);
+    this.#idleMsAtRequest = undefined;
     if (answeredAt <= this.#readAt) return;
     this.#readAt = answeredAt;
     const tripMs = answeredAt - askedAt;
     if (tripMs <= Math.min(windowLimitMs(this.#terms), this.#terms.nodeTimeoutMs)) {
       [this.tooFar, this.slowReadings, this.#lastTripsMs, this.#nearAt] = [undefined, 0, [], answeredAt];
+      this.#awaitedReadings = 0;
       return;
     }
     this.slowReadings++;
+    this.#awaitedReadings = waitedMs >= IDLE_SHARE_MIN * tripMs ? this.#awaitedReadings + 1 : 0;
     const trips = (this.#lastTripsMs = [...this.#lastTripsMs, tripMs].slice(-ALIKE));
-    const isSteady = trips.length === ALIKE && Math.max(...trips) <= ALIKE_FACTOR * Math.min(...trips);
+    const isSteady =
+      this.#awaitedReadings >= ALIKE && Math.max(...trips) <= ALIKE_FACTOR * Math.min(...trips);
     if (isSteady && answeredAt >= this.#nearAt + NEAR_FOR_MS)
       this.tooFar = tooFarFor(Math.min(...trips), this.#terms);
   }

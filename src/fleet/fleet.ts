@@ -22,7 +22,7 @@ import { Schedule } from "./schedule/schedule.ts";
 import { type WarningTerms, warnAbout } from "./guard/server-warnings.ts";
 import { pauseAfter, type Standing } from "./standing.ts";
 
-export interface FleetTerms extends WarningTerms, Pick<RedisNodeTerms, "forgetAfterMs"> {
+export interface FleetTerms extends WarningTerms, Pick<RedisNodeTerms, "forgetAfterMs" | "idleMs"> {
   readonly safety: SafetyTerms;
   readonly learnFloor: (floor: number) => void;
   readonly times: ConnectionTimes;
@@ -86,7 +86,14 @@ export class RedisFleet implements Fleet {
       needsChanged: () => this.#schedule.plan(),
       used: () => this.activity.use(),
     };
-    const nodeTerms = { safety, fleetSize: connections.length, ownKeys, nodeTime, forgetAfterMs };
+    const nodeTerms = {
+      safety,
+      fleetSize: connections.length,
+      ownKeys,
+      nodeTime,
+      forgetAfterMs,
+      idleMs: terms.idleMs,
+    };
     this.nodes = connections.map(
       (connection, index) => new RedisNode(connection, { ...nodeTerms, index }, clock, nodeEvents),
     );

@@ -4,6 +4,7 @@
  */
 import type { Cause } from "../cause.ts";
 import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";
+import type { IdleMs } from "../clock/idle-time.ts";
 import { MandateRenewal } from "../mandate/renewal.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
 import type { Faulted, LockNode, NodeSnapshot, ReleaseRequest, Request, Vote } from "../node/lock-node.ts";
@@ -49,6 +50,8 @@ export interface RedisNodeEvents {
 export interface RedisNodeTerms extends NodeTerms {
   /** N11: how long after its release the record of a key is forgotten; Infinity for `fenceTtlMs`. */
   readonly forgetAfterMs: number;
+  /** Absent in a simulation, whose processes take no time. */
+  readonly idleMs?: IdleMs | undefined;
 }
 
 /** What the node asked in the greeting of a new session (G12). */
@@ -94,7 +97,7 @@ export class RedisNode implements LockNode {
     this.guard = new NodeGuard(connection, terms, clock, this.#guardHost());
     this.scripts = new ScriptCalls(connection, this.guard, terms, clock);
     this.#dryRun = safety.access === "dry-run" ? new DryRun(connection, safety, clock) : undefined;
-    this.#distance = safety.serverMode === "cluster" ? undefined : new Distance(safety);
+    this.#distance = safety.serverMode === "cluster" ? undefined : new Distance(safety, terms.idleMs);
     this.#renewal = new MandateRenewal(this.guard, connection.authority.kind, events);
     this.#sender = { batches: [], unwritten: 0, isOnly: terms.fleetSize === 1, send: this.scripts.send };
     const where = { markerKey: ownKeys.marker, serverMode: safety.serverMode };
@@ -220,6 +223,7 @@ export class RedisNode implements LockNode {
     let first: FirstQueries | undefined;
     this.#connection.open({
       greet: (greeting) => {
+        this.#distance?.noteRequest();
         first = { greeting, hasVote: greeting.read(HAS_VOTE), server: this.#readings.ask(greeting) };
         first.server.catch(() => {}); // The session may never come up.
       },
@@ -260,6 +264,7 @@ export class RedisNode implements LockNode {
   /** Reads the server's INFO, time and marker. Resolves once that reading, or one that was under way, has been judged. */
   reread(first?: FirstQueries): Promise<void> {
     const isStarting = this.#connection.isReady && !this.#readings.isUnderWay;
+    if (isStarting) this.#distance?.noteRequest();
     if (isStarting && this.guard.status.kind !== "admitted") loadVote(this.#connection, first?.hasVote);
     return this.#readings.refresh(first?.server);
   }
@@ -293,6 +298,7 @@ export class RedisNode implements LockNode {
     // A slot's admission may have failed on a reused INFO.
     const isSlot = this.#terms.safety.serverMode === "cluster";
     const isKnown = status.kind === "admitted" || (status.kind === "unadmitted" && !isSlot);
+    if (isKnown) this.#distance?.noteRequest();
     void (isKnown ? this.#readings.refreshMarker(status.server) : this.reread());
   }
 

@@ -154,6 +154,7 @@ function fleetTermsOf({
   servers,
   forgetAfterMs,
   warn,
+  idleMs,
   watchSchedule,
 }: ShardContext): Omit<FleetTerms, "learnFloor"> {
   const { nodeTimeoutMs, connectTimeoutMs, owner, unref, hasChosenGuard } = settings;
@@ -162,7 +163,7 @@ function fleetTermsOf({
   const times = { connectTimeoutMs, silenceMs, clientName: clientName(owner), isExclusive, unref };
   const keptMs = settings.hasFenceTtl ? Infinity : (forgetAfterMs ?? FORGET_AFTER_MS);
   const warningTerms = { hasChosenGuard, isQuorum: settings.mode === "quorum", warn };
-  return { safety, servers: servers(), times, forgetAfterMs: keptMs, watchSchedule, ...warningTerms };
+  return { safety, servers: servers(), times, forgetAfterMs: keptMs, idleMs, watchSchedule, ...warningTerms };
 }
 
 /** Longer than several node timeouts, so that releases can still queue behind their unanswered acquires. */

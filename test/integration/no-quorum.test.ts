@@ -3,10 +3,11 @@ import { connect, createServer } from "node:net";
 
 import { expect, test } from "vitest";
 
-import { ConfigError, createLocker, type QuorumOptions } from "../../src/index.ts";
+import { ConfigError, createLocker, Locker, type QuorumOptions } from "../../src/index.ts";
 import { freePort } from "../../src/lab/chaos/machine/ports.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { proxied } from "../../src/lab/chaos/network/proxy.ts";
+import { machine } from "../../src/locker/environment.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { movingName } from "../harness/moving-name.ts";
@@ -142,3 +143,30 @@ test.each([
     ]);
   },
 );
+
+test("a process that is busy during every reading doesn't call its server too far", async () => {
+  const [proxy] = await proxied(await servers(1));
+  cleanUp(() => proxy?.close());
+  const warnings: string[] = [];
+  const warn = (code: string) => void warnings.push(code);
+  // The proxy runs in this process, so each reading takes several turns of the event loop. One is more than the window allows.
+  let turn: NodeJS.Immediate;
+  const work = () => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
+    turn = setImmediate(work);
+  };
+  work();
+  cleanUp(() => clearImmediate(turn));
+  const options = {
+    mode: "single",
+    nodes: [proxy?.url ?? ""],
+    clockWindowMs: 20,
+    connectTimeoutMs: 30_000,
+  } as const;
+  let readings = 0;
+  const observer = ({ type }: { type: string }) => void (type === "node-clock" && readings++);
+  await using locker = new Locker({ ...options, observer }, { ...machine, warn });
+  await waitFor(() => readings >= 5, { what: "the first readings are done" });
+  expect(locker.nodes()[0]?.detail).not.toContain("too far");
+  expect(warnings).not.toContain("HOLDFAST_TOO_FAR");
+});
