@@ -1,25 +1,20 @@
 /** The standard suite on real servers. Repeat a failure with `npm run chaos -- --seed S --only NAME`. */
 import { execFileSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 
 import { describe, expect, test } from "vitest";
 
 import { REPAIRS } from "../../src/lab/chaos/definition/faults.ts";
 import { obstacleTo } from "../../src/lab/chaos/real/abilities.ts";
 import { RealWorld } from "../../src/lab/chaos/real/real-world.ts";
-import type { PlayedScenario } from "../../src/lab/chaos/results/result.ts";
 import { runIn } from "../../src/lab/chaos/run/runner.ts";
 import type { Scenario } from "../../src/lab/chaos/definition/scenario.ts";
 import { SCENARIOS } from "../../src/lab/chaos/scenarios/index.ts";
-import { linesOf } from "../../src/lab/history/history.ts";
 import { isWhole } from "../harness/extent.ts";
 import { SEED as TEST_SEED } from "../harness/seed.ts";
-import { askJudge } from "../judge/ask-judge.ts";
+import { play } from "./play.ts";
 import { MISSING_MS, Verdicts } from "./verdicts.ts";
 
 const SEED = process.env["HOLDFAST_CHAOS_SEED"] ?? String(TEST_SEED);
-const FOLDER = join("reports", "chaos-failures");
 
 /** One for each kind of fault is enough for `npm test`. */
 const QUICK = [
@@ -43,20 +38,6 @@ test("every scenario selected for `npm test` exists in the catalogue", () => {
   expect(QUICK.filter((name) => !SCENARIOS.some((scenario) => scenario.name === name))).toEqual([]);
 });
 
-async function play(scenario: Scenario): Promise<string | undefined> {
-  const seed = `${SEED}/${scenario.name}`;
-  const result = await runIn(new RealWorld(scenario, seed), scenario, seed);
-  if (result.verdict === "not judged") return result.reason;
-  const second = await askJudge(result.history);
-  if (result.verdict === "failed" || second !== "") keep(result);
-  expect({ failures: result.failures, violations: result.violations, second }, scenario.name).toEqual({
-    failures: [],
-    violations: [],
-    second: "",
-  });
-  return undefined;
-}
-
 const verdicts = new Verdicts();
 
 describe(`scenarios (seed ${SEED})`, () => {
@@ -65,7 +46,10 @@ describe(`scenarios (seed ${SEED})`, () => {
     const name = obstacle === undefined ? scenario.name : `${scenario.name} (not run: ${obstacle})`;
     const kinds = scenario.steps.map(({ fault }) => fault.do).filter((kind) => !REPAIRS.has(kind));
     test.skipIf(obstacle !== undefined).concurrent(name, async ({ skip }) => {
-      const reason = await verdicts.play(kinds.length > 0 ? kinds : [name], () => play(scenario));
+      const seed = `${SEED}/${scenario.name}`;
+      const reason = await verdicts.play(kinds.length > 0 ? kinds : [name], () =>
+        play(new RealWorld(scenario, seed), scenario, seed),
+      );
       skip(reason !== undefined, reason);
     });
   }
@@ -97,8 +81,3 @@ test("closing a scenario during startup leaves no process behind", async () => {
   expect(await begun).toBeInstanceOf(Error);
   expect(execFileSync("ps", ["-eo", "args"], { encoding: "utf8" })).not.toContain(name);
 });
-
-function keep({ scenario, history }: PlayedScenario): void {
-  mkdirSync(FOLDER, { recursive: true });
-  writeFileSync(join(FOLDER, `${scenario.name}.jsonl`), linesOf(history));
-}

@@ -2,9 +2,9 @@
 import { afterEach, describe, expect, test } from "vitest";
 
 import { RealWorld } from "../../src/lab/chaos/real/real-world.ts";
-import { runIn } from "../../src/lab/chaos/run/runner.ts";
 import { SCENARIOS } from "../../src/lab/chaos/scenarios/index.ts";
 import type { Servers } from "../../src/lab/chaos/servers/server-node.ts";
+import { play } from "../chaos/play.ts";
 import { MISSING_MS, Verdicts } from "../chaos/verdicts.ts";
 import { dockerUnavailable, startDockerCluster } from "../harness/docker-cluster.ts";
 
@@ -48,7 +48,7 @@ describe.skipIf(why !== undefined)(
     const verdicts = new Verdicts();
 
     test.for(NAMES)("the scenario %s passes on containerised servers", async (name, { skip }) => {
-      const reason = await verdicts.play([name], () => play(name));
+      const reason = await verdicts.play([name], () => playInContainers(name));
       skip(reason !== undefined, reason);
     });
 
@@ -58,18 +58,9 @@ describe.skipIf(why !== undefined)(
   },
 );
 
-/** Resolves to why the run was not judged, if a stall of the machine explains all that it found. */
-async function play(name: string): Promise<string | undefined> {
+function playInContainers(name: string): Promise<string | undefined> {
   const found = SCENARIOS.find((each) => each.name === name);
   if (found === undefined) throw new Error(`there is no scenario ${name}`);
   const scenario = { ...found, ...FOR_CONTAINERS[name] };
-  const result = await runIn(
-    new RealWorld(scenario, "docker", { start: startDockerCluster }),
-    scenario,
-    "docker",
-  );
-  if (result.verdict === "not judged") return result.reason;
-  const { failures, violations } = result;
-  expect({ failures, violations }).toEqual({ failures: [], violations: [] });
-  return undefined;
+  return play(new RealWorld(scenario, "docker", { start: startDockerCluster }), scenario, "docker");
 }

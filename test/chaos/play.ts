@@ -1,0 +1,33 @@
+/** Plays one scenario for a test, and has both judges check its history. */
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { expect } from "vitest";
+
+import type { Scenario } from "../../src/lab/chaos/definition/scenario.ts";
+import type { RealWorld } from "../../src/lab/chaos/real/real-world.ts";
+import type { PlayedScenario } from "../../src/lab/chaos/results/result.ts";
+import { runIn } from "../../src/lab/chaos/run/runner.ts";
+import { linesOf } from "../../src/lab/history/history.ts";
+import { askJudge } from "../judge/ask-judge.ts";
+
+const FOLDER = join("reports", "chaos-failures");
+
+/** Resolves to why the run was not judged, if a stall of the machine explains all that it found. */
+export async function play(world: RealWorld, scenario: Scenario, seed: string): Promise<string | undefined> {
+  const result = await runIn(world, scenario, seed);
+  if (result.verdict === "not judged") return result.reason;
+  const second = await askJudge(result.history);
+  if (result.verdict === "failed" || second !== "") keep(result);
+  expect({ failures: result.failures, violations: result.violations, second }, scenario.name).toEqual({
+    failures: [],
+    violations: [],
+    second: "",
+  });
+  return undefined;
+}
+
+function keep({ scenario, history }: PlayedScenario): void {
+  mkdirSync(FOLDER, { recursive: true });
+  writeFileSync(join(FOLDER, `${scenario.name}.jsonl`), linesOf(history));
+}
