@@ -32,9 +32,8 @@ export class Distance {
   readonly #terms: Terms;
   readonly #idleMs: IdleMs | undefined;
   #idleMsAtRequest: number | undefined;
-  /** The number of slow readings in a row for which the process has waited. */
-  #awaitedReadings = 0;
-  #lastTripsMs: number[] = [];
+  /** The last slow readings in a row, and whether the process waited for each. */
+  #lastTrips: { readonly ms: number; readonly wasAwaited: boolean }[] = [];
   #nearAt = -Infinity;
   #readAt = -Infinity;
 
@@ -51,7 +50,7 @@ export class Distance {
 
   /** Whether its requests would be refused if those readings are typical. */
   get mayRefuseAll(): boolean {
-    return this.isUnsure && Math.min(...this.#lastTripsMs) > windowLimitMs(this.#terms);
+    return this.isUnsure && this.#lastTrips.every(({ ms }) => ms > windowLimitMs(this.#terms));
   }
 
   /** Call before each reading. */
@@ -66,15 +65,14 @@ export class Distance {
     this.#readAt = answeredAt;
     const tripMs = answeredAt - askedAt;
     if (tripMs <= Math.min(windowLimitMs(this.#terms), this.#terms.nodeTimeoutMs)) {
-      [this.tooFar, this.slowReadings, this.#lastTripsMs, this.#nearAt] = [undefined, 0, [], answeredAt];
-      this.#awaitedReadings = 0;
+      [this.tooFar, this.slowReadings, this.#lastTrips, this.#nearAt] = [undefined, 0, [], answeredAt];
       return;
     }
     this.slowReadings++;
-    this.#awaitedReadings = waitedMs >= IDLE_SHARE_MIN * tripMs ? this.#awaitedReadings + 1 : 0;
-    const trips = (this.#lastTripsMs = [...this.#lastTripsMs, tripMs].slice(-ALIKE));
-    const isSteady =
-      this.#awaitedReadings >= ALIKE && Math.max(...trips) <= ALIKE_FACTOR * Math.min(...trips);
+    const trip = { ms: tripMs, wasAwaited: waitedMs >= IDLE_SHARE_MIN * tripMs };
+    this.#lastTrips = [...this.#lastTrips, trip].slice(-ALIKE);
+    const trips = this.#lastTrips.filter(({ wasAwaited }) => wasAwaited).map(({ ms }) => ms);
+    const isSteady = trips.length === ALIKE && Math.max(...trips) <= ALIKE_FACTOR * Math.min(...trips);
     if (isSteady && answeredAt >= this.#nearAt + NEAR_FOR_MS)
       this.tooFar = tooFarFor(Math.min(...trips), this.#terms);
   }
