@@ -109,7 +109,7 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     rule: "G3",
     file: "src/clock/node-time.ts",
     find: "nodeUs + (now - heardAt) * 1_000",
-    replace: "nodeUs + (now - askedAt) * 1_000",
+    replace: "now * 1_000 + arguments[0].sample.low",
   },
   {
     name: "no margin for clocks",

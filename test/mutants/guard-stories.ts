@@ -214,6 +214,22 @@ export const GUARD_STORIES: Stories = {
     await stage.besiege(rival, lease);
   },
 
+  async "both nodes of a long lock restart, and one is first read with its clock ahead"(stage) {
+    await stage.init();
+    const lease = await longLock(stage);
+    for (const node of ["n1", "n2"]) stage.restart(node);
+    await stage.visit(CAUTIOUS);
+    stage.setClocks({ n1: 2 * LONG_MS });
+    const rival = await stage.start(CAUTIOUS);
+    stage.setClocks({ n1: 0 });
+    // G3: had n1 left its quarantine, its empty marker and that of n3 would now say what n2 has forgotten.
+    await stage.pass(300);
+    for (const node of ["n1", "n3"]) rival.disconnect(node);
+    await stage.pass(300);
+    rival.disconnect("n2");
+    await stage.besiege(rival, lease);
+  },
+
   async "a node restarts with a clock that is behind, as another was before"(stage) {
     await stage.init();
     stage.setClocks({ n1: -2 * LONG_MS });

@@ -58,6 +58,7 @@ export const UNSAFE: readonly string[] = [
   "first-use ends the quarantine for all clients",
   "what trusting clients declare ends the quarantine for strict ones",
   "an admission whatever the clocks say",
+  "a clock that jumps ahead and back ends a quarantine for good",
   "a node renews its marker by a clock that no quorum confirms",
   "a clock that was wrong some seconds ago speaks for one that is wrong now",
   // The quarantine, when clients differ in their ttls
@@ -130,7 +131,6 @@ export const OUT_OF_REACH: Readonly<Record<string, Readonly<Record<string, strin
     "a vote that waits for its mandate skips a renewed quarantine": "unit/mandate/mandate",
     "only the client's clock counts the renewed quarantine of a declared incarnation": "unit/timing-holes",
     "clocks are compared by the middles of their readings": "unit/timing-holes",
-    "a clock that jumps ahead and back ends a quarantine for good": "unit/fleet/admission",
     "a late reply renews an old sample of a wrong clock": "unit/timing-holes",
     "a topped-up node counts before its time has reached the proposal": "unit/timing-holes",
     "a majority with nodes in quarantine extends a lock": "unit/timing-holes",
