@@ -150,6 +150,21 @@ describe("holdfast list", () => {
     expect([none.code, none.err.match(/was not scanned/g)?.length]).toEqual([69, 3]);
   });
 
+  test.for([["list"], ["init", "--dry-run"]])(
+    "%s names the refused SCAN of a user who may only lock, and works with that permission",
+    async (args) => {
+      const cluster = await fleet();
+      const allow = (rule: string) =>
+        Promise.all(cluster.nodes.map((node) => node.cli("ACL", "SETUSER", "default", rule)));
+      await allow("-scan");
+      const { code, err } = await holdfast(cluster.urls, ...args);
+      expect([code, err.match(/was not scanned: NOPERM.*'scan'.*grant this user/g)?.length]).toEqual([69, 3]);
+      expect(err).not.toContain("doctor");
+      await allow("+scan");
+      expect((await holdfast(cluster.urls, ...args)).code).toBe(0);
+    },
+  );
+
   test("list names nodes that disagree, and shows a lock on a minority as not held", async () => {
     const cluster = await fleet();
     const locker = await lockerOf(cluster.urls, "web");

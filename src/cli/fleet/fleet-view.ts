@@ -80,8 +80,9 @@ export interface LockView {
 
 export interface NodeView extends NodeHealth {
   readonly shard: string;
-  /** Whether the node replied to the last poll. If not, `trouble` has the reason. */
+  /** Whether the node replied to the last poll. */
   readonly answered: boolean;
+  /** Why it did not, or why it refused the last scan. */
   readonly trouble: string | undefined;
   readonly latencyMs: number | undefined;
   /** The node's clock minus the median clock of its shard. */

@@ -7,6 +7,7 @@ import { FENCE_KEY_PATTERN, lockOfFence, PROBE_PREFIX, queueKey } from "../../no
 import { keySnapshotOf, OTHER_TYPE } from "../../node/memory/lock-record.ts";
 import { READERS } from "../../node/memory/readers.ts";
 import { NOT_CONNECTED_YET } from "../../redis/connection.ts";
+import { hasRemedy, withRemedy } from "../../redis/remedies.ts";
 import { otherTrouble, type Trouble, troubleOf } from "../../redis/trouble.ts";
 import { FenceFeed } from "./fence-feed.ts";
 import type { KeyReading, NodeView } from "./fleet-view.ts";
@@ -59,6 +60,8 @@ export class NodeReader {
   #runId: string | undefined;
   /** The session on which the last scan covered all keys. */
   #scannedOn: number | undefined;
+  /** Why the server refused the last scan. It outlasts `#trouble`, which the next TIME clears. */
+  #scanRefusal: string | undefined;
   #pages = 0;
   #feed: FenceFeed | undefined;
   #refusesFeed = false;
@@ -139,9 +142,9 @@ export class NodeReader {
   }
 
   view(shard: string, health: NodeHealth, skewMs: number | undefined): NodeView {
-    const trouble = this.#trouble && bestReason(this.#trouble, health).detail;
+    const trouble = this.#trouble ? bestReason(this.#trouble, health).detail : this.#scanRefusal;
     const latencyMs = this.#latencyMs;
-    const answered = trouble === undefined;
+    const answered = this.#trouble === undefined;
     // Only a failed TIME overrules the trial: a node that refuses SCAN still grants locks.
     const votes = health.votes && latencyMs !== undefined;
     return { ...health, votes, shard, answered, trouble, latencyMs, skewMs, isScanned: this.isScanned };
@@ -158,8 +161,11 @@ export class NodeReader {
     await this.readTime();
     if (this.#trouble === undefined && options.opensFeed === true) await this.#openFeed();
     const { session } = this.#link;
-    const isScanned = this.#trouble === undefined && (await this.#scanPages(prefix, found, options));
+    const hasAnswered = this.#trouble === undefined;
+    const isScanned = hasAnswered && (await this.#scanPages(prefix, found, options));
     this.#scannedOn = isScanned ? session : undefined;
+    const refusal = hasAnswered && hasRemedy(this.#trouble?.cause) ? this.#trouble : undefined;
+    this.#scanRefusal = refusal && withRemedy(refusal);
   }
 
   async #openFeed(): Promise<void> {

@@ -135,11 +135,13 @@ const STATE_WORDS: Readonly<Record<"minority" | "unknown", string>> = {
 export function scanWarnings({ nodes, isComplete }: FleetView): string[] {
   const unscanned = nodes.filter(({ isScanned, answered }) => !isScanned || !answered);
   if (unscanned.length === 0) return [];
+  // `doctor` scans nothing, so it cannot explain a refused scan.
+  const areRefusals = unscanned.every(({ answered, trouble }) => answered && trouble !== undefined);
   return [
     ...unscanned.map((node) => `${printable(node.node)} was not scanned: ${describeProblem(node)}`),
     isComplete
       ? "Every lock that a quorum holds is on the other nodes too, so none is missing."
-      : "Too few nodes were scanned: locks may be missing. Run holdfast doctor to find out why.",
+      : `Too few nodes were scanned: locks may be missing.${areRefusals ? "" : " Run holdfast doctor to find out why."}`,
   ];
 }
 
