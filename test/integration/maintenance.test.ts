@@ -1,7 +1,9 @@
 /** The rolling restart and the replacements of docs/operations.md, on real servers under load. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 
 import { describe, expect, test } from "vitest";
@@ -36,14 +38,15 @@ async function rollingRestart({
   urls,
 }: Cluster): Promise<{ code: unknown; restarted: number[]; log: string }> {
   const [, printed = ""] = /^## Restarts and upgrades\n.*?```sh\n(.*?)```/ms.exec(PAGE) ?? [];
-  const script = printed
-    .replace(/HOLDFAST_NODES=\S+/, `HOLDFAST_NODES=${urls.join()}`)
-    .replace(/for host in [^;]+/, `for host in ${[...nodes.keys()].join(" ")}`);
+  const script = printed.replace(/for host in [^;]+/, `for host in ${[...nodes.keys()].join(" ")}`);
+  const cwd = mkdtempSync(join(tmpdir(), "holdfast-restart-"));
+  writeFileSync(join(cwd, "holdfast.json"), JSON.stringify({ mode: "quorum", nodes: urls }));
   const standIns = `holdfast() { "$NODE" "$CLI" "$@" >&2; }\nssh() { echo "$1"; read -r _; }\n`;
   const shell = spawn("sh", ["-c", standIns + script], {
+    cwd,
     env: { PATH: process.env["PATH"], NODE: process.execPath, CLI: CLI_MAIN, ...ENV },
   });
-  const ended = once(shell, "close");
+  const ended = once(shell, "close").finally(() => rmSync(cwd, { recursive: true }));
   const restarted: number[] = [];
   let log = "";
   shell.stderr.on("data", (bytes: Buffer) => (log += bytes.toString()));
