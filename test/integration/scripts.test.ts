@@ -709,6 +709,9 @@ const VOTES = [
   "release woke, owed",
 ];
 
+/** By then proposals are above the floor of a new incarnation. */
+const FIRST_US = 200_000;
+
 const ROUNDS_MIN = 1;
 const ROUNDS_MAX = 20;
 
@@ -740,11 +743,15 @@ const EVERY_REPLY = [
     (reply) => `everything refused, shared ${reply}`,
   ),
   "growth refused, release woke, owed",
+  "growth refused, shared release woke",
+  "everything refused, shared release granted, owed",
   ...["granted", "held", "stale", "clock", "unadmitted", "quarantined"].map((reply) => `exchange ${reply}`),
   "leave granted",
   "leave woke",
   ...[
     "acquire faulted",
+    "acquire granted", // N5: a repeated request needs no write.
+    "shared acquire granted",
     "exchange faulted",
     "release granted",
     "release granted, owed",
@@ -762,11 +769,9 @@ const EVERY_REPLY = [
 const RARE_REPLIES = [
   "growth refused, stay granted",
   "everything refused, stay granted",
-  "growth refused, shared acquire granted",
-  "growth refused, shared release woke",
+  "growth refused, exchange granted",
+  "everything refused, exchange granted",
   "growth refused, shared release woke, owed",
-  "everything refused, shared acquire granted",
-  "everything refused, shared release granted, owed",
 ];
 
 type Action =
@@ -805,7 +810,7 @@ interface Step {
   readonly action: Action;
 }
 
-/** Half of the sequences start with a waiter behind a lock that then ends, which random steps rarely produce. */
+/** Most sequences start with a waiter behind a lock that then ends, which random steps rarely produce. */
 function opening(): fc.Arbitrary<readonly Step[]> {
   const bid = (holder: string) => (nowUs: number) => ({
     op: "acquire" as const,
@@ -830,25 +835,33 @@ function opening(): fc.Arbitrary<readonly Step[]> {
     refuses,
     requests,
   });
-  const end = fc
-    .record({
-      how: fc.constantFrom("release", "leave", "extend"),
-      // The last is more than B ahead, so that the tombstone stays owed (R2).
-      aheadUs: fc.constantFrom(100_000, 300_000),
-      refuses: fc.constantFrom(undefined, undefined, "growth", "everything"),
-      isAlone: fc.boolean(),
-    })
-    .map(({ how, aheadUs, refuses, isAlone }): Step => {
-      const lock = { keys: ["a"], holder: "x#1" };
-      const leave = (): Request => ({ op: "leave", keys: ["a"], waiter: "w2" });
-      const request = (nowUs: number): Request => {
-        if (how === "release") return { op: how, ...lock, proposal: nowUs + aheadUs, wakes: true };
-        return how === "extend" ? { op: how, ...lock, tauUs: nowUs, ttlMs: USUAL_TTL_MS } : leave();
-      };
-      // Only a lock that has ended by itself wakes the next waiter when another one leaves.
-      const waitUs = 1_000 * (how === "leave" ? USUAL_TTL_MS + 1 : 1);
-      return { waitUs, action: vote(isAlone ? [request] : [request, leave], refuses) };
-    });
+  const end = (shared: string[] | undefined) =>
+    fc
+      .record({
+        how: fc.constantFrom("release", "release", "leave", "extend", "acquire"),
+        // The last is more than B ahead, so that the tombstone stays owed (R2).
+        aheadUs: fc.constantFrom(100_000, 300_000),
+        refuses: fc.constantFrom(undefined, undefined, "growth", "everything"),
+        isAlone: fc.boolean(),
+        released: fc.constantFrom(["a"], ["a"], ["a", "b"]),
+        lateUs: fc.constantFrom(0, 0, 2_000 * WINDOW_MS),
+      })
+      .map(({ how, aheadUs, refuses, isAlone, released, lateUs }): Step => {
+        const lock = { keys: ["a"], holder: "x#1", shared };
+        const leave = (): Request => ({ op: "leave", keys: ["a"], waiter: "w2" });
+        const request = (nowUs: number): Request => {
+          if (how === "release")
+            return { op: how, ...lock, keys: released, proposal: nowUs + aheadUs, wakes: true };
+          // N5: the first request again.
+          if (how === "acquire") return { ...bid("x#1")(START_US + FIRST_US), shared, tauUs: nowUs };
+          return how === "extend"
+            ? { op: how, ...lock, tauUs: nowUs - lateUs, ttlMs: USUAL_TTL_MS }
+            : leave();
+        };
+        // Only a lock that has ended by itself wakes the next waiter when another one leaves.
+        const waitUs = 1_000 * (how === "leave" ? USUAL_TTL_MS + 1 : 1);
+        return { waitUs, action: vote(isAlone ? [request] : [request, leave], refuses) };
+      });
   const admission: Step["action"] = {
     kind: "admit",
     isStranger: false,
@@ -864,18 +877,16 @@ function opening(): fc.Arbitrary<readonly Step[]> {
     forgot: undefined,
     options: "mine",
   };
-  const first = [
+  const first = (shared: string[] | undefined) => [
     { waitUs: 0, action: admission },
-    // By now proposals are above the floor of the new memory.
-    { waitUs: 200_000, action: vote([bid("x#1")]) },
+    { waitUs: FIRST_US, action: vote([(nowUs) => ({ ...bid("x#1")(nowUs), shared })]) },
   ];
   const waiting = fc
     .tuple(fc.constantFrom("w1+", "w#5++"), fc.boolean())
     .map(([id, isReader]) => ({ waitUs: 1_000, action: vote([waits(id, isReader)]) }));
-  return fc.oneof(
-    fc.constant([]),
-    fc.tuple(waiting, end).map((last) => [...first, ...last]),
-  );
+  const story = (shared?: string[]) =>
+    fc.tuple(waiting, end(shared)).map((last) => [...first(shared), ...last]);
+  return fc.oneof({ weight: 2, arbitrary: fc.constant([]) }, { weight: 2, arbitrary: story() }, story(["a"]));
 }
 
 function step(): fc.Arbitrary<Step> {
