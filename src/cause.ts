@@ -40,6 +40,7 @@ export type Cause =
   | "lacks-replicas"
   | "no-script"
   | "wrong-type"
+  | "being-checked"
   // The list of nodes.
   | "too-far"
   | "several-servers"

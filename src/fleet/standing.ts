@@ -63,7 +63,7 @@ export interface Standing {
   /** For `nodes()` and events. Undefined keeps the last state, so that an idle connection that is replaced at once is no outage. */
   readonly state: FleetNodeState["state"] | undefined;
   readonly detail: string;
-  /** If an error is behind it. */
+  /** Why it has no vote now, if known. */
   readonly cause?: Cause | undefined;
   /** The reason with which a request for a lock fails without being sent. Undefined if it is sent. */
   readonly withholds?: Faulted["reason"] | "quarantined";
@@ -86,7 +86,7 @@ const IDLE_MS = 1_000;
 
 const VOTES: Standing = { kind: "votes", state: "admitted", detail: "may vote" };
 /** The request goes with the check, and its vote waits for the result. */
-const CHECKING: Standing = { kind: "recovering", state: "admitted", detail: "may vote" };
+const CHECKING: Standing = { ...VOTES, kind: "recovering", cause: "being-checked" };
 
 export function standingOf(facts: NodeFacts, now: Instant): Standing {
   return (
@@ -175,7 +175,8 @@ function byList(standing: Standing, { distance, severalServers }: NodeFacts): St
   const { detail, refusesAll } = tooFar;
   if (isAsked && refusesAll)
     return { ...standing, state: "excluded", cause: "too-far", detail, isTooFar: true };
-  return { ...standing, cause: standing.cause ?? "too-far", detail: `${standing.detail}; ${detail}` };
+  const cause = isAsked ? "too-far" : (standing.cause ?? "too-far");
+  return { ...standing, cause, detail: `${standing.detail}; ${detail}` };
 }
 
 /** G14, P1: what the client knows of the server is old, and it is asking. A reply at a new epoch is followed by a reading (P5). */

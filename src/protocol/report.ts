@@ -106,13 +106,16 @@ export function reportsOfStates(states: readonly FleetNodeState[]): NodeReport[]
   return states.map((each) => withCause(reportOfState(each), each.cause));
 }
 
-function reportOfState({ node, state, detail, quarantine }: FleetNodeState): NodeReport {
+/** `nodes()` says only "may vote" during a routine check, which would explain no failure. */
+const BEING_CHECKED = "may vote after a check that is under way: a reply is slow, or this process is busy";
+
+function reportOfState({ node, state, detail, cause, quarantine }: FleetNodeState): NodeReport {
   return {
     node,
     verdict: state === "admitted" ? "unanswered" : "faulted",
     latencyMs: undefined,
     reason: REASONS[state] ?? state,
-    detail: SENTENCES[state]?.(detail) ?? detail,
+    detail: cause === "being-checked" ? BEING_CHECKED : (SENTENCES[state]?.(detail) ?? detail),
     ...(quarantine && { quarantineCause: quarantine.cause }),
   };
 }

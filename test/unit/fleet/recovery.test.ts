@@ -32,6 +32,19 @@ describe("beside a quarantined node, a quorum depends on one that is reconnectin
   });
 });
 
+test("ready() names the check that it waits for, if the servers hang after a quiet time", async () => {
+  const here = await world("a", STRICT, 3);
+  const [{ simulation }, { locker }] = [here, client(here, 0)];
+  await simulation.pass(600_000);
+  for (const name of ["n1", "n2"]) simulation.server(name).pause();
+  const error = await simulation.run(locker.ready({ timeoutMs: 0 }).catch((failure: Error) => failure));
+  expect(error?.message.match(/^ +n\d +may vote.*/gm)?.map((line) => line.includes("check"))).toEqual([
+    true,
+    true,
+    false,
+  ]);
+});
+
 describe("P5: the Sentinels have named the same primary again while a locker was quiet", () => {
   async function namedAgain(isAnnounced: boolean) {
     const simulation = new Simulation({ seed: "named again", nodes: 2 });

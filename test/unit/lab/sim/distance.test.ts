@@ -58,6 +58,16 @@ test.each<[number[], SimLockerOptions]>([
   },
 );
 
+test("whenever ready() gives up on far servers, its error says what each one lacks", async () => {
+  const texts: string[] = [];
+  for (let timeoutMs = 0; timeoutMs <= 2_000; timeoutMs += 100) {
+    const { locker, said } = await quorumAt([230, 240, 250]);
+    texts.push(await said(locker.ready({ timeoutMs })));
+  }
+  for (const text of texts) expect(text).not.toMatch(/may vote$|^works$/m);
+  expect(texts.join()).toMatch(/after a check that is under way.*it is too far/s);
+});
+
 test("a quorum that works without a spare says which server is too far", async () => {
   const { simulation, locker, said, states } = await quorumAt([1, 70, 230]);
   expect([await said(locker.ready()), await said(locker.using("k", () => {}))]).toEqual(["works", "works"]);
