@@ -34,11 +34,7 @@ process.exit();
 
 async function soak(minutes: number, clients: number, restartSeconds: number): Promise<void> {
   await using cluster = await startCluster(5);
-  const lockers: Locker[] = Array.from({ length: clients }, (_, index) =>
-    createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: TTL_MS, owner: `client-${index}` }),
-  );
-  await lockers[0]?.init();
-  await Promise.all(lockers.map((locker) => locker.ready()));
+  const lockers = await startClients(clients, cluster);
   const end = performance.now() + 60_000 * minutes;
   const work = lockers.map((locker, index) => churn(locker, index, end));
   const restarting = restart(cluster, end, 1_000 * restartSeconds);
@@ -56,6 +52,18 @@ async function soak(minutes: number, clients: number, restartSeconds: number): P
   console.log(`\nafter all lockers were closed\n${tableOf([rowOf(last)])}`);
   judge(samples);
   save(values.json, { samples, last });
+}
+
+/** One after another: they share one event loop, and opening all their connections at once blocks it for seconds. */
+async function startClients(count: number, { urls }: Cluster): Promise<Locker[]> {
+  const lockers: Locker[] = [];
+  for (let index = 0; index < count; index++) {
+    const locker = createLocker({ mode: "quorum", nodes: urls, ttlMs: TTL_MS, owner: `client-${index}` });
+    if (index === 0) await locker.init();
+    await locker.ready();
+    lockers.push(locker);
+  }
+  return lockers;
 }
 
 /** Mixes short and long holds, shared and private keys, and aborted waits. */
