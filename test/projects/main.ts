@@ -7,6 +7,7 @@ import { spawnSync } from "node:child_process";
 import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
+import { setImmediate } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
 import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
@@ -131,8 +132,11 @@ async function main(asked: readonly string[]): Promise<void> {
     WRANGLER_SEND_METRICS: "false",
     WRANGLER_HIDE_BANNER: "true", // The banner looks for updates.
   };
-  for (const [name, project] of Object.entries(PROJECTS))
+  for (const [name, project] of Object.entries(PROJECTS)) {
     if (asked.length === 0 || asked.includes(name)) report(name, project, join(packed.folder, file), env);
+    // The commands block the event loop, and Ctrl-C takes effect only after a whole turn of it.
+    await setImmediate().then(() => setImmediate());
+  }
   packed.remove();
 }
 
@@ -197,7 +201,7 @@ function toolsIn(place: string, packages: readonly string[]): readonly string[] 
 
 /** Returns the output, or throws with its last lines. */
 function shell(command: string, cwd: string, env: Readonly<Record<string, string>> = {}): string {
-  const { status, stdout, stderr } = spawnSync("sh", ["-c", command], {
+  const { status, signal, error, stdout, stderr } = spawnSync("sh", ["-c", command], {
     cwd,
     env: { ...process.env, ...env },
     encoding: "utf8",
@@ -207,5 +211,5 @@ function shell(command: string, cwd: string, env: Readonly<Record<string, string
   });
   if (status === 0) return stdout;
   const said = `${stdout}\n${stderr}`.trimEnd().split("\n").slice(-30).join("\n");
-  throw new Error(`${command} ended with ${status ?? "a timeout"}:\n${said}`);
+  throw new Error(`${command} ended with ${status ?? error?.message ?? signal}:\n${said}`);
 }
