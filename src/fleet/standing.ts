@@ -170,6 +170,10 @@ function byList(standing: Standing, { distance, severalServers }: NodeFacts): St
   const isAsked = standing.withholds === undefined && standing.kind !== "out";
   if (severalServers !== undefined && !isAsked)
     return { ...standing, cause: "several-servers", detail: severalServers };
+  return byDistance(standing, isAsked, distance);
+}
+
+function byDistance(standing: Standing, isAsked: boolean, distance: NodeFacts["distance"]): Standing {
   const { tooFar, mayRefuseAll = false } = distance ?? {};
   if (tooFar === undefined) return isAsked && mayRefuseAll ? CHECKING : standing;
   const { detail, refusesAll } = tooFar;
