@@ -6,6 +6,7 @@ import { assert } from "../assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import { type Ends, sleep, within } from "../clock/latch.ts";
 import { votersOf } from "../node/fleet.ts";
+import type { Vote } from "../node/lock-node.ts";
 import type { AttemptOptions, Denial, Grant, QueuePlace } from "../protocol/contract.ts";
 import type { AcquireParts, Acquisition, AcquireResult } from "./acquirer.ts";
 import { type Next, nextAttempt, probesFirst, waitsForHolder } from "./backoff.ts";
@@ -24,6 +25,13 @@ function wasCutOff({ tally }: Denial): boolean {
     tally?.votes.some((vote) => vote?.kind === "faulted" && vote.reason === "unreachable" && vote.sent) ===
     true
   );
+}
+
+/** Whether the attempt met a server that had yet to be admitted. Its vote may have waited for that admission (G14). */
+function missedAdmission({ tally }: Denial): boolean {
+  const lacksAdmission = (vote: Vote | undefined) =>
+    vote !== undefined && vote.kind !== "granted" && ["unadmitted", "not-admitted"].includes(vote.reason);
+  return tally?.votes.some(lacksAdmission) === true;
 }
 
 /**
@@ -127,7 +135,8 @@ export class RetryLoop implements AttemptOptions {
     const hasWaited = await this.#parts.reconnected?.(nodeKeys[0] ?? "", signal);
     const pauseMs = this.#followsQuietTime ? fenceAheadMs(denial) : 0;
     if (pauseMs > 0) await sleep(this.#parts.clock, pauseMs, this.#ends);
-    const isWorthIt = hasWaited === true || wasCutOff(denial) || this.#followsQuietTime;
+    const isBack = missedAdmission(denial) && votersOf(this.#parts.fleet, nodeKeys).isOut === false;
+    const isWorthIt = hasWaited === true || isBack || wasCutOff(denial) || this.#followsQuietTime;
     if (isWorthIt && !this.#parts.closing.aborted) this.#ask();
     else this.#onDenial(denial);
   }

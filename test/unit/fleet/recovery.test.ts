@@ -4,7 +4,8 @@ import { describe, expect, test } from "vitest";
 import type { HoldfastEvent } from "../../../src/events.ts";
 import { Simulation } from "../../../src/lab/sim/index.ts";
 import { SimReplicaSet } from "../../../src/lab/sim/replica-set.ts";
-import { client, world } from "../support/sim-world.ts";
+import type { SimServer } from "../../../src/lab/sim/server.ts";
+import { client, ROUND_TRIP_MS, world } from "../support/sim-world.ts";
 
 const STRICT = { restartGuard: "strict", ttlMs: 2_000, nodeTimeoutMs: 200 } as const;
 
@@ -90,4 +91,26 @@ test("after a quiet time, a single try outlasts the fence that its own outdated 
   simulation.network.distanceMs.set("n3", 1);
   await simulation.pass(100);
   expect((await simulation.run(locker.attempt("k"))).outcome).toBe("acquired");
+});
+
+describe.each([1, 3])("under trust, with %i servers", (nodes) => {
+  test.each<[string, (server: SimServer) => void]>([
+    ["a flush", (server) => server.flush()],
+    ["a reset of all connections", (server) => server.resetConnections()],
+    ["both", (server) => (server.flush(), server.resetConnections())],
+  ])("after %s, a single try gets its lock at whichever step of the recovery it begins", async (_, hit) => {
+    const here = await world("a", { restartGuard: "trust", nodeTimeoutMs: 200 }, nodes);
+    const [{ simulation }, { locker }] = [here, client(here, 0)];
+    const failedAfterMs: number[] = [];
+    for (let afterMs = 0; afterMs <= 5 * ROUND_TRIP_MS; afterMs += ROUND_TRIP_MS / 8) {
+      await simulation.pass(3_000);
+      await simulation.run(locker.using("k", () => {}));
+      for (const server of simulation.servers) hit(server);
+      const first = locker.attempt("first");
+      await simulation.pass(afterMs);
+      const tries = await simulation.run(Promise.all([first, locker.attempt("second")]));
+      if (tries.some(({ outcome }) => outcome !== "acquired")) failedAfterMs.push(afterMs);
+    }
+    expect(failedAfterMs).toEqual([]);
+  });
 });
