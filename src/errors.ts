@@ -284,12 +284,15 @@ function describeShortage(quorum: number, nodes: readonly NodeReport[]): string 
 }
 
 function quorumAdvice(nodes: readonly NodeReport[]): string {
-  const question = doesRedisRun(nodes);
-  // Locks don't return by themselves where a name leads to several servers.
+  return [doesRedisRun(nodes), adviceOnQuarantined(nodes)].map((advice) => advice && `\n${advice}`).join("");
+}
+
+/** Empty unless a quarantine will end by itself, which it doesn't where a name leads to several servers. */
+export function adviceOnQuarantined(nodes: readonly NodeReport[]): string {
   const causes = nodes.flatMap(({ reason, cause, quarantineCause = "data-loss" }) =>
     reason === "quarantined" && cause !== "several-servers" ? [quarantineCause] : [],
   );
-  return (question && `\n${question}`) + (causes.length > 0 ? `\n${quarantineAdvice(causes)}` : "");
+  return causes.length > 0 ? quarantineAdvice(causes) : "";
 }
 
 /** A hint to append to an error if connections were refused; otherwise empty. */

@@ -89,10 +89,14 @@ const VOTES: Standing = { kind: "votes", state: "admitted", detail: "may vote" }
 const CHECKING: Standing = { ...VOTES, kind: "recovering", cause: "being-checked" };
 
 export function standingOf(facts: NodeFacts, now: Instant): Standing {
-  return (
-    standingOfConnection(facts, now - facts.heardAt > IDLE_MS) ??
-    byList(byAdmission(facts) ?? byVotingRules(facts, now) ?? VOTES, facts)
-  );
+  const unconnected = standingOfConnection(facts, now - facts.heardAt > IDLE_MS);
+  if (unconnected === undefined)
+    return byList(byAdmission(facts) ?? byVotingRules(facts, now) ?? VOTES, facts);
+  // A name that leads to several servers spends most of its time between two connections.
+  const { severalServers } = facts;
+  return severalServers
+    ? { ...unconnected, detail: `${unconnected.detail}; ${severalServers}` }
+    : unconnected;
 }
 
 /** A server of a cluster whose slots are not known yet. `objection`: why it names none. */

@@ -6,7 +6,7 @@ import { type Instant, nextMicrotask } from "../clock/clock.ts";
 import { Latch, sleep, within } from "../clock/latch.ts";
 import { patiently } from "../clock/patiently.ts";
 import { keepAliveDuring } from "../clock/unref.ts";
-import { doesRedisRun, quarantineAdvice, QuorumUnreachableError } from "../errors.ts";
+import { adviceOnQuarantined, doesRedisRun, QuorumUnreachableError } from "../errors.ts";
 import { RedisFleet } from "../fleet/fleet.ts";
 import { controlOf } from "../lease/lease.ts";
 import type { Fleet, FleetNodeState } from "../node/fleet.ts";
@@ -133,9 +133,10 @@ export class Shard {
     const [able, quarantined] = [count("admitted"), count("quarantined")];
     if (this.#context.settings.readOnly || able >= quorum || able + quarantined < quorum) return;
     const details = states.map(({ node, detail }) => printable(`${node} ${detail}`)).join(", ");
+    const advice = adviceOnQuarantined(reportsOfStates(states));
     this.#context.warn(
       "HOLDFAST_QUARANTINE",
-      `no lock can be acquired yet, since ${quarantined} of ${states.length} nodes are in quarantine: ${details}. ${quarantineAdvice(states.map(({ quarantine }) => quarantine?.cause))}`,
+      `no lock can be acquired yet, since ${quarantined} of ${states.length} nodes are in quarantine: ${details}.${advice && ` ${advice}`}`,
     );
   }
 

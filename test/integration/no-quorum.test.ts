@@ -36,9 +36,11 @@ async function pods() {
     await new Promise<void>((resolve) => listener.listen(port, ADDRESSES[index], resolve));
     cleanUp(() => void listener.close());
   }
-  const warnings: string[] = [];
-  const record = ({ code, message }: Error & { code?: string }) =>
-    void (/NO_QUORUM|SAME_SERVER/.test(code ?? "") && warnings.push(message));
+  const [warnings, ofQuarantine]: [string[], string[]] = [[], []];
+  const record = ({ code = "", message }: Error & { code?: string }) => {
+    if (/NO_QUORUM|SAME_SERVER/.test(code)) warnings.push(message);
+    if (code === "HOLDFAST_QUARANTINE") ofQuarantine.push(message);
+  };
   process.on("warning", record);
   cleanUp(() => void process.off("warning", record));
   const open = (names: Record<string, () => readonly string[]>, options: Partial<QuorumOptions> = {}) => {
@@ -48,7 +50,7 @@ async function pods() {
     cleanUp(() => locker.close().then(() => moving.toReversed().forEach((name) => name.forget())));
     return locker;
   };
-  return { cluster, open, warnings };
+  return { cluster, open, warnings, ofQuarantine };
 }
 
 async function declared(urls: readonly string[]): Promise<void> {
@@ -57,7 +59,7 @@ async function declared(urls: readonly string[]): Promise<void> {
 }
 
 test("one name that leads to several servers is named, in a warning and in the error", async () => {
-  const { open, warnings } = await pods();
+  const { open, warnings, ofQuarantine } = await pods();
   // A dial looks the name up twice, and a probe and the next connection should reach different servers.
   let lookups = 0;
   const rotated = () => {
@@ -69,14 +71,15 @@ test("one name that leads to several servers is named, in a warning and in the e
     what: "the turns are noticed",
   });
   const saidOf = () => locker.acquire("k", { waitMs: 300 }).then(String, ({ message }: Error) => message);
-  // Between two connections, the error says only that.
-  let message = "";
-  await waitFor(async () => (message = await saidOf()).includes("several servers"), {
-    what: "a call is told",
-  });
-  expect(message).toContain("list each server");
-  expect(message).not.toContain("return by themselves");
+  // Calls speed the turns up, so most of these end between two connections.
+  for (let call = 1; call <= 10; call++) {
+    const message = await saidOf();
+    expect(message).toMatch(/several servers.*list each server/);
+    expect(message).not.toContain("return by themselves");
+  }
   expect(warnings).toEqual([expect.stringMatching(/several addresses.*list each server/)]);
+  // A first call between two connections has no quarantine to warn of.
+  expect(ofQuarantine.join()).not.toContain("return by themselves");
 });
 
 test("a new process locks while two of its names resolve to one server, and uses all three afterwards", async () => {
