@@ -61,7 +61,8 @@ const SEARCHES: readonly Search[] = [
   {
     bug: "clocks are compared by the middles of their readings",
     variants: ["worst clocks"],
-    from: 1259,
+    // Rare: one of about 1,000 runs showed it, so a new seed may take a longer search than this test makes.
+    from: 5484,
     isWorthRunning: ({ faults }) => faults.has("restart with a wrong clock"),
   },
 ];
