@@ -8,6 +8,7 @@ import { type Ends, sleep, within } from "../clock/latch.ts";
 import { votersOf } from "../node/fleet.ts";
 import type { Vote } from "../node/lock-node.ts";
 import type { AttemptOptions, Denial, Grant, QueuePlace } from "../protocol/contract.ts";
+import { AWAITS_ADMISSION } from "../protocol/report.ts";
 import type { AcquireParts, Acquisition, AcquireResult } from "./acquirer.ts";
 import { type Next, nextAttempt, probesFirst, waitsForHolder } from "./backoff.ts";
 import { isSingleTry } from "./call.ts";
@@ -30,7 +31,7 @@ function wasCutOff({ tally }: Denial): boolean {
 /** Whether the attempt met a server that had yet to be admitted. Its vote may have waited for that admission (G14). */
 function missedAdmission({ tally }: Denial): boolean {
   const lacksAdmission = (vote: Vote | undefined) =>
-    vote !== undefined && vote.kind !== "granted" && ["unadmitted", "not-admitted"].includes(vote.reason);
+    vote !== undefined && vote.kind !== "granted" && AWAITS_ADMISSION.includes(vote.reason);
   return tally?.votes.some(lacksAdmission) === true;
 }
 

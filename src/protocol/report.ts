@@ -41,10 +41,13 @@ export function reportsOf(nodes: readonly LockNode[], ballot: Ballot, question: 
   });
 }
 
+/** The reasons of a node that has yet to be admitted: its own refusal, and the client's. */
+export const AWAITS_ADMISSION: readonly NodeReport["reason"][] = ["unadmitted", "not-admitted"];
+
 /** By a node's obstacle, the reasons that follow from it. */
 const EXPLAINS: Partial<Record<Cause, readonly string[]>> = {
   "too-far": ["clock", "timeout", "pending"],
-  "several-servers": ["quarantined", "not-admitted", "unadmitted"],
+  "several-servers": ["quarantined", ...AWAITS_ADMISSION],
 };
 
 function withFacts(report: NodeReport, vote: Vote | undefined): NodeReport {

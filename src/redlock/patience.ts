@@ -10,6 +10,7 @@ import { monotonicMs } from "../clock/machine-time.ts";
 import { canVote, type NodeReport, QuorumUnreachableError } from "../errors.ts";
 import type { HeldLock, ReleaseReport } from "../protocol/contract.ts";
 import { quorumOf } from "../node/quorum.ts";
+import { AWAITS_ADMISSION } from "../protocol/report.ts";
 import { type RedlockClient, statusOf } from "./clients.ts";
 import type { SharedLocker } from "./shared-locker.ts";
 
@@ -18,7 +19,6 @@ const RECOVERY_MS = 4_000;
 /** Also the shortest pause before a call is repeated. */
 const POLL_MS = 10;
 
-const AWAITS_ADMISSION: readonly NodeReport["reason"][] = ["unadmitted", "not-admitted"];
 /** A locker drops a connection that stays silent, so a hung server also shows as unreachable. */
 const MAY_BE_SLOW: readonly NodeReport["reason"][] = ["timeout", "unreachable"];
 

@@ -5,6 +5,7 @@ import { mayEvict } from "../fleet/guard/node-status.ts";
 import { RedisNode } from "../fleet/redis-node.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
 import { respelled } from "../options/respelled.ts";
+import { AWAITS_ADMISSION } from "../protocol/report.ts";
 import { counted, printable } from "../text.ts";
 import { topicsOf, warnOnce } from "../warn-once.ts";
 import { databaseOf, type RedlockClient, selectedDatabaseOf, serverCountOf } from "./clients.ts";
@@ -61,7 +62,7 @@ export function warnOfRejectedServers(error: Error): void {
 }
 
 function isRejected({ reason }: NodeReport): boolean {
-  return ["excluded", "quarantined", "not-admitted", "unadmitted", "clock"].includes(reason);
+  return ["excluded", "quarantined", "clock", ...AWAITS_ADMISSION].includes(reason);
 }
 
 /** redlock follows a client's `select()`. Our duplicates don't, because earlier releases of holdfast would lock in another database. */
