@@ -90,13 +90,8 @@ const CHECKING: Standing = { ...VOTES, kind: "recovering", cause: "being-checked
 
 export function standingOf(facts: NodeFacts, now: Instant): Standing {
   const unconnected = standingOfConnection(facts, now - facts.heardAt > IDLE_MS);
-  if (unconnected === undefined)
-    return byList(byAdmission(facts) ?? byVotingRules(facts, now) ?? VOTES, facts);
-  // A name that leads to several servers spends most of its time between two connections.
-  const { severalServers } = facts;
-  return severalServers
-    ? { ...unconnected, detail: `${unconnected.detail}; ${severalServers}` }
-    : unconnected;
+  const standing = unconnected ?? byAdmission(facts) ?? byVotingRules(facts, now) ?? VOTES;
+  return byList(standing, unconnected === undefined, facts);
 }
 
 /** A server of a cluster whose slots are not known yet. `objection`: why it names none. */
@@ -170,7 +165,10 @@ function byVotingRules(facts: NodeFacts, now: Instant): Standing | undefined {
 }
 
 /** Step 4: does the server fit the user's list and options? This changes what is said of it, and never what is sent. */
-function byList(standing: Standing, { distance, severalServers }: NodeFacts): Standing {
+function byList(standing: Standing, isConnected: boolean, { distance, severalServers }: NodeFacts): Standing {
+  // A name that leads to several servers spends most of its time between two connections.
+  if (!isConnected)
+    return severalServers ? { ...standing, detail: `${standing.detail}; ${severalServers}` } : standing;
   const isAsked = standing.withholds === undefined && standing.kind !== "out";
   if (severalServers !== undefined && !isAsked)
     return { ...standing, cause: "several-servers", detail: severalServers };

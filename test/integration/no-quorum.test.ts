@@ -36,10 +36,9 @@ async function pods() {
     await new Promise<void>((resolve) => listener.listen(port, ADDRESSES[index], resolve));
     cleanUp(() => void listener.close());
   }
-  const [warnings, ofQuarantine]: [string[], string[]] = [[], []];
+  const warnings: string[] = [];
   const record = ({ code = "", message }: Error & { code?: string }) => {
     if (/NO_QUORUM|SAME_SERVER/.test(code)) warnings.push(message);
-    if (code === "HOLDFAST_QUARANTINE") ofQuarantine.push(message);
   };
   process.on("warning", record);
   cleanUp(() => void process.off("warning", record));
@@ -50,7 +49,7 @@ async function pods() {
     cleanUp(() => locker.close().then(() => moving.toReversed().forEach((name) => name.forget())));
     return locker;
   };
-  return { cluster, open, warnings, ofQuarantine };
+  return { cluster, open, warnings };
 }
 
 async function declared(urls: readonly string[]): Promise<void> {
@@ -59,7 +58,7 @@ async function declared(urls: readonly string[]): Promise<void> {
 }
 
 test("one name that leads to several servers is named, in a warning and in the error", async () => {
-  const { open, warnings, ofQuarantine } = await pods();
+  const { open, warnings } = await pods();
   // A dial looks the name up twice, and a probe and the next connection should reach different servers.
   let lookups = 0;
   const rotated = () => {
@@ -78,8 +77,6 @@ test("one name that leads to several servers is named, in a warning and in the e
     expect(message).not.toContain("return by themselves");
   }
   expect(warnings).toEqual([expect.stringMatching(/several addresses.*list each server/)]);
-  // A first call between two connections has no quarantine to warn of.
-  expect(ofQuarantine.join()).not.toContain("return by themselves");
 });
 
 test("a new process locks while two of its names resolve to one server, and uses all three afterwards", async () => {

@@ -68,6 +68,8 @@ export class Simulation {
   > = new Map();
   /** @internal The password in the configuration of a process. */
   passwordOf: (process: string) => string = () => "";
+  /** @internal Receives the warnings of the processes that start afterwards. */
+  warn: Environment["warn"] = () => {};
   #schedules: { readonly process: SimProcess; readonly neglected: () => readonly string[] }[] = [];
 
   constructor({ seed, nodes = 5 }: SimulationOptions) {
@@ -112,7 +114,7 @@ export class Simulation {
     const nodeOf = (address: string): Dialler => named.get(address) ?? adapterTo(this.server(address));
     const watchSchedule = (neglected: () => readonly string[]) =>
       this.#schedules.push({ process, neglected });
-    const environment = { ...environmentOf(process, prng), watchSchedule };
+    const environment = { ...environmentOf(process, prng), watchSchedule, warn: this.warn };
     return {
       process,
       createLocker: ({ mode = "quorum", knows, shards, ...options }) => {
@@ -170,7 +172,7 @@ export class Simulation {
   }
 }
 
-function environmentOf(process: SimProcess, prng: Prng): Environment {
+function environmentOf(process: SimProcess, prng: Prng): Omit<Environment, "warn"> {
   const servers = new Servers(new SystemClock(process.clocks()), () => prng.next());
   let memory: MemoryNode | undefined;
   return {
@@ -178,6 +180,5 @@ function environmentOf(process: SimProcess, prng: Prng): Environment {
     entropy: entropyFrom(prng),
     memory: (fenceTtlMs) => (memory ??= new MemoryNode(() => process.micros(), fenceTtlMs)),
     servers: () => servers,
-    warn: () => {},
   };
 }
