@@ -3,8 +3,16 @@
 import { execFileSync, spawn } from "node:child_process";
 import { createHash, randomInt } from "node:crypto";
 import { once } from "node:events";
-import { createWriteStream, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import {
+  createWriteStream,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { dirname, join } from "node:path";
 import process from "node:process";
 import { parseArgs } from "node:util";
 
@@ -16,8 +24,7 @@ const EXIT = { passed: 0, failed: 1, usage: 2, unfinished: 3 };
 /** A check succeeds without a tool that it needs, such as Spin or Docker, but then prints this. */
 const NOT_RUN = /\bnot run[:,]/;
 
-/** @typedef {{ verdict: "passed" | "FAILED" | "incomplete", minutes: number }} Result */
-/** @typedef {{ seed: string, results: Record<string, Result | undefined> }} Progress */
+/** @typedef {{ verdict: "passed" | "FAILED" | "incomplete", minutes: number, seed: string }} Result */
 
 const { flags, names } = parsed();
 if (flags.list) console.log(JSON.stringify(names));
@@ -26,28 +33,24 @@ else await main();
 async function main() {
   const source = sourceName();
   const folder = join("reports", "release", source);
-  const file = join(folder, "progress.json");
-  const progress = progressIn(file);
+  const seed = seedIn(folder);
   let isStopped = false;
   const stop = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => ((isStopped = true), stop.abort()));
 
   for (const name of flags.status ? [] : names) {
-    if (progress.results[name]?.verdict === "passed") continue;
-    mkdirSync(folder, { recursive: true });
-    const result = await run(name, progress.seed, folder, stop.signal);
+    if (resultOf(name, seed, folder)?.verdict === "passed") continue;
+    const result = await run(name, seed, folder, stop.signal);
     if (isStopped) break;
     if (sourceName() !== source) {
       console.error("The files changed during this check, so its result is for neither version.");
       break;
     }
-    progress.results[name] = result;
-    writeFileSync(`${file}.new`, JSON.stringify(progress, undefined, 2));
-    renameSync(`${file}.new`, file);
+    save(fileOf(name, folder, "json"), result);
   }
   process.exitCode = summarize(
-    progress,
-    `${source}, HOLDFAST_SEED=${progress.seed}; the output is in ${folder}`,
+    Object.fromEntries(names.map((name) => [name, resultOf(name, seed, folder)])),
+    `${source}, HOLDFAST_SEED=${seed}; the output is in ${folder}`,
   );
 }
 
@@ -78,15 +81,54 @@ function sourceName() {
 }
 
 /**
- * @param {string} file
- * @returns {Progress}
+ * The seed that is asked for, or else that of the earlier runs, or else a new one.
+ *
+ * @param {string} folder
+ * @returns {string}
  */
-function progressIn(file) {
-  const seed = process.env["HOLDFAST_SEED"] || undefined;
-  /** @type {Progress | undefined} */
-  const earlier = existsSync(file) && !flags.again ? JSON.parse(readFileSync(file, "utf8")) : undefined;
-  if (earlier !== undefined && (seed ?? earlier.seed) === earlier.seed) return earlier;
-  return { seed: seed ?? String(randomInt(2, 1_000_000_000)), results: {} };
+function seedIn(folder) {
+  const file = join(folder, "seed.json");
+  if (flags.again && !flags.status) rmSync(folder, { recursive: true, force: true });
+  const seed = process.env["HOLDFAST_SEED"] || (saved(file) ?? String(randomInt(2, 1_000_000_000)));
+  if (!flags.status) save(file, seed);
+  return seed;
+}
+
+/**
+ * Each check has a file of its own, so that runs of different checks can share a clone.
+ *
+ * @param {string} name
+ * @param {string} seed
+ * @param {string} folder
+ * @returns {Result | undefined}
+ */
+function resultOf(name, seed, folder) {
+  const result = saved(fileOf(name, folder, "json"));
+  return result?.seed === seed ? result : undefined;
+}
+
+/**
+ * @param {string} name
+ * @param {string} folder
+ * @param {"json" | "log"} kind
+ */
+function fileOf(name, folder, kind) {
+  return join(folder, `${name.replace(":", "-")}.${kind}`);
+}
+
+/** @param {string} file */
+function saved(file) {
+  return existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : undefined;
+}
+
+/**
+ * @param {string} file
+ * @param {unknown} value
+ */
+function save(file, value) {
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(`${file}.${process.pid}`, JSON.stringify(value));
+  renameSync(`${file}.${process.pid}`, file);
 }
 
 /**
@@ -100,7 +142,7 @@ async function run(name, seed, folder, stop) {
   const [script = name, ...args] = CHECKS[name]?.(seed) ?? [];
   console.log(`\n== npm run ${[script, ...(args.length > 0 ? ["--", ...args] : [])].join(" ")}\n`);
   const began = Date.now();
-  const file = join(folder, `${name.replace(":", "-")}.log`);
+  const file = fileOf(name, folder, "log");
   const log = createWriteStream(file);
   // The mutant runs keep the fixed seed, with which the tests are known to find each seeded bug.
   const env = { ...process.env, HOLDFAST_SEED: script.startsWith("mutants") ? "" : seed };
@@ -119,15 +161,15 @@ async function run(name, seed, folder, stop) {
   stop.removeEventListener("abort", interrupt);
   await once(log.end(), "close");
   const minutes = (Date.now() - began) / 60_000;
-  if (status !== 0) return { verdict: "FAILED", minutes };
-  return { verdict: NOT_RUN.test(readFileSync(file, "utf8")) ? "incomplete" : "passed", minutes };
+  if (status !== 0) return { verdict: "FAILED", minutes, seed };
+  return { verdict: NOT_RUN.test(readFileSync(file, "utf8")) ? "incomplete" : "passed", minutes, seed };
 }
 
 /**
- * @param {Progress} progress
+ * @param {Record<string, Result | undefined>} results
  * @param {string} about
  */
-function summarize({ results }, about) {
+function summarize(results, about) {
   console.log("");
   for (const name of names) {
     const { verdict = "left", minutes } = results[name] ?? {};

@@ -74,6 +74,15 @@ test("neither a failed nor an incomplete check has passed, and a changed file st
   expect(await check()).toMatchObject({ ran: ["proofs", "model", "spec"] });
 });
 
+test("a run of other checks in the same clone shares the seed, and keeps its results", async () => {
+  const other = `HOLDFAST_SEED= node ${JSON.stringify(resolve("scripts/release-check.mjs"))} spec`;
+  const { check } = repository({ proofs: other, model: "true", spec: "true" });
+  const { seeds, ...first } = await check();
+  expect(first).toMatchObject({ status: 0, ran: ["proofs", "spec", "model"] });
+  expect(new Set(seeds).size).toBe(1);
+  expect(await check(["--again"])).toMatchObject({ status: 0, ran: first.ran });
+});
+
 test("it runs every long check of the manual, and only scripts that exist", () => {
   const { scripts } = JSON.parse(readFileSync("package.json", "utf8")) as { scripts: object };
   const run = Object.values(CHECKS).map((check) => check("1")[0]);
