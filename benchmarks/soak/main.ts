@@ -137,6 +137,10 @@ function rowOf({ minute, heapMb, rssMb, ...rest }: Sample) {
 /** Compares the last quarter with the second, to exclude the warm-up. Medians ignore samples that hit a node's restart. */
 function judge(samples: readonly Sample[]): void {
   if (samples.length < 8) return console.log("too short to judge: at least 8 minutes");
+  // Lockers that have stopped locking would be flat, too.
+  const stalled = samples.filter(({ leases }, index) => leases === (samples[index - 1]?.leases ?? 0));
+  for (const { minute } of stalled) console.log(`NO LEASE in minute ${minute}`);
+  if (stalled.length > 0) process.exitCode = 1;
   const quarter = Math.floor(samples.length / 4);
   for (const [name, gauge, slack] of [
     ["heap MB", "heapMb", 1.1],
