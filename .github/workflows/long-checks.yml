@@ -33,8 +33,10 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
-      - run: .ci/tools spin
-      - run: npm run release:check -- "$CHECK"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: .ci/release-tools "$RUNNER_TEMP/tools"
+      # Network namespaces need root.
+      - run: sudo env "PATH=$RUNNER_TEMP/tools/bin:$PATH" npm run release:check -- "$CHECK"
         env:
           CHECK: ${{ matrix.check }}
       - name: keep what failed
