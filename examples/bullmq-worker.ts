@@ -6,7 +6,8 @@ import { DelayedError, type Job, Queue, Worker } from "bullmq";
 
 import { createLocker, loadConfig } from "holdfast";
 
-const connection = { url: (process.env["HOLDFAST_NODES"] ?? "redis://localhost:6379").split(",")[0] ?? "" };
+// Jobs need a server with persistence, which a quorum's servers may lack.
+const connection = { url: process.env["QUEUE_URL"] ?? "redis://localhost:6379" };
 const locker = createLocker(loadConfig());
 
 async function processJob(job: Job<{ customer: string; invoice: number }>, token?: string): Promise<void> {

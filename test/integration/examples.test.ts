@@ -45,7 +45,11 @@ test.for(Object.entries(SHOWN))(
   "the example %s prints its expected output",
   async ([name, expected], { skip }) => {
     skip(name === "testcontainers.ts" && withoutDocker !== undefined, withoutDocker);
-    const env = { HOLDFAST_MODE: "quorum", HOLDFAST_NODES: cluster.urls.join(",") };
+    const env = {
+      HOLDFAST_MODE: "quorum",
+      HOLDFAST_NODES: cluster.urls.join(","),
+      QUEUE_URL: cluster.urls[0]!,
+    };
     expect(await runProgram(readFileSync(folder + name, "utf8"), env)).toMatch(expected);
   },
 );
