@@ -170,10 +170,11 @@ export class RedisFleet implements Fleet {
       clock: this.#clock,
       closing: this.#closing.signal,
       decided,
-      declare: async ({ guard }, isWanted) => {
+      declare: async ({ guard }, wanted) => {
         while (guard.isAdmitting) await this.#nextChange();
         this.#admission.learnWhetherUsed(false);
-        if (isWanted()) await this.#admission.admit(guard, { resetsFloor: resetsFences });
+        const declaration = wanted();
+        if (declaration) await this.#admission.admit(guard, { ...declaration, resetsFloor: resetsFences });
       },
     });
     const admitted = this.nodes.filter(({ guard }) => guard.status.kind === "admitted");

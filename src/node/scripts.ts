@@ -1359,7 +1359,12 @@ replication_id = 'master_replid:' .. replication_id,
 evicted_keys = read_evicted_keys(),
 history = ARGV[14] ~= '' and ARGV[14] or read_history(server_info),
 }
-if is_continuing(marker, server, now_us) then
+local continues = is_continuing(marker, server, now_us)
+local only_for = ARGV[17]
+if only_for ~= '' and not (continues and marker[3] == only_for) then
+return { now_us, 'U' }
+end
+if continues then
 renew_marker(marker, server, now_us)
 else
 marker = new_marker(marker, server, now_us)

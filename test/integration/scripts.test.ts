@@ -190,6 +190,7 @@ describe.skipIf(clockShimUnavailable())("the Lua scripts and their TypeScript mo
       const { forgot } = action;
       const request: AdmitRequest = {
         ...action,
+        onlyFor: action.onlyFor === "this" ? before?.incarnation : action.onlyFor,
         forgot: forgot && {
           of: (forgot.isOfThis ? before?.incarnation : undefined) ?? "another",
           ttlMs: forgot.ttlMs,
@@ -1027,6 +1028,7 @@ function step(): fc.Arbitrary<Step> {
         youngSinceUs: fc.constantFrom(0, 0, 0, 1, 100_000),
         staleAfterMs: fc.constantFrom(0, 0, 0, 100),
         allowEviction: fc.boolean(),
+        onlyFor: fc.constantFrom(undefined, undefined, undefined, "this", "this", "another"),
         resetsFloor: fc.constantFrom(false, false, true),
         forgot: fc.option(fc.record({ isOfThis: fc.boolean(), ttlMs: fc.constantFrom(0, 70, 3_000) }), {
           nil: undefined,

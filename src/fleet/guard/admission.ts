@@ -46,7 +46,9 @@ export interface AdmissionContext {
 }
 
 /** G4: an operator's declaration that no lock is outstanding. */
-type Init = Pick<AdmitRequest, "resetsFloor">;
+export interface Init extends Pick<AdmitRequest, "resetsFloor" | "onlyFor"> {
+  readonly replied?: (reply: AdmitReply | Faulted) => void;
+}
 
 const WAITING = "waits for its admission";
 
@@ -178,6 +180,7 @@ export class Admission {
 
   async #writeMarker(node: NodeGuard, before: ServerInfo, init: Init | undefined): Promise<void> {
     const { clock, nodeTime, terms } = this.#context;
+    const { resetsFloor, onlyFor, replied } = init ?? { resetsFloor: false };
     const incarnation = incarnationOf(before);
     const askedAt = clock.now();
     const tauUs = nodeTime.estimateUs(askedAt);
@@ -187,13 +190,15 @@ export class Admission {
       incarnation,
       tauUs,
       declared: init === undefined ? firstUse : "init",
+      onlyFor,
       ...this.#firstHand(node, before),
       staleAfterMs: terms.staleAfterMs,
       allowEviction: terms.allowEviction,
-      resetsFloor: init?.resetsFloor === true,
+      resetsFloor,
       options: this.#listener.options,
       forgot: this.#forgot(node, before.marker),
     });
+    replied?.(reply);
     // A request that came too late has changed nothing.
     if (firstUse !== undefined && reply.kind === "clock") this.#unused?.add(incarnation);
     const server = { ...before, askedAt, answeredAt: clock.now() };

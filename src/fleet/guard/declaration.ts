@@ -1,12 +1,11 @@
 /**
  * G4: one call of `init`. A node refuses a declaration that arrives late, and a busy process cannot compare the clocks (G3), so it is
  * repeated. The first declarations let locks be granted, which a later incarnation may have forgotten: a repeat declares only the first one.
- * It tells them apart by the server's ids and, once the node is admitted, by its marker. So it misses the flush of a node that it has not
- * seen admitted, and any flush between its last reading and the declaration.
  */
 import type { Clock } from "../../clock/clock.ts";
 import { sleep, within } from "../../clock/latch.ts";
 import type { SafetyTerms } from "../../node/configuration.ts";
+import type { Init } from "./admission.ts";
 import { incarnationOf, type ServerInfo } from "./node-status.ts";
 import type { RedisNode } from "../redis-node.ts";
 
@@ -19,6 +18,8 @@ const ROUNDS = 3;
 /** Lets a connection that has ended be replaced. */
 const PAUSE_MS = 100;
 
+type Declaration = Omit<Init, "resetsFloor">;
+
 export interface DeclaringFleet {
   readonly nodes: readonly RedisNode[];
   readonly terms: Pick<SafetyTerms, "clockWindowMs" | "nodeTimeoutMs">;
@@ -26,8 +27,8 @@ export interface DeclaringFleet {
   readonly closing: AbortSignal;
   /** Settles when no node is being connected or admitted, within bounded time. */
   decided(): Promise<void>;
-  /** Asks the node once, unless `isWanted` has become false by the time that it can be asked. */
-  declare(node: RedisNode, isWanted: () => boolean): Promise<void>;
+  /** Asks the node once, unless `wanted` gives nothing by the time that it can be asked. */
+  declare(node: RedisNode, wanted: () => Declaration | undefined): Promise<void>;
 }
 
 export async function declareAll(fleet: DeclaringFleet): Promise<void> {
@@ -37,7 +38,7 @@ export async function declareAll(fleet: DeclaringFleet): Promise<void> {
   const targets = nodes.flatMap((node) => Target.of(node) ?? []);
   const isOver = () => closing.aborted || !targets.some((target) => target.isOpen());
   const declare = (due: readonly Target[]) =>
-    Promise.all(due.map((target) => fleet.declare(target.node, () => target.isPresent())));
+    Promise.all(due.map((target) => fleet.declare(target.node, () => target.nextDeclaration())));
   await declare(targets);
   for (let [rounds, promptRounds] = [0, 0]; !isOver() && promptRounds < ROUNDS; rounds++) {
     if (rounds >= ROUNDS && clock.now() > deadline) return;
@@ -66,11 +67,12 @@ class Target {
   /** Its name, once it has been admitted. Until then the server's ids stand for it. */
   #name: string | undefined;
   #hasEnded = false;
+  #isRepeat = false;
 
   private constructor(node: RedisNode, first: ServerInfo) {
     this.node = node;
     this.#first = first;
-    this.isPresent();
+    this.#isPresent();
   }
 
   static of(node: RedisNode): Target | undefined {
@@ -79,8 +81,22 @@ class Target {
     return isFit ? new Target(node, status.server) : undefined;
   }
 
+  /** The first one is for whatever the node has: the caller may have flushed it since the last reading. */
+  nextDeclaration(): Declaration | undefined {
+    const isRepeat = this.#isRepeat;
+    this.#isRepeat = true;
+    if (!this.#isPresent()) return undefined;
+    if (this.#name !== undefined) return { onlyFor: isRepeat ? this.#name : undefined };
+    // A flush keeps the server's ids. So once this one may have run, nothing tells its incarnation from a later one.
+    return {
+      replied: (reply) => {
+        this.#hasEnded ||= reply.kind === "faulted" ? reply.sent : reply.kind === "admitted";
+      },
+    };
+  }
+
   /** Whether the node's last reading is of this incarnation. */
-  isPresent(): boolean {
+  #isPresent(): boolean {
     const { status } = this.node.guard;
     if (status.server === undefined) return false;
     this.#hasEnded ||= status.kind === "excluded" || !this.#isIn(status.server);
@@ -93,7 +109,7 @@ class Target {
     const { marker } = this.node.guard.status.server ?? {};
     // A declaration moves the start (A1), which tells it from an earlier one.
     this.#hasEnded ||= marker?.declared === "init" && marker.sinceUs !== this.#first.marker?.sinceUs;
-    this.isPresent();
+    this.#isPresent();
     return !this.#hasEnded && this.node.standing().needsOperator !== true;
   }
 

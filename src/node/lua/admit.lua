@@ -24,11 +24,12 @@
     14  history        the server's history (incarnation.lua), or '' to read it here
     15  skipsInfo      flag: believe `incarnation` and `evictedKeys`, and call no INFO
     16  evictedKeys    the server's count of evicted keys
+    17  onlyFor        the name of the incarnation that must continue (G4), or '' for any
 
   Reply  { the node's time in µs, STATUS, the marker }
     admitted      with the new marker
     otherVersion  with the marker of another version of holdfast, which stays (A3)
-    unadmitted    without a marker: the server is no primary, or not the one that the client read
+    unadmitted    without a marker: the server is no primary or not the one that the client read, or onlyFor has ended
     clock         without a marker: τ is outside the window
 ]]
 
@@ -213,7 +214,15 @@ local server = {
   evicted_keys = read_evicted_keys(),
   history = ARGV[ADMIT.history] ~= '' and ARGV[ADMIT.history] or read_history(server_info),
 }
-if is_continuing(marker, server, now_us) then
+local continues = is_continuing(marker, server, now_us)
+
+-- G4: a repeated declaration says nothing about a later incarnation.
+local only_for = ARGV[ADMIT.onlyFor]
+if only_for ~= '' and not (continues and marker[MARKER.incarnation] == only_for) then
+  return { now_us, STATUS.unadmitted }
+end
+
+if continues then
   renew_marker(marker, server, now_us)
 else
   marker = new_marker(marker, server, now_us)

@@ -21,6 +21,8 @@ export interface AdmitRequest {
   readonly tauUs: number;
   /** Declares that no lock is outstanding. `init` also applies to an incarnation that continues. */
   readonly declared: Declaration | undefined;
+  /** G4: the request is refused unless the incarnation of this name continues. Empty or missing for any. */
+  readonly onlyFor?: string | undefined;
   /** G6: an incarnation that began earlier counts as new. */
   readonly notBeforeUs: number;
   /** G8: the earliest start of the incarnation, judged by the client's clock; 0 if unknown. */
@@ -51,7 +53,7 @@ export const NEUTRAL_ADMISSION: Omit<AdmitRequest, "incarnation"> = {
 
 export type Admission =
   | { readonly kind: "admitted"; readonly nowUs: number; readonly marker: Marker }
-  /** The server's ids have changed: the client must read INFO again. */
+  /** The server's ids have changed, or `onlyFor` has ended: the client must read it again. */
   | { readonly kind: "other-incarnation"; readonly nowUs: number }
   | { readonly kind: "clock"; readonly nowUs: number }
   | { readonly kind: "other-version"; readonly nowUs: number; readonly version: string };
@@ -67,10 +69,12 @@ export function admit(
   if (request.incarnation !== `${runId}:${replicationId}`) return { kind: "other-incarnation", nowUs };
   if (isOutside(request.tauUs, nowUs, terms.clockWindowMs)) return { kind: "clock", nowUs };
   const leadUs = nowUs + terms.leadMs * 1_000;
-  const marker =
-    old !== undefined && isUnbroken(old, server, request, nowUs)
-      ? continuedMarker(old, request, nowUs, leadUs, evictedKeys)
-      : newMarker(old, request, nowUs, leadUs, evictedKeys);
+  const continues = old !== undefined && isUnbroken(old, server, request, nowUs);
+  if (request.onlyFor && !(continues && old.incarnation === request.onlyFor))
+    return { kind: "other-incarnation", nowUs };
+  const marker = continues
+    ? continuedMarker(old, request, nowUs, leadUs, evictedKeys)
+    : newMarker(old, request, nowUs, leadUs, evictedKeys);
   return { kind: "admitted", nowUs, marker: { ...marker, replicationId, history } };
 }
 

@@ -56,6 +56,7 @@ export const ADMIT = {
   history: "text",
   skipsInfo: "flag",
   evictedKeys: "number",
+  onlyFor: "text",
 } as const;
 
 /** See `Vote` and `Admission` for their meaning. */

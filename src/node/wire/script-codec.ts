@@ -207,7 +207,7 @@ export function admissionWire(
   { history = "", isAll, evictedKeys = 0 }: ReportedFacts = { isAll: false },
 ): Wire {
   terms.configuration?.assertDeclaration(request);
-  const { forgot, staleAfterMs } = request;
+  const { forgot, staleAfterMs, onlyFor } = request;
   return wireOfFields(ADMIT, {
     ...request,
     windowUs: terms.clockWindowMs * 1_000,
@@ -218,6 +218,7 @@ export function admissionWire(
     history,
     skipsInfo: isAll,
     evictedKeys,
+    onlyFor,
   });
 }
 

@@ -61,7 +61,12 @@ describe("an empty server", () => {
   test("an empty server has no quarantine under trust or after init", async () => {
     const [trusting, strict] = [single({ restartGuard: "trust" }), single()];
     for (const { fleet } of [trusting, strict]) await fleet.readAt(0);
-    await strict.admission.admit(strict.node, { resetsFloor: true });
+    const replies: string[] = [];
+    await strict.admission.admit(strict.node, {
+      resetsFloor: true,
+      replied: ({ kind }) => replies.push(kind),
+    });
+    expect(replies).toEqual(["admitted"]);
     expect(strict.node.requests.at(-1)).toMatchObject({ declared: "init", resetsFloor: true });
     for (const { fleet, node } of [trusting, strict])
       expect([node.status, node.quarantineLeftMs(fleet.clock.now())]).toMatchObject([

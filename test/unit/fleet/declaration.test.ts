@@ -68,6 +68,12 @@ test.each(["flushed", "restarted"])(
   },
 );
 
+test("a server that was flushed just before the call is declared", async () => {
+  const { simulation, init } = await newFleet();
+  simulation.server("n3").flush();
+  expect((await init()).states).toEqual(ALL);
+});
+
 test("a wrong clock delays init by three short rounds", async () => {
   const { simulation, init } = await newFleet();
   simulation.server("n3").stepClock(-5_000);

@@ -25,6 +25,15 @@ test("A2: a first marker records no TTLs, and its floor is the current time", ()
   expect(OLD).toMatchObject({ incarnation: "run:id:0", floor: 0, ttlMs: 0, earlierTtlMs: 0, turnUs: 0 });
 });
 
+test("G4: a declaration that names an incarnation is refused unless that one continues", () => {
+  const repeat = { declared: "init", onlyFor: OLD.incarnation } as const;
+  const refusal = { kind: "other-incarnation", nowUs: 9 };
+  expect(again(repeat, 9)).toMatchObject({ marker: { incarnation: OLD.incarnation, declared: "init" } });
+  expect(again({ ...repeat, onlyFor: "run:id:1" }, 9)).toEqual(refusal);
+  expect(again({ ...repeat, notBeforeUs: 1 }, 9)).toEqual(refusal);
+  expect(admit(undefined, SERVER, admissionOf("run:id", repeat), TERMS, 9)).toEqual(refusal);
+});
+
 test("A1: an admission without declarations leaves the marker unchanged", () => {
   expect(again({}, 5_000)).toEqual({ kind: "admitted", nowUs: 5_000, marker: OLD });
   expect(NEUTRAL_ADMISSION.tauUs).toBe(0);
