@@ -15,7 +15,7 @@ import { type AdmitRequest, NEUTRAL_ADMISSION } from "../node/memory/node-admiss
 import { ownKeysOf } from "../node/reserved-names.ts";
 import { admissionWire, admitCall } from "../node/wire/script-codec.ts";
 import type { Wire } from "../node/wire/wire.ts";
-import type { Connection } from "../redis/connection.ts";
+import { type Connection, ConnectionEndedError } from "../redis/connection.ts";
 import type { ClusterContext } from "./slot-node.ts";
 import { tagOf } from "./slots.ts";
 
@@ -115,13 +115,19 @@ function walkKeyOf({ server }: AdmittedMaster): string {
   return `${incarnationOf(server)} ${server.marker?.history === "" ? "unknown" : "known"}`;
 }
 
-/** G4: declares all slots of a master new. Returns those that it refused. */
+/** G4: declares all slots of a master new. Returns those whose declaration can't have run. */
 export function declareSlots(
   master: AdmittedMaster,
   terms: SafetyTerms,
   resetsFloor: boolean,
 ): Promise<number[]> {
-  return admitInBatches(master.slots, master, admitting(master, terms, { declared: "init", resetsFloor }));
+  const declare = admitting(master, terms, { declared: "init", resetsFloor });
+  return admitInBatches(master.slots, master, (slot, marker) =>
+    declare(slot, marker).catch((error: unknown) => {
+      // Only the reply may be lost. The slot could then vote, and be flushed before a repeat.
+      if (!(error instanceof ConnectionEndedError)) throw error;
+    }),
+  );
 }
 
 /** Returns the slots for which `admit` failed. */

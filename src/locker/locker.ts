@@ -358,7 +358,7 @@ export class Locker implements AsyncDisposable {
   /**
    * Ends all quarantines by declaring that no lock is outstanding, and resolves to each node's state. Call it once on a new fleet: calling
    * it while locks are held breaks their exclusion. It repeats late declarations for up to 5 s. Check the states: a node isn't declared
-   * if it's unreachable, has a wrong clock, or may have lost its data since the first try.
+   * if it's unreachable, has a wrong clock, or needs a repeat and may have lost its data meanwhile.
    *
    * `resetFences` unblocks keys whose fences lie in the future because a clock was ahead. Fences then go backwards, so also clear the fence
    * stored in each resource, or it will reject every write.

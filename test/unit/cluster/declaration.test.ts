@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 
 import { slotOf, tagOf } from "../../../src/cluster/slots.ts";
 import { Recorder } from "../../../src/lab/sim/recorder.ts";
+import type { SimServer } from "../../../src/lab/sim/server.ts";
 import { Simulation } from "../../../src/lab/sim/simulation.ts";
 import { planOf } from "../../../src/lab/sim/swarm.ts";
 import { ClusterDeployment } from "../../../src/lab/sim/topologies/cluster.ts";
@@ -12,8 +13,8 @@ import { ownKeysOf } from "../../../src/node/reserved-names.ts";
 /** The two slots of n1. The lower one reports for the master. */
 const SLOTS = ["red", "amber"].map(slotOf).sort((a, b) => a - b);
 
-/** n1 refuses its second slot for 100 ms. `meanwhile` runs at the end of that time. Resolves to the declarations of both slots. */
-async function declaredAfterRefusal(meanwhile: (flush: () => void) => void) {
+/** The declarations of both slots, after an `init` that `disturb` has prepared for. */
+async function declaredAfter(disturb: (server: SimServer, simulation: Simulation) => void) {
   const simulation = new Simulation({ seed: "init", nodes: 6 });
   const plan = planOf("init", ["cluster"]);
   const run = { plan, simulation, recorder: new Recorder(simulation) };
@@ -22,17 +23,24 @@ async function declaredAfterRefusal(meanwhile: (flush: () => void) => void) {
   const locker = createLocker({ mode: "cluster", restartGuard: "strict", knows: ["n1:6379"] });
   await simulation.pass(2_000);
   const server = simulation.server("n1");
-  const role = server.cluster!;
-  const refusalOf = (key: string) => (slotOf(key) === SLOTS[1] ? "TRYAGAIN" : role.refusalOf(key));
-  server.cluster = { ...role, refusalOf };
-  simulation.clock.at(simulation.clock.now() + 100, () => {
-    server.cluster = role;
-    meanwhile(() => server.flush());
-  });
+  disturb(server, simulation);
   await simulation.run(locker.init(), 30_000);
   return SLOTS.map((slot) => {
     const reply = server.execute("MGET", [ownKeysOf(tagOf(slot)).marker]) as { value: unknown[] };
     return parseMarker(reply.value[0])?.declared;
+  });
+}
+
+/** n1 refuses its second slot for 100 ms. `meanwhile` runs at the end of that time. */
+function declaredAfterRefusal(meanwhile: (flush: () => void) => void) {
+  return declaredAfter((server, simulation) => {
+    const role = server.cluster!;
+    const refusalOf = (key: string) => (slotOf(key) === SLOTS[1] ? "TRYAGAIN" : role.refusalOf(key));
+    server.cluster = { ...role, refusalOf };
+    simulation.clock.at(simulation.clock.now() + 100, () => {
+      server.cluster = role;
+      meanwhile(() => server.flush());
+    });
   });
 }
 
@@ -42,4 +50,17 @@ test("a slot that was refused is declared in the next turn", async () => {
 
 test("a master that was flushed between two turns is not declared", async () => {
   expect(await declaredAfterRefusal((flush) => flush())).toEqual([undefined, undefined]);
+});
+
+test("a slot whose reply was lost is not declared again, since a flush could precede the repeat", async () => {
+  let declarations = 0;
+  const declared = await declaredAfter((server) => {
+    const execute = server.execute.bind(server);
+    server.execute = (command, args) => {
+      const isDeclaration = args.includes("init") && args.includes(ownKeysOf(tagOf(SLOTS[1]!)).marker);
+      if (isDeclaration && ++declarations === 1) server.resetConnections();
+      return execute(command, args);
+    };
+  });
+  expect({ declared, declarations }).toEqual({ declared: ["init", "init"], declarations: 1 });
 });
