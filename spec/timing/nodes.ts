@@ -229,6 +229,8 @@ export const NODES: Model = {
         "read_time_us()": "1000 * now",
         "reported_ids ~= server_ids or not string.find(replication_info, 'role:master', 1, true)": "false",
         is_marker: "false",
+        // G4 only refuses more.
+        "only_for ~= '' and not (continues and marker[MARKER.incarnation] == only_for)": "false",
       },
     },
     newMarker: {
