@@ -2,6 +2,7 @@
 import type { Lease } from "../../lease/lease.ts";
 import type { TimedCall } from "../history/overtaking.ts";
 import { Prng } from "./prng.ts";
+import { semaphoreOf } from "./semaphores.ts";
 import { type Client, Simulation } from "./simulation.ts";
 
 export const CONTESTS = ["exclusive", "shared", "semaphore", "several keys"] as const;
@@ -138,7 +139,7 @@ class Contestant {
     const { isReader: shared, keys, polls } = this.#rival;
     if (this.#permits === 0)
       return polls ? locker.tryAcquire(keys, { shared }) : locker.acquire(keys, { shared });
-    const semaphore = locker.semaphore("a", { permits: this.#permits });
+    const semaphore = semaphoreOf(locker, "a", this.#permits);
     return polls ? semaphore.tryAcquire() : semaphore.acquire();
   }
 }
