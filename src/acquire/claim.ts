@@ -64,6 +64,8 @@ export interface Loss {
 
 export class Claim {
   #lostRaces = 0;
+  /** L8: with its release, pause and probe (C7), one lost vote costs as many round trips as three lost races. */
+  #hasLostDistantVote = false;
   #losses = 0;
   #staleInARow = 0;
   #slowestMs: number;
@@ -108,10 +110,11 @@ export class Claim {
     this.#losses++;
     if (wasNotified || why !== "held") this.#lostRaces++;
     this.#slowestMs = Math.max(this.#slowestMs, tookMs);
+    this.#hasLostDistantVote ||= why !== "held" && this.#slowestMs > NEAR_MS;
   }
 
   #isDue({ isSpare, wasQueued }: Loss): boolean {
-    if (isSpare) return this.#lostRaces >= SPARE_RACES_MAX;
+    if (isSpare) return this.#lostRaces >= SPARE_RACES_MAX || this.#hasLostDistantVote;
     if (this.#slowestMs > NEAR_MS) return true;
     return wasQueued ? this.#lostRaces >= RACES_MAX : this.#losses >= LOSSES_MAX;
   }

@@ -68,6 +68,14 @@ describe("L8: no waiter starves", () => {
     expect(turnsOf(calls, "p1")).toBeGreaterThanOrEqual(3);
   });
 
+  test.each([
+    [[30, 30, 0], 5],
+    [[30, 30, 30], 0],
+  ])("a client at %j ms gets a busy permit while the one that it claims stays held", async (ms, pauseMs) => {
+    const others = [rival([0, 0, 0], { holdMs: 1, pauseMs }), rival([0, 0, 0], { holdMs: 3_000 })];
+    expect(starvedCalls(await run([rival(ms, { holdMs: 5, pauseMs: 5 }), ...others], 2))).toEqual([]);
+  });
+
   test("three regions, each near a server of its own, get equal shares", async () => {
     const calls = await run([rival([0, 60, 90]), rival([60, 0, 120]), rival([90, 120, 0])]);
     const turns = ["p1", "p2", "p3"].map((name) => turnsOf(calls, name));
