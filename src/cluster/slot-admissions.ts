@@ -3,6 +3,7 @@
  * hours after a failover. Clients pick slots at random, and slow down where others have done the work.
  */
 import type { Timer } from "../clock/clock.ts";
+import { faultOf, mayHaveRun } from "../fleet/faults.ts";
 import { guardWords } from "../fleet/guard/admission-report.ts";
 import { namesIncarnationOf, reportedFacts } from "../fleet/guard/admission-rules.ts";
 import { ADMIT, runScript } from "../fleet/scripts/node-scripts.ts";
@@ -15,7 +16,7 @@ import { type AdmitRequest, NEUTRAL_ADMISSION } from "../node/memory/node-admiss
 import { ownKeysOf } from "../node/reserved-names.ts";
 import { admissionWire, admitCall } from "../node/wire/script-codec.ts";
 import type { Wire } from "../node/wire/wire.ts";
-import { type Connection, ConnectionEndedError } from "../redis/connection.ts";
+import type { Connection } from "../redis/connection.ts";
 import type { ClusterContext } from "./slot-node.ts";
 import { tagOf } from "./slots.ts";
 
@@ -125,7 +126,7 @@ export function declareSlots(
   return admitInBatches(master.slots, master, (slot, marker) =>
     declare(slot, marker).catch((error: unknown) => {
       // Only the reply may be lost. The slot could then vote, and be flushed before a repeat.
-      if (!(error instanceof ConnectionEndedError)) throw error;
+      if (!mayHaveRun(faultOf(error))) throw error;
     }),
   );
 }

@@ -2,12 +2,17 @@
 import type { Faulted } from "../node/lock-node.ts";
 import { ConnectionEndedError, NotServedError } from "../redis/connection.ts";
 import { hasRemedy, withRemedy } from "../redis/remedies.ts";
-import { otherTrouble, type Trouble, troubleOf } from "../redis/trouble.ts";
+import { otherTrouble, provesNotExecuted, type Trouble, troubleOf } from "../redis/trouble.ts";
 
 export function faultOf(error: unknown, trouble: Trouble = troubleOf(error)): Faulted {
   if (error instanceof ConnectionEndedError)
     return { kind: "faulted", reason: "unreachable", ...trouble, sent: true };
   return error instanceof NotServedError ? unsent("unreachable", error.message) : errorReply(trouble);
+}
+
+/** G4: whether a declaration may have run in spite of this fault. */
+export function mayHaveRun({ sent, cause }: Faulted): boolean {
+  return sent && !provesNotExecuted(cause);
 }
 
 export function oddReply(answer: unknown): Faulted {

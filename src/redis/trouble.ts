@@ -50,6 +50,11 @@ export function isMendedByRedial(cause: Cause): boolean {
   );
 }
 
+/** Any other error may come from a proxy, after the server has executed the request. */
+export function provesNotExecuted(cause: Cause | undefined): boolean {
+  return NOT_EXECUTED.some(([, each]) => each === cause);
+}
+
 /** No connection came about. */
 export function isUnreachable(cause: Cause): boolean {
   return cause === "nothing-listens" || cause === "no-route" || cause === "connect-timeout";

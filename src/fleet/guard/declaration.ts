@@ -5,6 +5,7 @@
 import type { Clock } from "../../clock/clock.ts";
 import { sleep, within } from "../../clock/latch.ts";
 import type { SafetyTerms } from "../../node/configuration.ts";
+import { mayHaveRun } from "../faults.ts";
 import type { Init } from "./admission.ts";
 import { incarnationOf, type ServerInfo } from "./node-status.ts";
 import type { RedisNode } from "../redis-node.ts";
@@ -18,7 +19,7 @@ const ROUNDS = 3;
 /** Lets a connection that has ended be replaced. */
 const PAUSE_MS = 100;
 
-type Declaration = Omit<Init, "resetsFloor">;
+type InitRequest = Omit<Init, "resetsFloor">;
 
 export interface DeclaringFleet {
   readonly nodes: readonly RedisNode[];
@@ -28,7 +29,7 @@ export interface DeclaringFleet {
   /** Settles when no node is being connected or admitted, within bounded time. */
   decided(): Promise<void>;
   /** Asks the node once, unless `wanted` gives nothing by the time that it can be asked. */
-  declare(node: RedisNode, wanted: () => Declaration | undefined): Promise<void>;
+  declare(node: RedisNode, wanted: () => InitRequest | undefined): Promise<void>;
 }
 
 export async function declareAll(fleet: DeclaringFleet): Promise<void> {
@@ -82,7 +83,7 @@ class Target {
   }
 
   /** The first one is for whatever the node has: the caller may have flushed it since the last reading. */
-  nextDeclaration(): Declaration | undefined {
+  nextDeclaration(): InitRequest | undefined {
     const isRepeat = this.#isRepeat;
     this.#isRepeat = true;
     if (!this.#isPresent()) return undefined;
@@ -90,7 +91,7 @@ class Target {
     // A flush keeps the server's ids. So once this one may have run, nothing tells its incarnation from a later one.
     return {
       replied: (reply) => {
-        this.#hasEnded ||= reply.kind === "faulted" ? reply.sent : reply.kind === "admitted";
+        this.#hasEnded ||= reply.kind === "faulted" ? mayHaveRun(reply) : reply.kind === "admitted";
       },
     };
   }

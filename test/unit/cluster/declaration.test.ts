@@ -52,15 +52,22 @@ test("a master that was flushed between two turns is not declared", async () => 
   expect(await declaredAfterRefusal((flush) => flush())).toEqual([undefined, undefined]);
 });
 
-test("a slot whose reply was lost is not declared again, since a flush could precede the repeat", async () => {
+test.each([
+  ["a lost reply", undefined, 1],
+  ["an error that a proxy may have sent", "ERR upstream failure", 1],
+  ["the server's own refusal", "TRYAGAIN", 2],
+])("a slot is declared again only if the first request can't have run: %s", async (_, error, expected) => {
   let declarations = 0;
   const declared = await declaredAfter((server) => {
     const execute = server.execute.bind(server);
     server.execute = (command, args) => {
       const isDeclaration = args.includes("init") && args.includes(ownKeysOf(tagOf(SLOTS[1]!)).marker);
-      if (isDeclaration && ++declarations === 1) server.resetConnections();
-      return execute(command, args);
+      if (!isDeclaration || ++declarations > 1) return execute(command, args);
+      if (error === "TRYAGAIN") return { error };
+      if (error === undefined) server.resetConnections();
+      const reply = execute(command, args);
+      return error === undefined ? reply : { error };
     };
   });
-  expect({ declared, declarations }).toEqual({ declared: ["init", "init"], declarations: 1 });
+  expect({ declared, declarations }).toEqual({ declared: ["init", "init"], declarations: expected });
 });
