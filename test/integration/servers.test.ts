@@ -140,31 +140,45 @@ async function commandsWithin(cluster: Cluster, ms: number): Promise<number> {
   return (await count()) - before;
 }
 
+/** Resolves once the server replies LOADING, to a function that lets it finish. It would take a minute by itself. */
+async function startLoading(node: ServerNode): Promise<() => Promise<void>> {
+  await node.cli("DEBUG", "POPULATE", 6_000, "filler", 1_024);
+  await configure(node, { "key-load-delay": 10_000, rdbcompression: "no" });
+  // A loading server replies only when it processes events, so make it do that after every key.
+  await node.cli("CONFIG", "SET", "loading-process-events-interval-bytes", 1_024);
+  const admin = new Redis(node.port, node.host);
+  cleanUp(() => admin.disconnect());
+  const reloaded = admin.call("DEBUG", "RELOAD").catch(String);
+  const isLoading = async () => /^loading:1/m.test(String(await node.cli("INFO", "persistence")));
+  await waitFor(isLoading, { what: "the server loads its data" });
+  return async () => {
+    // Before Redis 7, a loading server refuses this.
+    await configure(node, { "key-load-delay": 0 }).catch(() => {});
+    expect(await reloaded).toBe("OK");
+  };
+}
+
 describe("servers in the LOADING state", () => {
   test("acquire succeeds with one node LOADING, fails with the reason if all are, and held locks survive", async () => {
     const cluster = await servers(3, { args: ["--save", "3600 1"] });
-    const locker = await pioneer({ mode: "quorum", nodes: cluster.urls, ttlMs: 10_000 });
-    await Promise.all(cluster.nodes.map((node) => node.cli("DEBUG", "POPULATE", 600, "filler", 2_000)));
-    for (const node of cluster.nodes) {
-      await configure(node, { "key-load-delay": 2_000, rdbcompression: "no" });
-      // A loading server replies only when it processes events, so make it do that after every key.
-      await node.cli("CONFIG", "SET", "loading-process-events-interval-bytes", 1_024);
-    }
-    const [first, ...others] = cluster.nodes;
-    const reload = (node?: ServerNode) => Promise.resolve(node?.cli("DEBUG", "RELOAD"));
-    let isLoading = true;
-    const firstLoading = reload(first).finally(() => (isLoading = false));
-    await sleep(100);
+    // The lock will be on two nodes only, so one slow reply would leave `verify` without a finding.
+    const locker = await pioneer({
+      mode: "quorum",
+      nodes: cluster.urls,
+      ttlMs: 120_000,
+      nodeTimeoutMs: 5_000,
+    });
+    const finishFirst = await startLoading(cluster.nodes[0]!);
     const lease = await locker.acquire(KEY, { autoExtend: true });
-    expect(isLoading).toBe(true);
-    await firstLoading;
 
-    const allLoading = Promise.all([first, ...others].map(reload));
-    await sleep(100);
+    const finishOthers = await Promise.all(cluster.nodes.slice(1).map(startLoading));
     const error = await failure(locker.acquire("other", { waitMs: 100 }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
     expect(error.nodes?.map(({ detail }) => detail).join()).toContain("LOADING");
-    await allLoading;
+    await Promise.all([finishFirst, ...finishOthers].map((finish) => finish()));
+    await waitFor(() => locker.nodes().every(({ state }) => state === "admitted"), {
+      what: "all nodes vote",
+    });
     expect(await lease.verify()).toBe("held");
     expect((await lease.release()).outcome).toBe("released");
   });
