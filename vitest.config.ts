@@ -130,6 +130,8 @@ export default defineConfig({
           exclude: [contract, integration, chaos, releases, ...(isQuick ? [judge] : [])],
           ...common,
           setupFiles: [...common.setupFiles, "test/harness/step-aside.ts"],
+          // More seeds of the same tests would take CI beyond its 35 minutes. The release check runs them, with `test:all`.
+          env: isWhole && !isRest ? {} : { HOLDFAST_TEST_EXTENT: "quick" },
         },
       },
       {
