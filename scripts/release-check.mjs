@@ -95,7 +95,7 @@ function seedIn(folder) {
 }
 
 /**
- * Each check has a file of its own, so that runs of different checks can share a clone.
+ * Each check has a file of its own, so that runs of different checks can share a clone, unless one rebuilds dist/ under another.
  *
  * @param {string} name
  * @param {string} seed
