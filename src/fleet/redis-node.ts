@@ -30,6 +30,7 @@ import type { StepFacts } from "./schedule/next-step.ts";
 import { PendingReleases, RETRIES_MAX } from "./schedule/pending-releases.ts";
 import { longQuarantineTtlMs } from "./guard/quarantine-ttl.ts";
 import { ScriptCalls } from "./scripts/script-calls.ts";
+import { writeUnlessPremature } from "./scripts/stored-mandate.ts";
 import { isUnchanged, weaknessOf } from "./guard/server-info.ts";
 import { ServerReadings } from "./guard/server-readings.ts";
 import { SpentRecords } from "./schedule/spent-records.ts";
@@ -352,7 +353,8 @@ export class RedisNode implements LockNode {
       changed: this.#events.changed,
       replicasFellShort: () => this.#reportShortage(),
       admit: (request) => (this.#dryRun ?? this.scripts).admit(request).then(noted),
-      writeMandate: (request) => (this.#dryRun ?? this.scripts).writeMandate(request).then(noted),
+      writeMandate: (request) =>
+        writeUnlessPremature(this.#connection, this.#dryRun ?? this.scripts, request).then(noted),
       faultOf: (error = new ConnectionEndedError()) => faultOf(error),
     };
   }

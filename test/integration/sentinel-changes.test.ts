@@ -8,6 +8,7 @@ import { expect, test } from "vitest";
 import { createLocker, type Locker, type NodeInput } from "../../src/index.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { type ServerNode, startNode } from "../../src/lab/chaos/servers/cluster.ts";
+import { mandateKey, mandateText, parseMandate } from "../../src/mandate/record.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { startSentinel } from "../harness/sentinel.ts";
 
@@ -112,4 +113,23 @@ test("a single try gets its lock after a NAT has dropped every idle connection w
   await waitFor(isIdle, { what: "the connection is idle" });
   generation++;
   expect(await locker.tryAcquire("k")).toBeDefined();
+});
+
+test("a process that reaches only a new Sentinel keeps the record's epoch until that Sentinel is 3 s old", async () => {
+  const primary = await server();
+  const former = await sentinelOf(primary);
+  await (await lockerOn(behind([former]))).close();
+  await former.stop();
+  const [key = ""] = (await primary.cli("KEYS", mandateKey("*"))) as string[];
+  const stored = async () => parseMandate(await primary.cli("GET", key))!;
+  await primary.cli("SET", key, mandateText({ ...(await stored()), epoch: 2 }));
+
+  const startedUs = Date.now() * 1_000;
+  const nodes = [behind([await sentinelOf(primary)])];
+  const locker = createLocker({ mode: "single", restartGuard: "strict", waitMs: Infinity, nodes });
+  cleanUp(() => locker.close({ withinMs: 0 }));
+  expect(await locks(locker)).toBe("locked");
+  const { epoch, sinceUs } = await stored();
+  expect(epoch).toBe(0);
+  expect(sinceUs - startedUs).toBeGreaterThanOrEqual(3_000_000);
 });

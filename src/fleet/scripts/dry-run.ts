@@ -1,12 +1,6 @@
 /** For the command line: computes what ADMIT and MANDATE would store, so that a locker decides as any other and writes nothing. */
 import type { Clock } from "../../clock/clock.ts";
-import {
-  mandateKey,
-  type MandateRecord,
-  parseMandate,
-  recordMandate,
-  type RecordRequest,
-} from "../../mandate/record.ts";
+import { type MandateRecord, recordMandate, type RecordRequest } from "../../mandate/record.ts";
 import type { SafetyTerms } from "../../node/configuration.ts";
 import type { Faulted, Marker } from "../../node/lock-node.ts";
 import { markerText } from "../../node/marker-text.ts";
@@ -14,6 +8,7 @@ import { type Admission, admit, type AdmitRequest } from "../../node/memory/node
 import type { Connection } from "../../redis/connection.ts";
 import type { ServerInfo } from "../guard/node-status.ts";
 import { faultOf } from "../faults.ts";
+import { storedMandate } from "./stored-mandate.ts";
 
 export class DryRun {
   readonly #connection: Connection;
@@ -55,9 +50,7 @@ export class DryRun {
 
   async writeMandate(request: RecordRequest): Promise<MandateRecord | Faulted> {
     try {
-      const reply = await this.#connection.call("MGET", mandateKey(this.#connection.name));
-      const stored = parseMandate(Array.isArray(reply) ? reply[0] : undefined);
-      return recordMandate(stored, request, this.#nowUs());
+      return recordMandate(await storedMandate(this.#connection), request, this.#nowUs());
     } catch (error) {
       return faultOf(error);
     }

@@ -53,6 +53,7 @@ export class SimSentinel extends SimServer {
           ip,
           runid: this.primaryRunId,
           "down-after-milliseconds": this.downAfterMs,
+          "role-reported-time": Math.floor(this.uptimeMs),
           "config-epoch": this.epoch,
           "num-other-sentinels": this.others,
         });

@@ -219,6 +219,10 @@ export class SimServer {
     return Math.floor((wallMs + (this.#clock.now() - at) * rate) * 1_000);
   }
 
+  protected get uptimeMs(): number {
+    return this.#clock.now() - this.#facts.startedAt;
+  }
+
   /** How far the server's wall clock is ahead of the true time, in ms. */
   get skewMs(): number {
     return this.nowUs() / 1_000 - EPOCH_MS - this.#clock.now();
@@ -417,7 +421,7 @@ export class SimServer {
       case "WAIT":
         return { value: this.replicas };
       case "MGET":
-        return this.#readMarker(String(args[0]));
+        return this.#readOwnKey(String(args[0]));
       case "PUBLISH":
         this.#facts.offset++;
         return {
@@ -450,9 +454,11 @@ export class SimServer {
     return new Database(this.#facts, this.#notify, () => this.cluster !== undefined);
   }
 
-  #readMarker(key: string): Reply {
+  #readOwnKey(key: string): Reply {
     const error = this.cluster?.refusalOf(key);
     if (error !== undefined) return { error };
+    const record = this.#mandates.get(key);
+    if (record !== undefined) return { value: [mandateText(record)] };
     const { marker } = this.#data.of(key);
     return { value: [marker === undefined ? null : markerText(marker)] };
   }
@@ -594,7 +600,7 @@ export class SimServer {
       `master_replid:${replicationId}`,
       `master_repl_offset:${this.offset}`,
       ...(this.cluster === undefined ? [] : ["redis_mode:cluster"]),
-      `uptime_in_seconds:${Math.floor((this.#clock.now() - this.#facts.startedAt) / 1_000)}`,
+      `uptime_in_seconds:${Math.floor(this.uptimeMs / 1_000)}`,
       `sync_full:${this.#facts.syncs}`,
       "sync_partial_ok:0",
       `connected_slaves:${this.acknowledged.size}`,

@@ -19,6 +19,9 @@ const ANNOUNCEMENTS = ["+promoted-slave", "+switch-master", "+sentinel"];
  */
 const MEMORY_MS = 5_000;
 
+/** A Sentinel that has watched its primary for this long has had a hello message from every other that it can hear. */
+const NEW_MS = 3_000;
+
 const HIDES_ITSELF = otherTrouble("it must answer SENTINEL MASTER, and SENTINEL MYID or INFO");
 
 /** A Sentinel that another one knows. */
@@ -48,6 +51,8 @@ export class SentinelPeer {
   others: readonly OtherSentinel[] = [];
   downAfterMs: number | undefined;
   reachesPrimary = false;
+  /** Whether it had only just begun to watch the primary when it last replied. */
+  isNew = false;
   /** The poll to which `view` replied; 0 once its session has ended. */
   viewPoll = 0;
   /** The last poll during which a dial or a question failed. The end of a session is no failure: an idle one may have been dropped. */
@@ -176,6 +181,7 @@ export class SentinelPeer {
     if (setSize === view.setSize) this.#countedAt = now;
     this.view = { ...view, setSize };
     this.downAfterMs = Number(details.get("down-after-milliseconds")) || undefined;
+    this.isNew = Number(details.get("role-reported-time")) < NEW_MS;
     this.reachesPrimary = isConnected(details);
     this.fault = view.id === undefined ? HIDES_ITSELF : undefined;
   }

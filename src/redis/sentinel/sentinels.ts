@@ -83,6 +83,11 @@ export class Sentinels implements Authority {
     return Math.max(0, ...this.#repliedSince(1).map(({ downAfterMs }) => downAfterMs ?? 0)) || undefined;
   }
 
+  /** Whether none of those that reply is old enough to have heard from the rest of its set. */
+  get areAllNew(): boolean {
+    return this.#repliedSince(1).every(({ isNew }) => isNew);
+  }
+
   /** Opens a session to the primary, after at least one Sentinel has named it anew. */
   async open(terms: DialTerms): Promise<Session> {
     const { signal } = terms;

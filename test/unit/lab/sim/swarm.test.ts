@@ -22,9 +22,8 @@ test.each(["1006291518455", "1006291518473"])(
   },
 );
 
-// This shows a fault that is still there. A Sentinel that knows no other yet names the primary at epoch 0, which renews the record (P5).
-test("L6 is violated if a new process reaches only a Sentinel that has just started", async () => {
-  expect((await runSeed("1939384609826", ["any"])).violations).toMatchObject([{ property: "L6" }]);
+test("L6 holds if a new process reaches only a Sentinel that has just started", async () => {
+  expect((await runSeed("1939384609826", ["any"])).violations).toEqual([]);
 });
 
 test.each([
