@@ -166,23 +166,24 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
   async init(resetsFences = false): Promise<readonly FleetNodeState[]> {
     const { clock, terms } = this.#context;
     await within(clock, 2 * terms.times.connectTimeoutMs, this.opened());
+    const reporting = this.#reporters.map(({ number }) => number);
     await Promise.all(this.#reporters.map(({ fleet }) => fleet.init(resetsFences)));
-    await this.#declareAll(resetsFences);
+    await this.#declareAllBut(reporting, resetsFences);
     return this.state();
   }
 
   /**
    * G4: declares the slots of each master while the incarnation that its reporter has declared lasts. Only refused slots, which may have
-   * moved, are tried again. A slot that is missed stays in quarantine, which is safe.
+   * moved, are tried again: a declared one may have voted, and been flushed. A slot that is missed stays in quarantine, which is safe.
    */
-  async #declareAll(resetsFences: boolean): Promise<void> {
+  async #declareAllBut(declared: readonly number[], resetsFences: boolean): Promise<void> {
     const { clock, terms } = this.#context;
     const declaredIn = ({ server: { marker } }: AdmittedMaster) =>
       marker?.declared === "init" ? marker.incarnation : undefined;
     const first = this.#admittedMasters().flatMap((master) => declaredIn(master) ?? []);
     let left: ReadonlySet<number> | undefined;
     for (let turns = 1; ; turns++) {
-      const isLeft = (slot: number) => left?.has(slot) ?? true;
+      const isLeft = (slot: number) => left?.has(slot) ?? !declared.includes(slot);
       const masters = this.#admittedMasters()
         .filter((master) => first.some((name) => name === declaredIn(master)))
         .map((master) => ({ ...master, slots: master.slots.filter(isLeft) }));

@@ -2,7 +2,7 @@
 import type { Faulted } from "../node/lock-node.ts";
 import { ConnectionEndedError, NotServedError } from "../redis/connection.ts";
 import { hasRemedy, withRemedy } from "../redis/remedies.ts";
-import { otherTrouble, provesNotExecuted, type Trouble, troubleOf } from "../redis/trouble.ts";
+import { otherTrouble, provesNoWrite, type Trouble, troubleOf } from "../redis/trouble.ts";
 
 export function faultOf(error: unknown, trouble: Trouble = troubleOf(error)): Faulted {
   if (error instanceof ConnectionEndedError)
@@ -12,7 +12,7 @@ export function faultOf(error: unknown, trouble: Trouble = troubleOf(error)): Fa
 
 /** G4: whether a declaration may have run in spite of this fault. */
 export function mayHaveRun({ sent, cause }: Faulted): boolean {
-  return sent && !provesNotExecuted(cause);
+  return sent && !provesNoWrite(cause);
 }
 
 export function oddReply(answer: unknown): Faulted {

@@ -50,9 +50,17 @@ export function isMendedByRedial(cause: Cause): boolean {
   );
 }
 
-/** Any other error may come from a proxy, after the server has executed the request. */
-export function provesNotExecuted(cause: Cause | undefined): boolean {
-  return NOT_EXECUTED.some(([, each]) => each === cause);
+/** A server gives these only before a script's first write. Any other error may come from a proxy, after the server has executed the request. */
+export function provesNoWrite(cause: Cause = "other"): boolean {
+  const refusals: readonly Cause[] = [
+    "loading",
+    "replica",
+    "out-of-memory",
+    "busy",
+    "cannot-save",
+    "lacks-replicas",
+  ];
+  return refusals.includes(cause) || NOT_EXECUTED.some(([, each]) => each === cause);
 }
 
 /** No connection came about. */

@@ -55,7 +55,8 @@ test("a master that was flushed between two turns is not declared", async () => 
 test.each([
   ["a lost reply", undefined, 1],
   ["an error that a proxy may have sent", "ERR upstream failure", 1],
-  ["the server's own refusal", "TRYAGAIN", 2],
+  ["a slot that moves", "TRYAGAIN", 2],
+  ["a refused write", "NOREPLICAS Not enough good replicas to write.", 2],
 ])("a slot is declared again only if the first request can't have run: %s", async (_, error, expected) => {
   let declarations = 0;
   const declared = await declaredAfter((server) => {
@@ -63,11 +64,26 @@ test.each([
     server.execute = (command, args) => {
       const isDeclaration = args.includes("init") && args.includes(ownKeysOf(tagOf(SLOTS[1]!)).marker);
       if (!isDeclaration || ++declarations > 1) return execute(command, args);
-      if (error === "TRYAGAIN") return { error };
+      if (error?.startsWith("ERR") === false) return { error };
       if (error === undefined) server.resetConnections();
       const reply = execute(command, args);
       return error === undefined ? reply : { error };
     };
   });
   expect({ declared, declarations }).toEqual({ declared: ["init", "init"], declarations: expected });
+});
+
+test("every slot is declared once, also the one that reports for its master", async () => {
+  const markers = SLOTS.map((slot) => ownKeysOf(tagOf(slot)).marker);
+  const written: string[] = [];
+  await declaredAfter((server) => {
+    const execute = server.execute.bind(server);
+    server.execute = (command, args) => {
+      const reply = execute(command, args);
+      if (args.includes("init") && "value" in reply)
+        written.push(...markers.filter((key) => args.includes(key)));
+      return reply;
+    };
+  });
+  expect(written).toEqual(markers);
 });
