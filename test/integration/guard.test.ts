@@ -434,6 +434,10 @@ describe.skipIf(clockShimUnavailable())("clock corrections", () => {
   test("a key whose fence came from a clock an hour ahead is blocked until init({ resetFences: true })", async () => {
     const cluster = await servers(1, { clockShim: true });
     const node = nth(cluster, 0);
+    // G8: a client that has just begun the incarnation would correct the marker for the step, and so raise the floor of all keys.
+    const first = single(node.url, { restartGuard: "trust" });
+    await first.ready();
+    await first.close();
     const mine = single(node.url, { restartGuard: "trust" });
     await mine.ready();
     await mine.using("untouched", () => {});
