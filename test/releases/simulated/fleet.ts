@@ -28,8 +28,19 @@ export interface Fleet {
   readonly start: (name: string, options: Partial<LockerOptions>) => Client;
 }
 
+const TODAY = { Locker, Servers, SystemClock };
+/** Their lockers share no connections, and never ask for `servers`. */
+const WITHOUT_SERVERS: readonly Release[] = ["0.1.0", "0.2.0"];
+
+/** A locker only works with the connections of its own version. */
+async function buildOf(release: Release): Promise<typeof TODAY> {
+  const shared = WITHOUT_SERVERS.includes(release) ? [] : ["redis/servers.js", "clock/system-clock.js"];
+  const modules = ["locker/locker.js", ...shared].map((file) => releasedModule(release, file));
+  return Object.assign({}, ...(await Promise.all(modules))) as typeof TODAY;
+}
+
 export async function fleetOf(release: Release, seed: string, nodes: number): Promise<Fleet> {
-  const released = await releasedModule<{ Locker: typeof Locker }>(release, "locker/locker.js");
+  const released = await buildOf(release);
   const lua = await redis;
   const prng = new Prng(`clients of ${seed}`);
   const simulation = new Simulation({ seed, nodes });
@@ -48,18 +59,19 @@ export async function fleetOf(release: Release, seed: string, nodes: number): Pr
       observer: (event: HoldfastEvent) => void events.push(event),
       ...more,
     } as LockerOptions;
-    const registry = new Servers(new SystemClock(process.clocks()), () => place.prng.next());
+    const build = name.startsWith("released") ? released : TODAY;
+    let registry: Servers | undefined;
     const environment = {
       clocks: () => process.clocks(),
       entropy: entropyFrom(prng.fork(`chance of ${name}`)),
       memory: (fenceTtlMs: number) => new MemoryNode(() => process.micros(), fenceTtlMs),
-      servers: () => registry,
+      servers: () =>
+        (registry ??= new build.Servers(new build.SystemClock(process.clocks()), () => place.prng.next())),
       warn: () => {},
       // The name of `warn` in the releases.
       warnOfQuarantine: () => {},
     };
-    const Build = name.startsWith("released") ? released.Locker : Locker;
-    return { name, process, events, locker: new Build(options, environment) };
+    return { name, process, events, locker: new build.Locker(options, environment) };
   };
   return { simulation, servers, start };
 }
