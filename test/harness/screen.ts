@@ -18,7 +18,9 @@ class Screen {
 
   constructor(columns: number, rows: number, env: Readonly<Record<string, string>>, cleanUp: CleanUp) {
     const size = ["-x", String(columns), "-y", String(rows)];
-    const shell = Object.entries(env).map(([name, value]) => `${name}=${value}`);
+    // Typed in full, a long path would wrap, and scroll the command off the screen.
+    const variables = { ...env, NODE: process.execPath, MAIN: CLI_MAIN };
+    const shell = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
     this.#tmux("-f", "/dev/null", "new-session", "-d", ...size, "env", ...shell, "PS1=ready$ ", "sh");
     cleanUp(() => this.#tmux("kill-server"));
   }
@@ -31,7 +33,7 @@ class Screen {
 
   /** Types this command, and Enter. */
   holdfast(...args: string[]): void {
-    this.type(`${process.execPath} ${CLI_MAIN} ${args.join(" ")}`, "Enter");
+    this.type(`"$NODE" "$MAIN" ${args.join(" ")}`, "Enter");
   }
 
   type(...keys: string[]): void {

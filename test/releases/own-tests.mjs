@@ -43,7 +43,6 @@ const filters = process.argv.slice(2);
 // Ctrl-C ends the step that is running, and this script survives to remove the folder.
 const interrupted = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => interrupted.abort());
-// A short name: tests type this path into a terminal, and expect their command on one line.
 const tree = realpathSync(mkdtempSync(join(tmpdir(), "hf-")));
 try {
   execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: root, stdio: "inherit" });
@@ -65,12 +64,14 @@ try {
   rmSync(tree, { recursive: true });
 }
 
-/** The release's files, with today's packages. */
+/** The release's files, with today's packages, and without the known faults of its tests. */
 function checkOut() {
   const archive = join(tree, "release.tar");
   if (spawnSync("git", ["archive", "--output", archive, plan.commit], { cwd: root }).status !== 0)
     throw new Error(`this clone lacks the commit ${plan.commit} of ${release}: run git fetch --unshallow`);
   execFileSync("tar", ["-xf", archive], { cwd: tree });
+  const patch = join(here, release, "own-tests.patch");
+  if (existsSync(patch)) execFileSync("git", ["apply", patch], { cwd: tree });
   for (const packages of ["node_modules", "test/node_modules"])
     if (existsSync(join(root, packages))) symlinkSync(join(root, packages), join(tree, packages));
 }
