@@ -140,6 +140,8 @@ export class Collector {
       // Sent together, so each node runs the acquire right after the releases.
       const releases = releaseAll(taken);
       const outcome = await tryTogether();
+      // S6: a release may wait for a slow node, which would use up the new lease's validity.
+      if (outcome instanceof Lease) return outcome;
       await releases;
       // A release may have waited for an extension (K5) or for the limit (C8), so that our own slots denied the acquire.
       const holders = new Set(taken.flatMap((each) => (each instanceof Lease ? each.holder : [])));

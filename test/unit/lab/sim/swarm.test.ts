@@ -22,6 +22,10 @@ test.each(["1006291518455", "1006291518473"])(
   },
 );
 
+test("S6 holds for all permits if the release of a collected slot is slow", async () => {
+  expect((await runSeed("1663202492435", ["any"])).violations).toEqual([]);
+});
+
 test("L6 holds if a new process reaches only a Sentinel that has just started", async () => {
   expect((await runSeed("1939384609826", ["any"])).violations).toEqual([]);
 });
