@@ -41,8 +41,7 @@ const HERE: ServerPlace = { host: "127.0.0.1", enter: (program, args) => [progra
 /** `up` answers, `paused` is stopped by a signal, `dead` has no process. */
 export type ServerState = "up" | "paused" | "dead";
 
-/** Only catches a hang. The probe needs several turns of the event loop, which take seconds each in a process under load. */
-const START_TIMEOUT_MS = 60_000;
+const START_TIMEOUT_MS = 10_000;
 const LOG_CHARACTERS = 4_000;
 
 /** A local process, a process in a namespace, or a container. */
