@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, statSync } from "node:fs";
+import { mkdirSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 
 import { messageOf, shown } from "../text.ts";
@@ -7,7 +7,7 @@ import { messageOf, shown } from "../text.ts";
 export function makeFolder(path: string): void {
   if (isFolder(path)) return;
   const above = dirname(path);
-  if (above !== path && !existsSync(above)) makeFolder(above);
+  if (above !== path) makeFolder(above);
   try {
     mkdirSync(path);
   } catch (error) {
@@ -17,6 +17,12 @@ export function makeFolder(path: string): void {
   }
 }
 
+/** Throws ENOTDIR below a file, which `throwIfNoEntry: false` hides on Node 24. */
 function isFolder(path: string): boolean {
-  return existsSync(path) && statSync(path).isDirectory();
+  try {
+    return statSync(path).isDirectory();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return false;
+    throw error;
+  }
 }
