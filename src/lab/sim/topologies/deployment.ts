@@ -122,7 +122,8 @@ export abstract class Deployment {
 
   /** REPLICAOF. The replica keeps its data until it reaches its new primary. */
   protected follow(replica: SimServer, primary: SimServer): void {
-    if (this.#sources.get(replica) === primary) return;
+    // The nemesis restarts a replica as a primary, as if its configuration file had not been rewritten.
+    if (replica.isReplica && this.#sources.get(replica) === primary) return;
     this.#sources.set(replica, primary);
     // S9: the copy brings back locks whose release only this server got.
     if (!replica.isReplica)
