@@ -10,6 +10,8 @@ const QUARANTINE_END = /(?:in quarantine for|may vote in) (\d+) ms/g;
 
 /** A message may rest on a failed dial from before a repair: the longest reconnect delay, and a connect timeout. */
 export const STALE_MS = 2_000;
+/** While servers hang, that dial and the next can each take two connect timeouts, and no server has seen the repair before. */
+const STALE_IN_FAULTS_MS = 5_000;
 /** A stated end may be off by clock drift and a few round trips. */
 const EARLY_MS = 150;
 /** A client checks a node whose quarantine has ended, and retries, within this time. */
@@ -23,12 +25,13 @@ export function falseMessages(history: History): Finding[] {
   return eventsOf(history, "told").flatMap((told) => {
     const later = probes.filter(({ client, startedAt }) => client === told.client && startedAt >= told.at);
     const grant = later.find(({ isGranted }) => isGranted);
-    const staleFrom = (told.since ?? told.at) - STALE_MS;
+    const steady = steadyAt(times, told.at);
+    const staleFrom = (told.since ?? told.at) - (steady === undefined ? STALE_IN_FAULTS_MS : STALE_MS);
     const isRepaired = repairs.some(({ at }) => at >= staleFrom && at <= (grant?.at ?? Infinity));
     if (isRepaired) return [];
     if (grant !== undefined && HOPELESS.test(told.message))
       return found(told, `but got a lock ${(grant.at - told.at).toFixed(0)} ms later, without an operator`);
-    return falseQuarantineEnd(told, later, steadyAt(times, told.at));
+    return falseQuarantineEnd(told, later, steady);
   });
 }
 

@@ -6,6 +6,7 @@ import { lease, releasing } from "./histories.ts";
 /** Fit from 0: processes have settled at 4 s, and locks must be back at 20 s. */
 const FIT = { at: 0, type: "steady", isFit: true, settleMs: 4_000, returnMs: 20_000 } as const;
 const UNFIT = { ...FIT, isFit: false } as const;
+const REPAIR = { at: 20, type: "repaired", action: "logs in" } as const;
 const HOPELESS = '"k" could not be acquired, and waiting will not help';
 const QUARANTINED = "n1: in quarantine for 5000 ms more";
 
@@ -66,9 +67,10 @@ export const PROGRESSING: readonly (readonly [string, History])[] = [
   ],
   ["a lease that had to survive and was released", [...survivor, releasing("a#1", 50)]],
   ["a lease that was lost and did not have to survive", [...lease("a#1", 0, 10), lost]],
+  ["a hopeless call, a repair and then a lock", [told(10, HOPELESS), REPAIR, probe(30, 31, true)]],
   [
-    "a hopeless call, a repair and then a lock",
-    [told(10, HOPELESS), { at: 20, type: "repaired", action: "logs in" }, probe(30, 31, true)],
+    "a hopeless call 3 s after a repair, while a server hangs",
+    [FIT, fault(10), REPAIR, told(3_020, HOPELESS), probe(6_000, 6_001, true)],
   ],
   ["a quarantine that ends when the error said", [FIT, told(5_000, QUARANTINED), probe(5_000, 10_100, true)]],
   [
@@ -122,6 +124,16 @@ export const STALLED: readonly (readonly [string, History, ProgressProperty[]])[
     ["L5", "L6"],
   ],
   ["a lease that had to survive and was lost", [...survivor, lost], ["L7"]],
+  [
+    "a hopeless call 3 s after a repair, on steady servers",
+    [FIT, REPAIR, told(3_020, HOPELESS), probe(6_000, 6_001, true)],
+    ["T1"],
+  ],
+  [
+    "a hopeless call over 5 s after a repair, while a server hangs",
+    [FIT, fault(10), REPAIR, told(5_021, HOPELESS), probe(6_000, 6_001, true)],
+    ["T1"],
+  ],
   ["a hopeless call, and then a lock without a repair", [told(10, HOPELESS), probe(30, 31, true)], ["T1"]],
   [
     "a quarantine that ends earlier than the error said",

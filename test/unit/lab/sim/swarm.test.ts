@@ -30,6 +30,14 @@ test("L6 holds if a new process reaches only a Sentinel that has just started", 
   expect((await runSeed("1939384609826", ["any"])).violations).toEqual([]);
 });
 
+test("a provider demotes a replaced primary that has restarted as a primary", async () => {
+  expect((await runSeed("6243550811745", ["any"])).violations).toEqual([]);
+});
+
+test("T1 holds if the dials before and after a new password both hang", async () => {
+  expect((await runSeed("6243550819022", ["any"])).violations).toEqual([]);
+});
+
 test.each([
   ["fixed seeds", 1, {}],
   // The client's clock catches up with the nodes, and thereby ends a lease.
