@@ -7,7 +7,7 @@ import { BaseSequencer } from "vitest/node";
 
 /** Each takes minutes with `npm run test:all`. */
 const LONGEST =
-  /chaos\/scenarios|integration\/(?:cluster|faults|scripts)\.test|lab\/sim\/(?:variants|simulation|swarm)\.test/;
+  /chaos\/scenarios|integration\/(?:cluster|faults|lease-outlives|scripts)\.test|lab\/sim\/(?:variants|simulation|swarm)\.test/;
 /** Names of projects. */
 const ORDER = ["integration", "contract", "unit", "proofs"];
 

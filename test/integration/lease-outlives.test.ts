@@ -128,7 +128,8 @@ function rival(locker: Locker, won: string[]): Promise<unknown> {
 /** A command that runs until its standard input ends. */
 const JOB = [process.execPath, "-e", "console.log('started'); process.stdin.resume()"];
 
-describe.concurrent("a lease goes on with its fence, and no rival gets its key", () => {
+// One case at a time: holders, rivals and the proxy share this event loop, and four cases need more than half of a core.
+describe("a lease goes on with its fence, and no rival gets its key", () => {
   test.for<[string, Start]>([
     ["through a planned Sentinel failover", behindSentinels("planned")],
     ["through a crash that the Sentinels repair", behindSentinels("crash")],
@@ -189,7 +190,7 @@ function inARow(restart: (node: ChaosNode) => Promise<void>) {
   };
 }
 
-describe.concurrent("a quorum's lease goes on with its fence, and no rival gets its key", () => {
+describe("a quorum's lease goes on with its fence, and no rival gets its key", () => {
   test.for<[string, number, ReturnType<typeof inARow>]>([
     [
       "all restart at once",
