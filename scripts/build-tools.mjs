@@ -33,7 +33,7 @@ const PROGRAMS = [
 /** These measure packages as their users load them. */
 const BENCHMARKS = [
   ...["chaos", "growth", "hand-over", "profile", "soak", "speed"].map((name) => `benchmarks/${name}/main`),
-  ...["growth", "hand-over", "round-trips", "speed"].map((name) => `benchmarks/${name}/worker`),
+  ...["growth", "hand-over", "round-trips", "soak", "speed"].map((name) => `benchmarks/${name}/worker`),
 ];
 /** Imported by programs that tests generate. */
 const MODULES = [...Object.values(ENTRIES).map((file) => `src/${file}`), "src/lab/chaos/machine/processes"];

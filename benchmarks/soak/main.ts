@@ -2,11 +2,12 @@
  * `npm run soak`: looks for leaks while many clients lock changing keys and nodes restart empty in turn. Samples heap, sockets,
  * timers and listeners every five seconds, after a full collection, and keeps each minute's maximum.
  */
-import { EventEmitter } from "node:events";
+import { type ChildProcess, fork } from "node:child_process";
+import { EventEmitter, once } from "node:events";
 
 import { createLocker, type Locker } from "../../src/index.ts";
+import { builtScript } from "../../src/lab/chaos/machine/processes.ts";
 import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
-import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { median, save, sum, tableOf } from "../output.ts";
 import { flagsOf, usage } from "../usage.ts";
 
@@ -33,11 +34,15 @@ await soak(number("minutes"), number("clients"), number("restart"));
 process.exit();
 
 async function soak(minutes: number, clients: number, restartSeconds: number): Promise<void> {
-  await using cluster = await startCluster(5);
-  const lockers = await startClients(clients, cluster);
+  const servers = fork(builtScript("./worker.ts", import.meta.url));
+  servers.on("exit", (code, signal) => {
+    throw new Error(`the process that runs the servers ended (${signal ?? code})`);
+  });
+  const [urls] = (await once(servers, "message")) as [string[]];
+  const lockers = await startClients(clients, urls);
   const end = performance.now() + 60_000 * minutes;
   const work = lockers.map((locker, index) => churn(locker, index, end));
-  const restarting = restart(cluster, end, 1_000 * restartSeconds);
+  const restarting = restart(servers, end, 1_000 * restartSeconds);
   const samples: Sample[] = [];
   for (let minute = 1; minute <= Math.ceil(minutes); minute++) {
     const sample = await mostUntil(Math.min(end, end - 60_000 * (minutes - minute)), minute);
@@ -55,7 +60,7 @@ async function soak(minutes: number, clients: number, restartSeconds: number): P
 }
 
 /** One after another: they share one event loop, and opening all their connections at once blocks it for seconds. */
-async function startClients(count: number, { urls }: Cluster): Promise<Locker[]> {
+async function startClients(count: number, urls: string[]): Promise<Locker[]> {
   const lockers: Locker[] = [];
   for (let index = 0; index < count; index++) {
     const locker = createLocker({ mode: "quorum", nodes: urls, ttlMs: TTL_MS, owner: `client-${index}` });
@@ -83,12 +88,11 @@ async function churn(locker: Locker, index: number, end: number): Promise<void> 
   }
 }
 
-async function restart({ nodes }: Cluster, end: number, everyMs: number): Promise<void> {
+async function restart(servers: ChildProcess, end: number, everyMs: number): Promise<void> {
   for (let turn = 0; performance.now() < end - everyMs; turn++) {
     await sleep(everyMs);
-    const node = nodes[turn % nodes.length];
-    await node?.kill();
-    await node?.restartEmpty();
+    servers.send(turn);
+    await once(servers, "message");
     counts.restarts++;
   }
 }
