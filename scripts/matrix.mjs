@@ -103,7 +103,7 @@ function outcomeOf(node, projects, env, files = []) {
     maxBuffer: 1 << 26,
   });
   if (error !== undefined) return `FAILED: ${error.message}`;
-  const tests = /tests: (.*)/.exec(stdout)?.[1] ?? "no tests ran";
+  const tests = /^tests: (.*)/m.exec(stdout)?.[1] ?? "no tests ran";
   const failed = [...stderr.matchAll(/FAIL.*/g)].map(([line]) => line.trim()).slice(0, 3);
   return status === 0 ? `passed: ${tests}` : `FAILED: ${tests} ${failed.join("; ")}`;
 }
