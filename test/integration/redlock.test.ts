@@ -316,7 +316,13 @@ describe.each([1, 3])("side by side with redlock 5 on %i nodes", (size) => {
   test("a counter incremented under both holdfast/redlock and redlock 5 loses no update", async () => {
     const cluster = await servers(size);
     const mine = ours(cluster, { retryCount: -1, retryDelay: 10, retryJitter: 5 });
-    const other = theirs(cluster, { retryCount: -1, retryDelay: 10, retryJitter: 5 });
+    // redlock 5 keeps a split vote's keys until its call fails, and counts them against itself. With `retryCount: -1`, it can block the key forever.
+    const other = theirs(cluster, { retryCount: 3, retryDelay: 10, retryJitter: 5 });
+    const takeTheirs = (): Promise<TheirLock> =>
+      other.acquire(["counter"], 5_000).catch((error: Error) => {
+        if (error.name !== "ExecutionError") throw error;
+        return sleep(10).then(takeTheirs);
+      });
     let count = 0;
     const countUp = async (take: () => Promise<{ release(): Promise<unknown> }>) => {
       for (let i = 0; i < 10; i++) {
@@ -330,8 +336,8 @@ describe.each([1, 3])("side by side with redlock 5 on %i nodes", (size) => {
     await Promise.all([
       countUp(() => mine.acquire(["counter"], 5_000)),
       countUp(() => mine.acquire(["counter"], 5_000)),
-      countUp(() => other.acquire(["counter"], 5_000)),
-      countUp(() => other.acquire(["counter"], 5_000)),
+      countUp(takeTheirs),
+      countUp(takeTheirs),
     ]);
     expect(count).toBe(40);
   });
