@@ -42,9 +42,10 @@ export async function inRounds<Result extends { readonly tally?: Tally | undefin
 
 /** Whether a round has failed, and a later one can win: with a quorum that may vote, or with every node (E4). */
 export function mayWinLater({ won, votes }: Tally, lock: HeldLock): boolean {
+  if (won) return false;
   const able = votes.filter((vote) => vote?.kind === "granted" || mayGetLock(vote, lock));
   const voters = able.filter((vote) => !isInQuarantine(vote));
-  return !won && (voters.length >= quorumOf(votes.length) || able.length === votes.length);
+  return voters.length >= quorumOf(votes.length) || able.length === votes.length;
 }
 
 /** Whether a later round can put the lock on a node, or show that no other client has had it (E2). */
