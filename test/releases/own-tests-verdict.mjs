@@ -1,7 +1,7 @@
 // Compares the outcomes of a release's own tests with the list of intended differences.
 
 /** @typedef {{ file: string, test: string, status: string }} Outcome */
-/** @typedef {{ file: string, test: string, reason: string, isRace?: boolean }} Difference */
+/** @typedef {{ file: string, test: string, reason: string }} Difference */
 
 /**
  * A skipped test shows neither that a difference occurs nor that it doesn't.
@@ -18,13 +18,10 @@ export function problemsIn(outcomes, listed) {
   const failed = namesOf((status) => status !== "passed" && status !== "skipped");
   const notPassed = namesOf((status) => status !== "passed");
   const intended = listed.map(nameOf);
-  const all = namesOf(() => true);
-  const stillDiffers = (/** @type {Difference} */ each) =>
-    (each.isRace === true ? all : notPassed).includes(nameOf(each));
   return [
     ...failed.filter((name) => !intended.includes(name)).map((name) => `differs, and is not listed: ${name}`),
-    ...listed
-      .filter((each) => !stillDiffers(each))
-      .map((each) => `is listed, but no longer differs: ${nameOf(each)}`),
+    ...intended
+      .filter((name) => !notPassed.includes(name))
+      .map((name) => `is listed, but no longer differs: ${name}`),
   ];
 }

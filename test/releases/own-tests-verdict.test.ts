@@ -19,9 +19,3 @@ test.each([
 test("a listed test that doesn't exist is a problem", () => {
   expect(problemsIn([], [{ ...KEY, reason: "safer" }])).toHaveLength(1);
 });
-
-test("a listed race may pass, but must exist", () => {
-  const listed = [{ ...KEY, reason: "safer", isRace: true }];
-  expect(problemsIn([{ ...KEY, status: "passed" }], listed)).toEqual([]);
-  expect(problemsIn([], listed)).toHaveLength(1);
-});
