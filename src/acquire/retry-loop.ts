@@ -59,6 +59,7 @@ export class RetryLoop implements AttemptOptions {
   #reported: Denial | undefined;
   #failures = 0;
   #claim: Claim | undefined;
+  #repairPollAt: Instant | undefined;
 
   constructor(acquisition: Acquisition, resolve: (result: AcquireResult) => void) {
     const { call, home } = acquisition;
@@ -229,22 +230,29 @@ export class RetryLoop implements AttemptOptions {
   }
 
   #wait({ on, afterMs, notBeforeMs }: Exclude<Next, { on: "never" }>): Promise<unknown> {
-    const { clock, fleet } = this.#parts;
+    const { clock } = this.#parts;
     if (on === "now") return Promise.resolve();
-    if (on === "recovery") {
-      const until = clock.now() + afterMs;
-      const recovered = votersOf(fleet, this.#acquisition.nodeKeys)
-        .ready(until)
-        .catch(() => false);
-      // C9: `ready` fails at once if the nodes need an operator, which must not become a busy loop.
-      return within(clock, afterMs, recovered, this.#ends).then((isBack) =>
-        sleep(clock, isBack ? notBeforeMs : Math.min(until - clock.now(), REPAIR_POLL_MS), this.#ends),
-      );
-    }
+    if (on === "recovery") return this.#awaitRecovery(afterMs, notBeforeMs);
     const subscription = this.#subscription;
     if (subscription === undefined || !on.startsWith("notice")) return sleep(clock, afterMs, this.#ends);
     const listen = () => subscription.sleep(afterMs - notBeforeMs, this.#acquisition.call.signal);
     return notBeforeMs > 0 ? sleep(clock, notBeforeMs, this.#ends).then(listen) : listen();
+  }
+
+  /** `ready` fails as soon as the nodes need an operator. The next attempt reports that (T1), and must not become a busy loop (C9). */
+  #awaitRecovery(withinMs: number, notBeforeMs: number): Promise<unknown> {
+    const { clock, fleet } = this.#parts;
+    const until = clock.now() + withinMs;
+    const recovered = votersOf(fleet, this.#acquisition.nodeKeys)
+      .ready(until)
+      .catch(() => false);
+    return within(clock, withinMs, recovered, this.#ends).then((isBack) => {
+      if (isBack) return sleep(clock, notBeforeMs, this.#ends);
+      const now = clock.now();
+      const at = Math.min(until, Math.max(now + notBeforeMs, this.#repairPollAt ?? now));
+      this.#repairPollAt = at + REPAIR_POLL_MS;
+      return sleep(clock, at - now, this.#ends);
+    });
   }
 
   /** `deadline`: as it was when the wait began. A quarantine may have moved it since. */

@@ -101,7 +101,7 @@ export function standingOfSeed(
 ): Standing {
   if (objection !== undefined) return out("excluded", "excluded", explained(objection), true);
   const standing = standingOfConnection({ ...facts, hasLoggedIn: false }, false);
-  if (standing?.needsOperator === true) return { ...standing, state: "excluded" };
+  if (standing?.kind === "out" && hasRemedy(standing.cause)) return { ...standing, state: "excluded" };
   return (
     standing ?? recovering("unreachable", { detail: "connected, the slots are not known yet" }, "connecting")
   );
@@ -115,9 +115,9 @@ export function standingOfConnection(
   if (phase === "connecting") return recovering("unreachable", { detail: lastError.detail }, "connecting");
   if (phase === "reconnecting")
     return recovering("unreachable", explained(lastError), wasIdle ? undefined : "unreachable");
-  if (phase === "down" || phase === "closed")
-    return out("unreachable", "unreachable", explained(lastError), isLasting(lastError.cause, hasLoggedIn));
-  return undefined;
+  if (phase !== "down" && phase !== "closed") return undefined;
+  const needsOperator = isLasting(lastError.cause, hasLoggedIn) && lastError.isOutdated?.() !== true;
+  return out("unreachable", "unreachable", explained(lastError), needsOperator);
 }
 
 /** Step 2: is the server fit, and has the restart guard admitted its incarnation (G1 to G3)? */

@@ -20,6 +20,7 @@ import { Notices } from "./requests/notices.ts";
 import { ReplicaWaits } from "./requests/replica-waits.ts";
 import { RequestQueue } from "./requests/request-queue.ts";
 import { Sentinels } from "./sentinel/sentinels.ts";
+import { isReply, type Trouble } from "./trouble.ts";
 
 export interface ServerUser extends ConnectionEvents {
   readonly dialler: Dialler;
@@ -32,6 +33,9 @@ export interface ServerUser extends ConnectionEvents {
 
 /** K7: how long `close` waits for a new session that can take the releases which were lost with the last one. */
 const LAST_DIAL_MS = 2_000;
+
+/** T1: twice the longest backoff, so that a server that replies within 500 ms renews its refusal in time. */
+const REFUSAL_MS_MIN = 2_000;
 
 const ROLE: Reading<unknown> = { name: "role", ask: (server) => server.call("INFO", "replication") };
 
@@ -86,7 +90,8 @@ export class Server {
         for (const user of Array.from(this.users)) user.up(greeting);
       },
       down: (found) => {
-        const trouble = sentinels && this.connection.phase === "down" ? sentinels.noteOutage(found) : found;
+        const named = sentinels && this.connection.phase === "down" ? sentinels.noteOutage(found) : found;
+        const trouble = dated(named, dialledAt, times, clock);
         if (this.connection.phase === "down") this.#lastDial?.settle();
         this.identify(undefined);
         for (const user of Array.from(this.users)) if (!this.#probing.delete(user)) user.down(trouble);
@@ -167,6 +172,13 @@ export class Server {
     result.catch(() => this.#readings.delete(name));
     return result;
   }
+}
+
+/** T1: a refusal is about the credentials that its dial began with. It counts for as long as a dial may take, so that a slow one counts too. */
+function dated(trouble: Trouble, dialledAt: Instant, times: ConnectionTimes, clock: Clock): Trouble {
+  if (!isReply(trouble.cause)) return trouble;
+  const countsUntil = dialledAt + Math.max(REFUSAL_MS_MIN, 2 * times.connectTimeoutMs);
+  return { ...trouble, isOutdated: () => clock.coarseNow() > countsUntil };
 }
 
 function through(sentinels: Sentinels, dialler: Dialler): Dialler {

@@ -10,6 +10,8 @@ export interface Trouble {
   readonly cause: Cause;
   /** For people. Code may add to it, and never reads it. */
   readonly detail: string;
+  /** T1: whether it is too old to show that the cause remains. Set if a server has refused a dial. */
+  readonly isOutdated?: () => boolean;
 }
 
 /** An error whose cause is known, whatever its message says. */

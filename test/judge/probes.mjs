@@ -103,7 +103,7 @@ function isFalse({ at, since = at, client, message }, facts, steadyIn) {
     ([, ms]) => at + Number(ms),
   );
   for (const fact of facts) {
-    if (fact.type === "repaired" && mayBeUnknown(fact, client, since, facts)) return false;
+    if (fact.type === "repaired" && fact.at >= since - 2_000) return false;
     if (fact.type !== "probed" || fact["client"] !== client || fact["startedAt"] < at) continue;
     if (fact["isGranted"] && message.includes("waiting will not help")) return true;
     const steady = steadyIn(at, fact.at);
@@ -117,19 +117,6 @@ function isFalse({ at, since = at, client, message }, facts, steadyIn) {
     if (fact["isGranted"]) return isJudged && fact.at < Math.min(...ends) - 150;
   }
   return false;
-}
-
-/**
- * A client learns of a repair from its next dial.
- *
- * @param {Fact} repair
- * @param {string} client
- * @param {number} at
- * @param {readonly Fact[]} facts
- */
-function mayBeUnknown(repair, client, at, facts) {
-  const hung = facts.filter((fact) => fact.type === "dial-hung" && fact["client"] === client);
-  return at <= repair.at + (hung.some((dial) => dial["since"] < at && repair.at < dial.at) ? 5_000 : 2_000);
 }
 
 /**

@@ -7,7 +7,7 @@ export type Operation = string;
 export type HistoryEvent = ScenarioEvent | ProgressFact;
 
 /** The facts from which progress and truth are judged (progress.ts). */
-export type ProgressFact =
+type ProgressFact =
   | SteadyFact
   | ProbeFact
   /** The text of an error that a call or `ready()` gave the client. `since`: when the first failed, if several calls fail as one. */
@@ -18,8 +18,6 @@ export type ProgressFact =
       readonly message: string;
       readonly since?: number;
     }
-  /** A dial of the client had no reply from `since` until `at`, so it learned nothing of that server meanwhile. */
-  | { readonly at: number; readonly type: "dial-hung"; readonly client: string; readonly since: number }
   /** A `node` event, and so the gauge, says that a node which could vote for the client no longer can. */
   | { readonly at: number; readonly type: "alarmed"; readonly client: string; readonly detail: string }
   /** An operator did something that waiting would not have brought about, such as correcting a password. */
@@ -244,7 +242,6 @@ const PROGRESS_FACTS: Readonly<Record<ProgressFact["type"], true>> = {
   steady: true,
   probed: true,
   told: true,
-  "dial-hung": true,
   alarmed: true,
   repaired: true,
   "must-survive": true,

@@ -8,12 +8,8 @@ type Told = HistoryEvent & { readonly type: "told" };
 const HOPELESS = /waiting will not help/;
 const QUARANTINE_END = /(?:in quarantine for|may vote in) (\d+) ms/g;
 
-/** A dial without a reply for longer than this hangs. */
-export const HUNG_MS = 500;
-/** A message may outlast a repair by the dial that was under way, the longest reconnect delay of 1 s, and the next dial. */
-export const STALE_MS: number = 1_000 + 2 * HUNG_MS;
-/** The same if these dials hang. The client abandons each after two connect timeouts of 1 s. */
-const STALE_IF_HUNG_MS = 5_000;
+/** A message may rest on a failed dial from before a repair, for as long as a dial may take: two connect timeouts. */
+export const STALE_MS = 2_000;
 /** A stated end may be off by clock drift and a few round trips. */
 const EARLY_MS = 150;
 /** A client checks a node whose quarantine has ended, and retries, within this time. */
@@ -24,17 +20,11 @@ export function falseMessages(history: History): Finding[] {
   const times = steadyTimesOf(history);
   const repairs = eventsOf(history, "repaired");
   const probes = eventsOf(history, "probed");
-  const hungDials = eventsOf(history, "dial-hung");
   return eventsOf(history, "told").flatMap((told) => {
     const later = probes.filter(({ client, startedAt }) => client === told.client && startedAt >= told.at);
     const grant = later.find(({ isGranted }) => isGranted);
-    const toldAt = told.since ?? told.at;
-    const hungAfter = (from: number) =>
-      hungDials.some(({ client, since, at }) => client === told.client && at > from && since < toldAt);
-    const isRepaired = repairs.some(
-      ({ at }) =>
-        toldAt - at <= (hungAfter(at) ? STALE_IF_HUNG_MS : STALE_MS) && at <= (grant?.at ?? Infinity),
-    );
+    const staleFrom = (told.since ?? told.at) - STALE_MS;
+    const isRepaired = repairs.some(({ at }) => at >= staleFrom && at <= (grant?.at ?? Infinity));
     if (isRepaired) return [];
     if (grant !== undefined && HOPELESS.test(told.message))
       return found(told, `but got a lock ${(grant.at - told.at).toFixed(0)} ms later, without an operator`);

@@ -32,10 +32,6 @@ export class SimAdapter implements Dialler {
   open(terms: SessionTerms): Promise<Session> {
     const session = new SimSession(this.#place, terms, () => this.#sessions.delete(session));
     this.#sessions.add(session);
-    const { process } = this.#place;
-    const since = process.localNow;
-    const noteEnd = () => process.dialEnded(since);
-    session.opened.then(noteEnd, noteEnd);
     return session.opened;
   }
 

@@ -13,8 +13,6 @@ export class SimProcess {
   readonly name: string;
   /** Called at every clock read. The process pauses there for the returned time, in ms. */
   hesitate: () => number = () => 0;
-  /** @internal Called when a dial that began at `since` has got its reply, or has failed. */
-  dialEnded: (since: number) => void = () => {};
   readonly #clock: VirtualClock;
   readonly #rate: number;
   /** By locker name: its clock's rate against the monotonic clock, from its last `clock-rate` event. */

@@ -4,9 +4,7 @@ import {
   groupedBy,
   type History,
   type HistoryEvent,
-  isScenarioEvent,
   type ProbeFact,
-  type ProgressFact,
   type VoteFact,
 } from "../history/history.ts";
 
@@ -41,7 +39,6 @@ function votesLine({ request, holder, keys }: VoteFact, votes: readonly VoteFact
 const ANSWERS_MAX = 12;
 
 function wordsOf(event: Exclude<HistoryEvent, VoteFact>): string | undefined {
-  if (!isScenarioEvent(event)) return progressLine(event);
   switch (event.type) {
     case "acquiring":
       return `${event.op} asks for ${event.keys.join("+")}${event.mustSucceed ? " and must get it" : ""}`;
@@ -81,30 +78,23 @@ function wordsOf(event: Exclude<HistoryEvent, VoteFact>): string | undefined {
       return `${event.op} downgrades to a shared lock`;
     case "detached":
       return `${event.op} detaches its lease`;
-    case "asked":
-    case "open-nodes":
-    case "pace":
-    case "promised":
-      return undefined;
-  }
-}
-
-function progressLine(event: ProgressFact): string {
-  switch (event.type) {
     case "steady":
       return `-- the servers are steady, and ${event.isFit ? `locks must be back by ${seconds(event.at + event.returnMs)}` : "unfit"}`;
     case "probed":
       return probeLine(event);
     case "told":
       return `is told: ${event.message.replaceAll(/\s+/g, " ")}`;
-    case "dial-hung":
-      return `had no reply to a dial for ${(event.at - event.since).toFixed(0)} ms`;
     case "alarmed":
       return `reports an outage: ${event.detail}`;
     case "repaired":
       return `-- an operator ${event.action}`;
     case "must-survive":
       return `${event.op} must survive`;
+    case "asked":
+    case "open-nodes":
+    case "pace":
+    case "promised":
+      return undefined;
   }
 }
 

@@ -6,7 +6,6 @@ import type { FleetNodeState } from "../../../node/fleet.ts";
 import { quorumOf } from "../../../node/quorum.ts";
 import { safetyValuesOf } from "../../../options/safety-terms.ts";
 import type { Operation, ProbeFact, Readiness } from "../../history/history.ts";
-import { HUNG_MS } from "../../history/truth.ts";
 import { optionsOfClient, type Plan } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 import type { SimProcess } from "../process.ts";
@@ -128,10 +127,6 @@ class Prober {
     this.age = age;
     this.process = process;
     this.#context = context;
-    process.dialEnded = (since) => {
-      if (process.localNow - since > HUNG_MS)
-        context.recorder.add({ type: "dial-hung", client: name, since });
-    };
     this.locker = createLocker({ ...optionsOfClient(context.plan, 0, 0), observer });
     this.#log = new LockerRecorder({ name, process, locker: this.locker, keyPrefix: "" }, context);
   }

@@ -25,7 +25,6 @@ function probe(startedAt: number, at: number, isGranted: boolean, more: Partial<
 
 const told = (at: number, message: string) => ({ at, type: "told", client: "a", message }) as const;
 const fault = (at: number) => ({ at, type: "fault", fault: "kill", target: "n1" }) as const;
-const hung = (since: number, at: number, client = "a") => ({ at, type: "dial-hung", client, since }) as const;
 const call = {
   at: 10,
   type: "acquiring",
@@ -70,10 +69,6 @@ export const PROGRESSING: readonly (readonly [string, History])[] = [
   ["a lease that was lost and did not have to survive", [...lease("a#1", 0, 10), lost]],
   ["a hopeless call, a repair and then a lock", [told(10, HOPELESS), REPAIR, probe(30, 31, true)]],
   [
-    "a hopeless call 3 s after a repair, while a dial hangs",
-    [REPAIR, told(3_020, HOPELESS), hung(1_500, 3_500), probe(6_000, 6_001, true)],
-  ],
-  [
     "hopeless calls that began to fail 2 s after a repair",
     [REPAIR, { ...told(3_020, HOPELESS), since: 2_020 }, probe(6_000, 6_001, true)],
   ],
@@ -88,9 +83,7 @@ export const PROGRESSING: readonly (readonly [string, History])[] = [
   ],
 ];
 
-type Stalled = readonly [string, History, ProgressProperty[]];
-
-export const STALLED: readonly Stalled[] = [
+export const STALLED: readonly (readonly [string, History, ProgressProperty[]])[] = [
   [
     "an outage that is reported after a harmless fault",
     [FIT, probe(100, 101, true), { ...fault(24_000), isHarmless: true }, alarm(25_000)],
@@ -131,22 +124,14 @@ export const STALLED: readonly Stalled[] = [
     ["L5", "L6"],
   ],
   ["a lease that had to survive and was lost", [...survivor, lost], ["L7"]],
-  ...(
-    [
-      ["on steady servers", FIT],
-      ["during a fault that lets no dial hang", fault(10)],
-      ["while the dial of another client hangs", hung(1_500, 3_500, "b")],
-      ["and a dial that hung before the repair", hung(-1_000, 10)],
-      ["and a dial that hangs afterwards", hung(3_100, 5_100)],
-    ] as const
-  ).map(([when, fact]): Stalled => [
-    `a hopeless call 3 s after a repair, ${when}`,
-    [fact, REPAIR, told(3_020, HOPELESS), probe(6_000, 6_001, true)],
-    ["T1"],
-  ]),
   [
-    "a hopeless call over 5 s after a repair, while a dial hangs",
-    [REPAIR, told(5_021, HOPELESS), hung(3_500, 5_500), probe(6_000, 6_001, true)],
+    "a hopeless call over 2 s after a repair, on steady servers",
+    [FIT, REPAIR, told(2_021, HOPELESS), probe(6_000, 6_001, true)],
+    ["T1"],
+  ],
+  [
+    "a hopeless call over 2 s after a repair, during a fault",
+    [fault(10), REPAIR, told(2_021, HOPELESS), probe(6_000, 6_001, true)],
     ["T1"],
   ],
   ["a hopeless call, and then a lock without a repair", [told(10, HOPELESS), probe(30, 31, true)], ["T1"]],
