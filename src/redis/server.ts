@@ -20,7 +20,7 @@ import { Notices } from "./requests/notices.ts";
 import { ReplicaWaits } from "./requests/replica-waits.ts";
 import { RequestQueue } from "./requests/request-queue.ts";
 import { Sentinels } from "./sentinel/sentinels.ts";
-import { isReply, type Trouble } from "./trouble.ts";
+import { Refusals } from "./session/refusals.ts";
 
 export interface ServerUser extends ConnectionEvents {
   readonly dialler: Dialler;
@@ -33,9 +33,6 @@ export interface ServerUser extends ConnectionEvents {
 
 /** K7: how long `close` waits for a new session that can take the releases which were lost with the last one. */
 const LAST_DIAL_MS = 2_000;
-
-/** T1: twice the longest backoff, so that a server that replies within 500 ms renews its refusal in time. */
-const REFUSAL_MS_MIN = 2_000;
 
 const ROLE: Reading<unknown> = { name: "role", ask: (server) => server.call("INFO", "replication") };
 
@@ -74,6 +71,7 @@ export class Server {
       new DialledConnection(toPrimary, { ...times, chance }, clock, events);
     const dials = () => void this.#moveChangedUsers();
     this.notices = new Notices((events) => connect({ ...events, dials }), dialler.sharesChannels === true);
+    const refusals = new Refusals(clock, times.connectTimeoutMs);
     let [dialled, dialledAt] = ["", -Infinity];
     this.connection = connect({
       dials: () => ([dialledAt, dialled] = [clock.now(), this.#moveChangedUsers()]),
@@ -91,7 +89,7 @@ export class Server {
       },
       down: (found) => {
         const named = sentinels && this.connection.phase === "down" ? sentinels.noteOutage(found) : found;
-        const trouble = dated(named, dialledAt, times, clock);
+        const trouble = refusals.dated(named, dialledAt);
         if (this.connection.phase === "down") this.#lastDial?.settle();
         this.identify(undefined);
         for (const user of Array.from(this.users)) if (!this.#probing.delete(user)) user.down(trouble);
@@ -172,13 +170,6 @@ export class Server {
     result.catch(() => this.#readings.delete(name));
     return result;
   }
-}
-
-/** T1: a refusal is about the credentials that its dial began with. It counts for as long as a dial may take, so that a slow one counts too. */
-function dated(trouble: Trouble, dialledAt: Instant, times: ConnectionTimes, clock: Clock): Trouble {
-  if (!isReply(trouble.cause)) return trouble;
-  const countsUntil = dialledAt + Math.max(REFUSAL_MS_MIN, 2 * times.connectTimeoutMs);
-  return { ...trouble, isOutdated: () => clock.coarseNow() > countsUntil };
 }
 
 function through(sentinels: Sentinels, dialler: Dialler): Dialler {

@@ -32,7 +32,7 @@ import { Health, type StallWatch } from "./health.ts";
 const LOADING_MS = 100;
 /** The backoff is 50, 100, 150 … ms, up to 1 s. */
 const REDIAL_STEP_MS = 50;
-const REDIAL_MS_MAX = 1_000;
+export const REDIAL_MS_MAX = 1_000;
 /** The backoff starts over after 5 s without a failure. Must exceed the longest backoff. */
 const BACKOFF_RESET_MS = 5_000;
 

@@ -36,6 +36,17 @@ describe.each([
     }
   });
 
+  test("a server that is always slow fails calls at once, from its second refusal on", async () => {
+    const { simulation, call } = refused(490);
+    await simulation.pass(2_100);
+    for (let turn = 0; turn < 200; turn++) {
+      const began = simulation.clock.now();
+      expect(await simulation.run(call())).toMatch(HOPELESS);
+      expect(simulation.clock.now() - began).toBeLessThanOrEqual(10);
+      await simulation.pass(170);
+    }
+  });
+
   test("2 s after a repair, a call waits for the dial that hangs", async () => {
     for (const afterMs of AFTER_MS) {
       const { simulation, call } = refused(1);
