@@ -27,11 +27,11 @@ export class SlotConnection implements Connection, SlotUser {
   readonly keyPrefix: string;
   readonly authority: Authority;
   session = 0;
-  lastError: Trouble = NOT_CONNECTED_YET;
   readonly #topology: Topology;
   readonly #clock: Clock;
   #events: ConnectionEvents | undefined;
   #link: Member | undefined;
+  #lastError: Trouble = NOT_CONNECTED_YET;
   #isUp = false;
   #again: Timer | undefined;
 
@@ -60,8 +60,12 @@ export class SlotConnection implements Connection, SlotUser {
   get phase(): ConnectionPhase {
     const phase = this.#link?.phase ?? "down";
     if (this.isReady) return phase;
-    if (this.session === 0) return "connecting";
+    if (this.session === 0 && this.#topology.seedFault === undefined) return "connecting";
     return phase === "down" || phase === "closed" ? "down" : "reconnecting";
+  }
+
+  get lastError(): Trouble {
+    return this.#topology.seedFault ?? this.#lastError;
   }
 
   get server(): Server | undefined {
@@ -82,9 +86,9 @@ export class SlotConnection implements Connection, SlotUser {
       this.down(otherTrouble(`slot ${this.slot} is served by ${link?.name ?? "no server"} now`));
     this.#link = link;
     if (link === undefined)
-      this.lastError = otherTrouble(`no server of the cluster serves slot ${this.slot}`);
+      this.#lastError = otherTrouble(`no server of the cluster serves slot ${this.slot}`);
     else if (link.isReady) nextMicrotask(() => link === this.#link && link.isReady && this.up());
-    else this.lastError = link.lastError;
+    else this.#lastError = link.lastError;
   }
 
   up(): void {
@@ -97,7 +101,7 @@ export class SlotConnection implements Connection, SlotUser {
   down(trouble: Trouble): void {
     this.#isUp = false;
     this.session++;
-    this.lastError = trouble;
+    this.#lastError = trouble;
     this.#events?.down(trouble);
   }
 

@@ -119,6 +119,15 @@ export class Topology {
     return [...this.#links.values()];
   }
 
+  /** Why no slot has a server, if every seed has always failed for a reason that an operator must remove. An outdated one comes first (T1). */
+  get seedFault(): Trouble | undefined {
+    if (this.#slotsByOwner.size > 0) return undefined;
+    const isRefused = ({ session, phase, lastError }: Member) =>
+      session === 0 && phase === "down" && hasRemedy(lastError.cause);
+    const faults = this.servers.every(isRefused) ? this.servers.map(({ lastError }) => lastError) : [];
+    return faults.find(({ isOutdated }) => isOutdated?.()) ?? faults[0];
+  }
+
   ownerOf(slot: number): Member | undefined {
     return this.#owners[slot];
   }

@@ -319,6 +319,19 @@ describe("cluster with restartGuard trust (the default)", () => {
     expect(locker.nodes().map(({ node }) => node)).toContain(`localhost:${(await ownerOf("a")).port}`);
   });
 
+  test("a wrong password ends a call with its remedy, and locks follow the repair", async () => {
+    const nodes = cluster.urls.map((url) => url.replace("//", "//latecomer:secret@"));
+    await using locker = createLocker({ mode: "cluster", nodes });
+    const { message } = await failure(locker.acquire("late", { waitMs: Infinity }));
+    expect(message).toMatch(/waiting will not help[^]*WRONGPASS.*check the username and the password/);
+    for (const node of cluster.nodes)
+      await node.cli("ACL", "SETUSER", "latecomer", "on", ">secret", "~*", "&*", "+@all");
+    await waitFor(() => locker.nodes().every(({ state }) => state === "admitted"), {
+      what: "the logins pass",
+    });
+    expect(await locker.using("late", () => "granted")).toBe("granted");
+  });
+
   test("a call for a new slot waits while credentials that have worked are refused", async () => {
     const onAll = (...command: [string, ...string[]]) =>
       Promise.all(cluster.nodes.map((node) => node.cli(...command)));
