@@ -44,7 +44,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Node {{ $labels.node }} may not vote, since it is a replica or could delete locks
+          summary: Node {{ $labels.node }} replies but may not vote; run holdfast doctor
       - alert: HoldfastClockSkew
         expr: max by (job, node) (abs(holdfast_node_clock_skew_seconds)) > 0.05
         for: 5m
