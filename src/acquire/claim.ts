@@ -8,8 +8,11 @@ export const NEAR_MS = 5;
 const RACES_MAX = 2;
 /** The same for attempts without a place in the queues. */
 const LOSSES_MAX = 3;
-/** A spare bid claims after it has lost this many races. If all bids claimed, one waiter would idle every slot, and halve the turns at 10 ms. */
-const SPARE_RACES_MAX = 3;
+/**
+ * A spare bid claims after it has lost this many races. If all bids claimed at once, one waiter would idle every slot, and halve the turns at
+ * 10 ms. L8: near clients get many turns during each race of a distant one.
+ */
+const SPARE_RACES_MAX = { near: 3, distant: 1 };
 /** A reservation covers the rest of an attempt in flight, a pause (C7, C9) and the next attempt. Longer, a hung waiter idles the key longer. */
 const RESERVED = { roundTrips: 2.5, extraMs: 25 };
 /** A call that the nodes can't serve would idle the key at each turn. After such a denial, it makes no claim for this many reservations. */
@@ -64,8 +67,6 @@ export interface Loss {
 
 export class Claim {
   #lostRaces = 0;
-  /** L8: with its release, pause and probe (C7), one lost vote costs as many round trips as three lost races. */
-  #hasLostDistantVote = false;
   #losses = 0;
   #staleInARow = 0;
   #slowestMs: number;
@@ -110,12 +111,12 @@ export class Claim {
     this.#losses++;
     if (wasNotified || why !== "held") this.#lostRaces++;
     this.#slowestMs = Math.max(this.#slowestMs, tookMs);
-    this.#hasLostDistantVote ||= why !== "held" && this.#slowestMs > NEAR_MS;
   }
 
   #isDue({ isSpare, wasQueued }: Loss): boolean {
-    if (isSpare) return this.#lostRaces >= SPARE_RACES_MAX || this.#hasLostDistantVote;
-    if (this.#slowestMs > NEAR_MS) return true;
+    const isDistant = this.#slowestMs > NEAR_MS;
+    if (isSpare) return this.#lostRaces >= (isDistant ? SPARE_RACES_MAX.distant : SPARE_RACES_MAX.near);
+    if (isDistant) return true;
     return wasQueued ? this.#lostRaces >= RACES_MAX : this.#losses >= LOSSES_MAX;
   }
 

@@ -29,7 +29,7 @@ export interface Starved {
 const QUEUED = { roundTrips: 10, extraMs: 50 };
 /** Later calls may get this many turns in a row, or as many as fit into these round trips. */
 const IN_A_ROW = { turns: 3, roundTrips: 3 };
-/** A semaphore adds these, since most of its bids claim only after three lost races (Q9). */
+/** A semaphore adds these, since most of its bids claim only after up to three lost races (Q9). */
 const SPARE = { turnsPerPermit: 3, roundTrips: 3 };
 /** A wanted key goes to some call within these round trips, and one timer of Q5. */
 const IDLE = { roundTrips: 8, extraMs: 750 };

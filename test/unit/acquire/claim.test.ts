@@ -18,7 +18,7 @@ function after(...steps: Step[]): Claim {
 const queued = { wasQueued: true };
 const far = { tookMs: 80 };
 const stale = { ...far, why: "stale" } as const;
-const overtaken = { ...far, isSpare: true, wasNotified: true };
+const overtaken = { isSpare: true, wasNotified: true };
 
 test.each<[string, Step[], number]>([
   ["a near call that hasn't been queued", [{}, {}], 0],
@@ -26,8 +26,10 @@ test.each<[string, Step[], number]>([
   ["a queued near call that has lost two", [{ why: "split" }, { ...queued, wasNotified: true }], 30],
   ["a near call after three lost attempts", [{}, {}, {}], 30],
   ["a distant call, by its slowest attempt", [far, {}], 225],
-  ["a spare bid that has lost two races", [{ ...far, isSpare: true }, overtaken, overtaken], 0],
-  ["a spare bid that has lost three", [overtaken, overtaken, overtaken], 225],
+  ["a distant spare bid that has lost no race", [{ ...far, isSpare: true }], 0],
+  ["a distant spare bid that has lost one", [{ ...far, ...overtaken }], 225],
+  ["a near spare bid that has lost two", [{ isSpare: true }, overtaken, overtaken], 0],
+  ["a near spare bid that has lost three", [overtaken, overtaken, overtaken], 30],
   ["a call that found too few nodes", [far, { why: "unreachable" }, { at: 2_249 }], 0],
   ["the same call ten reservations later", [far, { why: "unreachable" }, { at: 2_250 }], 225],
   ["a call that was STALE three times", [stale, stale, stale], 225],

@@ -40,6 +40,10 @@ describe("L8: no waiter starves", () => {
     expect(broken(await runTurns(turnsPlanOf("777-17", "several keys")))).toEqual([]);
   });
 
+  test("a distant client that loses races for two permits stays within the bound", async () => {
+    expect(broken(await runTurns(turnsPlanOf("433767102-3", "semaphore")))).toEqual([]);
+  });
+
   const [near, far] = [
     [0, 0, 80],
     [80, 80, 0],
