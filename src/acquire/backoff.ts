@@ -121,7 +121,7 @@ function winnerMs(denial: Denial, ahead: number, chance: number): number {
 function queuedMs(
   denial: Denial,
   ahead: number,
-  { chance, listening = 1, place, wasProbe }: Situation,
+  { chance, claims, listening = 1, place, wasProbe }: Situation,
 ): number {
   if (place === "watched") return WATCHED_MS * (0.5 + chance);
   const turnMs = expiryMs(denial) + ahead * RECHECK.roundTripsPerWaiter * roundTripMs(denial);
@@ -129,7 +129,11 @@ function queuedMs(
   const recheckMs = Math.min(Math.max(RECHECK.ms + ahead * RECHECK.msPerWaiter, shareMs), RECHECK.msMax);
   const delay = Math.min(Math.max(turnMs, shareMs), recheckMs * (0.5 + chance));
   if (wasProbe !== true || denial.freeInMs !== undefined) return delay;
-  return Math.min(delay, winnerMs(denial, ahead, chance));
+  // L8: a probe has queued the claim on only one node, and the others may be granting later calls.
+  return Math.min(
+    delay,
+    claims === true && ahead === 0 ? roundTripMs(denial) : winnerMs(denial, ahead, chance),
+  );
 }
 
 function chosenMs({ failures, chance, retry }: Situation, why: RetryState["why"], defaultMs: number) {

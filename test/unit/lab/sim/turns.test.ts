@@ -44,6 +44,10 @@ describe("L8: no waiter starves", () => {
     expect(broken(await runTurns(turnsPlanOf("433767102-3", "semaphore")))).toEqual([]);
   });
 
+  test("a near client whose probe meets a distant one's reservation stays within the bound", async () => {
+    expect(broken(await runTurns(turnsPlanOf("91-462", "exclusive")))).toEqual([]);
+  });
+
   const [near, far] = [
     [0, 0, 80],
     [80, 80, 0],
