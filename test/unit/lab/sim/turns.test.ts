@@ -48,6 +48,11 @@ describe("L8: no waiter starves", () => {
     expect(broken(await runTurns(turnsPlanOf("91-462", "exclusive")))).toEqual([]);
   });
 
+  // Claiming after one lost race instead of two would cost near clients 15% of their turns (claim.ts).
+  test("holds shorter than a near waiter's round trip can exceed the bound", async () => {
+    expect(broken(await runTurns(turnsPlanOf("92-366", "exclusive")))).toMatchObject([{ turns: 4 }]);
+  });
+
   const [near, far] = [
     [0, 0, 80],
     [80, 80, 0],
