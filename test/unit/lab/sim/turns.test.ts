@@ -50,7 +50,10 @@ describe("L8: no waiter starves", () => {
 
   // Claiming after one lost race instead of two would cost near clients 15% of their turns (claim.ts).
   test("holds shorter than a near waiter's round trip can exceed the bound", async () => {
-    expect(broken(await runTurns(turnsPlanOf("92-366", "exclusive")))).toMatchObject([{ turns: 4 }]);
+    expect(broken(await runTurns(turnsPlanOf("92-366", "exclusive")))).toMatchObject([
+      { turns: 4 },
+      { turns: 4 },
+    ]);
   });
 
   const [near, far] = [
