@@ -1389,7 +1389,8 @@ local now_us = read_time_us()
 if redis.replicate_commands then
 redis.replicate_commands()
 end
-local old_record = redis.call('MGET', KEYS[1])[1]
+local stored = redis.call('MGET', KEYS[1], KEYS[2])
+local old_record, marker = stored[1], stored[2]
 local old_incarnation, old_epoch, since_us, is_first =
 string.match(old_record or '', '^([^|]*)|(%d+)|(%d+)|([01])$')
 local start_us = now_us
@@ -1408,7 +1409,10 @@ if window_us > 0 and math.abs(ARGV[4] - now_us) > window_us then
 return 'C'
 end
 local record = table.concat({ incarnation, epoch, integer_text(start_us), is_first }, '|')
+local present = string.match(marker or '', '^[^|]*|[^|]*|([^|]*)')
+if not old_incarnation or old_incarnation ~= present or incarnation == present then
 redis.call('SET', KEYS[1], record)
+end
 return record
 `;
 

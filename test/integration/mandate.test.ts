@@ -12,6 +12,7 @@ import { startNode } from "../../src/lab/chaos/servers/cluster.ts";
 import { startReplicaSet } from "../../src/lab/chaos/servers/replica-set.ts";
 import {
   decodeMandate,
+  keptRecord,
   mandateCall,
   mandateKey,
   type MandateRecord,
@@ -20,9 +21,11 @@ import {
   recordMandate,
 } from "../../src/mandate/record.ts";
 import { argumentsOf } from "../../src/node/wire/commands.ts";
+import { markerText } from "../../src/node/marker-text.ts";
 import { MANDATE_SCRIPT } from "../../src/node/scripts.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
+import { markerOf } from "../unit/support/markers.ts";
 
 const cleanUp = afterEachTest();
 
@@ -74,7 +77,10 @@ test("the MANDATE Lua script gives the same results as its TypeScript model (P5)
       ["b", 1, 1],
       ["a", 2, Number.MAX_SAFE_INTEGER],
     ] as const)
-      for (const [clockWindowMs, errorMs] of [
+      for (const [clockWindowMs, errorMs, present] of [
+        [0, 0, "a"],
+        [0, 0, "b"],
+        [0, 0, "c"],
         [0, 2 * HOUR_MS],
         [HOUR_MS, 0],
         [HOUR_MS, 2 * HOUR_MS],
@@ -82,6 +88,9 @@ test("the MANDATE Lua script gives the same results as its TypeScript model (P5)
       ] as const) {
         const before = old === undefined ? "foreign" : mandateText(old);
         await node.cli("SET", mandateKey("name"), before);
+        if (present === undefined) await node.cli("DEL", "holdfast:node");
+        else
+          await node.cli("SET", "holdfast:node", markerText(markerOf("run:id", 0, { incarnation: present })));
         const request = {
           incarnation,
           epoch,
@@ -96,7 +105,9 @@ test("the MANDATE Lua script gives the same results as its TypeScript model (P5)
           record !== undefined && record.sinceUs > 1 ? record.sinceUs : Number(seconds) * 1_000_000;
         expect(nowUs).toBeLessThan((Number(seconds) + 1) * 1_000_000);
         expect(decodeMandate(reply)).toEqual(recordMandate(old, request, nowUs));
-        expect(await node.cli("GET", mandateKey("name"))).toBe(record === undefined ? before : reply);
+        expect(await node.cli("GET", mandateKey("name"))).toBe(
+          record === undefined ? before : mandateText(keptRecord(old, record, present)),
+        );
       }
 });
 

@@ -49,7 +49,7 @@ export type ScriptCall =
     }
   | { readonly kind: "lone release"; readonly request: ReleaseRequest }
   | { readonly kind: "admit"; readonly request: AdmitRequest; readonly terms: NodeTerms }
-  | ({ readonly kind: "mandate"; readonly key: string } & RecordRequest)
+  | ({ readonly kind: "mandate"; readonly key: string; readonly readsMarker: boolean } & RecordRequest)
   | { readonly kind: "inspect"; readonly keys: readonly string[] }
   | { readonly kind: "forget"; readonly request: ForgetRequest }
   | { readonly kind: "spent"; readonly names: string; readonly forgetAfterUs: number };
@@ -90,6 +90,7 @@ export function parseCall(script: Script, args: Arguments): ScriptCall {
       return {
         kind: "mandate",
         key: keys[0] ?? "",
+        readsMarker: keys.length > 1, // Not before release 0.6.0.
         incarnation: String(fields[0]),
         epoch: Number(fields[1]),
         tauUs: Number(fields[3]),

@@ -7,7 +7,7 @@ import type { VirtualClock } from "../../clock/virtual-clock.ts";
 import { fenceIn, ownerIn } from "../../node/holder-parts.ts";
 import { noticeChannel } from "../../node/key-names.ts";
 import type { Marker, Request, Vote } from "../../node/lock-node.ts";
-import { type MandateRecord, mandateText, recordMandate } from "../../mandate/record.ts";
+import { keptRecord, type MandateRecord, mandateText, recordMandate } from "../../mandate/record.ts";
 import { markerText } from "../../node/marker-text.ts";
 import { type ServerFacts } from "../../node/memory/node-admission.ts";
 import type { NodeState, NodeTerms, WriteRefusal } from "../../node/memory/node-state.ts";
@@ -508,6 +508,17 @@ export class SimServer {
     return admissionReply(admission);
   }
 
+  #recordMandate(call: ScriptCall & { kind: "mandate" }, data: NodeState, nowUs: number): unknown {
+    const old = this.#mandates.get(call.key);
+    const record = recordMandate(old, call, nowUs);
+    if ("detail" in record) return STATUS.clock;
+    this.#mandates.set(
+      call.key,
+      keptRecord(old, record, call.readsMarker ? data.marker?.incarnation : undefined),
+    );
+    return mandateText(record);
+  }
+
   /** All keys of a call are in the hash slot of its first. */
   #apply(call: ScriptCall, firstKey: string): unknown {
     const nowUs = this.nowUs();
@@ -527,12 +538,8 @@ export class SimServer {
         return "woke" in this.#vote(call.request, NO_TERMS, nowUs) ? 2 : 1;
       case "admit":
         return this.#admit(call, data, nowUs);
-      case "mandate": {
-        const record = recordMandate(this.#mandates.get(call.key), call, nowUs);
-        if ("detail" in record) return STATUS.clock;
-        this.#mandates.set(call.key, record);
-        return mandateText(record);
-      }
+      case "mandate":
+        return this.#recordMandate(call, data, nowUs);
       case "forget":
         data.refuses = this.#refuses;
         return data.forget(call.request, nowUs);

@@ -6,6 +6,7 @@
   mandate/record.ts has the same rules.
 
   KEYS   1  the record of the client's name for this node
+         2  the marker
   ARGV   1  the incarnation
          2  the Sentinels' epoch, or 0
          3  the start in µs if the name has no record at all, or '' for now
@@ -25,7 +26,8 @@ local epoch = ARGV[2]
 local now_us = read_time_us()
 -- include effects.lua
 
-local old_record = redis.call('MGET', KEYS[1])[1]
+local stored = redis.call('MGET', KEYS[1], KEYS[2])
+local old_record, marker = stored[1], stored[2]
 local old_incarnation, old_epoch, since_us, is_first =
   string.match(old_record or '', '^([^|]*)|(%d+)|(%d+)|([01])$')
 
@@ -50,5 +52,9 @@ if window_us > 0 and math.abs(ARGV[4] - now_us) > window_us then
 end
 
 local record = table.concat({ incarnation, epoch, integer_text(start_us), is_first }, '|')
-redis.call('SET', KEYS[1], record)
+-- A late request for an earlier incarnation leaves the record of the present one, the marker's third field.
+local present = string.match(marker or '', '^[^|]*|[^|]*|([^|]*)')
+if not old_incarnation or old_incarnation ~= present or incarnation == present then
+  redis.call('SET', KEYS[1], record)
+end
 return record

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 
 import {
   decodeMandate,
+  keptRecord,
   mandateCall,
   mandateKey,
   mandateText,
@@ -74,8 +75,33 @@ test("G3: a node writes its time only within W of τ, but returns a record that 
   expect(recordMandate(RECORD, request, 500)).toBe(RECORD);
 });
 
+test.each([
+  ["present", "earlier", "present", "old"],
+  ["present", "present", "present", "new"],
+  ["earlier", "present", "present", "new"],
+  ["earlier", "another", "present", "new"],
+  ["earlier", "another", undefined, "new"],
+  [undefined, "earlier", undefined, "new"],
+])(
+  "with a record of %s, a request for %s and a marker of %s, the %s record is kept",
+  (stored, asked, present, kept) => {
+    const old = stored === undefined ? undefined : { ...RECORD, incarnation: stored };
+    const reply = { ...RECORD, incarnation: asked };
+    expect(keptRecord(old, reply, present)).toBe(kept === "old" ? old : reply);
+  },
+);
+
 test("the call carries τ and W in µs, and its reply is a record", () => {
   const call = mandateCall("primary", { ...REQUEST, tauUs: 7, clockWindowMs: 100 });
-  expect(argumentsOf(call)).toEqual(["1", mandateKey("primary"), "run:id:1", "3", "", "7", "100000"]);
+  expect(argumentsOf(call)).toEqual([
+    "2",
+    mandateKey("primary"),
+    "holdfast:node",
+    "run:id:1",
+    "3",
+    "",
+    "7",
+    "100000",
+  ]);
   expect([decodeMandate(mandateText(RECORD)), decodeMandate("odd")]).toEqual([RECORD, undefined]);
 });

@@ -34,6 +34,10 @@ test("a provider demotes a replaced primary that has restarted as a primary", as
   expect((await runSeed("6243550811745", ["any"])).violations).toEqual([]);
 });
 
+test("L5 holds if a mandate for an earlier incarnation is recorded late", async () => {
+  expect((await runSeed("4337671021620", ["any"])).violations).toEqual([]);
+});
+
 test("T1 holds if the dials before and after a new password both hang", async () => {
   expect((await runSeed("6243550819022", ["any"])).violations).toEqual([]);
 });
