@@ -87,6 +87,8 @@ test.each([
     "math.abs(ARGV[ADMIT.tauUs] - now_us) > window_us",
     "now_us - ARGV[ADMIT.tauUs] > window_us",
   ],
+  ["node/lua/mandate.lua", " or incarnation == present", ""],
+  ["node/lua/mandate.lua", "old_incarnation ~= present", "incarnation ~= present"],
   ["node/lua/mandate.lua", "window_us > 0 and", "window_us < 0 and"],
 ])("in %s, a claim fails if `%s` becomes `%s`", async (file, find, replace) => {
   expect(await isNoticed(file, find, replace)).toBe(true);

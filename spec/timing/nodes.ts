@@ -260,6 +260,7 @@ export const NODES: Model = {
       argument: ["wireOf", 0],
       where: { request: "{ ...options, tauUs: 1000 * tau }" },
     },
+    recordStarts: { file: lua("mandate"), reaches: "table.concat(", where: record() },
     recordWrites: { file: lua("mandate"), reaches: "redis.call('SET', KEYS[1]", where: record() },
     recordSinceUs: { file: lua("mandate"), argument: ["integer_text", 0], where: record() },
     /** The same check in TypeScript, which memory mode and the simulation run. */
@@ -324,7 +325,7 @@ export const NODES: Model = {
       given: {
         "there is a window": "W > 0",
         "it does one of these":
-          "takesFastPath || acquireGrants || extensionGrants || admitWrites || recordWrites || !isOutside",
+          "takesFastPath || acquireGrants || extensionGrants || admitWrites || recordStarts || recordWrites || !isOutside",
       },
       proves: "near(tau, now, W)",
     },
@@ -338,8 +339,14 @@ export const NODES: Model = {
     {
       title: "P5: a record starts at the node's time, and stands only for the same incarnation and epoch",
       given: { "τ is right": "tau == now" },
-      proves: `recordWrites ? recordSinceUs == 1000 * now :
+      proves: `recordStarts ? recordSinceUs == 1000 * now :
         hasRecord && oldIncarnation == incarnation && oldEpoch == epoch && oldSince <= now`,
+    },
+    {
+      title: "P5: a new record is stored, unless it would replace the present incarnation's by another's",
+      given: { "a record starts": "recordStarts" },
+      proves: `hasRecord && oldIncarnation == presentIncarnation && incarnation != presentIncarnation ?
+        !recordWrites : recordWrites`,
     },
   ],
 };
@@ -378,9 +385,10 @@ function record() {
     "ARGV[1]": "incarnation",
     "ARGV[2]": "epoch",
     "tonumber(ARGV[3])": "undefined",
-    "ARGV[4]": "mandateCall[5]",
-    "ARGV[5]": "mandateCall[6]",
+    "ARGV[4]": "mandateCall[6]",
+    "ARGV[5]": "mandateCall[7]",
     "string.match(old_record or '', '^([^|]*)|(%d+)|(%d+)|([01])$')":
       "hasRecord ? [oldIncarnation, oldEpoch, 1000 * oldSince] : undefined",
+    "string.match(marker or '', '^[^|]*|[^|]*|([^|]*)')": "presentIncarnation",
   };
 }
