@@ -55,7 +55,7 @@ const SEARCHES: readonly Search[] = [
   {
     bug: "a node records its first mandate with an unchecked clock",
     variants: ["quorum", "sentinel", "worst failovers"],
-    from: 9173,
+    from: 9344,
     isWorthRunning: (plan) => has(plan, "let one Sentinel fail over alone"),
   },
   {
