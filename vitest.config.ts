@@ -8,8 +8,7 @@ import { defineConfig } from "vitest/config";
 
 import SummaryReporter from "./scripts/summary-reporter.mjs";
 import WaitingFirst from "./scripts/waiting-first.mjs";
-import { readDone } from "./test/harness/done-list.ts";
-import { isWhole } from "./test/harness/extent.ts";
+import { isRest, isWhole } from "./test/harness/extent.ts";
 import { SEED } from "./test/harness/seed.ts";
 
 /** Loading these certificates dominates Node's startup, and tests start thousands of processes. None uses TLS to another machine. */
@@ -40,8 +39,10 @@ const PROMISES = [
   "scripts",
   "unwritable",
 ];
+const quickIntegration = [...PROMISES.map((name) => `test/integration/${name}.test.ts`), releases];
 const isQuick =
   !isWhole &&
+  !isRest &&
   !process.argv
     .slice(2)
     .some((argument) => /(?:test|spec)\/|\.test\.ts|^--changed|^--project/.test(argument));
@@ -61,18 +62,9 @@ function chosen(files: readonly string[], ...folders: readonly string[]): string
 /** Nothing is left in the system's temporary folder. */
 const leavesNothing = "test/harness/leave-nothing.ts";
 
-/** `npm test` lists the tests that it has done, and `npm run test:rest` skips them. */
-const isRest = process.env["HOLDFAST_TESTS"] === "rest";
-
 const common = {
-  ...(isQuick && { runner: "test/harness/quick-runner.ts" }),
-  ...(isRest && { runner: "test/harness/rest-runner.ts" }),
   // What tests import, and the processes that they start, run from build/.
-  globalSetup: [
-    leavesNothing,
-    "scripts/build-before-tests.mjs",
-    ...(isQuick ? ["test/harness/done-list.ts"] : []),
-  ],
+  globalSetup: [leavesNothing, "scripts/build-before-tests.mjs"],
   // Tests leave no state in their process, and reloading the library would take longer than most of them.
   isolate: false,
   setupFiles: ["test/harness/seed-properties.ts", "test/harness/forget-warnings.ts"],
@@ -114,7 +106,7 @@ export default defineConfig({
     pool: "forks",
     // The library promises no unhandled rejections, so one fails the run.
     dangerouslyIgnoreUnhandledErrors: false,
-    reporters: ["default", new SummaryReporter(SEED, isRest ? readDone() : undefined)],
+    reporters: ["default", new SummaryReporter(SEED)],
     // Only catches hangs: a slow machine must not fail a test.
     testTimeout: 300_000,
     hookTimeout: 180_000,
@@ -126,19 +118,17 @@ export default defineConfig({
         extends: true,
         test: {
           name: "unit",
-          include: ["test/**/*.test.ts"],
+          include: [isRest ? judge : "test/**/*.test.ts"],
           exclude: [contract, integration, chaos, releases, ...(isQuick ? [judge] : [])],
           ...common,
           setupFiles: [...common.setupFiles, "test/harness/step-aside.ts"],
-          // More seeds of the same tests would take CI beyond its 35 minutes. The release check runs them, with `test:all`.
-          env: isWhole && !isRest ? {} : { HOLDFAST_TEST_EXTENT: "quick" },
         },
       },
       {
         extends: true,
         test: {
           name: "contract",
-          include: chosen([contract], "contract"),
+          include: chosen(isRest ? [] : [contract], "contract"),
           ...common,
           maxConcurrency: 4,
         },
@@ -148,12 +138,11 @@ export default defineConfig({
         test: {
           name: "integration",
           include: chosen(
-            isQuick
-              ? [...PROMISES.map((name) => `test/integration/${name}.test.ts`), releases]
-              : [integration, releases],
+            isQuick ? quickIntegration : [integration, releases],
             "integration",
             "releases/servers",
           ),
+          ...(isRest && { exclude: quickIntegration }),
           ...common,
         },
       },

@@ -11,15 +11,10 @@ const SLOWEST = 10;
 export default class SummaryReporter {
   #startedAt = 0;
   #seed;
-  #done;
 
-  /**
-   * @param {number} seed
-   * @param {ReadonlySet<string>} done the tests that `test:rest` skips, some of which vitest leaves without a result
-   */
-  constructor(seed, done = new Set()) {
+  /** @param {number} seed */
+  constructor(seed) {
     this.#seed = seed;
-    this.#done = done;
   }
 
   onTestRunStart() {
@@ -31,7 +26,7 @@ export default class SummaryReporter {
    * @param {ReadonlyArray<unknown>} unhandledErrors
    */
   onTestRunEnd(modules, unhandledErrors) {
-    const counts = { passed: 0, failed: 0, skipped: 0, pending: 0, done: 0 };
+    const counts = { passed: 0, failed: 0, skipped: 0, pending: 0 };
     const reasons = new Set();
     /** @type {string[]} */
     const flaky = [];
@@ -39,8 +34,7 @@ export default class SummaryReporter {
     const failures = [];
     for (const module of modules) {
       for (const test of module.children.allTests()) {
-        const isDone = this.#done.has(`${module.relativeModuleId} > ${test.fullName}`);
-        counts[isDone ? "done" : test.result().state] += 1;
+        counts[test.result().state] += 1;
         const reason = test.result().state === "skipped" ? reasonOf(test.fullName) : undefined;
         if (reason !== undefined) reasons.add(reason);
         if (test.result().state === "failed") failures.push(failureOf(test));
@@ -52,7 +46,6 @@ export default class SummaryReporter {
     if (flaky.length > 0) process.exitCode = 1;
 
     const parts = [`${counts.passed} passed`, `${counts.failed} failed`, `${counts.skipped} skipped`];
-    if (counts.done > 0) parts.push(`${counts.done} done by npm test`);
     if (counts.pending > 0) parts.push(`${counts.pending} not run`);
     if (broken > 0) parts.push(`${plural(broken, "file")} could not be loaded`);
     if (unhandledErrors.length > 0) parts.push(plural(unhandledErrors.length, "unhandled error"));

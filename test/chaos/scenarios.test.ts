@@ -9,14 +9,14 @@ import { RealWorld } from "../../src/lab/chaos/real/real-world.ts";
 import { runIn } from "../../src/lab/chaos/run/runner.ts";
 import type { Scenario } from "../../src/lab/chaos/definition/scenario.ts";
 import { SCENARIOS } from "../../src/lab/chaos/scenarios/index.ts";
-import { isWhole } from "../harness/extent.ts";
+import { isRest, isWhole } from "../harness/extent.ts";
 import { SEED as TEST_SEED } from "../harness/seed.ts";
 import { play } from "./play.ts";
 import { MISSING_MS, Verdicts } from "./verdicts.ts";
 
 const SEED = process.env["HOLDFAST_CHAOS_SEED"] ?? String(TEST_SEED);
 
-/** One for each kind of fault is enough for `npm test`. */
+/** One for each kind of fault is enough for `npm test`. `test:rest` plays the others. */
 const QUICK = [
   "two-of-five-killed",
   "restart-empty",
@@ -32,7 +32,9 @@ const QUICK = [
   "holder-killed",
   "sentinel-primary-isolated",
 ];
-const CHOSEN = SCENARIOS.filter(({ name }) => isWhole || QUICK.includes(name));
+const CHOSEN = SCENARIOS.filter(
+  ({ name }) => isWhole || (isRest ? !QUICK.includes(name) : QUICK.includes(name)),
+);
 
 test("every scenario selected for `npm test` exists in the catalogue", () => {
   expect(QUICK.filter((name) => !SCENARIOS.some((scenario) => scenario.name === name))).toEqual([]);
@@ -55,7 +57,6 @@ describe(`scenarios (seed ${SEED})`, () => {
   }
 });
 
-// The number keeps `npm run test:rest` from taking this test for done.
 test(`each kind of fault in ${CHOSEN.length} scenarios was judged`, { timeout: MISSING_MS }, async () => {
   expect(await verdicts.missing()).toEqual({});
 });
