@@ -37,6 +37,7 @@ export class Link implements Connection, ServerUser {
   readonly dialler: Dialler;
   readonly times: ConnectionTimes;
   readonly identity: () => string;
+  readonly probeIdentity: string | undefined;
   readonly authority: Authority;
   /** Undefined before `open` and after `close`. */
   server: Server | undefined;
@@ -59,6 +60,8 @@ export class Link implements Connection, ServerUser {
     this.keyPrefix = this.dialler.keyPrefix ?? "";
     const fixed = identityOf([this.name, times, times.isExclusive === true && this]);
     this.identity = () => fixed + identityOf(input);
+    if (typeof input === "string")
+      this.probeIdentity = identityOf([input, times.connectTimeoutMs, times.unref]);
     this.authority = {
       kind: this.dialler.sentinels === undefined ? "address" : "sentinel",
       confirm: (runId) => this.#confirm(runId),
@@ -135,6 +138,9 @@ export class Link implements Connection, ServerUser {
     const ask = (): Promise<AuthorityReply> =>
       server?.connection.isReady === true ? server.authority.confirm(runId) : Promise.resolve(NOT_CONNECTED);
     const reply = await (server?.read({ name: `mandate ${runId}`, ask }) ?? ask());
+    // P3: a probe through another locker's edited options says nothing about this one's address.
+    if (server?.authority.kind === "address" && server.isEditedAwayFrom(this))
+      return server.authority.confirm(runId, this);
     this.denialCause = reply.cause;
     return reply;
   }

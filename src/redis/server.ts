@@ -5,14 +5,8 @@
 import type { Cause } from "../cause.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
-import { AddressProbe } from "./address/address-probe.ts";
-import {
-  ConnectionEndedError,
-  type ConnectionEvents,
-  type ConnectionTimes,
-  type Dialler,
-  type Reading,
-} from "./connection.ts";
+import { AddressProbe, type Prober, type UnsentProbes } from "./address/address-probe.ts";
+import { ConnectionEndedError, type ConnectionEvents, type Dialler, type Reading } from "./connection.ts";
 import { type DialEvents, DialledConnection } from "./session/dialled-connection.ts";
 import { LeftReleases } from "./requests/left-releases.ts";
 import { createLimit, type Limit } from "./requests/limit.ts";
@@ -22,9 +16,7 @@ import { RequestQueue } from "./requests/request-queue.ts";
 import { Sentinels } from "./sentinel/sentinels.ts";
 import { Refusals } from "./session/refusals.ts";
 
-export interface ServerUser extends ConnectionEvents {
-  readonly dialler: Dialler;
-  readonly times: ConnectionTimes;
+export interface ServerUser extends ConnectionEvents, Prober {
   /** Equal for users that may share a server; changes when the program edits its options. */
   readonly identity: () => string;
   /** Leaves this server for the one with the user's present identity. */
@@ -56,7 +48,8 @@ export class Server {
   #runId: string | undefined;
   #lastDial: Latch | undefined;
 
-  constructor({ dialler, times, identity }: ServerUser, clock: Clock, chance: () => number) {
+  constructor(first: ServerUser, clock: Clock, chance: () => number, probes: UnsentProbes) {
+    const { dialler, times, identity } = first;
     this.#identity = identity();
     this.#dialledIdentity = identity;
     this.#clock = clock;
@@ -65,7 +58,7 @@ export class Server {
     const sentinels =
       dialler.sentinels && new Sentinels(dialler.sentinels, { ...times, chance }, clock, skipBackoff);
     const leave = (runId: string, reason: string) => runId === this.#runId && this.connection.break(reason);
-    this.authority = sentinels ?? new AddressProbe(dialler, times, clock, leave);
+    this.authority = sentinels ?? new AddressProbe(first, probes, clock, leave);
     const toPrimary = sentinels ? through(sentinels, dialler) : dialler;
     const connect = (events: DialEvents) =>
       new DialledConnection(toPrimary, { ...times, chance }, clock, events);
@@ -122,6 +115,12 @@ export class Server {
 
   accepts(identity: string): boolean {
     return identity === this.#identity && identity === this.#dialledIdentity();
+  }
+
+  /** Whether the options that a dial reads have changed since the session was made, and are no longer those of `user`. */
+  isEditedAwayFrom(user: ServerUser): boolean {
+    const dialled = this.#dialledIdentity();
+    return this.users.has(user) && dialled !== this.#identity && dialled !== user.identity();
   }
 
   /** A new locker inherits neither the backoff of earlier ones, nor a session whose server died or was demoted unnoticed. */

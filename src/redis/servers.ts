@@ -1,12 +1,14 @@
 /** The registry of a process: one `Server` for all lockers with equal inputs. */
 import type { Clock, Instant } from "../clock/clock.ts";
 import { unrefed } from "../clock/unref.ts";
+import type { UnsentProbes } from "./address/address-probe.ts";
 import { Server, type ServerUser } from "./server.ts";
 
 type ProcessClock = Clock & { rest?(): void };
 
 export class Servers {
   readonly #open = new Set<Server>();
+  readonly #probes: UnsentProbes = new Map();
   readonly #clock: ProcessClock;
   readonly #chance: () => number;
   #openedAt: Instant = 0;
@@ -33,7 +35,7 @@ export class Servers {
       [this.#openedAt, this.#phase] = [this.#clock.coarseNow(), 0.75 * this.#chance()];
     const identity = user.identity();
     const known = [...this.#open].find((each) => each.accepts(identity));
-    const server = known ?? new Server(user, this.clock(user.times.unref), this.#chance);
+    const server = known ?? new Server(user, this.clock(user.times.unref), this.#chance, this.#probes);
     this.#open.add(server);
     server.join(user);
     return server;

@@ -118,7 +118,7 @@ class Site {
       up: () => heard.push(`up ${server.primaryAddress}`),
       down: ({ detail }: { detail: string }) => heard.push(`${server.connection.phase}: ${detail}`),
     };
-    const server = new Server(user, this.clock, () => 0);
+    const server = new Server(user, this.clock, () => 0, new Map());
     server.join(user);
     const sentinels = server.authority as Sentinels;
     await this.clock.advance(400);
