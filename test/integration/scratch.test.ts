@@ -24,7 +24,8 @@ function started(args: readonly string[]): {
   const folder = mkdtempSync(join(tmpdir(), "system-"));
   const child = spawn(process.execPath, args, {
     cwd: root,
-    env: { ...process.env, TMPDIR: folder },
+    // A nested vitest must not inherit this run's choice of tests.
+    env: { ...process.env, TMPDIR: folder, HOLDFAST_TESTS: "" },
     stdio: ["pipe", "pipe", "ignore"],
     detached: true,
   });
@@ -107,6 +108,7 @@ test.for(["SIGKILL", "SIGTERM", undefined] as const)(
     await waitFor(() => isUnderWay() || isOver(), { what: "it has begun" });
     if (signal !== undefined) run.child.kill(signal);
     await gone;
+    if (signal === undefined) expect(run.child.exitCode, run.out).toBe(0);
     await waitFor(isEmpty(run.folder), { what: "nothing is left" });
   },
 );
