@@ -5,7 +5,13 @@ import { fileURLToPath } from "node:url";
 import { Redis } from "ioredis";
 import { describe, expect, test } from "vitest";
 
-import { createLocker, type LockerOptions, QuorumUnreachableError } from "../../src/index.ts";
+import { INSPECT } from "../../src/fleet/scripts/node-scripts.ts";
+import {
+  type ClientAdapter,
+  createLocker,
+  type LockerOptions,
+  QuorumUnreachableError,
+} from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { clientTls, tlsArguments } from "../harness/certificates.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
@@ -157,6 +163,36 @@ async function startLoading(node: ServerNode): Promise<() => Promise<void>> {
     expect(await reloaded).toBe("OK");
   };
 }
+
+test("verify() finds the lock if its session is replaced while a NOSCRIPT reply is on its way", async () => {
+  const [node] = (await servers(1)).nodes as [ServerNode];
+  let delayed = Promise.resolve();
+  let isInUse = (): void => {};
+  const adapter: ClientAdapter = {
+    name: "replaced",
+    open({ signal }) {
+      const client = new Redis(node.port, node.host);
+      signal.addEventListener("abort", () => client.disconnect());
+      const send = async ([command = "", ...args]: readonly string[]) => {
+        if (args[0] === "SETNAME") isInUse();
+        try {
+          return await client.call(command, ...args);
+        } finally {
+          if (args[0] === INSPECT.sha) await delayed;
+        }
+      };
+      return Promise.resolve({ send, subscribe: () => Promise.resolve() });
+    },
+  };
+  const locker = await pioneer({ mode: "single", nodes: [adapter], ttlMs: 600_000, nodeTimeoutMs: 60_000 });
+  const lease = await locker.acquire(KEY);
+  delayed = new Promise((resolve) => (isInUse = resolve));
+  const finding = lease.verify();
+  // A locker replaces its session to a replica.
+  await node.cli("REPLICAOF", node.host, await freePort());
+  await failure(locker.acquire("other", { waitMs: 0 }));
+  expect(await finding).toBe("held");
+});
 
 describe("servers in the LOADING state", () => {
   test("acquire succeeds with one node LOADING, fails with the reason if all are, and held locks survive", async () => {

@@ -126,12 +126,18 @@ export class ScriptCalls {
   }
 
   /** `keys` have the client's prefix. */
+  /** A session that has been replaced sends no script after NOSCRIPT. Unlike a vote, a read can move to the next session. */
   inspect(keys: readonly string[], reply: (snapshot: NodeSnapshot | Faulted) => void): void {
+    const { session } = this.#connection;
     this.#connection.run(
       INSPECT,
       codec.inspectCall(keys, this.#ownKeys.marker),
       (answer) => reply(decodeSnapshot(answer) ?? oddReply(answer)),
-      (error) => reply(faultOf(error)),
+      (error) => {
+        const trouble = troubleOf(error);
+        if (trouble.cause === "no-script" && session !== this.#connection.session) this.inspect(keys, reply);
+        else reply(faultOf(error, trouble));
+      },
     );
   }
 
