@@ -1,5 +1,5 @@
 /** Reports what a command is waiting for, so that it does not seem to hang. */
-import type { FleetNodeState, Inspection, Locker } from "../index.ts";
+import type { Inspection, Locker } from "../index.ts";
 import { formatDuration } from "./flags.ts";
 import { formatRemaining } from "./commands/inspect/inspect.ts";
 import { describeNonVoters, watchObstacles } from "./obstacles.ts";
@@ -18,8 +18,9 @@ export interface Wait {
 /** Shorter waits are not reported. */
 const QUIET_MS = 500;
 const REPORT_EVERY_MS = 1_000;
-/** If an inspection takes longer, the report shows the node states instead. */
+/** If an inspection takes longer and a node cannot vote, the report shows the node states instead. */
 const INSPECT_TIMEOUT_MS = 300;
+const SLOW_INSPECT_MS = 3_000;
 
 /** Awaits `work`, and reports why it waits. */
 export function reportingWait<T>(work: Promise<T>, wait: Wait): Promise<T> {
@@ -37,14 +38,11 @@ async function showingProgress<T>(work: Promise<T>, wait: Wait, progress: Progre
   let timer: NodeJS.Timeout | undefined;
   let isDone = false;
   const report = async (): Promise<void> => {
-    const inspections = await resolvedWithin(
-      INSPECT_TIMEOUT_MS,
-      wait.keys.map((key) => wait.locker.inspect(key)),
-    );
+    const reason = await findReason(wait);
     // The inspection may show our own new lock: let `work` settle first.
     await new Promise(setImmediate);
     if (isDone) return;
-    progress.update(`holdfast: ${describeWait(wait, inspections, performance.now() - began)}`);
+    progress.update(`holdfast: ${describeWait(wait, performance.now() - began)}: ${reason}`);
     timer = setTimeout(() => void report(), REPORT_EVERY_MS);
   };
   timer = setTimeout(() => void report(), QUIET_MS);
@@ -57,6 +55,19 @@ async function showingProgress<T>(work: Promise<T>, wait: Wait, progress: Progre
   }
 }
 
+/** A log gets only one reason. So if the nodes vote but were slow, or have only just connected, they are asked again. */
+async function findReason(wait: Wait): Promise<string> {
+  const ask = async (withinMs: number) => {
+    const inspections = wait.keys.map((key) => wait.locker.inspect(key));
+    return reasonIn(await resolvedWithin(withinMs, inspections), wait);
+  };
+  return (
+    (await ask(INSPECT_TIMEOUT_MS)) ??
+    (await ask(SLOW_INSPECT_MS)) ??
+    "too few servers have said who holds it"
+  );
+}
+
 /** The values of the promises that resolve within `ms`. */
 async function resolvedWithin<T>(ms: number, promises: readonly Promise<T>[]): Promise<readonly T[]> {
   const answers: T[] = [];
@@ -67,23 +78,21 @@ async function resolvedWithin<T>(ms: number, promises: readonly Promise<T>[]): P
   return answers;
 }
 
-function describeWait(
-  { locker, keys, waitMs }: Wait,
-  inspections: readonly Inspection[],
-  waitedMs: number,
-): string {
+function describeWait({ keys, waitMs }: Wait, waitedMs: number): string {
   // The first attempt also waits for its connections, whatever `waitMs`.
   const limit = waitMs === undefined || waitedMs > waitMs ? "" : ` of ${formatDuration(waitMs)}`;
   const time = formatDuration(waitedMs) + limit;
-  return `waits for ${keys.map(printableKey).join(", ")} (${time}): ${waitReason(inspections, locker.nodes())}`;
+  return `waits for ${keys.map(printableKey).join(", ")} (${time})`;
 }
 
-function waitReason(inspections: readonly Inspection[], states: readonly FleetNodeState[]): string {
+function reasonIn(inspections: readonly Inspection[], { locker, keys }: Wait): string | undefined {
   const held = inspections.find(({ state }) => state === "held");
   if (held !== undefined) {
     const { key, holder = "", remainingMs } = held;
-    const which = inspections.length > 1 ? `${printableKey(key)} is ` : "";
+    const which = keys.length > 1 ? `${printableKey(key)} is ` : "";
     return `${which}held by ${printable(holder)} for ${formatRemaining(remainingMs)}`;
   }
-  return describeNonVoters(states) ?? "the key looks free, and the servers have not granted it yet";
+  const isFree = inspections.filter(({ state }) => state === "free").length === keys.length;
+  const ungranted = isFree ? "the key looks free, and the servers have not granted it yet" : undefined;
+  return describeNonVoters(locker.nodes()) ?? ungranted;
 }

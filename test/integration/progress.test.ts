@@ -2,6 +2,9 @@
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
+import type { Terminal } from "../../src/cli/output/terminal.ts";
+import { reportingWait } from "../../src/cli/waiting.ts";
 import { createLocker } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { type RunningCli, startCli } from "../harness/cli.ts";
@@ -35,6 +38,25 @@ test("hold --wait prints who holds the lock, unless --quiet is given", async () 
   await lease.release();
   expect((await loud.end()).code).toBe(0);
   expect(await quiet.end()).toMatchObject({ code: 0, err: "" });
+});
+
+test("the first report names the holder if the server's replies take 400 ms", async () => {
+  const { urls, nodes } = await servers(1);
+  const holder = createLocker({ mode: "single", nodes: urls, ttlMs: 600_000, owner: "billing-7" });
+  cleanUp(() => holder.close({ withinMs: 0 }));
+  await holder.acquire("job");
+  const proxy = await startProxy(nodes[0]!.port);
+  cleanUp(() => proxy.close());
+  const locker = createLocker({ mode: "single", nodes: [proxy.url], nodeTimeoutMs: 5_000, ttlMs: 60_000 });
+  cleanUp(() => locker.close({ withinMs: 0 }));
+  await locker.ready();
+  await locker.inspect("job");
+  proxy.delay(400, "down");
+
+  let update!: (text: string) => void;
+  const firstLine = new Promise<string>((resolve) => (update = resolve));
+  const out = { progress: () => ({ isLive: true, update, close() {} }) } as unknown as Terminal;
+  expect(await reportingWait(firstLine, { locker, keys: ["job"], out })).toContain("held by billing-7");
 });
 
 test("run --wait prints once who holds the lock, unless --quiet is given", async () => {
