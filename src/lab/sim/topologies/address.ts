@@ -70,6 +70,9 @@ export class AddressDeployment extends Deployment {
     if (replicas.length === 0) return false;
     const [until, demoteAt] = [this.now + share * moveMsOf(this.topology), this.now + demoteMs];
     this.#primary = this.prng.pick(replicas);
+    // P6 assumes that the old primary misses the promoted replica, or does not keep refusing other clients.
+    const isMissed = from.acknowledged.has(this.#primary.name);
+    if (!isMissed && this.topology.hidesMoves !== true) from.hasNoisyLogins = false;
     this.#moves = this.#moves.filter((move) => move.from !== this.#primary);
     this.#moves.push({ from, until, demoteAt, isStale });
     this.#downSince = Infinity;

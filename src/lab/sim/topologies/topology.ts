@@ -105,6 +105,8 @@ export interface Topology {
   readonly hasOneReplicaAddress: boolean;
   /** Behind an address: whether the other replicas follow the old primary until it is demoted. */
   readonly movesReplicasLate: boolean;
+  /** Breaks P6's assumption: the address may move to a replica that is not attached, while the old primary keeps refusing other clients. */
+  readonly hidesMoves?: boolean;
   /** The error of every server's clock rate, as a fraction. 0 in a quorum, whose clocks must stay within the window. */
   readonly serverDrift: number;
   /** Each with the mean time between two of them in ms. */

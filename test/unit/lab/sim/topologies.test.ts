@@ -78,6 +78,16 @@ test.each(["quorum", "quorum,operations", "quorum,worst failovers"])(
   },
 );
 
+// A limit in docs/safety.md. The client sees the same as on a primary without replicas whose password was rotated.
+test("an address that moves to a replica which never attached gives two holders only if the old primary keeps refusing other clients", async () => {
+  const plan = planOf("9137029681302", ["any"]);
+  const hidden = { ...plan, topology: { ...plan.topology!, hidesMoves: true } };
+  expect((await runSeed(plan.seed, [], hidden)).violations).toContainEqual(
+    expect.objectContaining({ property: "S1" }),
+  );
+  expect((await runSeed(plan.seed, [], plan)).violations).toEqual([]);
+});
+
 test('with "any", a quorum gets the checks of progress and truth as often as any other topology', () => {
   const probed = Array.from({ length: 1_000 }, (_, seed) => planOf(String(seed), ["any"])).flatMap(
     ({ mode, topology }) => (topology?.hasProbes === true ? [mode === "quorum" ? mode : topology.kind] : []),
