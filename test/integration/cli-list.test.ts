@@ -238,7 +238,9 @@ describe("holdfast inspect", () => {
 describe("holdfast release --prefix, --owner, --dry-run", () => {
   test("release --prefix --owner releases only the matching locks, as previewed by --dry-run", async () => {
     const { urls } = await fleet();
-    const [dead, alive] = [await lockerOf(urls, "web-3:812"), await lockerOf(urls, "web-4:99")];
+    // Longer than a test may take, so only the command can end these locks.
+    const long = { ttlMs: 600_000 };
+    const [dead, alive] = [await lockerOf(urls, "web-3:812", long), await lockerOf(urls, "web-4:99", long)];
     const [a, b, other] = await Promise.all([
       dead.acquire("job:a"),
       dead.acquire("job:b"),

@@ -230,9 +230,13 @@ describe("a quorum's lease goes on with its fence, and no rival gets its key", (
       });
       await Promise.all(holder.leases().map((lease) => lease.extend()));
     });
-    await waitFor(() => holder.nodes().every(({ state }) => state === "quarantined"), {
-      what: "no server votes",
-    });
+    // On a slow machine, the first quarantines of a row end before the last one begins.
+    const quarantineAll = async () => {
+      const voters = cluster.nodes.filter((_, index) => holder.nodes()[index]?.state === "admitted");
+      await Promise.all(voters.map((node) => node.restart()));
+      return holder.nodes().every(({ state }) => state === "quarantined");
+    };
+    await waitFor(quarantineAll, { what: "no server votes" });
     await job.extend();
     await holder.using("free", { waitMs: Infinity }, () => {});
 
