@@ -137,12 +137,12 @@ export class Link implements Connection, ServerUser {
     const { server } = this;
     const ask = (): Promise<AuthorityReply> =>
       server?.connection.isReady === true ? server.authority.confirm(runId) : Promise.resolve(NOT_CONNECTED);
+    const own = server?.probeIfEdited(runId, this);
+    if (own !== undefined) return own;
     const reply = await (server?.read({ name: `mandate ${runId}`, ask }) ?? ask());
-    // P3: a probe through another locker's edited options says nothing about this one's address.
-    if (server?.authority.kind === "address" && server.isEditedAwayFrom(this))
-      return server.authority.confirm(runId, this);
     this.denialCause = reply.cause;
-    return reply;
+    // The edit may have come before the dial read the options.
+    return server?.probeIfEdited(runId, this) ?? reply;
   }
 
   /** `heard` gets released keys, without the client's prefix. Does nothing if the link listens already. */

@@ -6,7 +6,13 @@ import type { Cause } from "../cause.ts";
 import type { Clock, Instant } from "../clock/clock.ts";
 import { Latch } from "../clock/latch.ts";
 import { AddressProbe, type Prober, type UnsentProbes } from "./address/address-probe.ts";
-import { ConnectionEndedError, type ConnectionEvents, type Dialler, type Reading } from "./connection.ts";
+import {
+  type AuthorityReply,
+  ConnectionEndedError,
+  type ConnectionEvents,
+  type Dialler,
+  type Reading,
+} from "./connection.ts";
 import { type DialEvents, DialledConnection } from "./session/dialled-connection.ts";
 import { LeftReleases } from "./requests/left-releases.ts";
 import { createLimit, type Limit } from "./requests/limit.ts";
@@ -117,10 +123,15 @@ export class Server {
     return identity === this.#identity && identity === this.#dialledIdentity();
   }
 
-  /** Whether the options that a dial reads have changed since the session was made, and are no longer those of `user`. */
-  isEditedAwayFrom(user: ServerUser): boolean {
+  /**
+   * A probe of `user`'s own, if the options that a dial reads have changed since the session was made, and are no longer its options.
+   * A probe through those says nothing about its address (P3), and the server might count that probe's refusal (P6).
+   */
+  probeIfEdited(runId: string, user: ServerUser): Promise<AuthorityReply> | undefined {
+    if (this.authority.kind !== "address" || !this.users.has(user)) return undefined;
     const dialled = this.#dialledIdentity();
-    return this.users.has(user) && dialled !== this.#identity && dialled !== user.identity();
+    const isEdited = dialled !== this.#identity && dialled !== user.identity();
+    return isEdited ? this.authority.confirm(runId, user) : undefined;
   }
 
   /** A new locker inherits neither the backoff of earlier ones, nor a session whose server died or was demoted unnoticed. */

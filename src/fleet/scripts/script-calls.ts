@@ -126,7 +126,6 @@ export class ScriptCalls {
   }
 
   /** `keys` have the client's prefix. */
-  /** A session that has been replaced sends no script after NOSCRIPT. Unlike a vote, a read can move to the next session. */
   inspect(keys: readonly string[], reply: (snapshot: NodeSnapshot | Faulted) => void): void {
     const { session } = this.#connection;
     this.#connection.run(
@@ -135,6 +134,7 @@ export class ScriptCalls {
       (answer) => reply(decodeSnapshot(answer) ?? oddReply(answer)),
       (error) => {
         const trouble = troubleOf(error);
+        // A session that has been replaced sends no EVAL. Unlike a vote, a read can move to the next session.
         if (trouble.cause === "no-script" && session !== this.#connection.session) this.inspect(keys, reply);
         else reply(faultOf(error, trouble));
       },

@@ -108,7 +108,7 @@ test.each([
 ])(
   "P3: a locker's own address decides, if another one's is edited %s the probe (%#)",
   async (when, runId, reply) => {
-    const { clock, hosts, diallerOf, settled } = setUp();
+    const { clock, hosts, diallerOf, settled, areClosed } = setUp();
     const servers = new Servers(clock, () => 0);
     const edited = { host: "primary" };
     const [first, second] = [
@@ -120,9 +120,13 @@ test.each([
     expect(second.server).toBe(first.server);
     hosts["primary"] = runId;
     if (when === "before") edited.host = "old";
+    await clock.advance(50);
+    const earlier = areClosed().length;
     const asked = second.authority.confirm(OLD);
     await clock.advance(1);
     edited.host = "old";
     expect(await settled([asked])).toEqual([reply]);
+    // No probe goes through options that are known to be edited: it may hang, or add a refusal (P6).
+    expect(areClosed().length - earlier).toBe(when === "before" ? 1 : 2);
   },
 );
