@@ -21,6 +21,8 @@ export class AddressDeployment extends Deployment {
   #primary: SimServer;
   #moves: Move[] = [];
   #downSince = Infinity;
+  /** By replica: when the present primary last listed it. */
+  readonly #attachedAt = new Map<string, number>();
   readonly #promotedAt = new Map<SimServer, number>();
 
   constructor(topology: Topology, run: RunContext, prng: Prng) {
@@ -71,7 +73,10 @@ export class AddressDeployment extends Deployment {
     const [until, demoteAt] = [this.now + share * moveMsOf(this.topology), this.now + demoteMs];
     this.#primary = this.prng.pick(replicas);
     // P6 assumes that the old primary misses the promoted replica, or does not keep refusing other clients.
-    const isMissed = from.acknowledged.has(this.#primary.name);
+    const attachedAt = this.#attachedAt.get(this.#primary.name) ?? -Infinity;
+    const isMissed =
+      attachedAt + moveMsOf(this.topology) > this.now || from.acknowledged.has(this.#primary.name);
+    this.#attachedAt.clear();
     if (!isMissed && this.topology.hidesMoves !== true) from.hasNoisyLogins = false;
     this.#moves = this.#moves.filter((move) => move.from !== this.#primary);
     this.#moves.push({ from, until, demoteAt, isStale });
@@ -100,6 +105,7 @@ export class AddressDeployment extends Deployment {
   }
 
   protected monitor(): void {
+    for (const replica of this.#primary.acknowledged.keys()) this.#attachedAt.set(replica, this.now);
     this.#downSince = this.#isPrimaryDown ? Math.min(this.#downSince, this.now) : Infinity;
     if (this.#downSince + this.topology.downAfterMs <= this.now) this.failOver();
     for (const server of this.members) {
