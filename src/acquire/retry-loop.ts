@@ -86,7 +86,7 @@ export class RetryLoop implements AttemptOptions {
     if (this.#reported === undefined) notices?.watch.noteFirstAttempt(outcome?.kind === "granted");
     this.#acquisition.attempts++;
     if (outcome?.kind !== "denied") return outcome === undefined ? this.#giveUp() : this.#end(outcome);
-    if (this.#mayHaveMetDeadConnection(outcome)) void this.#askOnNewConnection(outcome);
+    if (this.#deservesSecondAttempt(outcome)) void this.#askOnNewConnection(outcome);
     else this.#onDenial(outcome);
   }
 
@@ -119,11 +119,14 @@ export class RetryLoop implements AttemptOptions {
     return this.#claim !== undefined && this.#claim.ms > 0;
   }
 
-  /** A call that may wait retries anyway. But after a quiet time, finding out about the connection may take longer than its wait. */
-  #mayHaveMetDeadConnection({ why, isLasting }: Denial): boolean {
+  /**
+   * A call that may wait retries anyway. But after a quiet time, finding out about the connection may take longer than its wait.
+   * The first replies may also correct τ, or advance this client's clock past the attempt's validity (K6).
+   */
+  #deservesSecondAttempt({ why, isLasting }: Denial): boolean {
     const { attempts, call } = this.#acquisition;
     return (
-      (why === "unreachable" || (why === "stale" && this.#followsQuietTime)) &&
+      (why === "unreachable" || ((why === "stale" || why === "slow") && this.#followsQuietTime)) &&
       !isLasting &&
       attempts === 1 &&
       (isSingleTry(call) || this.#followsQuietTime) &&

@@ -78,6 +78,10 @@ test.each(["quorum", "quorum,operations", "quorum,worst failovers"])(
   },
 );
 
+test("an idle process gets a free key in a single try, although two servers' clock steps advance its own clock (K6)", async () => {
+  expect((await runSeed("4315469206205", ["any"])).violations).toEqual([]);
+});
+
 // A limit in docs/safety.md. The client sees the same as on a primary without replicas whose password was rotated.
 test("an address that moves to a replica which never attached gives two holders only if the old primary keeps refusing other clients", async () => {
   const plan = planOf("9137029681302", ["any"]);
