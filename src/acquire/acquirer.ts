@@ -1,6 +1,6 @@
 /** Turns a call into a lease: a ticket in the local queue, its turn, and attempts until one is granted. */
 import { assert } from "../assert.ts";
-import type { Clock, Entropy, Instant } from "../clock/clock.ts";
+import type { Clock, Entropy, Instant, Paced } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import type { NodeTime } from "../clock/node-time.ts";
 import { OpenCalls } from "../clock/open-calls.ts";
@@ -52,6 +52,7 @@ export type AcquireResult = Lease | AcquireFailure | Promise<AcquireFailure>;
 
 /** What the calls and leases of one shard share. */
 export interface AcquireParts extends AcquirerContext, LeaseServices<Acquisition> {
+  readonly clock: Clock & Partial<Paced>;
   readonly queue: LocalQueue<Acquisition>;
   readonly pace: AttemptPace;
   readonly recentClaims: RecentClaims;

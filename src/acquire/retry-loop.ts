@@ -125,8 +125,9 @@ export class RetryLoop implements AttemptOptions {
    */
   #deservesSecondAttempt({ why, isLasting }: Denial): boolean {
     const { attempts, call } = this.#acquisition;
+    const wasMistimed = why === "stale" || (why === "slow" && (this.#parts.clock.pace ?? 1) > 1);
     return (
-      (why === "unreachable" || ((why === "stale" || why === "slow") && this.#followsQuietTime)) &&
+      (why === "unreachable" || (wasMistimed && this.#followsQuietTime)) &&
       !isLasting &&
       attempts === 1 &&
       (isSingleTry(call) || this.#followsQuietTime) &&

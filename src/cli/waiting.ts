@@ -89,7 +89,7 @@ function reasonIn(inspections: readonly Inspection[], { locker, keys }: Wait): s
   const held = inspections.find(({ state }) => state === "held");
   if (held !== undefined) {
     const { key, holder = "", remainingMs } = held;
-    const which = keys.length > 1 ? `${printableKey(key)} is ` : "";
+    const which = inspections.length > 1 ? `${printableKey(key)} is ` : "";
     return `${which}held by ${printable(holder)} for ${formatRemaining(remainingMs)}`;
   }
   const isFree = inspections.filter(({ state }) => state === "free").length === keys.length;
