@@ -361,6 +361,20 @@ describe("between processes", () => {
     expect(here.simulation.servers.map((server) => server.holderOf("k"))).toEqual(Array(5).fill(undefined));
   });
 
+  test("a single try on slow servers makes no more attempts after a quiet time than before", async () => {
+    const here = await world("a", { nodeTimeoutMs: 400, minValidityMs: 1_550 });
+    here.simulation.network.weather = { delayMsMin: 90, delayMsMax: 90, stormChance: 0, stormMs: 0 };
+    const grantsAfter = async (quietMs: number) => {
+      await here.simulation.pass(quietMs);
+      here.votes.clear();
+      const error = await here.simulation.run(reasonOf(client(here, 0).locker.acquire("k", { waitMs: 0 })));
+      expect(String(error)).toContain("too little validity");
+      return here.votes.get("acquire granted");
+    };
+    const usual = await grantsAfter(0);
+    expect(await grantsAfter(600_000)).toBe(usual);
+  });
+
   test("a waiter that aborts just as it is notified passes the notification on", async () => {
     const here = await world("a b c");
     const giveUp = new AbortController();
