@@ -8,6 +8,7 @@ import { createLocker, type Locker } from "../../src/index.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { type Proxy, startProxy } from "../../src/lab/chaos/network/proxy.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
+import { keepKeys } from "../../src/lab/chaos/servers/commands.ts";
 import { waiterName } from "../../src/node/client-name.ts";
 import { reservationFor, scoreOf } from "../../src/node/memory/claims.ts";
 import { Redlock } from "../../src/redlock/index.ts";
@@ -122,4 +123,26 @@ test("Q9: a hung waiter loses its turn, and gets the lock when it goes on", asyn
   expect([await queued(), await fleet.nodes[0]?.cli("GET", "hung")]).toEqual([0, null]);
   proxy?.flush();
   await (await waiting).release();
+});
+
+test("the stranger of chaos takes a key that goes from one reservation to the next, but no holder's lock", async () => {
+  await start(1);
+  const [node, urls] = [fleet.nodes[0]!, (await behind([60])).map(({ url }) => url)];
+  const stop = new AbortController();
+  const seenByHolders: unknown[] = [];
+  const work = async () => (await sleep(20), seenByHolders.push(await node.cli("GET", "a")));
+  const clients = [1, 2, 3, 4].map(async () => {
+    const locker = lockerOn(urls);
+    while (!stop.signal.aborted) await locker.using("a", { signal: stop.signal }, work).catch(() => {});
+  });
+  await waitFor(() => seenByHolders.length >= 8, { what: "the clients take turns" });
+  const stranger = keepKeys(node, () => ["a"], stop.signal);
+  const last = seenByHolders.length + TURNS_MAX;
+  await waitFor(async () => seenByHolders.length >= last || (await node.cli("GET", "a")) === "a-stranger", {
+    what: "the stranger has the key, or has missed every turn",
+  });
+  stop.abort();
+  await Promise.all([stranger, ...clients]);
+  expect(seenByHolders.length).toBeLessThan(last);
+  expect(seenByHolders).not.toContain("a-stranger");
 });

@@ -1,5 +1,8 @@
 /** Faults caused by Redis commands. Each is undone by its counterpart here or by a restart. */
+import type { Redis } from "ioredis";
+
 import { noticeChannel } from "../../../node/key-names.ts";
+import { isReservation } from "../../../node/memory/claims.ts";
 import { sleep } from "../machine/wait-for.ts";
 import type { ChaosNode } from "./server-node.ts";
 
@@ -84,11 +87,10 @@ export async function forgeNotices(node: ChaosNode, ms: number): Promise<void> {
   }, ms + MARGIN_MS);
 }
 
-/** Never overwrites: a holder that has not noticed would still be at work when the stranger leaves. */
-const TAKE_OR_EXTEND = `local value = redis.call("GET", KEYS[1])
-if value and value ~= ARGV[1] then return 0 end
-redis.call("SET", KEYS[1], ARGV[1], "PX", ARGV[2])
-return 1`;
+/** Sets a key that is free or has the value ARGV[3], and otherwise returns its value. */
+const COMPARE_AND_SET = `local value = redis.call("GET", KEYS[1])
+if value and value ~= ARGV[3] then return value end
+redis.call("SET", KEYS[1], ARGV[1], "PX", ARGV[2])`;
 /** The TTL is that of an ordinary holder, since a program may sleep until the lock expires. */
 const STRANGER = { name: "a-stranger", ttlMs: 1_500, extendMs: 200, listMs: 1_000 };
 /** Only catches a hang. */
@@ -100,20 +102,35 @@ export async function keepKeys(
   keysNow: () => readonly string[],
   signal: AbortSignal,
 ): Promise<void> {
-  const { name, ttlMs, extendMs, listMs } = STRANGER;
+  const { extendMs, listMs } = STRANGER;
   await node.connected(async (redis) => {
     while (!signal.aborted) {
       const databases = new Set(["0", ...((await redis.info("keyspace")).match(/(?<=^db)\d+/gm) ?? [])]);
-      const takes = keysNow().map((key) => ["eval", TAKE_OR_EXTEND, 1, key, name, ttlMs]);
-      const commands = [...databases].flatMap((database) => [["select", database], ...takes]);
+      const keys = keysNow();
       for (const end = performance.now() + listMs; performance.now() < end && !signal.aborted;) {
-        // A replica, or a primary without the key's slot, replies with an error.
-        const replies = (await redis.pipeline(commands).exec()) ?? [];
+        const holders: (string | null)[] = [];
+        for (const database of databases) {
+          await redis.select(database);
+          holders.push(...(await Promise.all(keys.map((key) => takeOrExtend(redis, key)))));
+        }
         // A contended key is free only for a few round trips.
-        await sleep(replies.some(([, reply]) => reply === 0) ? takes.length : extendMs);
+        await sleep(holders.some((holder) => holder !== null) ? keys.length : extendMs);
       }
     }
   }, KEEP_MS);
+}
+
+/**
+ * Resolves to the value that is in the way, if any. A lock stays, since its holder would still be at work when the stranger leaves.
+ * A reservation (Q9) is replaced: among slow clients, the key goes from one to the next and is never free.
+ */
+async function takeOrExtend(redis: Redis, key: string): Promise<string | null> {
+  const { name, ttlMs } = STRANGER;
+  // A replica, or a primary without the key's slot, replies with an error.
+  const replace = (value: string) =>
+    redis.eval(COMPARE_AND_SET, 1, key, name, ttlMs, value).catch(() => null) as Promise<string | null>;
+  const found = await replace(name);
+  return found !== null && isReservation(found) ? replace(found) : found;
 }
 
 /** Ends all connections, and allows only one; only a restart of the server undoes this. */
