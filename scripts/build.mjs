@@ -51,8 +51,13 @@ const STARTED = [
 ];
 /** Imported by dist/cli/main.js. */
 const COMMAND = "cli/holdfast";
-/** An ES module, which `require` cannot load in Jest. It is bundled, with its license. */
-const BUNDLED = "strip-json-comments";
+/** The packages that are bundled, each with the file of its license. */
+const BUNDLED = {
+  // An ES module, which `require` cannot load in Jest.
+  "strip-json-comments": "license",
+  // It loads 20 files for the one function that we call, which took 7 ms of the 175 ms of a process with one lock.
+  uuid: "LICENSE.md",
+};
 const CLOCK_SHIM = "lab/chaos/servers/clockshim.c";
 
 /** Matches the export list in an entry's declarations. */
@@ -84,7 +89,8 @@ async function build() {
   await writeTypes();
   writeFileSync(join(BUILT, "package.json"), '{ "type": "commonjs" }\n');
   copyFileSync(join(root, "src", CLOCK_SHIM), join(made(dirname(join(BUILT, CLOCK_SHIM))), "clockshim.c"));
-  copyFileSync(join(root, "node_modules", BUNDLED, "license"), join(BUILT, "lock", `${BUNDLED}.license`));
+  for (const [name, license] of Object.entries(BUNDLED))
+    copyFileSync(join(root, "node_modules", name, license), join(BUILT, "lock", `${name}.license`));
   for (const chunk of chunks)
     if (chunk.type === "chunk" && chunk.isEntry && chunk.name in ENTRIES) passOn(chunk.name, chunk.exports);
   writeCommand();
@@ -97,7 +103,7 @@ async function writeCode() {
   return bundle({
     root: SOURCES,
     entries: { ...ENTRIES, ...alone },
-    packages: [BUNDLED],
+    packages: Object.keys(BUNDLED),
     output: {
       dir: BUILT,
       format: "cjs",
