@@ -50,8 +50,22 @@ await mutex.release();`),
   };
 }
 
-/** Medians of runs in turn. A first run, which loads the scripts into the servers, is not counted. */
+/** The medians of `processRuns`. */
 export async function processCosts(programs: Programs, nodes: number, runs: number): Promise<ProcessCost[]> {
+  return (await processRuns(programs, nodes, runs)).map(({ name, costs }) => ({
+    name,
+    nodes,
+    ms: median(costs.map(({ ms }) => ms)),
+    cpuMs: median(costs.map(({ cpuMs }) => cpuMs)),
+  }));
+}
+
+/** The programs run in turn. A first run, which loads the scripts into the servers, is not counted. */
+export async function processRuns(
+  programs: Programs,
+  nodes: number,
+  runs: number,
+): Promise<{ name: string; costs: Cost[] }[]> {
   await using cluster = await startCluster(nodes);
   {
     await using operator = createLocker({ mode: nodes === 1 ? "single" : "quorum", nodes: cluster.urls });
@@ -60,12 +74,7 @@ export async function processCosts(programs: Programs, nodes: number, runs: numb
   const all = Object.entries(programs).map(([name, source]) => ({ name, source, costs: Array<Cost>() }));
   for (let run = 0; run <= runs; run++)
     for (const { name, source, costs } of all) costs.push(await costOf(name, source, cluster.urls));
-  return all.map(({ name, costs: [, ...costs] }) => ({
-    name,
-    nodes,
-    ms: median(costs.map(({ ms }) => ms)),
-    cpuMs: median(costs.map(({ cpuMs }) => cpuMs)),
-  }));
+  return all.map(({ name, costs }) => ({ name, costs: costs.slice(1) }));
 }
 
 type Cost = Pick<ProcessCost, "ms" | "cpuMs">;

@@ -1,11 +1,11 @@
-/** `npm run bench -- --beside FOLDER`: this build and another one take turns, and each figure is the median of its rounds. */
+/** `npm run bench -- --beside FOLDER`: this build and another one take turns. */
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { counted } from "../../src/text.ts";
-import { thisBuild, withBuild } from "../builds.ts";
+import { withBuild } from "../builds.ts";
 import { waiting } from "../growth/measure.ts";
 import { handOvers } from "../hand-over/measure.ts";
 import { grouped, median, tableOf } from "../output.ts";
-import { holdfastProgram, processCosts } from "../round-trips/whole-process.ts";
+import { holdfastProgram, processRuns } from "../round-trips/whole-process.ts";
 import { startWorkers } from "../workers.ts";
 import { oursFor } from "./contestants.ts";
 import type { methods } from "./worker.ts";
@@ -14,10 +14,14 @@ type Pair<T> = readonly [ours: T, other: T];
 
 export interface Comparison {
   readonly figure: string;
+  /** The median of each build. */
   readonly values: Pair<number>;
-  /** Above 1, this build is better. */
+  /** The median of the turns' ratios, in which a change of the machine's speed cancels out. Above 1, this build is better. */
   readonly ratio: number;
 }
+
+/** By figure, the values of each turn. */
+type Turns = Map<string, Pair<number>[]>;
 
 const LOADS = [
   { nodes: 1, concurrencies: [1, 2, 3, 5, 10, 50, 200] },
@@ -26,37 +30,58 @@ const LOADS = [
 ];
 const EXTENSIONS_AT_ONCE = 50;
 /** Short runs, so that both builds meet the same state of the machine. */
-const LOAD_MS = 100;
+const LOAD_MS = 50;
+const LOAD_TURNS = 16;
 const WARM_UP_MS = 1_000;
 const WAITING = { library: oursFor(1), number: 10_000, watchMs: 4_000, patienceMs: 10_000 };
 
-/** `rounds` is that of the slowest measurement; the quicker ones get more. */
-export async function compareBuilds(other: string, rounds: number): Promise<Comparison[]> {
-  const builds = [thisBuild(), other] as const;
-  const all: Comparison[] = [];
-  const addCost = (figure: string, values: Pair<number>) =>
-    all.push({ figure, values, ratio: values[1] / values[0] });
+/** Each round starts new workers, since two processes of one build differ by a few percent. */
+export async function compareBuilds(builds: Pair<string>, rounds: number): Promise<Comparison[]> {
+  const rates: Turns = new Map();
+  for (let round = 0; round < rounds; round++)
+    for (const load of LOADS)
+      for (const [figure, turns] of await throughputs(builds, load))
+        rates.set(figure, [...(rates.get(figure) ?? []), ...turns]);
+  return [
+    ...compared(rates, ([ours, other]) => ours / other),
+    ...compared(await costs(builds, rounds), ([ours, other]) => other / ours),
+  ];
+}
+
+function compared(all: Turns, ratioOf: (turn: Pair<number>) => number): Comparison[] {
+  return [...all].map(([figure, turns]) => ({
+    figure,
+    values: [median(turns.map(([ours]) => ours)), median(turns.map(([, other]) => other))],
+    ratio: median(turns.map(ratioOf)),
+  }));
+}
+
+async function costs(builds: Pair<string>, rounds: number): Promise<Turns> {
+  const all: Turns = new Map();
   const inWorkers = (measure: () => Promise<number>) =>
     inTurns(builds, rounds, (build) => withBuild(build, measure));
-
-  for (const load of LOADS) all.push(...(await throughputs(builds, load, 8 * rounds)));
-  addCost(
+  all.set(
     "hand-over, ms",
     await inWorkers(async () => median((await handOvers(oursFor(1), 1, 30)).latenciesMs)),
   );
-  const programs = { ours: holdfastProgram(builds[0]), other: holdfastProgram(other) };
-  const [ours, theirs] = await processCosts(programs, 1, 7 * rounds);
-  addCost("process with one lock, ms", [ours!.ms, theirs!.ms]);
-  addCost("process with one lock, ms of CPU", [ours!.cpuMs, theirs!.cpuMs]);
-  addCost("10,000 waiting calls, % of a core", await inWorkers(async () => (await waiting(WAITING))[0]));
-  return all;
+  const programs = { ours: holdfastProgram(builds[0]), other: holdfastProgram(builds[1]) };
+  for (const nodes of [1, 5]) {
+    const [ours, other] = await processRuns(programs, nodes, 10 * rounds);
+    const turnsOf = (field: "ms" | "cpuMs") =>
+      ours!.costs.map((cost, run) => [cost[field], other!.costs[run]![field]] as const);
+    const figure = `${counted(nodes, "node")}, process with one lock, ms`;
+    all.set(figure, turnsOf("ms")).set(`${figure} of CPU`, turnsOf("cpuMs"));
+  }
+  return all.set(
+    "10,000 waiting calls, % of a core",
+    await inWorkers(async () => (await waiting(WAITING))[0]),
+  );
 }
 
 async function throughputs(
   builds: Pair<string>,
   { nodes, concurrencies }: (typeof LOADS)[number],
-  rounds: number,
-): Promise<Comparison[]> {
+): Promise<Turns> {
   await using cluster = await startCluster(nodes);
   const start = () => startWorkers<typeof methods>("speed", [oursFor(nodes)], cluster.urls);
   await using ours = await withBuild(builds[0], start);
@@ -67,29 +92,32 @@ async function throughputs(
     for (const atOnce of [50, 3]) await worker.call("load", atOnce, WARM_UP_MS);
     await worker.call("extensions", EXTENSIONS_AT_ONCE, WARM_UP_MS);
   }
-  const compare = async (work: "load" | "extensions", atOnce: number): Promise<Comparison> => {
-    const values = await inTurns(workers, rounds, async (worker) => {
+  const all: Turns = new Map();
+  const measure = async (work: "load" | "extensions", atOnce: number): Promise<void> => {
+    const turns = await inTurns(workers, LOAD_TURNS, async (worker) => {
       const { pairs, tookMs } = await worker.call(work, atOnce, LOAD_MS);
       return (1_000 * pairs) / tookMs;
     });
-    const figure = `${counted(nodes, "node")}, ${atOnce} at once, ${work === "load" ? "pairs" : work}/s`;
-    return { figure, values, ratio: values[0] / values[1] };
+    all.set(`${counted(nodes, "node")}, ${atOnce} at once, ${work === "load" ? "pairs" : work}/s`, turns);
   };
-  const all: Comparison[] = [];
-  for (const atOnce of concurrencies) all.push(await compare("load", atOnce));
-  return [...all, await compare("extensions", EXTENSIONS_AT_ONCE)];
+  for (const atOnce of concurrencies) await measure("load", atOnce);
+  await measure("extensions", EXTENSIONS_AT_ONCE);
+  return all;
 }
 
 async function inTurns<T>(
   both: Pair<T>,
-  rounds: number,
+  count: number,
   measure: (one: T) => Promise<number>,
-): Promise<Pair<number>> {
-  const found: Pair<number[]> = [[], []];
-  for (let round = 0; round < rounds; round++)
-    for (const index of round % 2 === 0 ? ([0, 1] as const) : ([1, 0] as const))
-      found[index].push(await measure(both[index]));
-  return [median(found[0]), median(found[1])];
+): Promise<Pair<number>[]> {
+  const turns: Pair<number>[] = [];
+  while (turns.length < count) {
+    const turn: [number, number] = [0, 0];
+    for (const index of turns.length % 2 === 0 ? ([0, 1] as const) : ([1, 0] as const))
+      turn[index] = await measure(both[index]);
+    turns.push(turn);
+  }
+  return turns;
 }
 
 export function comparisonTable(all: readonly Comparison[]): string {

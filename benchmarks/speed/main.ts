@@ -5,7 +5,7 @@ import { availableParallelism, loadavg } from "node:os";
 import { LIBRARIES } from "../../src/lab/chaos/compare/libraries.ts";
 import { watchOwnStalls } from "../../src/lab/chaos/machine/stalls.ts";
 import { lengthOf, type Span } from "../../src/lab/history/spans.ts";
-import { entryOf } from "../builds.ts";
+import { entryOf, thisBuild } from "../builds.ts";
 import { ROOT } from "../chaos/places.ts";
 import { columns, environmentWith, rounded, save } from "../output.ts";
 import { whileIdle } from "../round-trips/idle.ts";
@@ -113,9 +113,10 @@ save(values.json, { environment, rows: rated(results), ...roundTrips });
 process.exit();
 
 async function compareWith(folder: string): Promise<never> {
+  const ours = thisBuild(); // First, since the folder may be this one.
   if (!existsSync(new URL(entryOf(folder))))
     usage(`--beside must be a folder with dist/index.js, got ${JSON.stringify(folder)}`);
-  const comparisons = await compareBuilds(folder, rounds);
+  const comparisons = await compareBuilds([ours, folder], rounds);
   console.log(comparisonTable(comparisons));
   save(values.json, { environment, comparisons });
   process.exit();
