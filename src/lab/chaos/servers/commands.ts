@@ -2,7 +2,7 @@
 import type { Redis } from "ioredis";
 
 import { noticeChannel } from "../../../node/key-names.ts";
-import { isReservation } from "../../../node/memory/claims.ts";
+import { claimantIn } from "../../../node/memory/claims.ts";
 import { sleep } from "../machine/wait-for.ts";
 import type { ChaosNode } from "./server-node.ts";
 
@@ -110,7 +110,8 @@ export async function keepKeys(
       for (const end = performance.now() + listMs; performance.now() < end && !signal.aborted;) {
         const holders: (string | null)[] = [];
         for (const database of databases) {
-          await redis.select(database);
+          // A busy server refuses this, and the scripts after it too.
+          await redis.select(database).catch(() => {});
           holders.push(...(await Promise.all(keys.map((key) => takeOrExtend(redis, key)))));
         }
         // A contended key is free only for a few round trips.
@@ -130,7 +131,7 @@ async function takeOrExtend(redis: Redis, key: string): Promise<string | null> {
   const replace = (value: string) =>
     redis.eval(COMPARE_AND_SET, 1, key, name, ttlMs, value).catch(() => null) as Promise<string | null>;
   const found = await replace(name);
-  return found !== null && isReservation(found) ? replace(found) : found;
+  return found !== null && claimantIn(found) !== undefined ? replace(found) : found;
 }
 
 /** Ends all connections, and allows only one; only a restart of the server undoes this. */
