@@ -198,7 +198,7 @@ export class RetryLoop implements AttemptOptions {
     if (signal?.aborted === true) return this.#giveUp();
     const attempt = this.#parts.protocol.attempt(request, this);
     const fail = (error: unknown) => this.#end({ kind: "given-up", error });
-    // Only the first attempt may outlast the deadline. One that bypasses the limit takes two ttls at most (C6).
+    // Only the first attempt and its repeat may outlast the deadline. One that bypasses the limit takes two ttls at most (C6).
     const leftMs = this.#reported === undefined ? Infinity : this.#leftMs;
     const endsInTime = leftMs === Infinity || (this.bypassesLimit && leftMs > 2 * call.ttlMs);
     if (signal === undefined && endsInTime)
