@@ -104,8 +104,10 @@ function outcomeOf(node, projects, env, files = []) {
   });
   if (error !== undefined) return `FAILED: ${error.message}`;
   const tests = /^tests: (.*)/m.exec(stdout)?.[1] ?? "no tests ran";
-  const failed = [...stderr.matchAll(/FAIL.*/g)].map(([line]) => line.trim()).slice(0, 3);
-  return status === 0 ? `passed: ${tests}` : `FAILED: ${tests} ${failed.join("; ")}`;
+  if (status === 0) return `passed: ${tests}`;
+  // A rare failure may not come again.
+  console.error(stdout + stderr);
+  return `FAILED: ${tests}`;
 }
 
 /**
