@@ -3,6 +3,7 @@
  * service. Then it repeats both with a PING probe, which must cost something.
  */
 import { spawnSync } from "node:child_process";
+import { monitorEventLoopDelay } from "node:perf_hooks";
 
 import { createLocker } from "../../src/index.ts";
 import { freePort } from "../../src/lab/chaos/machine/ports.ts";
@@ -110,11 +111,14 @@ async function trial(
     await startLoad(locker, TTL_MS),
     await startRedlockLoad(urls, TTL_MS, REDLOCK_QUARANTINE_MS),
   ];
+  const delay = monitorEventLoopDelay({ resolution: 100 });
+  delay.enable();
   const began = performance.now();
   await OPERATIONS[operation](site);
   const seconds = Math.round((performance.now() - began) / 1_000);
   await sleep(TTL_MS); // A lease that the last step has cost ends within this time.
   const costs = await Promise.all(loads.map((load) => load.stop()));
+  delay.disable();
 
   await hostsOf(site);
   if ((await podsOf(site)).some(({ metadata }) => before.has(metadata.uid)))
@@ -127,6 +131,8 @@ async function trial(
   console.log(
     `${operation} of ${size} with ${kind}: ${seconds} s, ${failed.length} failed calls, ${lost.length} of 4 leases lost`,
   );
+  // A stalled machine also costs leases. It excuses none, but shows where to look.
+  console.log(`  the clients' longest pause: ${(delay.max / 1e9).toFixed(1)} s`);
   if (probe === undefined) for (const text of new Set([...failed, ...lost])) console.log(`  ${text}`);
   return failed.length + lost.length;
 }
