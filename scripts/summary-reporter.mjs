@@ -35,7 +35,7 @@ export default class SummaryReporter {
     for (const module of modules) {
       for (const test of module.children.allTests()) {
         counts[test.result().state] += 1;
-        const reason = test.result().state === "skipped" ? reasonOf(test.fullName) : undefined;
+        const reason = reasonOf(test);
         if (reason !== undefined) reasons.add(reason);
         if (test.result().state === "failed") failures.push(failureOf(test));
         if (test.diagnostic()?.flaky === true)
@@ -86,11 +86,13 @@ function failureOf(test) {
 }
 
 /**
- * @param {string} name as in "servers in containers (not run: no engine) > a kill"
- * @returns {string | undefined} the part that says what was not run, and why
+ * @param {TestCase} test
+ * @returns {string | undefined} what a skipped test lacked, from its name or its note, as in "in containers (not run: no engine)"
  */
-function reasonOf(name) {
-  return name.split(" > ").find((part) => /not run:/.test(part));
+function reasonOf(test) {
+  const result = test.result();
+  if (result.state !== "skipped") return undefined;
+  return [...test.fullName.split(" > "), result.note ?? ""].find((part) => /not run:/.test(part));
 }
 
 /**

@@ -9,7 +9,7 @@ import { hasTmux, openScreen } from "../harness/screen.ts";
 
 const cleanUp = afterEachTest();
 
-describe.skipIf(!hasTmux)("holdfast top in a terminal", () => {
+describe.skipIf(!hasTmux)(`holdfast top in a terminal${hasTmux ? "" : " (not run: no tmux)"}`, () => {
   test.each([
     [80, 24],
     [200, 50],

@@ -64,7 +64,7 @@ test("doctor warns of a server that hides its eviction policy, unless allowEvict
 });
 
 test("doctor recognizes twemproxy", async ({ skip }) => {
-  skip(!hasTwemproxy, "nutcracker is not installed");
+  skip(!hasTwemproxy, "not run: nutcracker is not installed");
   const port = await startTwemproxy(cleanUp, (await startServer()).port);
   expect((await examined(`redis://127.0.0.1:${port}`)).on("reachable")).toMatchObject({
     detail: expect.stringContaining("twemproxy"),

@@ -56,7 +56,7 @@ describe.each<[string, (port: number, isTls: boolean) => NodeInput]>([
     expectDetail(node(server.port, true), /^this port answers without TLS|does not speak TLS/));
 
   test("names twemproxy", async ({ skip }) => {
-    if (!hasTwemproxy) skip("nutcracker is not installed");
+    if (!hasTwemproxy) skip("not run: nutcracker is not installed");
     await expectDetail(node(await startTwemproxy(cleanUp, server.port), false), /^a proxy such as twemproxy/);
   });
 });
