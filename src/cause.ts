@@ -23,6 +23,7 @@ export type Cause =
   | "needs-password"
   | "needless-password"
   | "no-usernames"
+  | "no-protocol"
   | "protected-mode"
   | "full"
   | "no-database"

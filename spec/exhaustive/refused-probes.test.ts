@@ -6,24 +6,32 @@ import { describe, expect, test } from "vitest";
 
 import type { Clock } from "../../src/clock/clock.ts";
 import * as production from "../../src/mandate/address.ts";
+import type { Refusal } from "../../src/mandate/authority.ts";
 import { weakened, type Weakening } from "./weakened.ts";
 
 const TERMS = { addressMoveMs: 5_000, driftFactor: 0.085 };
 
-/** Where the address moves, and whether the old primary counts refusals of other clients during every probe. */
+/** Where the address moves. */
 type Failover =
-  | "to a replica as it is promoted, with other refusals"
-  | "to a promoted replica within five minutes, with other refusals, unless that was replaced"
-  | "to any server, without other refusals";
+  | "to a replica as it is promoted"
+  | "to a promoted replica within five minutes, unless that was replaced"
+  | "to any server";
 
 interface Setup {
   readonly failover: Failover;
+  /** What the server behind the address refuses of each probe. */
+  readonly refusal: Refusal;
+  /** What the old primary refuses of other programs during each probe. They don't knock, and P3 keeps other probes away. */
+  readonly others: readonly Exclude<Refusal, "knock">[];
   readonly replicas: number;
   readonly isDeclared: boolean;
   /** Whether the client has had a probe accepted long after its first reading. */
   readonly isOld: boolean;
   readonly limit?:
-    "the replica was replaced" | "the statistics are reset" | "any server, with other refusals";
+    | "the replica was replaced"
+    | "the statistics are reset"
+    | "both servers are full"
+    | "the client can't knock";
 }
 
 /** The old primary, and one client with an open session to it. Times are real, in ms. */
@@ -35,7 +43,9 @@ class World {
   /** A replica acknowledges all that is written, unless it was promoted behind a partition. */
   replicas: { stuckAt?: number }[];
   syncs: number;
-  refusals = 0;
+  readonly refusals: Record<Refusal, number> = { connection: 0, login: 0, knock: 0 };
+  /** Every reply to INFO so far: all that the client learns from the server. */
+  readonly replies: string[] = [];
   isDeclared: boolean;
   isConfirmedTooLate = false;
   #offset = 0;
@@ -43,7 +53,7 @@ class World {
   #reachedAt = 0;
   #probes: production.RefusedProbes;
   readonly #rule: typeof production;
-  readonly #isNoisy: boolean;
+  readonly #setup: Setup;
   readonly #clock: Clock = {
     now: () => this.now * (1 - TERMS.driftFactor),
     coarseNow: () => this.#clock.now(),
@@ -55,9 +65,10 @@ class World {
     },
   };
 
-  constructor(rule: typeof production, { failover, replicas, isDeclared, limit }: Setup) {
+  constructor(rule: typeof production, setup: Setup) {
+    const { replicas, isDeclared } = setup;
     this.#rule = rule;
-    this.#isNoisy = failover !== "to any server, without other refusals" || limit !== undefined;
+    this.#setup = setup;
     this.replicas = Array.from({ length: replicas }, () => ({}));
     this.syncs = replicas;
     this.isDeclared = isDeclared;
@@ -98,9 +109,10 @@ class World {
   /** True if the refusal counts as a confirmation. */
   async refuse(): Promise<boolean> {
     const { isReachable } = this;
+    const { refusal, others } = this.#setup;
     const probe = () => {
-      if (isReachable || this.#isNoisy) this.refusals++;
-      return Promise.resolve({ fault: "WRONGPASS", isRefusal: true });
+      for (const kind of new Set([...others, ...(isReachable ? [refusal] : [])])) this.refusals[kind]++;
+      return Promise.resolve({ fault: "refused", refusal });
     };
     const isConfirmed = "epoch" in (await this.#probes.confirm(probe, this.isDeclared));
     this.isConfirmedTooLate ||= isConfirmed && !isReachable;
@@ -114,15 +126,19 @@ class World {
   }
 
   #info(): string {
-    return [
+    const reply = [
       `uptime_in_seconds:${Math.ceil((this.now - this.#startedAt) / 1_000)}`,
-      `rejected_connections:${this.refusals}`,
+      `rejected_connections:${this.refusals.connection}`,
+      `errorstat_WRONGPASS:count=${this.refusals.login}`,
+      `errorstat_NOPROTO:count=${this.refusals.knock}`,
       `sync_full:${this.syncs}\nsync_partial_ok:0\nconnected_slaves:${this.replicas.length}`,
       ...this.replicas.map(
         ({ stuckAt = this.#offset }, i) => `slave${i}:ip=sidecar,state=online,offset=${stuckAt}`,
       ),
       `master_repl_offset:${this.#offset}`,
     ].join("\n");
+    this.replies.push(reply);
+    return reply;
   }
 }
 
@@ -196,31 +212,44 @@ async function lateConfirmation(
   return undefined;
 }
 
-const FAILOVERS: readonly Failover[] = [
-  "to a replica as it is promoted, with other refusals",
-  "to a promoted replica within five minutes, with other refusals, unless that was replaced",
-  "to any server, without other refusals",
-];
+const AT_ONCE = "to a replica as it is promoted";
+const LATE = "to a promoted replica within five minutes, unless that was replaced";
+const ANYWHERE = "to any server";
+const START = { replicas: 1, isDeclared: true, isOld: false };
+const BOTH_FULL = { refusal: "connection", others: ["connection", "login"] } as const;
 
-const SAFE: readonly Setup[] = FAILOVERS.flatMap((failover) => [
-  { failover, replicas: 1, isDeclared: true, isOld: false },
-  { failover, replicas: 2, isDeclared: false, isOld: true },
+const SAFE: readonly Setup[] = (
+  [
+    { failover: ANYWHERE, refusal: "knock", others: ["connection", "login"] },
+    { failover: ANYWHERE, refusal: "connection", others: ["login"] },
+    { failover: ANYWHERE, refusal: "login", others: ["connection"] },
+    { failover: AT_ONCE, ...BOTH_FULL },
+    { failover: LATE, ...BOTH_FULL },
+  ] as const
+).flatMap((move) => [
+  { ...move, ...START },
+  { ...move, replicas: 2, isDeclared: false, isOld: true },
 ]);
 
-const [AT_ONCE, LATE, ANYWHERE] = FAILOVERS as [Failover, Failover, Failover];
 /** A late move has fewer kinds of events. */
 const eventsMaxOf = ({ failover }: Setup) => (failover === LATE ? 5 : 4);
-const START = { replicas: 1, isDeclared: true, isOld: false };
 
 /** The limits in docs/safety.md. */
 const UNSAFE: readonly Setup[] = [
-  { ...START, failover: LATE, limit: "the replica was replaced" },
-  { ...START, failover: AT_ONCE, limit: "the statistics are reset" },
-  { ...START, failover: ANYWHERE, limit: "any server, with other refusals" },
+  { ...START, ...BOTH_FULL, failover: LATE, limit: "the replica was replaced" },
+  { ...START, ...BOTH_FULL, failover: AT_ONCE, limit: "the statistics are reset" },
+  { ...START, ...BOTH_FULL, failover: ANYWHERE, limit: "both servers are full" },
+  { ...START, refusal: "login", others: ["login"], failover: ANYWHERE, limit: "the client can't knock" },
 ];
 
 const WEAKENINGS: readonly Weakening[] = [
-  ["a refusal that the server has counted", "after.refusals <= before.refusals", "false"],
+  ["a refusal that the server has counted", "after.refusals[kind] <= before.refusals[kind]", "false"],
+  ["a count of knocks alone", "errorstat_NOPROTO", "errorstat_(?:NOPROTO|WRONGPASS)"],
+  [
+    "a count of connections alone",
+    "rejected_connections:",
+    "(?:rejected_connections:|errorstat_WRONGPASS:count=)",
+  ],
   ["the count of departures", "departed === (this.#departed ?? sinceStart)", "true"],
   ["a reading from addressMoveMs before the accepted probe", "since <= this.#unmovedAt", "since <= askedAt"],
   ["a process that is old enough", "isDeclared || startedBy <= this.#unmovedAt", "true"],
@@ -245,9 +274,12 @@ const WEAKENINGS: readonly Weakening[] = [
 ];
 
 describe("P6: after the address has moved, a refused probe", () => {
-  test.each(SAFE)("confirms nothing if it moved $failover ($replicas replicas)", async (setup) => {
-    expect(await lateConfirmation(production, setup, eventsMaxOf(setup))).toBeUndefined();
-  });
+  test.each(SAFE)(
+    "confirms nothing if it moved $failover (a refused $refusal, $replicas replicas)",
+    async (setup) => {
+      expect(await lateConfirmation(production, setup, eventsMaxOf(setup))).toBeUndefined();
+    },
+  );
 
   test.each(UNSAFE)("can confirm the old primary in this case: $limit", async (setup) => {
     expect(await lateConfirmation(production, setup, 5)).toBeDefined();
@@ -261,9 +293,22 @@ describe("P6: after the address has moved, a refused probe", () => {
   });
 });
 
-test.each(SAFE.slice(0, 2))(
-  "P6: a refused probe confirms a primary that keeps its replicas ($replicas)",
+test.each(SAFE)(
+  "P6: a refused probe confirms a primary that keeps its replicas (a refused $refusal, $replicas replicas)",
   async (setup) => {
     expect(await (await worldAfter(production, setup, [])).refuse()).toBe(true);
   },
 );
+
+// So a rule that closed this limit would also stop locks on every full primary, against docs/failover.md.
+test("P6: if both servers are full, a move to a server that never attached changes no reply to the client", async () => {
+  const repliesIf = async (movedAt: number) => {
+    const world = await worldAfter(production, { ...START, ...BOTH_FULL, failover: ANYWHERE }, []);
+    world.movedAt = movedAt;
+    for (; world.now < 4 * TERMS.addressMoveMs; world.now += 1_000) await world.refuse();
+    return { isReachable: world.isReachable, replies: world.replies };
+  };
+  const [moved, unmoved] = [await repliesIf(0), await repliesIf(Infinity)];
+  expect([moved.isReachable, unmoved.isReachable]).toEqual([false, true]);
+  expect(moved.replies).toEqual(unmoved.replies);
+});

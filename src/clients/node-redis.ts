@@ -217,11 +217,13 @@ function adapterTo(
     if (socket.path === undefined && socket.lookup === undefined)
       await resolvable({ host, family: socket.family }, signal);
     signal.throwIfAborted();
+    const socketOptions = { ...socket, ...tlsNameFor(socket, host, foundThrough) };
     if (socket.path === undefined)
       terms.connectsTo?.({
         host: host ?? "localhost",
         port: socket.port ?? 6379,
         isTls: socket.tls === true,
+        socketOptions,
       });
     const session = client.duplicate({
       ...OVERRIDES,
@@ -230,8 +232,7 @@ function adapterTo(
       ...(login !== undefined && WITHOUT_LOGIN),
       // `socketTimeout` would close idle connections. The signal destroys a socket that is still connecting.
       socket: {
-        ...socket,
-        ...tlsNameFor(socket, host, foundThrough),
+        ...socketOptions,
         connectTimeout: connectTimeoutMs,
         signal,
         socketTimeout: undefined,

@@ -7,7 +7,7 @@
 import type { Clock, Instant } from "../clock/clock.ts";
 import type { SafetyValues } from "../node/configuration.ts";
 import { noticeChannel } from "../node/key-names.ts";
-import type { Confirmation } from "./authority.ts";
+import type { Confirmation, Refusal } from "./authority.ts";
 import type { Replication } from "./history.ts";
 
 export interface OpenSession {
@@ -28,8 +28,8 @@ interface Sample {
   readonly askedAt: Instant;
   /** The process had started by then. */
   readonly startedBy: Instant;
-  /** Refused logins and connections so far. Redis counts the former since 6.2. */
-  readonly refusals: number;
+  /** So far. Redis counts logins and knocks since 6.2. */
+  readonly refusals: Readonly<Record<Refusal, number>>;
   readonly departed: number;
   /** The end of the replication stream. */
   readonly offset: number;
@@ -89,12 +89,12 @@ export class RefusedProbes {
     const before = this.#probes === "refused" ? await this.#sample(isDeclared) : undefined;
     const reply = await probe();
     if (!("fault" in reply)) this.#noteAccepted(askedAt);
-    if (!("fault" in reply) || reply.isRefusal !== true) return reply;
+    if (!("fault" in reply) || reply.refusal === undefined) return reply;
     if (this.#probes === "accepted") {
       this.#probes = "refused";
       return this.confirm(probe, isDeclared);
     }
-    const doubt = await this.#doubt(before, askedAt, isDeclared);
+    const doubt = await this.#doubt(reply.refusal, before, askedAt, isDeclared);
     return doubt === undefined ? { epoch: 0 } : { fault: `${doubt}, and ${reply.fault}` };
   }
 
@@ -113,12 +113,13 @@ export class RefusedProbes {
 
   /** Why the refused probe cannot count as a confirmation. */
   async #doubt(
+    kind: Refusal,
     before: Sample | undefined,
     askedAt: Instant,
     isDeclared: boolean,
   ): Promise<string | undefined> {
     const after = before && (await this.#sample(isDeclared));
-    if (before && after && after.refusals <= before.refusals) this.#probes = "elsewhere";
+    if (before && after && after.refusals[kind] <= before.refusals[kind]) this.#probes = "elsewhere";
     if (!after || this.#probes === "elsewhere") return "its address may lead to another server";
     // A new primary waits `addressMoveMs` longer than a mandate lasts (P4), so the proof may be that old. This clock may be slow.
     const { addressMoveMs, driftFactor } = this.#terms;
@@ -156,13 +157,16 @@ export class RefusedProbes {
 }
 
 function sampleIn(info: string, askedAt: Instant, answeredAt: Instant): Sample {
-  const refusals = info.matchAll(/^(?:rejected_connections:|errorstat_(?:WRONGPASS|NOAUTH):count=)(\d+)/gm);
   const replicas = info.matchAll(/^slave\d+:.*,state=online,offset=(\d+)/gm);
   return {
     askedAt,
     // Redis subtracts whole seconds.
     startedBy: answeredAt - (numberIn(info, "uptime_in_seconds") - 1) * 1_000,
-    refusals: [...refusals].reduce((sum, [, count]) => sum + Number(count), 0),
+    refusals: {
+      connection: sumIn(info, "rejected_connections:"),
+      login: sumIn(info, "errorstat_(?:WRONGPASS|NOAUTH):count="),
+      knock: sumIn(info, "errorstat_NOPROTO:count="),
+    },
     departed: departedReplicasIn(info),
     offset: numberIn(info, "master_repl_offset"),
     acknowledged: [...replicas].map(([, offset]) => Number(offset)),
@@ -172,6 +176,12 @@ function sampleIn(info: string, askedAt: Instant, answeredAt: Instant): Sample {
 /** How often a replica or a backup has connected to this process, and left again. NaN if the server does not say. */
 export function departedReplicasIn(info: string): number {
   return numberIn(info, "sync_full") + numberIn(info, "sync_partial_ok") - numberIn(info, "connected_slaves");
+}
+
+/** 0 without such a line: INFO lists an error only once it has occurred. */
+function sumIn(info: string, start: string): number {
+  const counts = info.matchAll(new RegExp(`^${start}(\\d+)`, "gm"));
+  return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);
 }
 
 function numberIn(info: string, field: string): number {

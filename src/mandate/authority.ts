@@ -15,6 +15,9 @@ export function mandateEnd(askedAt: Instant, driftFactor: number): Instant {
 /** `held` also stands for a server that needs none. `lapsed`: nothing speaks against the server, but no mandate covers it now. */
 export type MandateState = "held" | "lapsed" | "denied";
 
+/** P6: what a server turned away. It counts each kind apart, and only a probe sends a knock (redis/address/knock.ts). */
+export type Refusal = "connection" | "login" | "knock";
+
 export type Confirmation =
   | {
       /** Grows with every failover that Sentinels carry out. An address and a cluster report 0. */
@@ -24,8 +27,8 @@ export type Confirmation =
     }
   | {
       readonly fault: string;
-      /** A server behind the address refused the login, or had no room for another client. */
-      readonly isRefusal?: boolean;
+      /** Set if a server behind the address turned the probe away. */
+      readonly refusal?: Refusal | undefined;
     };
 
 /** A majority of a cluster's primaries (cluster.ts), a majority of Sentinels (sentinel.ts), or the address itself (address.ts). */

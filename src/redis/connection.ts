@@ -118,11 +118,15 @@ export interface DialTerms extends SessionTerms {
 
 export interface Endpoint extends Address {
   readonly isTls: boolean;
+  /** What else the client library gives its socket, such as a server name, a client certificate or a `lookup`. */
+  readonly socketOptions?: object | undefined;
 }
 
 /** Opens the sessions of a connection: an adapter, or ioredis, which can do more. */
 export interface Dialler extends Omit<ClientAdapter, "at"> {
   open(terms: DialTerms): Promise<Session>;
+  /** P6: knocks without a socket, as the simulation must. By default, the client knocks where `connectsTo` says. */
+  readonly knock?: (terms: Omit<SessionTerms, "ended">) => Promise<Cause>;
   /** Whether one session can subscribe to several channels, and `unsubscribe` from each. */
   readonly sharesChannels?: boolean;
   /** Set if Sentinels name the server. Sessions are then opened through this, and not by `open`. */

@@ -145,6 +145,7 @@ const REPLIES: Patterns = [
   [/^DENIED\b/, "protected-mode"],
   [/^(AUTH <password> called without any password|Client sent AUTH, but no password)/, "needless-password"],
   [/^wrong number of arguments for 'auth'/, "no-usernames"],
+  [/^NOPROTO\b/, "no-protocol"],
   [/^max number of clients/, "full"],
   [/^(DB index is out of range|invalid DB index)/i, "no-database"],
   [/^(NOPERM\b|The user executing the script can't|ACL failure in script)/, "no-permission"],

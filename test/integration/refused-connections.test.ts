@@ -10,6 +10,7 @@ import { nodeRedis } from "../../src/clients/node-redis.ts";
 import { valkeyGlide } from "../../src/clients/valkey-glide.ts";
 import { createLocker, type NodeInput } from "../../src/index.ts";
 import { freePort } from "../../src/lab/chaos/machine/ports.ts";
+import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
 import { startNode } from "../../src/lab/chaos/servers/cluster.ts";
 import { clientTls, tlsArguments, UNTRUSTED } from "../harness/certificates.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
@@ -20,17 +21,19 @@ import { waitFor } from "../harness/index.ts";
 tidyGlide();
 const cleanUp = afterEachTest();
 const [host, { ca }] = ["127.0.0.1", clientTls()];
+const TERMS = { mode: "single", restartGuard: "strict", ttlMs: 600_000, nodeTimeoutMs: 10_000 } as const;
 
-function inputsFor(port: number, isTls: boolean): NodeInput[] {
-  const options = { host, port, ...(isTls && { tls: { ca } }) };
+/** GLIDE is the last, and gets no client certificate. */
+function inputsFor(port: number, tls?: { ca: string }): NodeInput[] {
+  const options = { host, port, ...(tls && { tls }) };
   const tlsAdvancedConfiguration = { rootCertificates: Buffer.from(ca) };
   return [
     options,
     iovalkey(new Valkey({ ...options, lazyConnect: true })),
-    nodeRedis(createClient({ socket: isTls ? { host, port, tls: true, ca } : { host, port } })),
+    nodeRedis(createClient({ socket: tls ? { host, port, tls: true, ...tls } : { host, port } })),
     valkeyGlide(GlideClient, {
       addresses: [{ host, port }],
-      ...(isTls && { useTLS: true, advancedConfiguration: { tlsAdvancedConfiguration } }),
+      ...(tls && { useTLS: true, advancedConfiguration: { tlsAdvancedConfiguration } }),
     }),
   ];
 }
@@ -47,25 +50,64 @@ async function primaryWithReplica() {
   return { admin, port: primary.port, tlsPort };
 }
 
+/** One locker for each input. Each has had a lock. */
+async function lockersOf(inputs: readonly NodeInput[]) {
+  const lockers = inputs.map((node) => createLocker({ ...TERMS, nodes: [node], waitMs: 60_000 }));
+  cleanUp(() => Promise.all(lockers.map((locker) => locker.close({ withinMs: 0 }))));
+  await lockers[0]?.init();
+  const lockEach = () => Promise.all(lockers.map((locker, index) => locker.using(`k${index}`, () => "held")));
+  await lockEach();
+  return { lockers, lockEach };
+}
+
+/** A mandate from before now lasts 2 s. */
+function untilMandatesLapse(): Promise<unknown> {
+  const lapsedAt = performance.now() + 2_000;
+  return waitFor(() => performance.now() > lapsedAt, { what: "the mandates have lapsed" });
+}
+
 test.each([
   ["has reached maxclients", ["maxclients", "1"]],
   ["has a new password", ["requirepass", "rotated"]],
   ["has a certificate that the clients reject", UNTRUSTED],
 ])("locks go on after the primary %s", async (_, setting) => {
   const { admin, port, tlsPort } = await primaryWithReplica();
-  const terms = { mode: "single", restartGuard: "strict", ttlMs: 600_000, nodeTimeoutMs: 10_000 } as const;
-  const inputs = [...inputsFor(port, false), ...inputsFor(tlsPort, true)];
-  const lockers = inputs.map((node) => createLocker({ ...terms, nodes: [node], waitMs: 60_000 }));
-  cleanUp(() => Promise.all(lockers.map((locker) => locker.close({ withinMs: 0 }))));
-  await lockers[0]?.init();
-  const lockEach = () => Promise.all(lockers.map((locker, index) => locker.using(`k${index}`, () => "held")));
-  await lockEach();
+  const inputs = [...inputsFor(port), ...inputsFor(tlsPort, { ca })];
+  const { lockEach } = await lockersOf(inputs);
   await admin.call("CONFIG", "SET", ...setting);
-  // A mandate from before the change lasts 2 s.
-  const lapsedAt = performance.now() + 2_000;
-  await waitFor(() => performance.now() > lapsedAt, { what: "the mandates have lapsed" });
+  await untilMandatesLapse();
   expect(await lockEach()).toEqual(inputs.map(() => "held"));
 });
+
+test.each([
+  ["has the new password too", ["requirepass", "rotated"]],
+  ["has reached maxclients", ["maxclients", "1"]],
+])(
+  "a monitor's failed logins don't hide a move to a server that never attached, and %s",
+  async (_, setting) => {
+    const [old, next] = await Promise.all([primaryWithReplica(), primaryWithReplica()]);
+    const [plain, secure] = await Promise.all([startProxy(old.port), startProxy(old.tlsPort)]);
+    cleanUp(() => Promise.all([plain[Symbol.asyncDispose](), secure[Symbol.asyncDispose]()]));
+    for (const { admin } of [old, next]) await admin.config("SET", "tls-auth-clients", "yes");
+    const inputs = [...inputsFor(plain.port), ...inputsFor(secure.port, clientTls()).slice(0, -1)];
+    const { lockers, lockEach } = await lockersOf(inputs);
+    await old.admin.config("SET", "requirepass", "rotated");
+    await next.admin.call("CONFIG", "SET", ...setting);
+    const failLogins = () =>
+      void old.admin.call("AUTH", "old").catch(() => old.admin.status === "ready" && failLogins());
+    failLogins();
+    await untilMandatesLapse();
+    expect(await lockEach()).toEqual(inputs.map(() => "held"));
+
+    plain.moveTo(next.port);
+    secure.moveTo(next.tlsPort);
+    await untilMandatesLapse();
+    const errors = await Promise.all(
+      lockers.map((locker) => failure(locker.acquire("k", { waitMs: 3_000 }))),
+    );
+    expect(errors).toMatchObject(inputs.map(() => ({ code: "QUORUM_UNREACHABLE" })));
+  },
+);
 
 test("a new client of a full server over TLS is told of maxclients", async () => {
   const { admin, tlsPort } = await primaryWithReplica();

@@ -54,6 +54,13 @@ export const TOPOLOGY_MUTANTS: readonly Mutant[] = [
     replace: "askedAt < 0",
   },
   {
+    name: "another program's failed login passes for a knock",
+    rule: "P6",
+    file: "src/mandate/address.ts",
+    find: '"errorstat_NOPROTO:count="',
+    replace: '"errorstat_(?:NOPROTO|WRONGPASS):count="',
+  },
+  {
     name: "the replica that stays vouches for the one that left",
     rule: "P6",
     file: "src/mandate/address.ts",

@@ -1,6 +1,8 @@
 /** The client library of a simulated process. Reconnecting is left to the production code (redis/session/dialled-connection.ts). */
+import type { Cause } from "../../cause.ts";
 import type { Alarm } from "../../clock/system-clock.ts";
 import type { Dialler, Session, SessionTerms } from "../../redis/connection.ts";
+import { troubleOf } from "../../redis/trouble.ts";
 import type { Subscriber } from "./channels.ts";
 import type { Network, Stream } from "./network.ts";
 import type { Prng } from "./prng.ts";
@@ -30,7 +32,17 @@ export class SimAdapter implements Dialler {
   }
 
   open(terms: SessionTerms): Promise<Session> {
-    const session = new SimSession(this.#place, terms, () => this.#sessions.delete(session));
+    return this.#connect(this.#place.password?.() ?? "", terms);
+  }
+
+  readonly knock = (terms: Omit<SessionTerms, "ended">): Promise<Cause> =>
+    this.#connect(undefined, { ...terms, ended: () => {} }).then(
+      () => "other",
+      (error: unknown) => troubleOf(error).cause,
+    );
+
+  #connect(password: string | undefined, terms: SessionTerms): Promise<Session> {
+    const session = new SimSession(this.#place, password, terms, () => this.#sessions.delete(session));
     this.#sessions.add(session);
     return session.opened;
   }
@@ -80,7 +92,7 @@ class SimSession implements Session, ServerSide {
   /** No message passes any more, in either direction. */
   #isSilenced = false;
 
-  constructor(place: Place, terms: SessionTerms, onEnd: () => void) {
+  constructor(place: Place, password: string | undefined, terms: SessionTerms, onEnd: () => void) {
     const { process, server, network } = place;
     this.#place = place;
     this.#terms = terms;
@@ -92,7 +104,6 @@ class SimSession implements Session, ServerSide {
     });
     this.#dialling = process.after(terms.connectTimeoutMs, () => this.fail("connect ETIMEDOUT"));
     terms.signal.addEventListener("abort", () => this.#end("given up", true), { once: true });
-    const password = place.password?.() ?? "";
     this.#toServer.send(process.localNow, () => this.#arriveAtServer(password));
   }
 
@@ -139,7 +150,7 @@ class SimSession implements Session, ServerSide {
   }
 
   /** The kernel accepts connections even while the server is paused. */
-  #arriveAtServer(password: string): void {
+  #arriveAtServer(password: string | undefined): void {
     const { server } = this.#place;
     if (server.state === "dead") return this.#toProcess(() => this.fail("connect ECONNREFUSED"));
     this.#start = server.starts;

@@ -115,6 +115,7 @@ export class SimReplicaSet {
       name: SimReplicaSet.BY_ADDRESS,
       connectionName: "simulated",
       open: (terms) => adapterTo(this.addressed).open(terms),
+      knock: (terms) => adapterTo(this.addressed).knock(terms),
     }));
     names.set(SimReplicaSet.BY_SENTINEL, (adapterTo) => this.#bySentinel(simulation, adapterTo));
   }

@@ -81,6 +81,7 @@ class Facts implements ServerFacts {
   offset = 0;
   refusedConnections = 0;
   refusedLogins = 0;
+  knocks = 0;
   /** How often a replica has connected. */
   syncs = 0;
   readonly startedAt: number;
@@ -137,6 +138,8 @@ export class SimServer {
   password = "";
   /** @internal Another program fails to log in between any two INFO commands. */
   hasNoisyLogins = false;
+  /** @internal Another program knocks that often, so that no count tells a probe from it. Two full servers have that effect (P6). */
+  hasNoisyKnocks = false;
   /** @internal At `maxclients`: the server turns new connections away. */
   isFull = false;
   /** @internal By replica that is connected: how much of the replication stream it has acknowledged. */
@@ -198,11 +201,15 @@ export class SimServer {
     return this.#facts.offset;
   }
 
-  /** @internal The error with which the server turns a new connection away, if any. */
-  logIn(password: string): string | undefined {
+  /** @internal The error with which the server turns a new connection away, if any. `password` is undefined for a knock (P6). */
+  logIn(password: string | undefined): string | undefined {
     if (this.isFull) {
       this.#facts.refusedConnections++;
       return "ERR max number of clients reached";
+    }
+    if (password === undefined) {
+      this.#facts.knocks++;
+      return "NOPROTO unsupported protocol version";
     }
     if (this.password === "" || this.password === password) return undefined;
     this.#facts.refusedLogins++;
@@ -600,6 +607,7 @@ export class SimServer {
 
   #info(): string {
     if (this.hasNoisyLogins) this.#facts.refusedLogins++;
+    if (this.hasNoisyKnocks) this.#facts.knocks++;
     const { runId, isReplica, replicationId, evictedKeys } = this.#facts;
     return [
       `run_id:${runId}`,
@@ -615,6 +623,7 @@ export class SimServer {
       `evicted_keys:${evictedKeys}`,
       `rejected_connections:${this.#facts.refusedConnections}`,
       `errorstat_WRONGPASS:count=${this.#facts.refusedLogins}`,
+      `errorstat_NOPROTO:count=${this.#facts.knocks}`,
       this.mayEvict ? EVICTING : "maxmemory:0\r\nmaxmemory_policy:noeviction",
       "",
     ].join("\r\n");

@@ -8,25 +8,23 @@ import {
   type AuthorityReply,
   type ConnectionTimes,
   type Dialler,
+  type DialTerms,
   type Endpoint,
   SESSION_DONE,
 } from "../connection.ts";
-import type { Authority } from "../../mandate/authority.ts";
+import type { Authority, Refusal } from "../../mandate/authority.ts";
 import { withRemedy } from "../remedies.ts";
 import { runIdIn } from "../run-id.ts";
 import { MAY_BE_FULL, mayBeFull } from "../session/diagnosis.ts";
-import { otherTrouble, refusesEntry, type Trouble, troubleOf } from "../trouble.ts";
-import { refusesOwnLogin } from "./refused-login.ts";
+import { otherTrouble, type Trouble, troubleOf } from "../trouble.ts";
+import { knockAt, refusalAfter } from "./knock.ts";
 
 const MOVED = "its address leads to another server now";
 
-/** A server may be behind these, and have counted nothing or have had its words lost. */
-const UNCLEAR: readonly Cause[] = ["certificate", "hung-up", "session-ended", "dial-given-up"];
-
 type Reached = { readonly runId: string | undefined };
-type Finding = Reached | (Trouble & { readonly isRefusal: boolean });
+type Finding = Reached | (Trouble & { readonly refusal?: Refusal | undefined });
 
-const CLOSED: Finding = { ...otherTrouble("the locker was closed"), isRefusal: false };
+const CLOSED: Finding = otherTrouble("the locker was closed");
 
 export interface Prober {
   readonly dialler: Dialler;
@@ -80,7 +78,7 @@ export class AddressProbe implements Authority {
     );
     if ("cause" in found) {
       const fault = `a new connection to its address failed: ${withRemedy(found)}`;
-      return { fault, isRefusal: found.isRefusal };
+      return { fault, refusal: found.refusal };
     }
     if (found.runId !== runId) {
       this.#leave(runId, MOVED);
@@ -120,43 +118,52 @@ export class AddressProbe implements Authority {
     const latch = new Latch(this.#clock, withinMs, [this.#closing.signal], patiently);
     const inTime = <T>(work: Promise<T>) => Promise.race([latch.settled, work]);
     let endpoint: Endpoint | undefined;
+    const { dialler, times } = prober;
+    const terms = {
+      signal: life.signal,
+      connectsTo: (dialled: Endpoint) => (endpoint = dialled),
+      connectTimeoutMs: times.connectTimeoutMs,
+      unref: times.unref,
+      clock: this.#clock,
+    };
     try {
-      const found = await inTime(this.#dial(prober, life.signal, (dialled) => (endpoint = dialled)));
-      if (found === undefined)
-        return { ...otherTrouble(`no answer within ${withinMs} ms`), isRefusal: false };
+      const found = await inTime(reach(dialler, terms));
+      if (found === undefined) return otherTrouble(`no answer within ${withinMs} ms`);
       if ("runId" in found) return found;
       if (mayBeFull(found, endpoint))
-        return { ...found, detail: found.detail + MAY_BE_FULL, isRefusal: true };
-      if (endpoint === undefined || !UNCLEAR.includes(found.cause))
-        return { ...found, isRefusal: refusesEntry(found.cause) };
-      return {
-        ...found,
-        isRefusal: (await inTime(refusesOwnLogin(endpoint, life.signal).catch(() => false))) === true,
-      };
+        return { ...found, detail: found.detail + MAY_BE_FULL, refusal: "connection" };
+      const refusal = refusalAfter(found.cause, knockOf(dialler, terms, endpoint));
+      return { ...found, refusal: await inTime(refusal.catch(() => undefined)) };
     } finally {
       latch.settle();
       life.abort(SESSION_DONE);
     }
   }
+}
 
-  #dial(
-    { dialler, times }: Prober,
-    signal: AbortSignal,
-    connectsTo: (endpoint: Endpoint) => void,
-  ): Promise<Reached | Trouble> {
-    const { connectTimeoutMs, unref } = times;
-    return new Promise((resolve) => {
-      const ended = (reason: unknown) => resolve(troubleOf(reason));
-      const terms = { ended, signal, connectsTo, connectTimeoutMs, unref, clock: this.#clock };
-      const ask = async (): Promise<void> => {
-        const session = await dialler.open({
-          ...terms,
-          beginsWithQueries: true,
-          reusesCredentials: true,
-        });
-        resolve({ runId: runIdIn(await session.send(["INFO", "server"])) });
-      };
-      ask().catch(ended);
-    });
-  }
+type ProbeTerms = Omit<DialTerms, "ended">;
+
+function reach(dialler: Dialler, terms: ProbeTerms): Promise<Reached | Trouble> {
+  return new Promise((resolve) => {
+    const ended = (reason: unknown) => resolve(troubleOf(reason));
+    const ask = async (): Promise<void> => {
+      const session = await dialler.open({
+        ...terms,
+        ended,
+        beginsWithQueries: true,
+        reusesCredentials: true,
+      });
+      resolve({ runId: runIdIn(await session.send(["INFO", "server"])) });
+    };
+    ask().catch(ended);
+  });
+}
+
+function knockOf(
+  { knock }: Dialler,
+  terms: ProbeTerms,
+  endpoint: Endpoint | undefined,
+): (() => Promise<Cause>) | undefined {
+  if (knock !== undefined) return () => knock(terms);
+  return endpoint && (() => knockAt(endpoint, terms.signal));
 }

@@ -13,8 +13,9 @@ export function addressOf({ sentinels, name, path, host, port, db }: ServerOptio
 
 /** Tells the connection where these options lead, unless that is a Unix socket or a `Connector`. */
 export function reportEndpoint({ host, port, path, tls, Connector }: ServerOptions, terms: DialTerms): void {
-  if (!path && !Connector)
-    terms.connectsTo?.({ host: host ?? "localhost", port: Number(port ?? 6379), isTls: Boolean(tls) });
+  if (path || Connector) return;
+  const address = { host: host ?? "localhost", port: Number(port ?? 6379) };
+  terms.connectsTo?.({ ...address, isTls: Boolean(tls), socketOptions: tls });
 }
 
 /** G13: TCP's probes keep a quiet connection in a NAT's table. They are no commands. */

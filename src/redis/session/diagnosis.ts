@@ -68,7 +68,7 @@ export class Diagnosis {
 
   /** A better reason, within half a connect timeout. Never rejects. */
   async explain(trouble: Trouble, endpoint: Endpoint, signal: AbortSignal): Promise<Trouble> {
-    const [at, of] = [this.#clock.coarseNow(), JSON.stringify(endpoint)];
+    const [at, of] = [this.#clock.coarseNow(), `${endpoint.host} ${endpoint.port} ${endpoint.isTls}`];
     if (this.#last?.of !== of || at - this.#last.at > FINDING_MS)
       this.#last = { at, of, finding: await this.#examine(endpoint, signal) };
     return this.#last.finding ?? undiagnosed(trouble, endpoint);

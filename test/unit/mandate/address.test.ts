@@ -5,7 +5,7 @@ import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
 import { departedReplicasIn, RefusedProbes } from "../../../src/mandate/address.ts";
 import type { Confirmation } from "../../../src/mandate/authority.ts";
 
-const REFUSED = { fault: "WRONGPASS", isRefusal: true } as const;
+const REFUSED = { fault: "WRONGPASS", refusal: "knock" } as const;
 const CONFIRMED = { epoch: 0 };
 const ELSEWHERE = { fault: "its address may lead to another server, and WRONGPASS" };
 const MISSING = { fault: "a replica is missing or lags, which may be the new primary, and WRONGPASS" };
@@ -14,7 +14,7 @@ const MISSING = { fault: "a replica is missing or lags, which may be the new pri
 function primary(addressMoveMs: number, ...names: string[]) {
   const clock = new VirtualClock(0);
   const server = {
-    counter: "errorstat_WRONGPASS:count=",
+    counter: "errorstat_NOPROTO:count=",
     refusals: 0,
     resyncs: 0,
     uptimeS: 3_600,
@@ -75,15 +75,19 @@ test.each([CONFIRMED, { fault: "timed out" }])("the reply %j passes, and costs n
   expect([await confirm(reply), server.commands]).toEqual([reply, []]);
 });
 
-test.each(["errorstat_WRONGPASS:count=", "errorstat_NOAUTH:count=", "rejected_connections:"])(
-  "a refusal that the server counts as %s confirms it",
-  async (counter) => {
+test.each([
+  ["errorstat_NOPROTO:count=", "knock"],
+  ["errorstat_WRONGPASS:count=", "login"],
+  ["errorstat_NOAUTH:count=", "login"],
+  ["rejected_connections:", "connection"],
+])("a rise of %s confirms the server after a refused %s, and after no other", async (counter, kind) => {
+  for (const refusal of ["connection", "login", "knock"] as const) {
     const { server, confirm } = primary(0, "a", "b");
     server.counter = counter;
-    expect(await confirm()).toEqual(CONFIRMED);
+    expect(await confirm({ ...REFUSED, refusal })).toEqual(refusal === kind ? CONFIRMED : ELSEWHERE);
     expect(new Set(server.commands)).toEqual(new Set(["INFO", "PUBLISH holdfast:wake: "]));
-  },
-);
+  }
+});
 
 test("a refusal confirms a server that never had a replica", async () => {
   expect(await primary(0).confirm()).toEqual(CONFIRMED);

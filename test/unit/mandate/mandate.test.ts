@@ -214,7 +214,7 @@ describe("P6: a refused probe", () => {
   function refusing(kind: Authority["kind"]) {
     const parts = setUp(kind);
     let refusals = 0;
-    parts.question.reply = { fault: "WRONGPASS", isRefusal: true };
+    parts.question.reply = { fault: "full", refusal: "connection" };
     parts.question.meanwhile = () => refusals++;
     const counts = "sync_full:0\nsync_partial_ok:0\nconnected_slaves:0\nmaster_repl_offset:0";
     parts.connection.call = () => Promise.resolve(`rejected_connections:${refusals}\n${counts}`);

@@ -31,7 +31,7 @@ test.each([
     const mandate = new Mandate({ session: 1, authority, call }, safetyOf({}), clock, () => {});
     mandate.noteReading(infoOf({ replicas, departedReplicas: 0 }));
     await mandate.renew("run", marker);
-    reply = { fault: "WRONGPASS", isRefusal: true };
+    reply = { fault: "full", refusal: "connection" };
     const [result] = await Promise.all([mandate.renew("run", marker), clock.advance(2_000)]);
     expect(result).toBe(isConfirmed);
   },

@@ -1,5 +1,6 @@
 /** A primary with two replicas behind one address, which a provider moves. Open connections stay where they are (P3). */
 import { MANDATE_MS } from "../../../mandate/authority.ts";
+import type { SimAdapter } from "../adapter.ts";
 import type { Prng } from "../prng.ts";
 import type { RunContext } from "../recorder.ts";
 import { SimReplicaSet } from "../replica-set.ts";
@@ -21,8 +22,6 @@ export class AddressDeployment extends Deployment {
   #primary: SimServer;
   #moves: Move[] = [];
   #downSince = Infinity;
-  /** By replica: when the present primary last listed it. */
-  readonly #attachedAt = new Map<string, number>();
   readonly #promotedAt = new Map<SimServer, number>();
 
   constructor(topology: Topology, run: RunContext, prng: Prng) {
@@ -30,16 +29,20 @@ export class AddressDeployment extends Deployment {
     const { simulation } = run;
     this.#primary = simulation.server("n1");
     for (const replica of this.members.slice(1)) this.follow(replica, this.#primary);
-    simulation.names.set(SimReplicaSet.BY_ADDRESS, (adapterTo, process) => ({
-      name: SimReplicaSet.BY_ADDRESS,
-      connectionName: "simulated",
-      open: async (terms) => {
+    simulation.names.set(SimReplicaSet.BY_ADDRESS, (adapterTo, process) => {
+      const through = async <T>(signal: AbortSignal, connect: (adapter: SimAdapter) => Promise<T>) => {
         // A process that has paused in this turn looks the address up when it resumes.
         if (process.localNow > this.now) await process.sleep(0);
-        terms.signal.throwIfAborted();
-        return adapterTo(this.#resolveFor(process.name)).open(terms);
-      },
-    }));
+        signal.throwIfAborted();
+        return connect(adapterTo(this.#resolveFor(process.name)));
+      };
+      return {
+        name: SimReplicaSet.BY_ADDRESS,
+        connectionName: "simulated",
+        open: (terms) => through(terms.signal, (adapter) => adapter.open(terms)),
+        knock: (terms) => through(terms.signal, (adapter) => adapter.knock(terms)),
+      };
+    });
   }
 
   get primaries(): readonly SimServer[] {
@@ -72,12 +75,8 @@ export class AddressDeployment extends Deployment {
     if (replicas.length === 0) return false;
     const [until, demoteAt] = [this.now + share * moveMsOf(this.topology), this.now + demoteMs];
     this.#primary = this.prng.pick(replicas);
-    // P6 assumes that the old primary misses the promoted replica, or does not keep refusing other clients.
-    const attachedAt = this.#attachedAt.get(this.#primary.name) ?? -Infinity;
-    const isMissed =
-      attachedAt + moveMsOf(this.topology) > this.now || from.acknowledged.has(this.#primary.name);
-    this.#attachedAt.clear();
-    if (!isMissed && this.topology.hidesMoves !== true) from.hasNoisyLogins = false;
+    // P6 assumes that a count tells the probes from other programs, unless the old primary misses the promoted replica.
+    if (!from.acknowledged.has(this.#primary.name)) from.hasNoisyKnocks = false;
     this.#moves = this.#moves.filter((move) => move.from !== this.#primary);
     this.#moves.push({ from, until, demoteAt, isStale });
     this.#downSince = Infinity;
@@ -105,7 +104,6 @@ export class AddressDeployment extends Deployment {
   }
 
   protected monitor(): void {
-    for (const replica of this.#primary.acknowledged.keys()) this.#attachedAt.set(replica, this.now);
     this.#downSince = this.#isPrimaryDown ? Math.min(this.#downSince, this.now) : Infinity;
     if (this.#downSince + this.topology.downAfterMs <= this.now) this.failOver();
     for (const server of this.members) {

@@ -253,13 +253,13 @@ export class TopologyFaults {
     this.#after(downMs, () => restartOneOf(clients().filter((name) => stale.includes(name) === isOld)));
   }
 
-  /** P6: some clients keep the old password. So does a monitor, whose failed logins the old primary counts as if they were probes. */
+  /** P6: some clients keep the old password. So does a monitor, whose attempts the old primary counts too. */
   #refuseLogins(old: SimServer, deployment: AddressDeployment): void {
     const end = rotatePassword(this.#target, this.#leftBehind(old));
     const forMs = 2 * this.#quarantineMs;
     this.#until(end, forMs);
-    old.hasNoisyLogins = this.#prng.chance(0.7);
-    this.#until(() => (old.hasNoisyLogins = false), forMs);
+    old.hasNoisyLogins = old.hasNoisyKnocks = this.#prng.chance(0.7);
+    this.#until(() => (old.hasNoisyLogins = old.hasNoisyKnocks = false), forMs);
     this.#after(this.#prng.between(0, MANDATE_MS), () => deployment.moveSlowly(this.#someClients()));
   }
 

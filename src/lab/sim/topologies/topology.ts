@@ -105,8 +105,6 @@ export interface Topology {
   readonly hasOneReplicaAddress: boolean;
   /** Behind an address: whether the other replicas follow the old primary until it is demoted. */
   readonly movesReplicasLate: boolean;
-  /** Breaks P6's assumption: the address may move to a replica that the old primary does not miss, while that keeps refusing other clients. */
-  readonly hidesMoves?: boolean;
   /** The error of every server's clock rate, as a fraction. 0 in a quorum, whose clocks must stay within the window. */
   readonly serverDrift: number;
   /** Each with the mean time between two of them in ms. */

@@ -40,6 +40,13 @@ const SEARCHES: readonly Search[] = [
     isWorthRunning: (plan) => has(plan, "move the address while logins are refused"),
   },
   {
+    bug: "another program's failed login passes for a knock",
+    variants: ["any"],
+    // Rare: the address must also move to a replica that never attached.
+    from: 9137029681302,
+    isWorthRunning: ({ topology }) => topology?.kind === "address",
+  },
+  {
     bug: "a node's clock counts the move of an address without drift",
     variants: ["address", "worst failovers"],
     from: 124,
