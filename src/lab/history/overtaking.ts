@@ -27,7 +27,7 @@ export interface Starved {
 
 /** A call is in the nodes' queues after this many round trips, and this time. */
 const QUEUED = { roundTrips: 10, extraMs: 50 };
-/** Later calls may get this many turns in a row, or as many as fit into these round trips. */
+/** Later calls may get this many turns in a row, or as many as fit into these round trips, which need not be adjacent. */
 const IN_A_ROW = { turns: 3, roundTrips: 3 };
 /** A semaphore adds these, since most of its bids claim only after up to three lost races (Q9). */
 const SPARE = { turnsPerPermit: 3, roundTrips: 3 };
@@ -65,12 +65,13 @@ function longestRun(call: TimedCall, turns: readonly TimedCall[]): number {
   const queuedBy = call.began + QUEUED.roundTrips * call.roundTripMs + QUEUED.extraMs;
   if (call.ended <= queuedBy) return 0;
   const roundTrips = IN_A_ROW.roundTrips + (call.permits > 0 ? SPARE.roundTrips : 0);
-  let [longest, length, from] = [0, 0, 0];
+  let [longest, length, spans, spanEnd] = [0, 0, 0, 0];
   for (const turn of turns) {
     if (turn.ended <= queuedBy || turn.ended >= call.ended || !conflict(call, turn)) continue;
     length = turn.began > queuedBy ? length + 1 : 0;
-    if (length === 1) from = turn.ended;
-    if (turn.ended - from > roundTrips * call.roundTripMs) longest = Math.max(longest, length);
+    if (length <= 1) [spans, spanEnd] = [0, -Infinity];
+    if (turn.ended > spanEnd) [spans, spanEnd] = [spans + 1, turn.ended + call.roundTripMs];
+    if (spans > roundTrips) longest = Math.max(longest, length);
   }
   return longest;
 }

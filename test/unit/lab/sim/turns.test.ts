@@ -48,12 +48,8 @@ describe("L8: no waiter starves", () => {
     expect(broken(await runTurns(turnsPlanOf("91-462", "exclusive")))).toEqual([]);
   });
 
-  // Claiming after one lost race instead of two would cost near clients 15% of their turns (claim.ts).
-  test("holds shorter than a near waiter's round trip can exceed the bound", async () => {
-    expect(broken(await runTurns(turnsPlanOf("92-366", "exclusive")))).toMatchObject([
-      { turns: 4 },
-      { turns: 4 },
-    ]);
+  test("a near client stays within the bound if three short holds fit into one race that it loses", async () => {
+    expect(broken(await runTurns(turnsPlanOf("92-366", "exclusive")))).toEqual([]);
   });
 
   const [near, far] = [
@@ -153,9 +149,16 @@ describe("the judge", () => {
   const later = (count: number, more = {}) =>
     Array.from({ length: count }, (_, turn) => call("other", 100 + 10 * turn, 101 + 10 * turn, more));
 
+  const bursts = (count: number) => [
+    ...later(count),
+    ...later(count).map((each) => ({ ...each, ended: each.ended + 0.5 })),
+  ];
+
   test.each<[string, TimedCall[], number[]]>([
     ["four later calls in a row", later(4), [4]],
     ["three", later(3), []],
+    ["two calls in each of four round trips", bursts(4), [8]],
+    ["two in each of three", bursts(3), []],
     ["an earlier call in between", [...later(4), call("earlier", 0, 115)], []],
     ["handovers", later(4, { continuesTurn: true }), []],
     ["another key", later(4, { keys: ["b"] }), []],
