@@ -110,8 +110,9 @@ class World {
   async refuse(): Promise<boolean> {
     const { isReachable } = this;
     const { refusal, others } = this.#setup;
-    const probe = () => {
-      for (const kind of new Set([...others, ...(isReachable ? [refusal] : [])])) this.refusals[kind]++;
+    const probe = (knocks: boolean) => {
+      const isCounted = isReachable && (knocks || refusal !== "knock");
+      for (const kind of new Set([...others, ...(isCounted ? [refusal] : [])])) this.refusals[kind]++;
       return Promise.resolve({ fault: "refused", refusal });
     };
     const isConfirmed = "epoch" in (await this.#probes.confirm(probe, this.isDeclared));

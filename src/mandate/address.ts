@@ -84,10 +84,13 @@ export class RefusedProbes {
   }
 
   /** `isDeclared`: no server under this name had a lock when the present incarnation was declared (G4). */
-  async confirm(probe: () => Promise<Confirmation>, isDeclared: boolean): Promise<Confirmation> {
+  async confirm(
+    probe: (knocks: boolean) => Promise<Confirmation>,
+    isDeclared: boolean,
+  ): Promise<Confirmation> {
     const askedAt = this.#clock.now();
     const before = this.#probes === "refused" ? await this.#sample(isDeclared) : undefined;
-    const reply = await probe();
+    const reply = await probe(before !== undefined);
     if (!("fault" in reply)) this.#noteAccepted(askedAt);
     if (!("fault" in reply) || reply.refusal === undefined) return reply;
     if (this.#probes === "accepted") {

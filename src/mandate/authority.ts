@@ -34,8 +34,8 @@ export type Confirmation =
 /** A majority of a cluster's primaries (cluster.ts), a majority of Sentinels (sentinel.ts), or the address itself (address.ts). */
 export interface Authority {
   readonly kind: "cluster" | "sentinel" | "address";
-  /** Asks whether the process `runId`, which the present session reaches, is the primary. Never rejects. */
-  confirm(runId: string): Promise<Confirmation>;
+  /** Asks whether the process `runId`, which the present session reaches, is the primary. `knocks`: for an address (P6). Never rejects. */
+  confirm(runId: string, knocks?: boolean): Promise<Confirmation>;
   /** For a cluster: asks whether the server with these IDs may begin a quarantine (D1). Never rejects. */
   confirmAdmission?(incarnation: string): Promise<Confirmation>;
   /** For an address: how long ago it last led to the server of the present session, which a locker may have joined long after its dial. */

@@ -198,7 +198,7 @@ export class Mandate {
   }
 
   #ask(runId: string, marker: Marker | undefined): Promise<Confirmation> {
-    const confirm = () => this.#connection.authority.confirm(runId);
+    const confirm = (knocks?: boolean) => this.#connection.authority.confirm(runId, knocks);
     return (
       this.#refusedProbes?.confirm(confirm, marker !== undefined && this.#isDeclared(marker)) ?? confirm()
     );

@@ -64,7 +64,7 @@ export class Link implements Connection, ServerUser {
       this.probeIdentity = identityOf([input, times.connectTimeoutMs, times.unref]);
     this.authority = {
       kind: this.dialler.sentinels === undefined ? "address" : "sentinel",
-      confirm: (runId) => this.#confirm(runId),
+      confirm: (runId, knocks = false) => this.#confirm(runId, knocks),
       reachedAgoMs: () =>
         this.server?.authority.kind === "address" ? this.server.authority.reachedAgoMs() : Infinity,
     };
@@ -133,16 +133,18 @@ export class Link implements Connection, ServerUser {
   }
 
   /** The lockers that ask in one turn share the question. */
-  async #confirm(runId: string): Promise<AuthorityReply> {
+  async #confirm(runId: string, knocks: boolean): Promise<AuthorityReply> {
     const { server } = this;
     const ask = (): Promise<AuthorityReply> =>
-      server?.connection.isReady === true ? server.authority.confirm(runId) : Promise.resolve(NOT_CONNECTED);
-    const own = server?.probeIfEdited(runId, this);
+      server?.connection.isReady === true
+        ? server.authority.confirm(runId, knocks)
+        : Promise.resolve(NOT_CONNECTED);
+    const own = server?.probeIfEdited(runId, knocks, this);
     if (own !== undefined) return own;
-    const reply = await (server?.read({ name: `mandate ${runId}`, ask }) ?? ask());
+    const reply = await (server?.read({ name: `mandate ${runId} ${knocks}`, ask }) ?? ask());
     this.denialCause = reply.cause;
     // The edit may have come before the dial read the options.
-    return server?.probeIfEdited(runId, this) ?? reply;
+    return server?.probeIfEdited(runId, knocks, this) ?? reply;
   }
 
   /** `heard` gets released keys, without the client's prefix. Does nothing if the link listens already. */

@@ -127,11 +127,11 @@ export class Server {
    * A probe of `user`'s own, if the options that a dial reads have changed since the session was made, and are no longer its options.
    * A probe through those says nothing about its address (P3), and the server might count that probe's refusal (P6).
    */
-  probeIfEdited(runId: string, user: ServerUser): Promise<AuthorityReply> | undefined {
+  probeIfEdited(runId: string, knocks: boolean, user: ServerUser): Promise<AuthorityReply> | undefined {
     if (this.authority.kind !== "address" || !this.users.has(user)) return undefined;
     const dialled = this.#dialledIdentity();
     const isEdited = dialled !== this.#identity && dialled !== user.identity();
-    return isEdited ? this.authority.confirm(runId, user) : undefined;
+    return isEdited ? this.authority.confirm(runId, knocks, user) : undefined;
   }
 
   /** A new locker inherits neither the backoff of earlier ones, nor a session whose server died or was demoted unnoticed. */

@@ -1,4 +1,6 @@
 /** Locks go on over an open connection while its server refuses new ones (P6), with every client library, with TLS and without. */
+import { getEventListeners } from "node:events";
+
 import { GlideClient } from "@valkey/valkey-glide";
 import { Redis } from "ioredis";
 import { Redis as Valkey } from "iovalkey";
@@ -108,6 +110,18 @@ test.each([
     expect(errors).toMatchObject(inputs.map(() => ({ code: "QUORUM_UNREACHABLE" })));
   },
 );
+
+test("a knock goes where the client library connects, and leaves no listener on the user's signal", async () => {
+  const { admin, port, tlsPort } = await primaryWithReplica();
+  const { signal } = new AbortController();
+  const { lockEach } = await lockersOf([
+    { host, port: await freePort(), tls: { host, port: tlsPort, ca } },
+    nodeRedis(createClient({ socket: { host, port, signal } })),
+  ]);
+  await admin.config("SET", "requirepass", "rotated");
+  await untilMandatesLapse();
+  expect([await lockEach(), getEventListeners(signal, "abort")]).toEqual([["held", "held"], []]);
+});
 
 test("a new client of a full server over TLS is told of maxclients", async () => {
   const { admin, tlsPort } = await primaryWithReplica();

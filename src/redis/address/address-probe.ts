@@ -1,6 +1,5 @@
 /** A host name, virtual address or proxy names the primary by where a new connection leads (P3). An open connection does not move. */
 import { outside } from "../../callbacks.ts";
-import type { Cause } from "../../cause.ts";
 import type { Clock, Instant } from "../../clock/clock.ts";
 import { Latch } from "../../clock/latch.ts";
 import { patiently } from "../../clock/patiently.ts";
@@ -17,7 +16,7 @@ import { withRemedy } from "../remedies.ts";
 import { runIdIn } from "../run-id.ts";
 import { MAY_BE_FULL, mayBeFull } from "../session/diagnosis.ts";
 import { otherTrouble, type Trouble, troubleOf } from "../trouble.ts";
-import { knockAt, refusalAfter } from "./knock.ts";
+import { Knock, knockAt } from "./knock.ts";
 
 const MOVED = "its address leads to another server now";
 
@@ -36,7 +35,7 @@ export interface Prober {
   readonly probeIdentity?: string | undefined;
 }
 
-/** The probes of a process whose dial has not begun, by `probeIdentity`. `closing` belongs to the one that dials. */
+/** The probes of a process whose dial has not begun, by `probeIdentity` and whether they knock. `closing` belongs to the one that dials. */
 export type UnsentProbes = Map<string, { readonly finding: Promise<Finding>; readonly closing: AbortSignal }>;
 
 export class AddressProbe implements Authority {
@@ -70,11 +69,13 @@ export class AddressProbe implements Authority {
     return this.#clock.now() - this.#reachedAt;
   }
 
-  async confirm(runId: string, prober: Prober = this.#prober): Promise<AuthorityReply> {
+  async confirm(runId: string, knocks = false, prober: Prober = this.#prober): Promise<AuthorityReply> {
     const askedAt = this.#clock.now();
     const { probeIdentity } = prober;
     const found = await outside(() =>
-      probeIdentity === undefined ? this.#probe(prober) : this.#sharedProbe(prober, probeIdentity),
+      probeIdentity === undefined
+        ? this.#probe(prober, knocks)
+        : this.#sharedProbe(prober, knocks, `${knocks} ${probeIdentity}`),
     );
     if ("cause" in found) {
       const fault = `a new connection to its address failed: ${withRemedy(found)}`;
@@ -97,43 +98,47 @@ export class AddressProbe implements Authority {
    * Callers of one pass of the event loop share a dial. It begins after all of them have asked, so each can time its mandate by its own
    * question (P1). On a slow machine, the 200 lockers of `npm run soak` get about 1,000 leases a minute with this, and 20 without.
    */
-  async #sharedProbe(prober: Prober, identity: string): Promise<Finding> {
+  async #sharedProbe(prober: Prober, knocks: boolean, identity: string): Promise<Finding> {
     const closing = this.#closing.signal;
     const begin = async () => {
       await new Promise<void>((resolve) => this.#clock.whenRead(resolve));
       this.#unsent.delete(identity);
-      return closing.aborted ? CLOSED : this.#probe(prober);
+      return closing.aborted ? CLOSED : this.#probe(prober, knocks);
     };
     const probe = this.#unsent.get(identity) ?? { finding: begin(), closing };
     this.#unsent.set(identity, probe);
     const found = await probe.finding;
     const wasAbandoned = probe.closing.aborted && !closing.aborted;
-    return wasAbandoned ? this.#sharedProbe(prober, identity) : found;
+    return wasAbandoned ? this.#sharedProbe(prober, knocks, identity) : found;
   }
 
   /** Takes two connect timeouts at most. */
-  async #probe(prober: Prober): Promise<Finding> {
+  async #probe(prober: Prober, knocks: boolean): Promise<Finding> {
     const withinMs = 2 * prober.times.connectTimeoutMs;
     const life = new AbortController();
     const latch = new Latch(this.#clock, withinMs, [this.#closing.signal], patiently);
     const inTime = <T>(work: Promise<T>) => Promise.race([latch.settled, work]);
+    const knock = new Knock(knocks);
     let endpoint: Endpoint | undefined;
     const { dialler, times } = prober;
-    const terms = {
+    const terms: ProbeTerms = {
       signal: life.signal,
-      connectsTo: (dialled: Endpoint) => (endpoint = dialled),
+      connectsTo: (dialled: Endpoint) => {
+        endpoint = dialled;
+        knock.through(() => knockAt(dialled, life.signal));
+      },
       connectTimeoutMs: times.connectTimeoutMs,
       unref: times.unref,
       clock: this.#clock,
     };
     try {
+      if (dialler.knock !== undefined) knock.through(dialler.knock.bind(undefined, terms));
       const found = await inTime(reach(dialler, terms));
       if (found === undefined) return otherTrouble(`no answer within ${withinMs} ms`);
       if ("runId" in found) return found;
       if (mayBeFull(found, endpoint))
         return { ...found, detail: found.detail + MAY_BE_FULL, refusal: "connection" };
-      const refusal = refusalAfter(found.cause, knockOf(dialler, terms, endpoint));
-      return { ...found, refusal: await inTime(refusal.catch(() => undefined)) };
+      return { ...found, refusal: await inTime(knock.refusalAfter(found.cause)) };
     } finally {
       latch.settle();
       life.abort(SESSION_DONE);
@@ -157,13 +162,4 @@ function reach(dialler: Dialler, terms: ProbeTerms): Promise<Reached | Trouble> 
     };
     ask().catch(ended);
   });
-}
-
-function knockOf(
-  { knock }: Dialler,
-  terms: ProbeTerms,
-  endpoint: Endpoint | undefined,
-): (() => Promise<Cause>) | undefined {
-  if (knock !== undefined) return () => knock(terms);
-  return endpoint && (() => knockAt(endpoint, terms.signal));
 }

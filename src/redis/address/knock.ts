@@ -26,25 +26,40 @@ const REFUSALS: Partial<Record<Cause, Refusal>> = {
 /** The server counts nothing if this client rejects its certificate, GLIDE hides a full one behind a timeout, and a reset can overtake a reply. */
 const UNCLEAR: readonly Cause[] = ["certificate", "hung-up", "session-ended", "dial-given-up"];
 
-/** What the server behind the address has counted, after a dial failed for `cause`. `knock`: undefined if the client can't make one. */
-export async function refusalAfter(
-  cause: Cause,
-  knock: (() => Promise<Cause>) | undefined,
-): Promise<Refusal | undefined> {
-  const ofDial = REFUSALS[cause];
-  if (knock === undefined || (ofDial !== "login" && !UNCLEAR.includes(cause))) return ofDial;
-  const answer = await knock();
-  // The server is full, or demands a client certificate that only the client library has.
-  if (answer === "no-handshake") return ofDial ?? "connection";
-  return isReply(answer) ? (REFUSALS[answer] ?? ofDial) : undefined;
+/** The knock of one probe. It runs beside the dial: one after the other, they would outlast a mandate at a round trip of 400 ms. */
+export class Knock {
+  readonly #isWanted: boolean;
+  #isPossible = false;
+  #answer: Promise<Cause> | undefined;
+
+  constructor(isWanted: boolean) {
+    this.#isWanted = isWanted;
+  }
+
+  /** Call once the dialler has shown a way to knock. */
+  through(knock: () => Promise<Cause>): void {
+    this.#isPossible = true;
+    if (this.#isWanted) this.#answer ??= knock().catch(() => "other");
+  }
+
+  /** Which count shows the server behind the address, after the dial failed for `cause`. */
+  async refusalAfter(cause: Cause): Promise<Refusal | undefined> {
+    const ofDial = REFUSALS[cause];
+    if (!this.#isPossible || (ofDial !== "login" && !UNCLEAR.includes(cause))) return ofDial;
+    // The mandate then asks again, with a knock.
+    if (this.#answer === undefined) return "knock";
+    const answer = await this.#answer;
+    // A server or proxy that replies with another error lacks the command.
+    return REFUSALS[answer] ?? (isReply(answer) ? ofDial : undefined);
+  }
 }
 
-/** Resolves to the cause in the reply, or `no-handshake` if a TLS server hangs up without one. */
+/** Resolves to the cause in the reply. Over TLS, a full server hangs up without one. */
 export async function knockAt(
   { host, port, isTls, socketOptions }: Endpoint,
   signal: AbortSignal,
 ): Promise<Cause> {
-  const route = { ...socketOptions, host, port };
+  const route = { ...socketOptions, host, port, signal: undefined };
   // The server's certificate does not matter: no secret is sent, and only the count on the verified connection is believed.
   const socket = isTls
     ? connectTls({ servername: nameIn(host), ...route, rejectUnauthorized: false })
@@ -55,5 +70,5 @@ export async function knockAt(
   signal.addEventListener("abort", () => socket.destroy(), { once: true });
   const reply = await replyTo(KNOCK, socket);
   if (reply !== "") return troubleOf(reply.slice(1)).cause;
-  return isTls && hasConnected ? "no-handshake" : "hung-up";
+  return isTls && hasConnected ? "full" : "hung-up";
 }

@@ -14,7 +14,8 @@ export function addressOf({ sentinels, name, path, host, port, db }: ServerOptio
 /** Tells the connection where these options lead, unless that is a Unix socket or a `Connector`. */
 export function reportEndpoint({ host, port, path, tls, Connector }: ServerOptions, terms: DialTerms): void {
   if (path || Connector) return;
-  const address = { host: host ?? "localhost", port: Number(port ?? 6379) };
+  // ioredis lets `tls` override both.
+  const address = { host: tls?.host ?? host ?? "localhost", port: Number(tls?.port ?? port ?? 6379) };
   terms.connectsTo?.({ ...address, isTls: Boolean(tls), socketOptions: tls });
 }
 

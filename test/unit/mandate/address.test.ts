@@ -24,6 +24,7 @@ function primary(addressMoveMs: number, ...names: string[]) {
     stuck: new Set<string>(),
     isDown: false,
     commands: [] as string[],
+    knocks: [] as boolean[],
   };
   const call = (...command: (string | number)[]) => {
     server.commands.push(command.join(" "));
@@ -58,7 +59,8 @@ function primary(addressMoveMs: number, ...names: string[]) {
   };
   const confirm = async (reply: Confirmation = REFUSED, isRefusedHere = true) => {
     const result: Confirmation[] = [];
-    const probe = () => {
+    const probe = (knocks: boolean) => {
+      server.knocks.push(knocks);
       if (isRefusedHere) server.refusals++;
       return Promise.resolve(reply);
     };
@@ -87,6 +89,12 @@ test.each([
     expect(await confirm({ ...REFUSED, refusal })).toEqual(refusal === kind ? CONFIRMED : ELSEWHERE);
     expect(new Set(server.commands)).toEqual(new Set(["INFO", "PUBLISH holdfast:wake: "]));
   }
+});
+
+test("probes knock from the first refusal until one is accepted", async () => {
+  const { server, confirm } = primary(0, "a");
+  for (const reply of [CONFIRMED, REFUSED, CONFIRMED, CONFIRMED]) await confirm(reply);
+  expect(server.knocks).toEqual([false, false, true, true, false]);
 });
 
 test("a refusal confirms a server that never had a replica", async () => {

@@ -130,3 +130,21 @@ test.each([
     expect(areClosed().length - earlier).toBe(when === "before" ? 1 : 2);
   },
 );
+
+test("P6: a probe that knocks does so beside its dial, and is shared with no probe that doesn't", async () => {
+  const { clock, diallerOf, settled } = setUp();
+  const steps: string[] = [];
+  const dialler: Dialler = {
+    name: "primary",
+    knock: async () => (steps.push("knock"), "no-protocol"),
+    open: async (terms) => {
+      await diallerOf().open(terms);
+      steps.push("login");
+      throw new Error("WRONGPASS");
+    },
+  };
+  const probe = new AddressProbe({ dialler, times: TIMES, probeIdentity: "url" }, new Map(), clock, () => {});
+  const replies = await settled([false, true, true].map((knocks) => probe.confirm(OLD, knocks)));
+  expect(replies).toMatchObject([{ refusal: "knock" }, { refusal: "knock" }, { refusal: "knock" }]);
+  expect(steps).toEqual(["knock", "login", "login"]);
+});

@@ -1,17 +1,27 @@
 /** P6: which count of the server a refused probe must have raised. */
 import { expect, test } from "vitest";
 
-import { refusalAfter } from "../../../../src/redis/address/knock.ts";
+import type { Cause } from "../../../../src/cause.ts";
+import { Knock } from "../../../../src/redis/address/knock.ts";
 
-const NO_KNOCK = () => Promise.reject(new Error("it knocked"));
+/** Without an `answer`, the client has no way to knock. */
+function refusalAfter(cause: Cause, answer: Cause | undefined, isWanted = true) {
+  const knock = new Knock(isWanted);
+  if (answer !== undefined) knock.through(() => Promise.resolve(answer));
+  return knock.refusalAfter(cause);
+}
+
+test("a probe that could have knocked never offers its refused login", async () => {
+  expect(await refusalAfter("wrong-password", "unknown-command", false)).toBe("knock");
+});
 
 test.each([
   ["full", "connection"],
   ["protected-mode", "connection"],
   ["nothing-listens", undefined],
   ["no-permission", undefined],
-] as const)("after a dial that failed as %s, the client doesn't knock", async (cause, refusal) => {
-  expect(await refusalAfter(cause, NO_KNOCK)).toBe(refusal);
+] as const)("after a dial that failed as %s, the knock doesn't matter", async (cause, refusal) => {
+  expect(await refusalAfter(cause, "no-protocol")).toBe(refusal);
 });
 
 test.each([
@@ -19,25 +29,25 @@ test.each([
   ["needs-password", "no-protocol", "knock"],
   ["certificate", "no-protocol", "knock"],
   ["dial-given-up", "full", "connection"],
-  ["certificate", "no-handshake", "connection"],
+  ["wrong-password", "full", "connection"],
   ["certificate", "unknown-command", undefined],
 ] as const)(
   "a dial that failed as %s, and a knock as %s, leave the count %s",
   async (cause, answer, refusal) => {
-    expect(await refusalAfter(cause, async () => answer)).toBe(refusal);
+    expect(await refusalAfter(cause, answer)).toBe(refusal);
   },
 );
 
-test.each([undefined, "no-handshake", "unknown-command", "needs-password"] as const)(
+test.each([undefined, "unknown-command", "needs-password"] as const)(
   "a refused login counts itself if the client can't knock (%s)",
   async (answer) => {
-    expect(await refusalAfter("wrong-password", answer && (async () => answer))).toBe("login");
+    expect(await refusalAfter("wrong-password", answer)).toBe("login");
   },
 );
 
 test.each(["hung-up", "connect-timeout", "nothing-listens"] as const)(
   "a refused login counts for nothing if the knock is lost (%s)",
   async (answer) => {
-    expect(await refusalAfter("wrong-password", async () => answer)).toBeUndefined();
+    expect(await refusalAfter("wrong-password", answer)).toBeUndefined();
   },
 );
