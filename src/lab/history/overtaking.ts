@@ -31,6 +31,8 @@ const QUEUED = { roundTrips: 10, extraMs: 50 };
 const IN_A_ROW = { turns: 3, roundTrips: 3 };
 /** A semaphore adds these, since most of its bids claim only after up to three lost races (Q9). */
 const SPARE = { turnsPerPermit: 3, roundTrips: 3 };
+/** An earlier call for several keys loses its two races too, and may then not take the turn that would end the run. */
+const TURNS_PER_SEVERAL_KEYS = 2;
 /** A wanted key goes to some call within these round trips, and one timer of Q5. */
 const IDLE = { roundTrips: 8, extraMs: 750 };
 
@@ -42,7 +44,15 @@ export function starvedCalls(calls: readonly TimedCall[]): Starved[] {
   return calls
     .filter(({ isCovered }) => isCovered)
     .map((call) => ({ call, turns: longestRun(call, turns) }))
-    .filter((each) => each.turns > IN_A_ROW.turns + SPARE.turnsPerPermit * each.call.permits);
+    .filter((each) => each.turns > 0 && each.turns > turnsAllowed(each.call, calls));
+}
+
+function turnsAllowed(call: TimedCall, calls: readonly TimedCall[]): number {
+  const ahead = calls.filter(
+    (other) =>
+      other.keys.length > 1 && other.began < call.began && other.ended > call.began && conflict(call, other),
+  );
+  return IN_A_ROW.turns + SPARE.turnsPerPermit * call.permits + TURNS_PER_SEVERAL_KEYS * ahead.length;
 }
 
 /** The calls that waited while no call got any of their keys, for longer than `holdMs` and the slowest client's attempts explain. */

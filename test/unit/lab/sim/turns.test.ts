@@ -52,6 +52,10 @@ describe("L8: no waiter starves", () => {
     expect(broken(await runTurns(turnsPlanOf("92-366", "exclusive")))).toEqual([]);
   });
 
+  test("a client behind two calls for several keys stays within the bound", async () => {
+    expect(broken(await runTurns(turnsPlanOf("6304-0", "several keys")))).toEqual([]);
+  });
+
   const [near, far] = [
     [0, 0, 80],
     [80, 80, 0],
@@ -160,6 +164,8 @@ describe("the judge", () => {
     ["two calls in each of four round trips", bursts(4), [8]],
     ["two in each of three", bursts(3), []],
     ["an earlier call in between", [...later(4), call("earlier", 0, 115)], []],
+    ["five behind a call for several keys", [...later(5), call("both", -1, 400, { keys: ["a", "b"] })], []],
+    ["six behind it", [...later(6), call("both", -1, 400, { keys: ["a", "b"] })], [6]],
     ["handovers", later(4, { continuesTurn: true }), []],
     ["another key", later(4, { keys: ["b"] }), []],
   ])("counts overtaking: %s", (_, others, turns) => {
