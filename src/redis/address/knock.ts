@@ -59,6 +59,8 @@ export async function knockAt(
   { host, port, isTls, socketOptions }: Endpoint,
   signal: AbortSignal,
 ): Promise<Cause> {
+  // A dialler may report its endpoint after the probe has ended.
+  signal.throwIfAborted();
   const route = { ...socketOptions, host, port, signal: undefined };
   // The server's certificate does not matter: no secret is sent, and only the count on the verified connection is believed.
   const socket = isTls
