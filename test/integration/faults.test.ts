@@ -120,8 +120,10 @@ describe("nodes that die or hang", () => {
 
   test("grants thousands of concurrent acquires while one node hangs, and leaves no lock after their release", async () => {
     const cluster = await servers(3);
-    // Long timeouts keep the result independent of the machine's speed.
+    // Long timeouts keep the result independent of the machine's speed. So does the window: after two grants that lie further apart,
+    // an attempt waits for the hung node (C4).
     const locker = await pioneer(cluster.urls, {
+      clockWindowMs: 20_000,
       nodeTimeoutMs: 100_000,
       ttlMs: 280_000,
       maxTtlMs: 280_000,
