@@ -18,9 +18,15 @@ export interface LedgerTerms extends WitnessTerms {
   readonly nameOf: (address: string) => string;
 }
 
+interface Held {
+  readonly lease: Lease;
+  /** Its end, as last recorded. */
+  until: number;
+}
+
 export class Ledger {
   readonly #terms: LedgerTerms;
-  readonly #held = new Map<Operation, Lease>();
+  readonly #held = new Map<Operation, Held>();
   /** Keyed by holder, since permits in different slots can have the same fence. */
   readonly #grants = new Map<string, readonly NodeReport[]>();
   #operations = 0;
@@ -40,10 +46,10 @@ export class Ledger {
     const { keys, holder, fence, shared } = lease;
     const { quorum } = this.#terms;
     const fact = this.#fact(op);
-    const until = this.#endOf(lease);
+    const until = this.#endOf({ lease, until: fact.at });
     const remainingMs = Math.max(until - fact.at, this.#validityAtQuorumMs(holder));
     this.#recordGrants(lease, fact.at, until);
-    this.#held.set(op, lease);
+    this.#held.set(op, { lease, until });
     const grant = { keys, holder, fence, quorum, until, remainingMs, minValidityMs };
     const kind = { ...(semaphore && { semaphore }), ...(shared.length > 0 && { shared }) };
     this.#terms.record({ ...fact, type: "acquired", ...grant, ...kind });
@@ -81,17 +87,12 @@ export class Ledger {
   }
 
   #extended({ keys, fence, durationMs }: HoldfastEvent & { type: "extended" }): void {
-    const [op, lease] = this.#find(keys, fence) ?? [];
-    if (op === undefined || lease === undefined) return;
+    const [op, held] = this.#find(keys, fence) ?? [];
+    if (op === undefined || held === undefined) return;
     const fact = this.#fact(op);
     const startedAt = fact.at - durationMs;
-    this.#terms.record({
-      ...fact,
-      type: "extended",
-      startedAt,
-      startedBy: startedAt,
-      until: this.#endOf(lease),
-    });
+    held.until = this.#endOf(held);
+    this.#terms.record({ ...fact, type: "extended", startedAt, startedBy: startedAt, until: held.until });
   }
 
   #lost({ keys, fence, cause, marginMs }: HoldfastEvent & { type: "lost" }): void {
@@ -103,17 +104,19 @@ export class Ledger {
   }
 
   #recordClockJump(): void {
-    for (const [op, lease] of this.#held) {
+    for (const [op, held] of this.#held) {
       const fact = this.#fact(op);
-      this.#terms.record({ ...fact, type: "shortened", until: this.#endOf(lease) });
+      held.until = this.#endOf(held);
+      this.#terms.record({ ...fact, type: "shortened", until: held.until });
     }
   }
 
-  /** Retries if the process stalled between the two clock readings. */
-  #endOf(lease: Lease): number {
+  /** Retries if the process stalled between the two clock readings. An expired lease doesn't tell when it ended, so its end moves no later. */
+  #endOf({ lease, until }: Held): number {
     for (;;) {
       const now = this.#terms.now();
       const leftMs = lease.remainingMs();
+      if (leftMs === 0) return Math.min(until, this.#terms.now());
       if (this.#terms.now() < now + SIMULTANEOUS_MS) return now + leftMs;
     }
   }
@@ -141,8 +144,8 @@ export class Ledger {
     this.#grants.delete(holder);
   }
 
-  #find(keys: readonly string[], fence: number): [Operation, Lease] | undefined {
-    return [...this.#held].find(([, lease]) => lease.fence === fence && lease.key === keys[0]);
+  #find(keys: readonly string[], fence: number): [Operation, Held] | undefined {
+    return [...this.#held].find(([, { lease }]) => lease.fence === fence && lease.key === keys[0]);
   }
 
   #fact(op: Operation): { at: number; client: string; op: Operation } {
