@@ -39,7 +39,7 @@ export class IncarnationWatch {
   /** The same, for the last reply that showed which incarnation gave it. */
   #shownAt: Instant = -Infinity;
   #heardAt: Instant = -Infinity;
-  /** When a cluster last named the address as a primary. */
+  /** When a cluster or the Sentinels last named the address as a primary. */
   #namedAt: Instant = -Infinity;
   /** When another server or incarnation last replied at this address. */
   #otherHeardAt: Instant = -Infinity;
@@ -71,11 +71,11 @@ export class IncarnationWatch {
   }
 
   /**
-   * Call with every mandate. `usedUntil`: its beginning if the next server will wait for it to end (P4), and otherwise its end. A cluster
-   * names an address, whichever process has it, so its mandate counts only until the server's last reply.
+   * Call with every mandate. `usedUntil`: its beginning if the next server will wait for it to end (P4), and otherwise its end. Only a
+   * probe shows the process. A mandate that `namesAddress`, whichever process has it, counts only until the server's last reply.
    */
-  confirmed(usedUntil: Instant, isOfCluster: boolean): void {
-    if (isOfCluster) this.#namedAt = usedUntil;
+  confirmed(usedUntil: Instant, namesAddress: boolean): void {
+    if (namesAddress) this.#namedAt = usedUntil;
     else this.#heardAt = Math.max(this.#heardAt, usedUntil);
   }
 

@@ -136,7 +136,7 @@ export class NodeGuard {
     this.database = safety.databases?.[index];
     this.#replicas = new ReplicaWatch(clock);
     this.mandate = new Mandate(transport, safety, clock, (usedUntil) =>
-      this.watch.confirmed(usedUntil, transport.authority.kind === "cluster"),
+      this.watch.confirmed(usedUntil, transport.authority.kind !== "address"),
     );
     this.#transport = transport;
     this.#terms = safety;

@@ -553,12 +553,15 @@ describe("P1: a grant from a server that needs a mandate", () => {
   });
 
   test.each([
-    ["sentinel", 0, 2_000],
+    ["address", 0, 3_000],
+    ["sentinel", 0, 0],
+    ["sentinel", 1_000, 1_000],
+    ["sentinel", 2_500, 2_000],
     ["cluster", 0, 0],
     ["cluster", 1_000, 1_000],
     ["cluster", 2_500, 2_000],
   ] as const)(
-    "G6: after a mandate of a %s at 2,000 ms, a server that last replied at %i ms was in use until %i ms",
+    "G6: after a mandate (%s) at 2,000 ms, a server that last replied at %i ms was in use until %i ms",
     async (kind, repliedAt, usedUntil) => {
       const clock = new VirtualClock(0);
       const authority = { kind, confirm: () => Promise.resolve({ epoch: 0 }) };

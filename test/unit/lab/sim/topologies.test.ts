@@ -86,6 +86,10 @@ test("P6: a monitor's failed logins don't hide that the address has moved to a r
   expect((await runSeed("9137029681302", ["any"])).violations).toEqual([]);
 });
 
+test("G6: an idle process doesn't take the Sentinels' mandate for word from a primary that has restarted", async () => {
+  expect((await runSeed("7425783694986", ["any"])).violations).toEqual([]);
+});
+
 test('with "any", a quorum gets the checks of progress and truth as often as any other topology', () => {
   const probed = Array.from({ length: 1_000 }, (_, seed) => planOf(String(seed), ["any"])).flatMap(
     ({ mode, topology }) => (topology?.hasProbes === true ? [mode === "quorum" ? mode : topology.kind] : []),
