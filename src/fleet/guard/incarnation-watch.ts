@@ -87,8 +87,10 @@ export class IncarnationWatch {
       this.#accepted = undefined;
     } else if (marker !== undefined && this.#isUnrelated(marker)) this.#otherHeardAt = this.#shownAt;
     this.#runId = runId;
-    if (!this.needsMandate) this.#heardAt = askedAt;
-    this.#askedAt = this.#shownAt = askedAt;
+    // A later vote that arrived with this reading has been noted first.
+    this.#shownAt = Math.max(this.#shownAt, askedAt);
+    if (!this.needsMandate) this.#heardAt = this.#shownAt;
+    this.#askedAt = askedAt;
     this.#justRead = marker?.incarnation;
     if (marker !== undefined) this.#turnUs = marker.turnUs;
   }

@@ -41,6 +41,24 @@ describe("G6: another server under the same name", () => {
   });
 
   test.each([
+    ["another server", false, met("B", "two", 1_000)],
+    ["another server behind Sentinel", true, met("B", "two", 1_000)],
+    ["another incarnation", false, met("A", "two", 1_000)],
+  ])(
+    "%s must have begun after a vote, although an older reading was noted after it",
+    (_, needsMandate, next) => {
+      const watch = Object.assign(new IncarnationWatch(), { needsMandate });
+      watch.noteReading(met("A", "one", 0));
+      watch.accept(marker(nodeUs(0), "one"), nodeUs(0), 0, 0);
+      if (needsMandate) watch.confirmed(900, true);
+      watch.heard(800, 850);
+      watch.noteReading(met("A", "one", 100));
+      watch.noteReading(next);
+      expect(watch.notBeforeUs(nodeUs(1_000), 1_000)).toBe(nodeUs(800));
+    },
+  );
+
+  test.each([
     ["nothing", 100],
     ["a vote", 250],
     ["a third incarnation", 250],

@@ -111,7 +111,10 @@ export class Ledger {
     }
   }
 
-  /** Retries if the process stalled between the two clock readings. An expired lease doesn't tell when it ended, so its end moves no later. */
+  /**
+   * Retries if the process stalled between the two clock readings. An expired lease doesn't tell when it ended, so its end moves no later:
+   * validity that began and ended within a pause, which the holder never saw, is not recorded.
+   */
   #endOf({ lease, until }: Held): number {
     for (;;) {
       const now = this.#terms.now();
