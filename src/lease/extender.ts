@@ -8,7 +8,7 @@ import { reportsOfTally } from "../protocol/report.ts";
 import { quoted } from "../text.ts";
 import type { Beat } from "./beats.ts";
 import type { LeaseControl } from "./lease-control.ts";
-import { inRounds, mayRestoreMore, mayWinLater } from "./rounds.ts";
+import { mayRestoreMore, mayWinLater, repeated } from "./rounds.ts";
 import type { LeaseTerms } from "./terms.ts";
 
 /** K3: the part of the ttl after which a lease is extended. */
@@ -129,23 +129,18 @@ export class Extender {
       control.extension = asked.then(() => (control.extension = undefined));
       return asked;
     };
-    await inRounds({ clock: this.#home.clock, lock: control.lock, ask, needsAnother: mayRestoreMore });
-  }
-
-  #renew(ttlMs: number): Promise<Renewal> {
-    const { control } = this;
-    const needsAnother: typeof mayWinLater = (tally, lock) => control.isOpen && mayWinLater(tally, lock);
-    return inRounds({
+    await repeated(await ask(), {
       clock: this.#home.clock,
       lock: control.lock,
-      ask: () => this.#extendOnce(ttlMs),
-      needsAnother,
+      ask,
+      needsAnother: mayRestoreMore,
     });
   }
 
-  #extendOnce(ttlMs: number): Promise<Renewal> {
+  /** One round. If it is the first and fails, more may follow. */
+  #renew(ttlMs: number, isFirst = true): Promise<Renewal> {
     const { control } = this;
-    if (control.extension !== undefined) return control.extension.then(() => this.#extendOnce(ttlMs));
+    if (control.extension !== undefined) return control.extension.then(() => this.#renew(ttlMs, isFirst));
     const beganAt = this.#home.clock.now();
     if (!control.isOpenAt(beganAt)) return Promise.resolve({ kind: "unknown" });
     const { maxHoldMs, lockDelayMs, reserveMs } = control.terms.call;
@@ -159,7 +154,17 @@ export class Extender {
       if (renewal.kind === "renewed") this.noteExtended(beganAt);
       else this.#emitFailure(renewal.kind);
       if (renewal.kind === "lost") control.lose(renewal.cause);
-      return renewal;
+      return isFirst && renewal.kind === "unknown" ? this.#repeat(renewal, ttlMs) : renewal;
+    });
+  }
+
+  #repeat(failed: Renewal, ttlMs: number): Promise<Renewal> {
+    const { control } = this;
+    return repeated(failed, {
+      clock: this.#home.clock,
+      lock: control.lock,
+      ask: () => this.#renew(ttlMs, false),
+      needsAnother: (tally, lock) => control.isOpen && mayWinLater(tally, lock),
     });
   }
 

@@ -22,14 +22,12 @@ export interface Rounds<Result> {
   readonly needsAnother: (tally: Tally, lock: HeldLock) => boolean;
 }
 
-export async function inRounds<Result extends { readonly tally?: Tally | undefined }>({
-  clock,
-  lock,
-  ask,
-  needsAnother,
-}: Rounds<Result>): Promise<Result> {
-  for (let round = 1; ; round++) {
-    const result = await ask();
+/** Goes on from the result of the first round, and resolves to that of the last. */
+export async function repeated<Result extends { readonly tally?: Tally | undefined }>(
+  first: Result,
+  { clock, lock, ask, needsAnother }: Rounds<Result>,
+): Promise<Result> {
+  for (let [round, result] = [1, first]; ; round++, result = await ask()) {
     const { tally } = result;
     if (round === ROUNDS_MAX || lock.nodes.length === 1 || !tally || !needsAnother(tally, lock))
       return result;
