@@ -2,7 +2,9 @@
 import { expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
 import { createLocker } from "../../src/index.ts";
+import { LETTER } from "../../src/node/wire/opcodes.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import type { Cluster } from "../harness/index.ts";
 import { startRewritingProxy } from "../harness/rewriting-proxy.ts";
@@ -292,4 +294,18 @@ test("doctor's text output has a result for each check, and ends with a summary"
   expect(out).toMatch(/FAIL +reachable +.*ECONNREFUSED/);
   expect(out).toMatch(/ok +votes +2 of 3 nodes vote now/);
   expect(out.trim().split("\n").at(-1)).toMatch(/^a lock can be taken now; 1 fault, \d warning/);
+});
+
+test("doctor counts a server whose reply to the release of the test lock is late", async () => {
+  const { urls, nodes } = await fleet(3);
+  await using proxy = await startProxy(nodes[0]!.port);
+  await nodes[2]!.kill();
+  // Holds the replies from the first release until doctor has given up on it, and sent another.
+  const release = { from: "client", keeps: "down", mark: /^\*9\r\n\$7\r\nEVALSHA/m } as const;
+  const another = { ...release, mark: new RegExp(`\r\n${LETTER.release}3\r\n`) };
+  proxy.catchNext(release, () => proxy.catchNext(another, () => proxy.flush()));
+  const used = urls.with(0, proxy.url);
+  const report = await examined(used);
+  expect(found(report, "lock", "good")[0]?.detail).toMatch(/and released it late$/);
+  expect([report.canLock, await clientHasLock(used)]).toEqual([true, true]);
 });

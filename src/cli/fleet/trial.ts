@@ -104,8 +104,15 @@ export class Trial {
     if (outcome === "released")
       return { ...health, votes: true, detail: `granted and released a lock in ${tookMs.toFixed(1)} ms` };
     const fault = await orSilent(releaseFault(voter, key, first.lock.holder));
-    const detail = `granted a lock, and did not release it in time${fault ? `: ${fault.detail}` : ""}`;
-    return excluded(member, { detail, cause: fault?.cause });
+    // One late reply stops no client from locking.
+    if (fault === undefined)
+      return {
+        ...health,
+        votes: true,
+        detail: `granted a lock in ${tookMs.toFixed(1)} ms, and released it late`,
+      };
+    const detail = `granted a lock, and did not release it in time: ${fault.detail}`;
+    return excluded(member, { detail, cause: fault.cause });
   }
 
   /** C4: votes that each count alone may not count together, if the nodes' clocks disagree. */
