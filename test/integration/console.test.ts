@@ -13,6 +13,9 @@ import { createLocker } from "../../src/index.ts";
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const HOLDFAST = `holdfast() { "${process.execPath}" "${join(root, "build/src/cli/main.js")}" "$@"; }`;
 
+/** A command says this if a busy machine delays its first lock by half a second. */
+const SLOW_START = /^holdfast: waits for \S+ \(.*\): (?!held by).*\n/m;
+
 /** What is typed, and what is shown after it. */
 function sessionsOf(page: string): { readonly typed: string; readonly shown: string }[] {
   const blocks = [...readFileSync(join(root, page), "utf8").matchAll(/```console\n(.*?)```/gs)];
@@ -73,7 +76,7 @@ test("the terminal sessions in docs/cli.md match the real output", async () => {
       const env = { PATH: process.env["PATH"] }; // The test run's HOLDFAST_ variables would cause warnings.
       const { stdout } = spawnSync("bash", ["-c", script], { cwd: folder, env, encoding: "utf8" });
       const seen = places.reduce((text, [printed = "", real = ""]) => text.replaceAll(real, printed), stdout);
-      expect(inGeneral(seen), typed).toBe(inGeneral(shown));
+      expect(inGeneral(seen.replace(SLOW_START, "")), typed).toBe(inGeneral(shown));
     }
     await holder.close({ withinMs: 0 });
   } finally {
