@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
 import { createLocker } from "../../src/index.ts";
+import { isReserved } from "../../src/node/reserved-names.ts";
 import { LETTER } from "../../src/node/wire/opcodes.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import type { Cluster } from "../harness/index.ts";
@@ -296,16 +297,33 @@ test("doctor's text output has a result for each check, and ends with a summary"
   expect(out.trim().split("\n").at(-1)).toMatch(/^a lock can be taken now; 1 fault, \d warning/);
 });
 
+const LONE_RELEASE = { from: "client", keeps: "down", mark: /^\*9\r\n\$7\r\nEVALSHA/m } as const;
+
 test("doctor counts a server whose reply to the release of the test lock is late", async () => {
   const { urls, nodes } = await fleet(3);
   await using proxy = await startProxy(nodes[0]!.port);
   await nodes[2]!.kill();
   // Holds the replies from the first release until doctor has given up on it, and sent another.
-  const release = { from: "client", keeps: "down", mark: /^\*9\r\n\$7\r\nEVALSHA/m } as const;
-  const another = { ...release, mark: new RegExp(`\r\n${LETTER.release}3\r\n`) };
-  proxy.catchNext(release, () => proxy.catchNext(another, () => proxy.flush()));
+  const another = { ...LONE_RELEASE, mark: new RegExp(`\r\n${LETTER.release}3\r\n`) };
+  proxy.catchNext(LONE_RELEASE, () => proxy.catchNext(another, () => proxy.flush()));
   const used = urls.with(0, proxy.url);
   const report = await examined(used);
   expect(found(report, "lock", "good")[0]?.detail).toMatch(/and released it late$/);
   expect([report.canLock, await clientHasLock(used)]).toEqual([true, true]);
+});
+
+test("doctor fails a user without DEL, also if the test lock expires before its release arrives", async () => {
+  const { urls, nodes } = await fleet(3);
+  const node = nodes[0]!;
+  await using proxy = await startProxy(node.port);
+  await node.cli("ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all", "-del");
+  const hasExpired = async () => ((await node.cli("KEYS", "*")) as string[]).every(isReserved);
+  let held: Promise<void> | undefined;
+  proxy.catchNext({ ...LONE_RELEASE, keeps: "up" }, () => {
+    held = waitFor(hasExpired, { what: "the test lock has expired" }).then(() => proxy.flush());
+  });
+  const report = await examined(urls.with(0, proxy.url.replace("//", "//app:secret@")));
+  expect(held).toBeDefined();
+  await held;
+  expect(report.voters).toBe(2);
 });

@@ -104,15 +104,23 @@ export class Trial {
     if (outcome === "released")
       return { ...health, votes: true, detail: `granted and released a lock in ${tookMs.toFixed(1)} ms` };
     const fault = await orSilent(releaseFault(voter, key, first.lock.holder));
-    // One late reply stops no client from locking.
-    if (fault === undefined)
+    // One late reply stops no client from locking. But the release of an expired lock deletes nothing, so it proves nothing.
+    if (fault === undefined && (await this.#releasesAnother(member, voter, protocol)))
       return {
         ...health,
         votes: true,
         detail: `granted a lock in ${tookMs.toFixed(1)} ms, and released it late`,
       };
-    const detail = `granted a lock, and did not release it in time: ${fault.detail}`;
-    return excluded(member, { detail, cause: fault.cause });
+    const detail = `granted a lock, and did not release it in time${fault ? `: ${fault.detail}` : ""}`;
+    return excluded(member, { detail, cause: fault?.cause });
+  }
+
+  async #releasesAnother(member: Member, voter: Voter, protocol: LockProtocol): Promise<boolean> {
+    const key = this.#keyFor(voter);
+    const attempt = await this.#attempt(protocol, key);
+    const report = attempt.kind === "granted" ? await attempt.lock.release() : undefined;
+    expireFence(member, key);
+    return report?.outcome === "released";
   }
 
   /** C4: votes that each count alone may not count together, if the nodes' clocks disagree. */
