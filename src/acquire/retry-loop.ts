@@ -8,7 +8,7 @@ import { type Ends, sleep, within } from "../clock/latch.ts";
 import { votersOf } from "../node/fleet.ts";
 import type { Vote } from "../node/lock-node.ts";
 import type { AttemptOptions, Denial, Grant, QueuePlace } from "../protocol/contract.ts";
-import { AWAITS_ADMISSION } from "../protocol/report.ts";
+import { AWAITS_ADMISSION, reportsOfRecovery } from "../protocol/report.ts";
 import type { AcquireParts, Acquisition, AcquireResult } from "./acquirer.ts";
 import { type Next, nextAttempt, probesFirst, waitsForHolder } from "./backoff.ts";
 import { isSingleTry } from "./call.ts";
@@ -57,6 +57,8 @@ export class RetryLoop implements AttemptOptions {
   readonly #subscription: NoticeSubscription | undefined;
   /** The denial that the error reports: the last one that was no probe. */
   #reported: Denial | undefined;
+  /** Whether too few nodes could vote at the last denial. */
+  #wasOut = false;
   #failures = 0;
   #claim: Claim | undefined;
   #repairPollAt: Instant | undefined;
@@ -141,7 +143,7 @@ export class RetryLoop implements AttemptOptions {
     const hasWaited = await this.#parts.reconnected?.(nodeKeys[0] ?? "", signal);
     const pauseMs = this.#followsQuietTime ? fenceAheadMs(denial) : 0;
     if (pauseMs > 0) await sleep(this.#parts.clock, pauseMs, this.#ends);
-    const isBack = missedAdmission(denial) && votersOf(this.#parts.fleet, nodeKeys).isOut === false;
+    const isBack = missedAdmission(denial) && this.#voters.isOut === false;
     const isWorthIt = hasWaited === true || isBack || wasCutOff(denial) || this.#followsQuietTime;
     if (isWorthIt && !this.#parts.closing.aborted) this.#ask();
     else this.#onDenial(denial);
@@ -149,11 +151,7 @@ export class RetryLoop implements AttemptOptions {
 
   /** `denial` is this call's own, or that of the call before it in the local queue (C9). */
   retryAfter(denial: Denial): void {
-    const acquisition = this.#acquisition;
-    this.#failures = denial.why === acquisition.denial?.why ? this.#failures + 1 : 1;
-    this.timeoutsInARow = denial.isSilent === true ? this.timeoutsInARow + 1 : 0;
-    acquisition.denial = denial;
-    if (!this.probeFirst) this.#reported = denial;
+    this.#remember(denial);
     if (this.#subscription !== undefined) this.#parts.notices?.noteAsleep(this.#subscription);
     if (waitsForHolder(denial, this.#failures) || this.#claims) this.#subscription?.open();
     try {
@@ -164,6 +162,15 @@ export class RetryLoop implements AttemptOptions {
     } catch (error) {
       this.#end({ kind: "given-up", error }); // From the user's retry strategy.
     }
+  }
+
+  #remember(denial: Denial): void {
+    const acquisition = this.#acquisition;
+    this.#failures = denial.why === acquisition.denial?.why ? this.#failures + 1 : 1;
+    this.timeoutsInARow = denial.isSilent === true ? this.timeoutsInARow + 1 : 0;
+    acquisition.denial = denial;
+    if (!this.probeFirst) this.#reported = denial;
+    this.#wasOut = denial.why === "unreachable" && this.#voters.isOut === true;
   }
 
   startsInQueue(onJoined: () => void): boolean {
@@ -178,6 +185,10 @@ export class RetryLoop implements AttemptOptions {
   /** G13 */
   get #followsQuietTime(): boolean {
     return this.#parts.fleet.activity?.wasWakingAt(this.#acquisition.call.began) === true;
+  }
+
+  get #voters(): AcquireParts["fleet"] {
+    return votersOf(this.#parts.fleet, this.#acquisition.nodeKeys);
   }
 
   get #leftMs(): number {
@@ -211,7 +222,7 @@ export class RetryLoop implements AttemptOptions {
   }
 
   #decide(denial: Denial): Next {
-    const { closing, entropy, fleet, notices, pace } = this.#parts;
+    const { closing, entropy, notices, pace } = this.#parts;
     const { attempts, call } = this.#acquisition;
     if (closing.aborted) return { on: "never" };
     return nextAttempt(denial, {
@@ -229,7 +240,7 @@ export class RetryLoop implements AttemptOptions {
       place: this.#subscription?.placeAfter(denial),
       listening: notices?.calls,
       wasProbe: this.probeFirst,
-      isOut: denial.why === "unreachable" && votersOf(fleet, call.nodeKeys).isOut,
+      isOut: this.#wasOut,
     });
   }
 
@@ -245,11 +256,9 @@ export class RetryLoop implements AttemptOptions {
 
   /** `ready` fails as soon as the nodes need an operator. The next attempt reports that (T1), and must not become a busy loop (C9). */
   #awaitRecovery(withinMs: number, notBeforeMs: number): Promise<unknown> {
-    const { clock, fleet } = this.#parts;
+    const { clock } = this.#parts;
     const until = clock.now() + withinMs;
-    const recovered = votersOf(fleet, this.#acquisition.nodeKeys)
-      .ready(until)
-      .catch(() => false);
+    const recovered = this.#voters.ready(until).catch(() => false);
     return within(clock, withinMs, recovered, this.#ends).then((isBack) => {
       if (isBack) return sleep(clock, notBeforeMs, this.#ends);
       const now = clock.now();
@@ -276,7 +285,13 @@ export class RetryLoop implements AttemptOptions {
     const { attempts, call } = this.#acquisition;
     if (call.signal?.aborted === true) return this.#end({ kind: "given-up", error: call.signal.reason });
     assert(this.#reported !== undefined, "a call gave up without an attempt");
-    this.#end({ kind: "denied", denial: this.#reported, attempts });
+    this.#end({ kind: "denied", denial: this.#upToDate(this.#reported), attempts });
+  }
+
+  /** T1: an error must not describe an outage that has ended since the last reply. */
+  #upToDate(denial: Denial): Denial {
+    if (!this.#wasOut || this.#voters.isOut !== false) return denial;
+    return { ...denial, reports: () => reportsOfRecovery(this.#voters.state()) };
   }
 
   #end(outcome: Grant | AcquireFailure): void {

@@ -109,6 +109,14 @@ export function reportsOfStates(states: readonly FleetNodeState[]): NodeReport[]
   return states.map((each) => withCause(reportOfState(each), each.cause));
 }
 
+/** The same for a call whose wait ended just after an outage. */
+export function reportsOfRecovery(states: readonly FleetNodeState[]): NodeReport[] {
+  const detail = "may vote now, but the wait ended before it could";
+  return reportsOfStates(states).map((report) =>
+    report.verdict === "unanswered" ? { ...report, reason: "pending", detail } : report,
+  );
+}
+
 /** `nodes()` says only "may vote" during a routine check, which would explain no failure. */
 const BEING_CHECKED = "may vote after a check that is under way: a reply is slow, or this process is busy";
 

@@ -42,6 +42,10 @@ test("T1 holds if the dials before and after a new password both hang", async ()
   expect((await runSeed("6243550819022", ["any"])).violations).toEqual([]);
 });
 
+test("T1 holds if a wait ends just as a later quarantine does", async () => {
+  expect((await runSeed("4030753251190", ["any"])).violations).toEqual([]);
+});
+
 test.each([
   ["fixed seeds", 1, {}],
   // The client's clock catches up with the nodes, and thereby ends a lease.
