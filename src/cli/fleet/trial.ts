@@ -14,7 +14,7 @@ import { NEUTRAL_ADMISSION } from "../../node/memory/node-admission.ts";
 import { quorumOf } from "../../node/quorum.ts";
 import { leastFenceTtlMs } from "../../options/safety-terms.ts";
 import { resolveOptions } from "../../options/settings.ts";
-import type { AttemptRequest, Denial, Grant, LockProtocol } from "../../protocol/contract.ts";
+import type { AttemptRequest, Denial, Grant, LockProtocol, ReleaseReport } from "../../protocol/contract.ts";
 import { DryLocker, type Member, type Voter } from "./dry-locker.ts";
 import type { NoticeTrial } from "./notice-trial.ts";
 import { TIMEOUT_MS } from "./server-link.ts";
@@ -105,7 +105,7 @@ export class Trial {
       return { ...health, votes: true, detail: `granted and released a lock in ${tookMs.toFixed(1)} ms` };
     const fault = await orSilent(releaseFault(voter, key, first.lock.holder));
     // One late reply stops no client from locking. But the release of an expired lock deletes nothing, so it proves nothing.
-    if (fault === undefined && (await this.#releasesAnother(member, voter, protocol)))
+    if (fault === undefined && (await this.#lockAndRelease(voter, protocol, [member])) === "released")
       return {
         ...health,
         votes: true,
@@ -115,12 +115,17 @@ export class Trial {
     return excluded(member, { detail, cause: fault?.cause });
   }
 
-  async #releasesAnother(member: Member, voter: Voter, protocol: LockProtocol): Promise<boolean> {
+  /** On a new key. `reached`: the members that may keep its fence. */
+  async #lockAndRelease(
+    voter: Voter,
+    protocol: LockProtocol,
+    reached: readonly Member[],
+  ): Promise<Denial | ReleaseReport["outcome"]> {
     const key = this.#keyFor(voter);
     const attempt = await this.#attempt(protocol, key);
-    const report = attempt.kind === "granted" ? await attempt.lock.release() : undefined;
-    expireFence(member, key);
-    return report?.outcome === "released";
+    const result = attempt.kind === "granted" ? (await attempt.lock.release()).outcome : attempt;
+    for (const member of reached) expireFence(member, key);
+    return result;
   }
 
   /** C4: votes that each count alone may not count together, if the nodes' clocks disagree. */
@@ -131,11 +136,9 @@ export class Trial {
     const voter = proven[0]?.voter;
     const { quorum } = lockVerdict(shard.map(({ health }) => health));
     if (voter === undefined || shard.length === 1 || proven.length < quorum) return shard;
-    const key = this.#keyFor(voter);
-    const outcome = await this.#attempt(voter.home.backend.protocol, key);
-    if (outcome.kind === "granted") await outcome.lock.release();
-    for (const member of shard) if (member.health.state !== "unreachable") expireFence(member, key);
-    if (outcome.kind === "granted") return shard;
+    const reached = shard.filter(({ health }) => health.state !== "unreachable");
+    const outcome = await this.#lockAndRelease(voter, voter.home.backend.protocol, reached);
+    if (typeof outcome === "string") return shard;
     const reports = outcome.reports();
     return shard.map((member, index) =>
       proven.includes(member) && reports[index]?.detail !== "granted"
