@@ -14,7 +14,8 @@ const root = fileURLToPath(new URL("../..", import.meta.url));
 const HOLDFAST = `holdfast() { "${process.execPath}" "${join(root, "build/src/cli/main.js")}" "$@"; }`;
 
 /** A command says this if a busy machine delays its first lock by half a second. */
-const SLOW_START = /^holdfast: waits for \S+ \(.*\): (?!held by).*\n/m;
+const SLOW_START =
+  /^holdfast: waits for \S+ \(.*\): (the key looks free.*|too few servers have said.*|\d of \d nodes may vote(; \S+ not connected yet)+)\n/m;
 
 /** What is typed, and what is shown after it. */
 function sessionsOf(page: string): { readonly typed: string; readonly shown: string }[] {
