@@ -35,7 +35,7 @@ export interface AcquirerContext {
   readonly releaseLimit: AttemptLimit;
   readonly noticeSources: readonly NoticeSource[];
   readonly quorum: number;
-  readonly fleet: Pick<Fleet, "isOut" | "state" | "ready" | "activity" | "pause" | "partFor">;
+  readonly fleet: Pick<Fleet, "isOut" | "ready" | "activity" | "pause" | "partFor">;
   /** Waits while the nodes of the key replace connections that they have just lost. False if there was nothing to wait for. */
   readonly reconnected?: (nodeKey: string, signal: AbortSignal | undefined) => Promise<boolean>;
   /** Undefined in a cluster, where each node has its own time. */

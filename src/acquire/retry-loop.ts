@@ -8,7 +8,7 @@ import { type Ends, sleep, within } from "../clock/latch.ts";
 import { votersOf } from "../node/fleet.ts";
 import type { Vote } from "../node/lock-node.ts";
 import type { AttemptOptions, Denial, Grant, QueuePlace } from "../protocol/contract.ts";
-import { AWAITS_ADMISSION, reportsOfRecovery } from "../protocol/report.ts";
+import { AWAITS_ADMISSION } from "../protocol/report.ts";
 import type { AcquireParts, Acquisition, AcquireResult } from "./acquirer.ts";
 import { type Next, nextAttempt, probesFirst, waitsForHolder } from "./backoff.ts";
 import { isSingleTry } from "./call.ts";
@@ -57,8 +57,6 @@ export class RetryLoop implements AttemptOptions {
   readonly #subscription: NoticeSubscription | undefined;
   /** The denial that the error reports: the last one that was no probe. */
   #reported: Denial | undefined;
-  /** Whether too few nodes could vote at the last denial. */
-  #wasOut = false;
   #failures = 0;
   #claim: Claim | undefined;
   #repairPollAt: Instant | undefined;
@@ -143,7 +141,7 @@ export class RetryLoop implements AttemptOptions {
     const hasWaited = await this.#parts.reconnected?.(nodeKeys[0] ?? "", signal);
     const pauseMs = this.#followsQuietTime ? fenceAheadMs(denial) : 0;
     if (pauseMs > 0) await sleep(this.#parts.clock, pauseMs, this.#ends);
-    const isBack = missedAdmission(denial) && this.#voters.isOut === false;
+    const isBack = missedAdmission(denial) && votersOf(this.#parts.fleet, nodeKeys).isOut === false;
     const isWorthIt = hasWaited === true || isBack || wasCutOff(denial) || this.#followsQuietTime;
     if (isWorthIt && !this.#parts.closing.aborted) this.#ask();
     else this.#onDenial(denial);
@@ -151,7 +149,11 @@ export class RetryLoop implements AttemptOptions {
 
   /** `denial` is this call's own, or that of the call before it in the local queue (C9). */
   retryAfter(denial: Denial): void {
-    this.#remember(denial);
+    const acquisition = this.#acquisition;
+    this.#failures = denial.why === acquisition.denial?.why ? this.#failures + 1 : 1;
+    this.timeoutsInARow = denial.isSilent === true ? this.timeoutsInARow + 1 : 0;
+    acquisition.denial = denial;
+    if (!this.probeFirst) this.#reported = denial;
     if (this.#subscription !== undefined) this.#parts.notices?.noteAsleep(this.#subscription);
     if (waitsForHolder(denial, this.#failures) || this.#claims) this.#subscription?.open();
     try {
@@ -162,15 +164,6 @@ export class RetryLoop implements AttemptOptions {
     } catch (error) {
       this.#end({ kind: "given-up", error }); // From the user's retry strategy.
     }
-  }
-
-  #remember(denial: Denial): void {
-    const acquisition = this.#acquisition;
-    this.#failures = denial.why === acquisition.denial?.why ? this.#failures + 1 : 1;
-    this.timeoutsInARow = denial.isSilent === true ? this.timeoutsInARow + 1 : 0;
-    acquisition.denial = denial;
-    if (!this.probeFirst) this.#reported = denial;
-    this.#wasOut = denial.why === "unreachable" && this.#voters.isOut === true;
   }
 
   startsInQueue(onJoined: () => void): boolean {
@@ -185,10 +178,6 @@ export class RetryLoop implements AttemptOptions {
   /** G13 */
   get #followsQuietTime(): boolean {
     return this.#parts.fleet.activity?.wasWakingAt(this.#acquisition.call.began) === true;
-  }
-
-  get #voters(): AcquireParts["fleet"] {
-    return votersOf(this.#parts.fleet, this.#acquisition.nodeKeys);
   }
 
   get #leftMs(): number {
@@ -222,7 +211,7 @@ export class RetryLoop implements AttemptOptions {
   }
 
   #decide(denial: Denial): Next {
-    const { closing, entropy, notices, pace } = this.#parts;
+    const { closing, entropy, fleet, notices, pace } = this.#parts;
     const { attempts, call } = this.#acquisition;
     if (closing.aborted) return { on: "never" };
     return nextAttempt(denial, {
@@ -240,7 +229,7 @@ export class RetryLoop implements AttemptOptions {
       place: this.#subscription?.placeAfter(denial),
       listening: notices?.calls,
       wasProbe: this.probeFirst,
-      isOut: this.#wasOut,
+      isOut: denial.why === "unreachable" && votersOf(fleet, call.nodeKeys).isOut,
     });
   }
 
@@ -256,9 +245,11 @@ export class RetryLoop implements AttemptOptions {
 
   /** `ready` fails as soon as the nodes need an operator. The next attempt reports that (T1), and must not become a busy loop (C9). */
   #awaitRecovery(withinMs: number, notBeforeMs: number): Promise<unknown> {
-    const { clock } = this.#parts;
+    const { clock, fleet } = this.#parts;
     const until = clock.now() + withinMs;
-    const recovered = this.#voters.ready(until).catch(() => false);
+    const recovered = votersOf(fleet, this.#acquisition.nodeKeys)
+      .ready(until)
+      .catch(() => false);
     return within(clock, withinMs, recovered, this.#ends).then((isBack) => {
       if (isBack) return sleep(clock, notBeforeMs, this.#ends);
       const now = clock.now();
@@ -285,13 +276,7 @@ export class RetryLoop implements AttemptOptions {
     const { attempts, call } = this.#acquisition;
     if (call.signal?.aborted === true) return this.#end({ kind: "given-up", error: call.signal.reason });
     assert(this.#reported !== undefined, "a call gave up without an attempt");
-    this.#end({ kind: "denied", denial: this.#upToDate(this.#reported), attempts });
-  }
-
-  /** T1: an error must not describe an outage that has ended since the last reply. */
-  #upToDate(denial: Denial): Denial {
-    if (!this.#wasOut || this.#voters.isOut !== false) return denial;
-    return { ...denial, reports: () => reportsOfRecovery(this.#voters.state()) };
+    this.#end({ kind: "denied", denial: this.#reported, attempts });
   }
 
   #end(outcome: Grant | AcquireFailure): void {

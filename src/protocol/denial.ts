@@ -15,9 +15,10 @@ const NO_KEYS: readonly string[] = [];
 export function denialOf(
   tally: Tally,
   nodeKeys: readonly string[],
-  { nodeTimeoutMs, clockWindowMs }: Pick<ClientContext["rules"], "nodeTimeoutMs" | "clockWindowMs">,
+  { clock, rules }: Pick<ClientContext, "clock" | "rules">,
   isRepeat: boolean,
 ): Denial {
+  const { nodeTimeoutMs, clockWindowMs } = rules;
   const { votes } = tally;
   const quorum = quorumOf(votes.length);
   const latencies = votes.flatMap((vote) => (vote?.kind === "faulted" ? [] : (vote?.tookMs ?? [])));
@@ -32,7 +33,7 @@ export function denialOf(
     ahead: placeInQueue(tally),
     heldNodeKeys: nodeKeys.length > 1 ? heldNodeKeysOf(tally, nodeKeys) : NO_KEYS,
     tally,
-    reports: () => reportsOfTally(tally, nodeKeys),
+    reports: () => reportsOfTally(tally, nodeKeys, clock.coarseNow() - tally.t0),
   };
 }
 

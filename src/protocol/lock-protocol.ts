@@ -128,7 +128,7 @@ class Plan implements AttemptPlan<Denial> {
   }
 
   deny(tally: Tally, isRepeat: boolean): Denial {
-    const denial = denialOf(tally, this.#nodeKeys, this.#context.rules, isRepeat);
+    const denial = denialOf(tally, this.#nodeKeys, this.#context, isRepeat);
     if (denial.why === "stale" || denial.why === "unreachable") narrow(this.#context.attemptLimit, tally);
     return denial;
   }

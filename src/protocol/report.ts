@@ -15,9 +15,18 @@ export interface Asked {
   readonly nodeKeys: readonly string[];
   readonly tauUs: number;
   readonly clockWindowMs: number;
+  /** How long ago it was sent, if a quarantine is to be counted down since (T1). */
+  readonly agoMs?: number | undefined;
 }
 
-export function reportsOfTally(tally: Tally | undefined, nodeKeys: readonly string[]): NodeReport[] {
+/** For this long after a vote, the end of a quarantine that it gives is near enough to the truth. */
+const FRESH_MS = 100;
+
+export function reportsOfTally(
+  tally: Tally | undefined,
+  nodeKeys: readonly string[],
+  agoMs?: number,
+): NodeReport[] {
   if (tally === undefined) return [];
   const { context, won, asked, tauUs, timeout } = tally;
   const { clockWindowMs } = context.rules;
@@ -25,7 +34,11 @@ export function reportsOfTally(tally: Tally | undefined, nodeKeys: readonly stri
   const votes = timeout !== undefined && asked.length === 1 ? [timeout] : tally.votes;
   // E4: a grant in quarantine would hide it too.
   const counted = won ? votes : votes.map((vote) => (vote?.kind === "granted" && vote.quarantine) || vote);
-  return reportsOf(context.voters.nodes, { won, asked, votes: counted }, { nodeKeys, tauUs, clockWindowMs });
+  return reportsOf(
+    context.voters.nodes,
+    { won, asked, votes: counted },
+    { nodeKeys, tauUs, clockWindowMs, agoMs },
+  );
 }
 
 export function reportsOf(nodes: readonly LockNode[], ballot: Ballot, question: Asked): NodeReport[] {
@@ -109,14 +122,6 @@ export function reportsOfStates(states: readonly FleetNodeState[]): NodeReport[]
   return states.map((each) => withCause(reportOfState(each), each.cause));
 }
 
-/** The same for a call whose wait ended just after an outage. */
-export function reportsOfRecovery(states: readonly FleetNodeState[]): NodeReport[] {
-  const detail = "may vote now, but the wait ended before it could";
-  return reportsOfStates(states).map((report) =>
-    report.verdict === "unanswered" ? { ...report, reason: "pending", detail } : report,
-  );
-}
-
 /** `nodes()` says only "may vote" during a routine check, which would explain no failure. */
 const BEING_CHECKED = "may vote after a check that is under way: a reply is slow, or this process is busy";
 
@@ -149,7 +154,7 @@ function detailOf(vote: Vote | undefined, isAsked: boolean, ballot: Ballot, ques
     : refusalDetail(vote, question);
 }
 
-function refusalDetail(vote: Refused, { nodeKeys, tauUs, clockWindowMs }: Asked): string {
+function refusalDetail(vote: Refused, { nodeKeys, tauUs, clockWindowMs, agoMs = 0 }: Asked): string {
   switch (vote.reason) {
     case "held":
       return `${named(nodeKeys, vote.key)}held by ${printable(vote.holder)} for ${lifetime(vote.remainingMs)}`;
@@ -160,19 +165,20 @@ function refusalDetail(vote: Refused, { nodeKeys, tauUs, clockWindowMs }: Asked)
     case "unadmitted":
       return "lost its memory (restarted, flushed or promoted) and is not admitted yet";
     case "quarantined":
-      return quarantineDetail(vote) + prolongedBy(vote.ttlMs);
+      return quarantineDetail(vote, agoMs - (vote.tookMs ?? 0)) + prolongedBy(vote.ttlMs);
     case "missing":
       return `${named(nodeKeys, vote.key)}no longer held here${vote.holder === undefined ? "" : `, but by ${printable(vote.holder)}`}`;
   }
 }
 
-function quarantineDetail({
-  untilUs,
-  nowUs,
-  cause,
-  primary = "",
-}: Refused & { reason: "quarantined" }): string {
-  const left = `in quarantine for ${Math.ceil((untilUs - nowUs) / 1_000)} ms more`;
+/** `ageMs`: of the vote. A call may give up long after its last attempt. */
+function quarantineDetail(vote: Refused & { reason: "quarantined" }, ageMs: number): string {
+  const { untilUs, nowUs, cause, primary = "" } = vote;
+  const leftMs = Math.ceil((untilUs - nowUs) / 1_000 - (ageMs > FRESH_MS ? ageMs : 0));
+  const left =
+    leftMs > 0 || ageMs <= FRESH_MS
+      ? `in quarantine for ${leftMs} ms more`
+      : `was in quarantine at the last attempt, ${Math.round(ageMs)} ms ago`;
   if (cause === "failover") return `${left}, since a failover has made ${printable(primary)} the primary`;
   return `${left}, until all it may have forgotten has expired`;
 }

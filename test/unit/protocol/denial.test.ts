@@ -1,6 +1,7 @@
 /** The diagnosis of a failed attempt, from tables of votes (notation: support/votes.ts). */
 import { describe, expect, test } from "vitest";
 
+import type { ClientContext } from "../../../src/protocol/context.ts";
 import { denialOf, heldNodeKeysOf } from "../../../src/protocol/denial.ts";
 import { type Ballot, outOfReachMs, termsOf } from "../../../src/protocol/report.ts";
 import type { Denial, RefusalKind } from "../../../src/protocol/contract.ts";
@@ -9,7 +10,8 @@ import type { Tally } from "../../../src/protocol/tally.ts";
 import { ballotOf, NODE_US, voteOf, votesOf, WINDOW_MS } from "../support/votes.ts";
 
 function classify(ballot: Ballot, isRepeat = false): Denial {
-  return denialOf(ballot as Tally, ["k"], { nodeTimeoutMs: 50, clockWindowMs: WINDOW_MS }, isRepeat);
+  const context = { clock: { coarseNow: () => 0 }, rules: { nodeTimeoutMs: 50, clockWindowMs: WINDOW_MS } };
+  return denialOf(ballot as Tally, ["k"], context as ClientContext, isRepeat);
 }
 
 function read(picture: string, { isRepeat = false } = {}): Denial {

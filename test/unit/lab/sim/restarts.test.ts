@@ -213,17 +213,3 @@ test.each<Disk>(["everything", "nothing"])(
     expect(adopted.fence).toBe(lease.fence);
   },
 );
-
-test("T1: a call whose wait ends just after a quarantine says that the servers may vote", async () => {
-  const { simulation, servers, rival, restart } = await quorumOf(3);
-  await restart(servers, "nothing");
-  await simulation.run(rival.attempt("k"));
-  const leftMs = rival.nodes().map(({ quarantine }) => quarantine?.remainingMs ?? 0);
-  const endMs = leftMs.toSorted((a, b) => a - b)[1]!;
-  const calls = Array.from({ length: 200 }, (_, index) =>
-    rival.acquire(`k${index}`, { waitMs: endMs - 2 + index / 20 }).then(() => "granted", String),
-  );
-  const told = await simulation.run(Promise.all(calls));
-  expect(told).toContain("granted");
-  expect(told.join()).toContain("may vote now, but the wait ended before it could");
-});
