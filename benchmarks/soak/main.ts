@@ -11,14 +11,16 @@ import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
 import { median, save, sum, tableOf } from "../output.ts";
 import { flagsOf, usage } from "../usage.ts";
 
-const HELP = `npm run soak -- [--minutes 60] [--clients 200] [--restart 20] [--json FILE]
+const HELP = `npm run soak -- [--minutes 60] [--clients 200] [--restart 20] [--rush 30] [--json FILE]
 
-  --restart N   restarts a node without its data every N seconds`;
+  --restart N   restarts a node without its data every N seconds
+  --rush N      all clients lock in the first N seconds of each minute, and a tenth of them in the rest`;
 
 const values = flagsOf(HELP, {
   minutes: { type: "string", default: "60" },
   clients: { type: "string", default: "200" },
   restart: { type: "string", default: "20" },
+  rush: { type: "string", default: "30" },
   json: { type: "string" },
 });
 
@@ -28,6 +30,7 @@ const SAMPLE_MS = 5_000;
 const TTL_MS = 2_000;
 const KEYS = 400;
 const GAUGES = ["heapMb", "rssMb", "sockets", "timers", "listeners"] as const;
+const RUSH_MS = 1_000 * number("rush");
 const counts = { leases: 0, refused: 0, restarts: 0 };
 
 await soak(number("minutes"), number("clients"), number("restart"));
@@ -40,8 +43,9 @@ async function soak(minutes: number, clients: number, restartSeconds: number): P
   });
   const [urls] = (await once(servers, "message")) as [string[]];
   const lockers = await startClients(clients, urls);
-  const end = performance.now() + 60_000 * minutes;
-  const work = lockers.map((locker, index) => churn(locker, index, end));
+  const start = performance.now();
+  const end = start + 60_000 * minutes;
+  const work = lockers.map((locker, index) => churn(locker, index, start, end));
   const restarting = restart(servers, end, 1_000 * restartSeconds);
   const samples: Sample[] = [];
   for (let minute = 1; minute <= Math.ceil(minutes); minute++) {
@@ -72,7 +76,7 @@ async function startClients(count: number, urls: string[]): Promise<Locker[]> {
 }
 
 /** Mixes short and long holds, shared and private keys, and aborted waits. */
-async function churn(locker: Locker, index: number, end: number): Promise<void> {
+async function churn(locker: Locker, index: number, start: number, end: number): Promise<void> {
   for (let turn = 0; performance.now() < end; turn++) {
     const key =
       turn % 3 === 0
@@ -85,7 +89,15 @@ async function churn(locker: Locker, index: number, end: number): Promise<void> 
         () => counts.leases++,
         () => counts.refused++,
       );
+    if (index % 10 !== 0) await untilRush(start, end);
   }
+}
+
+/** On a slow machine, a rush delays the event loop by a whole TTL, and no lease can be valid. The lockers must recover from that. */
+async function untilRush(start: number, end: number): Promise<void> {
+  const now = performance.now();
+  const intoMinuteMs = (now - start) % 60_000;
+  if (intoMinuteMs > RUSH_MS && now < end) await sleep(Math.min(60_000 - intoMinuteMs, end - now));
 }
 
 async function restart(servers: ChildProcess, end: number, everyMs: number): Promise<void> {
@@ -162,7 +174,7 @@ function judge(samples: readonly Sample[]): void {
   }
 }
 
-function number(option: "minutes" | "clients" | "restart"): number {
+function number(option: "minutes" | "clients" | "restart" | "rush"): number {
   const value = Number(values[option]);
   if (!(value > 0)) usage(`--${option} must be a number above 0, got ${JSON.stringify(values[option])}`);
   return value;
