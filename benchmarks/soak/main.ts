@@ -150,7 +150,6 @@ function rowOf({ minute, heapMb, rssMb, ...rest }: Sample) {
   return { minute, "heap MB": heapMb.toFixed(1), "rss MB": rssMb.toFixed(0), ...rest };
 }
 
-/** Compares the last quarter with the second, to exclude the warm-up. Medians ignore samples that hit a node's restart. */
 function judge(samples: readonly Sample[]): void {
   if (samples.length < 8) return console.log("too short to judge: at least 8 minutes");
   // Lockers that have stopped locking would be flat, too.
@@ -158,17 +157,26 @@ function judge(samples: readonly Sample[]): void {
   for (const { minute } of stalled) console.log(`NO LEASE in minute ${minute}`);
   if (stalled.length > 0) process.exitCode = 1;
   const quarter = Math.floor(samples.length / 4);
-  for (const [name, gauge, slack] of [
-    ["heap MB", "heapMb", 1.1],
-    ["sockets", "sockets", 1.05],
-    ["timers", "timers", 1.2],
-    ["listeners", "listeners", 1.05],
+  const [firstHalf, lastQuarter] = [samples.slice(0, 2 * quarter), samples.slice(-quarter)];
+  // Medians ignore samples that hit a node's restart, and the second quarter excludes the warm-up.
+  const medians = { of: median, base: firstHalf.slice(quarter), when: "as the second quarter's median" };
+  // Connections for notices open on demand, so the number of sockets swings by a quarter below a fixed peak.
+  const peaks = {
+    of: (all: number[]) => Math.max(...all),
+    base: firstHalf,
+    when: "as the first half's peak",
+  };
+  for (const [name, gauge, slack, { of, base, when }] of [
+    ["heap MB", "heapMb", 1.1, medians],
+    ["sockets", "sockets", 1.05, peaks],
+    ["timers", "timers", 1.2, medians],
+    ["listeners", "listeners", 1.05, peaks],
   ] as const) {
-    const middle = (some: readonly Sample[]): number => median(some.map((sample) => sample[gauge]));
-    const [early, late] = [middle(samples.slice(quarter, 2 * quarter)), middle(samples.slice(-quarter))];
+    const level = (some: readonly Sample[]): number => of(some.map((sample) => sample[gauge]));
+    const [early, late] = [level(base), level(lastQuarter)];
     const isFlat = late <= early * slack + 1;
     console.log(
-      `${name}: ${early.toFixed(1)} in the second quarter, ${late.toFixed(1)} in the last: ${isFlat ? "flat" : "GROWS"}`,
+      `${name}: ${early.toFixed(1)} ${when}, ${late.toFixed(1)} in the last quarter: ${isFlat ? "flat" : "GROWS"}`,
     );
     if (!isFlat) process.exitCode = 1;
   }
