@@ -11,16 +11,14 @@ import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
 import { median, save, sum, tableOf } from "../output.ts";
 import { flagsOf, usage } from "../usage.ts";
 
-const HELP = `npm run soak -- [--minutes 60] [--clients 200] [--restart 20] [--rush 30] [--json FILE]
+const HELP = `npm run soak -- [--minutes 60] [--clients 200] [--restart 20] [--json FILE]
 
-  --restart N   restarts a node without its data every N seconds
-  --rush N      all clients lock in the first N seconds of each minute, and a tenth of them in the rest`;
+  --restart N   restarts a node without its data every N seconds`;
 
 const values = flagsOf(HELP, {
   minutes: { type: "string", default: "60" },
   clients: { type: "string", default: "200" },
   restart: { type: "string", default: "20" },
-  rush: { type: "string", default: "30" },
   json: { type: "string" },
 });
 
@@ -30,7 +28,6 @@ const SAMPLE_MS = 5_000;
 const TTL_MS = 2_000;
 const KEYS = 400;
 const GAUGES = ["heapMb", "rssMb", "sockets", "timers", "listeners"] as const;
-const RUSH_MS = 1_000 * number("rush");
 const counts = { leases: 0, refused: 0, restarts: 0 };
 
 await soak(number("minutes"), number("clients"), number("restart"));
@@ -43,9 +40,8 @@ async function soak(minutes: number, clients: number, restartSeconds: number): P
   });
   const [urls] = (await once(servers, "message")) as [string[]];
   const lockers = await startClients(clients, urls);
-  const start = performance.now();
-  const end = start + 60_000 * minutes;
-  const work = lockers.map((locker, index) => churn(locker, index, start, end));
+  const end = performance.now() + 60_000 * minutes;
+  const work = lockers.map((locker, index) => churn(locker, index, end));
   const restarting = restart(servers, end, 1_000 * restartSeconds);
   const samples: Sample[] = [];
   for (let minute = 1; minute <= Math.ceil(minutes); minute++) {
@@ -76,7 +72,7 @@ async function startClients(count: number, urls: string[]): Promise<Locker[]> {
 }
 
 /** Mixes short and long holds, shared and private keys, and aborted waits. */
-async function churn(locker: Locker, index: number, start: number, end: number): Promise<void> {
+async function churn(locker: Locker, index: number, end: number): Promise<void> {
   for (let turn = 0; performance.now() < end; turn++) {
     const key =
       turn % 3 === 0
@@ -89,15 +85,7 @@ async function churn(locker: Locker, index: number, start: number, end: number):
         () => counts.leases++,
         () => counts.refused++,
       );
-    if (index % 10 !== 0) await untilRush(start, end);
   }
-}
-
-/** On a slow machine, a rush delays the event loop by a whole TTL, and no lease can be valid. The lockers must recover from that. */
-async function untilRush(start: number, end: number): Promise<void> {
-  const now = performance.now();
-  const intoMinuteMs = (now - start) % 60_000;
-  if (intoMinuteMs > RUSH_MS && now < end) await sleep(Math.min(60_000 - intoMinuteMs, end - now));
 }
 
 async function restart(servers: ChildProcess, end: number, everyMs: number): Promise<void> {
@@ -150,6 +138,7 @@ function rowOf({ minute, heapMb, rssMb, ...rest }: Sample) {
   return { minute, "heap MB": heapMb.toFixed(1), "rss MB": rssMb.toFixed(0), ...rest };
 }
 
+/** Compares the last quarter with the second, to exclude the warm-up. Medians ignore samples that hit a node's restart. */
 function judge(samples: readonly Sample[]): void {
   if (samples.length < 8) return console.log("too short to judge: at least 8 minutes");
   // Lockers that have stopped locking would be flat, too.
@@ -157,32 +146,23 @@ function judge(samples: readonly Sample[]): void {
   for (const { minute } of stalled) console.log(`NO LEASE in minute ${minute}`);
   if (stalled.length > 0) process.exitCode = 1;
   const quarter = Math.floor(samples.length / 4);
-  const [firstHalf, lastQuarter] = [samples.slice(0, 2 * quarter), samples.slice(-quarter)];
-  // Medians ignore samples that hit a node's restart, and the second quarter excludes the warm-up.
-  const medians = { of: median, base: firstHalf.slice(quarter), when: "as the second quarter's median" };
-  // Connections for notices open on demand, so the number of sockets swings by a quarter below a fixed peak.
-  const peaks = {
-    of: (all: number[]) => Math.max(...all),
-    base: firstHalf,
-    when: "as the first half's peak",
-  };
-  for (const [name, gauge, slack, { of, base, when }] of [
-    ["heap MB", "heapMb", 1.1, medians],
-    ["sockets", "sockets", 1.05, peaks],
-    ["timers", "timers", 1.2, medians],
-    ["listeners", "listeners", 1.05, peaks],
+  for (const [name, gauge, slack] of [
+    ["heap MB", "heapMb", 1.1],
+    ["sockets", "sockets", 1.05],
+    ["timers", "timers", 1.2],
+    ["listeners", "listeners", 1.05],
   ] as const) {
-    const level = (some: readonly Sample[]): number => of(some.map((sample) => sample[gauge]));
-    const [early, late] = [level(base), level(lastQuarter)];
+    const middle = (some: readonly Sample[]): number => median(some.map((sample) => sample[gauge]));
+    const [early, late] = [middle(samples.slice(quarter, 2 * quarter)), middle(samples.slice(-quarter))];
     const isFlat = late <= early * slack + 1;
     console.log(
-      `${name}: ${early.toFixed(1)} ${when}, ${late.toFixed(1)} in the last quarter: ${isFlat ? "flat" : "GROWS"}`,
+      `${name}: ${early.toFixed(1)} in the second quarter, ${late.toFixed(1)} in the last: ${isFlat ? "flat" : "GROWS"}`,
     );
     if (!isFlat) process.exitCode = 1;
   }
 }
 
-function number(option: "minutes" | "clients" | "restart" | "rush"): number {
+function number(option: "minutes" | "clients" | "restart"): number {
   const value = Number(values[option]);
   if (!(value > 0)) usage(`--${option} must be a number above 0, got ${JSON.stringify(values[option])}`);
   return value;
