@@ -174,13 +174,13 @@ function refusalDetail(vote: Refused, { nodeKeys, tauUs, clockWindowMs, agoMs = 
 /** `ageMs`: of the vote. A call may give up long after its last attempt. */
 function quarantineDetail(vote: Refused & { reason: "quarantined" }, ageMs: number): string {
   const { untilUs, nowUs, cause, primary = "" } = vote;
-  const leftMs = Math.ceil((untilUs - nowUs) / 1_000 - (ageMs > FRESH_MS ? ageMs : 0));
-  const left =
-    leftMs > 0 || ageMs <= FRESH_MS
-      ? `in quarantine for ${leftMs} ms more`
-      : `was in quarantine at the last attempt, ${Math.round(ageMs)} ms ago`;
-  if (cause === "failover") return `${left}, since a failover has made ${printable(primary)} the primary`;
-  return `${left}, until all it may have forgotten has expired`;
+  const passedMs = ageMs > FRESH_MS ? ageMs : 0;
+  const leftMs = Math.ceil((untilUs - nowUs) / 1_000 - passedMs);
+  const failover =
+    cause === "failover" ? `, since a failover has made ${printable(primary)} the primary` : "";
+  if (passedMs > 0 && leftMs <= 0)
+    return `was in quarantine at the last attempt, ${Math.round(ageMs)} ms ago${failover}`;
+  return `in quarantine for ${leftMs} ms more${failover || ", until all it may have forgotten has expired"}`;
 }
 
 /** G3: why a quarantine is longer than the locker's `quarantineTtlMs`; empty if it is not. */

@@ -134,13 +134,13 @@ test.each<[FleetNodeState["state"], string, string, RegExp]>([
 });
 
 test.each([
-  [140, "in quarantine for 5000 ms more"],
-  [141, "in quarantine for 4899 ms more"],
-  [5_039, "in quarantine for 1 ms more"],
+  [140, "in quarantine for 5000 ms more, until all it may have forgotten has expired"],
+  [141, "in quarantine for 4899 ms more, until all it may have forgotten has expired"],
+  [5_039, "in quarantine for 1 ms more, until all it may have forgotten has expired"],
   [5_040, "was in quarantine at the last attempt, 5000 ms ago"],
 ])("T1: %i ms after a request that took 40 ms, a node is reported as %s", (agoMs, told) => {
   const vote = { ...voteOf("q"), untilUs: NODE_US + 5_000_000, tookMs: 40, cause: "data-loss" } as Vote;
   const report = reportOf(vote, true, { agoMs });
-  expect(report.detail).toMatch(new RegExp(`^${told}, `));
+  expect(report.detail).toBe(told);
   expect(report).toMatchObject({ verdict: "refused", reason: "quarantined", quarantineCause: "data-loss" });
 });
