@@ -33,6 +33,8 @@ const EXTENSIONS_AT_ONCE = 50;
 const LOAD_MS = 50;
 const LOAD_TURNS = 16;
 const WARM_UP_MS = 1_000;
+/** One lock at a time takes paths of its own. If they first ran in the measurement, V8 would spend much of it compiling them again. */
+const WARM_UPS_AT_ONCE = [1, 50, 3, 1];
 const WAITING = { library: oursFor(1), number: 10_000, watchMs: 4_000, patienceMs: 10_000 };
 
 /** Each round starts new workers, since two processes of one build differ by a few percent. */
@@ -89,7 +91,7 @@ async function throughputs(
   const workers = [ours[0]!, other[0]!] as const;
   for (const worker of workers) {
     await worker.call("prepare");
-    for (const atOnce of [50, 3]) await worker.call("load", atOnce, WARM_UP_MS);
+    for (const atOnce of WARM_UPS_AT_ONCE) await worker.call("load", atOnce, WARM_UP_MS);
     await worker.call("extensions", EXTENSIONS_AT_ONCE, WARM_UP_MS);
   }
   const all: Turns = new Map();
