@@ -11,7 +11,7 @@ import type { MandateState } from "../mandate/authority.ts";
 import type { FleetNodeState, Pause } from "../node/fleet.ts";
 import type { Faulted, QuarantineCause, Vote } from "../node/lock-node.ts";
 import { quorumOf } from "../node/quorum.ts";
-import { prolongedBy } from "../protocol/report.ts";
+import { prolongedBy, sinceFailover } from "../protocol/report.ts";
 import type { ConnectionPhase } from "../redis/connection.ts";
 import { hasRemedy, withRemedy } from "../redis/remedies.ts";
 import type { Trouble } from "../redis/trouble.ts";
@@ -221,11 +221,10 @@ function out(
 
 function quarantined(cause: QuarantineCause, facts: NodeFacts, now: Instant): Standing {
   const [{ quarantineLeftMs }, primary, ttlMs] = [facts, facts.address(), facts.longTtlMs()];
-  const why = cause === "failover" ? `, since a failover has made ${primary} the primary` : "";
   return {
     kind: "quarantined",
     state: "quarantined",
-    detail: `may vote in ${quarantineLeftMs} ms${why}${prolongedBy(ttlMs)}`,
+    detail: `may vote in ${quarantineLeftMs} ms${sinceFailover(cause, primary)}${prolongedBy(ttlMs)}`,
     withholds: "quarantined",
     quarantine: { cause, endsAt: now + quarantineLeftMs, leftMs: quarantineLeftMs, primary, ttlMs },
   };

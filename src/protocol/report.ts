@@ -3,7 +3,7 @@ import type { Cause } from "../cause.ts";
 import { leadMs } from "../clock/validity.ts";
 import type { NodeReport } from "../errors.ts";
 import type { FleetNodeState } from "../node/fleet.ts";
-import type { Granted, LockNode, Refused, Vote } from "../node/lock-node.ts";
+import type { Granted, LockNode, QuarantineCause, Refused, Vote } from "../node/lock-node.ts";
 import { withCause } from "../node/with-cause.ts";
 import { printable, printableJson } from "../text.ts";
 import type { Tally } from "./tally.ts";
@@ -173,14 +173,18 @@ function refusalDetail(vote: Refused, { nodeKeys, tauUs, clockWindowMs, agoMs = 
 
 /** `ageMs`: of the vote. A call may give up long after its last attempt. */
 function quarantineDetail(vote: Refused & { reason: "quarantined" }, ageMs: number): string {
-  const { untilUs, nowUs, cause, primary = "" } = vote;
+  const { untilUs, nowUs, cause, primary } = vote;
   const passedMs = ageMs > FRESH_MS ? ageMs : 0;
   const leftMs = Math.ceil((untilUs - nowUs) / 1_000 - passedMs);
-  const failover =
-    cause === "failover" ? `, since a failover has made ${printable(primary)} the primary` : "";
+  const failover = sinceFailover(cause, primary);
   if (passedMs > 0 && leftMs <= 0)
     return `was in quarantine at the last attempt, ${Math.round(ageMs)} ms ago${failover}`;
   return `in quarantine for ${leftMs} ms more${failover || ", until all it may have forgotten has expired"}`;
+}
+
+/** Names the new primary if a failover began the quarantine; otherwise empty. */
+export function sinceFailover(cause: QuarantineCause | undefined, primary = ""): string {
+  return cause === "failover" ? `, since a failover has made ${printable(primary)} the primary` : "";
 }
 
 /** G3: why a quarantine is longer than the locker's `quarantineTtlMs`; empty if it is not. */
