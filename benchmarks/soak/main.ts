@@ -3,13 +3,14 @@
  * timers and listeners every five seconds, after a full collection, and keeps each minute's maximum.
  */
 import { type ChildProcess, fork } from "node:child_process";
-import { EventEmitter, once } from "node:events";
+import { once } from "node:events";
 
 import { createLocker, type Locker } from "../../src/index.ts";
 import { builtScript } from "../../src/lab/chaos/machine/processes.ts";
 import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
-import { median, save, sum, tableOf } from "../output.ts";
+import { save, tableOf } from "../output.ts";
 import { flagsOf, usage } from "../usage.ts";
+import { GAUGES, judgeGrowth, judgeReturn, readGauges } from "./gauges.ts";
 
 const HELP = `npm run soak -- [--minutes 60] [--clients 200] [--restart 20] [--json FILE]
 
@@ -27,7 +28,6 @@ type Sample = ReturnType<typeof sampleOf>;
 const SAMPLE_MS = 5_000;
 const TTL_MS = 2_000;
 const KEYS = 400;
-const GAUGES = ["heapMb", "rssMb", "sockets", "timers", "listeners"] as const;
 const counts = { leases: 0, refused: 0, restarts: 0 };
 
 await soak(number("minutes"), number("clients"), number("restart"));
@@ -39,7 +39,10 @@ async function soak(minutes: number, clients: number, restartSeconds: number): P
     throw new Error(`the process that runs the servers ended (${signal ?? code})`);
   });
   const [urls] = (await once(servers, "message")) as [string[]];
+  console.log(Object.keys(rowOf(sampleOf(0))).join("\t"));
+  const withoutLockers = readGauges();
   const lockers = await startClients(clients, urls);
+  const atRest = await lockInTurn(lockers).then(readGauges);
   const end = performance.now() + 60_000 * minutes;
   const work = lockers.map((locker, index) => churn(locker, index, end));
   const restarting = restart(servers, end, 1_000 * restartSeconds);
@@ -47,12 +50,13 @@ async function soak(minutes: number, clients: number, restartSeconds: number): P
   for (let minute = 1; minute <= Math.ceil(minutes); minute++) {
     const sample = await mostUntil(Math.min(end, end - 60_000 * (minutes - minute)), minute);
     samples.push(sample);
-    if (minute === 1) console.log(Object.keys(rowOf(sample)).join("\t"));
     console.log(Object.values(rowOf(sample)).join("\t"));
   }
   await Promise.all([...work, restarting]);
+  await lockInTurn(lockers);
+  await judgeReturn(atRest, "\nat rest, before and after the load");
   await Promise.all(lockers.map((locker) => locker.close()));
-  await sleep(1_000);
+  await judgeReturn(withoutLockers, "before the first locker and after close()");
   const last = sampleOf(minutes);
   console.log(`\nafter all lockers were closed\n${tableOf([rowOf(last)])}`);
   judge(samples);
@@ -71,16 +75,24 @@ async function startClients(count: number, urls: string[]): Promise<Locker[]> {
   return lockers;
 }
 
-/** Mixes short and long holds, shared and private keys, and aborted waits. */
+/** Throws unless every locker can lock. */
+async function lockInTurn(lockers: readonly Locker[]): Promise<void> {
+  for (const locker of lockers) await locker.using("in-turn", { waitMs: 60_000 }, () => {});
+}
+
+/** Mixes short and long holds, shared and private keys, and short, long and aborted waits. */
 async function churn(locker: Locker, index: number, end: number): Promise<void> {
   for (let turn = 0; performance.now() < end; turn++) {
     const key =
       turn % 3 === 0
         ? `shared:${(index + turn) % 20}`
         : `own:${index}:${turn % KEYS}:${Math.floor(turn / KEYS)}`;
+    // On a slow machine one attempt outlasts the short wait. Without the long one, lockers there would stop queueing and close their
+    // subscriptions, so the number of sockets would follow the machine's speed.
+    const waitMs = turn % 6 === 0 ? 10_000 : 500;
     const signal = turn % 7 === 0 ? AbortSignal.timeout(300) : undefined;
     await locker
-      .using(key, { waitMs: 500, signal }, () => sleep((index * 7 + turn) % 40))
+      .using(key, { waitMs, signal }, () => sleep((index * 7 + turn) % 40))
       .then(
         () => counts.leases++,
         () => counts.refused++,
@@ -109,57 +121,20 @@ async function mostUntil(end: number, minute: number): Promise<Sample> {
 }
 
 function sampleOf(minute: number) {
-  globalThis.gc?.();
-  const { heapUsed, rss } = process.memoryUsage();
-  const active = process.getActiveResourcesInfo();
-  const count = (kind: string): number => active.filter((each) => each === kind).length;
-  return {
-    minute,
-    heapMb: heapUsed / 1_048_576,
-    rssMb: rss / 1_048_576,
-    sockets: count("TCPSocketWrap") + count("TCPConnectWrap"),
-    timers: count("Timeout"),
-    listeners: sum([process, ...handles()].map(listenersOf)),
-    ...counts,
-  };
-}
-
-/** Mostly sockets. The API is undocumented; without it, only the listeners of the process are counted. */
-function handles(): readonly EventEmitter[] {
-  const { _getActiveHandles: active } = process as unknown as { _getActiveHandles?: () => unknown[] };
-  return (active?.call(process) ?? []).filter((each) => each instanceof EventEmitter);
-}
-
-function listenersOf(emitter: EventEmitter): number {
-  return sum(emitter.eventNames().map((name) => emitter.listenerCount(name)));
+  return { minute, ...readGauges(), ...counts };
 }
 
 function rowOf({ minute, heapMb, rssMb, ...rest }: Sample) {
   return { minute, "heap MB": heapMb.toFixed(1), "rss MB": rssMb.toFixed(0), ...rest };
 }
 
-/** Compares the last quarter with the second, to exclude the warm-up. Medians ignore samples that hit a node's restart. */
 function judge(samples: readonly Sample[]): void {
   if (samples.length < 8) return console.log("too short to judge: at least 8 minutes");
   // Lockers that have stopped locking would be flat, too.
   const stalled = samples.filter(({ leases }, index) => leases === (samples[index - 1]?.leases ?? 0));
   for (const { minute } of stalled) console.log(`NO LEASE in minute ${minute}`);
   if (stalled.length > 0) process.exitCode = 1;
-  const quarter = Math.floor(samples.length / 4);
-  for (const [name, gauge, slack] of [
-    ["heap MB", "heapMb", 1.1],
-    ["sockets", "sockets", 1.05],
-    ["timers", "timers", 1.2],
-    ["listeners", "listeners", 1.05],
-  ] as const) {
-    const middle = (some: readonly Sample[]): number => median(some.map((sample) => sample[gauge]));
-    const [early, late] = [middle(samples.slice(quarter, 2 * quarter)), middle(samples.slice(-quarter))];
-    const isFlat = late <= early * slack + 1;
-    console.log(
-      `${name}: ${early.toFixed(1)} in the second quarter, ${late.toFixed(1)} in the last: ${isFlat ? "flat" : "GROWS"}`,
-    );
-    if (!isFlat) process.exitCode = 1;
-  }
+  judgeGrowth(samples);
 }
 
 function number(option: "minutes" | "clients" | "restart"): number {

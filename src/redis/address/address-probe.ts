@@ -96,7 +96,7 @@ export class AddressProbe implements Authority {
 
   /**
    * Callers of one pass of the event loop share a dial. It begins after all of them have asked, so each can time its mandate by its own
-   * question (P1). On a slow machine, the 200 lockers of `npm run soak` get about 1,000 leases a minute with this, and 20 without.
+   * question (P1). On a slow machine, 200 busy lockers with waits of 500 ms get about 1,000 leases a minute with this, and 20 without.
    */
   async #sharedProbe(prober: Prober, knocks: boolean, identity: string): Promise<Finding> {
     const closing = this.#closing.signal;
