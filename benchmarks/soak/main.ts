@@ -39,6 +39,7 @@ async function soak(minutes: number, clients: number, restartSeconds: number): P
     throw new Error(`the process that runs the servers ended (${signal ?? code})`);
   });
   const [urls] = (await once(servers, "message")) as [string[]];
+  // Printed before the baseline is read, which must include the listeners that stdout's first use adds.
   console.log(Object.keys(rowOf(sampleOf(0))).join("\t"));
   const withoutLockers = readGauges();
   const lockers = await startClients(clients, urls);
