@@ -9,6 +9,7 @@ import type { Events } from "../events.ts";
 import { Beats } from "../lease/beats.ts";
 import { CONTROL, LeaseControl } from "../lease/lease-control.ts";
 import { controlOf, type Lease } from "../lease/lease.ts";
+import { failedByClock } from "../lease/rounds.ts";
 import type { LeaseServices, LeaseTerms, Work } from "../lease/terms.ts";
 import { waiterName } from "../node/client-name.ts";
 import type { Fleet, NoticeSource } from "../node/fleet.ts";
@@ -296,7 +297,9 @@ export class Acquirer {
   async #adopt(acquisition: Acquisition, detached: DetachedLock): Promise<Lease> {
     const { closing, queue, protocol, quorum } = this.#parts;
     const { keys, nodeKeys, ttlMs, minValidityMs, signal } = acquisition.call;
-    const outcome = await protocol.adopt(detached, ttlMs, minValidityMs);
+    const adopt = () => protocol.adopt(detached, ttlMs, minValidityMs);
+    const first = await adopt();
+    const outcome = failedByClock(first) ? await adopt() : first;
     if (outcome.kind !== "granted") {
       const nodes = reportsOfTally(outcome.tally, nodeKeys);
       if (outcome.kind === "lost") throw new LeaseLostError({ keys, fence: detached.fence }, "gone", nodes);

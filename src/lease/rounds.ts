@@ -7,7 +7,10 @@ import { sleep, within } from "../clock/latch.ts";
 import { leadMs } from "../clock/validity.ts";
 import type { Vote } from "../node/lock-node.ts";
 import { quorumOf } from "../node/quorum.ts";
+import type { Adoption } from "../protocol/contract.ts";
+import type { Renewal } from "../protocol/extend.ts";
 import type { HeldLock } from "../protocol/held-lock.ts";
+import { isClockVote } from "../protocol/report.ts";
 import type { Tally } from "../protocol/tally.ts";
 
 /** A new incarnation's floor is B ahead of its clock (A2), which can cost a top-up and an extension. So the last two rounds wait that long. */
@@ -44,6 +47,15 @@ export function mayWinLater({ won, votes }: Tally, lock: HeldLock): boolean {
   const able = votes.filter((vote) => vote?.kind === "granted" || mayGetLock(vote, lock));
   const voters = able.filter((vote) => !isInQuarantine(vote));
   return voters.length >= quorumOf(votes.length) || able.length === votes.length;
+}
+
+/** C6: whether an extension or adoption is unconfirmed only because nodes replied CLOCK, as they do to a late request. */
+export function failedByClock({ kind, tally }: Renewal | Adoption): boolean {
+  if (kind !== "unknown" || !tally?.votes.some(isClockVote)) return false;
+  const able = tally.votes.filter(
+    (vote) => vote === undefined || vote.kind === "granted" || isClockVote(vote),
+  );
+  return able.length >= quorumOf(tally.votes.length);
 }
 
 /** Whether a later round can put the lock on a node, or show that no other client has had it (E2). */

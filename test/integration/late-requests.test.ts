@@ -1,0 +1,90 @@
+/** C6: a call survives one request that reaches the nodes more than `clockWindowMs` after it was written. */
+import { describe, expect, test } from "vitest";
+
+import { createLocker, type Locker, QuorumUnreachableError } from "../../src/index.ts";
+import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
+import { proxied, type Trigger } from "../../src/lab/chaos/network/proxy.ts";
+import { scriptFlush } from "../../src/lab/chaos/servers/commands.ts";
+import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { failure } from "../harness/failure.ts";
+
+/** So wide that a busy machine makes no request late. */
+const WINDOW_MS = 3_000;
+/** Marks the request under test on the wire. */
+const TTL_MS = 254_321;
+const REQUEST: Trigger = { mark: new RegExp(`\\b${TTL_MS}\\b`), from: "client", keeps: "up" };
+const NO_SCRIPT: Trigger = { mark: /NOSCRIPT/, from: "node", keeps: "down" };
+
+const cleanUp = afterEachTest();
+const servers = serversFor(cleanUp);
+
+async function fleet(mode: "single" | "quorum") {
+  const cluster = await servers(mode === "single" ? 1 : 3);
+  const net = await proxied(cluster);
+  cleanUp(() => Promise.all(net.map((proxy) => proxy.close())));
+  const locker = createLocker({
+    mode,
+    nodes: net.map(({ url }) => url),
+    clockWindowMs: WINDOW_MS,
+    nodeTimeoutMs: 30_000,
+    ttlMs: 120_000,
+    maxTtlMs: 300_000,
+  });
+  cleanUp(() => locker.close({ withinMs: 0 }));
+  await locker.init();
+  await locker.ready();
+  // Loads the script, so that a call writes its request only once.
+  await (await locker.acquire("warm-up")).release();
+  /** From the next such message on, holds its direction to all nodes for longer than the window; `times` in a row. */
+  const delay = async (trigger: Trigger, times = 1): Promise<void> => {
+    for (let time = 0; time < times; time++) {
+      await new Promise<void>((caught) => net.forEach((proxy) => proxy.catchNext(trigger, caught)));
+      for (const proxy of net) proxy.hold(trigger.keeps);
+      await sleep(WINDOW_MS + 100);
+      for (const proxy of net) proxy.catchNone();
+      for (const proxy of net) proxy.flush();
+    }
+  };
+  return { cluster, locker, delay };
+}
+
+/** Each prepares a call that resolves to a lease with the marked TTL. */
+const CALLS = {
+  tryAcquire: async (locker: Locker) => () => locker.tryAcquire("late", { ttlMs: TTL_MS }),
+  extend: async (locker: Locker) => {
+    const lease = await locker.acquire("late");
+    return () => lease.extend(TTL_MS).then(() => lease);
+  },
+  adopt: async (locker: Locker) => {
+    const token = await (await locker.acquire("late")).detach();
+    return () => locker.adopt(token, { ttlMs: TTL_MS });
+  },
+};
+
+describe.each(["single", "quorum"] as const)("%s", (mode) => {
+  test.each(Object.entries(CALLS))("%s succeeds after one late request", async (_, prepare) => {
+    const { locker, delay } = await fleet(mode);
+    const call = await prepare(locker);
+    const [, lease] = await Promise.all([delay(REQUEST), call()]);
+    expect(lease?.remainingMs()).toBeGreaterThan(120_000);
+  });
+});
+
+test.each(["extend", "adopt"] as const)(
+  "%s fails after two late requests, and names the window",
+  async (name) => {
+    const { locker, delay } = await fleet("quorum");
+    const call = await CALLS[name](locker);
+    const [, error] = await Promise.all([delay(REQUEST, 2), failure(call())]);
+    expect(error).toBeInstanceOf(QuorumUnreachableError);
+    expect(error.message).toContain("clockWindowMs");
+  },
+);
+
+test("extend succeeds after SCRIPT FLUSH, even if the client reads NOSCRIPT late", async () => {
+  const { cluster, locker, delay } = await fleet("quorum");
+  const call = await CALLS.extend(locker);
+  await Promise.all(cluster.nodes.map((node) => scriptFlush(node)));
+  const [, lease] = await Promise.all([delay(NO_SCRIPT), call()]);
+  expect(lease.remainingMs()).toBeGreaterThan(120_000);
+});
