@@ -72,7 +72,7 @@ test("unref lets the process exit in cluster mode and with every client library"
     `{ mode: "single", nodes: [valkeyGlide(GlideClient, { addresses: [{ host: "127.0.0.1", port: ${new URL(url).port} }] })] }`,
   ].map((options) =>
     runProgram(`
-      import { GlideClient } from "@valkey/valkey-glide";
+      import { GlideClient, Logger } from "@valkey/valkey-glide";
       import { createLocker } from "holdfast";
       import { iovalkey } from "holdfast/iovalkey";
       import { nodeRedis } from "holdfast/node-redis";
@@ -80,6 +80,8 @@ test("unref lets the process exit in cluster mode and with every client library"
       import Redis from "iovalkey";
       import { createClient } from "redis";
 
+      // GLIDE's core logs an error on stdout if the process ends with a reply unread, such as that of a check-up.
+      Logger.init("off");
       const locker = createLocker({ ...${options}, unref: true });
       await locker.using("a", () => console.log("works"));
     `),
