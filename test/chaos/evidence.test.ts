@@ -18,7 +18,7 @@ afterAll(removeProjects);
 const CONTENDED =
   /(\d+) of \1 faults? met a holder at work; each time, other copies wanted its key \(\d+ calls?\)/;
 
-/** A holder is paused at three points of its work. */
+/** A holder is paused at six points of its work, as in the scenario `holder-paused`. */
 const PAUSES = JSON.stringify([
   {
     name: "paused",
@@ -28,12 +28,15 @@ const PAUSES = JSON.stringify([
         once: { holds: "any client" },
         fault: { do: "stop", clients: [] },
         untilExpiry: true,
-        repeat: { times: 3, withinMs: 200_000 },
+        repeat: { times: 6, withinMs: 200_000 },
       },
     ],
     expect: {},
   },
 ]);
+
+/** A copy's first query can take longer than a hold, and a pause before it loses nothing. So each copy makes one before it listens. */
+const WARM_UP = 'await db.query("SELECT 1", []);';
 
 /** The reply to a wallet's read takes 400 ms, which is most of a hold even on a busy machine. */
 async function depositUnderChaos(change: (service: string) => string) {
@@ -52,7 +55,7 @@ async function depositUnderChaos(change: (service: string) => string) {
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   const folder = project({
-    "db.js": (await transform("db.ts", read("examples/once/db.ts"))).code,
+    "db.js": (await transform("db.ts", read("examples/once/db.ts") + WARM_UP)).code,
     "wallet.js": change(block("wallet.js").replace("restartGuard", "ttlMs: 2_000, restartGuard")),
     "balances.mjs": block("balances.mjs"),
     "pauses.json": PAUSES,
