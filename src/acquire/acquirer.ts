@@ -298,8 +298,15 @@ export class Acquirer {
     const { closing, queue, protocol, quorum } = this.#parts;
     const { keys, nodeKeys, ttlMs, minValidityMs, signal } = acquisition.call;
     const adopt = () => protocol.adopt(detached, ttlMs, minValidityMs);
-    const first = await adopt();
-    const outcome = failedByClock(first) ? await adopt() : first;
+    const throwIfCancelled = () => {
+      signal?.throwIfAborted();
+      if (closing.aborted) throw new LockerClosedError();
+    };
+    let outcome = await adopt();
+    if (failedByClock(outcome)) {
+      throwIfCancelled();
+      outcome = await adopt();
+    }
     if (outcome.kind !== "granted") {
       const nodes = reportsOfTally(outcome.tally, nodeKeys);
       if (outcome.kind === "lost") throw new LeaseLostError({ keys, fence: detached.fence }, "gone", nodes);
@@ -307,8 +314,7 @@ export class Acquirer {
         outcome.kind === "slow" ? "adopted with too little validity left" : "adoption not confirmed";
       throw new QuorumUnreachableError(what, quorum, nodes);
     }
-    signal?.throwIfAborted();
-    if (closing.aborted) throw new LockerClosedError();
+    throwIfCancelled();
     if (queue.isIdle(nodeKeys)) queue.join(acquisition);
     acquisition.attempts = 1;
     return this.#handOut(acquisition, outcome);

@@ -186,7 +186,7 @@ export interface AcquireOptions {
   readonly ttlMs?: number | undefined;
   /** How long to wait for a held key; ignored by `tryAcquire`. At least 0, which makes one attempt; default the locker's option. */
   readonly waitMs?: number | undefined;
-  /** Aborts the call with the signal's reason, leaving no lock behind. Default none. */
+  /** Aborts the call with the signal's reason, leaving no lock behind, except that `adopt` leaves the token's lock. Default none. */
   readonly signal?: AbortSignal | undefined;
   /** The readable part of the holder value. Default the locker's option. */
   readonly owner?: string | undefined;

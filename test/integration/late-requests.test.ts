@@ -1,7 +1,7 @@
 /** C6: a call survives one request that reaches the nodes more than `clockWindowMs` after it was written. */
 import { describe, expect, test } from "vitest";
 
-import { createLocker, type Locker, QuorumUnreachableError } from "../../src/index.ts";
+import { createLocker, type Locker, LockerClosedError, QuorumUnreachableError } from "../../src/index.ts";
 import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
 import { proxied, type Trigger } from "../../src/lab/chaos/network/proxy.ts";
 import { scriptFlush } from "../../src/lab/chaos/servers/commands.ts";
@@ -36,10 +36,11 @@ async function fleet(mode: "single" | "quorum") {
   // Loads the script, so that a call writes its request only once.
   await (await locker.acquire("warm-up")).release();
   /** From the next such message on, holds its direction to all nodes for longer than the window; `times` in a row. */
-  const delay = async (trigger: Trigger, times = 1): Promise<void> => {
+  const delay = async (trigger: Trigger, times = 1, whileHeld = () => {}): Promise<void> => {
     for (let time = 0; time < times; time++) {
       await new Promise<void>((caught) => net.forEach((proxy) => proxy.catchNext(trigger, caught)));
       for (const proxy of net) proxy.hold(trigger.keeps);
+      whileHeld();
       await sleep(WINDOW_MS + 100);
       for (const proxy of net) proxy.catchNone();
       for (const proxy of net) proxy.flush();
@@ -80,6 +81,29 @@ test.each(["extend", "adopt"] as const)(
     expect(error.message).toContain("clockWindowMs");
   },
 );
+
+test.each(["its signal aborts", "its locker closes"])("adopt doesn't retry once %s", async (end) => {
+  const { cluster, locker, delay } = await fleet("quorum");
+  const token = await (await locker.acquire("late")).detach();
+  const giveUp = new AbortController();
+  const aborts = end === "its signal aborts";
+  const [, error] = await Promise.all([
+    delay(REQUEST, 1, () => (aborts ? giveUp.abort() : void locker.close())),
+    failure(locker.adopt(token, { ttlMs: TTL_MS, signal: giveUp.signal })),
+  ]);
+  const watcher = createLocker({
+    mode: "quorum",
+    nodes: cluster.urls,
+    nodeTimeoutMs: 30_000,
+    ttlMs: 120_000,
+  });
+  cleanUp(() => watcher.close());
+  const { holder, remainingMs } = await watcher.inspect("late");
+  expect(holder).toBe(token.holder);
+  expect(remainingMs).toBeLessThanOrEqual(token.ttlMs);
+  if (aborts) expect(error).toBe(giveUp.signal.reason);
+  else expect(error).toBeInstanceOf(LockerClosedError);
+});
 
 test("extend succeeds after SCRIPT FLUSH, even if the client reads NOSCRIPT late", async () => {
   const { cluster, locker, delay } = await fleet("quorum");
