@@ -16,7 +16,7 @@ import {
 } from "../redis/connection.ts";
 import type { Wire } from "../node/wire/wire.ts";
 import type { Server } from "../redis/server.ts";
-import { otherTrouble, refusesEntry, type Trouble, troubleOf } from "../redis/trouble.ts";
+import { otherTrouble, refusesEntry, refusesLogin, type Trouble, troubleOf } from "../redis/trouble.ts";
 import type { Member, SlotUser, Topology } from "./topology.ts";
 
 /** The pause before a server that refused is examined again. */
@@ -72,7 +72,9 @@ export class SlotConnection implements Connection, SlotUser {
     return this.#link?.server;
   }
 
+  /** T1: the server that named the slot's master has accepted the credentials, and so may the master's successor. */
   get hasInheritedLogin(): boolean {
+    if (this.#link !== undefined && refusesLogin(this.lastError.cause)) return true;
     return (this.server?.connection.session ?? 0) > 0;
   }
 

@@ -346,6 +346,22 @@ describe("cluster with restartGuard trust (the default)", () => {
     expect(message).not.toContain("waiting will not help");
   });
 
+  test("a call waits while only its master refuses the credentials, and gets the lock after a failover", async () => {
+    const owner = await ownerOf("a");
+    for (const node of cluster.nodes.filter((each) => each !== owner))
+      await node.cli("ACL", "SETUSER", "partial", "on", ">secret", "~*", "&*", "+@all");
+    const nodes = cluster.urls.map((url) => url.replace("//", "//partial:secret@"));
+    await using locker = createLocker({ mode: "cluster", nodes, ttlMs: TTL_MS, restartGuard: "trust" });
+    const { message } = await failure(locker.acquire("a", { waitMs: 2_500 }));
+    expect(message).toMatch(/WRONGPASS.*check the username and the password/);
+    expect(message).not.toContain("waiting will not help");
+    const [outcome] = await Promise.all([
+      locker.using("a", { waitMs: Infinity }, () => "granted"),
+      cluster.failOverTo(await cluster.replicaOf(owner)),
+    ]);
+    expect(outcome).toBe("granted");
+  });
+
   test.each([
     ["node-redis", (url: string) => nodeRedis(createClient({ url }))],
     ["iovalkey", (url: string) => iovalkey(new Valkey(url, { lazyConnect: true }))],

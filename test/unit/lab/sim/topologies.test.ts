@@ -90,6 +90,10 @@ test("G6: an idle process doesn't take the Sentinels' mandate for word from a pr
   expect((await runSeed("7425783694986", ["any"])).violations).toEqual([]);
 });
 
+test("T1: a new process isn't told to give up on a cluster in which only the slot's master refused its login", async () => {
+  expect((await runSeed("9980750982954", ["any"])).violations).toEqual([]);
+});
+
 test('with "any", a quorum gets the checks of progress and truth as often as any other topology', () => {
   const probed = Array.from({ length: 1_000 }, (_, seed) => planOf(String(seed), ["any"])).flatMap(
     ({ mode, topology }) => (topology?.hasProbes === true ? [mode === "quorum" ? mode : topology.kind] : []),
