@@ -72,10 +72,11 @@ export class SlotConnection implements Connection, SlotUser {
     return this.#link?.server;
   }
 
-  /** T1: the server that named the slot's master has accepted the credentials, and so may the master's successor. */
+  /** T1: a login at the master's replica counts too, since a failover would put it to use. */
   get hasInheritedLogin(): boolean {
-    if (this.#link !== undefined && refusesLogin(this.lastError.cause)) return true;
-    return (this.server?.connection.session ?? 0) > 0;
+    if ((this.server?.connection.session ?? 0) > 0) return true;
+    if (this.#link === undefined || !refusesLogin(this.lastError.cause)) return false;
+    return this.#topology.replicasOf(this.#link).some(({ phase }) => phase !== "down");
   }
 
   open(events: ConnectionEvents): void {

@@ -4,7 +4,7 @@ import type { Address } from "../redis/address/address-map.ts";
 import { SLOT_COUNT } from "./slots.ts";
 
 /** `id` is the master's node ID, or its address if the reply has none. */
-export type SlotRange = OwnedSlots & Address;
+export type SlotRange = OwnedSlots & Address & { readonly replicas: readonly Address[] };
 
 /** Empty if malformed. A missing host means `asked`, the server that replied; with `?`, the address is in the metadata. */
 export function rangesIn(answer: unknown, asked: string): readonly SlotRange[] {
@@ -15,12 +15,18 @@ export function rangesIn(answer: unknown, asked: string): readonly SlotRange[] {
 
 function rangeIn(entry: unknown, asked: string): SlotRange | undefined {
   if (!Array.isArray(entry)) return undefined;
-  const [first, last, master] = entry as unknown[];
-  const [name, port, id, metadata] = Array.isArray(master) ? (master as unknown[]) : [];
-  if (!isSlot(first) || !isSlot(last) || typeof port !== "number") return undefined;
+  const [first, last, ...servers] = entry as unknown[];
+  const [master, ...others] = servers.map((server) => serverIn(server, asked));
+  if (!isSlot(first) || !isSlot(last) || master === undefined) return undefined;
+  return { first, last, ...master, replicas: others.filter((replica) => replica !== undefined) };
+}
+
+function serverIn(entry: unknown, asked: string): (Address & { readonly id: string }) | undefined {
+  const [name, port, id, metadata] = Array.isArray(entry) ? (entry as unknown[]) : [];
+  if (typeof port !== "number") return undefined;
   const named = name === "?" ? addressIn(metadata) : name;
   const host = typeof named === "string" && named !== "" && named !== "?" ? named : asked;
-  return { first, last, host, port, id: typeof id === "string" && id !== "" ? id : `${host}:${port}` };
+  return { host, port, id: typeof id === "string" && id !== "" ? id : `${host}:${port}` };
 }
 
 /** The metadata are names and values in turn. */

@@ -136,6 +136,12 @@ export class Topology {
     return this.#slotsByOwner.get(link) ?? [];
   }
 
+  /** The replicas of a master that this client is connected to, or wants to be. */
+  replicasOf(master: Member): readonly Member[] {
+    const range = this.#map.ranges.find(({ id }) => this.#mastersById.get(id) === master);
+    return range?.replicas.flatMap(({ host, port }) => this.#links.get(`${host}:${port}`) ?? []) ?? [];
+  }
+
   /** D1: the mandate of this master for the slot. */
   confirm(slot: number, link: Member | undefined): Promise<Confirmation> {
     return this.#decide(slot, link, (id) => this.#mandate.confirm(slot, id, this.#clock.now()));
@@ -192,6 +198,7 @@ export class Topology {
     link.view = link.map = undefined;
     void this.#ask(link);
     this.#notify(link, (user) => user.up());
+    this.#forgetOthers();
   }
 
   #down(link: Member, trouble: Trouble): void {
@@ -310,7 +317,7 @@ export class Topology {
     if (this.masters.length > 0) return;
     const [, port] = /:(\d+)$/.exec(link.name) ?? [];
     const all = { first: 0, last: SLOT_COUNT - 1, host: hostOf(link), port: Number(port), id: link.name };
-    this.#tryToApplyMap({ ranges: [all], signature: link.name }, link);
+    this.#tryToApplyMap({ ranges: [{ ...all, replicas: [] }], signature: link.name }, link);
   }
 
   /** The voters learn of an election before its winner has announced itself. */
@@ -371,11 +378,15 @@ export class Topology {
     if (isNew) this.#changed();
   }
 
-  /** Drops servers without slots once a master is reachable. */
+  /** Drops servers without slots once a master is reachable. A replica stays until its master has accepted the credentials (T1). */
   #forgetOthers(): void {
     if (!this.masters.some(({ isReady }) => isReady)) return;
+    const kept = this.masters.flatMap((master) => [
+      master,
+      ...(master.session === 0 ? this.replicasOf(master) : []),
+    ]);
     for (const [address, link] of this.#links) {
-      if (this.masters.includes(link)) continue;
+      if (kept.includes(link)) continue;
       this.#links.delete(address);
       void link.close();
     }

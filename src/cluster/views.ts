@@ -6,7 +6,7 @@ import type { SlotRange } from "./slot-map.ts";
 /** A reply to CLUSTER INFO: the last election that the server knows of, and the one that gave it its own slots. */
 export type ClusterView = Readonly<{ epoch: number; ownEpoch: number; isOk: boolean }>;
 
-/** Equal maps have the same `signature`. */
+/** Maps with the same masters have the same `signature`. */
 export type SignedMap = Readonly<{ ranges: readonly SlotRange[]; signature: string }>;
 
 /** A reply to CLUSTER SLOTS. */
@@ -30,7 +30,10 @@ export function viewIn(answer: unknown, needsEpochs: boolean): ClusterView | und
 /** Sorted, so that the masters have one order whichever server answered. */
 export function readMapOf(unsorted: readonly SlotRange[], askedAt: Instant): ReadMap | undefined {
   const ranges = unsorted.toSorted((a, b) => a.first - b.first);
-  return ranges.length === 0 ? undefined : { ranges, signature: JSON.stringify(ranges), askedAt };
+  const signature = JSON.stringify(
+    ranges.map(({ first, last, host, port, id }) => [first, last, host, port, id]),
+  );
+  return ranges.length === 0 ? undefined : { ranges, signature, askedAt };
 }
 
 /**

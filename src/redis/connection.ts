@@ -245,7 +245,7 @@ export interface Connection {
   readonly lastError: Trouble;
   /** Changes with every session, which may reach another server. */
   readonly session: number;
-  /** Whether it is a hash slot whose cluster has accepted the credentials, if only for other slots. */
+  /** Whether it is a hash slot whose master or replica has accepted the credentials, if only for other slots. */
   readonly hasInheritedLogin?: boolean;
   /** Who names the primary (P1). */
   readonly authority: Authority;

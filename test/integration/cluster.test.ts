@@ -54,6 +54,18 @@ async function ownerOf(key: string): Promise<ServerNode> {
   return owner;
 }
 
+/** CLUSTER SLOTS omits a replica that isn't known to have copied anything. */
+async function untilAllReplicasAreListed(): Promise<void> {
+  for (const key of KEYS) await (await ownerOf(key)).cli("SET", `{${key}}:written`, "1");
+  const listsAll = async (node: ServerNode) => {
+    const words = String(await node.cli("CLUSTER", "SLOTS")).split(",");
+    return cluster.nodes.every(({ port }) => words.includes(String(port)));
+  };
+  await waitFor(async () => (await Promise.all(cluster.nodes.map(listsAll))).every(Boolean), {
+    what: "every server lists every replica",
+  });
+}
+
 /** Waits until every key is locked again, several times. */
 async function goesOn({ turns }: Contest): Promise<void> {
   const before = new Map(turns);
@@ -350,6 +362,7 @@ describe("cluster with restartGuard trust (the default)", () => {
     const owner = await ownerOf("a");
     for (const node of cluster.nodes.filter((each) => each !== owner))
       await node.cli("ACL", "SETUSER", "partial", "on", ">secret", "~*", "&*", "+@all");
+    await untilAllReplicasAreListed();
     const nodes = cluster.urls.map((url) => url.replace("//", "//partial:secret@"));
     await using locker = createLocker({ mode: "cluster", nodes, ttlMs: TTL_MS, restartGuard: "trust" });
     const { message } = await failure(locker.acquire("a", { waitMs: 2_500 }));
@@ -360,6 +373,37 @@ describe("cluster with restartGuard trust (the default)", () => {
       cluster.failOverTo(await cluster.replicaOf(owner)),
     ]);
     expect(outcome).toBe("granted");
+  });
+
+  test.each<[string, (accepting: ServerNode) => readonly string[]]>([
+    ["every server", () => cluster.urls],
+    ["another master", ({ url }) => [url]],
+    ["another master's host name", ({ port }) => [`redis://localhost:${port}`]],
+  ])(
+    "calls fail at once if a master and its replica refuse the credentials, with %s as seed",
+    async (_, seedsOf) => {
+      const [owner, accepting] = [await ownerOf("a"), await ownerOf("b")];
+      expect(accepting).not.toBe(owner);
+      const user = `only-at-${accepting.port}`;
+      await accepting.cli("ACL", "SETUSER", user, "on", ">secret", "~*", "&*", "+@all");
+      await untilAllReplicasAreListed();
+      const nodes = seedsOf(accepting).map((url) => url.replace("//", `//${user}:secret@`));
+      await using locker = createLocker({ mode: "cluster", nodes, ttlMs: TTL_MS, restartGuard: "trust" });
+      const { message } = await failure(locker.acquire("a", { waitMs: Infinity }));
+      expect(message).toMatch(/waiting will not help[^]*WRONGPASS/);
+      expect((await failure(locker.ready({ timeoutMs: Infinity }))).message).toContain("WRONGPASS");
+    },
+  );
+
+  test("a locker closes its connections to the replicas among its seeds", async () => {
+    await untilAllReplicasAreListed();
+    for (const node of cluster.nodes)
+      await node.cli("ACL", "SETUSER", "counted", "on", ">secret", "~*", "&*", "+@all");
+    const replica = await cluster.replicaOf(await ownerOf("a"));
+    await client({ nodes: [replica.url.replace("//", "//counted:secret@")] });
+    await waitFor(async () => !String(await replica.cli("CLIENT", "LIST")).includes(" user=counted "), {
+      what: "the replica has no connection from the locker",
+    });
   });
 
   test.each([

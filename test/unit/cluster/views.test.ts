@@ -23,7 +23,7 @@ test("without a guard, a working cluster that reports no epochs counts as epoch 
 });
 
 function server(owner: string, epoch: number, ownEpoch: number, askedAt = 0) {
-  const map = readMapOf([{ first: 0, last: 1, id: owner, host: owner, port: 1 }], askedAt);
+  const map = readMapOf([{ first: 0, last: 1, id: owner, host: owner, port: 1, replicas: [] }], askedAt);
   return { owner, view: { epoch, ownEpoch, isOk: true }, map };
 }
 

@@ -220,13 +220,20 @@ export class ClusterDeployment extends Deployment {
     const { epoch, claims, shard } = view;
     if (subcommand === "SLOTS")
       return {
-        value: [...this.#shards].map(([slot, its]) => [slot, slot, [claims[its]?.primary.name, PORT]]),
+        value: [...this.#shards].map(([slot, its]) => [slot, slot, ...this.#addressesOf(its, view)]),
       };
     if (subcommand !== "INFO") return { error: `ERR unknown subcommand '${subcommand}' on ${server.name}` };
     const state = this.#isOk(view) ? "ok" : "fail";
     return {
       value: `cluster_state:${state}\r\ncluster_current_epoch:${epoch}\r\ncluster_my_epoch:${claims[shard]?.epoch}\r\n`,
     };
+  }
+
+  /** The primary of a shard first. */
+  #addressesOf(shard: number, { claims }: View): (string | number | undefined)[][] {
+    const primary = claims[shard]?.primary;
+    const replicas = [...this.#views].filter(([server, view]) => view.shard === shard && server !== primary);
+    return [primary, ...replicas.map(([replica]) => replica)].map((server) => [server?.name, PORT]);
   }
 
   #refusalOf(server: SimServer, view: View, slot: number): string | undefined {
