@@ -137,7 +137,8 @@ export class LockerRecorder {
     if (event.type === "clock-jump") return this.#jumped(event.jumpMs);
     if (event.type === "clock-rate") return this.#paced(event.rate);
     if (event.type !== "extended" && event.type !== "lost") return;
-    const found = this.#leaseOf(event);
+    // Two readers can have the same key, fence and validity, but each lease has its own array of keys.
+    const found = [...this.#held].find(([, { lease }]) => lease.keys === event.keys);
     if (found === undefined) return;
     const [op, held] = found;
     if (event.type === "extended") {
@@ -149,16 +150,6 @@ export class LockerRecorder {
       this.add({ type: "lost", op, cause: event.cause, until: held.until });
       if (event.cause === "gone") this.#held.delete(op);
     }
-  }
-
-  /** Two readers can have one fence, and then differ in what remains of them. */
-  #leaseOf(event: Extract<HoldfastEvent, { type: "extended" | "lost" }>) {
-    const remainingMs = event.type === "extended" ? event.remainingMs : 0;
-    const errorOf = ({ lease }: { lease: Lease }) =>
-      Math.abs(this.#client.process.undisturbed(() => lease.remainingMs()) - remainingMs);
-    return [...this.#held]
-      .filter(([, { lease }]) => lease.fence === event.fence && lease.key === event.keys[0])
-      .sort(([, one], [, other]) => errorOf(one) - errorOf(other))[0];
   }
 
   /** Only bounds: the process may have paused before or after it measured the duration, which also includes clock jumps. */

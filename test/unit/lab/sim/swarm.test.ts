@@ -26,6 +26,10 @@ test("S6 holds for all permits if the release of a collected slot is slow", asyn
   expect((await runSeed("1663202492435", ["any"])).violations).toEqual([]);
 });
 
+test("the history tells apart two readers of one locker that have the same fence and validity", async () => {
+  expect((await runSeed("326014216744", ["any"])).violations).toEqual([]);
+});
+
 test("L6 holds if a new process reaches only a Sentinel that has just started", async () => {
   expect((await runSeed("1939384609826", ["any"])).violations).toEqual([]);
 });
