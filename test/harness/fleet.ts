@@ -3,6 +3,7 @@ import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { type Cluster, startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
+import type { Redlock } from "../../src/redlock/index.ts";
 
 type ServerMode = "memory" | "single" | "quorum" | "cluster";
 
@@ -29,6 +30,24 @@ export async function startFleet(size: number): Promise<Cluster> {
 /** `ready` resolves on a quorum, and a node that is still connecting is not asked for a lock. */
 export async function untilAllVote(locker: Pick<Locker, "nodes">): Promise<void> {
   await waitFor(() => locker.nodes().every(({ state }) => state === "admitted"), { what: "all nodes vote" });
+}
+
+/** The same for a Redlock of either library, which has no `nodes`. */
+export async function untilAllGrant(redlock: Pick<Redlock, "acquire">): Promise<void> {
+  const doAllGrant = async () => {
+    const lock = await redlock.acquire(["until-all-grant"], 60_000);
+    const stats = await lock.attempts.at(-1);
+    await lock.release();
+    return stats?.votesFor.size === stats?.membershipSize;
+  };
+  await waitFor(doAllGrant, { what: "all nodes grant" });
+}
+
+/** For a locker with nodes that won't vote. Calls wait only briefly for the nodes beyond a quorum. */
+export async function untilAllContacted(locker: Pick<Locker, "nodes">): Promise<void> {
+  await waitFor(() => locker.nodes().every(({ state }) => state !== "connecting"), {
+    what: "no node is still connecting",
+  });
 }
 
 /** `acquire` resolves on a quorum's votes. A test that then changes single nodes must wait for the rest. */

@@ -1,4 +1,8 @@
 /** The API and the command line report the same state, holder and fences of a key. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
 import { describe, expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
@@ -7,6 +11,7 @@ import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { createLocker, type Inspection, type LockerOptions, type Locker } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { RunningCli, runCli } from "../harness/cli.ts";
+import { untilAllContacted, untilOnAllNodes } from "../harness/fleet.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -28,6 +33,7 @@ async function fleet(size = 3): Promise<{ readonly cluster: Cluster; readonly ho
 /** Another client's view, through the API and through --json. */
 async function seen(urls: readonly string[]): Promise<Inspection & { readonly code: number | null }> {
   await using watcher = createLocker({ mode: "quorum", nodes: urls, readOnly: true });
+  await untilAllContacted(watcher);
   const { nodes, remainingMs, ...inspection } = await watcher.inspect(KEY);
   const { code, out } = await runCli(["inspect", KEY, "--json", "--nodes", urls.join(",")]);
   const told = JSON.parse(out) as Inspection;
@@ -149,12 +155,33 @@ describe("lock states", () => {
     async ({ has, lives, state }) => {
       const { cluster, holder } = await fleet();
       await holder.acquire(KEY);
+      await untilOnAllNodes(cluster, KEY);
       for (const [index, node] of cluster.nodes.entries())
         if (has[index] !== true) await node.cli("DEL", KEY);
       for (const [index, node] of cluster.nodes.entries()) if (lives[index] !== true) await node.kill();
       expect(await seen(cluster.urls)).toMatchObject({ state, code: state === "unknown" ? 69 : 0 });
     },
   );
+
+  test("holdfast inspect waits for a node that connects later than the others", async () => {
+    const { cluster, holder } = await fleet();
+    await (await holder.acquire(KEY)).detach();
+    await untilOnAllNodes(cluster, KEY);
+    await cluster.nodes[2]?.cli("DEL", KEY);
+    const far = await startProxy(cluster.nodes[0]?.port ?? 0);
+    cleanUp(() => far.close());
+    far.delay(150, "down");
+    const folder = mkdtempSync(join(tmpdir(), "holdfast-inspect-"));
+    cleanUp(() => rmSync(folder, { recursive: true }));
+    const config = join(folder, "holdfast.json");
+    const nodes = [far.url, ...cluster.urls.slice(1)];
+    writeFileSync(
+      config,
+      JSON.stringify({ mode: "quorum", nodes, nodeTimeoutMs: 3_000, connectTimeoutMs: 5_000 }),
+    );
+    const { code, out } = await runCli(["inspect", KEY, "--json", "--config", config]);
+    expect([code, JSON.parse(out).state]).toEqual([0, "held"]);
+  });
 
   test("inspect reports 'unknown' if one node has the lock and another lost its data", async () => {
     const { cluster, holder } = await fleet();
