@@ -19,7 +19,7 @@ import {
 } from "../../src/index.ts";
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import type { Servers } from "../../src/lab/chaos/servers/server-node.ts";
-import { keyFor, startServers } from "../harness/fleet.ts";
+import { keyFor, startServers, untilAllContacted } from "../harness/fleet.ts";
 import { isWhole } from "../harness/extent.ts";
 import { clientsOf } from "../harness/modes.ts";
 import { dockerUnavailable, startDockerCluster } from "../harness/docker-cluster.ts";
@@ -291,6 +291,7 @@ describe.skipIf(why !== undefined).each(chosen)(
 
     test("inspect() shows the holder, fence and remaining time of a key", async ({ client, key }) => {
       const locker = await client();
+      if (voters > 1) await untilAllContacted(locker);
       // The first lock waits for nodes that are still being admitted, so that it is not on a bare quorum.
       const lease = await locker.acquire(key);
       await waitFor(

@@ -10,6 +10,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { type DIALECTS, startDialect } from "../harness/dialects.ts";
 import { failure } from "../harness/failure.ts";
+import { untilAllContacted } from "../harness/fleet.ts";
 import { runProgram } from "../harness/program.ts";
 import { replicates } from "../harness/sentinel.ts";
 
@@ -277,6 +278,7 @@ test("a quorum excludes a server without run_id, and says why", async () => {
   const locker = createLocker({ mode: "quorum", nodes: [url, ...others.urls], restartGuard: "trust" });
   cleanUp(() => locker.close({ withinMs: 0 }));
   await locker.using("k", () => {});
+  await untilAllContacted(locker);
   const [state] = locker.nodes();
   expect([state?.state, state?.detail]).toEqual([
     "excluded",

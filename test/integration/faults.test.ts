@@ -23,6 +23,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { extent } from "../harness/extent.ts";
 import { aborted, failure, isSignalledInTime } from "../harness/failure.ts";
+import { untilAllVote } from "../harness/fleet.ts";
 import {
   clientPauseWrite,
   debugSleep,
@@ -153,10 +154,12 @@ describe("nodes that die or hang", () => {
   test("if a majority hangs, acquire fails and the holder is signalled before its lease expires", async () => {
     const cluster = await servers(3);
     const [mine, theirs] = [await pioneer(cluster.urls), await settler(cluster.urls)];
+    await untilAllVote(theirs);
     const lease = await mine.acquire(KEY, { autoExtend: true });
     const isInTime = isSignalledInTime(lease);
     for (const node of cluster.nodes.slice(0, 2)) node.pause();
-    const error = await failure(theirs.acquire(KEY, { waitMs: TTL_MS }));
+    // It outlasts the holder's lock: until then, the third node can end an attempt before a hung one times out.
+    const error = await failure(theirs.acquire(KEY, { waitMs: 2 * TTL_MS }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
     expect(
       error.nodes?.filter(({ reason }) => reason === "timeout" || reason === "unreachable"),

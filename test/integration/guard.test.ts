@@ -21,6 +21,7 @@ import {
 } from "../../src/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
+import { untilAllContacted } from "../harness/fleet.ts";
 import { markerOf } from "../harness/marker.ts";
 import { replicates } from "../harness/sentinel.ts";
 
@@ -334,6 +335,7 @@ describe("G2: one server, one vote", () => {
     const cluster = await servers(2);
     const alias = await proxyTo(nth(cluster, 0));
     const mine = quorum([...cluster.urls, alias.url]);
+    await untilAllContacted(mine);
     expect(await failure(mine.acquire(KEY))).toMatchObject({
       code: "CONFIG_INVALID",
       message: expect.stringContaining("the same server as") as string,

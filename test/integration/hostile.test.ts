@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { createLocker, type Locker } from "../../src/index.ts";
-import { startFleet } from "../harness/fleet.ts";
+import { startFleet, untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 import { failure } from "../harness/failure.ts";
 import { untilSubscribed, waiterChannels } from "../harness/waiters.ts";
 
@@ -24,7 +24,7 @@ afterEach(async () => {
 async function client(keyPrefix = ""): Promise<Locker> {
   const locker = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: TTL_MS, keyPrefix });
   lockers.push(locker);
-  await locker.ready();
+  await untilAllVote(locker);
   return locker;
 }
 
@@ -55,6 +55,7 @@ describe("keys", () => {
   test.each(ODD_KEYS)("locks the unusual key %j like any other", async (key) => {
     const [mine, theirs] = [await client(), await client()];
     const lease = await mine.acquire(key);
+    await untilOnAllNodes(cluster, key);
     expect(await cluster.nodes[0]?.cli("GET", key)).toBe(lease.holder);
     expect(await theirs.tryAcquire(key)).toBeUndefined();
     expect((await theirs.inspect(key)).holder).toBe(lease.holder);

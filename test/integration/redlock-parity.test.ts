@@ -11,6 +11,7 @@ import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts"
 import * as ours from "../../src/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
+import { untilAllGrant } from "../harness/fleet.ts";
 
 type Library = Pick<typeof ours, "default" | "Lock">;
 type Settings = ConstructorParameters<typeof ours.Redlock>[1];
@@ -209,13 +210,14 @@ describe("a lock that is rebuilt from its value", () => {
     async (_, first, second) => {
       const cluster = await servers(3);
       const [here, there] = [made(first, cluster), made(second, cluster)];
+      for (const redlock of [here, there]) await untilAllGrant(redlock);
       const { resources, value, expiration, attempts } = await here.acquire(["a", "b"], MINUTE);
       await Promise.all(attempts);
       const forged = new second.Lock(there, resources, "another value", [], expiration);
       expect((await failure(there.release(forged, ONCE))).message).toBe(NO_QUORUM);
       const extended = await new second.Lock(there, resources, value, [], expiration).extend(10 * MINUTE);
       await Promise.all(extended.attempts);
-      expect(Number(await cluster.nodes[0]?.cli("PTTL", "b"))).toBeGreaterThan(MINUTE);
+      for (const node of cluster.nodes) expect(Number(await node.cli("PTTL", "b"))).toBeGreaterThan(MINUTE);
       await made(second, cluster).release({ resources, value } as ours.Lock);
       // The first holder never hears of that release.
       await (await here.acquire(["a"], MINUTE)).release();

@@ -19,6 +19,7 @@ import Redlock, {
   ResourceLockedError,
 } from "../../src/redlock/index.ts";
 import { failure } from "../harness/failure.ts";
+import { untilAllGrant } from "../harness/fleet.ts";
 import { markerOf } from "../harness/marker.ts";
 
 interface TheirLock {
@@ -65,6 +66,7 @@ describe("compatibility with redlock 5", () => {
     async (size) => {
       const cluster = await servers(size);
       const redlock = ours(cluster);
+      await untilAllGrant(redlock);
       const duration = Math.floor(Number.MAX_SAFE_INTEGER / 10);
       const ttls = () =>
         Promise.all(cluster.nodes.map(async (node) => Number(await node.cli("PTTL", "long"))));
@@ -73,6 +75,7 @@ describe("compatibility with redlock 5", () => {
         what: "every node has it",
       });
       const longer = await lock.extend(3 * duration);
+      await Promise.all(longer.attempts);
       for (const ttl of await ttls()) expect(Math.abs(ttl - 3 * duration)).toBeLessThan(10_000);
       expect(longer.expiration).toBeGreaterThan(Date.now() + 2 * duration);
       await longer.release();
@@ -134,16 +137,17 @@ describe("the redlock 5 API", () => {
   test("a Lock has resources, value, expiration and attempts, and can be extended and released", async () => {
     const cluster = await servers(3);
     const redlock = ours(cluster);
+    await untilAllGrant(redlock);
     const lock = await redlock.acquire(["a", "b"], 5_000);
     expect(lock).toBeInstanceOf(Lock);
     expect(lock.resources).toEqual(["a", "b"]);
     expect(lock.redlock).toBe(redlock);
-    expect(await cluster.nodes[0]?.cli("GET", "a")).toBe(lock.value);
     expect(lock.expiration - Date.now()).toBeGreaterThan(4_000);
     expect(lock.expiration - Date.now()).toBeLessThan(5_000);
     const [stats] = await Promise.all(lock.attempts);
     expect(stats).toMatchObject({ membershipSize: 3, quorumSize: 2 });
-    expect(stats?.votesFor.size).toBeGreaterThanOrEqual(2);
+    expect(stats?.votesFor.size).toBe(3);
+    expect(await cluster.nodes[0]?.cli("GET", "a")).toBe(lock.value);
     const extended = await lock.extend(10_000);
     expect(lock.expiration).toBe(0);
     expect(extended.expiration - Date.now()).toBeGreaterThan(9_000);
@@ -188,6 +192,8 @@ describe("the redlock 5 API", () => {
   test("acquiring a held lock throws an ExecutionError that names the holder once the retries run out", async () => {
     const cluster = await servers(3);
     const redlock = ours(cluster, { retryCount: 2, retryDelay: 50, retryJitter: 0 });
+    const redlock2 = ours(cluster, { retryCount: 0 });
+    for (const each of [redlock, redlock2]) await untilAllGrant(each);
     const errors: Error[] = [];
     redlock.on("error", (error: Error) => errors.push(error));
     const lock = await redlock.acquire(["a"], 5_000);
@@ -196,7 +202,6 @@ describe("the redlock 5 API", () => {
     expect(performance.now() - began).toBeGreaterThan(80);
     expect(error).toBeInstanceOf(ExecutionError);
     expect(error.message).toMatch(/^The operation was unable to achieve a quorum during its retry window/);
-    const redlock2 = ours(cluster, { retryCount: 0 });
     const foreign = (await failure(redlock2.acquire(["a"], 5_000))) as unknown as ExecutionError;
     const [stats] = await Promise.all(foreign.attempts);
     expect(

@@ -23,6 +23,7 @@ import { nodeRedis } from "../../src/clients/node-redis.ts";
 import { clientTls, tlsArguments } from "../harness/certificates.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure, wordsOf } from "../harness/failure.ts";
+import { untilAllContacted } from "../harness/fleet.ts";
 import { startSentinel } from "../harness/sentinel.ts";
 
 const TTL_MS = 1_500;
@@ -306,7 +307,9 @@ describe("ready", () => {
 
   test("ready() rejects at its timeout with the state of every node", async () => {
     const cluster = await servers(2);
-    const error = await failure(locker([...cluster.urls, await dead()]).ready({ timeoutMs: 300 }));
+    const mine = locker([...cluster.urls, await dead()]);
+    await untilAllContacted(mine);
+    const error = await failure(mine.ready({ timeoutMs: 300 }));
     expect(error).toBeInstanceOf(QuorumUnreachableError);
     expect(error).toMatchObject({ code: "QUORUM_UNREACHABLE", quorum: 2 });
     expect(error.message).toMatch(
