@@ -163,11 +163,21 @@ describe("lock states", () => {
     },
   );
 
-  test("holdfast inspect waits for a node that connects later than the others", async () => {
+  test.each([
+    { command: `inspect ${KEY}`, says: { state: "held" } },
+    { command: "inspect pool --permits 1", says: { held: 1, unknown: 0 } },
+    { command: `release ${KEY} --dry-run`, says: { outcome: "would be released" } },
+    { command: `release ${KEY} --force --yes`, says: { outcome: "released" } },
+  ])("holdfast $command waits for a node that connects later than the others", async ({ command, says }) => {
     const { cluster, holder } = await fleet();
-    await (await holder.acquire(KEY)).detach();
-    await untilOnAllNodes(cluster, KEY);
-    await cluster.nodes[2]?.cli("DEL", KEY);
+    for (const lease of [
+      await holder.acquire(KEY),
+      await holder.semaphore("pool", { permits: 1 }).acquire(),
+    ]) {
+      await lease.detach();
+      await untilOnAllNodes(cluster, ...lease.keys);
+      await cluster.nodes[2]?.cli("DEL", ...lease.keys);
+    }
     const far = await startProxy(cluster.nodes[0]?.port ?? 0);
     cleanUp(() => far.close());
     far.delay(150, "down");
@@ -177,10 +187,10 @@ describe("lock states", () => {
     const nodes = [far.url, ...cluster.urls.slice(1)];
     writeFileSync(
       config,
-      JSON.stringify({ mode: "quorum", nodes, nodeTimeoutMs: 3_000, connectTimeoutMs: 5_000 }),
+      JSON.stringify({ mode: "quorum", nodes, ttlMs: 30_000, nodeTimeoutMs: 3_000, connectTimeoutMs: 5_000 }),
     );
-    const { code, out } = await runCli(["inspect", KEY, "--json", "--config", config]);
-    expect([code, JSON.parse(out).state]).toEqual([0, "held"]);
+    const { code, out } = await runCli([...command.split(" "), "--json", "--config", config]);
+    expect([code, JSON.parse(out)]).toMatchObject([0, says]);
   });
 
   test("inspect reports 'unknown' if one node has the lock and another lost its data", async () => {

@@ -11,6 +11,7 @@ import { printableKey } from "../output/layout.ts";
 import { FILTER_FLAGS, lockTable, scanFleet, filterLocks } from "./list.ts";
 import { scanWarnings, describeOwner } from "../output/lock-rows.ts";
 import { describeHolders, forceRelease, NOT_A_STRING, type ShownLock } from "../fleet/force-release.ts";
+import { inspectWithLateNodes } from "../fleet/opening.ts";
 import type { Terminal } from "../output/terminal.ts";
 
 const HELP = `usage: holdfast release KEY --force [--yes] [--dry-run] [--json] [--nodes ...]
@@ -85,7 +86,12 @@ async function releaseOne(
   ttlMs: number,
   { isDryRun, yes, json, options, out }: ReleaseOptions,
 ): Promise<number> {
-  const inspection = await locker.inspect(key);
+  const inspection = await inspectWithLateNodes(
+    locker,
+    options,
+    () => locker.inspect(key),
+    ({ state }) => state === "unknown",
+  );
   const { state, holder, remainingMs, largestFence } = inspection;
   const readers = inspection.readers.map((reader) => reader.holder);
   const print = (outcome: string, by: string | undefined) =>

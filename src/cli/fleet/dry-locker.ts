@@ -13,11 +13,9 @@ import type { LockNode, Marker } from "../../node/lock-node.ts";
 import type { Settings } from "../../options/settings.ts";
 import type { Link } from "../../redis/link.ts";
 import { UsageError } from "../exit.ts";
+import { pollOpening } from "./opening.ts";
 import { isRefusedAdmission, type NodeHealth } from "./verdict.ts";
 
-const POLL_MS = 10;
-/** A first dial ends after two connect timeouts; the rest is for the admission. */
-const OPENING_TIMEOUTS = 4;
 /** On a busy host, one late reply makes a server's clock look wrong. A locker that keeps running reads it again, too. */
 const REREADS_MAX = 3;
 const REREAD_MS = 100;
@@ -102,13 +100,8 @@ export class CommandLocker implements AsyncDisposable {
     this.#parts.closeClocks();
   }
 
-  protected async until(isSettled: (member: Member) => boolean): Promise<void> {
-    const polls = (OPENING_TIMEOUTS * this.settings.connectTimeoutMs) / POLL_MS;
-    // Counts polls, so that a pause of this process is not held against a server.
-    for (let poll = 0; poll < polls && !this.#closing.signal.aborted; poll++) {
-      if (this.members().every(isSettled)) return;
-      await sleep(POLL_MS);
-    }
+  protected until(isSettled: (member: Member) => boolean): Promise<void> {
+    return pollOpening(this.settings, () => this.#closing.signal.aborted || this.members().every(isSettled));
   }
 }
 

@@ -11,6 +11,7 @@ import { counted, printableJson } from "../../../text.ts";
 import type { Command } from "../../command.ts";
 import { EXIT } from "../../exit.ts";
 import { NODE_FLAGS, requireOneKey, parsedFlags, formatDuration, withLocker } from "../../flags.ts";
+import { inspectWithLateNodes } from "../../fleet/opening.ts";
 import { fits, printable, printableKey, table, wrapText } from "../../output/layout.ts";
 import type { Terminal } from "../../output/terminal.ts";
 import { readKey } from "./key-report.ts";
@@ -38,14 +39,19 @@ export const inspectCommand: Command = {
   run: async (args, out) => {
     const { values, positionals } = parsedFlags(args, { ...NODE_FLAGS, permits: { type: "string" } });
     const key = requireOneKey(positionals);
-    if (values.permits !== undefined)
-      return withLocker(
-        values,
-        (locker) => inspectPermits(locker, key, Number(values.permits), values.json, out),
-        {
-          readOnly: true,
-        },
+    const inspectPermits = async (locker: Locker, options: LockerOptions) => {
+      const semaphore = locker.semaphore(key, { permits: Number(values.permits) });
+      const inspection = await inspectWithLateNodes(
+        locker,
+        options,
+        () => semaphore.inspect(),
+        ({ unknown }) => unknown > 0,
       );
+      if (values.json)
+        out.line(printableJson({ ...inspection, slots: inspection.slots.map(inspectionToJson) }));
+      else out.line(renderPermits(inspection, out));
+      return inspection.unknown > 0 ? EXIT.unreachable : EXIT.ok;
+    };
     const inspectKey = async (locker: Locker, options: LockerOptions) => {
       const { inspection, queue } = await readKey(key, locker, options);
       const text = (): string =>
@@ -54,22 +60,9 @@ export const inspectCommand: Command = {
       else out.line(wrapText(text(), out.columns).join("\n"));
       return inspection.state === "unknown" ? EXIT.unreachable : EXIT.ok;
     };
-    return withLocker(values, inspectKey, { readOnly: true });
+    return withLocker(values, values.permits === undefined ? inspectKey : inspectPermits, { readOnly: true });
   },
 };
-
-async function inspectPermits(
-  locker: Locker,
-  key: string,
-  permits: number,
-  isJson: boolean,
-  out: Terminal,
-): Promise<number> {
-  const inspection = await locker.semaphore(key, { permits }).inspect();
-  if (isJson) out.line(printableJson({ ...inspection, slots: inspection.slots.map(inspectionToJson) }));
-  else out.line(renderPermits(inspection, out));
-  return inspection.unknown > 0 ? EXIT.unreachable : EXIT.ok;
-}
 
 function renderPermits(
   { key, permits, held, unknown, slots }: SemaphoreInspection,
