@@ -38,7 +38,7 @@ export async function untilAllGrant(redlock: Pick<Redlock, "acquire">): Promise<
     const lock = await redlock.acquire(["until-all-grant"], 60_000);
     const stats = await lock.attempts.at(-1);
     await lock.release();
-    return stats?.votesFor.size === stats?.membershipSize;
+    return stats !== undefined && stats.votesFor.size === stats.membershipSize;
   };
   await waitFor(doAllGrant, { what: "all nodes grant" });
 }

@@ -23,7 +23,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { extent } from "../harness/extent.ts";
 import { aborted, failure, isSignalledInTime } from "../harness/failure.ts";
-import { untilAllVote } from "../harness/fleet.ts";
+import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
 import {
   clientPauseWrite,
   debugSleep,
@@ -167,6 +167,27 @@ describe("nodes that die or hang", () => {
     expect(await isInTime).toBe(true);
     for (const node of cluster.nodes.slice(0, 2)) node.resume();
   });
+
+  test.each([
+    { first: "pause", code: "QUORUM_UNREACHABLE", reasons: ["timeout", "timeout", "held"] },
+    // Two nodes deny the attempt, so it ends before the hung one is known to hang.
+    { first: "kill", code: "ACQUIRE_TIMEOUT", reasons: ["unreachable", "pending", "held"] },
+  ] as const)(
+    "if only the third node replies, and has the lock, acquire fails with $code: $reasons",
+    async ({ first, code, reasons }) => {
+      const cluster = await servers(3);
+      // Neither the lock nor a silent connection ends during the test.
+      const patient = { ttlMs: 120_000, nodeTimeoutMs: 3_000, connectTimeoutMs: 60_000 };
+      const [mine, theirs] = [await pioneer(cluster.urls, patient), await settler(cluster.urls, patient)];
+      await untilAllVote(theirs);
+      await mine.acquire(KEY);
+      await untilOnAllNodes(cluster, KEY);
+      await cluster.nodes[0]?.[first]();
+      cluster.nodes[1]?.pause();
+      const error = await failure(theirs.acquire(KEY, { waitMs: 100 }));
+      expect(error).toMatchObject({ code, nodes: reasons.map((reason) => ({ reason })) });
+    },
+  );
 
   test("an abort rejects the acquire promptly while a majority hangs", async () => {
     const cluster = await servers(3);

@@ -341,6 +341,14 @@ describe("G2: one server, one vote", () => {
       message: expect.stringContaining("the same server as") as string,
     });
   });
+
+  test("a new client's first acquire doesn't take two addresses of one server for a quorum", async () => {
+    const cluster = await servers(2);
+    const alias = await proxyTo(nth(cluster, 0));
+    await nth(cluster, 1).kill();
+    const mine = quorum([...cluster.urls, alias.url]);
+    expect(await failure(mine.acquire(KEY))).toMatchObject({ code: "CONFIG_INVALID" });
+  });
 });
 
 describe("G6: an address that switches servers and back", () => {
