@@ -12,7 +12,8 @@ export interface Inspection {
   readonly key: string;
   /**
    * `held`: a quorum names the same holder. `free`: no holder can have a quorum, though single nodes may name one.
-   * `unknown`: nodes that did not reply, or lost their data, could complete a holder's quorum.
+   * `unknown`: nodes that did not reply, or lost their data, could complete a holder's quorum. If all nodes reply and none names a
+   * holder, the state is `free` even after a data loss, since they look like new ones. A lease that they forgot may still be valid.
    */
   readonly state: "held" | "free" | "unknown";
   /** Undefined unless `state` is `held`. All readers of a shared key appear as one value. */

@@ -27,6 +27,9 @@ fence that the node has accepted, then the waiting clients. Changes nothing.
   unknown   too many nodes do not answer, or lost their data: a client could
             hold the lock
 
+If all nodes answer and none names a holder, the key is free, even if they lost
+their data: they look like new ones. Its holder may then still be working.
+
 The largest fence of a node includes failed attempts, so it can exceed the fence
 of the holder. In JSON: state, fence, largestFence.
 
