@@ -13,7 +13,7 @@ import type { Servers } from "../redis/servers.ts";
 import { Activity } from "./schedule/activity.ts";
 import { type AdmissionReport, admissionReport } from "./guard/admission-report.ts";
 import { Admission } from "./guard/admission.ts";
-import { declareAll, JUST_NOW_MS } from "./guard/declaration.ts";
+import { declareAll, JUST_NOW_MS, readAgain } from "./guard/declaration.ts";
 import type { NodeGuard } from "./guard/node-guard.ts";
 import type { ServerInfo } from "./guard/node-status.ts";
 import { type ListTerms, ListWatch } from "./lists/list-watch.ts";
@@ -163,7 +163,7 @@ export class RedisFleet implements Fleet {
     if (waking !== undefined) await waking;
     const decided = () => this.#allDecided(2 * this.#terms.times.connectTimeoutMs);
     await decided();
-    await this.#readClocks();
+    await this.#readForDeclaration();
     await declareAll({
       nodes: this.nodes,
       terms: this.#terms.safety,
@@ -243,13 +243,12 @@ export class RedisFleet implements Fleet {
     return isShort(votes) || isShort(votes + countOf("quarantined"));
   }
 
-  /** G3: a declaration needs clocks that were read just now. */
-  async #readClocks(): Promise<void> {
+  /** A declaration needs clocks that were read just now (G3), and the server's present ids. An admission may have failed for their change. */
+  async #readForDeclaration(): Promise<void> {
     const since = this.#clock.coarseNow() - JUST_NOW_MS;
-    const isOld = ({ guard }: RedisNode) => (guard.status.server?.answeredAt ?? Infinity) < since;
-    if (!this.nodes.some(isOld)) return;
-    for (const node of this.nodes) void node.reread();
-    await this.#waitWhile(isOld, JUST_NOW_MS);
+    const isOutdated = ({ guard: { status } }: RedisNode) =>
+      status.kind === "unadmitted" || (status.server?.answeredAt ?? Infinity) < since;
+    if (this.nodes.some(isOutdated)) await readAgain(this.nodes, this.#clock, this.#closing.signal);
   }
 
   #isOpen(): boolean {
@@ -262,13 +261,9 @@ export class RedisFleet implements Fleet {
     return this.#count(({ needsOperator }) => needsOperator === true) > this.nodes.length - this.#quorum;
   }
 
-  #allDecided(withinMs: number): Promise<void> {
-    return this.#waitWhile((node) => isUndecided(node.standing()), withinMs);
-  }
-
-  async #waitWhile(isPending: (node: RedisNode) => boolean, withinMs: number): Promise<void> {
+  async #allDecided(withinMs: number): Promise<void> {
     const deadline = this.#clock.now() + withinMs;
-    while (!this.#closed && this.nodes.some(isPending)) {
+    while (!this.#closed && this.#count(isUndecided) > 0) {
       const leftMs = deadline - this.#clock.now();
       if (leftMs <= 0) return;
       await this.#nextChange(leftMs);

@@ -201,15 +201,18 @@ export class Admission {
     replied?.(reply);
     // A request that came too late has changed nothing.
     if (firstUse !== undefined && reply.kind === "clock") this.#unused?.add(incarnation);
-    const server = { ...before, askedAt, answeredAt: clock.now() };
     // The connection may have ended, or reached another server, while the script ran.
-    if (!isCandidate(node, server.runId)) return;
+    if (!isCandidate(node, before.runId)) return;
     if (reply.kind === "admitted") {
       const { nowUs: nodeUs, marker } = reply;
-      await this.#acceptWritten(node, { ...server, nodeUs, marker }, marker);
-    } else if (node.status.kind !== "admitted") {
-      // No immediate retry: behind a load balancer, every reply may come from another server.
-      node.become({ kind: "unadmitted", server, detail: this.#listener.refused(reply, tauUs) });
+      await this.#acceptWritten(
+        node,
+        { ...before, askedAt, answeredAt: clock.now(), nodeUs, marker },
+        marker,
+      );
+    } else if (node.status.kind === "unadmitted") {
+      // Keeps a reading that came meanwhile. No immediate retry: behind a load balancer, every reply may come from another server.
+      node.become({ ...node.status, detail: this.#listener.refused(reply, tauUs) });
     }
   }
 

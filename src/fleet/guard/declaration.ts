@@ -47,14 +47,18 @@ export async function declareAll(fleet: DeclaringFleet): Promise<void> {
     const began = clock.now();
     await fleet.decided();
     // Only a new reading shows a flush.
-    const read = await readAgain(fleet);
+    const read = await readAgain(nodes, clock, closing);
     await declare(targets.filter((target) => read.has(target.node) && target.isOpen()));
     if (clock.now() - began < promptMs && !targets.some((target) => target.isSilent())) promptRounds++;
   }
 }
 
 /** Resolves to the nodes that have replied in time. */
-async function readAgain({ nodes, clock, closing }: DeclaringFleet): Promise<ReadonlySet<RedisNode>> {
+export async function readAgain(
+  nodes: readonly RedisNode[],
+  clock: Clock,
+  closing: AbortSignal,
+): Promise<ReadonlySet<RedisNode>> {
   const read = new Set<RedisNode>();
   const readings = nodes.map((node) => node.reread().then(() => read.add(node)));
   await within(clock, JUST_NOW_MS, Promise.all(readings), [closing]);

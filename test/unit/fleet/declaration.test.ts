@@ -4,11 +4,11 @@ import { expect, test } from "vitest";
 import { Simulation } from "../../../src/lab/sim/index.ts";
 
 /** Three new servers in quarantine, and an operator who has just read them. */
-async function newFleet() {
+async function newFleet(runningMs = 100) {
   const simulation = new Simulation({ seed: "init", nodes: 3 });
   simulation.network.weather = { delayMsMin: 1, delayMsMax: 1, stormChance: 0, stormMs: 0 };
   const { locker, process } = simulation.start("operator", { ttlMs: 60_000 });
-  await simulation.pass(100);
+  await simulation.pass(runningMs);
   const init = async () => {
     const began = simulation.clock.now();
     const states = (await simulation.run(locker.init(), 30_000)).map(({ state }) => state);
@@ -72,6 +72,17 @@ test("a server that was flushed just before the call is declared", async () => {
   const { simulation, init } = await newFleet();
   simulation.server("n3").flush();
   expect((await init()).states).toEqual(ALL);
+});
+
+test("a server is declared whenever its first replica attached before the call", async () => {
+  // The locker connects, reads the server and admits it within these milliseconds.
+  for (let attachedMs = 0; attachedMs <= 12; attachedMs += 0.5)
+    for (const laterMs of [0, 1, 2, 100]) {
+      const { simulation, init } = await newFleet(attachedMs);
+      simulation.server("n3").renewReplicationId();
+      await simulation.pass(laterMs);
+      expect((await init()).states, `attached at ${attachedMs} ms, init ${laterMs} ms later`).toEqual(ALL);
+    }
 });
 
 test("a wrong clock delays init by three short rounds", async () => {
