@@ -116,6 +116,7 @@ export class RedisNode implements LockNode {
       exchange: (keys, afterMs) =>
         this.#run(SPENT, spentCall(this.#prefixed(keys), afterMs, ownKeys.spent)).then(decodeSpent),
       forget: (request) => this.#run(FORGET, forgetCall(request, ownKeys.marker)),
+      tauUs: () => terms.nodeTime.estimateUs(clock.now()),
     });
     this.#pendingReleases = new PendingReleases(
       clock,

@@ -23,6 +23,7 @@ interface SpentTerms {
     forgetAfterMs: number,
   ) => Promise<ReturnType<typeof decodeSpent>>;
   readonly forget: (request: ForgetRequest) => Promise<unknown>;
+  readonly tauUs: () => number;
 }
 
 export class SpentRecords {
@@ -68,11 +69,15 @@ export class SpentRecords {
     this.#keys.clear();
     for (;;) {
       const spent = await this.#terms.exchange(keys.splice(0, KEYS_PER_CALL), this.#terms.forgetAfterMs);
-      // Overshoots, so that the marker changes only once a period.
       if (spent !== undefined)
-        await this.#terms.forget({ keys: spent.keys, floor: spent.atUs + this.#periodMs * 1_000 });
+        await this.#terms.forget({ keys: spent.keys, floor: this.#floorFor(spent.atUs) });
       else if (keys.length === 0) break;
     }
     this.#isFlushing = false;
+  }
+
+  /** Overshoots, so that the marker changes only once a period. Beyond τ, a wrong clock would cost the node its vote after the correction. */
+  #floorFor(releasedUs: number): number {
+    return Math.min(releasedUs + this.#periodMs * 1_000, this.#terms.tauUs());
   }
 }

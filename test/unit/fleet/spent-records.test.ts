@@ -95,3 +95,20 @@ test.each([-55_000, 55_000])(
     expect(await simulation.run(young.using("before:0", { waitMs: 100 }, () => "locked"))).toBe("locked");
   },
 );
+
+test.each([10 * TTL_MS, 30 * MINUTE_MS])(
+  "a server of a quorum votes as soon as its clock, which was %i ms ahead, is corrected",
+  async (ms) => {
+    const here = await world("a", {}, 3);
+    const { simulation } = here;
+    const { locker } = client(here, 0);
+    for (let round = 0; round < 60; round++) {
+      if (round === 10) simulation.server("n3").stepClock(ms);
+      await simulation.run(locker.using(`key:${round}`, () => {}));
+      await simulation.pass(1_000);
+    }
+    simulation.server("n3").setClockRight();
+    simulation.server("n1").kill();
+    expect(await simulation.run(locker.using("new", { waitMs: 100 }, () => "locked"))).toBe("locked");
+  },
+);

@@ -50,6 +50,10 @@ test("T1 holds if a wait ends just as a later quarantine does", async () => {
   expect((await runSeed("4030753251190", ["any"])).violations).toEqual([]);
 });
 
+test("L1 holds if the clocks of a quorum's servers run ahead one after another", async () => {
+  expect((await runSeed("877309375825", ["any"])).violations).toEqual([]);
+});
+
 test.each([
   ["fixed seeds", 1, {}],
   // The client's clock catches up with the nodes, and thereby ends a lease.
