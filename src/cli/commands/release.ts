@@ -31,7 +31,8 @@ quarantine only when its lease expires, and may write until then.
   --yes           skip the confirmation
 
 A lock that another client has acquired meanwhile stays. Of a shared lock, only
-the readers that held it at the start are released.
+the readers that held it at the start are released. A lock that all nodes have
+lost with their data counts as free, although its holder may still be working.
 
 In a cluster with strict clients, give their --config or
 HOLDFAST_RESTART_GUARD=strict: during a failover, a release without the guard
