@@ -86,7 +86,7 @@ export class RetryLoop implements AttemptOptions {
     if (this.#reported === undefined) notices?.watch.noteFirstAttempt(outcome?.kind === "granted");
     this.#acquisition.attempts++;
     if (outcome?.kind !== "denied") return outcome === undefined ? this.#giveUp() : this.#end(outcome);
-    if (this.#deservesSecondAttempt(outcome)) void this.#askOnNewConnection(outcome);
+    if (this.#deservesAnotherAttempt(outcome)) void this.#askOnNewConnection(outcome);
     else this.#onDenial(outcome);
   }
 
@@ -121,10 +121,12 @@ export class RetryLoop implements AttemptOptions {
 
   /**
    * A call that may wait retries anyway. But after a quiet time, finding out about the connection may take longer than its wait.
-   * The first replies may also correct τ, or advance this client's clock past the attempt's validity (K6).
+   * The first replies may also correct τ, or advance this client's clock past the attempt's validity (K6). If the second attempt's
+   * replies correct τ, its proposal can be below the fence that the first one left.
    */
-  #deservesSecondAttempt({ why, isLasting }: Denial): boolean {
+  #deservesAnotherAttempt({ why, isLasting }: Denial): boolean {
     const { attempts, call } = this.#acquisition;
+    if (attempts === 2) return why === "stale" && this.#followsQuietTime && isSingleTry(call);
     const wasMistimed = why === "stale" || (why === "slow" && (this.#parts.clock.pace ?? 1) > 1);
     return (
       (why === "unreachable" || (wasMistimed && this.#followsQuietTime)) &&
