@@ -246,9 +246,14 @@ export class RedisFleet implements Fleet {
   /** A declaration needs clocks that were read just now (G3), and the server's present ids. An admission may have failed for their change. */
   async #readForDeclaration(): Promise<void> {
     const since = this.#clock.coarseNow() - JUST_NOW_MS;
-    const isOutdated = ({ guard: { status } }: RedisNode) =>
-      status.kind === "unadmitted" || (status.server?.answeredAt ?? Infinity) < since;
-    if (this.nodes.some(isOutdated)) await readAgain(this.nodes, this.#clock, this.#closing.signal);
+    const outdated = this.nodes.filter(
+      ({ guard: { status } }) =>
+        status.kind === "unadmitted" || (status.server?.answeredAt ?? Infinity) < since,
+    );
+    if (outdated.length === 0) return;
+    for (const node of this.nodes) void node.reread();
+    // Waits for no other node, since a lock may be granted and forgotten meanwhile.
+    await readAgain(outdated, this.#clock, this.#closing.signal);
   }
 
   #isOpen(): boolean {

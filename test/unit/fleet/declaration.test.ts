@@ -85,6 +85,22 @@ test("a server is declared whenever its first replica attached before the call",
     }
 });
 
+test("a hung server doesn't delay the first declarations while another is read again", async () => {
+  const simulation = new Simulation({ seed: "init", nodes: 5 });
+  simulation.server("n5").stepClock(-5_000);
+  const { locker } = simulation.start("operator", { ttlMs: 60_000 });
+  await simulation.pass(100);
+  simulation.server("n4").pause();
+  void locker.init();
+  await simulation.pass(50);
+  expect(
+    locker
+      .nodes()
+      .slice(0, 3)
+      .map(({ state }) => state),
+  ).toEqual(ALL);
+});
+
 test("a wrong clock delays init by three short rounds", async () => {
   const { simulation, init } = await newFleet();
   simulation.server("n3").stepClock(-5_000);
