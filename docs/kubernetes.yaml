@@ -120,6 +120,8 @@ data:
     end
     local incarnation, since_ms, declared = marker[3], marker[5] / 1000, marker[6]
     local options, forgot_ms = marker[13], tonumber(marker[14])
+    local ahead_ms = marker[7] / 1000 - now_ms -- A clock that was set back leaves the floor in the future.
+    if ahead_ms > SETTLE_MS then return string.format('its fences are %d ms ahead of its clock', math.ceil(ahead_ms)) end
     if declared == 'init' then return 'ready' end
     local record = redis.call('GET', KEYS[2])
     if not record and options ~= '' and not given_ttl_ms then

@@ -42,6 +42,7 @@ export type Cause =
   | "no-script"
   | "wrong-type"
   | "being-checked"
+  | "fence-ahead"
   // The list of nodes.
   | "too-far"
   | "several-servers"

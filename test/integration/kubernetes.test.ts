@@ -10,6 +10,9 @@ import { waitFor, waitForValue } from "../../src/lab/chaos/machine/wait-for.ts";
 import { hasChannelAcl } from "../../src/lab/chaos/servers/redis-binary.ts";
 import { SERVER_PERMISSIONS } from "../../src/lab/chaos/servers/users.ts";
 import { LISTS_KEY } from "../../src/mandate/record.ts";
+import { MARKER_KEY } from "../../src/node/key-names.ts";
+import type { Marker } from "../../src/node/lock-node.ts";
+import { markerText, parseMarker } from "../../src/node/marker-text.ts";
 import { Redlock } from "../../src/redlock/index.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
@@ -166,6 +169,20 @@ describe.skipIf(!hasChannelAcl())("the manifest's servers", () => {
     expect(after).toBeGreaterThan(ttlMs / 2);
     expect(probeMs).toBeLessThanOrEqual(before);
     expect(probeMs).toBeGreaterThanOrEqual(after);
+  });
+
+  test("the probe, ok-to-stop and doctor all see a floor in the future", async () => {
+    const pods = await Pods.start();
+    const [first] = pods.clients();
+    const marker = parseMarker(await first?.get(MARKER_KEY)) as Marker;
+    await first?.set(MARKER_KEY, markerText({ ...marker, floor: marker.floor + HOUR_MS * 1_000 }));
+    const ahead = /its fences are \d+ ms ahead of its clock/;
+    expect(await pods.probe()).toEqual({ isReady: false, out: expect.stringMatching(ahead) as string });
+    expect(await pods.cli("ok-to-stop")).toMatchObject({
+      code: 1,
+      out: expect.stringMatching(ahead) as string,
+    });
+    expect((await pods.cli("doctor")).out).toContain("wait until its clock has caught up");
   });
 
   test("the probe and ok-to-stop both overlook a client that is gone", async () => {

@@ -196,6 +196,7 @@ async function admissionFault({ server }: Voter, key: string): Promise<Fault | u
 
 function denied(member: Member, report: NodeReport | undefined): NodeHealth {
   const refused = excluded(member, report ?? { detail: "the node did not grant the test lock" });
+  if (report?.reason === "fence-ahead") return { ...refused, cause: report.reason };
   return report?.reason === "timeout" ? { ...refused, state: "unreachable" } : refused;
 }
 

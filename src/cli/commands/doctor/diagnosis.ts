@@ -196,6 +196,8 @@ const ADVICE: Partial<Record<Cause, string>> = {
   busy: "another client's script blocks the server: wait for it, or stop it with SCRIPT KILL",
   "cannot-save":
     "check its disk and its log: it takes no writes until a snapshot or its append-only file is saved",
+  "fence-ahead":
+    "wait until its clock has caught up, and don't set it forward; see docs/safety.md under Clocks",
   "lacks-replicas": "bring its replicas back, or ask for fewer: min-replicas-to-write, waitReplicas",
 };
 
