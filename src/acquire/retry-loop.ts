@@ -86,7 +86,8 @@ export class RetryLoop implements AttemptOptions {
     if (this.#reported === undefined) notices?.watch.noteFirstAttempt(outcome?.kind === "granted");
     this.#acquisition.attempts++;
     if (outcome?.kind !== "denied") return outcome === undefined ? this.#giveUp() : this.#end(outcome);
-    if (this.#deservesAnotherAttempt(outcome)) void this.#askOnNewConnection(outcome);
+    if (this.#deservesSecondAttempt(outcome) || this.#deservesThirdAttempt(outcome))
+      void this.#askOnNewConnection(outcome);
     else this.#onDenial(outcome);
   }
 
@@ -121,12 +122,10 @@ export class RetryLoop implements AttemptOptions {
 
   /**
    * A call that may wait retries anyway. But after a quiet time, finding out about the connection may take longer than its wait.
-   * The first replies may also correct τ, or advance this client's clock past the attempt's validity (K6). If the second attempt's
-   * replies correct τ, its proposal can be below the fence that the first one left.
+   * The first replies may also correct τ, or advance this client's clock past the attempt's validity (K6).
    */
-  #deservesAnotherAttempt({ why, isLasting }: Denial): boolean {
+  #deservesSecondAttempt({ why, isLasting }: Denial): boolean {
     const { attempts, call } = this.#acquisition;
-    if (attempts === 2) return why === "stale" && this.#followsQuietTime && isSingleTry(call);
     const wasMistimed = why === "stale" || (why === "slow" && (this.#parts.clock.pace ?? 1) > 1);
     return (
       (why === "unreachable" || (wasMistimed && this.#followsQuietTime)) &&
@@ -135,6 +134,12 @@ export class RetryLoop implements AttemptOptions {
       (isSingleTry(call) || this.#followsQuietTime) &&
       this.#parts.reconnected !== undefined
     );
+  }
+
+  /** If only the second attempt's replies correct τ, its last proposal can be below the fence that the first one left. */
+  #deservesThirdAttempt({ why }: Denial): boolean {
+    const { attempts, call } = this.#acquisition;
+    return attempts === 2 && why === "stale" && this.#followsQuietTime && isSingleTry(call);
   }
 
   /** A dead connection says nothing about its server: the process may have been frozen. The attempt is a new one, not a resend (C1). */
