@@ -173,6 +173,16 @@ test("guesses the quarantine of 0.5.0 clients, says so, and takes --quarantine-t
   });
 });
 
+test("guesses from the markers of a client that has left no note, and does not call that client old", async () => {
+  const cluster = await startQuorum();
+  // A client doesn't wait for its notes when it closes, so a short one such as `init` may leave none.
+  await Promise.all(cluster.nodes.map((node) => node.cli("DEL", LISTS_KEY)));
+  const answer = await ask(cluster, ...WAIT);
+  expect(answer).toMatchObject({ code: 0, guessedTtlMs: SHORT.ttlMs });
+  expect(answer.err).toContain("a client has left no record of its options");
+  expect(answer.err).not.toContain("0.6.0 have used");
+});
+
 test("a 0.5.0 client keeps the notes, and still finds another list behind them", async () => {
   const cluster = await startQuorum();
   await using current = createLocker({ mode: "quorum", nodes: cluster.urls, ttlMs: HOUR_MS });

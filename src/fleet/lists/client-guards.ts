@@ -22,7 +22,7 @@ export type ClientGuard = Pick<
 >;
 
 export interface SeenGuard extends ClientGuard {
-  /** Inferred from what a release before 0.6.0 has left. */
+  /** Inferred from what a client without a note has left: one before 0.6.0, or one that closed before it had written it. */
   readonly isGuess: boolean;
   /** The time since such a client last ran. */
   readonly seenMsAgo: number;

@@ -40,7 +40,7 @@ export interface ListEntry extends NodeList {
 
 /**
  * - `guard`: clients with the options in `text` last ran at the time `value`, in µs.
- * - `guess`: the same, inferred from what a release before 0.6.0 has left.
+ * - `guess`: the same, inferred from what a client without such a note has left.
  * - `quarantine`: a client quarantines the incarnation `text` for `value` ms, which is longer than its options show.
  */
 export interface Note {
