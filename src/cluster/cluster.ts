@@ -3,7 +3,7 @@ import type { Instant, Timer } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { ConfigError } from "../errors.ts";
 import { Activity } from "../fleet/schedule/activity.ts";
-import { JUST_NOW_MS } from "../fleet/guard/declaration.ts";
+import { readAgain } from "../fleet/guard/declaration.ts";
 import { incarnationOf } from "../fleet/guard/node-status.ts";
 import { type Standing, standingOfSeed } from "../fleet/standing.ts";
 import type { Fleet, FleetNodeState, NoticeSource, Pause } from "../node/fleet.ts";
@@ -195,7 +195,7 @@ export class Cluster implements Fleet, LockProtocol, NoticeSource {
       this.#topology.noteMove();
       await this.#nextChange();
       // Only a new reading shows a flush.
-      await within(clock, JUST_NOW_MS, Promise.all(this.#reporters.map((slot) => slot.reread())));
+      await readAgain(this.#reporters, clock);
     }
   }
 

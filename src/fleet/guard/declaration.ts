@@ -54,12 +54,12 @@ export async function declareAll(fleet: DeclaringFleet): Promise<void> {
 }
 
 /** Resolves to the nodes that have replied in time. */
-export async function readAgain(
-  nodes: readonly RedisNode[],
+export async function readAgain<Node extends Pick<RedisNode, "reread">>(
+  nodes: readonly Node[],
   clock: Clock,
-  closing: AbortSignal,
-): Promise<ReadonlySet<RedisNode>> {
-  const read = new Set<RedisNode>();
+  closing?: AbortSignal,
+): Promise<ReadonlySet<Node>> {
+  const read = new Set<Node>();
   const readings = nodes.map((node) => node.reread().then(() => read.add(node)));
   await within(clock, JUST_NOW_MS, Promise.all(readings), [closing]);
   return read;
