@@ -35,8 +35,9 @@ longest time counts. If no client runs, this command begins the quarantine. It
 never ends one early.
 
   --wait 5m              wait up to this long for a yes
-  --quarantine-ttl 60s   the longest quarantineTtlMs of clients before 0.6.0,
-                         which don't record it; default a guess
+  --quarantine-ttl 60s   the longest quarantineTtlMs of clients that leave no
+                         record: all before 0.6.0, and some that exit at once;
+                         default a guess
   --seen-within 24h      ignore clients that last ran longer ago; default 720h
 
 exit codes: 0 yes; ${EXIT.failed} no, or not within --wait; ${EXIT.unreachable} no, and too few servers reply`;
