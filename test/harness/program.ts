@@ -12,6 +12,17 @@ import { ENTRIES } from "../../scripts/entries.mjs";
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const run = promisify(execFile);
 
+/** Generous for a busy machine, but still catches a program that hangs. */
+export const HANG_MS = 120_000;
+
+/**
+ * The last statement of a program that must exit by itself. It fails with whatever keeps the process alive. The time counts from
+ * here, because a busy machine can take 10 s to start the program.
+ */
+export const MUST_EXIT = `setTimeout(() => {
+  throw new Error("kept alive by " + process.getActiveResourcesInfo());
+}, 5_000).unref();`;
+
 /** Maps import names to modules of src/, without the extension. */
 const MODULES: Readonly<Record<string, string>> = Object.fromEntries(
   Object.entries(ENTRIES).map(([file, source]) => [
@@ -93,8 +104,7 @@ function importFromBuild(code: string): string {
 
 async function runInFolder(folder: string, env: Readonly<Record<string, string>>): Promise<string> {
   const { stdout } = await run(process.execPath, [join(folder, "program.mjs")], {
-    // Generous for a busy machine, but still catches a program that hangs.
-    timeout: 120_000,
+    timeout: HANG_MS,
     env: { ...process.env, ...env },
   });
   return stdout;

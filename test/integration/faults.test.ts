@@ -2,10 +2,7 @@
  * Under each fault of a real server, a lock is never granted twice, never hangs, reports its loss in time and leaves nothing
  * behind. Rule numbers refer to docs/algorithm.md.
  */
-import { execFile } from "node:child_process";
 import { stat } from "node:fs";
-import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
 
 import { Redis } from "ioredis";
 import { Redis as Redis5 } from "ioredis5";
@@ -24,6 +21,7 @@ import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { extent } from "../harness/extent.ts";
 import { aborted, failure, isSignalledInTime } from "../harness/failure.ts";
 import { untilAllVote, untilOnAllNodes } from "../harness/fleet.ts";
+import { MUST_EXIT, runScript } from "../harness/program.ts";
 import {
   clientPauseWrite,
   debugSleep,
@@ -570,20 +568,22 @@ describe("process exit", () => {
   test("the process can exit after close() despite a running callback and an unreleased lease", async () => {
     const cluster = await servers(3);
     await pioneer(cluster.urls);
-    const library = fileURLToPath(new URL("../../build/src/index.js", import.meta.url));
-    // Far longer than the program's timeout: no timer or connection may keep it alive until the lease expires.
-    const program = `
-      import { createLocker } from ${JSON.stringify(library)};
+    // No timer or connection may keep the process alive until these long leases expire.
+    const stdout = await runScript(`
+      import { createLocker } from "holdfast";
       const locker = createLocker({ mode: "quorum", nodes: ${JSON.stringify(cluster.urls)}, ttlMs: ${TTL_MS}, maxTtlMs: 600_000 });
       await locker.acquire("left", { ttlMs: 600_000 });
-      const work = locker.using("work", { ttlMs: 600_000 }, (lease) =>
-        new Promise((resolve) => lease.signal.addEventListener("abort", () => setTimeout(resolve, 300, "done"))));
+      let work;
+      await new Promise((running) => {
+        work = locker.using("work", { ttlMs: 600_000 }, (lease) => new Promise((resolve) => {
+          lease.signal.addEventListener("abort", () => setTimeout(resolve, 300, "done"));
+          running();
+        }));
+      });
       await locker.using("other", () => {});
       await locker.close({ withinMs: 50 });
-      console.log("closed", await work);`;
-    const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], {
-      timeout: 10_000,
-    });
+      console.log("closed", await work);
+      ${MUST_EXIT}`);
     expect(stdout).toBe("closed done\n");
     for (const key of ["left", "work"])
       expect(
@@ -597,16 +597,13 @@ describe("process exit", () => {
     await pioneer(cluster.urls);
     const [, , dead] = cluster.nodes;
     dead?.pause();
-    const library = fileURLToPath(new URL("../../build/src/index.js", import.meta.url));
-    const program = `
-      import { createLocker } from ${JSON.stringify(library)};
+    const stdout = await runScript(`
+      import { createLocker } from "holdfast";
       const locker = createLocker({ mode: "quorum", nodes: ${JSON.stringify(cluster.urls)}, ttlMs: ${TTL_MS} });
       await locker.acquire("exit", { autoExtend: true });
       await locker.close();
-      console.log("closed");`;
-    const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], {
-      timeout: 10_000,
-    });
+      console.log("closed");
+      ${MUST_EXIT}`);
     expect(stdout).toBe("closed\n");
     dead?.resume();
     await waitFor(async () => (await locksOn(cluster, "exit")).every((holder) => holder === null), {

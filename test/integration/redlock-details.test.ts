@@ -21,6 +21,7 @@ import Redlock, {
 } from "../../src/redlock/index.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
+import { HANG_MS, MUST_EXIT } from "../harness/program.ts";
 
 type Settings = ConstructorParameters<typeof Redlock>[1];
 
@@ -316,11 +317,12 @@ describe("client lifecycle", () => {
       await (await redlock.acquire(["exit"], 5_000)).release();
       console.log("acquired");
       await new Promise((resolve) => client.on("end", resolve));
-      await redlock.acquire(["exit"], 5_000).catch(({ name }) => console.log(name));`;
+      await redlock.acquire(["exit"], 5_000).catch(({ name }) => console.log(name));
+      ${MUST_EXIT}`;
     const root = fileURLToPath(new URL("../..", import.meta.url));
     const running = promisify(execFile)(process.execPath, ["--input-type=module", "-e", script], {
       cwd: root,
-      timeout: 20_000,
+      timeout: HANG_MS,
     });
     const hasLock = new Promise((resolve) => running.child.stdout?.once("data", resolve));
     await Promise.race([hasLock, running]); // A program that fails to start says nothing.

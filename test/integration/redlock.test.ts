@@ -1,8 +1,5 @@
 /** `holdfast/redlock` beside the real redlock, on the same servers: the same shape, mutual exclusion both ways, and its defects gone. */
-import { execFile } from "node:child_process";
 import { createRequire } from "node:module";
-import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
 
 import { Redis } from "ioredis";
 import { Redis as Redis5 } from "ioredis5";
@@ -21,6 +18,7 @@ import Redlock, {
 import { failure } from "../harness/failure.ts";
 import { untilAllGrant } from "../harness/fleet.ts";
 import { markerOf } from "../harness/marker.ts";
+import { MUST_EXIT, runScript } from "../harness/program.ts";
 
 interface TheirLock {
   readonly expiration: number;
@@ -378,20 +376,16 @@ describe("cases that redlock gets wrong", () => {
 
   test("the process exits after quitting only its own Redis clients, without redlock.quit()", async () => {
     const cluster = await servers(3);
-    const script = `
+    const stdout = await runScript(`
       import { Redis } from "ioredis";
-      import Redlock from ${JSON.stringify(new URL("../../build/src/redlock/index.js", import.meta.url).href)};
+      import Redlock from "holdfast/redlock";
       const clients = ${JSON.stringify(cluster.urls)}.map((url) => new Redis(url));
       const redlock = new Redlock(clients);
       const lock = await redlock.acquire(["exit"], 5_000);
       await lock.release();
       for (const client of clients) await client.quit();
-      console.log("at the end");`;
-    const root = fileURLToPath(new URL("../..", import.meta.url));
-    const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", script], {
-      cwd: root,
-      timeout: 10_000,
-    });
+      console.log("at the end");
+      ${MUST_EXIT}`);
     expect(stdout).toContain("at the end");
   });
 });
