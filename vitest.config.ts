@@ -122,8 +122,6 @@ export default defineConfig({
           exclude: [contract, integration, chaos, releases, ...(isQuick ? [judge] : [])],
           ...common,
           setupFiles: [...common.setupFiles, "test/harness/step-aside.ts"],
-          // The whole suite simulates up to 12 times as many seeds in a test, and these tests get only the time that the others leave.
-          ...(isWhole && { testTimeout: 1_800_000 }),
         },
       },
       {

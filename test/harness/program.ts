@@ -17,7 +17,7 @@ export const HANG_MS = 120_000;
 
 /**
  * The last statement of a program that must exit by itself. It fails with whatever keeps the process alive. The time counts from
- * here, because a busy machine can take 10 s to start the program.
+ * here, because a busy machine takes seconds to start the program.
  */
 export const MUST_EXIT = `setTimeout(() => {
   throw new Error("kept alive by " + process.getActiveResourcesInfo());

@@ -9,7 +9,7 @@ import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
-import { HANG_MS, runProgram } from "../harness/program.ts";
+import { runProgram } from "../harness/program.ts";
 
 const cleanUp = afterEachTest();
 
@@ -106,6 +106,6 @@ test("a debug log to a closed stderr pipe doesn't crash the command", async () =
   const { urls } = await fleet();
   const script = `"${process.execPath}" build/src/cli/main.js hold k --max 1500ms --ttl 2s --wait 20s --quiet 2> >(head -c 1 >/dev/null); echo "code $?"`;
   const env = { ...process.env, HOLDFAST_NODES: urls.join(","), HOLDFAST_DEBUG: "1" };
-  const { stdout } = await promisify(execFile)("bash", ["-c", script], { env, timeout: HANG_MS });
+  const { stdout } = await promisify(execFile)("bash", ["-c", script], { env, timeout: 30_000 });
   expect(stdout).toMatch(/^\d{16}\ncode 0\n$/);
 });

@@ -33,7 +33,7 @@ import { HoldfastModule, Locked, Locker } from "../../src/plugins/nestjs.ts";
 import { clientTls, tlsArguments } from "../harness/certificates.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
-import { HANG_MS, runScript } from "../harness/program.ts";
+import { runScript } from "../harness/program.ts";
 import { replicates, startSentinel } from "../harness/sentinel.ts";
 
 const cleanUp = afterEachTest();
@@ -421,7 +421,7 @@ function freezeUntilFree({ port }: ServerNode, key: string): void {
     const socket = require("node:net").connect(${port}, "127.0.0.1");
     const ask = () => socket.write("EXISTS ${key}\\r\\n");
     socket.on("connect", ask).on("data", (reply) => (reply.includes(":0") ? socket.destroy() : setTimeout(ask, 5)));`;
-  execFileSync(process.execPath, ["-e", program], { timeout: HANG_MS });
+  execFileSync(process.execPath, ["-e", program], { timeout: 60_000 });
 }
 
 describe("a process that freezes right after using() returns", () => {

@@ -1,5 +1,5 @@
 /** Runs whole simulations. A failure prints the command that replays it. */
-import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 
 import { TRAITS } from "../../../../src/lab/sim/plan.ts";
 import { runSeed } from "../../../../src/lab/sim/swarm.ts";
@@ -13,7 +13,9 @@ beforeEach(() => {
   return () => warning.mockRestore();
 });
 
-const RUNS = extent(4, 50);
+/** `test:all` runs 50 seeds of each kind in batches of 10, because all 50 outlast a test's timeout on a busy machine. */
+const RUNS = extent(4, 10);
+const BATCHES = Array.from({ length: extent(1, 5) }, (_, index) => index + 1);
 
 test.each(["1006291518455", "1006291518473"])(
   "L1: a locker asks again for a mandate that was refused before its server was admitted anew (seed %s)",
@@ -54,20 +56,23 @@ test("L1 holds if the clocks of a quorum's servers run ahead one after another",
   expect((await runSeed("877309375825", ["any"])).violations).toEqual([]);
 });
 
-test.each([
+describe.each([
   ["fixed seeds", 1, {}],
   // The client's clock catches up with the nodes, and thereby ends a lease.
   ["seeds that once found a bug", 41000406, { lockersPerClient: 1, traits: [] }],
   ["seeds derived from HOLDFAST_SEED", (SEED + 1) * 1_000, {}],
-])("simulations with %s violate no property", async (_, from, fixed) => {
-  let leases = 0;
-  for (let seed = from; seed < from + RUNS; seed++) {
-    const { history, violations } = await runSeed(String(seed), [], fixed);
-    expect(violations, `replay: npm run sim -- --seed ${seed}`).toEqual([]);
-    leases += history.filter(({ type }) => type === "acquired").length;
-  }
-  // A run without leases would pass trivially.
-  expect(leases).toBeGreaterThan(5 * RUNS);
+])("simulations with %s", (_, first, fixed) => {
+  test.each(BATCHES)("violate no property in batch %i", async (batch) => {
+    const from = first + (batch - 1) * RUNS;
+    let leases = 0;
+    for (let seed = from; seed < from + RUNS; seed++) {
+      const { history, violations } = await runSeed(String(seed), [], fixed);
+      expect(violations, `replay: npm run sim -- --seed ${seed}`).toEqual([]);
+      leases += history.filter(({ type }) => type === "acquired").length;
+    }
+    // A run without leases would pass trivially.
+    expect(leases).toBeGreaterThan(5 * RUNS);
+  });
 });
 
 test("by default, simulated lockers of one process share their servers and contend for the same keys", async () => {

@@ -13,55 +13,65 @@ beforeEach(() => {
   return () => warning.mockRestore();
 });
 
-test.each(["sentinel", "address", "cluster"] as const)(
-  "random failovers on the topology %s violate no property",
-  async (variant) => {
-    const granting = new Set<string>();
-    for (let seed = 1; seed <= (granting.size === 0 ? 4 : extent(1, 4)); seed++) {
-      const { history, violations } = await runSeed(String(seed), [variant]);
-      expect(violations, `replay: npm run sim -- --seed ${seed} --with ${variant}`).toEqual([]);
-      const promoted = eventsOf(history, "fault").filter(({ fault }) => fault === "promote");
-      for (const { node, vote, request } of eventsOf(history, "vote"))
-        if (vote === "granted" && request === "acquire" && promoted.some(({ target }) => target === node))
-          granting.add(node);
-      expect(eventsOf(history, "probed").filter(({ isGranted }) => isGranted).length).toBeGreaterThan(3);
-    }
-    // Runs in which no new primary grants a lock would pass trivially.
-    expect(granting.size).toBeGreaterThan(0);
-  },
-);
+const TOPOLOGIES = ["sentinel", "address", "cluster"] as const;
 
-/** These runs find most seeded bugs of test/mutants/topologies.ts, and of the mandate. */
-test.each(["sentinel", "address", "cluster"] as const)(
-  "the worst failovers on the topology %s violate no property",
-  async (variant) => {
-    // E4 holds only outside a cluster. There, the runs go on until a lease has outlived a failover.
-    const hasSurvivors = variant !== "cluster";
-    let survivors = 0;
-    for (let seed = 1; seed <= (hasSurvivors && survivors === 0 ? 60 : extent(3, 20)); seed++) {
-      const { history, violations } = await runSeed(String(seed), [variant, "worst failovers"]);
-      const replay = `replay: npm run sim -- --seed ${seed} --with "${variant},worst failovers"`;
-      expect(violations, replay).toEqual([]);
-      survivors += survivorsOf(history);
-    }
-    expect(survivors > 0).toBe(hasSurvivors);
-  },
-);
+test.each(TOPOLOGIES)("random failovers on the topology %s violate no property", async (variant) => {
+  const granting = new Set<string>();
+  for (let seed = 1; seed <= (granting.size === 0 ? 4 : extent(1, 4)); seed++) {
+    const { history, violations } = await runSeed(String(seed), [variant]);
+    expect(violations, `replay: npm run sim -- --seed ${seed} --with ${variant}`).toEqual([]);
+    const promoted = eventsOf(history, "fault").filter(({ fault }) => fault === "promote");
+    for (const { node, vote, request } of eventsOf(history, "vote"))
+      if (vote === "granted" && request === "acquire" && promoted.some(({ target }) => target === node))
+        granting.add(node);
+    expect(eventsOf(history, "probed").filter(({ isGranted }) => isGranted).length).toBeGreaterThan(3);
+  }
+  // Runs in which no new primary grants a lock would pass trivially.
+  expect(granting.size).toBeGreaterThan(0);
+});
 
-test.each(["sentinel", "address", "cluster"] as const)(
-  "routine operations on the topology %s violate no property",
-  async (variant) => {
-    let requiredCalls = 0;
-    for (let seed = 3; seed < 3 + extent(1, 3); seed++) {
-      const { history, violations } = await runSeed(String(seed), [variant, "operations"]);
-      const replay = `replay: npm run sim -- --seed ${seed} --with ${variant},operations`;
-      expect(violations, replay).toEqual([]);
-      requiredCalls += eventsOf(history, "probed").filter(({ mustSucceed }) => mustSucceed).length;
-    }
-    // A single run may draw nothing but an outage of the Sentinels, in which any call may fail.
-    expect(requiredCalls).toBeGreaterThan(0);
-  },
-);
+/**
+ * Checks one run, and counts the leases that outlived a failover. Such runs find most seeded bugs of test/mutants/topologies.ts, and
+ * of the mandate.
+ */
+async function checkWorstFailovers(variant: (typeof TOPOLOGIES)[number], seed: number): Promise<number> {
+  const { history, violations } = await runSeed(String(seed), [variant, "worst failovers"]);
+  expect(violations, `replay: npm run sim -- --seed ${seed} --with "${variant},worst failovers"`).toEqual([]);
+  const survivors = survivorsOf(history);
+  // E4 holds only outside a cluster.
+  if (variant === "cluster") expect(survivors).toBe(0);
+  return survivors;
+}
+
+test.each(TOPOLOGIES)("the worst failovers on the topology %s violate no property", async (variant) => {
+  // Outside a cluster, the runs go on until a lease has outlived a failover.
+  const hasSurvivors = variant !== "cluster";
+  let survivors = 0;
+  for (let seed = 1; seed <= (hasSurvivors && survivors === 0 ? 60 : 3); seed++)
+    survivors += await checkWorstFailovers(variant, seed);
+  expect(survivors > 0).toBe(hasSurvivors);
+});
+
+// `test:all` adds a test for each further seed, because together they outlast a test's timeout on a busy machine.
+for (let seed = 4; seed <= extent(3, 20); seed++)
+  test.each(TOPOLOGIES)(
+    `the worst failovers of seed ${seed} on the topology %s violate no property`,
+    async (variant) => {
+      await checkWorstFailovers(variant, seed);
+    },
+  );
+
+test.each(TOPOLOGIES)("routine operations on the topology %s violate no property", async (variant) => {
+  let requiredCalls = 0;
+  for (let seed = 3; seed < 3 + extent(1, 3); seed++) {
+    const { history, violations } = await runSeed(String(seed), [variant, "operations"]);
+    const replay = `replay: npm run sim -- --seed ${seed} --with ${variant},operations`;
+    expect(violations, replay).toEqual([]);
+    requiredCalls += eventsOf(history, "probed").filter(({ mustSucceed }) => mustSucceed).length;
+  }
+  // A single run may draw nothing but an outage of the Sentinels, in which any call may fail.
+  expect(requiredCalls).toBeGreaterThan(0);
+});
 
 test.each(["quorum", "quorum,operations", "quorum,worst failovers"])(
   "runs with %s violate no property",
