@@ -8,7 +8,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { iovalkey } from "../../src/clients/iovalkey.ts";
 import { nodeRedis, nodeRedisCluster } from "../../src/clients/node-redis.ts";
 import { slotOf, tagOf } from "../../src/cluster/slots.ts";
-import { type ClusterOptions, createLocker, type Locker } from "../../src/index.ts";
+import { type ClusterOptions, createLocker, type Locker, QuorumUnreachableError } from "../../src/index.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
@@ -169,12 +169,28 @@ describe("cluster with restartGuard trust (the default)", () => {
   afterAll(() => cluster.stop());
 
   test("a lease stays valid and exclusive when its slot migrates to another master", async () => {
-    const [mine, theirs] = [await client(), await client()];
+    // No extension succeeds during the move, so the lease must outlast it, even on a busy machine.
+    const options = { ttlMs: 20_000, nodeTimeoutMs: 5_000 };
+    let extensions = 0;
+    const mine = await client({
+      ...options,
+      observer: ({ type }) => void (type === "extended" && extensions++),
+    });
+    const theirs = await client(options);
     const lease = await mine.acquire("a", { autoExtend: true });
     const [from, to] = [await ownerOf("a"), await ownerOf("b")];
-    await cluster.moveSlot(slotOf("a"), to);
+    // The other tests need the slot where it was.
+    cleanUp(async () => {
+      if ((await ownerOf("a")) !== from) await cluster.moveSlot(slotOf("a"), from);
+    });
+    let halfway: unknown;
+    await cluster.moveSlot(slotOf("a"), to, async () => {
+      halfway = await lease.extend().catch((error: unknown) => error);
+    });
+    expect(halfway).toBeInstanceOf(QuorumUnreachableError);
     expect(await theirs.tryAcquire("a")).toBeUndefined();
-    await sleep(2 * TTL_MS);
+    const before = extensions;
+    await waitFor(() => extensions > before, { what: "an automatic extension at the new master" });
     expect(lease.isHeld()).toBe(true);
     expect(await lease.verify()).toBe("held");
     await cluster.moveSlot(slotOf("a"), from);
