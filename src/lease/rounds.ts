@@ -5,12 +5,11 @@
 import type { Clock } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { leadMs } from "../clock/validity.ts";
-import type { Vote } from "../node/lock-node.ts";
+import type { Refused, Vote } from "../node/lock-node.ts";
 import { quorumOf } from "../node/quorum.ts";
 import type { Adoption } from "../protocol/contract.ts";
 import type { Renewal } from "../protocol/extend.ts";
 import type { HeldLock } from "../protocol/held-lock.ts";
-import { isClockVote } from "../protocol/report.ts";
 import type { Tally } from "../protocol/tally.ts";
 
 /** A new incarnation's floor is B ahead of its clock (A2), which can cost a top-up and an extension. So the last two rounds wait that long. */
@@ -51,10 +50,9 @@ export function mayWinLater({ won, votes }: Tally, lock: HeldLock): boolean {
 
 /** C6: whether an extension or adoption is unconfirmed only because nodes replied CLOCK, as they do to a late request. */
 export function failedByClock({ kind, tally }: Renewal | Adoption): boolean {
-  if (kind !== "unknown" || !tally?.votes.some(isClockVote)) return false;
-  const able = tally.votes.filter(
-    (vote) => vote === undefined || vote.kind === "granted" || isClockVote(vote),
-  );
+  const isClock = (vote: Vote | undefined) => replyOf(vote) === "clock";
+  if (kind !== "unknown" || !tally?.votes.some(isClock)) return false;
+  const able = tally.votes.filter((vote) => vote === undefined || vote.kind === "granted" || isClock(vote));
   return able.length >= quorumOf(tally.votes.length);
 }
 
@@ -64,9 +62,15 @@ export function mayRestoreMore(tally: Tally, lock: HeldLock): boolean {
 }
 
 function mayGetLock(vote: Vote | undefined, { isRestorable }: HeldLock): boolean {
-  if (vote?.kind !== "refused") return vote === undefined;
-  const reason = vote.reason === "quarantined" ? isRestorable && vote.reply : vote.reason;
-  return reason === "missing" || reason === "stale";
+  if (vote === undefined) return true;
+  const reply = replyOf(vote);
+  return (reply === "missing" || reply === "stale") && (isRestorable || !isInQuarantine(vote));
+}
+
+/** Why the server refused. E4: a quarantine doesn't hide the reply of a server that was asked all the same. */
+function replyOf(vote: Vote | undefined): Refused["reason"] | undefined {
+  if (vote?.kind !== "refused") return undefined;
+  return vote.reason === "quarantined" ? vote.reply : vote.reason;
 }
 
 function isInQuarantine(vote: Vote | undefined): boolean {

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 
 import { createLocker, type Locker, LockerClosedError, QuorumUnreachableError } from "../../src/index.ts";
-import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
+import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { proxied, type Trigger } from "../../src/lab/chaos/network/proxy.ts";
 import { scriptFlush } from "../../src/lab/chaos/servers/commands.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
@@ -69,6 +69,20 @@ describe.each(["single", "quorum"] as const)("%s", (mode) => {
     const [, lease] = await Promise.all([delay(REQUEST), call()]);
     expect(lease?.remainingMs()).toBeGreaterThan(120_000);
   });
+});
+
+test("extend succeeds after one late request while most servers are in quarantine (E4)", async () => {
+  const { cluster, locker, delay } = await fleet("quorum");
+  const lease = await locker.acquire("late");
+  for (const [index, node] of cluster.nodes.slice(0, 2).entries()) {
+    await node.restartEmpty();
+    const isBack = async () =>
+      locker.nodes()[index]?.state === "quarantined" && (await node.cli("EXISTS", "late")) === 1;
+    await waitFor(isBack, { what: "the server has the lock" });
+    await lease.extend();
+  }
+  await Promise.all([delay(REQUEST), lease.extend(TTL_MS)]);
+  expect(lease.remainingMs()).toBeGreaterThan(120_000);
 });
 
 test.each(["extend", "adopt"] as const)(
