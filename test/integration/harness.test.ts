@@ -4,8 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { Redis } from "ioredis";
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 
+import { startReplicaSet } from "../../src/lab/chaos/servers/replica-set.ts";
 import {
   clientPauseWrite,
   type ClientProcess,
@@ -155,6 +156,19 @@ test("with AOF, a simulated power loss drops the last writes, but a kill doesn't
   const left = Number(await node.cli("DBSIZE"));
   expect(left).toBeGreaterThan(10);
   expect(left).toBeLessThan(20);
+});
+
+// Such an order is refused, unless it is late. Then it starts a second failover, back to the old primary.
+test("a planned failover is not ordered again while it is in progress", async () => {
+  const set = await startReplicaSet(2, {}, true, { downAfterMs: 30_000 });
+  cleanups.push(() => set.stop());
+  const [replica, leader] = [set.nodes[1] as ServerNode, set.sentinels?.nodes[0] as ServerNode];
+  const cli = vi.spyOn(leader, "cli");
+  await set.failOverTo(replica);
+  expect(await set.primary()).toBe(replica);
+  const replies = cli.mock.settledResults.map(({ value }) => String(value));
+  expect(replies).toContain("OK");
+  expect(replies.filter((reply) => reply.includes("INPROG"))).toEqual([]);
 });
 
 describe.skipIf(clockShimUnavailable() !== undefined)("shimmed server clocks", () => {

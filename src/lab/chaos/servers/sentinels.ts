@@ -97,11 +97,15 @@ export class Sentinels {
 
   /** Orders `SENTINEL FAILOVER` until a majority names this port. The Sentinel chooses the replica, by its priority. */
   async failOverTo(port: number): Promise<void> {
+    // Fails if no replica is fit yet, or the Sentinel has just been removed.
+    const ask = (command: string) => this.nodes[0]?.cli("SENTINEL", command, this.#name).catch(() => {});
     const isDone = async (): Promise<boolean> => {
       if ((await this.primaryPort()) === port) return true;
+      // An order that is sent during a failover may arrive after it, and fail over again. The failover may end between these two
+      // checks, so their order matters.
+      if (String(await ask("MASTER")).includes("failover_in_progress")) return false;
       if ((await this.#namedPorts()).includes(port)) return false;
-      // Refused while a failover is in progress, or no replica is fit.
-      await this.nodes[0]?.cli("SENTINEL", "FAILOVER", this.#name).catch(() => {});
+      await ask("FAILOVER");
       return false;
     };
     await this.#until(isDone, `the Sentinels promote port ${port}`);
