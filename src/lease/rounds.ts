@@ -40,20 +40,22 @@ export async function repeated<Result extends { readonly tally?: Tally | undefin
   }
 }
 
-/** Whether a round has failed, and a later one can win: with a quorum that may vote, or with every node (E4). */
+/** Whether a round has failed, and a later one can win. */
 export function mayWinLater({ won, votes }: Tally, lock: HeldLock): boolean {
-  if (won) return false;
-  const able = votes.filter((vote) => vote?.kind === "granted" || mayGetLock(vote, lock));
-  const voters = able.filter((vote) => !isInQuarantine(vote));
-  return voters.length >= quorumOf(votes.length) || able.length === votes.length;
+  return !won && wouldWin(votes, (vote) => mayGetLock(vote, lock));
 }
 
 /** C6: whether an extension or adoption is unconfirmed only because nodes replied CLOCK, as they do to a late request. */
 export function failedByClock({ kind, tally }: Renewal | Adoption): boolean {
-  const isClock = (vote: Vote | undefined) => replyOf(vote) === "clock";
-  if (kind !== "unknown" || !tally?.votes.some(isClock)) return false;
-  const able = tally.votes.filter((vote) => vote === undefined || vote.kind === "granted" || isClock(vote));
-  return able.length >= quorumOf(tally.votes.length);
+  if (kind !== "unknown" || !tally?.votes.some((vote) => replyOf(vote) === "clock")) return false;
+  return wouldWin(tally.votes, (vote) => vote === undefined || replyOf(vote) === "clock");
+}
+
+/** Whether a round wins if these nodes grant it too: with a quorum that may vote, or with every node (E4). */
+function wouldWin(votes: Tally["votes"], mayGrant: (vote: Vote | undefined) => boolean): boolean {
+  const able = votes.filter((vote) => vote?.kind === "granted" || mayGrant(vote));
+  const voters = able.filter((vote) => !isInQuarantine(vote));
+  return voters.length >= quorumOf(votes.length) || able.length === votes.length;
 }
 
 /** Whether a later round can put the lock on a node, or show that no other client has had it (E2). */

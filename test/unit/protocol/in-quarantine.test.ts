@@ -1,6 +1,7 @@
 /** A quorum's extensions while nodes are in quarantine (E4), and the rounds that restore a lock (K4). Votes: support/votes.ts. */
 import { describe, expect, test } from "vitest";
 
+import { failedByClock } from "../../../src/lease/rounds.ts";
 import { adopt } from "../../../src/protocol/adopt.ts";
 import { reportsOfTally } from "../../../src/protocol/report.ts";
 import { ScriptedNodes, TTL_MS, VALID_MS } from "../support/scripted-nodes.ts";
@@ -38,6 +39,18 @@ describe("E4: an extension", () => {
     void lock.extend(TTL_MS).then(() => (hasEnded = true));
     await nodes.reply(votes);
     expect(hasEnded).toBe(isGivenUp);
+  });
+
+  test.each([
+    ["G g C", true],
+    ["C C c", true],
+    ["g c f", true],
+    ["g C f", false],
+    ["G c f", false],
+    ["g C q", false],
+  ])("after the votes %s, is worth another round (C6): %s", async (votes, isWorth) => {
+    const { nodes, lock } = await held();
+    expect(failedByClock(await nodes.round(lock.extend(TTL_MS), votes))).toBe(isWorth);
   });
 
   test("that fails names the quarantine of the nodes that granted it", async () => {

@@ -26,6 +26,7 @@ const VOTES: Readonly<Record<string, Vote | undefined>> = {
   u: { ...REFUSED, reason: "unadmitted" },
   q: QUARANTINED,
   G: { kind: "granted", nowUs: NODE_US, quarantine: QUARANTINED },
+  C: { ...QUARANTINED, reply: "clock" },
   M: { ...QUARANTINED, reply: "missing" },
   m: { ...REFUSED, reason: "missing", key: 0, holder: undefined },
   f: FAULT,
@@ -40,7 +41,7 @@ const VOTES: Readonly<Record<string, Vote | undefined>> = {
  * - `h`, `i`, `x`: held by ann, by bob, by another library. `h9` has 9 ms left, `h-1` has no ttl, `h:2` has two waiters ahead.
  * - `s`: stale. `F`: stale, with a fence too far ahead for any proposal.
  * - `c`: clock. `u`: unadmitted. `q`: quarantined. `m`: missing.
- * - `G`, `M`: granted or missing, from a node in quarantine.
+ * - `G`, `C`, `M`: granted, clock or missing, from a node in quarantine.
  * - `f`: faulted. `n`: faulted before the request was sent. `L`: faulted permanently.
  * - `-`: no reply yet.
  */
