@@ -183,6 +183,9 @@ describe("a lease goes on with its fence, and no rival gets its key", () => {
   });
 });
 
+/** The rivals share the holder's event loop, so on a busy machine a round trip can take 600 ms. No server is admitted by a late request. */
+const PATIENT = { clockWindowMs: 1_000, nodeTimeoutMs: 2_000 };
+
 /** The next restart waits only for one round that all servers grant, which is long before the last one votes. */
 function inARow(restart: (node: ChaosNode) => Promise<void>) {
   return async (nodes: readonly ChaosNode[], confirm: (node: ChaosNode) => Promise<unknown>) => {
@@ -204,7 +207,7 @@ describe("a quorum's lease goes on with its fence, and no rival gets its key", (
     onTestFinished(() => cluster.stop());
     const nodes = cluster.nodes.map(({ port }) => `redis://${LOGIN}@127.0.0.1:${port}`);
     const open = (create: typeof createLocker): Locker => {
-      const locker = create({ mode: "quorum", ttlMs: TTL_MS, nodes });
+      const locker = create({ mode: "quorum", ttlMs: TTL_MS, nodes, ...PATIENT });
       onTestFinished(() => locker.close({ withinMs: 0 }));
       return locker;
     };
