@@ -40,7 +40,7 @@ export class Extender {
     const { control } = this;
     this.#home.checkTtl(ttlMs);
     const first = await this.#renew(ttlMs);
-    const { kind, tally } = failedByClock(first) ? await this.#renew(ttlMs) : first;
+    const { kind, tally } = failedByClock(first, control.lock) ? await this.#renew(ttlMs) : first;
     if (kind !== "renewed") {
       control.throwIfEnded();
       const what = `extension of ${quoted(control.lease.keys)} not confirmed`;

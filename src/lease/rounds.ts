@@ -45,10 +45,17 @@ export function mayWinLater({ won, votes }: Tally, lock: HeldLock): boolean {
   return !won && wouldWin(votes, (vote) => mayGetLock(vote, lock));
 }
 
-/** C6: whether an extension or adoption is unconfirmed only because nodes replied CLOCK, as they do to a late request. */
-export function failedByClock({ kind, tally }: Renewal | Adoption): boolean {
+/**
+ * C6: whether an extension or adoption is unconfirmed only because nodes replied CLOCK, as they do to a late request.
+ * The retry of an extension has its own rounds, in which nodes that lack `lock` may get it (K4). An adoption has none.
+ */
+export function failedByClock({ kind, tally }: Renewal | Adoption, lock?: HeldLock): boolean {
   if (kind !== "unknown" || !tally?.votes.some((vote) => replyOf(vote) === "clock")) return false;
-  return wouldWin(tally.votes, (vote) => vote === undefined || replyOf(vote) === "clock");
+  return wouldWin(
+    tally.votes,
+    (vote) =>
+      vote === undefined || replyOf(vote) === "clock" || (lock !== undefined && mayGetLock(vote, lock)),
+  );
 }
 
 /** Whether a round wins if these nodes grant it too: with a quorum that may vote, or with every node (E4). */

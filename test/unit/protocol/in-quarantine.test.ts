@@ -45,12 +45,13 @@ describe("E4: an extension", () => {
     ["G g C", true],
     ["C C c", true],
     ["g c f", true],
+    ["G c M", true],
     ["g C f", false],
     ["G c f", false],
     ["g C q", false],
   ])("after the votes %s, is worth another round (C6): %s", async (votes, isWorth) => {
     const { nodes, lock } = await held();
-    expect(failedByClock(await nodes.round(lock.extend(TTL_MS), votes))).toBe(isWorth);
+    expect(failedByClock(await nodes.round(lock.extend(TTL_MS), votes), lock)).toBe(isWorth);
   });
 
   test("that fails names the quarantine of the nodes that granted it", async () => {
