@@ -22,6 +22,7 @@ const PROGRAMS = [
   "src/lab/demo/client",
   "src/lab/sim/worker",
   "test/harness/lock-client",
+  "test/harness/rivals",
   "test/harness/scratch-user",
   ...["chaos", "kubernetes", "model", "mutants", "projects", "sim"].map((name) => `test/${name}/main`),
   "test/mutants/random",

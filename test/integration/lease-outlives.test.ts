@@ -1,8 +1,10 @@
 /** Every kind of lease goes on through a failover or restart under `strict`, on real servers and with the manual's ACL users. */
+import { fileURLToPath } from "node:url";
+
 import { describe, test } from "vitest";
 
-import type * as Holdfast from "../../src/index.ts";
-import { createLocker, type Lease, type Locker } from "../../src/index.ts";
+import { createLocker, type Lease, type Locker, type LockerOptions } from "../../src/index.ts";
+import { type ClientProcess, spawnClient } from "../../src/lab/chaos/machine/processes.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { startProxy } from "../../src/lab/chaos/network/proxy.ts";
 import { startCluster, startNode } from "../../src/lab/chaos/servers/cluster.ts";
@@ -10,7 +12,8 @@ import { startReplicaSet } from "../../src/lab/chaos/servers/replica-set.ts";
 import type { ChaosNode } from "../../src/lab/chaos/servers/server-node.ts";
 import * as users from "../../src/lab/chaos/servers/users.ts";
 import { RunningCli } from "../harness/cli.ts";
-import { releasedModule, RELEASES } from "../releases/released.ts";
+import type { Rivalry } from "../harness/rivals.ts";
+import { type Release, releasedUrl, RELEASES } from "../releases/released.ts";
 
 /** Leaves a busy machine 10 s for the event. */
 const TTL_MS = 15_000;
@@ -111,24 +114,22 @@ async function holdEveryKind(locker: Locker) {
   };
 }
 
-/** Waits for every held key, and adds the name of each that it gets to `won`. */
-function rival(locker: Locker, won: string[]): Promise<unknown> {
-  const options = { waitMs: Infinity };
-  const calls = ["exclusive", "shared", "second", "leader", "job"].map((key) =>
-    locker.using(key, options, () => void won.push(key)),
-  );
-  const permit = locker
-    .semaphore("semaphore", { permits: 1 })
-    .using(options, () => void won.push("semaphore"));
-  const all = Promise.all([...calls, permit]);
-  all.catch(() => {});
-  return all;
+/** A process whose lockers, of this build and these releases, wait for every held key once they `join`. */
+function spawnRivals(options: LockerOptions, releases: readonly Release[]): ClientProcess {
+  const rivalry: Rivalry = {
+    options,
+    builds: releases.map((release) => releasedUrl(release, "index.js")),
+    keys: ["exclusive", "shared", "second", "leader", "job"],
+    semaphore: "semaphore",
+  };
+  const script = fileURLToPath(new URL("../../build/test/harness/rivals.js", import.meta.url));
+  return spawnClient(script, [JSON.stringify(rivalry)]);
 }
 
 /** A command that runs until its standard input ends. */
 const JOB = [process.execPath, "-e", "console.log('started'); process.stdin.resume()"];
 
-// One case at a time: holders, rivals and the proxy share this event loop, and four cases need more than half of a core.
+// One case at a time: with their rivals, four cases need more than half of a core.
 describe("a lease goes on with its fence, and no rival gets its key", () => {
   test.for<[string, Start]>([
     ["through a planned Sentinel failover", behindSentinels("planned")],
@@ -137,16 +138,11 @@ describe("a lease goes on with its fence, and no rival gets its key", () => {
     ["through a restart with an append-only file", withItsData],
   ])("%s", async ([, start], { expect, onTestFinished }) => {
     const { url, happen } = await start(onTestFinished);
-    const open = (create: typeof createLocker): Locker => {
-      const locker = create({ ...OPTIONS, nodes: [url], addressMoveMs: 0 });
-      onTestFinished(() => locker.close({ withinMs: 0 }));
-      return locker;
-    };
-    const released = await Promise.all(
-      RIVAL_RELEASES.map((each) => releasedModule<typeof Holdfast>(each, "index.js")),
-    );
-    const builds = [createLocker, ...released.map((build) => build.createLocker)];
-    const holder = open(createLocker);
+    const options = { ...OPTIONS, nodes: [url], addressMoveMs: 0 };
+    const rivals = spawnRivals(options, RIVAL_RELEASES);
+    onTestFinished(() => rivals.kill());
+    const holder = createLocker(options);
+    onTestFinished(() => holder.close({ withinMs: 0 }));
     await holder.init();
     const env = {
       HOLDFAST_MODE: "single",
@@ -160,17 +156,17 @@ describe("a lease goes on with its fence, and no rival gets its key", () => {
     await waitFor(() => run.out.includes("started") || run.child.exitCode !== null, { what: "the job runs" });
     const held = await holdEveryKind(holder);
     const before = held.state();
-    const won: string[] = [];
-    const rivals = builds.map((create) => rival(open(create), won));
+    await rivals.call("join");
 
     await happen();
-    rivals.push(...builds.map((create) => rival(open(create), won)));
+    await rivals.call("join");
     // A grant in the new incarnation comes after its quarantine, and so after every validity from before the event.
     await waitFor(async () => holder.nodes()[0]?.state === "quarantined", {
       what: "the holder sees the quarantine",
     });
     await holder.using("free", { waitMs: Infinity }, () => {});
 
+    const won = await rivals.call("won");
     expect({ ...held.state(), won, job: run.child.exitCode ?? "runs" }).toEqual({
       ...before,
       won: [],
@@ -179,12 +175,9 @@ describe("a lease goes on with its fence, and no rival gets its key", () => {
     run.child.stdin?.end();
     expect(await run.end()).toMatchObject({ code: 0 });
     await held.end();
-    await Promise.all(rivals);
+    await rivals.call("untilAllHaveWon");
   });
 });
-
-/** The rivals share the holder's event loop, so on a busy machine a round trip can take 600 ms. No server is admitted by a late request. */
-const PATIENT = { clockWindowMs: 1_000, nodeTimeoutMs: 2_000 };
 
 /** The next restart waits only for one round that all servers grant, which is long before the last one votes. */
 function inARow(restart: (node: ChaosNode) => Promise<void>) {
@@ -206,23 +199,16 @@ describe("a quorum's lease goes on with its fence, and no rival gets its key", (
     const cluster = await startCluster(size, { ...USERS, aof: true });
     onTestFinished(() => cluster.stop());
     const nodes = cluster.nodes.map(({ port }) => `redis://${LOGIN}@127.0.0.1:${port}`);
-    const open = (create: typeof createLocker): Locker => {
-      const locker = create({ mode: "quorum", ttlMs: TTL_MS, nodes, ...PATIENT });
-      onTestFinished(() => locker.close({ withinMs: 0 }));
-      return locker;
-    };
-    const released = await Promise.all(
-      RELEASES.map((each) => releasedModule<typeof Holdfast>(each, "index.js")),
-    );
-    const holder = open(createLocker);
+    const options = { mode: "quorum", ttlMs: TTL_MS, nodes } as const;
+    const rivals = spawnRivals(options, RELEASES);
+    onTestFinished(() => rivals.kill());
+    const holder = createLocker(options);
+    onTestFinished(() => holder.close({ withinMs: 0 }));
     await holder.init();
     const held = await holdEveryKind(holder);
     const job = await holder.acquire("job", { autoExtend: true });
     const before = held.state();
-    const won: string[] = [];
-    const rivals = [createLocker, ...released.map((build) => build.createLocker)].map((create) =>
-      rival(open(create), won),
-    );
+    await rivals.call("join");
     const keys = holder.leases().flatMap((lease) => lease.keys);
 
     await happen(cluster.nodes, async (node) => {
@@ -243,8 +229,9 @@ describe("a quorum's lease goes on with its fence, and no rival gets its key", (
     await job.extend();
     await holder.using("free", { waitMs: Infinity }, () => {});
 
+    const won = await rivals.call("won");
     expect({ ...held.state(), won }).toEqual({ ...before, won: [] });
     await Promise.all([held.end(), job.release()]);
-    await Promise.all(rivals);
+    await rivals.call("untilAllHaveWon");
   });
 });
