@@ -8,7 +8,7 @@ import { reportsOfTally } from "../protocol/report.ts";
 import { quoted } from "../text.ts";
 import type { Beat } from "./beats.ts";
 import type { LeaseControl } from "./lease-control.ts";
-import { failedByClock, mayRestoreMore, mayWinLater, repeated } from "./rounds.ts";
+import { failedByClock, mayRestoreMore, mayWinLater, repeated, untilRetry } from "./rounds.ts";
 import type { LeaseTerms } from "./terms.ts";
 
 /** K3: the part of the ttl after which a lease is extended. */
@@ -39,8 +39,12 @@ export class Extender {
   async extendBy(ttlMs: number = this.ttlMs): Promise<void> {
     const { control } = this;
     this.#home.checkTtl(ttlMs);
-    const first = await this.#renew(ttlMs);
-    const { kind, tally } = failedByClock(first, control.lock) ? await this.#renew(ttlMs) : first;
+    let renewal = await this.#renew(ttlMs);
+    if (failedByClock(renewal, control.lock)) {
+      await untilRetry(this.#home.clock, renewal);
+      renewal = await this.#renew(ttlMs);
+    }
+    const { kind, tally } = renewal;
     if (kind !== "renewed") {
       control.throwIfEnded();
       const what = `extension of ${quoted(control.lease.keys)} not confirmed`;

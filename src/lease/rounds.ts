@@ -58,6 +58,15 @@ export function failedByClock({ kind, tally }: Renewal | Adoption, lock?: HeldLo
   );
 }
 
+/**
+ * E2: a node in quarantine that gets a top-up has lacked the lock, and a MISSING in transit could then end the lease. So a retry
+ * that may send one first waits for the other replies. Any other retry starts at once, even beside a hung node.
+ */
+export async function untilRetry(clock: Clock, { tally }: Renewal): Promise<void> {
+  if (tally?.votes.some((vote) => isInQuarantine(vote) && replyOf(vote) === "missing"))
+    await within(clock, tally.context.rules.nodeTimeoutMs, tally.complete());
+}
+
 /** Whether a round wins if these nodes grant it too: with a quorum that may vote, or with every node (E4). */
 function wouldWin(votes: Tally["votes"], mayGrant: (vote: Vote | undefined) => boolean): boolean {
   const able = votes.filter((vote) => vote?.kind === "granted" || mayGrant(vote));

@@ -66,26 +66,23 @@ async function outcomeOf(fleet: string[]): Promise<string> {
   return sim.run(outcome);
 }
 
-/** E2: such a lease is lost if a server in quarantine gets its top-up before the late servers report the lock missing. */
-function isMissingOnQuorum(fleet: string[]): boolean {
-  return fleet.filter((state) => /m/i.test(state)).length > fleet.length / 2;
-}
+const WORST_FIRST = ["gone", "QuorumUnreachableError", "extended"];
+const FLEETS = extent([3], [3, 5]).flatMap((count) => fleets(count));
+const onTime = (fleet: string[]) => fleet.join(" ").replaceAll("*", "");
 
-test.each(extent([3], [3, 5]))(
-  "late requests don't fail extend() on %i servers, unless a quorum lacks the lock",
-  async (count) => {
-    const onTime = new Map<string, string>();
-    const failed: string[] = [];
-    for (const fleet of fleets(count)) {
-      const prompt = fleet.map((state) => state[0]!);
-      const name = prompt.join(" ");
-      if (!onTime.has(name)) onTime.set(name, await outcomeOf(prompt));
-      if (onTime.get(name) !== "extended") continue;
-      const outcome = await outcomeOf(fleet);
-      const isRight = outcome === "extended" || (outcome === "gone" && isMissingOnQuorum(fleet));
-      if (!isRight) failed.push(`${fleet.join(" ")}: ${outcome}`);
-    }
-    expect(failed).toEqual([]);
-    expect(new Set(onTime.values())).toEqual(new Set(["extended", "gone", "QuorumUnreachableError"]));
+test.each([
+  ["g m M", "extended"],
+  ["g f f", "QuorumUnreachableError"],
+  ["g m m", "gone"],
+])("extend() on time on the servers %s: %s", async (servers, outcome) => {
+  expect(await outcomeOf(servers.split(" "))).toBe(outcome);
+});
+
+test.each([...new Set(FLEETS.map(onTime))])(
+  "extend() on the servers %s ends no worse if it is late",
+  async (servers) => {
+    const noWorse = WORST_FIRST.slice(WORST_FIRST.indexOf(await outcomeOf(servers.split(" "))));
+    for (const fleet of FLEETS.filter((each) => onTime(each) === servers))
+      expect(noWorse, fleet.join(" ")).toContain(await outcomeOf(fleet));
   },
 );
