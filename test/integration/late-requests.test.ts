@@ -26,7 +26,9 @@ async function fleet(mode: "single" | "quorum") {
     mode,
     nodes: net.map(({ url }) => url),
     clockWindowMs: WINDOW_MS,
+    // Both outlast the delay, which would otherwise be an outage: it also holds the probes of a restarted server's address (P3).
     nodeTimeoutMs: 30_000,
+    connectTimeoutMs: 30_000,
     ttlMs: 120_000,
     maxTtlMs: 300_000,
   });
