@@ -15,13 +15,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { startRedisCluster } from "../../src/lab/chaos/servers/redis-cluster.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import {
-  createLocker,
-  type HoldfastEvent,
-  type Locker,
-  type NodeInput,
-  QuorumUnreachableError,
-} from "../../src/index.ts";
+import { createLocker, type Locker, type NodeInput, QuorumUnreachableError } from "../../src/index.ts";
 import { iovalkey } from "../../src/clients/iovalkey.ts";
 import { nodeRedis } from "../../src/clients/node-redis.ts";
 import { VOTE_SCRIPT } from "../../src/node/scripts.ts";
@@ -29,7 +23,10 @@ import { valkeyGlide } from "../../src/clients/valkey-glide.ts";
 import { failure } from "../harness/failure.ts";
 import { untilSubscribed } from "../harness/waiters.ts";
 
+/** For tests that wait until a lease or a quarantine ends. A stall of a second can end such a lease. */
 const TTL_MS = 1_500;
+/** Longer than `waitFor` waits, so that an expiry can't pass for a release. */
+const LONG_TTL_MS = 120_000;
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -53,11 +50,8 @@ function disconnectedLater<Client extends { disconnect(): void }>(client: Client
   return client;
 }
 
-async function client(
-  nodes: readonly NodeInput[],
-  heard: (event: HoldfastEvent) => void = () => {},
-): Promise<Locker> {
-  const locker = createLocker({ mode: "quorum", nodes, ttlMs: TTL_MS, nodeTimeoutMs: 500, observer: heard });
+async function client(nodes: readonly NodeInput[], ttlMs = TTL_MS): Promise<Locker> {
+  const locker = createLocker({ mode: "quorum", nodes, ttlMs, nodeTimeoutMs: 500 });
   cleanUp(() => locker.close({ withinMs: 0 }));
   await locker.init();
   await locker.ready();
@@ -83,19 +77,39 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
 
   test("matches each reply to its request during 300 concurrent acquires", async () => {
     const cluster = await servers(3);
-    const locker = await client(nodesOf(cluster));
+    // A node that refuses a late request gets the lock after a third of the TTL (K4).
+    const locker = await client(nodesOf(cluster), 20_000);
     const keys = Array.from({ length: 300 }, (_, index) => `k${index}`);
-    const leases = await Promise.all(keys.map((key) => locker.acquire(key, { autoExtend: true })));
+    for (const node of cluster.nodes)
+      await node.cli("MSET", ...keys.flatMap((key) => [`${key}:taken`, "rival"]));
+    // A swap shows only if the replies differ. Requests travel in batches, so the refusals come at growing distances.
+    const pairs = await Promise.all(
+      keys.map((key, index) =>
+        Promise.all([
+          locker.acquire(key, { autoExtend: true }),
+          Number.isInteger(Math.sqrt(index)) ? locker.attempt(`${key}:taken`) : undefined,
+        ]),
+      ),
+    );
+    expect(pairs.map(([, attempt]) => attempt?.outcome)).not.toContain("acquired");
+    const leases = pairs.map(([lease]) => lease);
     const holders = async () => (await cluster.nodes[0]?.cli("MGET", ...keys)) as (string | null)[];
     // An acquire returns once a quorum has the lock, which may not include this node yet.
-    await waitFor(async () => !(await holders()).includes(null), { what: "the first node has them all" });
+    const hasAll = async () => {
+      for (const lease of leases) lease.assertHeld();
+      return !(await holders()).includes(null);
+    };
+    await waitFor(hasAll, { what: "the first node has them all" });
     expect(await holders()).toEqual(leases.map(({ holder }) => holder));
     await Promise.all(leases.map((lease) => lease.release()));
   });
 
   test("a waiter is notified of a release", async () => {
     const cluster = await servers(3);
-    const [mine, theirs] = [await client(nodesOf(cluster)), await client(nodesOf(cluster))];
+    const [mine, theirs] = [
+      await client(nodesOf(cluster), LONG_TTL_MS),
+      await client(nodesOf(cluster), LONG_TTL_MS),
+    ];
     const lease = await mine.acquire("a", { autoExtend: true });
     const waiting = theirs.acquire("a", { waitMs: 10_000 });
     await untilSubscribed(cluster);
@@ -150,7 +164,7 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
 
   test("a hung node doesn't block acquires, and keeps no lock after it resumes", async () => {
     const cluster = await servers(3);
-    const locker = await client(nodesOf(cluster));
+    const locker = await client(nodesOf(cluster), LONG_TTL_MS);
     cluster.nodes[0]?.pause();
     for (let i = 0; i < 5; i++) await (await locker.acquire("a")).release();
     await locker.acquire("stays", { waitMs: 0 }).then((lease) => lease.release());
