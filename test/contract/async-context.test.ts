@@ -6,14 +6,11 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 
 import { describe, expect } from "vitest";
 
-import { CHANNEL_NAME, type HoldfastEvent, type Lease, type Locker } from "../../src/index.ts";
+import { CHANNEL_NAME, type HoldfastEvent, type Locker } from "../../src/index.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { aborted } from "../harness/failure.ts";
 import { MODES, testsOf } from "../harness/modes.ts";
 import { untilCollected, inRequest, currentRequest } from "../harness/requests.ts";
-
-function lossOf(lease: Lease): Promise<void> {
-  return new Promise((resolve) => lease.signal.addEventListener("abort", () => resolve()));
-}
 
 /** Makes timers of the library in the context of the caller, until the work is done. */
 async function busy(locker: Locker, key: string, until: Promise<unknown>, owner = "busy"): Promise<void> {
@@ -83,7 +80,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
         await extended.extend();
         await extended.release();
         const kept = await locker.acquire(`${key}:${name}`, { owner: name, maxHoldMs: 500 });
-        const loss = lossOf(kept);
+        const loss = aborted(kept.signal);
         // They wait for each other, and one call's attempt may find the permit of another.
         await locker.semaphore(`${key}:api`, { permits: 2 }).using({ owner: name }, () => sleep(30));
         await busy(locker, `${key}:busy`, loss, name);

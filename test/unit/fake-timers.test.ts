@@ -1,8 +1,10 @@
 /** Lockers use the real clock under fake timers: memory mode still settles, and alarms still fire once real timers are restored. */
+import { EventEmitter, once } from "node:events";
+
 import { afterEach, expect, test, vi } from "vitest";
 
-import { createLocker, type Locker } from "../../src/index.ts";
-import { failure } from "../harness/failure.ts";
+import { createLocker, type Lease, type Locker } from "../../src/index.ts";
+import { aborted, failure } from "../harness/failure.ts";
 
 /** Jest's default set, except `nextTick`, which the test runner needs. */
 const EVERYTHING = [
@@ -18,8 +20,13 @@ const EVERYTHING = [
   "setTimeout",
 ] as const;
 
-const real = { setTimeout, now: performance.now.bind(performance) };
+/** The first extension is due after 2 s, and the lease outlasts a stall of 3 s. */
+const KEPT = { ttlMs: 6_000, autoExtend: true };
+
+const realNow = performance.now.bind(performance);
 const lockers: Locker[] = [];
+/** Emits the keys of each extended lease. */
+const extensions = new EventEmitter();
 
 afterEach(async () => {
   vi.useRealTimers();
@@ -33,25 +40,31 @@ function fakeTimers(): void {
 }
 
 function memoryLocker(create = createLocker): Locker {
-  const locker = create({ mode: "memory" });
+  const locker = create({
+    mode: "memory",
+    observer: (event) => {
+      if (event.type === "extended") extensions.emit(event.keys.join());
+    },
+  });
   lockers.push(locker);
   return locker;
 }
 
-function realSleep(ms: number): Promise<void> {
-  return new Promise((resolve) => real.setTimeout(resolve, ms));
+/** Rejects if the lease is lost first. It doesn't poll, since a reading of the clock would set a swallowed alarm again. */
+function nextExtension({ keys, signal }: Lease): Promise<unknown> {
+  return once(extensions, keys.join(), { signal });
 }
 
 async function realTimeOf(wait: () => Promise<unknown>): Promise<number> {
-  const began = real.now();
+  const began = realNow();
   await wait();
-  return real.now() - began;
+  return realNow() - began;
 }
 
 test("memory mode acquires, hands over, waits, extends and signals loss under fake timers", async () => {
   const locker = memoryLocker();
   fakeTimers();
-  const first = await locker.acquire("fake:a", { ttlMs: 1_000, autoExtend: true });
+  const first = await locker.acquire("fake:a", KEPT);
   const next = locker.acquire("fake:a");
   await first.release();
   const second = await next;
@@ -62,12 +75,7 @@ test("memory mode acquires, hands over, waits, extends and signals loss under fa
     });
   });
   expect(tookMs).toBeGreaterThanOrEqual(299);
-  const [kept, unkept] = [
-    await locker.acquire("fake:b", { ttlMs: 500, autoExtend: true }),
-    await locker.acquire("fake:c", { ttlMs: 500 }),
-  ];
-  await realSleep(800);
-  expect([kept.isHeld(), unkept.isHeld(), unkept.signal.aborted]).toEqual([true, false, true]);
+  await everythingWorks(locker, "fake:b");
   expect(await locker.using("fake:d", () => "done")).toBe("done");
 });
 
@@ -95,9 +103,9 @@ test("the library works after real timers are restored, even if loaded under fak
   vi.resetModules();
   const { createLocker: create } = await import("../../src/index.ts");
   const locker = memoryLocker(create);
-  const lease = await locker.acquire("fake:loaded", { ttlMs: 600, autoExtend: true });
+  const lease = await locker.acquire("fake:loaded", KEPT);
   vi.useRealTimers();
-  await everythingWorks(locker, "fake:loaded:2");
+  await Promise.all([everythingWorks(locker, "fake:loaded:2"), nextExtension(lease)]);
   expect(lease.isHeld()).toBe(true);
 });
 
@@ -123,11 +131,10 @@ test("a locker works if setTimeout returns a number, as in a DOM", async () => {
 /** Checks wait timeouts, extension and loss notification. */
 async function everythingWorks(locker: Locker, key: string): Promise<void> {
   const [kept, unkept] = [
-    await locker.acquire(key, { ttlMs: 500, autoExtend: true }),
+    await locker.acquire(key, KEPT),
     await locker.acquire(`${key}:unkept`, { ttlMs: 500 }),
   ];
   expect(await failure(locker.acquire(key, { waitMs: 200 }))).toMatchObject({ code: "ACQUIRE_TIMEOUT" });
-  await new Promise((resolve) => unkept.signal.addEventListener("abort", resolve));
-  await realSleep(600);
-  expect([kept.isHeld(), kept.signal.aborted]).toEqual([true, false]);
+  await Promise.all([aborted(unkept.signal), nextExtension(kept)]);
+  expect([kept.isHeld(), kept.signal.aborted, unkept.isHeld()]).toEqual([true, false, false]);
 }
