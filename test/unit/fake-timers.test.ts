@@ -24,6 +24,7 @@ const EVERYTHING = [
 const KEPT = { ttlMs: 6_000, autoExtend: true };
 
 const realNow = performance.now.bind(performance);
+const realSetTimeout = setTimeout;
 const lockers: Locker[] = [];
 /** Emits the keys of each extended lease. */
 const extensions = new EventEmitter();
@@ -50,9 +51,14 @@ function memoryLocker(create = createLocker): Locker {
   return locker;
 }
 
+function realSleep(ms: number): Promise<void> {
+  return new Promise((resolve) => realSetTimeout(resolve, ms));
+}
+
 /** Rejects if the lease is lost first. It doesn't poll, since a reading of the clock would set a swallowed alarm again. */
-function nextExtension({ keys, signal }: Lease): Promise<unknown> {
-  return once(extensions, keys.join(), { signal });
+async function untilExtendedPastTtl({ keys, signal }: Lease): Promise<void> {
+  const expiry = realNow() + KEPT.ttlMs;
+  while (realNow() < expiry) await once(extensions, keys.join(), { signal });
 }
 
 async function realTimeOf(wait: () => Promise<unknown>): Promise<number> {
@@ -76,6 +82,11 @@ test("memory mode acquires, hands over, waits, extends and signals loss under fa
   });
   expect(tookMs).toBeGreaterThanOrEqual(299);
   await everythingWorks(locker, "fake:b");
+  // The signal precedes the expiry (K2). A stall delays both timers, and the second sleep lets the overdue one run.
+  const { signal } = await locker.acquire("fake:c", { ttlMs: 500 });
+  await realSleep(500);
+  await realSleep(1);
+  expect(signal.aborted).toBe(true);
   expect(await locker.using("fake:d", () => "done")).toBe("done");
 });
 
@@ -105,7 +116,7 @@ test("the library works after real timers are restored, even if loaded under fak
   const locker = memoryLocker(create);
   const lease = await locker.acquire("fake:loaded", KEPT);
   vi.useRealTimers();
-  await Promise.all([everythingWorks(locker, "fake:loaded:2"), nextExtension(lease)]);
+  await Promise.all([everythingWorks(locker, "fake:loaded:2"), untilExtendedPastTtl(lease)]);
   expect(lease.isHeld()).toBe(true);
 });
 
@@ -135,6 +146,6 @@ async function everythingWorks(locker: Locker, key: string): Promise<void> {
     await locker.acquire(`${key}:unkept`, { ttlMs: 500 }),
   ];
   expect(await failure(locker.acquire(key, { waitMs: 200 }))).toMatchObject({ code: "ACQUIRE_TIMEOUT" });
-  await Promise.all([aborted(unkept.signal), nextExtension(kept)]);
+  await Promise.all([aborted(unkept.signal), untilExtendedPastTtl(kept)]);
   expect([kept.isHeld(), kept.signal.aborted, unkept.isHeld()]).toEqual([true, false, false]);
 }
