@@ -21,9 +21,9 @@ export function wordsOf(error: unknown): string {
 }
 
 /** Also resolves if the signal has already aborted. */
-export function aborted(signal: AbortSignal): Promise<unknown> {
+export function aborted(signal: AbortSignal): Promise<void> {
   if (signal.aborted) return Promise.resolve();
-  return new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
+  return new Promise((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
 }
 
 /** Half of the least time by which a signal precedes the end of its lease (K2). */

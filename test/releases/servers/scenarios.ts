@@ -4,6 +4,7 @@ import { expect } from "vitest";
 import { waitFor } from "../../../src/lab/chaos/machine/wait-for.ts";
 import type { Lease, LeaseToken, Locker, LockerOptions } from "../../../src/index.ts";
 import { RunningCli } from "../../harness/cli.ts";
+import { aborted } from "../../harness/failure.ts";
 import type { TestServers } from "../../harness/fleet.ts";
 import { hasFault, type Release } from "../released.ts";
 import { type Build, isWanted, type Mode } from "./fleet.ts";
@@ -82,7 +83,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
       key,
       async ({ term }) => {
         begin(term);
-        await once(resign.signal);
+        await aborted(resign.signal);
       },
       { value: "one" },
     );
@@ -113,7 +114,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     }
 
     const late = await one.acquire(`${key}:late`, { maxHoldMs: 1, lockDelayMs: 30_000 });
-    await once(late.signal);
+    await aborted(late.signal);
     await late.release();
     expect(await other.attempt(`${key}:late`)).toMatchObject({ outcome: "held" });
 
@@ -224,13 +225,6 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     }
   },
 };
-
-function once(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    signal.addEventListener("abort", () => resolve());
-  });
-}
 
 async function deleted({ nodes }: TestServers, key: string): Promise<void> {
   const counts = await Promise.all(nodes.map((node) => node.cli("DEL", key).catch(() => 0)));

@@ -2,12 +2,8 @@
 import { describe, expect, test } from "vitest";
 
 import { type Leader, LockerClosedError, QuorumUnreachableError, type Term } from "../../../../src/index.ts";
+import { aborted } from "../../../harness/failure.ts";
 import { client, ROUND_TRIP_MS, timed, TTL_MS, world } from "../../support/sim-world.ts";
-
-/** Leads until its signal aborts. */
-function untilTold({ signal }: Term): Promise<void> {
-  return new Promise((resolve) => signal.addEventListener("abort", () => resolve()));
-}
 
 /** Candidates that can each be stopped, and their terms in order. */
 async function candidates(names: string) {
@@ -19,7 +15,7 @@ async function candidates(names: string) {
       "scheduler",
       (term) => {
         terms.push({ ...term, at: here.now() });
-        return untilTold(term);
+        return aborted(term.signal);
       },
       { value: `http://${process.name}`, signal: ends[index]?.signal },
     ),
@@ -109,7 +105,7 @@ describe("lead", () => {
     const stopped = client(other, 0).locker.lead(
       "k",
       async (term) => {
-        await untilTold(term);
+        await aborted(term.signal);
         throw new Error("stopped in the middle");
       },
       { signal: end.signal },
