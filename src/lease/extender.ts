@@ -8,7 +8,7 @@ import { reportsOfTally } from "../protocol/report.ts";
 import { quoted } from "../text.ts";
 import type { Beat } from "./beats.ts";
 import type { LeaseControl } from "./lease-control.ts";
-import { failedByClock, mayRestoreMore, mayWinLater, repeated, untilRetry } from "./rounds.ts";
+import { failedByClock, mayRestoreMore, mayRetry, mayWinLater, repeated } from "./rounds.ts";
 import type { LeaseTerms } from "./terms.ts";
 
 /** K3: the part of the ttl after which a lease is extended. */
@@ -40,10 +40,8 @@ export class Extender {
     const { control } = this;
     this.#home.checkTtl(ttlMs);
     let renewal = await this.#renew(ttlMs);
-    if (failedByClock(renewal, control.lock)) {
-      await untilRetry(this.#home.clock, renewal);
+    if (failedByClock(renewal, control.lock) && (await mayRetry(renewal, control.lock, this.#home)))
       renewal = await this.#renew(ttlMs);
-    }
     const { kind, tally } = renewal;
     if (kind !== "renewed") {
       control.throwIfEnded();
@@ -135,7 +133,7 @@ export class Extender {
       return asked;
     };
     await repeated(await ask(), {
-      clock: this.#home.clock,
+      home: this.#home,
       lock: control.lock,
       ask,
       needsAnother: mayRestoreMore,
@@ -166,7 +164,7 @@ export class Extender {
   #repeat(failed: Renewal, ttlMs: number): Promise<Renewal> {
     const { control } = this;
     return repeated(failed, {
-      clock: this.#home.clock,
+      home: this.#home,
       lock: control.lock,
       ask: () => this.#renew(ttlMs, false),
       needsAnother: (tally, lock) => control.isOpen && mayWinLater(tally, lock),

@@ -2,7 +2,6 @@
  * Repeats a round while the next one can do better. A restarted node needs three: one finds the lock missing, one puts it back, and the
  * third counts it (K4). Each round is safe by itself.
  */
-import type { Clock } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { leadMs } from "../clock/validity.ts";
 import type { Refused, Vote } from "../node/lock-node.ts";
@@ -11,13 +10,16 @@ import type { Adoption } from "../protocol/contract.ts";
 import type { Renewal } from "../protocol/extend.ts";
 import type { HeldLock } from "../protocol/held-lock.ts";
 import type { Tally } from "../protocol/tally.ts";
+import type { LeaseTerms } from "./terms.ts";
 
 /** A new incarnation's floor is B ahead of its clock (A2), which can cost a top-up and an extension. So the last two rounds wait that long. */
 const PROMPT_ROUNDS = 3;
 const ROUNDS_MAX = 5;
 
+type Home = Pick<LeaseTerms["home"], "clock" | "closing">;
+
 export interface Rounds<Result> {
-  readonly clock: Clock;
+  readonly home: Home;
   readonly lock: HeldLock;
   readonly ask: () => Promise<Result>;
   /** Silent nodes must count as able, so that it can be asked before they have replied. */
@@ -27,17 +29,24 @@ export interface Rounds<Result> {
 /** Goes on from the result of the first round, and resolves to that of the last. */
 export async function repeated<Result extends { readonly tally?: Tally | undefined }>(
   first: Result,
-  { clock, lock, ask, needsAnother }: Rounds<Result>,
+  { home, lock, ask, needsAnother }: Rounds<Result>,
 ): Promise<Result> {
   for (let [round, result] = [1, first]; ; round++, result = await ask()) {
     const { tally } = result;
     if (round === ROUNDS_MAX || lock.nodes.length === 1 || !tally || !needsAnother(tally, lock))
       return result;
-    const { clockWindowMs, nodeTimeoutMs } = tally.context.rules;
-    await within(clock, nodeTimeoutMs, tally.complete());
+    await untilReplies(tally, home);
     if (tally.votes.includes(undefined) || !needsAnother(tally, lock)) return result;
-    if (round >= PROMPT_ROUNDS) await sleep(clock, leadMs(clockWindowMs));
+    if (round >= PROMPT_ROUNDS)
+      await sleep(home.clock, leadMs(tally.context.rules.clockWindowMs), [home.closing]);
   }
+}
+
+/** Waits for the silent nodes, for one node timeout at most. */
+async function untilReplies(tally: Tally, { clock, closing }: Home, areEnough = () => false): Promise<void> {
+  if (areEnough()) return;
+  const enough = new Promise<void>((resolve) => tally.onLateVote(() => areEnough() && resolve()));
+  await within(clock, tally.context.rules.nodeTimeoutMs, Promise.race([enough, tally.complete()]), [closing]);
 }
 
 /** Whether a round has failed, and a later one can win. */
@@ -50,21 +59,21 @@ export function mayWinLater({ won, votes }: Tally, lock: HeldLock): boolean {
  * The retry of an extension has its own rounds, in which nodes that lack `lock` may get it (K4). An adoption has none.
  */
 export function failedByClock({ kind, tally }: Renewal | Adoption, lock?: HeldLock): boolean {
-  if (kind !== "unknown" || !tally?.votes.some((vote) => replyOf(vote) === "clock")) return false;
+  if (kind !== "unknown" || !tally?.votes.some(isLate)) return false;
   return wouldWin(
     tally.votes,
-    (vote) =>
-      vote === undefined || replyOf(vote) === "clock" || (lock !== undefined && mayGetLock(vote, lock)),
+    (vote) => vote === undefined || isLate(vote) || (lock !== undefined && mayGetLock(vote, lock)),
   );
 }
 
 /**
- * E2: a node in quarantine that gets a top-up has lacked the lock, and a MISSING in transit could then end the lease. So a retry
- * that may send one first waits for the other replies. Any other retry starts at once, even beside a hung node.
+ * E2: a node in quarantine that gets a top-up has lacked the lock, and a MISSING in transit could then end the lease. So a retry that
+ * may send one first waits for the other replies, unless a quorum needs no top-up. It is not made if it depends on a silent node.
  */
-export async function untilRetry(clock: Clock, { tally }: Renewal): Promise<void> {
-  if (tally?.votes.some((vote) => isInQuarantine(vote) && replyOf(vote) === "missing"))
-    await within(clock, tally.context.rules.nodeTimeoutMs, tally.complete());
+export async function mayRetry({ tally }: Renewal, lock: HeldLock, home: Home): Promise<boolean> {
+  if (!tally?.votes.some((vote) => isInQuarantine(vote) && replyOf(vote) === "missing")) return true;
+  await untilReplies(tally, home, () => wouldWin(tally.votes, isLate));
+  return wouldWin(tally.votes, (vote) => vote !== undefined && (isLate(vote) || mayGetLock(vote, lock)));
 }
 
 /** Whether a round wins if these nodes grant it too: with a quorum that may vote, or with every node (E4). */
@@ -89,6 +98,10 @@ function mayGetLock(vote: Vote | undefined, { isRestorable }: HeldLock): boolean
 function replyOf(vote: Vote | undefined): Refused["reason"] | undefined {
   if (vote?.kind !== "refused") return undefined;
   return vote.reason === "quarantined" ? vote.reply : vote.reason;
+}
+
+function isLate(vote: Vote | undefined): boolean {
+  return replyOf(vote) === "clock";
 }
 
 function isInQuarantine(vote: Vote | undefined): boolean {

@@ -27,6 +27,8 @@ export interface LeaseTerms {
 
 export interface LeaseServices<Call> {
   readonly clock: Clock;
+  /** K7: a closed locker drops its timers, so every wait must end with this signal, too. A release doesn't abort that of the lease. */
+  readonly closing: AbortSignal;
   readonly events: Events;
   readonly beats: Beats;
   readonly quorum: number;

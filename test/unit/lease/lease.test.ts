@@ -100,6 +100,7 @@ function leasedAt(
     clock,
     events: new Events(),
     beats: new Beats(clock, {}, 10_000),
+    closing: new AbortController().signal,
     quorum: 1,
     checkTtl: () => {},
     releaseLock: async (_: unknown, { extension }: LeaseControl) => {

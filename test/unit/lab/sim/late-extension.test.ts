@@ -1,69 +1,24 @@
 /** C6: `extend()` with one late request for some servers, in every state of the servers, against the same call on time. */
 import { expect, test } from "vitest";
 
-import { LeaseLostError } from "../../../../src/index.ts";
-import { Simulation } from "../../../../src/lab/sim/index.ts";
+import { type Lease, LeaseLostError } from "../../../../src/index.ts";
 import { extent } from "../../../harness/extent.ts";
-
-const WINDOW_MS = 100;
-
-/** A server has the lock (g), lacks it (m) or is dead (f). With a capital, it is in quarantine. With a `*`, its request is late. */
-const STATES = ["g", "g*", "m", "m*", "G", "G*", "M", "M*", "f"];
-
-/** Every choice of `count` states, ignoring their order. */
-function fleets(count: number, states = STATES): string[][] {
-  if (count === 0) return [[]];
-  return states.flatMap((state, from) =>
-    fleets(count - 1, states.slice(from)).map((rest) => [state, ...rest]),
-  );
-}
+import { fleets, leaseOn, NODE_TIMEOUT_MS, SLOW_REPLY_MS } from "../../support/fleet-states.ts";
 
 /** "extended", the cause of the loss, or the name of another error. */
-async function outcomeOf(fleet: string[]): Promise<string> {
-  const sim = new Simulation({ seed: "late", nodes: fleet.length });
-  sim.network.weather = { delayMsMin: 0.2, delayMsMax: 0.2, stormChance: 0, stormMs: 0 };
-  const serversThat = (state: RegExp) => sim.servers.filter((_, index) => state.test(fleet[index]!));
-  const client = sim.start("a", {
-    mode: "quorum",
-    ttlMs: 60_000,
-    maxTtlMs: 60_000,
-    clockWindowMs: WINDOW_MS,
-    nodeTimeoutMs: 10 * WINDOW_MS,
-  });
-  await sim.run(client.locker.init());
-  await sim.run(client.locker.ready());
-  const lease = await sim.run(client.locker.acquire("k"));
-  await sim.pass(10);
-  for (const server of serversThat(/[GM]/)) {
-    server.kill();
-    server.start("everything");
-    client.disconnect(server.name);
-    await sim.pass(1_000);
-  }
-  await sim.run(lease.extend());
-  await sim.pass(10);
-  const inQuarantine = client.locker.nodes().map(({ state }) => state === "quarantined");
-  expect(inQuarantine).toEqual(fleet.map((state) => /[GM]/.test(state)));
-
-  for (const server of serversThat(/m/i)) {
-    // As after a DEL, which no counter shows.
-    const { evictedKeys } = server.facts;
-    server.evict();
-    Object.assign(server.facts, { evictedKeys });
-  }
-  for (const server of serversThat(/f/)) {
-    server.kill();
-    client.disconnect(server.name);
-  }
-  await sim.pass(1);
-  for (const server of serversThat(/\*/)) sim.network.path("a", server.name).cut();
-  const outcome = lease.extend().then(
+function outcomeOf(lease: Lease): Promise<string> {
+  return lease.extend().then(
     () => "extended",
     (error: Error) => (error instanceof LeaseLostError ? error.lossCause : error.name),
   );
-  await sim.pass(2 * WINDOW_MS);
-  sim.network.healAll();
-  return sim.run(outcome);
+}
+
+/** The outcomes of that call, and of another one when all replies are in. */
+async function outcomesOn(fleet: string[]): Promise<string[]> {
+  const { sim, lease } = await leaseOn(fleet);
+  const first = await sim.run(outcomeOf(lease));
+  await sim.pass(SLOW_REPLY_MS);
+  return [first, await sim.run(outcomeOf(lease))];
 }
 
 const WORST_FIRST = ["gone", "QuorumUnreachableError", "extended"];
@@ -71,18 +26,35 @@ const FLEETS = extent([3], [3, 5]).flatMap((count) => fleets(count));
 const onTime = (fleet: string[]) => fleet.join(" ").replaceAll("*", "");
 
 test.each([
-  ["g m M", "extended"],
-  ["g f f", "QuorumUnreachableError"],
-  ["g m m", "gone"],
-])("extend() on time on the servers %s: %s", async (servers, outcome) => {
-  expect(await outcomeOf(servers.split(" "))).toBe(outcome);
+  ["g m M", "extended", "extended"],
+  ["g f f", "QuorumUnreachableError", "QuorumUnreachableError"],
+  ["g m~ M", "QuorumUnreachableError", "extended"],
+  ["g m m", "gone", "gone"],
+])("extend() on time on the servers %s: %s, then %s", async (servers, ...outcomes) => {
+  expect(await outcomesOn(servers.split(" "))).toEqual(outcomes);
 });
 
 test.each([...new Set(FLEETS.map(onTime))])(
-  "extend() on the servers %s ends no worse if it is late",
+  "extend() on the servers %s ends no worse if it is late, and neither does the next",
   async (servers) => {
-    const noWorse = WORST_FIRST.slice(WORST_FIRST.indexOf(await outcomeOf(servers.split(" "))));
+    const states = servers.split(" ");
+    const usual = await outcomesOn(states);
+    // If a quorum of voters lacks the lock, the late call may only be the first to know.
+    if (states.filter((state) => state.startsWith("m")).length > states.length / 2 && usual[1] === "gone")
+      usual[0] = "gone";
+    const noWorse = usual.map((outcome) => expect.toBeOneOf(WORST_FIRST.slice(WORST_FIRST.indexOf(outcome))));
     for (const fleet of FLEETS.filter((each) => onTime(each) === servers))
-      expect(noWorse, fleet.join(" ")).toContain(await outcomeOf(fleet));
+      expect(await outcomesOn(fleet), fleet.join(" ")).toEqual(noWorse);
+  },
+);
+
+// The wait could use up the validity.
+test.each(["g* g* g~", "g* g* g* g~ M", "g g* g* m~ M"])(
+  "extend() on the servers %s retries without a wait for the silent one",
+  async (servers) => {
+    const { sim, lease } = await leaseOn(servers.split(" "));
+    const beganAt = sim.clock.now();
+    await sim.run(lease.extend());
+    expect(sim.clock.now() - beganAt).toBeLessThan(NODE_TIMEOUT_MS);
   },
 );
