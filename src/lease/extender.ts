@@ -66,7 +66,7 @@ export class Extender {
       const { kind } = await this.#renew(this.ttlMs);
       lease.assertHeld();
       if (kind === "renewed") return;
-      await sleep(this.#home.clock, DOWNGRADE_RETRY_MS, [lease.signal]);
+      await sleep(this.#home.clock, DOWNGRADE_RETRY_MS, [lease.signal, this.#home.closing]);
     }
   }
 
