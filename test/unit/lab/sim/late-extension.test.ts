@@ -39,9 +39,9 @@ test.each([...new Set(FLEETS.map(onTime))])(
   async (servers) => {
     const states = servers.split(" ");
     const usual = await outcomesOn(states);
-    // If a quorum of voters lacks the lock, the late call may only be the first to know.
-    if (states.filter((state) => state.startsWith("m")).length > states.length / 2 && usual[1] === "gone")
-      usual[0] = "gone";
+    // If a quorum of voters lacks the lock and a server is slow, the late call may only be the first to know.
+    const isGone = states.filter((state) => state.startsWith("m")).length > states.length / 2;
+    if (isGone && servers.includes("~") && usual[1] === "gone") usual[0] = "gone";
     const noWorse = usual.map((outcome) => expect.toBeOneOf(WORST_FIRST.slice(WORST_FIRST.indexOf(outcome))));
     for (const fleet of FLEETS.filter((each) => onTime(each) === servers))
       expect(await outcomesOn(fleet), fleet.join(" ")).toEqual(noWorse);
