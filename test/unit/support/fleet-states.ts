@@ -9,7 +9,7 @@ export const SLOW_REPLY_MS = 4 * NODE_TIMEOUT_MS;
 
 /**
  * A server has the lock (g), lacks it (m) or is dead (f). With a capital, it is in quarantine. With a `*`, its request is late. With a
- * `~`, its replies come after every timeout.
+ * `~`, its replies are slow: by default, they come after every timeout.
  */
 const STATES = ["g", "g*", "g~", "m", "m*", "m~", "G", "G*", "M", "M*", "f"];
 
@@ -22,7 +22,7 @@ export function fleets(count: number, states = STATES): string[][] {
 }
 
 /** The delays of `*` and `~` count from the moment at which this resolves. */
-export async function leaseOn(fleet: string[]) {
+export async function leaseOn(fleet: string[], slowReplyMs = SLOW_REPLY_MS) {
   const sim = new Simulation({ seed: "late", nodes: fleet.length });
   sim.network.weather = { delayMsMin: 0.2, delayMsMax: 0.2, stormChance: 0, stormMs: 0 };
   const serversThat = (state: RegExp) => sim.servers.filter((_, index) => state.test(fleet[index]!));
@@ -65,6 +65,6 @@ export async function leaseOn(fleet: string[]) {
     sim.clock.at(sim.clock.now() + ms, () => path.heal());
   };
   for (const { name } of serversThat(/\*/)) delay("a", name, 2 * WINDOW_MS);
-  for (const { name } of serversThat(/~/)) delay(name, "a", SLOW_REPLY_MS);
+  for (const { name } of serversThat(/~/)) delay(name, "a", slowReplyMs);
   return { sim, locker: client.locker, lease };
 }

@@ -58,3 +58,17 @@ test.each(["g* g* g~", "g* g* g* g~ M", "g g* g* m~ M"])(
     expect(sim.clock.now() - beganAt).toBeLessThan(NODE_TIMEOUT_MS);
   },
 );
+
+// E2: the limit of the comparison above. With the node in quarantine that got a top-up, a quorum has lacked the lock.
+test.each([
+  ["g g m m~ M", 1.7 * NODE_TIMEOUT_MS, 1],
+  ["g* g m m~ M", 2.7 * NODE_TIMEOUT_MS, 1],
+  ["g* m~ M", 0.5 * NODE_TIMEOUT_MS, 2],
+])(
+  "on the servers %s, a MISSING after %d ms ends the lease (calls of extend(): %d)",
+  async (servers, ms, calls) => {
+    const { sim, lease } = await leaseOn(servers.split(" "), ms);
+    const outcomes = await sim.run(Promise.all(Array.from({ length: calls }, () => outcomeOf(lease))));
+    expect(outcomes).toEqual(Array.from({ length: calls }, () => "gone"));
+  },
+);
