@@ -23,7 +23,6 @@ const LAYERS = [
 const LAB_LAYERS = [["history/", "make-folder.ts"], ["sim/"], ["chaos/"], ["demo/"]];
 
 const KERNEL = patterns("src/", kernelFiles());
-const TYPES_ONLY = patterns("src/", ["protocol/contract.ts", "protocol/context.ts"]);
 
 /** @type {IConfiguration} */
 export default {
@@ -32,7 +31,7 @@ export default {
     ...layerRules("src/lab/", LAB_LAYERS),
     {
       name: "kernel",
-      comment: "The kernel imports only itself. Its files are listed in docs/audit.md.",
+      comment: "The kernel imports only itself. Each of its files says so in its header.",
       severity: "error",
       from: { path: KERNEL },
       to: { dependencyTypes: ["local"], pathNot: KERNEL },
@@ -43,13 +42,6 @@ export default {
       severity: "error",
       from: { path: "^src/" },
       to: { dependencyTypes: ["local"], pathNot: "^src/" },
-    },
-    {
-      name: "types-only",
-      comment: "This file declares types and no code. Use `import type`.",
-      severity: "error",
-      from: {},
-      to: { path: TYPES_ONLY, dependencyTypesNot: ["type-only", "type-import"] },
     },
     {
       name: "unresolved",

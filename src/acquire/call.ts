@@ -1,4 +1,7 @@
-/** Checks the keys and options of one call, before any node is asked. */
+/**
+ * Checks the keys and options of one call, before any node is asked.
+ * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (docs/audit.md).
+ */
 import type { Clock } from "../clock/clock.ts";
 import { ttlForValidityMs, validityMs } from "../clock/validity.ts";
 import { checkSlots } from "../cluster/slots.ts";

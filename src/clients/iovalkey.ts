@@ -1,4 +1,8 @@
-/** `holdfast/iovalkey`. Each connection is a duplicate of the user's client that never queues, resends or reconnects. */
+/**
+ * `holdfast/iovalkey`. Each connection is a duplicate of the user's client that never queues, resends or reconnects.
+ * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
+ * reconnect (docs/audit.md).
+ */
 import { ConfigError } from "../errors.ts";
 import type { ClientAdapter, Dialler, DialTerms, Session } from "../redis/connection.ts";
 import { madeFrom } from "../redis/identity.ts";

@@ -1,4 +1,8 @@
-/** `holdfast/node-redis`. Each connection is a duplicate of the user's client that never queues or reconnects. */
+/**
+ * `holdfast/node-redis`. Each connection is a duplicate of the user's client that never queues or reconnects.
+ * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
+ * reconnect (docs/audit.md).
+ */
 import { syncResult } from "../callbacks.ts";
 import type { Clock } from "../clock/clock.ts";
 import { ConfigError } from "../errors.ts";

@@ -1,4 +1,7 @@
-/** Timers on the elapsed clock. They share one alarm of the machine. */
+/**
+ * Timers on the elapsed clock. They share one alarm of the machine.
+ * Trusted: the kernel relies on this file to report the machine's clocks as they are (docs/audit.md).
+ */
 import { outside } from "../callbacks.ts";
 import { messageOf } from "../text.ts";
 import type { Clock, Instant, Timer, TimeSource } from "./clock.ts";

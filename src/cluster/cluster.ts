@@ -1,4 +1,8 @@
-/** Cluster mode: routes each call to the node of its hash slot, and reports the masters as the fleet. */
+/**
+ * Cluster mode: routes each call to the node of its hash slot, and reports the masters as the fleet.
+ * Trusted: the kernel relies on this file to pass on the client's key prefix unchanged, and to repeat a declaration of `init` only as
+ * G4 allows (docs/audit.md).
+ */
 import type { Instant, Timer } from "../clock/clock.ts";
 import { sleep, within } from "../clock/latch.ts";
 import { ConfigError } from "../errors.ts";

@@ -1,6 +1,7 @@
 /**
  * D3: with a guard, a client also admits the slots that it does not use. Otherwise a slot's quarantine would begin with its first lock,
  * hours after a failover. Clients pick slots at random, and slow down where others have done the work.
+ * Trusted: the kernel relies on this file to repeat a declaration of `init` only as G4 allows (docs/audit.md).
  */
 import type { Timer } from "../clock/clock.ts";
 import { faultOf, mayHaveRun } from "../fleet/faults.ts";

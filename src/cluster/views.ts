@@ -1,4 +1,7 @@
-/** What each server says about its cluster, and whose slot map a client follows. No vote depends on that choice (D1). */
+/**
+ * What each server says about its cluster, and whose slot map a client follows. No vote depends on that choice (D1).
+ * Trusted: the kernel relies on this file to give the mandate the primaries' own replies (docs/audit.md).
+ */
 import type { Instant } from "../clock/clock.ts";
 import { MANDATE_MS } from "../mandate/authority.ts";
 import type { SlotRange } from "./slot-map.ts";

@@ -1,6 +1,8 @@
 /**
  * One locker's view of a server. It gathers the facts from which standing.ts says whether the server may vote, and sends or withholds
  * each request accordingly. Its `NodeGuard` decides what counts as a vote.
+ * Trusted: the kernel relies on this file to forward requests, replies and `INFO` unchanged, and to report a lost connection
+ * (docs/audit.md).
  */
 import type { Cause } from "../cause.ts";
 import { type Clock, type Instant, nextMicrotask } from "../clock/clock.ts";

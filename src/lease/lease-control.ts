@@ -1,4 +1,7 @@
-/** The library's side of a lease: errors, events and the release. lease-state.ts decides whether it is valid. */
+/**
+ * The library's side of a lease: errors, events and the release. lease-state.ts decides whether it is valid.
+ * Trusted: the kernel relies on this file to put the lease's own holder and fence into the token of `detach()` (docs/audit.md).
+ */
 import { assert } from "../assert.ts";
 import type { Instant } from "../clock/clock.ts";
 import type { OpenCalls } from "../clock/open-calls.ts";

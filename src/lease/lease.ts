@@ -1,5 +1,8 @@
 /// <reference lib="esnext.disposable" preserve="true" />
-/** The lock as its user sees it. */
+/**
+ * The lock as its user sees it.
+ * Trusted: the kernel relies on this file to return the kernel's `isHeld()` and fence unchanged (docs/audit.md).
+ */
 import { assert } from "../assert.ts";
 import { OwnAbort } from "../callbacks.ts";
 import { LeaseLostError, OptionRangeError } from "../errors.ts";

@@ -1,5 +1,8 @@
 /// <reference lib="esnext.disposable" preserve="true" />
-/** The public calls. Each is checked here and passed to the shard of its keys; CONTRIBUTING.md shows the rest of the path. */
+/**
+ * The public calls. Each is checked here and passed to the shard of its keys; CONTRIBUTING.md shows the rest of the path.
+ * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (docs/audit.md).
+ */
 import { setMaxListeners } from "node:events";
 
 import { type AcquireCall, checkKey, checkToken, NO_OPTIONS, nodeKeyOf } from "../acquire/call.ts";

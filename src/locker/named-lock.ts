@@ -1,3 +1,7 @@
+/**
+ * A locker's calls, bound to one key.
+ * Trusted: the kernel relies on this file to pass the user's keys, options and tokens on unchanged (docs/audit.md).
+ */
 import type { Attempt } from "../acquire/failures.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Inspection } from "../node/inspection.ts";

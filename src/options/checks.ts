@@ -1,4 +1,7 @@
-/** Each check returns the value or its default, or throws an error that names the option, the rule and the value. */
+/**
+ * Each check returns the value or its default, or throws an error that names the option, the rule and the value.
+ * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together (docs/audit.md).
+ */
 import { defaultMaxListeners, getMaxListeners, setMaxListeners } from "node:events";
 
 import { ConfigError, OptionRangeError } from "../errors.ts";

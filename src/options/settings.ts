@@ -1,4 +1,7 @@
-/** Checks a locker's options and fills in defaults. Every accepted configuration leaves at least half the ttl as validity. */
+/**
+ * Checks a locker's options and fills in defaults. Every accepted configuration leaves at least half the ttl as validity.
+ * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together (docs/audit.md).
+ */
 import { hostname } from "node:os";
 
 import { QUARANTINE_TTL_MS_MAX, quarantineMs, validityMs } from "../clock/validity.ts";

@@ -1,4 +1,7 @@
-/** Checks the options `nodes` and `shards`. */
+/**
+ * Checks the options `nodes` and `shards`.
+ * Trusted: the kernel relies on this file to reject options that are out of range, or unsafe together (docs/audit.md).
+ */
 import { ConfigError, OptionRangeError } from "../errors.ts";
 import { shown } from "../text.ts";
 import { addressOf } from "../redis/ioredis/client-options.ts";

@@ -1,4 +1,7 @@
-/** When two node inputs are equal, so that their lockers may share connections. */
+/**
+ * When two node inputs are equal, so that their lockers may share connections.
+ * Trusted: the kernel relies on this file to share a connection only among lockers with the same server and login (docs/audit.md).
+ */
 const origins = new WeakMap<object, readonly unknown[]>();
 const serials = new WeakMap<object, number>();
 let serial = 0;

@@ -130,13 +130,13 @@ describe("for an auditor", () => {
     const named = filesIn(/\.md$/).flatMap((page) =>
       [...textOf(page).matchAll(path)].map(([, file = ""]) => ({ page, file })),
     );
-    expect(named).toContainEqual({ page: "docs/audit.md", file: "protocol/attempt.ts" });
+    expect(named).toContainEqual({ page: "docs/audit.md", file: "src/protocol" });
     expect(named.filter(({ file }) => !isPacked(file))).toEqual([]);
   });
 
   test("the kernel's files are packed with their comments", () => {
-    expect(kernelFiles(installed)).toContain("node/lua/acquire.lua");
-    for (const file of kernelFiles(installed)) expect(textOf(`src/${file}`), file).toContain("Kernel: ");
+    expect(kernelFiles(root)).not.toEqual([]);
+    expect(kernelFiles(installed)).toEqual(kernelFiles(root));
   });
 
   test("the source maps lead to packed files", () => {

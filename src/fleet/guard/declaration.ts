@@ -1,6 +1,7 @@
 /**
  * G4: one call of `init`. A node refuses a declaration that arrives late, and a busy process cannot compare the clocks (G3), so it is
  * repeated. The first declarations let locks be granted, which a later incarnation may have forgotten: a repeat declares only the first one.
+ * Trusted: the kernel relies on this file to repeat a declaration of `init` only as G4 allows (docs/audit.md).
  */
 import type { Clock } from "../../clock/clock.ts";
 import { sleep, within } from "../../clock/latch.ts";

@@ -1,4 +1,8 @@
-/** The scripts that a node runs, with their digests. */
+/**
+ * The scripts that a node runs, with their digests.
+ * Trusted: the kernel relies on this file to run the script that was asked for, and to forward its arguments and reply unchanged
+ * (docs/audit.md).
+ */
 import { createHash } from "node:crypto";
 
 import { FENCE_KEY_PATTERN, isFenceKey } from "../../node/key-scan.ts";

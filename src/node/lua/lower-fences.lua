@@ -2,6 +2,8 @@
   LOWER_FENCES caps fences at now + B, and keeps the rest of each record (N10). Only an operator's reset of
   the fences runs it, which gives up S2 for these keys.
 
+  Trusted: the kernel relies on this file to lower only fences that lie in the future (docs/audit.md).
+
   KEYS   1…  records
   ARGV   1   B in µs
   Reply  the number of fences lowered

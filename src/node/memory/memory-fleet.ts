@@ -1,3 +1,7 @@
+/**
+ * The fleet of `memory` mode: one node, in this process.
+ * Trusted: the kernel relies on this file to use the one memory of the process (docs/audit.md).
+ */
 import { ConfigError } from "../../errors.ts";
 import { shown } from "../../text.ts";
 import type { Fleet, FleetNodeState, NoticeSource } from "../fleet.ts";

@@ -1,4 +1,8 @@
-/** Translates an address that a cluster or a Sentinel announces into one that this client can reach. */
+/**
+ * Translates an address that a cluster or a Sentinel announces into one that this client can reach.
+ * Trusted: the kernel relies on this file to lead to the server and database that the user named, with the client's key prefix
+ * (docs/audit.md).
+ */
 import { callGuarded, warn } from "../../callbacks.ts";
 import { messageOf } from "../../text.ts";
 import type { Address } from "../../mandate/sentinel.ts";

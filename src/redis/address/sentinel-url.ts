@@ -1,4 +1,7 @@
-/** `redis+sentinel://[user:password@]host:26379,host:26379/name[/db][?sentinelPassword=…]`, for places that take only text. */
+/**
+ * `redis+sentinel://[user:password@]host:26379,host:26379/name[/db][?sentinelPassword=…]`, for places that take only text.
+ * Trusted: the kernel relies on this file to lead to the Sentinels and the primary that the user named (docs/audit.md).
+ */
 import type { RedisOptions } from "ioredis";
 
 import { decoded, isHost, tlsIn } from "./redis-url.ts";

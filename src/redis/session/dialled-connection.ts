@@ -1,4 +1,8 @@
-/** A connection that dials until it is closed. A client library (`Dialler`) opens each session; this file decides when. */
+/**
+ * A connection that dials until it is closed. A client library (`Dialler`) opens each session; this file decides when.
+ * Trusted: the kernel relies on this file to send each command once and in order, to give it its own reply, and to report every
+ * reconnect (docs/audit.md).
+ */
 import { outside } from "../../callbacks.ts";
 import type { Cause } from "../../cause.ts";
 import { type Clock, type Instant, nextMicrotask, type Timer } from "../../clock/clock.ts";

@@ -1,6 +1,6 @@
 /** `npm run lint` finds imports that cross a layer or the kernel's border. */
 import { spawnSync } from "node:child_process";
-import { appendFileSync, cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, cpSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 
@@ -9,17 +9,14 @@ import { expect, onTestFinished, test } from "vitest";
 const DEPCRUISE = ["node_modules/.bin/depcruise", "src", "--output-type", "err"];
 const CHECK_KERNEL = ["scripts/check-kernel.mjs"];
 
-const KERNEL_TABLE = `
-| \`src/protocol/\` | \`attempt.ts\`, \`tally.ts\` | S1 |
-| \`src/node/lua/\` | \`vote.lua\`, \`now.lua\` | S1 |
-`;
+const [IN_KERNEL, LUA_IN_KERNEL] = ["/**\n * Kernel: S1.\n */\n", "--[[\n  Kernel: S1.\n]]\n"];
 /** A small tree that keeps every rule. */
 const SOURCES = {
   "errors.ts": "export type Failure = 1;",
-  "node/lua/now.lua": "",
-  "node/lua/vote.lua": "-- include now.lua",
-  "protocol/attempt.ts": 'import "./tally.ts";',
-  "protocol/tally.ts": "",
+  "node/lua/now.lua": LUA_IN_KERNEL,
+  "node/lua/vote.lua": `${LUA_IN_KERNEL}-- include now.lua`,
+  "protocol/attempt.ts": `${IN_KERNEL}import "./tally.ts";`,
+  "protocol/tally.ts": IN_KERNEL,
   "protocol/contract.ts": "export type Contract = 1;",
   "redis/link.ts": 'import "../errors.ts";',
   "locker/locker.ts": 'import type { Contract } from "../protocol/contract.ts";',
@@ -32,8 +29,6 @@ function repository(added: Readonly<Record<string, string>> = {}): string {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-imports-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   for (const file of [".dependency-cruiser.mjs", "scripts/kernel.mjs"]) cpSync(file, join(folder, file));
-  mkdirSync(join(folder, "docs"));
-  writeFileSync(join(folder, "docs/audit.md"), KERNEL_TABLE);
   for (const [name, line] of [...Object.entries(SOURCES), ...Object.entries(added)]) {
     const file = join(folder, "src", name);
     mkdirSync(dirname(file), { recursive: true });
@@ -64,7 +59,6 @@ test("reports each forbidden import with its rule", () => {
     "lab/sim/network.ts": 'import "../chaos/run.ts";',
     "protocol/attempt.ts": 'import type { Failure } from "../errors.ts";',
     "protocol/tally.ts": 'import "./missing.ts";',
-    "locker/build.ts": 'import "../protocol/contract.ts";',
     "locker/locker.ts": 'import "../../scripts/kernel.mjs";',
     "extras/new.ts": 'import "../errors.ts";',
   });
@@ -77,16 +71,19 @@ test("reports each forbidden import with its rule", () => {
     "layers: src/redis/link.ts → src/protocol/tally.ts",
     "no-layer: src/extras/new.ts → src/errors.ts",
     "outside-src: src/locker/locker.ts → scripts/kernel.mjs",
-    "types-only: src/locker/build.ts → src/protocol/contract.ts",
     "unresolved: src/protocol/tally.ts → ./missing.ts",
   ]);
 });
 
-test("reports a Lua include from outside the kernel, and a kernel file that is missing", () => {
+test("reports a Lua include from outside the kernel", () => {
   const folder = repository({ "node/lua/vote.lua": "  -- include spent.lua" });
-  rmSync(join(folder, "src/protocol/tally.ts"));
   const { hasFailed, output } = run(folder, CHECK_KERNEL);
   expect(hasFailed).toBe(true);
   expect(output).toContain("vote.lua includes src/node/lua/spent.lua, which is outside the kernel");
-  expect(output).toContain("lists src/protocol/tally.ts, which does not exist");
+});
+
+test("fails if no file is in the kernel", () => {
+  const folder = repository();
+  for (const name of ["node", "protocol"]) rmSync(join(folder, "src", name), { recursive: true });
+  expect(run(folder, CHECK_KERNEL)).toEqual({ hasFailed: true, output: expect.stringContaining("no file") });
 });
