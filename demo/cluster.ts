@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /**
  * `npm run demo:cluster`: moves the slot of a held lock on a real Redis Cluster, then kills its master. Exits with 0 only if the
  * lock stayed exclusive throughout.

@@ -1,16 +1,16 @@
 // Compiles each module of src/ into build/tested/, in about a second. vitest would otherwise compile them on demand, while tests wait.
 
-import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { bundle } from "./bundle.mjs";
+import { filesIn, withoutEnding } from "./sources.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-const sources = readdirSync(join(root, "src"), { recursive: true, encoding: "utf8" })
-  .filter((file) => file.endsWith(".ts") && !file.endsWith(".d.ts"))
-  .map((file) => `src/${file.slice(0, -".ts".length)}`);
+const sources = filesIn("src", ".ts")
+  .filter((file) => !file.endsWith(".d.ts"))
+  .map(withoutEnding);
 
 await bundle({
   root,

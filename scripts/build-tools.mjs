@@ -6,38 +6,18 @@
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { bundle } from "./bundle.mjs";
+import { bundle, copyCFiles } from "./bundle.mjs";
 import { ENTRIES } from "./entries.mjs";
+import { programsIn, withoutEnding } from "./sources.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
 /** Tests start them thousands of times. */
-const PROGRAMS = [
-  "src/cli/main",
-  "src/cli/job/watchdog-process",
-  "src/lab/chaos/judge/check-process",
-  "src/lab/chaos/client/main",
-  "src/lab/chaos/program/probe",
-  "src/lab/chaos/compare/adapter",
-  "src/lab/demo/client",
-  "src/lab/sim/worker",
-  "test/harness/lock-client",
-  "test/harness/rivals",
-  "test/harness/scratch-user",
-  ...["chaos", "kubernetes", "model", "mutants", "projects", "sim"].map((name) => `test/${name}/main`),
-  "test/mutants/random",
-  "test/mutants/kernel",
-  "test/mutants/kernel-worker",
-  "demo/main",
-  "demo/cluster",
-];
+const PROGRAMS = ["src", "test", "demo"].flatMap(programsIn).map(withoutEnding);
 /** These measure packages as their users load them. */
-const BENCHMARKS = [
-  ...["chaos", "growth", "hand-over", "profile", "soak", "speed"].map((name) => `benchmarks/${name}/main`),
-  ...["growth", "hand-over", "round-trips", "soak", "speed"].map((name) => `benchmarks/${name}/worker`),
-];
+const BENCHMARKS = programsIn("benchmarks").map(withoutEnding);
 /** Imported by programs that tests generate. */
-const MODULES = [...Object.values(ENTRIES).map((file) => `src/${file}`), "src/lab/chaos/machine/processes"];
+const MODULES = Object.values(ENTRIES).map((file) => `src/${file}`);
 
 /**
  * @param {readonly string[]} files
@@ -57,6 +37,7 @@ const build = (files, shared, packages = []) =>
     packages,
   });
 
+copyCFiles(join(root, "build", "src"));
 await build([...BENCHMARKS, ...MODULES], "modules");
 // Bundles ioredis too: resolving its hundred files takes half of the startup time.
 await build(PROGRAMS, "programs", ["ioredis", "uuid", "cluster-key-slot"]);

@@ -20,14 +20,15 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join, posix } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 
 import { checkDeclared } from "./declared.mjs";
-import { ENTRIES } from "./entries.mjs";
+import { BIN, ENTRIES } from "./entries.mjs";
 import { orSay, withPackages } from "./packages.mjs";
 import { fileInPart, GROUPS } from "./parts.mjs";
+import { programsIn, withoutEnding } from "./sources.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 /** TypeScript 7. The package named `typescript` is version 6, for the tools that need its API. */
@@ -39,18 +40,8 @@ const BUILT = join(root, "dist", "commonjs");
 /** Written last, so its presence proves a complete build. */
 const LAST = join(root, "dist", "cli", "main.js");
 
-/** Programs that other modules spawn by path. */
-const STARTED = [
-  "cli/job/watchdog-process",
-  "lab/chaos/judge/check-process",
-  "lab/chaos/client/main",
-  "lab/chaos/program/probe",
-  "lab/chaos/compare/adapter",
-  "lab/demo/client",
-  "lab/sim/worker",
-];
-/** Imported by dist/cli/main.js. */
-const COMMAND = "cli/holdfast";
+/** Matches the one import from src/ in the `bin`, which is copied without compiling. */
+const COMMAND_IMPORT = /(?<=from ")\.[^"]*\.ts(?=")/;
 /** The packages that are bundled, each with the file of its license. */
 const BUNDLED = {
   // An ES module, which `require` cannot load in Jest.
@@ -58,7 +49,6 @@ const BUNDLED = {
   // It loads 20 files for the one function that we call, which took 7 ms of the 175 ms of a process with one lock.
   uuid: "LICENSE.md",
 };
-const CLOCK_SHIM = "lab/chaos/servers/clockshim.c";
 
 /** Matches the export list in an entry's declarations. */
 const EXPORT_LIST = /(?<=^export \{ ).*(?= \})/gm;
@@ -88,7 +78,6 @@ async function build() {
   declare();
   await writeTypes();
   writeFileSync(join(BUILT, "package.json"), '{ "type": "commonjs" }\n');
-  copyFileSync(join(root, "src", CLOCK_SHIM), join(made(dirname(join(BUILT, CLOCK_SHIM))), "clockshim.c"));
   for (const [name, license] of Object.entries(BUNDLED))
     copyFileSync(join(root, "node_modules", name, license), join(BUILT, "lock", `${name}.license`));
   for (const chunk of chunks)
@@ -97,8 +86,12 @@ async function build() {
 }
 
 async function writeCode() {
-  const { bundle } = await import("./bundle.mjs");
-  const alone = Object.fromEntries([COMMAND, ...STARTED].map((file) => [file, file]));
+  const { bundle, copyCFiles } = await import("./bundle.mjs");
+  copyCFiles(BUILT);
+  const started = programsIn("src")
+    .map((file) => withoutEnding(posix.relative("src", file)))
+    .filter((file) => file !== BIN);
+  const alone = Object.fromEntries([command(), ...started].map((file) => [file, file]));
   const comments = { legal: false, annotation: false, jsdoc: false };
   return bundle({
     root: SOURCES,
@@ -197,10 +190,20 @@ function passOn(entry, names) {
   writeFileSync(`${file}.d.ts`, `export * from ${source};\n${rest}`);
 }
 
+function binSource() {
+  return readFileSync(join(SOURCES, `${BIN}.ts`), "utf8");
+}
+
+/** The module of src/ that the `bin` imports. */
+function command() {
+  const [imported] = COMMAND_IMPORT.exec(binSource()) ?? [];
+  if (imported === undefined) throw new Error(`src/${BIN}.ts must import the command from src/`);
+  return withoutEnding(posix.join(posix.dirname(BIN), imported));
+}
+
 function writeCommand() {
-  const source = readFileSync(join(SOURCES, "cli", "main.ts"), "utf8");
   made(dirname(LAST));
-  writeFileSync(LAST, source.replace("./holdfast.ts", `../commonjs/${COMMAND}.js`));
+  writeFileSync(LAST, binSource().replace(COMMAND_IMPORT, `../commonjs/${command()}.js`));
   chmodSync(LAST, 0o755);
 }
 

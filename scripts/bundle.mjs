@@ -3,8 +3,11 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
 import { dirname, join, relative, sep } from "node:path";
+import { fileURLToPath } from "node:url";
 
 import { rolldown } from "rolldown";
+
+import { filesIn } from "./sources.mjs";
 
 /** @import { CodeSplittingGroup, OutputOptions, Plugin, PreRenderedChunk } from "rolldown" */
 
@@ -60,6 +63,18 @@ export async function bundle({
 }
 
 /**
+ * Copies the C files of src/, which their modules compile at run time.
+ *
+ * @param {string} folder what stands for src/ in the output
+ */
+export function copyCFiles(folder) {
+  for (const file of filesIn("src", ".c")) {
+    const content = readFileSync(fileURLToPath(new URL(`../${file}`, import.meta.url)));
+    update(join(folder, relative("src", file)), content);
+  }
+}
+
+/**
  * Leaves a file alone that is up to date. Tests may be loading it, and would find it empty while it's rewritten.
  *
  * @param {string} path
@@ -72,16 +87,18 @@ function update(path, content) {
 }
 
 /**
- * Loads ioredis (see src/redis/ioredis/ioredis.ts) on first use.
+ * Replaces the module of the function `ioredis()` with one that loads the package on first use.
  *
  * @type {Plugin}
  */
 const requiredLate = {
   name: "required-late",
-  load(id) {
-    return id.endsWith("/redis/ioredis/ioredis.ts")
-      ? 'let loaded; export const ioredis = () => (loaded ??= require("ioredis"));'
-      : null;
+  transform: {
+    filter: { code: "export function ioredis(" },
+    handler: () => ({
+      code: 'let loaded; export const ioredis = () => (loaded ??= require("ioredis"));',
+      map: { mappings: "" },
+    }),
   },
 };
 

@@ -14,3 +14,6 @@ export const ENTRIES = /** @type {const} */ ({
   "sim/index": "lab/sim/index",
   "chaos/index": "lab/chaos/index",
 });
+
+/** The module in src/ that becomes the `bin` of package.json. */
+export const BIN = "cli/main";

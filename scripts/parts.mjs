@@ -3,7 +3,9 @@
 import { relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** @import { CodeSplittingGroup, PreRenderedChunk } from "rolldown" */
+import { ENTRIES } from "./entries.mjs";
+
+/** @import { ChunkingContext, CodeSplittingGroup, PreRenderedChunk } from "rolldown" */
 
 const SOURCES = fileURLToPath(new URL("../src", import.meta.url));
 
@@ -16,9 +18,23 @@ const among = (paths) => (module) => paths.test(relative(SOURCES, module).replac
 const isCli = among(/^(?:cli\/|usage\.ts)/);
 const isLab = among(/^lab\//);
 
-/** For programs that take no lock and must start fast: `holdfast --help`, and the watchdog of `holdfast run`. */
-const BASICS =
-  /^(?:(?:assert|callbacks|errors|events|text|variables|warn-once)\.ts|clock\/(?:system-clock|machine-clocks)|locker\/stop-requests|options\/suggestion)/;
+const isLibrary = among(new RegExp(`^${ENTRIES.index}\\.ts$`));
+/** The entries in these folders take no lock and must start fast: `holdfast --help`, the watchdog of `holdfast run`, the observers. */
+const startsFast = among(/^(?:cli|observe)\//);
+
+/**
+ * Whether the library shares this module with an entry that must start fast.
+ *
+ * @param {string} module
+ * @param {ChunkingContext} graph
+ */
+function isBasic(module, graph) {
+  const importers = new Set([module]);
+  for (const each of importers)
+    for (const importer of graph.getModuleInfo(each)?.importers ?? []) importers.add(importer);
+  const entries = [...importers].filter((each) => graph.getModuleInfo(each)?.isEntry);
+  return entries.some(isLibrary) && entries.some(startsFast);
+}
 
 /**
  * The library is two files. A group includes what its modules import, unless an earlier group has that.
@@ -26,8 +42,8 @@ const BASICS =
  * @type {readonly CodeSplittingGroup[]}
  */
 export const GROUPS = [
-  { name: "basics", test: among(BASICS) },
-  { name: "library", test: among(/^index\.ts$/) },
+  { debugName: "basics", name: (module, graph) => (isBasic(module, graph) ? "basics" : null) },
+  { name: "library", test: isLibrary },
 ];
 
 /**

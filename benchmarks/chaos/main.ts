@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** `npm run chaos:compare`: the comparison of `holdfast chaos --compare`, with more libraries, repetitions, and tables of figures. */
 import { copyFileSync } from "node:fs";
 import { dirname, join } from "node:path";

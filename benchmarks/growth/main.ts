@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /**
  * `npm run bench:growth`: how cost scales with locks, calls and lockers. redis-semaphore is the reference, since it also extends
  * and waits.

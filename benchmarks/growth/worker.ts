@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** A process that holds many locks or makes many concurrent calls. */
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";

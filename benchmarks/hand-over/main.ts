@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** `npm run bench:hand-over`: hand-over latency and fairness between processes, for each library with its documented settings. */
 import { LIBRARIES, type LibraryName } from "../../src/lab/chaos/compare/libraries.ts";
 import { counted } from "../../src/text.ts";

@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** A contending process of the hand-over benchmark. */
 import type { Held } from "../../src/lab/chaos/compare/bindings.ts";
 import type { Library } from "../../src/lab/chaos/compare/libraries.ts";

@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /**
  * `npm run bench:profile`: profiles acquire and release, serially and concurrently. Prints the client's time by module and the
  * servers' CPU time, and draws a flame graph of every run.

@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** The process of one library. All modules are loaded before the clock starts. */
 // holdfast would otherwise load it at its first connection.
 import "ioredis";

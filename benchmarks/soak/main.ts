@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /**
  * `npm run soak`: looks for leaks while many clients lock changing keys and nodes restart empty in turn. Samples heap, sockets,
  * timers and listeners every five seconds, after a full collection, and keeps each minute's maximum.

@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** The soak's servers. The lockers saturate their own event loop, where a server that has started would seem not to answer. */
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 

@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** `npm run bench`: latency, throughput and round trips of all libraries, on the same nodes and in interleaved rounds. */
 import { existsSync, readFileSync } from "node:fs";
 import { availableParallelism, loadavg } from "node:os";

@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** The process of one contestant. */
 import { serve } from "../workers.ts";
 import { type Name, open } from "./contestants.ts";

@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** `npm run chaos`: see `npm run chaos -- --help`. */
 import { chaosCommand } from "../../src/lab/chaos/command/command.ts";
 import { exitSoon } from "../../src/usage.ts";

@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /**
  * A child process with one locker and at most one lease, for process-wide faults: a wrong clock, SIGSTOP, SIGKILL. Its parent
  * sends commands, and passes the options as JSON in the first argument.

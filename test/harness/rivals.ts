@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /**
  * A child process whose lockers wait for keys that its parent holds. In the parent's event loop, their retries would delay the
  * holder's requests past the clock window.

@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** A program for scratch.test.ts: starts a server, which uses a temporary folder, and runs until it is stopped. */
 import { makeScratch } from "../../src/lab/chaos/machine/scratch.ts";
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";

@@ -1,7 +1,8 @@
 /** Tests the harness on real servers, without the library: a fault test proves nothing if its fault did not happen. */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 
 import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
@@ -472,19 +473,7 @@ describe("server fault injection", () => {
 
 describe("client processes", () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-client-"));
-  const script = join(folder, "client.mjs");
-  const built = new URL("../../build/src/lab/chaos/machine/processes.js", import.meta.url).href;
-  writeFileSync(
-    script,
-    `import { serveClient } from ${JSON.stringify(built)};
-    const emit = serveClient({
-      add: (a, b) => a + b + Number(process.argv[2] ?? 0),
-      fail: () => { throw new Error("on purpose"); },
-      say: (word) => emit("error", word),
-      clock: () => Date.now(),
-      never: () => new Promise(() => {}),
-    });`,
-  );
+  const script = fileURLToPath(new URL("../../build/test/harness/plain-client.js", import.meta.url));
   afterAll(() => rmSync(folder, { recursive: true }));
 
   function client(args: string[] = [], env: Record<string, string> = {}): ClientProcess {

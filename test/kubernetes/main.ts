@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /**
  * `npm run test:kubernetes [-- SERVERS]`: rolls and drains docs/kubernetes.yaml under the real controllers, and counts what that costs a
  * service. Then it repeats both with a PING probe, which must cost something.

@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** `npm run model`: explores the full scope, and prints state counts and counterexamples. Exits with 1 if a claim fails. */
 import process from "node:process";
 

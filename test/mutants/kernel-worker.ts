@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /**
  * The process behind test-process.ts. It runs the tests of one file on fresh modules, in milliseconds. It has vitest's `expect`, but not
  * its runner. A test can open no socket and no file, and sees no real clock.

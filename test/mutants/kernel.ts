@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** `npm run mutants:kernel`: gives every mutant of the kernel (docs/audit.md) to the unit tests. Fails if one survives. */
 import { readFileSync } from "node:fs";
 

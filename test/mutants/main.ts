@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /**
  * `npm run mutants`: puts each seeded bug into the sources, and records in found-by.json which test finds it. The command fails if a
  * bug survives all tests.

@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /**
  * `npm run mutants:random`: tests the kernel's border (docs/audit.md). The same runs must find the unsafe seeded bugs inside the kernel,
  * and no violation of S1, S2 or S3 by a random mutant outside it.

@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /**
  * `npm run projects`: tests the packed package in new projects of popular tools. Each folder next to this file is copied to a
  * temporary folder and installed from npm. It then takes locks in memory, on one server and on three; plain programs also use a

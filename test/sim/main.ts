@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** `npm run sim`: see `npm run sim -- --help`. */
 import { handleBrokenPipes } from "../../src/cli/output/broken-pipe.ts";
 import { simCommand } from "../../src/lab/sim/command.ts";

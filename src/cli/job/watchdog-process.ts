@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /**
  * The watchdog of `holdfast run` and `holdfast lead`. It stops the command in time if holdfast is suspended, killed or starved of
  * CPU. It runs in its own session, so signals to holdfast's group do not reach it.

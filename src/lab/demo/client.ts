@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** A demo client, controlled by its parent process. It uses only the public API. */
 import {
   AcquireTimeoutError,

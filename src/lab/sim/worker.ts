@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** A worker thread that runs a share of the seeds. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

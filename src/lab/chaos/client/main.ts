@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** A scenario's client process. It records CLOCK_MONOTONIC, which all processes share and fake wall clocks do not affect. */
 import { subscribe } from "node:diagnostics_channel";
 

@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** The built-in adapter, as a program: `adapter.js library NAME [fail-fast | failover TTL | operations]` or `adapter.js module PATH`. */
 import { createInterface } from "node:readline";
 

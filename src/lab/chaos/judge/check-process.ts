@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /** Runs a user's check module in a process of its own: `check-process.js PATH`, with the run as JSON on standard input. */
 import { json } from "node:stream/consumers";
 

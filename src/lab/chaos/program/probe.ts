@@ -1,3 +1,4 @@
+#!/usr/bin/env node
 /**
  * Preloaded into every Node.js process of a user's program, through NODE_OPTIONS. It appends the program's locks to a log.
  * Each line is written before the program continues, so a kill loses none.

@@ -121,7 +121,7 @@ let compiled: string | undefined;
 /** Compiles once per source and machine, first under a unique name, since several test workers may compile at once. */
 function compile(): string {
   if (process.platform !== "linux") throw new Error("faking clocks needs Linux");
-  const source = sourceFile();
+  const source = fileURLToPath(new URL("clockshim.c", import.meta.url));
   const hash = createHash("sha256").update(readFileSync(source)).digest("hex").slice(0, 16);
   const target = join(cacheFolder(), `clockshim-${process.arch}-${hash}.so`);
   if (existsSync(target)) return target;
@@ -144,13 +144,4 @@ function cacheFolder(): string {
   const folder = join(process.env["XDG_CACHE_HOME"] || join(homedir(), ".cache"), "holdfast");
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   return folder;
-}
-
-/** tsc does not copy C files, so build/ falls back to the source tree. */
-function sourceFile(): string {
-  const places = ["clockshim.c", "../../../../../src/lab/chaos/servers/clockshim.c"];
-  const files = places.map((place) => fileURLToPath(new URL(place, import.meta.url)));
-  const found = files.find((file) => existsSync(file));
-  if (found === undefined) throw new Error(`clockshim.c was not found in ${files.join(", ")}`);
-  return found;
 }

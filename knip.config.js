@@ -1,0 +1,59 @@
+// What knip starts from when it looks for unused code and dependencies. `npm run lint` runs it.
+
+import { posix } from "node:path";
+
+import { ENTRIES } from "./scripts/entries.mjs";
+import { programsIn } from "./scripts/sources.mjs";
+
+/** @type {import("knip").KnipConfig} */
+export default {
+  workspaces: {
+    ".": {
+      entry: [
+        ...Object.values(ENTRIES).map((file) => `src/${file}.ts`),
+        ...["src", "demo", "benchmarks"].flatMap(programsIn),
+        "examples/**/*.ts",
+        "scripts/*.mjs",
+        "spec/**/*.test.ts",
+        // Read by npm run lua.
+        "src/**/lua/*.ts",
+      ],
+      project: [
+        "src/**/*.ts",
+        "demo/**/*.ts",
+        "examples/**/*.ts",
+        "benchmarks/**/*.ts",
+        "scripts/**/*.mjs",
+        "spec/**/*.ts",
+      ],
+    },
+    test: {
+      entry: [...programsIn("test").map((file) => posix.relative("test", file)), "{harness,releases}/*.mjs"],
+      project: ["**/*.ts"],
+      ignore: ["projects/*/**"],
+      // Of examples, benchmarks, scripts and spec, which knip takes for another package.
+      ignoreDependencies: [
+        "@arethetypeswrong/cli",
+        "@johnnymorganz/stylua-bin",
+        "@types/express",
+        "@types/luaparse",
+        "bullmq",
+        "croner",
+        "dependency-cruiser",
+        "express",
+        "luaparse",
+        "oxlint",
+        "oxlint-tsgolint",
+        "publint",
+        "typedoc",
+        "typedoc-plugin-markdown",
+        "typedoc-plugin-missing-exports",
+        "z3-solver",
+      ],
+    },
+  },
+  // Redlock, by name and by default: its forks are imported either way. The compiler finds what is not installed.
+  exclude: ["duplicates", "unlisted", "optionalPeerDependencies", "binaries"],
+  // What the bundler itself adds to the package.
+  ignoreDependencies: ["@oxc-project/runtime"],
+};

@@ -1,0 +1,37 @@
+// Finds source files by what they say about themselves, so that a new or moved file changes no script.
+
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+const root = fileURLToPath(new URL("..", import.meta.url));
+
+/**
+ * The files with this ending, at any depth. Installed packages are left out.
+ *
+ * @param {string} folder relative to the repository
+ * @param {string} ending
+ * @returns {string[]} paths relative to the repository, with forward slashes
+ */
+export function filesIn(folder, ending) {
+  return readdirSync(join(root, folder), { withFileTypes: true })
+    .flatMap((entry) => {
+      const path = `${folder}/${entry.name}`;
+      if (entry.isDirectory()) return entry.name === "node_modules" ? [] : filesIn(path, ending);
+      return path.endsWith(ending) ? [path] : [];
+    })
+    .sort();
+}
+
+/**
+ * A program is a TypeScript file that begins with `#!`. It runs in a process or thread of its own, so the builds give it a file
+ * of its own.
+ *
+ * @param {string} folder relative to the repository
+ */
+export function programsIn(folder) {
+  return filesIn(folder, ".ts").filter((file) => readFileSync(join(root, file), "utf8").startsWith("#!"));
+}
+
+/** @param {string} file */
+export const withoutEnding = (file) => file.replace(/\.ts$/, "");
