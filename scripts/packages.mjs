@@ -3,11 +3,12 @@
 //
 //   node scripts/packages.mjs [--build]     --build: the first part only
 
-import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, realpathSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+
+import { npm } from "./npm.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
@@ -25,7 +26,7 @@ const NOT_PASSED_ON =
 
 const NO_ANSWER =
   /\b(?:ECONNREFUSED|ECONNRESET|ENOTFOUND|EAI_AGAIN|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|ERR_SOCKET_TIMEOUT|FETCH_ERROR)\b/;
-/** npm prints the reason for a failure last. */
+/** npm and apt print the reason for a failure last. */
 const REASON_LINES = 8;
 
 /** Its message says the one thing that is missing. */
@@ -101,10 +102,9 @@ function install(extent) {
   const parts = extent === "all" ? ["--workspaces", "--include-workspace-root"] : [];
   // npm would trust an outdated record.
   rmSync(join(root, RECORD), { force: true });
-  const { status, signal, error, stderr } = spawnSync("npm", ["install", ...flags, ...parts], {
+  const { status, signal, error, stderr } = npm(["install", ...flags, ...parts], {
     cwd: root,
     env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !NOT_PASSED_ON.test(name))),
-    encoding: "utf8",
     stdio: ["ignore", "ignore", "pipe"],
   });
   if (status === 0) return;
@@ -119,7 +119,7 @@ function install(extent) {
 }
 
 /** @param {string} text */
-function lastLines(text) {
+export function lastLines(text) {
   return text.trimEnd().split("\n").slice(-REASON_LINES).join("\n");
 }
 

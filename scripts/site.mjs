@@ -1,10 +1,11 @@
 // `npm run docs` builds the site into build/site, and `-- --serve` previews it. The generator has its own
 // package in site/, so that work on the code doesn't install it.
 
-import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+
+import { npm } from "./npm.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const SITE = `${root}site/`;
@@ -22,7 +23,7 @@ const MOVED = {
   waiting: "usage.html#waiting",
 };
 
-if (!existsSync(`${SITE}node_modules/vitepress`)) run("npm", "ci", "--no-audit", "--no-fund");
+if (!existsSync(`${SITE}node_modules/vitepress`)) run("ci", "--no-audit", "--no-fund");
 rmSync(PAGES, { recursive: true, force: true });
 mkdirSync(PAGES);
 cpSync(`${root}README.md`, `${PAGES}index.md`);
@@ -37,14 +38,11 @@ for (const [page, target] of Object.entries(MOVED)) {
 }
 // Otherwise VitePress reports links to these file types as dead.
 process.env["VITE_EXTRA_EXTENSIONS"] = "go,java,php,py";
-run("npx", "vitepress", "build");
-if (process.argv.includes("--serve")) run("npx", "vitepress", "preview");
+run("exec", "vitepress", "build");
+if (process.argv.includes("--serve")) run("exec", "vitepress", "preview");
 
-/**
- * @param {string} command
- * @param {string[]} args
- */
-function run(command, ...args) {
-  const { status } = spawnSync(command, args, { cwd: SITE, stdio: "inherit" });
+/** @param {string[]} args of npm */
+function run(...args) {
+  const { status } = npm(args, { cwd: SITE, stdio: "inherit" });
   if (status !== 0) process.exit(status ?? 1);
 }
