@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
-import { findServer } from "./find-server.mjs";
+import { findServer, isExecutable } from "./find-server.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const readme = readFileSync(join(root, "README.md"), "utf8");
@@ -30,19 +30,22 @@ async function walk() {
   const first = blockAfter("# holdfast", "sh").replaceAll(/ *#.*/g, "").trim().split("\n");
   if (!first.includes("npm test"))
     throw new Error("the README no longer starts with `npm test`: change .ci/run too");
-  // The demo installs a Redis server if the machine has none.
-  for (const command of first) if (command !== "npm test") shell(command, newClone());
+  let binary = findServer();
+  for (const command of first.filter((each) => each !== "npm test")) {
+    const clone = newClone();
+    shell(command, clone);
+    // The demo fetches a Redis server if the machine has none.
+    binary ??= [join(clone, "node_modules", ".bin", "redis-server")].find(isExecutable);
+  }
   shell("npm ci && npm run build", newClone());
 
+  if (binary === undefined)
+    throw new Error("the README's program needs a Redis server, and setup found none");
   const port = await freePort();
-  const server = spawn(
-    findServer() ?? "redis-server",
-    ["--port", `${port}`, "--bind", "127.0.0.1", "--save", ""],
-    {
-      cwd: scratch,
-      stdio: "ignore",
-    },
-  );
+  const server = spawn(binary, ["--port", `${port}`, "--bind", "127.0.0.1", "--save", ""], {
+    cwd: scratch,
+    stdio: "ignore",
+  });
   try {
     await once(server, "spawn");
     const program = blockAfter("## Lock something", "js");
