@@ -1,109 +1,161 @@
 #!/usr/bin/env node
-/**
- * `npm run mutants`: puts each seeded bug into the sources, and records in found-by.json which test finds it. The command fails if a
- * bug survives all tests.
- */
-import { existsSync } from "node:fs";
+/** `npm run mutants`: generates small changes of the library, and asks three questions about them. test/README.md explains them. */
+import { readdirSync } from "node:fs";
+import { posix, sep } from "node:path";
 
 import { flagsOf, usage, wholeNumber } from "../../benchmarks/usage.ts";
-import { type Finder, findingOf, isCurrent, readFindings, writeFindings } from "./found-by.ts";
-import { Journal } from "./journal.ts";
-import { editOf, type Mutant, MUTANTS } from "./mutants.ts";
-import { finderInSandbox } from "./sandboxed-tests.ts";
-import { nearestFirst, quickTestFiles } from "./test-bundle.ts";
-import { share, TestProcess } from "./test-process.ts";
-import { Vitest } from "./vitest-runs.ts";
+import { kernelFiles, trustedFiles } from "../../scripts/kernel.mjs";
+import { Prng } from "../../src/lab/sim/prng.ts";
+import { SEED } from "../harness/seed.ts";
+import { EQUIVALENT } from "./equivalent.ts";
+import { type Site, sitesIn } from "./sites.ts";
+import { described, type Failure, Suite } from "./suite.ts";
+import { exceedsLimit, share, TestProcess } from "./test-process.ts";
+import { UNSAFE } from "./unsafe.ts";
 
 const HELP = `npm run mutants -- [OPTIONS]
 
-  --only TEXT   the bugs whose name, rule or file contains the text; may be repeated
-  --new         the bugs that are new or have changed since their last run
-  --tests NAME  a test file to try first, such as integration/scripts; may be repeated
-  --dry-run     leaves found-by.json as it is
-  --jobs N      bugs that are tried at the same time; default 2
+  --ask NAME    only this question; may be repeated
+                  kernel   a test fails for each mutant of the kernel
+                  unsafe   the scripts show each unsafe kind of bug as two holders or a wrong fence
+                  outside  they show none for a sample of mutants outside the kernel
+  --only TEXT   only the functions whose name or file contains the text; may be repeated
+  --tests TEXT  only test files whose path contains the text; may be repeated
+  --outside N   the size of the sample, which HOLDFAST_SEED chooses; default 100
+  --jobs N      processes that run tests; default 2
+  --verbose     print every mutant, and the tests that are left out`;
 
-The same command continues a run that was stopped, unless src/ or test/ has changed.`;
-
-const { jobs, ...flags } = flagsOf(HELP, {
+const QUESTIONS = { kernel, unsafe, outside };
+const flags = flagsOf(HELP, {
+  ask: { type: "string", multiple: true, default: Object.keys(QUESTIONS) },
   only: { type: "string", multiple: true, default: [""] },
-  new: { type: "boolean", default: false },
-  tests: { type: "string", multiple: true, default: [] },
-  "dry-run": { type: "boolean", default: false },
+  tests: { type: "string", multiple: true, default: [""] },
+  outside: { type: "string", default: "100" },
   jobs: { type: "string", default: "2" },
+  verbose: { type: "boolean", default: false },
 });
 
-/** Only a real server runs the Lua. */
-const LUA = { source: "src/node/scripts.ts", test: "integration/scripts" };
+/** How a script reports two holders, or a fence that is smaller or repeated. */
+const VIOLATION = /\bS[123]: /;
+/** An endless test costs as much as ten others, so a mutant's search ends after this many. */
+const ENDLESS_TESTS_MAX = 2;
+/** The simulator and the command line, and the folder whose virtual clock the simulator runs on. */
+const NOT_THE_LOCK = /^src\/(?:lab|cli|clock)\//;
 
-const exists = ({ file }: Finder) => existsSync(`test/${file}.test.ts`);
-const named = flags.tests.map((path): Finder => ({ file: path.replace(/^test\/|\.test\.ts$/g, "") }));
-for (const each of named) if (!exists(each)) usage(`--tests: there is no test/${each.file}.test.ts`);
-const findings = readFindings();
-const matching = MUTANTS.filter(({ name, rule, file }) =>
-  flags.only.some((text) => `${rule} ${name} ${file}`.includes(text)),
-);
-if (matching.length === 0) usage(`--only matches no bug, got ${flags.only.join(", ")}`);
-const chosen = matching.filter((bug) => !(flags.new && isCurrent(bug, findings.get(bug.name))));
-const workers = Array.from({ length: wholeNumber("jobs", jobs) }, () => ({
-  sandbox: new TestProcess(),
-  vitest: new Vitest(),
-}));
-type Worker = (typeof workers)[number];
+const isWholeRun = flags.only.includes("");
+const kernelSites = kernelFiles()
+  .filter((file) => file.endsWith(".ts"))
+  .flatMap((file) => sitesIn(`src/${file}`));
+const runners = Array.from({ length: wholeNumber("jobs", flags.jobs) }, () => new TestProcess());
+let judged = 0;
 
-const journal = new Journal<{ finder: Finder | undefined }>(["seeded", flags]);
-const counts = { found: 0, survived: 0, undecided: 0 };
-console.log(`${chosen.length} bugs`);
-await share(chosen, workers, tryOut);
-record();
-console.log(`${counts.found} found, ${counts.survived} survived, ${counts.undecided} undecided`);
-if (counts.found < chosen.length) process.exitCode = 1;
-if (counts.undecided === 0) journal.finish();
-for (const { sandbox } of workers) sandbox.close();
+for (const name of flags.ask)
+  if (!Object.hasOwn(QUESTIONS, name)) usage(`--ask must be kernel, unsafe or outside, got ${name}`);
+for (const [name, ask] of Object.entries(QUESTIONS)) if (flags.ask.includes(name)) await ask();
+for (const runner of runners) runner.close();
+if (judged === 0) usage(`--only matches no mutant that a test reaches, got ${flags.only.join(", ")}`);
 
-async function tryOut(bug: Mutant, worker: Worker): Promise<void> {
-  const result = await journal.resultOf(bug.name, async () => {
-    const before = worker.vitest.inconclusive;
-    const finder = await finderOf(bug, worker);
-    return finder === undefined && worker.vitest.inconclusive > before ? undefined : { finder };
+/** A mutant that changes nothing always survives. So a function is guarded if no more survive than equivalent.ts explains. */
+async function kernel(): Promise<void> {
+  const sites = kernelSites.filter(isChosen);
+  const suite = new Suite(testFiles("test/unit", "test/scripted"), kernelSites);
+  const survivors: Site[] = [];
+  await share(sites, runners, async (site, runner) => {
+    const { done, value } = await suite.failuresWith(site, runner).next();
+    if (done === true) survivors.push(site);
+    else note(`found ${site.name}: ${described(value)}`);
   });
-  const finder = result?.finder;
-  const verdict = result === undefined ? "undecided" : finder === undefined ? "survived" : "found";
-  counts[verdict]++;
-  if (finder !== undefined) findings.set(bug.name, findingOf(bug, finder));
-  else if (verdict === "survived") findings.delete(bug.name);
-  record();
-  console.log(`${bug.rule.padEnd(8)} ${bug.name.padEnd(80)} ${finder?.file ?? verdict.toUpperCase()}`);
+  const owners = [...sites.map(({ owner }) => owner), ...(isWholeRun ? Object.keys(EQUIVALENT) : [])];
+  for (const owner of new Set(owners)) {
+    const own = survivors.filter((site) => site.owner === owner);
+    const explained = (EQUIVALENT[owner] ?? []).reduce((sum, [count]) => sum + count, 0);
+    if (own.length === explained) continue;
+    fail(`${owner}: ${own.length} survived, and test/mutants/equivalent.ts explains ${explained}`);
+    for (const { name, text } of own) console.log(`  ${name}: ${text.replaceAll(/\s+/g, " ").slice(0, 100)}`);
+  }
+  summarize(suite, sites, `kernel: tests find ${sites.length - survivors.length} of ${sites.length} mutants`);
 }
 
-function record(): void {
-  if (!flags["dry-run"]) writeFindings(findings);
+async function unsafe(): Promise<void> {
+  const suite = new Suite(testFiles("test/scripted"), kernelSites);
+  const kinds = Object.entries(UNSAFE)
+    .map(([owner, kind]) => ({ owner, kind, sites: kernelSites.filter((site) => site.owner === owner) }))
+    .filter(({ sites }) => isWholeRun || sites.some(isChosen));
+  let shown = 0;
+  await share(kinds, runners, async ({ owner, kind, sites }, runner) => {
+    for (const site of sites) {
+      const violation = await violationWith(site, suite, runner);
+      if (violation === undefined) continue;
+      shown++;
+      return note(`shown that ${kind}, by ${site.name}: ${described(violation)}`);
+    }
+    fail(`no script shows that ${kind}, with any of the ${sites.length} mutants of the kernel's ${owner}`);
+  });
+  summarize(suite, kinds, `unsafe: the scripts show ${shown} of ${kinds.length} kinds of bug`);
 }
 
-/** The cheapest and likeliest first: the test that found the bug last, the module's own tests, the quick unit tests, then all without a server. */
-async function finderOf(bug: Mutant, { sandbox, vitest }: Worker): Promise<Finder | undefined> {
-  const edit = editOf(bug);
-  const last = findings.get(bug.name);
-  const first = [...named, ...(last?.title === undefined ? [] : [last])].filter(exists);
-  const files = [last?.file, bug.file === LUA.source ? LUA.test : undefined];
-  const next = [...new Set(files)].flatMap((file) => (file === undefined ? [] : { file })).filter(exists);
-  const quick = quickTestsFor(bug);
-  const own = quick.filter(({ file }) => bug.file === `${file.replace("unit", "src")}.ts`);
-  const searches = [
-    () => finderInSandbox(edit, first, sandbox),
-    () => finderInSandbox(edit, [...own, ...next], sandbox),
-    ...[...first, ...next].map((candidate) => () => vitest.finderOf(edit, candidate)),
-    () => finderInSandbox(edit, quick, sandbox),
-    () => vitest.finderOf(edit),
-    () => vitest.finderOf(edit, undefined, "all"),
-  ];
-  for (const search of searches) {
-    const finder = await search();
-    if (finder !== undefined) return finder;
+async function outside(): Promise<void> {
+  const audited = new Set([...kernelFiles(), ...trustedFiles()].map((file) => `src/${file}`));
+  const sites = filesIn("src")
+    .filter((file) => file.endsWith(".ts") && !audited.has(file) && !NOT_THE_LOCK.test(file))
+    .flatMap(sitesIn)
+    .filter(isChosen);
+  const suite = new Suite(testFiles("test/scripted/safety"), sites);
+  const shuffled = sites
+    .map((site) => ({ site, order: new Prng(`${SEED} ${site.name}`).next() }))
+    .sort((a, b) => a.order - b.order);
+  const size = wholeNumber("outside", flags.outside);
+  const sample: Site[] = [];
+  await share(shuffled, runners.slice(0, 1), async ({ site }, runner) => {
+    if (sample.length < size && (await suite.isReached(site, runner))) sample.push(site);
+  });
+  let safe = 0;
+  await share(sample, runners, async (site, runner) => {
+    const violation = await violationWith(site, suite, runner);
+    if (violation === undefined) safe++;
+    else fail(`unsafe outside the kernel, with HOLDFAST_SEED=${SEED}: ${site.name}: ${described(violation)}`);
+  });
+  summarize(suite, sample, `outside: ${safe} of ${sample.length} mutants keep S1 to S3`);
+}
+
+async function violationWith(site: Site, suite: Suite, runner: TestProcess): Promise<Failure | undefined> {
+  let endless = 0;
+  for await (const failure of suite.failuresWith(site, runner)) {
+    if (VIOLATION.test(failure.failure)) return failure;
+    if (exceedsLimit(failure) && ++endless === ENDLESS_TESTS_MAX) break;
   }
   return undefined;
 }
 
-function quickTestsFor(bug: Mutant): Finder[] {
-  const paths = nearestFirst(quickTestFiles(), bug.file);
-  return paths.map((path) => ({ file: `unit/${path.slice(0, -".test.ts".length)}` }));
+function isChosen({ file, owner }: Site): boolean {
+  return flags.only.some((text) => file.includes(text) || owner.includes(text));
+}
+
+function testFiles(...folders: readonly string[]): string[] {
+  const files = folders
+    .flatMap(filesIn)
+    .filter((file) => file.endsWith(".test.ts") && flags.tests.some((text) => file.includes(text)));
+  if (files.length === 0)
+    usage(`no test in ${folders.join(" or ")} matches --tests ${flags.tests.join(", ")}`);
+  return files;
+}
+
+function filesIn(folder: string): string[] {
+  const paths = readdirSync(folder, { recursive: true, encoding: "utf8" });
+  return paths.map((path) => posix.join(folder, path.replaceAll(sep, "/"))).sort();
+}
+
+function summarize(suite: Suite, subjects: readonly unknown[], summary: string): void {
+  judged += subjects.length;
+  for (const test of suite.leftOut) note(`left out ${described(test)}`);
+  console.log(summary);
+}
+
+function note(line: string): void {
+  if (flags.verbose) console.log(line);
+}
+
+function fail(line: string): void {
+  console.log(line);
+  process.exitCode = 1;
 }

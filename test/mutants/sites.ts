@@ -1,10 +1,14 @@
 /** Finds every place in a source file where a statement can be removed, a condition negated or a constant changed. */
+import { readFileSync } from "node:fs";
+
 import { parseAst } from "rolldown/parseAst";
 
 export interface Site {
   /** `file:line:column+length change`, which `--only` matches. */
   readonly name: string;
   readonly file: string;
+  /** The top-level function or constant around it, or `Class.member`. Unlike `name`, it outlasts edits and moves. */
+  readonly owner: string;
   readonly start: number;
   readonly end: number;
   readonly text: string;
@@ -21,27 +25,37 @@ interface Syntax {
 
 const STATEMENT = /^(Expression|If|Return|Throw|Break|Continue|ForOf)Statement$/;
 const COMPARISON = /^([=!]==|[<>]=?|!|in|instanceof)$/;
+const DECLARATION = /^(FunctionDeclaration|ClassDeclaration|VariableDeclarator)$/;
+const MEMBER = /^(Method|Property)Definition$/;
 const TYPE = /^TS(?!(As|Satisfies|NonNull)Expression)/;
 
 /** Outer sites come before the sites within them. */
-export function sitesIn(file: string, source: string): Site[] {
+export function sitesIn(file: string): Site[] {
+  const source = readFileSync(file, "utf8");
   const sites: Site[] = [];
-  const visit = (node: Syntax, isCondition: boolean): void => {
+  const visit = (node: Syntax, isCondition: boolean, outer: string): void => {
     if (TYPE.test(node.type)) return;
+    const owner = ownerOf(node, outer);
     const { start, end } = node;
     const text = source.slice(start, end);
     for (const [change, wrap] of changesOf(node, text, isCondition)) {
       const lines = source.slice(0, start).split("\n");
       const name = `${file}:${lines.length}:${(lines.at(-1)?.length ?? 0) + 1}+${text.length} ${change}`;
-      sites.push({ name, file, start, end, text, wrap });
+      sites.push({ name, file, owner, start, end, text, wrap });
     }
     const hasConditions = isCondition && node.type === "LogicalExpression" && node["operator"] !== "??";
     for (const [field, value] of Object.entries(node))
       for (const child of field === "key" ? [] : [value].flat().filter(isSyntax))
-        visit(child, hasConditions || (field === "test" && node.type !== "SwitchCase"));
+        visit(child, hasConditions || (field === "test" && node.type !== "SwitchCase"), owner);
   };
-  visit({ ...parseAst(source, { lang: "ts" }) }, false);
+  visit({ ...parseAst(source, { lang: "ts" }) }, false, "");
   return sites;
+}
+
+function ownerOf({ type, id, key }: Syntax, outer: string): string {
+  const { name = "", type: kind } = (id ?? key ?? {}) as { name?: string; type?: string };
+  if (outer === "") return DECLARATION.test(type) ? name : "";
+  return MEMBER.test(type) ? `${outer}.${kind === "PrivateIdentifier" ? "#" : ""}${name}` : outer;
 }
 
 function isSyntax(value: unknown): value is Syntax {
@@ -63,14 +77,12 @@ function changesOf(
   return isCondition || isBoolean ? [["negated", (on) => [`(${on} === !(`, "))"]]] : [];
 }
 
-/** The source with a switch at each of these sites, which must be in the order of `sitesIn`. */
-export function withSwitches(
-  source: string,
-  sites: readonly Site[],
-  isOn: (index: number) => string,
-): string {
+/** A file's source with a switch at each of its `sites`, which must be in the order of `sitesIn`. A switch has its site's index. */
+export function withSwitches(file: string, sites: readonly Site[]): string {
+  const source = readFileSync(file, "utf8");
   const insertions = sites.flatMap((site, index) => {
-    const [before, after] = site.wrap(isOn(index));
+    if (site.file !== file) return [];
+    const [before, after] = site.wrap(`$isOn(${index})`);
     return [
       { at: site.start, order: index + 1, code: before },
       { at: site.end, order: -index - 1, code: after },

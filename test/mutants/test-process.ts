@@ -1,4 +1,4 @@
-/** Runs unit tests in a sandbox (kernel-worker.ts). Its limits count steps and CPU time, and never the time that passes. */
+/** Runs unit tests in a sandbox (worker.ts). Its limits count steps and CPU time, and never the time that passes. */
 import { type ChildProcess, fork } from "node:child_process";
 
 /** One script with the library and some test files, and the number of its switches. */
@@ -8,13 +8,11 @@ export interface Bundle {
 }
 
 export interface Job {
-  /** A path inside test/unit. */
   readonly file: string;
   /** The index of the site to switch on. */
   readonly mutant?: number;
-  /** These three choose tests: by index, by title, and from an index on. */
+  /** These two choose tests: by index, and from an index on. */
   readonly only?: readonly number[];
-  readonly title?: string | undefined;
   readonly from?: number;
   /** For each test. A step is a switch, or a part of a simulated event. */
   readonly stepsMax: number;
@@ -60,7 +58,7 @@ export class TestProcess {
 
   /** The tests that ran. Only the last one can have failed. */
   async run(bundle: Bundle, job: Job): Promise<TestRun[]> {
-    const child = (this.#child ??= fork(new URL("kernel-worker.js", import.meta.url), {
+    const child = (this.#child ??= fork(new URL("worker.js", import.meta.url), {
       execArgv: ["--max-old-space-size=1024"],
       serialization: "advanced",
       stdio: ["ignore", "ignore", "ignore", "ipc"],

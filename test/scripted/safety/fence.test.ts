@@ -1,5 +1,5 @@
 /** Stories about fences (S2, S3). Fences follow the nodes' time, so most set a clock back as far as S2 allows. */
-import { type Role, SINGLE, type Stage, type Stories } from "./stage.ts";
+import { type Role, SINGLE, type Stage, testStories } from "./stage.ts";
 
 /** A new client, which knows no earlier fence, asks when the clock of n2 is `backMs` behind. */
 async function askInThePast(stage: Stage, backMs: number, role: Role = SINGLE, key = "k"): Promise<void> {
@@ -19,7 +19,7 @@ function releaseInThePast(isShared: boolean) {
   };
 }
 
-export const FENCE_STORIES: Stories = {
+testStories({
   "a writer releases after the clock went back": releaseInThePast(false),
   "a reader releases after the clock went back": releaseInThePast(true),
 
@@ -102,4 +102,4 @@ export const FENCE_STORIES: Stories = {
     await stage.tryOnce(client);
     await stage.run(client.locker.adopt(token).then(stage.referee.expect({ keys: ["k"], continues })));
   },
-};
+});

@@ -1,8 +1,11 @@
 /** One simulated run: its world and referee, and the steps that stories are made of. */
-import { HoldfastError } from "../../src/errors.ts";
-import type { AcquireOptions, Lease } from "../../src/index.ts";
-import type { SimServer } from "../../src/lab/sim/server.ts";
-import { type Client, type SimLockerOptions, Simulation } from "../../src/lab/sim/simulation.ts";
+import { expect, test } from "vitest";
+
+import { HoldfastError } from "../../../src/errors.ts";
+import type { AcquireOptions, Lease } from "../../../src/index.ts";
+import type { SimServer } from "../../../src/lab/sim/server.ts";
+import { type Client, type SimLockerOptions, Simulation } from "../../../src/lab/sim/simulation.ts";
+import { SEED } from "../../harness/seed.ts";
 import { claimsLock, Referee } from "./referee.ts";
 import { PROBE_LEAD_MS, TTL_MS } from "./uses.ts";
 
@@ -19,12 +22,10 @@ export class Stage {
   readonly referee = new Referee();
   /** Errors that correct code never gives. */
   readonly failures = new Set<string>();
-  readonly #isStopped: () => boolean;
   #clients = 0;
 
-  constructor(seed: string, isStopped: () => boolean) {
+  constructor(seed: string) {
     this.world = new Simulation({ seed, nodes: 4 });
-    this.#isStopped = isStopped;
   }
 
   readonly fail = (error: unknown): void => void this.failures.add(String(error));
@@ -43,7 +44,7 @@ export class Stage {
     const end = clock.now() + checked(ms);
     await clock.advance(0);
     while (!isDone()) {
-      if (this.#isStopped() || this.referee.violation !== undefined) throw new Error("the run was stopped");
+      if (this.referee.violation !== undefined) throw new Error("the run was stopped");
       // An exception in a timer would end a real process. Running on gives a mutant more chances.
       if ((await clock.step(end).catch(this.fail)) === false) return clock.skip(end - clock.now());
     }
@@ -166,8 +167,17 @@ function checked(ms: number): number {
   return ms;
 }
 
-/** Directed runs, by name. Correct code passes each with any seed. */
-export type Stories = Readonly<Record<string, (stage: Stage) => Promise<void>>>;
+/** Makes a test of each story. Correct code passes each with any seed. */
+export function testStories(stories: Readonly<Record<string, (stage: Stage) => Promise<void>>>): void {
+  for (const [name, story] of Object.entries(stories))
+    test(`one holder, and growing fences: ${name}`, async () => {
+      const stage = new Stage(`${SEED} ${name}`);
+      await story(stage).catch(stage.fail);
+      const { violation, breach } = stage.referee;
+      expect(violation, violation).toBeUndefined();
+      expect({ breach, failures: [...stage.failures] }).toEqual({ breach: undefined, failures: [] });
+    });
+}
 
 export const SINGLE = { mode: "single", knows: ["n2"] } as const satisfies Role;
 export const STRICT_SINGLE = { ...SINGLE, restartGuard: "strict" } as const satisfies Role;

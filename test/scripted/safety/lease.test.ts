@@ -1,8 +1,8 @@
 /** Stories about one lease (S1): late messages, partitions, and clocks at the limits of the assumptions. */
-import type { Lease } from "../../src/index.ts";
-import type { Client } from "../../src/lab/sim/simulation.ts";
+import type { Lease } from "../../../src/index.ts";
+import type { Client } from "../../../src/lab/sim/simulation.ts";
 import type { Wanted } from "./referee.ts";
-import { type Role, SINGLE, type Stage, type Stories } from "./stage.ts";
+import { type Role, SINGLE, type Stage, testStories } from "./stage.ts";
 
 const PATIENT: Role = { ...SINGLE, nodeTimeoutMs: 900 };
 
@@ -55,8 +55,8 @@ function lateConfirmation(downgrades: boolean) {
   };
 }
 
-export const LEASE_STORIES: Stories = {
-  // Code that mixes up the two clocks works only while they are close. It comes first, since such code makes other runs endless.
+testStories({
+  // Code that mixes up the two clocks works only while they are close.
   async "wall clocks start in 1970, and the holder's goes back"(stage) {
     const start = (name: string) => {
       const host = stage.world.startHost(name);
@@ -207,4 +207,4 @@ export const LEASE_STORIES: Stories = {
     await stage.take(one);
     await stage.tryOnce(other, { isShared: true });
   },
-};
+});

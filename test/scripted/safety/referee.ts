@@ -1,5 +1,5 @@
 /** Judges S1 to S3 by what callers asked for and what their leases say. It reads no events, since a mutant can falsify them. */
-import type { Lease } from "../../src/index.ts";
+import type { Lease } from "../../../src/index.ts";
 
 export interface Wanted {
   /** Empty for a semaphore, which chooses its slots. */

@@ -67,7 +67,7 @@ function report(message: Report): Promise<unknown> {
 }
 
 /** Ends at the first failure, since a test that has failed may still be running. */
-async function run({ file, mutant, only, title, from = 0, stepsMax, cpuMsMax }: Job): Promise<void> {
+async function run({ file, mutant, only, from = 0, stepsMax, cpuMsMax }: Job): Promise<void> {
   let [steps, reached] = [0, new Uint8Array(bundle.sites)];
   const isWithinLimit = (count: number) => {
     if ((steps += count) <= stepsMax) return true;
@@ -94,7 +94,7 @@ async function run({ file, mutant, only, title, from = 0, stepsMax, cpuMsMax }: 
   const isLoaded = await attempt(-1, "(loading the file)", () => load(file));
   const loaded = reached;
   for (const [index, { name, body }] of isLoaded ? tests.entries() : []) {
-    if (index < from || only?.includes(index) === false || (title ?? name) !== name) continue;
+    if (index < from || only?.includes(index) === false) continue;
     [steps, reached] = [0, loaded.slice()];
     const hasPassed = await attempt(index, name, async () => {
       await body();
@@ -127,10 +127,15 @@ function collector() {
   const tests: { name: string; body: Body }[] = [];
   const finishers: Body[] = [];
   const withEach = (add: (name: string, body: Body) => void) => {
-    const each = (rows: unknown[]) => (name: string, body: Body) => {
-      for (const row of rows) add(name, () => (rows.every(Array.isArray) ? body(...(row as [])) : body(row)));
-    };
-    return Object.assign(add, { each });
+    // Options, such as tags, may come before the body.
+    const bodyIn = (rest: unknown[]) => rest.find((each) => typeof each === "function") as Body;
+    const each =
+      (rows: unknown[]) =>
+      (name: string, ...rest: unknown[]) => {
+        for (const row of rows)
+          add(name, () => bodyIn(rest)(...(rows.every(Array.isArray) ? (row as []) : [row])));
+      };
+    return Object.assign((name: string, ...rest: unknown[]) => add(name, bodyIn(rest)), { each });
   };
   let starters: Body[] = [];
   const test = withEach((name, body) => {

@@ -2,8 +2,8 @@
  * Short simulated runs in which three lockers in two processes compete for the same keys through one fault. Where they can, their quorums
  * share only n2, and the fault hits n2 or the holder. That finds two holders far sooner than `npm run sim` does.
  */
-import type { Client, SimLockerOptions, Simulation } from "../../src/lab/sim/simulation.ts";
-import type { Stage, Stories } from "./stage.ts";
+import type { Client, SimLockerOptions, Simulation } from "../../../src/lab/sim/simulation.ts";
+import { type Stage, testStories } from "./stage.ts";
 import { type Caller, MAX_TTL_MS, probe, TTL_MS, USES } from "./uses.ts";
 
 const LAYOUTS = {
@@ -97,8 +97,8 @@ const CHOICES: readonly Choice[] = [
 
 const RUN_MS = 2_500;
 
-export const CONTESTS: Stories = Object.fromEntries(
-  CHOICES.map((choice) => [choice.join(", "), (stage: Stage) => contest(stage, choice)]),
+testStories(
+  Object.fromEntries(CHOICES.map((choice) => [choice.join(", "), (stage: Stage) => contest(stage, choice)])),
 );
 
 async function contest(stage: Stage, [layout, use, fault]: Choice): Promise<void> {

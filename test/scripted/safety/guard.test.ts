@@ -1,6 +1,6 @@
 /** Stories about the restart guard. A node loses a lock, and a rival tries to get that node's vote too early. */
-import type { Lease } from "../../src/index.ts";
-import { type Role, type Stage, type Stories, STRICT_SINGLE } from "./stage.ts";
+import type { Lease } from "../../../src/index.ts";
+import { type Role, type Stage, STRICT_SINGLE, testStories } from "./stage.ts";
 
 const LONG_MS = 4_000;
 /** Assumes a long lock until it has read enough markers (G3). */
@@ -72,7 +72,7 @@ function swappedDatabase(duringRenewal: boolean) {
   };
 }
 
-export const GUARD_STORIES: Stories = {
+testStories({
   promotion: promotion(false),
   "promotion, and the backlog is freed": promotion(true),
   "a vote is in transit at a restart": voteInTransit(70, 0),
@@ -259,4 +259,4 @@ export const GUARD_STORIES: Stories = {
     stage.setClocks({ n2: 0 });
     await stage.besiege(await stage.start(LONG), lease, 1_000);
   },
-};
+});

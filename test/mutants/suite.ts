@@ -1,0 +1,145 @@
+/** Test files, bundled with a library that has a switch at each site. It runs them against one mutant at a time. */
+import { posix, relative, resolve, sep } from "node:path";
+
+import { rolldown } from "rolldown";
+
+import { type Site, withSwitches } from "./sites.ts";
+import type { Bundle, TestProcess, TestRun } from "./test-process.ts";
+
+/** A test that needs more is left out: a surviving mutant has to pass all the others. */
+const USABLE = { stepsMax: 300_000, cpuMsMax: 5_000 };
+/** With a mutant, a test that needs more counts as endless. */
+const ENDLESS = { stepsMax: 10 * USABLE.stepsMax, cpuMsMax: 10 * USABLE.cpuMsMax };
+/** Longer tests are tried last, which halves the CPU time of a whole run. */
+const SHORT_STEPS_MAX = 20_000;
+
+export type Failure = TestRun & { readonly failure: string };
+
+export class Suite {
+  /** The tests that need files, sockets or more of vitest, or take too long. */
+  readonly leftOut: Failure[] = [];
+  readonly #files: readonly string[];
+  readonly #sites: readonly Site[];
+  #bundle: Promise<Bundle> | undefined;
+  /** By test file, once a mutant has needed it: the tests that pass without a mutant. */
+  readonly #usable = new Map<string, Promise<TestRun[]>>();
+  /** By source file: the tests that have found one of its mutants, the latest first. */
+  readonly #finders = new Map<string, TestRun[]>();
+  readonly #intact = new Set<string>();
+
+  constructor(files: readonly string[], sites: readonly Site[]) {
+    this.#files = files;
+    this.#sites = sites;
+  }
+
+  /** Each test that fails with the mutant, the likeliest first. Tests run only while the caller asks for more. */
+  async *failuresWith(site: Site, runner: TestProcess): AsyncGenerator<Failure> {
+    const mutant = this.#sites.indexOf(site);
+    const tried = new Set<TestRun>();
+    for await (const group of this.#groupsFor(site, runner)) {
+      const untried = () => group.filter((test) => !tried.has(test));
+      for (let tests = untried(); tests.length > 0; tests = untried()) {
+        const last = await this.#lastRun(tests, runner, mutant);
+        // The index is -1 if the mutant fails while the file loads.
+        const ran = tests.filter(({ index }) => last.index < 0 || index <= last.index);
+        for (const test of ran) tried.add(test);
+        if (!hasFailed(last)) continue;
+        await this.#checkIntact(ran, runner);
+        const finders = [...ran.slice(-1), ...(this.#finders.get(site.file) ?? [])];
+        this.#finders.set(site.file, [...new Set(finders)]);
+        yield last;
+      }
+    }
+  }
+
+  async isReached(site: Site, runner: TestProcess): Promise<boolean> {
+    for await (const group of this.#groupsFor(site, runner)) if (group.length > 0) return true;
+    return false;
+  }
+
+  /** The tests that reach the site, in groups of one file: the test that last found a neighbour, then file by file. */
+  async *#groupsFor(site: Site, runner: TestProcess): AsyncGenerator<TestRun[]> {
+    const mutant = this.#sites.indexOf(site);
+    const reaches = ({ reached }: TestRun) => reached[mutant] === 1;
+    const proven = (this.#finders.get(site.file) ?? []).filter(reaches);
+    yield proven.slice(0, 1);
+    const files = nearestFirst(this.#files, site.file, proven);
+    for (const isLong of [false, true])
+      for (const file of files) {
+        const usable = this.#usable.get(file) ?? this.#usableTestsIn(file, runner);
+        this.#usable.set(file, usable);
+        yield (await usable).filter((test) => reaches(test) && isLong === test.steps > SHORT_STEPS_MAX);
+      }
+  }
+
+  async #usableTestsIn(file: string, runner: TestProcess): Promise<TestRun[]> {
+    const usable: TestRun[] = [];
+    for (let from = 0; ;) {
+      const runs = await runner.run(await this.#bundled(), { file, from, ...USABLE });
+      usable.push(...runs.filter((run) => run.index >= 0 && !hasFailed(run)));
+      const last = runs.at(-1);
+      if (last === undefined || !hasFailed(last)) return usable;
+      this.leftOut.push(last);
+      if (last.index < 0) return usable;
+      from = last.index + 1;
+    }
+  }
+
+  /** Runs tests of one file until one fails. */
+  async #lastRun(tests: readonly TestRun[], runner: TestProcess, mutant = -1): Promise<TestRun> {
+    const job = { file: tests[0]?.file ?? "", only: tests.map(({ index }) => index), mutant, ...ENDLESS };
+    const last = (await runner.run(await this.#bundled(), job)).at(-1);
+    if (last === undefined) throw new Error(`no test of ${job.file} ran`);
+    return last;
+  }
+
+  /** A test that depends on a skipped one would "find" every mutant. */
+  async #checkIntact(tests: readonly TestRun[], runner: TestProcess): Promise<void> {
+    const key = tests.map(({ file, index }) => `${file} ${index}`).join();
+    if (this.#intact.has(key)) return;
+    this.#intact.add(key);
+    const last = await this.#lastRun(tests, runner);
+    if (hasFailed(last)) throw new Error(`${described(last)}, without a mutant`);
+  }
+
+  #bundled(): Promise<Bundle> {
+    return (this.#bundle ??= bundleOf(this.#files, this.#sites));
+  }
+}
+
+export function described({ file, name, failure }: Failure): string {
+  return `${file} > ${name}: ${failure.slice(0, 120)}`;
+}
+
+function hasFailed(run: TestRun): run is Failure {
+  return run.failure !== undefined;
+}
+
+/** The module's own tests, the files of `proven` tests, the tests of the module's top folder, and then the rest. */
+function nearestFirst(files: readonly string[], source: string, proven: readonly TestRun[]): string[] {
+  const own = files.filter((file) => posix.basename(file, ".test.ts") === posix.basename(source, ".ts"));
+  const near = files.filter((file) => file.startsWith(`test/unit/${source.split("/")[1]}/`));
+  return [...new Set([...own, ...proven.map(({ file }) => file), ...near, ...files])];
+}
+
+/** The script evaluates a test file, and what it imports, on first use. */
+async function bundleOf(files: readonly string[], sites: readonly Site[]): Promise<Bundle> {
+  const entry = resolve("all-tests.js");
+  const imports = files.map((file) => `"${file}": () => import("./${file}")`);
+  const load = (id: string) => {
+    if (id === entry) return `export const files = {${imports.join()}};`;
+    const file = relative(".", id).replaceAll(sep, "/");
+    return sites.some((site) => site.file === file) ? withSwitches(file, sites) : null;
+  };
+  const made = await rolldown({
+    input: entry,
+    platform: "node",
+    external: /^(?![./]|.?@oxc-project)/,
+    logLevel: "silent",
+    transform: { target: "node20" },
+    plugins: [{ name: "mutants", resolveId: (id) => (id === entry ? id : null), load }],
+  });
+  const { output } = await made.generate({ format: "cjs", strict: true, codeSplitting: false });
+  await made.close();
+  return { code: output[0].code, sites: sites.length };
+}
