@@ -1,4 +1,6 @@
+// The folder of a test decides its project, and the project when it runs. test/README.md has the tiers.
 import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
@@ -6,68 +8,42 @@ import { fileURLToPath } from "node:url";
 import type { Plugin } from "vite";
 import { defineConfig } from "vitest/config";
 
+import { findServer } from "./scripts/find-server.mjs";
 import SummaryReporter from "./scripts/summary-reporter.mjs";
 import WaitingFirst from "./scripts/waiting-first.mjs";
-import { isRest, isWhole } from "./test/harness/extent.ts";
 import { SEED } from "./test/harness/seed.ts";
 
 /** Loading these certificates dominates Node's startup, and tests start thousands of processes. None uses TLS to another machine. */
 delete process.env["NODE_EXTRA_CA_CERTS"];
 
-/** Tests that start real servers and processes; everything else under test/ is a unit test, so none is forgotten. */
-const contract = "test/contract/**/*.test.ts";
-const integration = "test/integration/**/*.test.ts";
-const chaos = "test/chaos/**/*.test.ts";
-/** Released clients beside the present ones. */
-const releases = "test/releases/servers/*.test.ts";
-/** The second history checker belongs to the laboratory, so `npm test` skips it. */
-const judge = "test/judge/**/*.test.ts";
-/** `npm run proofs`: the models that stand beside the specification. */
-const proofs = "spec/**/*.test.ts";
+/** Every other test is in the project `unit`, so none is forgotten. */
+const FOLDERS = {
+  contract: ["test/contract"],
+  integration: ["test/integration"],
+  releases: ["test/releases"],
+  chaos: ["test/chaos"],
+  tools: ["test/tools", "test/judge"],
+  search: ["test/search"],
+};
+const testsIn = (folders: readonly string[]) => folders.map((folder) => `${folder}/**/*.test.ts`);
 
-/**
- * `npm test` proves the promises of docs/algorithm.md on real servers by the contract and by these. The others try the command
- * line, adapters and pages; they run with `npm run test:all`, where they are named, and where what they import has changed.
- */
-const PROMISES = [
-  "faults",
-  "guard",
-  "lock-ends",
-  "lock-records",
-  "process",
-  "script-rules",
-  "scripts",
-  "unwritable",
-];
-const quickIntegration = [...PROMISES.map((name) => `test/integration/${name}.test.ts`), releases];
-const isQuick =
-  !isWhole &&
-  !isRest &&
-  !process.argv
-    .slice(2)
-    .some((argument) => /(?:test|spec)\/|\.test\.ts|^--changed|^--project/.test(argument));
+const isAsked = (pattern: RegExp) => process.argv.slice(2).some((argument) => pattern.test(argument));
+const namesTests = isAsked(/(?:test|spec)[/\\]|\.test\.ts|^--project/);
+const isChanged = isAsked(/^--changed/);
 
-/** `--changed` runs the affected unit tests, but only those server tests that were edited: nearly all of them import every file. */
-const isChanged = process.argv.some((argument) => argument.startsWith("--changed"));
-const EDITED = isChanged
-  ? execFileSync("git", ["status", "--porcelain"], { encoding: "utf8" }).match(/test\/\S+\.test\.ts$/gm)
-  : null;
-
-/** With `--changed`, keeps only the edited test files in these folders. */
-function chosen(files: readonly string[], ...folders: readonly string[]): string[] {
-  if (!isChanged) return [...files];
-  return (EDITED ?? []).filter((file) => folders.some((folder) => file.startsWith(`test/${folder}/`)));
+/** `--changed` runs the affected unit tests, but of the others only those that were edited: nearly all of them import every file. */
+function editedIn(folders: readonly string[]): string[] {
+  const status = execFileSync("git", ["status", "--porcelain", "-uall", ...folders], { encoding: "utf8" });
+  return status.match(/\S+\.test\.ts$/gm) ?? [];
 }
-
-/** Nothing is left in the system's temporary folder. */
-const leavesNothing = "test/harness/leave-nothing.ts";
 
 const common = {
   // What tests import, and the processes that they start, run from build/.
-  globalSetup: [leavesNothing, "scripts/build-before-tests.mjs"],
+  globalSetup: ["scripts/build-before-tests.mjs", "test/harness/leave-nothing.ts"],
   // Tests leave no state in their process, and reloading the library would take longer than most of them.
   isolate: false,
   setupFiles: ["test/harness/seed-properties.ts", "test/harness/forget-warnings.ts"],
+  maxConcurrency: 4,
 };
 
 /** The other end of the peer range: `npm run matrix`. */
@@ -75,10 +51,10 @@ const alias: Record<string, string> =
   process.env["HOLDFAST_TEST_IOREDIS"] === "5" ? { ioredis: "ioredis5" } : {};
 
 const root = fileURLToPath(new URL(".", import.meta.url));
-const SOURCES = join(root, "src");
-/** These reload the library or mock its dependencies. The last one runs before anything is compiled. */
-const NEEDS_SOURCES = /\/(?:(?:errors|fake-timers|memory-mode|mocked-client)\.test|leave-nothing)\.ts/;
-const SPEC = join(root, "spec");
+const isIn = (folder: string, file: string) => !relative(join(root, folder), file).startsWith("..");
+/** A test that reloads the library, or mocks what it imports. */
+const reloads = (file: string) =>
+  file.endsWith(".test.ts") && /\bvi\.(?:resetModules|mock|doMock)\(/.test(readFileSync(file, "utf8"));
 
 /**
  * Resolves imports of src/ to build/tested/ (scripts/build-tested.mjs). `--changed`, watch mode and the ioredis alias need the
@@ -88,78 +64,58 @@ const compiled: Plugin = {
   name: "compiled-sources",
   enforce: "pre",
   resolveId(source, importer = "") {
-    const needsSources =
-      importer.startsWith(SOURCES) || importer.startsWith(SPEC) || NEEDS_SOURCES.test(importer);
-    if (!source.startsWith(".") || needsSources) return null;
     const file = resolve(dirname(importer), source);
-    if (!file.startsWith(SOURCES) || !file.endsWith(".ts")) return null;
+    if (!source.startsWith(".") || !file.endsWith(".ts") || !isIn("src", file)) return null;
+    if (!isIn("test", importer) || reloads(importer)) return null;
     return join(root, "build", "tested", relative(root, file)).replace(/\.ts$/, ".js");
   },
 };
 const isCompiled = !isChanged && process.argv.includes("run") && Object.keys(alias).length === 0;
 
-export default defineConfig({
-  resolve: { alias },
-  plugins: isCompiled ? [compiled] : [],
-  test: {
-    server: { deps: { external: [/\/build\//] } },
-    pool: "forks",
-    // The library promises no unhandled rejections, so one fails the run.
-    dangerouslyIgnoreUnhandledErrors: false,
-    reporters: ["default", new SummaryReporter(SEED)],
-    // Only catches hangs: a slow machine must not fail a test.
-    testTimeout: 300_000,
-    hookTimeout: 180_000,
-    // Most tests wait for an expiry or a restart, so there are more workers than processors.
-    maxWorkers: isQuick ? 6 : 4,
-    sequence: { sequencer: WaitingFirst },
-    projects: [
-      {
-        extends: true,
-        test: {
-          name: "unit",
-          include: [isRest ? judge : "test/**/*.test.ts"],
-          exclude: [contract, integration, chaos, releases, ...(isQuick ? [judge] : [])],
-          ...common,
-          setupFiles: [...common.setupFiles, "test/harness/step-aside.ts"],
+export default defineConfig(({ mode }) => {
+  const isWhole = mode === "all";
+  const isQuick = !isWhole && !namesTests;
+  const lacksServer = isQuick && findServer() === undefined;
+  const filesOf = (name: string, folders: readonly string[]) => {
+    if (isChanged) return editedIn(folders);
+    return isQuick && (name !== "contract" || lacksServer) ? [] : testsIn(folders);
+  };
+  const notes = lacksServer ? ["not run: test/contract, which needs redis-server or valkey-server"] : [];
+  return {
+    resolve: { alias },
+    plugins: isCompiled ? [compiled] : [],
+    test: {
+      server: { deps: { external: [/\/build\//] } },
+      pool: "forks",
+      env: { HOLDFAST_TESTS: isWhole ? "all" : "" },
+      tags: [{ name: "slow", description: "Computes for more than about a third of a second." }],
+      ...(isQuick && { tagsFilter: ["!slow"] }),
+      // The library promises no unhandled rejections, so one fails the run.
+      dangerouslyIgnoreUnhandledErrors: false,
+      reporters: ["default", new SummaryReporter(SEED, notes)],
+      // Only catches hangs: a slow machine must not fail a test.
+      testTimeout: 300_000,
+      hookTimeout: 180_000,
+      // Tests on real servers wait for restarts and expiries, so there are more workers than processors.
+      maxWorkers: isQuick ? 3 : 4,
+      sequence: { sequencer: WaitingFirst },
+      projects: [
+        {
+          extends: true,
+          test: {
+            name: "unit",
+            include: testsIn(["test"]),
+            exclude: testsIn(Object.values(FOLDERS).flat()),
+            ...common,
+          },
         },
-      },
-      {
-        extends: true,
-        test: {
-          name: "contract",
-          include: chosen(isRest ? [] : [contract], "contract"),
-          ...common,
-          maxConcurrency: 4,
-        },
-      },
-      {
-        extends: true,
-        test: {
-          name: "integration",
-          include: chosen(
-            isQuick ? quickIntegration : [integration, releases],
-            "integration",
-            "releases/servers",
-          ),
-          ...(isRest && { exclude: quickIntegration }),
-          ...common,
-        },
-      },
-      {
-        extends: true,
-        test: {
-          name: "chaos",
-          include: chosen(isQuick ? ["test/chaos/scenarios.test.ts"] : [chaos], "chaos"),
-          ...common,
-          maxConcurrency: 4,
-        },
-      },
-      {
-        extends: true,
+        ...Object.entries(FOLDERS).map(([name, folders]) => ({
+          extends: true as const,
+          test: { name, include: filesOf(name, folders), ...common },
+        })),
         // They read and import the sources, so they need no build.
-        test: { name: "proofs", include: isQuick ? [] : [proofs], isolate: false },
-      },
-    ],
-  },
+        { extends: true, test: { name: "proofs", include: filesOf("proofs", ["spec"]), isolate: false } },
+      ],
+    },
+  };
 });

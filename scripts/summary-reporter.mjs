@@ -3,7 +3,7 @@
 
 import process from "node:process";
 
-/** @import { Reporter, TestCase, TestModule } from "vitest/node" */
+/** @import { Reporter, TestCase, TestModule, Vitest } from "vitest/node" */
 
 const SLOWEST = 10;
 
@@ -11,10 +11,22 @@ const SLOWEST = 10;
 export default class SummaryReporter {
   #startedAt = 0;
   #seed;
+  #notes;
+  /** @type {Vitest | undefined} */
+  #vitest;
 
-  /** @param {number} seed */
-  constructor(seed) {
+  /**
+   * @param {number} seed
+   * @param {readonly string[]} notes what the configuration has left out
+   */
+  constructor(seed, notes = []) {
     this.#seed = seed;
+    this.#notes = notes;
+  }
+
+  /** @param {Vitest} vitest */
+  onInit(vitest) {
+    this.#vitest = vitest;
   }
 
   onTestRunStart() {
@@ -27,15 +39,18 @@ export default class SummaryReporter {
    */
   onTestRunEnd(modules, unhandledErrors) {
     const counts = { passed: 0, failed: 0, skipped: 0, pending: 0 };
-    const reasons = new Set();
+    const reasons = new Set(this.#notes);
+    const isFiltered = this.#vitest?.config.tagsFilter !== undefined;
+    let ofOtherTiers = 0;
     /** @type {string[]} */
     const flaky = [];
     /** @type {string[]} */
     const failures = [];
     for (const module of modules) {
       for (const test of module.children.allTests()) {
-        counts[test.result().state] += 1;
         const reason = reasonOf(test);
+        if (isFiltered && test.options.mode === "skip" && reason === undefined) ofOtherTiers += 1;
+        else counts[test.result().state] += 1;
         if (reason !== undefined) reasons.add(reason);
         if (test.result().state === "failed") failures.push(failureOf(test));
         if (test.diagnostic()?.flaky === true)
@@ -46,6 +61,7 @@ export default class SummaryReporter {
     if (flaky.length > 0) process.exitCode = 1;
 
     const parts = [`${counts.passed} passed`, `${counts.failed} failed`, `${counts.skipped} skipped`];
+    if (ofOtherTiers > 0) parts.push(`${ofOtherTiers} in another tier`);
     if (counts.pending > 0) parts.push(`${counts.pending} not run`);
     if (broken > 0) parts.push(`${plural(broken, "file")} could not be loaded`);
     if (unhandledErrors.length > 0) parts.push(plural(unhandledErrors.length, "unhandled error"));

@@ -5,14 +5,11 @@ import { BaseSequencer } from "vitest/node";
 
 /** @import { TestSpecification } from "vitest/node" */
 
-/** Each takes minutes with `npm run test:all`. */
-const LONGEST =
-  /chaos\/scenarios|integration\/(?:cluster|faults|lease-outlives|scripts)\.test|lab\/sim\/(?:variants|simulation|swarm)\.test/;
-/** Names of projects. */
-const ORDER = ["integration", "contract", "unit", "proofs"];
+/** The projects with real servers. */
+const WAITING = new Set(["contract", "integration", "releases"]);
 
 /** @param {TestSpecification} file */
-const rankOf = ({ moduleId, project }) => (LONGEST.test(moduleId) ? -1 : ORDER.indexOf(project.name));
+const rankOf = ({ project }) => (WAITING.has(project.name) ? 0 : 1);
 
 export default class WaitingFirst extends BaseSequencer {
   /**

@@ -9,41 +9,16 @@ import { RealWorld } from "../../src/lab/chaos/real/real-world.ts";
 import { runIn } from "../../src/lab/chaos/run/runner.ts";
 import type { Scenario } from "../../src/lab/chaos/definition/scenario.ts";
 import { SCENARIOS } from "../../src/lab/chaos/scenarios/index.ts";
-import { isRest, isWhole } from "../harness/extent.ts";
 import { SEED as TEST_SEED } from "../harness/seed.ts";
 import { play } from "./play.ts";
 import { MISSING_MS, Verdicts } from "./verdicts.ts";
 
 const SEED = process.env["HOLDFAST_CHAOS_SEED"] ?? String(TEST_SEED);
 
-/** One for each kind of fault is enough for `npm test`. `test:rest` plays the others. */
-const QUICK = [
-  "two-of-five-killed",
-  "restart-empty",
-  "power-loss",
-  "paused-majority",
-  "out-of-memory",
-  "failover-behind-an-address",
-  "cut-from-a-majority",
-  "replies-dropped",
-  "different-views",
-  "clock-there-and-back",
-  "stopped-with-replies-on-the-way",
-  "holder-killed",
-  "sentinel-primary-isolated",
-];
-const CHOSEN = SCENARIOS.filter(
-  ({ name }) => isWhole || (isRest ? !QUICK.includes(name) : QUICK.includes(name)),
-);
-
-test("every scenario selected for `npm test` exists in the catalogue", () => {
-  expect(QUICK.filter((name) => !SCENARIOS.some((scenario) => scenario.name === name))).toEqual([]);
-});
-
 const verdicts = new Verdicts();
 
 describe(`scenarios (seed ${SEED})`, () => {
-  for (const scenario of CHOSEN) {
+  for (const scenario of SCENARIOS) {
     const obstacle = obstacleTo(scenario);
     const name = obstacle === undefined ? scenario.name : `${scenario.name} (not run: ${obstacle})`;
     const kinds = scenario.steps.map(({ fault }) => fault.do).filter((kind) => !REPAIRS.has(kind));
@@ -57,7 +32,7 @@ describe(`scenarios (seed ${SEED})`, () => {
   }
 });
 
-test(`each kind of fault in ${CHOSEN.length} scenarios was judged`, { timeout: MISSING_MS }, async () => {
+test(`each kind of fault in ${SCENARIOS.length} scenarios was judged`, { timeout: MISSING_MS }, async () => {
   expect(await verdicts.missing()).toEqual({});
 });
 

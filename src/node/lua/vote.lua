@@ -2,7 +2,7 @@
   VOTE runs a batch of independent requests (acquire, extend, release, leave, stay), and answers each.
 
   Kernel: S1 to S3 hang on this file (docs/audit.md). Rules such as N1 are those of docs/algorithm.md.
-  node-state.ts has the same rules; test/integration/scripts.test.ts compares the two.
+  node-state.ts has the same rules; test/contract/scripts.test.ts compares the two.
 
   KEYS
     1     the marker, which describes the node's incarnation: the time since its last data loss

@@ -1,6 +1,6 @@
 /**
  * The rules of a node as a pure state machine, for memory mode and the simulation.
- * lua/vote.lua has the same rules; test/integration/scripts.test.ts compares the two.
+ * lua/vote.lua has the same rules; test/contract/scripts.test.ts compares the two.
  * Kernel: S1 to S3 hang on this file in memory mode (docs/audit.md).
  */
 import { assert } from "../../assert.ts";

@@ -1,4 +1,4 @@
-/** Claims and reservations on one node (Q9). integration/scripts.test.ts checks that the Lua agrees. */
+/** Claims and reservations on one node (Q9). contract/scripts.test.ts checks that the Lua agrees. */
 import { beforeEach, describe, expect, test } from "vitest";
 
 import { waiterName } from "../../../../src/node/client-name.ts";

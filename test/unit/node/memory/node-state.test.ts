@@ -1,4 +1,4 @@
-/** Each rule of a node. integration/scripts.test.ts checks that the Lua agrees. */
+/** Each rule of a node. contract/scripts.test.ts checks that the Lua agrees. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 

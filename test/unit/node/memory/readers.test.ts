@@ -1,4 +1,4 @@
-/** Each rule of shared keys (J1–J7). integration/scripts.test.ts checks that the Lua agrees. */
+/** Each rule of shared keys (J1–J7). contract/scripts.test.ts checks that the Lua agrees. */
 import { beforeEach, describe, expect, test } from "vitest";
 
 import { waiterName } from "../../../../src/node/client-name.ts";

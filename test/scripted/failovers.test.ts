@@ -1,12 +1,12 @@
 /** P1 to P5: the production code through failovers in which the old primary keeps its clients and accepts their writes. */
 import { describe, expect, test, vi } from "vitest";
 
-import type { Lease } from "../../../../src/index.ts";
-import { type Client, Simulation, type SimLockerOptions } from "../../../../src/lab/sim/index.ts";
-import { SimReplicaSet } from "../../../../src/lab/sim/replica-set.ts";
-import type { SimServer } from "../../../../src/lab/sim/server.ts";
-import { extent } from "../../../harness/extent.ts";
-import { SEED } from "../../../harness/seed.ts";
+import type { Lease } from "../../src/index.ts";
+import { type Client, Simulation, type SimLockerOptions } from "../../src/lab/sim/index.ts";
+import { SimReplicaSet } from "../../src/lab/sim/replica-set.ts";
+import type { SimServer } from "../../src/lab/sim/server.ts";
+import { extent } from "../harness/extent.ts";
+import { SEED } from "../harness/seed.ts";
 
 const { BY_ADDRESS, BY_SENTINEL } = SimReplicaSet;
 const TTL_MS = 1_000;
@@ -25,9 +25,9 @@ async function site(name: string, seed: string | number = name) {
     simulation.start(process, { ...options, knows: [name], ...more });
   const judged = (lease: Lease): Lease => {
     if (leases.some((other) => other.isHeld()))
-      violations.push(`two holders at ${simulation.clock.now()} ms`);
+      violations.push(`S1: two holders at ${simulation.clock.now()} ms`);
     if (lease.fence <= (leases.at(-1)?.fence ?? 0))
-      violations.push(`no larger fence at ${simulation.clock.now()} ms`);
+      violations.push(`S2: no larger fence at ${simulation.clock.now()} ms`);
     leases.push(lease);
     return lease;
   };
@@ -44,6 +44,10 @@ async function site(name: string, seed: string | number = name) {
   return { simulation, set, a, b, first, leases, violations, start, acquire, take, nameAll };
 }
 
+function expectNone(violations: readonly string[]): void {
+  expect(violations, violations[0]).toEqual([]);
+}
+
 function detailOf({ locker }: Client): string | undefined {
   return locker.nodes()[0]?.detail;
 }
@@ -56,7 +60,8 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("failover discovered by %s", (name) => 
     nameAll(b, 1);
     const switchedAt = simulation.clock.now();
     await take(start("second"));
-    expect([lease.signal.aborted, violations]).toEqual([true, []]);
+    expectNone(violations);
+    expect(lease.signal.aborted).toBe(true);
     const pauseMs = QUARANTINE_MS + (name === BY_ADDRESS ? MOVE_MS : 0);
     expect(simulation.clock.now() - switchedAt).toBeLessThan(pauseMs + 1_500);
   });
@@ -70,7 +75,7 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("failover discovered by %s", (name) => 
     nameAll(b, 1);
     await take(start("second", { addressMoveMs: 0 }));
     await simulation.pass(3_000);
-    expect(violations).toEqual([]);
+    expectNone(violations);
     expect(detailOf(first)).toMatch(/^no mandate: (0 of 3 Sentinels name n1:6379|a new connection)/);
   });
 
@@ -83,7 +88,7 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("failover discovered by %s", (name) => 
     for (const other of [b, ...set.sentinels]) simulation.network.cut("first", other.name);
     nameAll(b, 1);
     await take(start("second"));
-    expect(violations).toEqual([]);
+    expectNone(violations);
   });
 
   test("a client that learns of a failover late neither restarts the quarantine nor ends existing leases", async () => {
@@ -168,7 +173,8 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("failover discovered by %s", (name) => 
       isOver = true;
       await simulation.pass(90_000);
       await take(start("last"));
-      expect([violations, leases.length > 1]).toEqual([[], true]);
+      expectNone(violations);
+      expect(leases.length).toBeGreaterThan(1);
     },
   );
 });
@@ -230,7 +236,7 @@ describe("with Sentinels", () => {
     for (const { name } of set.sentinels) simulation.network.cut("second", name);
     nameAll(a, 2);
     await take(start("third"));
-    expect(violations).toEqual([]);
+    expectNone(violations);
   });
 
   test("locking resumes once a majority of Sentinels is back", async () => {
@@ -284,7 +290,7 @@ describe("behind an address", () => {
     set.addressed = b;
     simulation.network.cut("first", b.name);
     await simulation.run(next);
-    expect(violations).toEqual([]);
+    expectNone(violations);
   });
 
   test("an idle client still confirms its primary after the old one has freed its backlog (P1)", async () => {
@@ -296,7 +302,7 @@ describe("behind an address", () => {
     await simulation.pass(20_000);
     void acquire(first).catch(() => {});
     await simulation.pass(3_000);
-    expect(violations).toEqual([]);
+    expectNone(violations);
   });
 
   test("stays exclusive if a server gets its first replica and fails over while a client is paused (P1)", async () => {
@@ -316,6 +322,6 @@ describe("behind an address", () => {
     nameAll(b, 1);
     await take(start("second"));
     await simulation.pass(6_000);
-    expect(violations).toEqual([]);
+    expectNone(violations);
   });
 });

@@ -1,10 +1,10 @@
 /** Minimal reproductions of failures found on real servers. Each failed before the rule that it names was changed. */
 import { describe, expect, it, vi } from "vitest";
 
-import { ADMIT } from "../../../../src/fleet/scripts/node-scripts.ts";
-import type { Lease } from "../../../../src/index.ts";
-import { CALM, type Client, Simulation, type SimLockerOptions } from "../../../../src/lab/sim/index.ts";
-import { extent } from "../../../harness/extent.ts";
+import { ADMIT } from "../../src/fleet/scripts/node-scripts.ts";
+import type { Lease } from "../../src/index.ts";
+import { CALM, type Client, Simulation, type SimLockerOptions } from "../../src/lab/sim/index.ts";
+import { extent } from "../harness/extent.ts";
 
 const TTL_MS = 2_000;
 const FENCE_TTL_MS = 2 * TTL_MS;

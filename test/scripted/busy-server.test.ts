@@ -1,9 +1,9 @@
 /** An overloaded server replies late, but must not be treated as dead. */
 import { expect, test } from "vitest";
 
-import { CALM } from "../../../../src/lab/sim/index.ts";
+import { CALM } from "../../src/lab/sim/index.ts";
 
-import { client, NODE_TIMEOUT_MS, TTL_MS, world } from "../../support/sim-world.ts";
+import { client, NODE_TIMEOUT_MS, TTL_MS, world } from "../unit/support/sim-world.ts";
 
 test("a lease survives an overloaded server whose replies exceed the node timeout", async () => {
   const here = await world("a b", { clockWindowMs: 0 }, 1);

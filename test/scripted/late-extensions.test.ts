@@ -1,8 +1,8 @@
 /** C8, N8: servers that are too busy to read requests in time. */
 import { expect, test } from "vitest";
 
-import type { HoldfastEvent } from "../../../../src/index.ts";
-import { client, TTL_MS, world } from "../../support/sim-world.ts";
+import type { HoldfastEvent } from "../../src/index.ts";
+import { client, TTL_MS, world } from "../unit/support/sim-world.ts";
 
 const KEYS = 500;
 

@@ -83,7 +83,8 @@ class Site {
 
   /** The rival must have had his lease too, or the replay has missed its moment. */
   expectOneHolderAtATime(): void {
-    expect({ leases: this.leases.length, overlapMs: this.overlapMs }).toEqual({ leases: 2, overlapMs: 0 });
+    expect(this.overlapMs, "S1: two holders").toBe(0);
+    expect(this.leases).toHaveLength(2);
   }
 }
 

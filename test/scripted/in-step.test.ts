@@ -1,10 +1,10 @@
 /** K3: one request extends many leases, and the failure of one does not affect the others. */
 import { expect, test } from "vitest";
 
-import { VOTE } from "../../../../src/fleet/scripts/node-scripts.ts";
-import type { Lease } from "../../../../src/index.ts";
-import { controlOf } from "../../../../src/lease/lease.ts";
-import { client, reasonOf, timed, TTL_MS, type World, world } from "../../support/sim-world.ts";
+import { VOTE } from "../../src/fleet/scripts/node-scripts.ts";
+import type { Lease } from "../../src/index.ts";
+import { controlOf } from "../../src/lease/lease.ts";
+import { client, reasonOf, timed, TTL_MS, type World, world } from "../unit/support/sim-world.ts";
 
 const LEASES = 50;
 /** For nodes that answer after 300 ms. */

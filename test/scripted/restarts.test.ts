@@ -1,9 +1,9 @@
 /** E4, K4: what becomes of a quorum's leases when its servers restart. */
 import { describe, expect, test } from "vitest";
 
-import type { Lease } from "../../../../src/index.ts";
-import { Simulation } from "../../../../src/lab/sim/index.ts";
-import type { SimServer } from "../../../../src/lab/sim/server.ts";
+import type { Lease } from "../../src/index.ts";
+import { Simulation } from "../../src/lab/sim/index.ts";
+import type { SimServer } from "../../src/lab/sim/server.ts";
 
 const TTL_MS = 10_000;
 /** The longest reconnect delay, and the rounds that restore a lock. */

@@ -45,7 +45,7 @@ function check(declarations: string) {
   writeFileSync(tsconfig, JSON.stringify({ compilerOptions: { strict: true, types: [], lib: ["es5"] } }));
   writeFileSync(
     config,
-    `import config from "${new URL("../../../typedoc.config.mjs", import.meta.url).href}";
+    `import config from "${new URL("../../typedoc.config.mjs", import.meta.url).href}";
     export default { ...config, ...${JSON.stringify(changes)} };`,
   );
   const { status, stdout, stderr } = spawnSync(

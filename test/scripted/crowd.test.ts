@@ -1,7 +1,7 @@
 /** Many lockers ask for one key at the same moment. */
 import { expect, test } from "vitest";
 
-import { world, type World } from "../../support/sim-world.ts";
+import { world, type World } from "../unit/support/sim-world.ts";
 
 /** Lockers connected to three servers on which each request takes time. */
 async function crowd(lockers: number): Promise<World> {

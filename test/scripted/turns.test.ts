@@ -1,11 +1,11 @@
 /** L8, Q9: clients at uneven distances take turns, in simulated time. */
 import { describe, expect, test } from "vitest";
 
-import { stalledCalls, starvedCalls, type TimedCall } from "../../../../src/lab/history/overtaking.ts";
-import { type Client, Simulation } from "../../../../src/lab/sim/simulation.ts";
-import { CONTESTS, HOLD_MS_MAX, type Rival, runTurns, turnsPlanOf } from "../../../../src/lab/sim/turns.ts";
-import { extent } from "../../../harness/extent.ts";
-import { SEED } from "../../../harness/seed.ts";
+import { stalledCalls, starvedCalls, type TimedCall } from "../../src/lab/history/overtaking.ts";
+import { type Client, Simulation } from "../../src/lab/sim/simulation.ts";
+import { CONTESTS, HOLD_MS_MAX, type Rival, runTurns, turnsPlanOf } from "../../src/lab/sim/turns.ts";
+import { extent } from "../harness/extent.ts";
+import { SEED } from "../harness/seed.ts";
 
 function rival(roundTripsMs: readonly number[], more: Partial<Rival> = {}): Rival {
   return {

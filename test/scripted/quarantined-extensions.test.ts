@@ -1,9 +1,9 @@
 /** E4: a lock that ends on the old primary while that still has a mandate must not continue on the new one. */
 import { expect, test } from "vitest";
 
-import type { Lease, Locker } from "../../../../src/index.ts";
-import { Simulation } from "../../../../src/lab/sim/index.ts";
-import { SimReplicaSet } from "../../../../src/lab/sim/replica-set.ts";
+import type { Lease, Locker } from "../../src/index.ts";
+import { Simulation } from "../../src/lab/sim/index.ts";
+import { SimReplicaSet } from "../../src/lab/sim/replica-set.ts";
 
 const [TTL_MS, LONG_MS] = [1_000, 4_000];
 
@@ -36,6 +36,7 @@ test.each(Object.entries(WAYS))(
 
     const prolonged = prolong(lease, holder).catch(() => lease);
     const other = await simulation.run(rival.acquire("k", { waitMs: TTL_MS }));
-    expect([other.isHeld(), (await simulation.run(prolonged)).isHeld()]).toEqual([true, false]);
+    expect(other.isHeld()).toBe(true);
+    expect((await simulation.run(prolonged)).isHeld(), "S1: two holders").toBe(false);
   },
 );

@@ -1,8 +1,15 @@
 /** Hung nodes cost contenders only a few round trips, while a consistently slow node is waited for. */
 import { describe, expect, test } from "vitest";
 
-import { extent, isWhole } from "../../../harness/extent.ts";
-import { client, NODE_TIMEOUT_MS, ROUND_TRIP_MS, timed, type World, world } from "../../support/sim-world.ts";
+import { extent, isWhole } from "../harness/extent.ts";
+import {
+  client,
+  NODE_TIMEOUT_MS,
+  ROUND_TRIP_MS,
+  timed,
+  type World,
+  world,
+} from "../unit/support/sim-world.ts";
 
 const SEEDS = extent(4, 20);
 

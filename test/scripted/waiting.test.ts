@@ -7,7 +7,7 @@ import {
   type Lease,
   LockerClosedError,
   QuorumUnreachableError,
-} from "../../../../src/index.ts";
+} from "../../src/index.ts";
 import {
   client,
   NODE_TIMEOUT_MS,
@@ -18,7 +18,7 @@ import {
   TTL_MS,
   type World,
   world,
-} from "../../support/sim-world.ts";
+} from "../unit/support/sim-world.ts";
 
 /** The longest time between two polls of a waiter. */
 const RECHECK_MS_MAX = 750;

@@ -1,10 +1,10 @@
 /** Attempts on a key are rate-limited whatever the nodes reply or the retry strategy returns, and errors give the cause. */
 import { describe, expect, test } from "vitest";
 
-import { QuorumUnreachableError } from "../../../../src/index.ts";
-import type { SimLockerOptions, SimServer } from "../../../../src/lab/sim/index.ts";
-import { extent } from "../../../harness/extent.ts";
-import { client, reasonOf, TTL_MS, type World, world } from "../../support/sim-world.ts";
+import { QuorumUnreachableError } from "../../src/index.ts";
+import type { SimLockerOptions, SimServer } from "../../src/lab/sim/index.ts";
+import { extent } from "../harness/extent.ts";
+import { client, reasonOf, TTL_MS, type World, world } from "../unit/support/sim-world.ts";
 
 const HOUR_MS = 3_600_000;
 const WAIT_MS = extent(2_000, 4_000);

@@ -1,9 +1,9 @@
 /** C6: `extend()` with one late request for some servers, in every state of the servers, against the same call on time. */
 import { expect, test } from "vitest";
 
-import { type Lease, LeaseLostError } from "../../../../src/index.ts";
-import { extent } from "../../../harness/extent.ts";
-import { fleets, leaseOn, NODE_TIMEOUT_MS, SLOW_REPLY_MS } from "../../support/fleet-states.ts";
+import { type Lease, LeaseLostError } from "../../src/index.ts";
+import { extent } from "../harness/extent.ts";
+import { fleets, leaseOn, NODE_TIMEOUT_MS, SLOW_REPLY_MS } from "../unit/support/fleet-states.ts";
 
 /** "extended", the cause of the loss, or the name of another error. */
 function outcomeOf(lease: Lease): Promise<string> {

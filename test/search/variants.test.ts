@@ -1,11 +1,11 @@
 /** Every promise holds in every variant of the swarm. */
 import { beforeEach, describe, expect, test, vi } from "vitest";
 
-import { withVariants, VARIANTS, type Variant } from "../../../../src/lab/sim/variants.ts";
-import { drawPlan } from "../../../../src/lab/sim/plan.ts";
-import { Prng } from "../../../../src/lab/sim/prng.ts";
-import { runSeed } from "../../../../src/lab/sim/swarm.ts";
-import { extent, isWhole } from "../../../harness/extent.ts";
+import { withVariants, VARIANTS, type Variant } from "../../src/lab/sim/variants.ts";
+import { drawPlan } from "../../src/lab/sim/plan.ts";
+import { Prng } from "../../src/lab/sim/prng.ts";
+import { runSeed } from "../../src/lab/sim/swarm.ts";
+import { extent, isWhole } from "../harness/extent.ts";
 
 // Some observers throw on purpose.
 beforeEach(() => {

@@ -1,11 +1,11 @@
 /** Runs whole simulations. A failure prints the command that replays it. */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 
-import { TRAITS } from "../../../../src/lab/sim/plan.ts";
-import { runSeed } from "../../../../src/lab/sim/swarm.ts";
-import { Server } from "../../../../src/redis/server.ts";
-import { extent } from "../../../harness/extent.ts";
-import { SEED } from "../../../harness/seed.ts";
+import { TRAITS } from "../../src/lab/sim/plan.ts";
+import { runSeed } from "../../src/lab/sim/swarm.ts";
+import { Server } from "../../src/redis/server.ts";
+import { extent } from "../harness/extent.ts";
+import { SEED } from "../harness/seed.ts";
 
 // Some observers throw on purpose.
 beforeEach(() => {

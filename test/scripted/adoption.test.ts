@@ -1,9 +1,9 @@
 /** H1: a lease moves between processes while nodes die, hang or restart empty, and other clients contend for it. */
 import { expect, test } from "vitest";
 
-import type { Lease, LeaseToken } from "../../../../src/index.ts";
-import { type Client, Simulation } from "../../../../src/lab/sim/index.ts";
-import { extent } from "../../../harness/extent.ts";
+import type { Lease, LeaseToken } from "../../src/index.ts";
+import { type Client, Simulation } from "../../src/lab/sim/index.ts";
+import { extent } from "../harness/extent.ts";
 
 const TTL_MS = 2_000;
 

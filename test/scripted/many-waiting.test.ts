@@ -1,8 +1,8 @@
 /** Q5: a process that waits for hundreds of keys polls them in batches. */
 import { beforeEach, describe, expect, test } from "vitest";
 
-import { type Lease, LockerClosedError } from "../../../../src/index.ts";
-import { client, TTL_MS, type World, world } from "../../support/sim-world.ts";
+import { type Lease, LockerClosedError } from "../../src/index.ts";
+import { client, TTL_MS, type World, world } from "../unit/support/sim-world.ts";
 
 const KEYS = Array.from({ length: 600 }, (_, index) => `k${index}`);
 /** A round begins every 500 ms, and asks for 500 keys in 50 ms. */

@@ -7,7 +7,7 @@ import { join, resolve } from "node:path";
 
 import { expect, onTestFinished, test } from "vitest";
 
-import { CHECKS } from "../../../scripts/release-checks.mjs";
+import { CHECKS } from "../../scripts/release-checks.mjs";
 
 function repository(commands: Record<string, string>) {
   const cwd = mkdtempSync(join(tmpdir(), "holdfast-release-"));
