@@ -4,6 +4,7 @@
  * lock stayed exclusive throughout.
  */
 import { waitForValue } from "../src/lab/chaos/machine/wait-for.ts";
+import { serversUnavailable } from "../src/lab/chaos/servers/redis-binary.ts";
 import { type RedisCluster, startRedisCluster } from "../src/lab/chaos/servers/redis-cluster.ts";
 import type { ServerNode } from "../src/lab/chaos/servers/server-node.ts";
 import { slotOf } from "../src/cluster/slots.ts";
@@ -13,6 +14,12 @@ import { createLocker, type Lease, type Locker } from "../src/index.ts";
 const KEY = "invoice:42";
 const TTL_MS = 2_000;
 const TIMEOUT_MS = 30_000;
+
+const obstacle = serversUnavailable();
+if (obstacle !== undefined) {
+  console.error(`A Redis Cluster cannot be simulated, and this demo can start no server: ${obstacle}`);
+  process.exit(1);
+}
 
 const timeline = new Timeline((text) => console.log(text), process.stdout.isTTY);
 const cluster = await startRedisCluster();

@@ -1,8 +1,10 @@
 #!/usr/bin/env node
-/** `npm run demo`: runs src/lab/demo from the sources. Exits with 0 only if every claim held. */
+/** `npm run demo`: runs src/lab/demo from the sources, on simulated servers if there is no real one. Exits with 0 only if every claim held. */
 import { handleBrokenPipes } from "../src/cli/output/broken-pipe.ts";
-import { demo } from "../src/lab/demo/demo.ts";
+import { serversUnavailable } from "../src/lab/chaos/servers/redis-binary.ts";
+import { demo, simulatedDemo } from "../src/lab/demo/demo.ts";
 
 handleBrokenPipes();
-const isFine = await demo((line) => console.log(line), process.stdout.isTTY);
+const run = serversUnavailable() === undefined ? demo : simulatedDemo;
+const isFine = await run((line) => console.log(line), process.stdout.isTTY);
 process.exitCode = isFine ? 0 : 1;

@@ -1,16 +1,17 @@
-/** The demo on real servers. */
+/** The demo, on real servers and without any. */
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { childrenOf, isRunning } from "./processes.ts";
 
 const DEMO = fileURLToPath(new URL("../../build/demo/main.js", import.meta.url));
+const CLUSTER_DEMO = fileURLToPath(new URL("../../build/demo/cluster.js", import.meta.url));
 const CLI = fileURLToPath(new URL("../../build/src/cli/main.js", import.meta.url));
 
 const withoutFigures = (text: string): string => text.replaceAll(/ *\d+(?:\.\d+)?/g, " 0");
@@ -34,9 +35,37 @@ test.concurrent.each([
   for (const line of shown) expect(withoutFigures(stdout)).toContain(line);
 });
 
+describe("without a server", () => {
+  const env = { ...process.env, PATH: "/nowhere", HOLDFAST_REDIS_SERVER: "" };
+
+  test.each([
+    ["npm run demo", [DEMO]],
+    ["holdfast demo --simulated", [CLI, "demo", "--simulated"]],
+  ])("%s shows the same quorum on simulated servers, and says so", async (_, args) => {
+    const { stdout } = await promisify(execFile)(process.execPath, args, { env });
+    const lines = stdout.trimEnd().split("\n");
+    expect(lines[0]).toContain("are simulated");
+    expect(lines.slice(-2)).toEqual([
+      "7 claims, every one held.",
+      "This ran on simulated servers, without the failover, which needs real ones.",
+    ]);
+    for (const line of shown) expect(withoutFigures(stdout)).toContain(line);
+  });
+
+  test.each([
+    ["holdfast demo", [CLI, "demo"], 69, "holdfast demo --simulated"],
+    ["npm run demo:cluster", [CLUSTER_DEMO], 1, "apt install redis-server"],
+  ])("%s stops with advice", async (_, args, code, advice) => {
+    await expect(promisify(execFile)(process.execPath, args, { env })).rejects.toMatchObject({
+      code,
+      stdout: "",
+      stderr: expect.stringContaining(advice) as string,
+    });
+  });
+});
+
 test("npm run demo:cluster passes all its checks", async () => {
-  const demo = fileURLToPath(new URL("../../build/demo/cluster.js", import.meta.url));
-  const { stdout } = await promisify(execFile)(process.execPath, [demo]);
+  const { stdout } = await promisify(execFile)(process.execPath, [CLUSTER_DEMO]);
   expect(stdout).toContain("4 claims, every one held.");
 });
 

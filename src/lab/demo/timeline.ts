@@ -5,19 +5,26 @@ const RED = 31;
 const DIM = 2;
 
 export class Timeline {
-  readonly #start = performance.now();
+  readonly #now: () => number;
+  readonly #start: number;
   readonly #write: (line: string) => void;
   readonly #isColoured: boolean;
   #failed = 0;
   #claims = 0;
 
-  constructor(write: (line: string) => void, isColoured: boolean) {
+  constructor(
+    write: (line: string) => void,
+    isColoured: boolean,
+    now: () => number = () => performance.now(),
+  ) {
+    this.#now = now;
+    this.#start = now();
     this.#write = write;
     this.#isColoured = isColoured;
   }
 
   say(who: string, what: string): void {
-    const seconds = ((performance.now() - this.#start) / 1_000).toFixed(3);
+    const seconds = ((this.#now() - this.#start) / 1_000).toFixed(3);
     this.#write(`${this.#paint(DIM, `${seconds.padStart(7)} s`)}  ${who.padEnd(10)} ${what}`);
   }
 

@@ -15,7 +15,7 @@ export function findRedisServer(): string {
   const found = onPath("redis-server") ?? onPath("valkey-server");
   if (found === undefined) {
     throw new Error(
-      "no redis-server or valkey-server found: install one (apt install redis-server, brew install redis), or name it in HOLDFAST_REDIS_SERVER; in a checkout of holdfast, `npm run setup` installs one",
+      "no redis-server or valkey-server found: install one (apt install redis-server, brew install redis), or name it in HOLDFAST_REDIS_SERVER; in a checkout of holdfast, `npm run setup` fetches one for its npm scripts",
     );
   }
   return found;
