@@ -19,15 +19,6 @@
  */
 
 /**
- * @param {string} text lines of JSON
- * @returns {Fact[]} in the order of time
- */
-export function parseFacts(text) {
-  const facts = text.split("\n").flatMap((line) => (line.trim() === "" ? [] : [JSON.parse(line)]));
-  return facts.sort((a, b) => a.at - b.at);
-}
-
-/**
  * @param {readonly Fact[]} facts
  * @returns {Lease[]}
  */

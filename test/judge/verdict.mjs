@@ -1,5 +1,5 @@
 /** Splits a history by object and checks each for linearizability. */
-import { parseFacts, deriveLeases } from "./leases.mjs";
+import { deriveLeases } from "./leases.mjs";
 import { lockOperations, semaphoreOperations, storeOperations, FREE } from "./locks.mjs";
 import {
   operationsPerHolder,
@@ -24,11 +24,10 @@ import { Refusal, findViolation } from "./search.mjs";
  */
 
 /**
- * @param {string} text a history, in lines of JSON
+ * @param {readonly Fact[]} facts in the order of time
  * @returns {Verdict}
  */
-export function judgeHistory(text) {
-  const facts = parseFacts(text);
+export function judgeHistory(facts) {
   const leases = deriveLeases(facts);
   const promises = facts.find(({ type }) => type === "promised")?.["promises"];
   const isPromised = (/** @type {string} */ promise) => promises === undefined || promises.includes(promise);

@@ -1,0 +1,67 @@
+/** The second judge reads a history however it was saved, and never passes what it could not read. */
+import { spawnSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { afterAll, expect, test } from "vitest";
+
+import { linesOf } from "../../src/lab/history/history.ts";
+import { DOCTORED } from "../unit/lab/history/histories.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "holdfast-judge-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+const BROKEN = linesOf(DOCTORED.S1.history);
+const WRITE = '{"at":1,"type":"write","op":"a","key":"k","fence":1,"isStored":true}\n';
+const utf16 = (text: string): Buffer => Buffer.from(`\uFEFF${text}`, "utf16le");
+
+function saved(name: string, content: string | Buffer): string {
+  writeFileSync(join(folder, name), content);
+  return name;
+}
+
+function judge(...paths: string[]) {
+  const program = join(import.meta.dirname, "main.mjs");
+  const { status, stdout, stderr } = spawnSync(process.execPath, [program, ...paths], {
+    cwd: folder,
+    encoding: "utf8",
+  });
+  return { status, stdout, stderr };
+}
+
+test.each<[string, (text: string) => string | Buffer]>([
+  ["a byte-order mark", (text) => `\uFEFF${text}`],
+  ["CRLF", (text) => text.replaceAll("\n", "\r\n")],
+  ["UTF-16", utf16],
+  ["big-endian UTF-16", (text) => utf16(text).swap16()],
+])("a history saved with %s gets the same verdict", (_, encoded) => {
+  const plain = judge(saved("run.jsonl", BROKEN));
+  expect([plain.status, plain.stdout]).toEqual([1, expect.stringContaining("S1 broken")]);
+  expect(judge(saved("run.jsonl", encoded(BROKEN)))).toEqual(plain);
+});
+
+test.each([
+  ["is empty", "", "it is empty"],
+  ["has only a byte-order mark and blank lines", "\uFEFF\r\n\r\n", "it is empty"],
+  ["is cut off", `${WRITE}\n${WRITE.slice(0, -5)}`, "line 3 is cut off, or is not JSON"],
+  ["is another log", `${WRITE}{"level":30}\n`, "line 2 is not an event of a history"],
+  ["has a null", "null\n", "line 1 is not an event of a history"],
+  ["has an event without its fields", '{"at":1,"type":"acquired"}\n', ""],
+  ["has only faults", '{"at":1,"type":"fault","fault":"kill","target":"n1"}\n', "no lease, vote or write"],
+])("a file that %s exits with 2, and is named", (_, content, reason) => {
+  const { status, stderr } = judge(saved("run.jsonl", content));
+  expect([status, stderr]).toEqual([2, expect.stringContaining(`not judged: run.jsonl: ${reason}`)]);
+});
+
+test.each([
+  ["missing.jsonl", "there is no such file"],
+  ["no-histories", "the folder has no .jsonl file"],
+  ["-", "it is empty"],
+])("%s exits with 2 beside a sound history, and with 1 beside a broken one", (path, reason) => {
+  mkdirSync(join(folder, "no-histories"), { recursive: true });
+  const stderr = `not judged: ${path}: ${reason}\n`;
+  expect(judge(saved("sound.jsonl", WRITE))).toMatchObject({ status: 0, stderr: "" });
+  expect(judge("sound.jsonl", path)).toMatchObject({ status: 2, stderr });
+  expect(judge(path, saved("broken.jsonl", BROKEN))).toMatchObject({ status: 1, stderr });
+});
