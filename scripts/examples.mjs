@@ -7,18 +7,23 @@ import { fileURLToPath } from "node:url";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
+const BLOCK = /```ts \[([\w/-]+\.ts)\]\n.*?```/gs;
+
+let blocks = 0;
 for (const page of readdirSync(`${root}docs`).filter((name) => name.endsWith(".md"))) {
   const before = readFileSync(`${root}docs/${page}`, "utf8");
-  const after = before.replaceAll(
-    /```ts \[([\w/-]+\.ts)\]\n.*?```/gs,
-    (_, name) => `\`\`\`ts [${name}]\n${shownOf(name)}\n\`\`\``,
-  );
+  blocks += before.match(BLOCK)?.length ?? 0;
+  const after = before.replaceAll(BLOCK, (_, name) => `\`\`\`ts [${name}]\n${shownOf(name)}\n\`\`\``);
   if (before === after) continue;
   if (!process.argv.includes("--check")) writeFileSync(`${root}docs/${page}`, after);
   else {
     console.error(`docs/${page} differs from examples/: run npm run docs:examples`);
     process.exitCode = 1;
   }
+}
+if (blocks === 0) {
+  console.error("no page in docs/ has a block that begins with ```ts [name], so nothing was compared");
+  process.exitCode = 1;
 }
 
 /** @param {string} name */

@@ -1,5 +1,5 @@
 // Checks spec/fence.pml with Spin: the fence rule in every interleaving of its scope, and two variants with a rule left
-// out, which must be refuted. Where spin or gcc is missing it says so and runs nothing.
+// out, which must be refuted. Where spin or gcc is missing it says so and exits with 2.
 
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
@@ -26,7 +26,7 @@ function main() {
     console.log(
       `spec: not run, since ${missing.join(" and ")} is not installed (Debian: apt-get install spin gcc)`,
     );
-    return 0;
+    return 2;
   }
   // Not in the system's temporary folder, where a killed run would leave it behind.
   mkdirSync(BUILD, { recursive: true });

@@ -146,7 +146,7 @@ async function main(size: number): Promise<number> {
     console.log(
       `not run: the PATH lacks ${missing.join(", ")}. conda-forge has them in etcd, kubernetes-server and kubernetes-client`,
     );
-    return 0;
+    return 2;
   }
   let isRight = true;
   for (const operation of ["rollout", "drain"] as const) {

@@ -116,7 +116,7 @@ const NPM = "npm install --no-audit --no-fund --prefer-offline --loglevel=error"
 await main(process.argv.slice(2));
 
 async function main(asked: readonly string[]): Promise<void> {
-  const unknown = asked.find((name) => PROJECTS[name] === undefined);
+  const unknown = asked.find((name) => !Object.hasOwn(PROJECTS, name));
   if (unknown !== undefined)
     throw new RangeError(`there is no project ${unknown}, only ${Object.keys(PROJECTS).join(", ")}`);
   const packed = makeScratch("packed");

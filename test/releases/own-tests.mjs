@@ -49,10 +49,13 @@ try {
   checkOut();
   const files = publicTests(await redirectEntries());
   const chosen = files.filter((file) => filters.length === 0 || filters.some((part) => file.includes(part)));
-  if (chosen.length === 0) throw new RangeError(`no test of ${release} matches ${filters.join(", ")}`);
+  const idle = filters.filter((part) => !chosen.some((file) => file.includes(part)));
+  if (chosen.length === 0 || idle.length > 0)
+    throw new RangeError(`no test of ${release} matches ${idle.join(", ")}`);
   const outcomes = await run(chosen);
   const listed = plan.differences.filter(({ file }) => chosen.includes(file) || !files.includes(file));
   const problems = problemsIn(outcomes, listed);
+  if (outcomes.every(({ status }) => status === "skipped")) problems.push("no test ran");
   const passed = outcomes.filter(({ status }) => status === "passed").length;
   console.log(
     `\n${release} on today's build: ${passed} of ${outcomes.length} tests in ${chosen.length} files passed`,
