@@ -1,6 +1,8 @@
 /**
  * Checks every interleaving of a small scope: fences are unique (S3) and grow (S2), and a release leaves no lock behind (S9). The
  * deliberately wrong protocols must fail. `npm run model` explores the full scope.
+ *
+ * @module-tag slow
  */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";

@@ -19,33 +19,39 @@ async function world(seed: string, nodes = 3) {
   return { simulation, a, b, c };
 }
 
-test("an adopter and another client never hold the lock at once under random faults, and fences increase", async () => {
-  const outcomes = { adopted: 0, lost: 0, unknown: 0 };
-  for (let seed = 1; seed <= extent(30, 150); seed++) {
-    const { simulation, a, b, c } = await world(`adopt ${seed}`, seed % 2 === 0 ? 3 : 5);
-    const { prng } = simulation;
-    const lease = await simulation.run(a.locker.acquire("k", { autoExtend: true }));
-    await simulation.pass(prng.between(0, TTL_MS));
-    const token: LeaseToken = await simulation.run(lease.detach());
-    for (const server of simulation.servers) {
-      const fate = prng.next();
-      if (fate < 0.15) server.kill();
-      else if (fate < 0.3) server.flush();
-      else if (fate < 0.4) server.pause();
-      if (fate < 0.1) server.start("nothing");
+test(
+  "an adopter and another client never hold the lock at once under random faults, and fences increase",
+  { tags: "slow" },
+  async () => {
+    const outcomes = { adopted: 0, lost: 0, unknown: 0 };
+    for (let seed = 1; seed <= extent(30, 150); seed++) {
+      const { simulation, a, b, c } = await world(`adopt ${seed}`, seed % 2 === 0 ? 3 : 5);
+      const { prng } = simulation;
+      const lease = await simulation.run(a.locker.acquire("k", { autoExtend: true }));
+      await simulation.pass(prng.between(0, TTL_MS));
+      const token: LeaseToken = await simulation.run(lease.detach());
+      for (const server of simulation.servers) {
+        const fate = prng.next();
+        if (fate < 0.15) server.kill();
+        else if (fate < 0.3) server.flush();
+        else if (fate < 0.4) server.pause();
+        if (fate < 0.1) server.start("nothing");
+      }
+      await simulation.pass(prng.between(0, 1.2 * TTL_MS));
+      const adopting = b.locker
+        .adopt(token, { autoExtend: prng.chance(0.5) })
+        .catch((error: unknown) => error);
+      const acquiring = c.locker.acquire("k", { waitMs: 4 * TTL_MS }).catch((error: unknown) => error);
+      const adopted = await simulation.run(adopting);
+      const overlap = setOfHolds(simulation, adopted, await simulation.run(acquiring));
+      expect(overlap, `seed ${seed}`).toBe(false);
+      outcomes[kindOf(adopted)]++;
+      await simulation.run(Promise.all([a, b, c].map(({ locker }) => locker.close())));
     }
-    await simulation.pass(prng.between(0, 1.2 * TTL_MS));
-    const adopting = b.locker.adopt(token, { autoExtend: prng.chance(0.5) }).catch((error: unknown) => error);
-    const acquiring = c.locker.acquire("k", { waitMs: 4 * TTL_MS }).catch((error: unknown) => error);
-    const adopted = await simulation.run(adopting);
-    const overlap = setOfHolds(simulation, adopted, await simulation.run(acquiring));
-    expect(overlap, `seed ${seed}`).toBe(false);
-    outcomes[kindOf(adopted)]++;
-    await simulation.run(Promise.all([a, b, c].map(({ locker }) => locker.close())));
-  }
-  // The test proves nothing unless all three outcomes occur.
-  for (const count of Object.values(outcomes)) expect(count).toBeGreaterThan(5);
-});
+    // The test proves nothing unless all three outcomes occur.
+    for (const count of Object.values(outcomes)) expect(count).toBeGreaterThan(5);
+  },
+);
 
 function kindOf(adopted: unknown): "adopted" | "lost" | "unknown" {
   if (isLease(adopted)) return "adopted";

@@ -1,4 +1,8 @@
-/** K7: close() ends the locker's timers, so no call of a lease may depend on one. */
+/**
+ * K7: close() ends the locker's timers, so no call of a lease may depend on one.
+ *
+ * @module-tag slow
+ */
 import { expect, test } from "vitest";
 
 import { extent } from "../harness/extent.ts";

@@ -1,4 +1,8 @@
-/** Many lockers ask for one key at the same moment. */
+/**
+ * Many lockers ask for one key at the same moment.
+ *
+ * @module-tag slow
+ */
 import { expect, test } from "vitest";
 
 import { world, type World } from "../unit/support/sim-world.ts";

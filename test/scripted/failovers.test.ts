@@ -137,6 +137,7 @@ describe.each([BY_SENTINEL, BY_ADDRESS])("failover discovered by %s", (name) => 
   const seeds = Array.from({ length: extent(10, 100) }, (_, index) => `${SEED}.${index}`);
   test.each(seeds)(
     "stays exclusive with increasing fences under random failovers, partitions and pauses, seed %s",
+    { tags: "slow" },
     async (seed) => {
       const { simulation, set, leases, violations, start, acquire, take } = await site(name, seed);
       const { network, servers } = simulation;

@@ -44,15 +44,20 @@ describe("first-use on nodes that were never admitted", () => {
     expect((await simulation.run(locker.attempt("k"))).outcome).toBe("acquired");
   });
 
-  test("with first-use, several clients can start on new nodes at the same time", async () => {
-    for (let seed = 0; seed < 50; seed++) {
-      const simulation = new Simulation({ seed: `together ${seed}`, nodes: 5 });
-      const clients = ["a", "b", "c"].map((name) => simulation.start(name, OPTIONS));
-      await simulation.run(Promise.all(clients.map(({ locker }) => locker.ready())), 2 * TTL_MS);
-      await simulation.pass(100);
-      for (const client of clients) await simulation.run(client.locker.using(client.process.name, () => {}));
-    }
-  });
+  test(
+    "with first-use, several clients can start on new nodes at the same time",
+    { tags: "slow" },
+    async () => {
+      for (let seed = 0; seed < 50; seed++) {
+        const simulation = new Simulation({ seed: `together ${seed}`, nodes: 5 });
+        const clients = ["a", "b", "c"].map((name) => simulation.start(name, OPTIONS));
+        await simulation.run(Promise.all(clients.map(({ locker }) => locker.ready())), 2 * TTL_MS);
+        await simulation.pass(100);
+        for (const client of clients)
+          await simulation.run(client.locker.using(client.process.name, () => {}));
+      }
+    },
+  );
 
   test("first-use doesn't skip the quarantine while a node is unreachable", async () => {
     const simulation = new Simulation({ seed: "one dead", nodes: 3 });

@@ -56,6 +56,7 @@ describe("a node that has just hung", () => {
     [10, 5, 2],
   ])(
     "the first of %i contenders wins well within the node timeout on %i nodes with %i hung",
+    { tags: "slow" },
     async (count, nodes, hung) => {
       const all: number[] = [];
       for (let seed = 0; seed < SEEDS; seed++) {

@@ -1,4 +1,8 @@
-/** C6: `extend()` with one late request for some servers, in every state of the servers, against the same call on time. */
+/**
+ * C6: `extend()` with one late request for some servers, in every state of the servers, against the same call on time.
+ *
+ * @module-tag slow
+ */
 import { expect, test } from "vitest";
 
 import { type Lease, LeaseLostError } from "../../src/index.ts";

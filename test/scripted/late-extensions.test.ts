@@ -1,4 +1,8 @@
-/** C8, N8: servers that are too busy to read requests in time. */
+/**
+ * C8, N8: servers that are too busy to read requests in time.
+ *
+ * @module-tag slow
+ */
 import { expect, test } from "vitest";
 
 import type { HoldfastEvent } from "../../src/index.ts";

@@ -1,4 +1,8 @@
-/** Q5: a process that waits for hundreds of keys polls them in batches. */
+/**
+ * Q5: a process that waits for hundreds of keys polls them in batches.
+ *
+ * @module-tag slow
+ */
 import { beforeEach, describe, expect, test } from "vitest";
 
 import { type Lease, LockerClosedError } from "../../src/index.ts";

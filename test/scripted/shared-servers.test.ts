@@ -67,17 +67,21 @@ test("after a server restart, lockers with equal options share one admission req
   expect(admit.mock.calls.map(([request]) => request.allowEviction)).toEqual([false, true]);
 });
 
-test("closing the locker that opened the connections, with 1,000 calls in flight, doesn't disturb the others", async () => {
-  const { simulation, host, first, second, expectUndisturbed } = await twoLockers();
-  const keys = Array.from({ length: 1_000 }, (_, index) => `k${index}`);
-  for (const key of keys) void reasonOf(lockOnce(first, key));
-  await simulation.pass(0.1);
-  const closed = first.close();
-  await expectUndisturbed();
-  await simulation.run(closed);
-  for (const { name } of simulation.servers) host.disconnect(name);
-  await simulation.run(lockOnce(second, "k0"));
-});
+test(
+  "closing the locker that opened the connections, with 1,000 calls in flight, doesn't disturb the others",
+  { tags: "slow" },
+  async () => {
+    const { simulation, host, first, second, expectUndisturbed } = await twoLockers();
+    const keys = Array.from({ length: 1_000 }, (_, index) => `k${index}`);
+    for (const key of keys) void reasonOf(lockOnce(first, key));
+    await simulation.pass(0.1);
+    const closed = first.close();
+    await expectUndisturbed();
+    await simulation.run(closed);
+    for (const { name } of simulation.servers) host.disconnect(name);
+    await simulation.run(lockOnce(second, "k0"));
+  },
+);
 
 test("closing a waiting locker ends only its own subscription", async () => {
   const { here, simulation, first, second, remote } = await twoLockers();

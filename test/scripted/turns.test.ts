@@ -1,4 +1,8 @@
-/** L8, Q9: clients at uneven distances take turns, in simulated time. */
+/**
+ * L8, Q9: clients at uneven distances take turns, in simulated time.
+ *
+ * @module-tag slow
+ */
 import { describe, expect, test } from "vitest";
 
 import { stalledCalls, starvedCalls, type TimedCall } from "../../src/lab/history/overtaking.ts";

@@ -411,37 +411,45 @@ describe("between processes", () => {
     expect((at.at(-1) ?? 0) - (at[0] ?? 0)).toBeLessThan(20 * 10 * ROUND_TRIP_MS);
   });
 
-  test("a client that acquires and releases in a loop does not starve the others", async () => {
-    const here = await world("a b c d e");
-    const turns = here.clients.map(() => 0);
-    let longestMs = 0;
-    const end = here.now() + 1_000;
-    const loops = here.clients.map(async ({ locker }, index) => {
-      while (here.now() < end) {
-        const began = here.now();
-        const lease = await locker.acquire("k");
-        longestMs = Math.max(longestMs, here.now() - began);
-        turns[index] = (turns[index] ?? 0) + 1;
-        await lease.release();
-      }
-    });
-    await here.simulation.run(Promise.all(loops));
-    const mean = turns.reduce((sum, each) => sum + each, 0) / turns.length;
-    expect(Math.min(...turns)).toBeGreaterThan(0.5 * mean);
-    expect(mean).toBeGreaterThan(100);
-    expect(longestMs).toBeLessThan(100);
-  });
+  test(
+    "a client that acquires and releases in a loop does not starve the others",
+    { tags: "slow" },
+    async () => {
+      const here = await world("a b c d e");
+      const turns = here.clients.map(() => 0);
+      let longestMs = 0;
+      const end = here.now() + 1_000;
+      const loops = here.clients.map(async ({ locker }, index) => {
+        while (here.now() < end) {
+          const began = here.now();
+          const lease = await locker.acquire("k");
+          longestMs = Math.max(longestMs, here.now() - began);
+          turns[index] = (turns[index] ?? 0) + 1;
+          await lease.release();
+        }
+      });
+      await here.simulation.run(Promise.all(loops));
+      const mean = turns.reduce((sum, each) => sum + each, 0) / turns.length;
+      expect(Math.min(...turns)).toBeGreaterThan(0.5 * mean);
+      expect(mean).toBeGreaterThan(100);
+      expect(longestMs).toBeLessThan(100);
+    },
+  );
 
-  test("100 simultaneous contenders all get the lock, with fewer than 12 requests each per node", async () => {
-    const names = Array.from({ length: 100 }, (_, index) => `h${index}`);
-    const here = await world(names.join(" "));
-    const turns = here.clients.map(async ({ locker }) => {
-      await (await locker.acquire("k", { waitMs: 60_000 })).release();
-    });
-    await here.simulation.run(Promise.all(turns), 2_000);
-    const requests = [...here.votes.values()].reduce((sum, each) => sum + each, 0) / (100 * 5);
-    expect(requests).toBeLessThan(12);
-  });
+  test(
+    "100 simultaneous contenders all get the lock, with fewer than 12 requests each per node",
+    { tags: "slow" },
+    async () => {
+      const names = Array.from({ length: 100 }, (_, index) => `h${index}`);
+      const here = await world(names.join(" "));
+      const turns = here.clients.map(async ({ locker }) => {
+        await (await locker.acquire("k", { waitMs: 60_000 })).release();
+      });
+      await here.simulation.run(Promise.all(turns), 2_000);
+      const requests = [...here.votes.values()].reduce((sum, each) => sum + each, 0) / (100 * 5);
+      expect(requests).toBeLessThan(12);
+    },
+  );
 
   test("all contenders get the lock after a partition heals", async () => {
     const names = Array.from({ length: 20 }, (_, index) => `p${index}`);

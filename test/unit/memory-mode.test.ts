@@ -57,20 +57,24 @@ test("rejects memory mode if an incompatible library version is using it", () =>
   }
 });
 
-test("memory use stays bounded over many one-off keys, and fences still increase", async () => {
-  const locker = memoryLocker();
-  const held = await locker.acquire("bounded:held", { autoExtend: true });
-  const memory = sharedMemory(1_000) as MemoryNode;
-  const fences: number[] = [];
-  for (let key = 0; key < 40_000; key++) {
-    const lease = await locker.acquire(`bounded:${key}`);
-    fences.push(lease.fence);
-    await lease.release();
-    // Yields to the event loop, so that the held lease is extended.
-    if (key % 100 === 0) await setImmediate();
-  }
-  expect(memory.size).toBeLessThan(25_000);
-  for (const key of [0, 1, 20_000, 39_999])
-    expect((await locker.acquire(`bounded:${key}`)).fence).toBeGreaterThan(fences[key] ?? Infinity);
-  expect([held.isHeld(), await held.verify()]).toEqual([true, "held"]);
-});
+test(
+  "memory use stays bounded over many one-off keys, and fences still increase",
+  { tags: "slow" },
+  async () => {
+    const locker = memoryLocker();
+    const held = await locker.acquire("bounded:held", { autoExtend: true });
+    const memory = sharedMemory(1_000) as MemoryNode;
+    const fences: number[] = [];
+    for (let key = 0; key < 40_000; key++) {
+      const lease = await locker.acquire(`bounded:${key}`);
+      fences.push(lease.fence);
+      await lease.release();
+      // Yields to the event loop, so that the held lease is extended.
+      if (key % 100 === 0) await setImmediate();
+    }
+    expect(memory.size).toBeLessThan(25_000);
+    for (const key of [0, 1, 20_000, 39_999])
+      expect((await locker.acquire(`bounded:${key}`)).fence).toBeGreaterThan(fences[key] ?? Infinity);
+    expect([held.isHeld(), await held.verify()]).toEqual([true, "held"]);
+  },
+);

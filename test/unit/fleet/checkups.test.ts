@@ -65,7 +65,7 @@ const SITES = [
 ] as const;
 
 describe.each(SITES)("a quiet locker on %s", (_, nodes, options, name) => {
-  test("sends fewer than 50,000 commands a month, all of them INFO", async () => {
+  test("sends fewer than 50,000 commands a month, all of them INFO", { tags: "slow" }, async () => {
     const { simulation, commands } = await quietLocker(nodes, options, name);
     await simulation.pass(4 * MINUTE_MS);
     expect(commands).toEqual([]);

@@ -93,7 +93,7 @@ test("a node whose mandate is refused has a next step, and is reported as neglec
   expect(schedule.neglected()).toEqual([expect.stringContaining("has no next mandate")]);
 });
 
-test("a random run fails if a refused mandate is never asked for again", async () => {
+test("a random run fails if a refused mandate is never asked for again", { tags: "slow" }, async () => {
   const warning = vi.spyOn(process, "emitWarning").mockReturnValue();
   const [plan, stepFacts] = [
     Reflect.get(Schedule.prototype, "plan"),

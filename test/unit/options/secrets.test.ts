@@ -59,23 +59,27 @@ test("a secret in any form of address appears in no error, event, log line or wa
   await fc.assert(property, RUNS);
 });
 
-test("a secret in the wrong option or variable appears in no error or warning", async () => {
-  const warnings = collectWarnings();
-  const options = Object.keys(OPTIONS).filter((option) => !NAMES.includes(option));
-  const variables = VARIABLES.filter(([option]) => !NAMES.includes(option)).map(([, name]) => name);
-  const inEnv = (env: object) => loadConfig({ env: { HOLDFAST_MODE: "memory", ...env } });
-  const places = fc.constantFrom<(value: string) => unknown>(
-    ...options.map((option) => (value: string) => ({ mode: "memory", [option]: value })),
-    ...[...variables, "HOLDFAST_CONFIG"].map((name) => (value: string) => inEnv({ [name]: value })),
-    (value) => ({ mode: "memory", [value]: 1 }),
-    (value) => inEnv({ [`HOLDFAST_NODES: ${value}`]: "1" }),
-  );
-  const property = fc.asyncProperty(valuesWithSecret, places, async (given, place) => {
-    const said = await saidAbout(() => place(given.value));
-    expect(leaksIn(said + warnings(), given), said).toEqual([]);
-  });
-  await fc.assert(property, { numRuns: 5 * RUNS.numRuns });
-});
+test(
+  "a secret in the wrong option or variable appears in no error or warning",
+  { tags: "slow" },
+  async () => {
+    const warnings = collectWarnings();
+    const options = Object.keys(OPTIONS).filter((option) => !NAMES.includes(option));
+    const variables = VARIABLES.filter(([option]) => !NAMES.includes(option)).map(([, name]) => name);
+    const inEnv = (env: object) => loadConfig({ env: { HOLDFAST_MODE: "memory", ...env } });
+    const places = fc.constantFrom<(value: string) => unknown>(
+      ...options.map((option) => (value: string) => ({ mode: "memory", [option]: value })),
+      ...[...variables, "HOLDFAST_CONFIG"].map((name) => (value: string) => inEnv({ [name]: value })),
+      (value) => ({ mode: "memory", [value]: 1 }),
+      (value) => inEnv({ [`HOLDFAST_NODES: ${value}`]: "1" }),
+    );
+    const property = fc.asyncProperty(valuesWithSecret, places, async (given, place) => {
+      const said = await saidAbout(() => place(given.value));
+      expect(leaksIn(said + warnings(), given), said).toEqual([]);
+    });
+    await fc.assert(property, { numRuns: 5 * RUNS.numRuns });
+  },
+);
 
 test.each([
   "qourum",

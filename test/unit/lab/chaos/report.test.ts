@@ -206,7 +206,7 @@ describe("the HTML report", () => {
     expect(renderReport(results, ABOUT)).not.toContain("NaN");
   });
 
-  test("the report for 20,000 events stays under 400 kB", () => {
+  test("the report for 20,000 events stays under 400 kB", { tags: "slow" }, () => {
     const many = Array.from({ length: 5_000 }, (_, index) => {
       const at = index * 12;
       return [

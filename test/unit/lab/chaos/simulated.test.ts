@@ -1,4 +1,8 @@
-/** The standard suite on simulated servers, where a seed determines the result. */
+/**
+ * The standard suite on simulated servers, where a seed determines the result.
+ *
+ * @module-tag slow
+ */
 import { getEventListeners } from "node:events";
 
 import { describe, expect, test } from "vitest";

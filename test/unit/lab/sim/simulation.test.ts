@@ -21,13 +21,17 @@ async function firstClient(seed: string, nodes = 3, options: SimLockerOptions = 
 }
 
 describe("a simulation", () => {
-  test("the simulation gives an identical history for the same seed, whatever ran before", async () => {
-    const once = await runSeed("42");
-    await runSeed("43");
-    const again = await runSeed("42");
-    expect(JSON.stringify(again.history)).toBe(JSON.stringify(once.history));
-    expect(once.history.length).toBeGreaterThan(100);
-  });
+  test(
+    "the simulation gives an identical history for the same seed, whatever ran before",
+    { tags: "slow" },
+    async () => {
+      const once = await runSeed("42");
+      await runSeed("43");
+      const again = await runSeed("42");
+      expect(JSON.stringify(again.history)).toBe(JSON.stringify(once.history));
+      expect(once.history.length).toBeGreaterThan(100);
+    },
+  );
 
   test("a killed simulated process stops extending its lease", async () => {
     const { simulation, client } = await firstClient("killed");
@@ -248,32 +252,36 @@ describe("liveness", () => {
     expect(simulation.clock.now() - began).toBeLessThan(1_000 + 250);
   });
 
-  test("one of 100 simultaneous contenders gets the lock within 10 round trips", async () => {
-    const waits: number[] = [];
-    for (let seed = 0; seed < extent(1, 3); seed++) {
-      const simulation = new Simulation({ seed: `herd ${seed}`, nodes: 5 });
-      const herd = Array.from({ length: 100 }, (_, index) =>
-        simulation.start(`c${index}`, { ttlMs: TTL_MS }),
-      );
-      await simulation.run(Promise.resolve(herd[0]?.locker.init()));
-      await simulation.run(Promise.all(herd.map(({ locker }) => locker.ready())));
-      // A fresh key each time, so that no client has state for it.
-      for (let key = 0; key < extent(2, 8); key++) {
-        const ending = new AbortController();
-        const began = simulation.clock.now();
-        const asked = herd.map(({ locker }) =>
-          locker.acquire(`k${key}`, { waitMs: 10_000, signal: ending.signal }),
+  test(
+    "one of 100 simultaneous contenders gets the lock within 10 round trips",
+    { tags: "slow" },
+    async () => {
+      const waits: number[] = [];
+      for (let seed = 0; seed < extent(1, 3); seed++) {
+        const simulation = new Simulation({ seed: `herd ${seed}`, nodes: 5 });
+        const herd = Array.from({ length: 100 }, (_, index) =>
+          simulation.start(`c${index}`, { ttlMs: TTL_MS }),
         );
-        await simulation.run(Promise.any(asked));
-        waits.push(simulation.clock.now() - began);
-        ending.abort();
-        await simulation.run(Promise.allSettled(asked));
-        await simulation.pass(1_000);
+        await simulation.run(Promise.resolve(herd[0]?.locker.init()));
+        await simulation.run(Promise.all(herd.map(({ locker }) => locker.ready())));
+        // A fresh key each time, so that no client has state for it.
+        for (let key = 0; key < extent(2, 8); key++) {
+          const ending = new AbortController();
+          const began = simulation.clock.now();
+          const asked = herd.map(({ locker }) =>
+            locker.acquire(`k${key}`, { waitMs: 10_000, signal: ending.signal }),
+          );
+          await simulation.run(Promise.any(asked));
+          waits.push(simulation.clock.now() - began);
+          ending.abort();
+          await simulation.run(Promise.allSettled(asked));
+          await simulation.pass(1_000);
+        }
       }
-    }
-    const roundTripMs = 2 * 0.5;
-    expect(Math.max(...waits)).toBeLessThan(10 * roundTripMs);
-  });
+      const roundTripMs = 2 * 0.5;
+      expect(Math.max(...waits)).toBeLessThan(10 * roundTripMs);
+    },
+  );
 });
 
 test("a simulated acquire timeout names the nodes, as on real servers", async () => {

@@ -19,6 +19,7 @@ test("acquiring all permits takes one round trip without contention", async () =
 
 test.each(["each in its process", "all in one process"])(
   "readers and writers, %s: writers are exclusive, fences increase and no caller starves",
+  { tags: "slow" },
   async (where) => {
     const isSpread = where === "each in its process";
     const here = await world(isSpread ? "a b c d e f g h" : "a", {}, 3);

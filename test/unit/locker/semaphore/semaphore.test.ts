@@ -64,7 +64,7 @@ test("a crashed process's permit becomes free when its lock expires", async () =
 
 const CONTENDERS = extent(40, 100);
 
-test("many processes share 5 permits fairly, with never more than 5 holders", async () => {
+test("many processes share 5 permits fairly, with never more than 5 holders", { tags: "slow" }, async () => {
   const here = await world(names(CONTENDERS), {}, 3);
   const held = new Set<Permit>();
   const waits: number[] = [];

@@ -29,39 +29,43 @@ test.each([
   { where: "each in its process", permits: 5 },
   { where: "all in one process", permits: 5 },
   { where: "each in its process", permits: 20 },
-])("no caller starves with mixed request sizes and $permits permits ($where)", async ({ where, permits }) => {
-  const isSpread = where === "each in its process";
-  const here = await world(isSpread ? "a b c d e f g" : "a", {}, 3);
-  const sizes: PermitOptions[] = [
-    {},
-    {},
-    {},
-    { permits: 2 },
-    { permits: permits - 1 },
-    { permits: permits - 1 },
-    { all: true },
-  ];
-  const inUse = new Set<number>();
-  const fences = new Map<number, number>();
-  const until = here.now() + 500;
-  const work = async (options: PermitOptions, index: number) => {
-    const each = client(here, isSpread ? index : 0);
-    let turns = 0;
-    for (; here.now() < until; turns++)
-      await poolOf(each, permits).using({ ...options, waitMs: 1_000 }, async ({ slots = [], fence }) => {
-        const own = slots.filter((slot) => !inUse.has(slot) && fence > (fences.get(slot) ?? 0));
-        expect(own).toHaveLength(options.all ? permits : (options.permits ?? 1));
-        for (const slot of slots) fences.set(slot, fence);
-        for (const slot of slots) inUse.add(slot);
-        await each.process.sleep(10 + index);
-        for (const slot of slots) inUse.delete(slot);
-      });
-    return turns;
-  };
-  const turns = await here.simulation.run(Promise.all(sizes.map(work)));
-  expect(Math.min(...turns)).toBeGreaterThan(3);
-  expect(here.clients.flatMap(({ locker }) => locker.leases())).toEqual([]);
-});
+])(
+  "no caller starves with mixed request sizes and $permits permits ($where)",
+  { tags: "slow" },
+  async ({ where, permits }) => {
+    const isSpread = where === "each in its process";
+    const here = await world(isSpread ? "a b c d e f g" : "a", {}, 3);
+    const sizes: PermitOptions[] = [
+      {},
+      {},
+      {},
+      { permits: 2 },
+      { permits: permits - 1 },
+      { permits: permits - 1 },
+      { all: true },
+    ];
+    const inUse = new Set<number>();
+    const fences = new Map<number, number>();
+    const until = here.now() + 500;
+    const work = async (options: PermitOptions, index: number) => {
+      const each = client(here, isSpread ? index : 0);
+      let turns = 0;
+      for (; here.now() < until; turns++)
+        await poolOf(each, permits).using({ ...options, waitMs: 1_000 }, async ({ slots = [], fence }) => {
+          const own = slots.filter((slot) => !inUse.has(slot) && fence > (fences.get(slot) ?? 0));
+          expect(own).toHaveLength(options.all ? permits : (options.permits ?? 1));
+          for (const slot of slots) fences.set(slot, fence);
+          for (const slot of slots) inUse.add(slot);
+          await each.process.sleep(10 + index);
+          for (const slot of slots) inUse.delete(slot);
+        });
+      return turns;
+    };
+    const turns = await here.simulation.run(Promise.all(sizes.map(work)));
+    expect(Math.min(...turns)).toBeGreaterThan(3);
+    expect(here.clients.flatMap(({ locker }) => locker.leases())).toEqual([]);
+  },
+);
 
 test.each(["times out", "is aborted", "closes", "dies"])(
   "a call that %s frees the permits that it reserved",
