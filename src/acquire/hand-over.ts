@@ -5,8 +5,8 @@ import type { AcquireParts, Acquisition } from "./acquirer.ts";
 import { UnconfirmedReleases } from "./unconfirmed-releases.ts";
 
 /** X3: larger limits save round trips, and keep other processes waiting longer. */
-const HAND_OVERS_MAX = 32;
-const HELD_MS_MAX = 100;
+export const HAND_OVERS_MAX = 32;
+export const HELD_MS_MAX = 100;
 /** K5: after a full window of unanswered releases, the queued ones stop waiting for the silent nodes. */
 const UNANSWERED_MAX = 1_024;
 

@@ -6,9 +6,9 @@ import type { Clock, Instant } from "../clock/clock.ts";
 import type { Denial } from "../protocol/contract.ts";
 
 /** Contenders need fewer attempts than this to settle a split vote. */
-const BURST = 16;
+export const BURST = 16;
 /** The gap between two attempts after the burst: 50 a second. */
-const GAP_MS = 20;
+export const GAP_MS = 20;
 /** Time for the notice and the attempt of the waiter, in multiples of the release. */
 const RELEASES = 3;
 const HOLD_BACK_MS_MIN = 1;

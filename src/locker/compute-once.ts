@@ -33,7 +33,7 @@ const FUNCTIONS = { read: true, compute: true, withoutLock: true };
 const OPTION_NAMES = { ...FUNCTIONS, waitMs: true, signal: true, ttlMs: true, maxHoldMs: true };
 /** The cached value often has the same key on the same server. */
 const LOCK_PREFIX = "compute:";
-const MAX_HOLD_MS = 86_400_000;
+export const MAX_HOLD_MS = 86_400_000;
 /** How long a call waits inside its own calculation. Not 0: a queue may run an unrelated call in that async context. */
 const DEADLOCK_MS = 1_000;
 /** With `withoutLock`, how often a waiting caller checks for an outage. */

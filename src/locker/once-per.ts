@@ -23,14 +23,14 @@ const PERIOD_MS_MIN = 1_000;
 const PERIOD_MS_MAX = 366 * 86_400_000;
 
 /** The share of the period that the lock covers. The rest allows for early timers, 23-hour days and 28-day months. */
-const KEPT = 0.9;
+export const KEPT = 0.9;
 /** The share of the period for retries without a quorum. A later lock could reach into the next period. */
 const LATE = 0.05;
 /** With a shorter ttl, a brief process pause would lose the lease. */
 const USUAL_TTL_MS_MIN = 2_000;
 /** The default `maxHoldMs`, which only a hung job should reach. */
-const PERIODS_MAX = 10;
-const MAX_HOLD_MS_MIN = 86_400_000;
+export const PERIODS_MAX = 10;
+export const MAX_HOLD_MS_MIN = 86_400_000;
 
 export function periodMsOf(period: Period): number {
   const ms = typeof period === "string" ? PERIODS[period] : period;

@@ -102,7 +102,7 @@ export function oneOf<T extends string>(option: string, value: unknown, allowed:
 }
 
 const OWNER_LENGTH_MAX = 128;
-const NOTE_LENGTH_MAX = 200;
+export const NOTE_LENGTH_MAX = 200;
 
 export function checkOwner(owner: unknown, option = "owner"): string {
   const value = text(option, owner, "");

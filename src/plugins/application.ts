@@ -6,6 +6,11 @@ import { Locker } from "../locker/locker.ts";
 import type { LockerOptions } from "../options/options.ts";
 import { resolveOptions } from "../options/settings.ts";
 
+/** The share of Fastify's `pluginTimeout` spent waiting; the rest allows for a busy process. */
+export const PART_OF_TIMEOUT = 0.8;
+/** How long Fastify's startup waits at most: longer than the default quarantine. */
+export const START_MS_MAX = 15_000;
+
 /** A response body in Fastify's format. */
 export interface Answer {
   readonly statusCode: number;

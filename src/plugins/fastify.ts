@@ -5,7 +5,7 @@ import { warn } from "../callbacks.ts";
 import { ConfigError } from "../errors.ts";
 import type { Locker } from "../locker/locker.ts";
 import type { LockerOptions } from "../options/options.ts";
-import { answerTo, applicationLocker, started } from "./application.ts";
+import { answerTo, applicationLocker, PART_OF_TIMEOUT, START_MS_MAX, started } from "./application.ts";
 
 declare module "fastify" {
   interface FastifyInstance {
@@ -13,11 +13,6 @@ declare module "fastify" {
     readonly locker: Locker;
   }
 }
-
-/** The share of `pluginTimeout` spent waiting; the rest allows for a busy process. */
-const PART_OF_TIMEOUT = 0.8;
-/** Longer than the default quarantine. */
-const START_MS_MAX = 15_000;
 
 /**
  * Adds `app.locker`, which closes after the last request. Startup waits for a quorum for 8 s (80 % of `pluginTimeout`, at most 15 s), then

@@ -7,6 +7,9 @@ import { nodesOf, type RedlockClient } from "./clients.ts";
 import { reworded } from "./errors.ts";
 import { warnOf } from "./warnings.ts";
 
+/** The longest duration that a restarted server sits out, unless `maxTtlMs` says otherwise. */
+export const QUARANTINE_TTL_MS = 60_000;
+
 /** The settings of redlock. */
 export interface Settings {
   /** The allowance for clock rates, as a fraction of the duration; default 0.01. */
@@ -140,7 +143,7 @@ const CONNECT_TIMEOUT_MS_MIN = 1_000;
 export function optionsOf(
   clients: readonly RedlockClient[],
   { driftFactor, db }: Settings,
-  { maxTtlMs: quarantineTtlMs = 60_000, allowEviction = true, ...extra }: HoldfastSettings = {},
+  { maxTtlMs: quarantineTtlMs = QUARANTINE_TTL_MS, allowEviction = true, ...extra }: HoldfastSettings = {},
 ): LockerOptions {
   const ttlMs = Math.min(10_000, quarantineTtlMs);
   const nodeTimeoutMs = extra.nodeTimeoutMs ?? Math.min(NODE_TIMEOUT_MS, ttlMs / 2);

@@ -1,12 +1,25 @@
-/** Limits and defaults in the manual match the code. */
+/** Limits and defaults in the manual match the code, and the README's measured figures match the results. */
 import { readFileSync } from "node:fs";
 
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
+import { HAND_OVERS_MAX, HELD_MS_MAX } from "../../src/acquire/hand-over.ts";
+import { BURST, GAP_MS } from "../../src/acquire/pace.ts";
+import { TTL_MS as RUN_TTL_MS } from "../../src/cli/commands/run.ts";
 import { EXIT } from "../../src/cli/exit.ts";
 import { QUARANTINE_TTL_MS_MAX, quarantineMs } from "../../src/clock/validity.ts";
+import { PROOF_MS } from "../../src/fleet/guard/node-guard.ts";
+import { MAJOR_VERSION_MIN } from "../../src/fleet/guard/server-info.ts";
+import { FORGET_AFTER_MS } from "../../src/fleet/schedule/spent-records.ts";
 import { createLocker } from "../../src/index.ts";
+import { MAX_HOLD_MS } from "../../src/locker/compute-once.ts";
+import { KEPT, MAX_HOLD_MS_MIN, PERIODS_MAX } from "../../src/locker/once-per.ts";
+import { FOREIGN_SLOTS_MAX } from "../../src/locker/semaphore/waiting-calls.ts";
+import { KEYS_MAX } from "../../src/options/call-options.ts";
+import { NOTE_LENGTH_MAX } from "../../src/options/checks.ts";
 import { OPTIONS, resolveOptions, TTL_MS_MIN } from "../../src/options/settings.ts";
+import { PART_OF_TIMEOUT, START_MS_MAX } from "../../src/plugins/application.ts";
+import { QUARANTINE_TTL_MS as REDLOCK_QUARANTINE_TTL_MS } from "../../src/redlock/settings.ts";
 
 const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");
 const { engines, dependencies } = JSON.parse(read("package.json")) as {
@@ -35,22 +48,129 @@ function expectFigures(prose: string, phrases: readonly string[]): void {
 const majors = (range = ""): string =>
   (range.match(/\^\d+(?:\.\d+)?/g) ?? []).join(" and ").replaceAll("^", "");
 
-test("the figures in README.md match the code and the benchmarks", () => {
-  const [prose = "", compared = ""] = proseOf("README.md").split(/^## (?:Compared|Documentation)$/m);
+test("the figures in README.md match the code", () => {
+  const [prose = ""] = proseOf("README.md").split(/^## Compared$/m);
   const ports = [...read("docker-compose.yml").matchAll(/127\.0\.0\.1:(71\d\d):/g)].map(([, port]) => port);
   expectFigures(prose, [
     `Node ${engines.node.replace(">=", "")}+`,
-    `Redis ${constant("fleet/guard/server-info.ts", "MAJOR_VERSION_MIN")}+`,
+    `Redis ${MAJOR_VERSION_MIN}+`,
     `${ports.length === 5 ? "five" : ports.length} servers on ports ${ports.at(0)} to ${ports.at(-1)}`,
     `ioredis ${majors(dependencies["ioredis"]).split(" ")[0]}+`,
     `first lock after ${quarantineMs(DEFAULTS.quorum.ttlMs, DEFAULTS.quorum) / 1_000} s`,
   ]);
+});
 
-  // Measured figures must appear in the published results.
-  const results = read("benchmarks/README.md") + read("docs/performance.md") + read("docs/safety.md");
-  const measured = compared.match(/\d[\d.]*(?= (?:to|ms|s)\b)/g) ?? [];
-  expect(measured.length).toBeGreaterThan(5);
-  for (const figure of measured) expect(results).toMatch(new RegExp(`\\b${figure} m?s\\b`));
+/** The cells of the page's table whose head has this text, without the head. */
+function tableOf(page: string, head: string): string[][] {
+  const table = read(page)
+    .match(/(?:^\|.*\n)+/gm)
+    ?.find((each) => each.split("\n")[0]?.includes(head));
+  if (table === undefined) throw new Error(`${page} has no table with the head "${head}"`);
+  const rows = table.trim().split("\n").slice(2);
+  return rows.map((row) =>
+    row
+      .split("|")
+      .slice(1, -1)
+      .map((cell) => cell.trim()),
+  );
+}
+
+/** The numbers after the label, for each row whose label matches. A cell that begins with no number gives NaN. */
+function figuresOf(table: readonly string[][], label: RegExp): number[][] {
+  const rows = table.filter(([first = ""]) => label.test(first));
+  if (rows.length === 0) throw new Error(`no row matches ${label}`);
+  return rows.map((cells) => cells.slice(1).map((cell) => Number.parseFloat(cell.replace(",", ""))));
+}
+
+const column = (rows: readonly number[][], index: number): number[] => rows.map((row) => row[index] ?? NaN);
+const mean = (values: readonly number[]): number => values.reduce((a, b) => a + b) / values.length;
+const least = (values: readonly number[]): string => Math.min(...values).toFixed(1);
+const most = (values: readonly number[]): string => Math.max(...values).toFixed(1);
+/** Each row has holdfast's figure, then those of the others. */
+const ratiosOf = (rows: readonly number[][]): number[] =>
+  rows.flatMap(([own = NaN, ...others]) => others.map((other) => own / other));
+
+describe("README.md cites the measured figures", () => {
+  const [, compared = ""] = proseOf("README.md").split(/^## (?:Compared|Documentation)$/m);
+  const results = (label: RegExp) =>
+    figuresOf(tableOf("benchmarks/README.md", "redlock-universal"), label).flat();
+  const measured = (head: string, label: RegExp) => figuresOf(tableOf("docs/performance.md", head), label);
+
+  test("of a server that restarts empty", () => {
+    const [own, ...others] = results(/restarts empty/);
+    expect(own).toBe(0);
+    expectFigures(
+      compared,
+      others.map((seconds) => `The others had one for ${Math.round(seconds)} s of`),
+    );
+  });
+
+  test("of a replaced primary", () => {
+    const table = tableOf("docs/safety.md", "holdfast, `strict`");
+    expect(new Set(column(figuresOf(table, /./), 0))).toEqual(new Set([0]));
+    const others = figuresOf(table, /^(?:Sentinel|Primary)/).flatMap((row) => row.slice(2));
+    const [, ttl] = /one run with a (\S+ s) TTL/.exec(read("docs/safety.md")) ?? [];
+    expectFigures(compared, [`With a ${ttl} TTL`, `for up to ${most(others)} s behind Sentinel`]);
+  });
+
+  test("of a hand-over", () => {
+    const [own, ...others] = results(/^Hand-over/);
+    expectFigures(compared, [
+      `a median of ${own} ms`,
+      `The others take ${Math.min(...others)} to ${Math.max(...others)} ms`,
+    ]);
+  });
+
+  test("of throughput", () => {
+    const rows = measured("Locks in flight", /./);
+    const ratios = (isWanted: (inFlight: number) => boolean) =>
+      rows.filter(([inFlight = NaN]) => isWanted(inFlight)).map((row) => row.slice(2));
+    const few = column(
+      ratios((inFlight) => inFlight <= 5),
+      0,
+    );
+    expectFigures(compared, [
+      `With 50 or more locks in flight**, holdfast is about ${least(ratios((inFlight) => inFlight >= 50).flat())} times as fast`,
+      `up to five locks in flight, holdfast reaches between ${least(few)} and ${most(few)} times`,
+    ]);
+  });
+
+  test("of a service", () => {
+    const times = (label: RegExp) => most(column(measured("Times the fastest", label), 3));
+    const [, rate] = /and then (\d+) a second/.exec(read("docs/performance.md")) ?? [];
+    expectFigures(compared, [
+      `At ${rate} locks a second`,
+      `up to ${times(/^`using`.*near$/)} times as long`,
+      `${times(/^`using`.*1 ms away$/)} times at a round trip of 1 ms`,
+    ]);
+  });
+
+  test("of a first lock", () => {
+    const whole = (label: RegExp) => ratiosOf(measured("From start to exit", label));
+    const loaded = mean(ratiosOf(measured("On one server", /^First lock, 1 ms away/)));
+    expect(Math.max(...whole(/^CPU time/))).toBeLessThanOrEqual(1);
+    expectFigures(compared, [
+      `needs about ${mean(whole(/^Time/)).toFixed(1)} times as long`,
+      `takes about ${["zero", "one", "two", "three", "four", "five"][Math.round(loaded)]} times as long`,
+    ]);
+  });
+
+  test("of a contended key", () => {
+    const [, heldMs, held, empty] =
+      /hold the key for (\d+) ms reach (.*?) of the best rate\. With empty work, they reach (.*?)\./.exec(
+        read("docs/performance.md"),
+      ) ?? [];
+    expectFigures(compared, [
+      `at ${held} of the best rate if they hold it for ${heldMs} ms, and at ${empty} with empty work`,
+    ]);
+  });
+
+  test("of an idle process", () => {
+    const [commands = NaN] = measured("On one server", /^Commands of an idle/).flat();
+    expectFigures(compared, [
+      `about ${(100 * Math.round(commands / 100)).toLocaleString("en-US")} commands a month`,
+    ]);
+  });
 });
 
 test("the key limits in SECURITY.md match the code", async () => {
@@ -59,60 +179,46 @@ test("the key limits in SECURITY.md match the code", async () => {
   const bytes = Number(/at most ([\d,]+) bytes/.exec(prose)?.[1]?.replace(",", ""));
   const keys = Number(/at most (\d+) keys/.exec(prose)?.[1]);
   const several = (count: number) => Array.from({ length: count }, (_, index) => `k${index}`);
-  for (const most of ["k".repeat(bytes), several(keys)]) await (await locker.acquire(most)).release();
+  for (const largest of ["k".repeat(bytes), several(keys)]) await (await locker.acquire(largest)).release();
   for (const more of ["k".repeat(bytes + 1), several(keys + 1)])
     await expect(locker.acquire(more)).rejects.toThrow(RangeError);
   expectFigures(prose, [`${bytes.toLocaleString("en-US")} bytes`, `${keys} keys`]);
 });
 
-/** Reads a private constant from the source, so that it needn't be exported for this test. */
-function constant(file: string, name: string): number {
-  const [, value = ""] = new RegExp(`\\b${name} = ([\\d_.]+)[;,]`).exec(read(`src/${file}`)) ?? [];
-  expect(value, `${name} in src/${file}`).not.toBe("");
-  return Number(value.replaceAll("_", ""));
-}
-
 const HOUR_MS = 3_600_000;
 const days = (ms: number): string => (ms === 24 * HOUR_MS ? "a day" : `${ms} ms`);
-const oncePer = (name: string): number => constant("locker/once-per.ts", name);
 
 const QUANTITIES: Readonly<Record<string, () => readonly string[]>> = {
-  "cli.md": () => [`uses up to ${constant("cli/commands/run.ts", "TTL_MS") / 1_000} s`],
+  "cli.md": () => [`uses up to ${RUN_TTL_MS / 1_000} s`],
   "concepts.md": () => [`the default of ${DEFAULTS.quorum.ttlMs / 1_000} s`],
   "coordination.md": () => [
-    `more than ${constant("locker/semaphore/waiting-calls.ts", "FOREIGN_SLOTS_MAX")} permits`,
-    `up to ${constant("options/call-options.ts", "KEYS_MAX")} permits`,
-    `${100 * oncePer("KEPT")}% of the period`,
-    `defaults to ${days(constant("locker/compute-once.ts", "MAX_HOLD_MS"))}`,
-    `${oncePer("PERIODS_MAX")} periods or ${oncePer("MAX_HOLD_MS_MIN") / HOUR_MS} hours`,
+    `more than ${FOREIGN_SLOTS_MAX} permits`,
+    `up to ${KEYS_MAX} permits`,
+    `${100 * KEPT}% of the period`,
+    `defaults to ${days(MAX_HOLD_MS)}`,
+    `${PERIODS_MAX} periods or ${MAX_HOLD_MS_MIN / HOUR_MS} hours`,
   ],
   "faq.md": () => [`key for ${days(DEFAULTS.single.lingerMs)}`],
   "integrations.md": () => [
-    `servers for ${100 * constant("plugins/fastify.ts", "PART_OF_TIMEOUT")}%`,
-    `at most ${constant("plugins/fastify.ts", "START_MS_MAX") / 1_000} s`,
-    `blocks the others for ${days(oncePer("MAX_HOLD_MS_MIN"))}`,
+    `servers for ${100 * PART_OF_TIMEOUT}%`,
+    `at most ${START_MS_MAX / 1_000} s`,
+    `blocks the others for ${days(MAX_HOLD_MS_MIN)}`,
   ],
   "migrating.md": () => [
     `can wait ${days(DEFAULTS.single.lingerMs)}`,
     `at least ${TTL_MS_MIN} ms`,
-    `sits out for ${constant("redlock/settings.ts", "quarantineTtlMs") / 1_000} s`,
+    `sits out for ${REDLOCK_QUARANTINE_TTL_MS / 1_000} s`,
     `up to ${days(QUARANTINE_TTL_MS_MAX)}`,
   ],
   "once.md": () => [`retry after ${/(\d+) \* 3_600_000/.exec(read("examples/once/payment.ts"))?.[1]} hours`],
-  "options.md": () => [
-    `at least ${TTL_MS_MIN} ms`,
-    `Up to ${constant("options/checks.ts", "NOTE_LENGTH_MAX")} characters`,
-  ],
-  "safety.md": () => [
-    `within ${constant("fleet/guard/node-guard.ts", "PROOF_MS")} ms`,
-    `jumps by ${days(DEFAULTS.quorum.fenceTtlMs)}`,
-  ],
+  "options.md": () => [`at least ${TTL_MS_MIN} ms`, `Up to ${NOTE_LENGTH_MAX} characters`],
+  "safety.md": () => [`within ${PROOF_MS} ms`, `jumps by ${days(DEFAULTS.quorum.fenceTtlMs)}`],
   "usage.md": () => [
-    `up to ${constant("options/call-options.ts", "KEYS_MAX")} keys`,
-    `After ${constant("acquire/hand-over.ts", "HAND_OVERS_MAX")} handovers`,
-    `or ${constant("acquire/hand-over.ts", "HELD_MS_MAX")} ms`,
-    `after ${constant("acquire/pace.ts", "BURST")} consecutive failures`,
-    `one attempt every ${constant("acquire/pace.ts", "GAP_MS")} ms`,
+    `up to ${KEYS_MAX} keys`,
+    `After ${HAND_OVERS_MAX} handovers`,
+    `or ${HELD_MS_MAX} ms`,
+    `after ${BURST} consecutive failures`,
+    `one attempt every ${GAP_MS} ms`,
   ],
 };
 
@@ -122,7 +228,7 @@ test.each(Object.entries(QUANTITIES))("%s quotes the limits and defaults of the 
 
 test("performance.md states correctly how long a released lock uses memory", () => {
   expect(read("docs/performance.md")).toContain("until an hour after release");
-  expect(constant("fleet/schedule/spent-records.ts", "FORGET_AFTER_MS")).toBe(HOUR_MS);
+  expect(FORGET_AFTER_MS).toBe(HOUR_MS);
 });
 
 test("options.md lists every option, with its default in each mode", () => {

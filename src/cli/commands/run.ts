@@ -74,7 +74,7 @@ command was stopped; 127 command not found
   holdfast run --key report:nightly --wait 30s -- ./make-report --month 11`;
 
 /** Long enough for a server outage of 10 s followed by the default grace period. */
-const TTL_MS = 21_000;
+export const TTL_MS = 21_000;
 
 export const runCommand: Command = {
   help: HELP,

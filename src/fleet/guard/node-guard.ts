@@ -89,7 +89,7 @@ interface SentEarly extends Sent {
 const READING_MS = 6_000;
 
 /** G11: longer saves few INFO calls; it is also how long a promotion can go unnoticed. */
-const PROOF_MS = 100;
+export const PROOF_MS = 100;
 
 export class NodeGuard {
   readonly host: GuardHost;

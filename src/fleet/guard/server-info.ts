@@ -15,7 +15,7 @@ export type ServerMode = "standalone" | "cluster";
 const IDS = ["run_id", "master_replid"] as const;
 
 /** The first version with ZPOPMIN, and with writes after TIME in scripts. */
-const MAJOR_VERSION_MIN = 5;
+export const MAJOR_VERSION_MIN = 5;
 
 /** Redis-compatible servers, recognised by their `<name>_version` field. */
 const PRODUCTS = ["Dragonfly", "Upstash", "Garnet"] as const;

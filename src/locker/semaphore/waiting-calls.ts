@@ -17,7 +17,7 @@ import type { LockerParts } from "../environment.ts";
 import { rotated, type Slots } from "./slots.ts";
 
 /** Limits bids for slots that other processes hold: each costs the nodes a few requests per second. */
-const FOREIGN_SLOTS_MAX = 16;
+export const FOREIGN_SLOTS_MAX = 16;
 /** The mean interval between scans of the remaining slots. */
 const SCAN_MS = 500;
 /** Without a reason, every abort would build an error with a stack trace. */
