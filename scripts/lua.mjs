@@ -1,33 +1,29 @@
-// `npm run lua`: formats src/node/lua with StyLua, and assembles src/node/scripts.ts from it. With --check, it changes nothing,
-// and fails if a file is unformatted or scripts.ts is out of date.
+// `npm run lua`: formats the Lua of src/ with StyLua, and assembles its scripts into one TypeScript module. With --check, it
+// changes nothing, and fails if a file is unformatted or that module is out of date. A file that no other includes is a script:
+// lower-fences.lua becomes LOWER_FENCES_SCRIPT.
 //
 // `-- include FILE` inserts that file, names in capitals become their values from constants.ts, and comments and indentation
 // are removed. A file may use only the names that it declares or includes, so no variable is shared unseen.
 
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, posix } from "node:path";
 import process from "node:process";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 import luaparse from "luaparse";
 
 import { bundle } from "./bundle.mjs";
+import { filesIn, withoutEnding } from "./sources.mjs";
 
 /** @import { Node } from "luaparse" */
 
 const root = fileURLToPath(new URL("..", import.meta.url));
-const FOLDER = "src/node/lua";
-const TARGET = "src/node/scripts.ts";
-const SCRIPTS = {
-  VOTE_SCRIPT: "vote.lua",
-  ADMIT_SCRIPT: "admit.lua",
-  MANDATE_SCRIPT: "mandate.lua",
-  INSPECT_SCRIPT: "inspect.lua",
-  FORGET_SCRIPT: "forget.lua",
-  SPENT_SCRIPT: "spent.lua",
-  LOWER_FENCES_SCRIPT: "lower-fences.lua",
-};
+const FOLDER = posix.dirname(filesIn("src", ".lua")[0] ?? "");
+const HEADER = "The scripts that run on a Redis node. `npm run lua` makes this file from those in lua/.";
+const TARGET = moduleSaying(HEADER);
+const CONSTANTS = moduleSaying("`npm run lua` inlines their values");
+const INCLUDE = /^( *)-- include (\S+)\n/gm;
 /** The globals that scripts may use. */
 const GLOBALS = new Set(
   "ARGV KEYS ipairs math pairs redis string table tonumber tostring type unpack".split(" "),
@@ -38,18 +34,44 @@ const MODULE_LOADER = "load_module";
 const isCheck = process.argv.includes("--check");
 if (!format()) process.exit(1);
 
-const constants = await constantsOf(`${FOLDER}/constants`);
-for (const file of readdirSync(join(root, FOLDER))) if (file.endsWith(".lua")) checkNames(file);
-const scripts = Object.entries(SCRIPTS).map(([name, file]) => {
-  const escaped = assembled(file).replaceAll(/[\\`]|\$\{/g, "\\$&");
-  return `\n/** See lua/${file}. */\nexport const ${name}: string = \`\n${escaped}\`;\n`;
-});
-const text = `/** The scripts that run on a Redis node. \`npm run lua\` makes this file from those in lua/. */\n${scripts.join("")}`;
+const constants = await constantsOf(withoutEnding(CONSTANTS));
+const files = readdirSync(join(root, FOLDER))
+  .filter((file) => file.endsWith(".lua"))
+  .sort();
+for (const file of files) checkNames(file);
+const includes = files.flatMap((file) => [...sourceOf(file).matchAll(INCLUDE)].map((match) => match[2]));
+const scripts = files
+  .filter((file) => !includes.includes(file))
+  .map((file) => {
+    const name = file.replace(".lua", "-script").replaceAll("-", "_").toUpperCase();
+    const escaped = assembled(file).replaceAll(/[\\`]|\$\{/g, "\\$&");
+    return `\n/** See lua/${file}. */\nexport const ${name}: string = \`\n${escaped}\`;\n`;
+  });
+const text = `/** ${HEADER} */\n${scripts.join("")}`;
 
 if (!isCheck) writeFileSync(join(root, TARGET), text);
 else if (readFileSync(join(root, TARGET), "utf8") !== text) {
   console.error(`${TARGET} is not what ${FOLDER} says: npm run lua`);
   process.exitCode = 1;
+}
+
+/**
+ * The one module of src/ whose header has this sentence.
+ *
+ * @param {string} sentence
+ */
+function moduleSaying(sentence) {
+  const [file, ...more] = filesIn("src", ".ts").filter((each) =>
+    readFileSync(join(root, each), "utf8").includes(sentence),
+  );
+  if (file === undefined || more.length > 0)
+    throw new Error(`exactly one file of src/ must say: ${sentence}`);
+  return file;
+}
+
+/** @param {string} file */
+function sourceOf(file) {
+  return readFileSync(join(root, FOLDER, file), "utf8");
 }
 
 /** Runs StyLua, which reads stylua.toml and prints its own findings. Returns whether it succeeded. */
@@ -106,8 +128,7 @@ function assembled(file) {
  * @returns {string}
  */
 function withIncludes(file) {
-  const source = readFileSync(join(root, FOLDER, file), "utf8");
-  return source.replaceAll(/^( *)-- include (\S+)\n/gm, (_, indent, included) =>
+  return sourceOf(file).replaceAll(INCLUDE, (_, indent, included) =>
     withIncludes(included).replaceAll(/^(?=.)/gm, indent),
   );
 }

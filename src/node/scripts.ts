@@ -1,5 +1,401 @@
 /** The scripts that run on a Redis node. `npm run lua` makes this file from those in lua/. */
 
+/** See lua/admit.lua. */
+export const ADMIT_SCRIPT: string = `
+local function read_time_us()
+local time = redis.call('TIME')
+return time[1] * 1000000 + time[2]
+end
+local function integer_text(number)
+return string.format('%.0f', number)
+end
+local function split_marker(text)
+local fields = {}
+for field in string.gmatch((text or '') .. '|', '([^|]*)|') do
+fields[#fields + 1] = field
+end
+return fields
+end
+local function read_history(server_info)
+local is_cluster = string.find(server_info, '_mode:cluster', 1, true)
+if not is_cluster and not string.find(server_info, '_mode:standalone', 1, true) then
+return ''
+end
+local stats = redis.call('INFO', 'commandstats')
+if not string.find(stats, 'cmdstat_info:', 1, true) then
+return ''
+end
+local commands = { 'replicaof', 'slaveof', 'failover' }
+if is_cluster then
+commands = { 'cluster|failover', 'cluster|replicate', 'cluster|reset' }
+end
+local counts = {}
+for _, command in ipairs(commands) do
+counts[#counts + 1] = string.match(stats, 'cmdstat_' .. command .. ':calls=(%d+)') or '0'
+end
+local resets = string.match(stats, 'cmdstat_config|resetstat:(calls=%d+,usec=%d+)')
+if not resets and not is_cluster then
+resets = string.match(stats, 'cmdstat_config:(calls=%d+,usec=%d+)')
+end
+counts[#counts + 1] = resets or '-'
+if is_cluster then
+local cluster_info = redis.pcall('CLUSTER', 'INFO')
+if
+type(cluster_info) ~= 'string' or not string.find(cluster_info, 'cluster_stats_messages_sent:', 1, true)
+then
+return ''
+end
+counts[#counts + 1] = string.match(cluster_info, 'auth%-req_sent:(%d+)') or '0'
+end
+return table.concat(counts, '/')
+end
+local function has_stayed_primary(incarnation, old_history, server_info, replication_info, history)
+local is_same_process = string.sub(incarnation, 1, 40) == string.match(server_info, 'run_id:(%x+)')
+local is_primary = string.find(replication_info, 'role:master', 1, true)
+local was_promoted = not string.find(replication_info, 'master_replid2:0000000000000000000000000000000000000000', 1, true)
+return is_same_process and is_primary and not was_promoted and history ~= '' and history == old_history
+end
+local server_ids = ARGV[1]
+local run_id = string.sub(server_ids, 1, 40)
+local declared = ARGV[5]
+local stale_after_us = ARGV[8] + 0
+local resets_floor = ARGV[10] == '1'
+local skips_info = ARGV[15] == '1'
+local function number_at(marker, position)
+return tonumber(marker[position]) or 0
+end
+local function read_info()
+if skips_info then
+return 'run_id:' .. run_id, 'role:master master_replid:' .. string.sub(server_ids, 40 + 2)
+end
+return redis.call('INFO', 'server'), redis.call('INFO', 'replication')
+end
+local function read_evicted_keys()
+if skips_info then
+return ARGV[16] + 0
+end
+return tonumber(string.match(redis.call('INFO', 'stats'), 'evicted_keys:(%d+)')) or 0
+end
+local function is_continuing(marker, server, now_us)
+if #marker ~= 14 or string.sub(marker[3], 1, 40) ~= run_id then
+return false
+end
+if marker[2] ~= server.replication_id then
+local incarnation, old_history = marker[3], marker[4]
+if
+not has_stayed_primary(incarnation, old_history, server.info, server.replication_info, server.history)
+then
+return false
+end
+end
+if number_at(marker, 5) < ARGV[6] + 0 then
+return false
+end
+if stale_after_us ~= 0 and now_us - number_at(marker, 12) > stale_after_us then
+return false
+end
+return ARGV[9] == '1' or server.evicted_keys <= number_at(marker, 11)
+end
+local function age_ttls(marker, now_us)
+local ttl_ms = number_at(marker, 8)
+if now_us >= number_at(marker, 10) and ttl_ms + number_at(marker, 9) > 0 then
+marker[10] = integer_text(now_us + ttl_ms * 1000)
+marker[9] = marker[8]
+marker[8] = '0'
+end
+end
+local function renew_marker(marker, server, now_us)
+age_ttls(marker, now_us)
+local since_us = number_at(marker, 5)
+local floor = number_at(marker, 7)
+local proposal_max = now_us + ARGV[3]
+local young_since_us = ARGV[7] + 0
+if young_since_us > since_us then
+since_us = young_since_us
+floor = math.max(floor, proposal_max)
+end
+if resets_floor then
+floor = math.min(floor, proposal_max)
+end
+if declared == 'init' then
+since_us = now_us
+marker[6] = declared
+end
+marker[5] = integer_text(math.min(since_us, now_us))
+marker[7] = integer_text(floor)
+if stale_after_us > 0 then
+marker[12] = integer_text(now_us)
+end
+local evicted_keys = math.min(server.evicted_keys, number_at(marker, 11))
+marker[11] = integer_text(evicted_keys)
+if ARGV[12] == marker[3] then
+local forgot_ttl_ms = math.max(number_at(marker, 14), ARGV[13] + 0)
+marker[14] = integer_text(forgot_ttl_ms)
+end
+marker[2] = server.replication_id
+marker[4] = server.history
+end
+local function new_marker(old_marker, server, now_us)
+local floor = now_us + ARGV[3]
+if not resets_floor then
+floor = math.max(floor, number_at(old_marker, 7))
+end
+local now_text = integer_text(now_us)
+return {
+[1] = '1',
+[2] = server.replication_id,
+[3] = server_ids .. ':' .. now_text,
+[4] = server.history,
+[5] = now_text,
+[6] = declared,
+[7] = integer_text(floor),
+[8] = integer_text(number_at(old_marker, 8)),
+[9] = integer_text(number_at(old_marker, 9)),
+[10] = integer_text(number_at(old_marker, 10)),
+[11] = integer_text(server.evicted_keys),
+[12] = now_text,
+[13] = ARGV[11],
+[14] = '',
+}
+end
+local now_us = read_time_us()
+if redis.replicate_commands then
+redis.replicate_commands()
+end
+local server_info, replication_info = read_info()
+local replication_id = string.match(replication_info, 'master_replid:(%x+)')
+local reported_ids = (string.match(server_info, 'run_id:(%x+)') or '') .. ':' .. replication_id
+if reported_ids ~= server_ids or not string.find(replication_info, 'role:master', 1, true) then
+return { now_us, 'U' }
+end
+local window_us = ARGV[2] + 0
+if window_us > 0 and math.abs(ARGV[4] - now_us) > window_us then
+return { now_us, 'C' }
+end
+local old_text = redis.call('MGET', KEYS[1])[1]
+local marker = split_marker(old_text)
+local is_marker = old_text and string.find(old_text, '^%d+|master_replid:')
+if is_marker and marker[1] ~= '1' then
+return { now_us, 'V', old_text }
+end
+local server = {
+info = server_info,
+replication_info = replication_info,
+replication_id = 'master_replid:' .. replication_id,
+evicted_keys = read_evicted_keys(),
+history = ARGV[14] ~= '' and ARGV[14] or read_history(server_info),
+}
+local continues = is_continuing(marker, server, now_us)
+local only_for = ARGV[17]
+if only_for ~= '' and not (continues and marker[3] == only_for) then
+return { now_us, 'U' }
+end
+if continues then
+renew_marker(marker, server, now_us)
+else
+marker = new_marker(marker, server, now_us)
+end
+local text = table.concat(marker, '|')
+redis.call('SET', KEYS[1], text)
+return { now_us, 'A', text }
+`;
+
+/** See lua/forget.lua. */
+export const FORGET_SCRIPT: string = `
+local function read_time_us()
+local time = redis.call('TIME')
+return time[1] * 1000000 + time[2]
+end
+local function integer_text(number)
+return string.format('%.0f', number)
+end
+local function split_marker(text)
+local fields = {}
+for field in string.gmatch((text or '') .. '|', '([^|]*)|') do
+fields[#fields + 1] = field
+end
+return fields
+end
+local function forgettable_fence(lock, record)
+local fence_text, rest = string.match(record or '', '^(%d+)(.*)$')
+if lock or not fence_text then
+return nil
+end
+if string.match(rest, '^ %d+ (.*)$') == 'readers#shared' then
+return nil
+end
+return fence_text + 0
+end
+local now_us = read_time_us()
+if redis.replicate_commands then
+redis.replicate_commands()
+end
+local values = redis.call('MGET', unpack(KEYS))
+local marker = split_marker(values[1])
+if #marker ~= 14 or marker[1] ~= '1' then
+return 0
+end
+local old_floor = marker[7] + 0
+local new_floor = math.max(old_floor, math.min(ARGV[1] + 0, now_us))
+local record_names = {}
+local needs_new_floor = false
+for index = 2, #KEYS, 2 do
+local fence = forgettable_fence(values[index], values[index + 1])
+if fence and fence > 0 and fence <= new_floor then
+record_names[#record_names + 1] = KEYS[index + 1]
+needs_new_floor = needs_new_floor or fence > old_floor
+end
+end
+if #record_names == 0 then
+return 0
+end
+local deleted_count = redis.call('DEL', unpack(record_names))
+if needs_new_floor then
+marker[7] = integer_text(new_floor)
+redis.call('SET', KEYS[1], table.concat(marker, '|'))
+end
+return deleted_count
+`;
+
+/** See lua/inspect.lua. */
+export const INSPECT_SCRIPT: string = `
+local function read_time_us()
+local time = redis.call('TIME')
+return time[1] * 1000000 + time[2]
+end
+local function integer_text(number)
+return string.format('%.0f', number)
+end
+local other_type = { ok = 'another program (the key is not a string)' }
+local function lock_of(name, value)
+return value or (redis.call('PTTL', name) ~= -2 and other_type)
+end
+local function read_readers(readers_name, now_us)
+local count = redis.pcall('ZCOUNT', readers_name, integer_text(math.floor(now_us / 1000)), '+inf')
+if type(count) ~= 'number' or count == 0 then
+return {}
+end
+local readers = redis.pcall('ZRANGE', readers_name, integer_text(-count), -1, 'WITHSCORES')
+return readers.err and {} or readers
+end
+local now_us = read_time_us()
+local reply = { now_us, redis.call('MGET', KEYS[1])[1] }
+for index = 2, #KEYS, 3 do
+local lock = lock_of(KEYS[index], redis.call('MGET', KEYS[index])[1])
+local readers = lock == 'readers#shared' and read_readers(KEYS[index + 2], now_us) or {}
+local lock_ttl_ms = redis.call('PTTL', KEYS[index])
+local record = redis.call('GET', KEYS[index + 1])
+reply[#reply + 1] = { lock, lock_ttl_ms, record, readers }
+end
+return reply
+`;
+
+/** See lua/lower-fences.lua. */
+export const LOWER_FENCES_SCRIPT: string = `
+local function read_time_us()
+local time = redis.call('TIME')
+return time[1] * 1000000 + time[2]
+end
+local function integer_text(number)
+return string.format('%.0f', number)
+end
+local function replace_record(name, record)
+local ttl_ms = redis.call('PTTL', name)
+redis.call('SET', name, record)
+if ttl_ms > 0 then
+redis.call('PEXPIRE', name, integer_text(ttl_ms))
+end
+end
+local fence_max = read_time_us() + ARGV[1]
+if redis.replicate_commands then
+redis.replicate_commands()
+end
+local lowered_count = 0
+for index, record in ipairs(redis.call('MGET', unpack(KEYS))) do
+local fence_text, rest = string.match(record or '', '^(%d+)(.*)$')
+local is_record = fence_text and (rest == '' or string.find(rest, '^ %d+ '))
+if is_record and fence_text + 0 > fence_max then
+replace_record(KEYS[index], integer_text(fence_max) .. rest)
+lowered_count = lowered_count + 1
+end
+end
+return lowered_count
+`;
+
+/** See lua/mandate.lua. */
+export const MANDATE_SCRIPT: string = `
+local function read_time_us()
+local time = redis.call('TIME')
+return time[1] * 1000000 + time[2]
+end
+local function integer_text(number)
+return string.format('%.0f', number)
+end
+local incarnation = ARGV[1]
+local epoch = ARGV[2]
+local now_us = read_time_us()
+if redis.replicate_commands then
+redis.replicate_commands()
+end
+local stored = redis.call('MGET', KEYS[1], KEYS[2])
+local old_record, marker = stored[1], stored[2]
+local old_incarnation, old_epoch, since_us, is_first =
+string.match(old_record or '', '^([^|]*)|(%d+)|(%d+)|([01])$')
+local start_us = now_us
+if not old_incarnation then
+is_first = '1'
+start_us = math.min(tonumber(ARGV[3]) or now_us, now_us)
+elseif old_incarnation ~= incarnation then
+is_first = '1'
+elseif old_epoch ~= epoch then
+is_first = '0'
+elseif tonumber(since_us) <= now_us then
+return old_record
+end
+local window_us = ARGV[5] + 0
+if window_us > 0 and math.abs(ARGV[4] - now_us) > window_us then
+return 'C'
+end
+local record = table.concat({ incarnation, epoch, integer_text(start_us), is_first }, '|')
+local present = string.match(marker or '', '^[^|]*|[^|]*|([^|]*)')
+if not old_incarnation or old_incarnation ~= present or incarnation == present then
+redis.call('SET', KEYS[1], record)
+end
+return record
+`;
+
+/** See lua/spent.lua. */
+export const SPENT_SCRIPT: string = `
+local function read_time_us()
+local time = redis.call('TIME')
+return time[1] * 1000000 + time[2]
+end
+local function integer_text(number)
+return string.format('%.0f', number)
+end
+local list_name = KEYS[1]
+local new_entry = ARGV[1]
+local due_age_us = ARGV[2]
+local now_us = read_time_us()
+if redis.replicate_commands then
+redis.replicate_commands()
+end
+local oldest_entry, added_us = unpack(redis.call('ZPOPMIN', list_name))
+if new_entry ~= '' then
+redis.call('ZADD', list_name, integer_text(now_us), new_entry)
+end
+local reply = {}
+if oldest_entry then
+if added_us + due_age_us <= now_us or redis.call('ZCARD', list_name) >= 5000 then
+reply = { added_us, oldest_entry }
+else
+redis.call('ZADD', list_name, added_us, oldest_entry)
+end
+end
+redis.call('PEXPIRE', list_name, 86400000)
+return reply
+`;
+
 /** See lua/vote.lua. */
 export const VOTE_SCRIPT: string = `
 if not ARGV[3] then
@@ -1172,400 +1568,4 @@ end
 reply[2] = statuses
 reply[3] = has_new_marker and call.marker or ''
 return reply
-`;
-
-/** See lua/admit.lua. */
-export const ADMIT_SCRIPT: string = `
-local function read_time_us()
-local time = redis.call('TIME')
-return time[1] * 1000000 + time[2]
-end
-local function integer_text(number)
-return string.format('%.0f', number)
-end
-local function split_marker(text)
-local fields = {}
-for field in string.gmatch((text or '') .. '|', '([^|]*)|') do
-fields[#fields + 1] = field
-end
-return fields
-end
-local function read_history(server_info)
-local is_cluster = string.find(server_info, '_mode:cluster', 1, true)
-if not is_cluster and not string.find(server_info, '_mode:standalone', 1, true) then
-return ''
-end
-local stats = redis.call('INFO', 'commandstats')
-if not string.find(stats, 'cmdstat_info:', 1, true) then
-return ''
-end
-local commands = { 'replicaof', 'slaveof', 'failover' }
-if is_cluster then
-commands = { 'cluster|failover', 'cluster|replicate', 'cluster|reset' }
-end
-local counts = {}
-for _, command in ipairs(commands) do
-counts[#counts + 1] = string.match(stats, 'cmdstat_' .. command .. ':calls=(%d+)') or '0'
-end
-local resets = string.match(stats, 'cmdstat_config|resetstat:(calls=%d+,usec=%d+)')
-if not resets and not is_cluster then
-resets = string.match(stats, 'cmdstat_config:(calls=%d+,usec=%d+)')
-end
-counts[#counts + 1] = resets or '-'
-if is_cluster then
-local cluster_info = redis.pcall('CLUSTER', 'INFO')
-if
-type(cluster_info) ~= 'string' or not string.find(cluster_info, 'cluster_stats_messages_sent:', 1, true)
-then
-return ''
-end
-counts[#counts + 1] = string.match(cluster_info, 'auth%-req_sent:(%d+)') or '0'
-end
-return table.concat(counts, '/')
-end
-local function has_stayed_primary(incarnation, old_history, server_info, replication_info, history)
-local is_same_process = string.sub(incarnation, 1, 40) == string.match(server_info, 'run_id:(%x+)')
-local is_primary = string.find(replication_info, 'role:master', 1, true)
-local was_promoted = not string.find(replication_info, 'master_replid2:0000000000000000000000000000000000000000', 1, true)
-return is_same_process and is_primary and not was_promoted and history ~= '' and history == old_history
-end
-local server_ids = ARGV[1]
-local run_id = string.sub(server_ids, 1, 40)
-local declared = ARGV[5]
-local stale_after_us = ARGV[8] + 0
-local resets_floor = ARGV[10] == '1'
-local skips_info = ARGV[15] == '1'
-local function number_at(marker, position)
-return tonumber(marker[position]) or 0
-end
-local function read_info()
-if skips_info then
-return 'run_id:' .. run_id, 'role:master master_replid:' .. string.sub(server_ids, 40 + 2)
-end
-return redis.call('INFO', 'server'), redis.call('INFO', 'replication')
-end
-local function read_evicted_keys()
-if skips_info then
-return ARGV[16] + 0
-end
-return tonumber(string.match(redis.call('INFO', 'stats'), 'evicted_keys:(%d+)')) or 0
-end
-local function is_continuing(marker, server, now_us)
-if #marker ~= 14 or string.sub(marker[3], 1, 40) ~= run_id then
-return false
-end
-if marker[2] ~= server.replication_id then
-local incarnation, old_history = marker[3], marker[4]
-if
-not has_stayed_primary(incarnation, old_history, server.info, server.replication_info, server.history)
-then
-return false
-end
-end
-if number_at(marker, 5) < ARGV[6] + 0 then
-return false
-end
-if stale_after_us ~= 0 and now_us - number_at(marker, 12) > stale_after_us then
-return false
-end
-return ARGV[9] == '1' or server.evicted_keys <= number_at(marker, 11)
-end
-local function age_ttls(marker, now_us)
-local ttl_ms = number_at(marker, 8)
-if now_us >= number_at(marker, 10) and ttl_ms + number_at(marker, 9) > 0 then
-marker[10] = integer_text(now_us + ttl_ms * 1000)
-marker[9] = marker[8]
-marker[8] = '0'
-end
-end
-local function renew_marker(marker, server, now_us)
-age_ttls(marker, now_us)
-local since_us = number_at(marker, 5)
-local floor = number_at(marker, 7)
-local proposal_max = now_us + ARGV[3]
-local young_since_us = ARGV[7] + 0
-if young_since_us > since_us then
-since_us = young_since_us
-floor = math.max(floor, proposal_max)
-end
-if resets_floor then
-floor = math.min(floor, proposal_max)
-end
-if declared == 'init' then
-since_us = now_us
-marker[6] = declared
-end
-marker[5] = integer_text(math.min(since_us, now_us))
-marker[7] = integer_text(floor)
-if stale_after_us > 0 then
-marker[12] = integer_text(now_us)
-end
-local evicted_keys = math.min(server.evicted_keys, number_at(marker, 11))
-marker[11] = integer_text(evicted_keys)
-if ARGV[12] == marker[3] then
-local forgot_ttl_ms = math.max(number_at(marker, 14), ARGV[13] + 0)
-marker[14] = integer_text(forgot_ttl_ms)
-end
-marker[2] = server.replication_id
-marker[4] = server.history
-end
-local function new_marker(old_marker, server, now_us)
-local floor = now_us + ARGV[3]
-if not resets_floor then
-floor = math.max(floor, number_at(old_marker, 7))
-end
-local now_text = integer_text(now_us)
-return {
-[1] = '1',
-[2] = server.replication_id,
-[3] = server_ids .. ':' .. now_text,
-[4] = server.history,
-[5] = now_text,
-[6] = declared,
-[7] = integer_text(floor),
-[8] = integer_text(number_at(old_marker, 8)),
-[9] = integer_text(number_at(old_marker, 9)),
-[10] = integer_text(number_at(old_marker, 10)),
-[11] = integer_text(server.evicted_keys),
-[12] = now_text,
-[13] = ARGV[11],
-[14] = '',
-}
-end
-local now_us = read_time_us()
-if redis.replicate_commands then
-redis.replicate_commands()
-end
-local server_info, replication_info = read_info()
-local replication_id = string.match(replication_info, 'master_replid:(%x+)')
-local reported_ids = (string.match(server_info, 'run_id:(%x+)') or '') .. ':' .. replication_id
-if reported_ids ~= server_ids or not string.find(replication_info, 'role:master', 1, true) then
-return { now_us, 'U' }
-end
-local window_us = ARGV[2] + 0
-if window_us > 0 and math.abs(ARGV[4] - now_us) > window_us then
-return { now_us, 'C' }
-end
-local old_text = redis.call('MGET', KEYS[1])[1]
-local marker = split_marker(old_text)
-local is_marker = old_text and string.find(old_text, '^%d+|master_replid:')
-if is_marker and marker[1] ~= '1' then
-return { now_us, 'V', old_text }
-end
-local server = {
-info = server_info,
-replication_info = replication_info,
-replication_id = 'master_replid:' .. replication_id,
-evicted_keys = read_evicted_keys(),
-history = ARGV[14] ~= '' and ARGV[14] or read_history(server_info),
-}
-local continues = is_continuing(marker, server, now_us)
-local only_for = ARGV[17]
-if only_for ~= '' and not (continues and marker[3] == only_for) then
-return { now_us, 'U' }
-end
-if continues then
-renew_marker(marker, server, now_us)
-else
-marker = new_marker(marker, server, now_us)
-end
-local text = table.concat(marker, '|')
-redis.call('SET', KEYS[1], text)
-return { now_us, 'A', text }
-`;
-
-/** See lua/mandate.lua. */
-export const MANDATE_SCRIPT: string = `
-local function read_time_us()
-local time = redis.call('TIME')
-return time[1] * 1000000 + time[2]
-end
-local function integer_text(number)
-return string.format('%.0f', number)
-end
-local incarnation = ARGV[1]
-local epoch = ARGV[2]
-local now_us = read_time_us()
-if redis.replicate_commands then
-redis.replicate_commands()
-end
-local stored = redis.call('MGET', KEYS[1], KEYS[2])
-local old_record, marker = stored[1], stored[2]
-local old_incarnation, old_epoch, since_us, is_first =
-string.match(old_record or '', '^([^|]*)|(%d+)|(%d+)|([01])$')
-local start_us = now_us
-if not old_incarnation then
-is_first = '1'
-start_us = math.min(tonumber(ARGV[3]) or now_us, now_us)
-elseif old_incarnation ~= incarnation then
-is_first = '1'
-elseif old_epoch ~= epoch then
-is_first = '0'
-elseif tonumber(since_us) <= now_us then
-return old_record
-end
-local window_us = ARGV[5] + 0
-if window_us > 0 and math.abs(ARGV[4] - now_us) > window_us then
-return 'C'
-end
-local record = table.concat({ incarnation, epoch, integer_text(start_us), is_first }, '|')
-local present = string.match(marker or '', '^[^|]*|[^|]*|([^|]*)')
-if not old_incarnation or old_incarnation ~= present or incarnation == present then
-redis.call('SET', KEYS[1], record)
-end
-return record
-`;
-
-/** See lua/inspect.lua. */
-export const INSPECT_SCRIPT: string = `
-local function read_time_us()
-local time = redis.call('TIME')
-return time[1] * 1000000 + time[2]
-end
-local function integer_text(number)
-return string.format('%.0f', number)
-end
-local other_type = { ok = 'another program (the key is not a string)' }
-local function lock_of(name, value)
-return value or (redis.call('PTTL', name) ~= -2 and other_type)
-end
-local function read_readers(readers_name, now_us)
-local count = redis.pcall('ZCOUNT', readers_name, integer_text(math.floor(now_us / 1000)), '+inf')
-if type(count) ~= 'number' or count == 0 then
-return {}
-end
-local readers = redis.pcall('ZRANGE', readers_name, integer_text(-count), -1, 'WITHSCORES')
-return readers.err and {} or readers
-end
-local now_us = read_time_us()
-local reply = { now_us, redis.call('MGET', KEYS[1])[1] }
-for index = 2, #KEYS, 3 do
-local lock = lock_of(KEYS[index], redis.call('MGET', KEYS[index])[1])
-local readers = lock == 'readers#shared' and read_readers(KEYS[index + 2], now_us) or {}
-local lock_ttl_ms = redis.call('PTTL', KEYS[index])
-local record = redis.call('GET', KEYS[index + 1])
-reply[#reply + 1] = { lock, lock_ttl_ms, record, readers }
-end
-return reply
-`;
-
-/** See lua/forget.lua. */
-export const FORGET_SCRIPT: string = `
-local function read_time_us()
-local time = redis.call('TIME')
-return time[1] * 1000000 + time[2]
-end
-local function integer_text(number)
-return string.format('%.0f', number)
-end
-local function split_marker(text)
-local fields = {}
-for field in string.gmatch((text or '') .. '|', '([^|]*)|') do
-fields[#fields + 1] = field
-end
-return fields
-end
-local function forgettable_fence(lock, record)
-local fence_text, rest = string.match(record or '', '^(%d+)(.*)$')
-if lock or not fence_text then
-return nil
-end
-if string.match(rest, '^ %d+ (.*)$') == 'readers#shared' then
-return nil
-end
-return fence_text + 0
-end
-local now_us = read_time_us()
-if redis.replicate_commands then
-redis.replicate_commands()
-end
-local values = redis.call('MGET', unpack(KEYS))
-local marker = split_marker(values[1])
-if #marker ~= 14 or marker[1] ~= '1' then
-return 0
-end
-local old_floor = marker[7] + 0
-local new_floor = math.max(old_floor, math.min(ARGV[1] + 0, now_us))
-local record_names = {}
-local needs_new_floor = false
-for index = 2, #KEYS, 2 do
-local fence = forgettable_fence(values[index], values[index + 1])
-if fence and fence > 0 and fence <= new_floor then
-record_names[#record_names + 1] = KEYS[index + 1]
-needs_new_floor = needs_new_floor or fence > old_floor
-end
-end
-if #record_names == 0 then
-return 0
-end
-local deleted_count = redis.call('DEL', unpack(record_names))
-if needs_new_floor then
-marker[7] = integer_text(new_floor)
-redis.call('SET', KEYS[1], table.concat(marker, '|'))
-end
-return deleted_count
-`;
-
-/** See lua/spent.lua. */
-export const SPENT_SCRIPT: string = `
-local function read_time_us()
-local time = redis.call('TIME')
-return time[1] * 1000000 + time[2]
-end
-local function integer_text(number)
-return string.format('%.0f', number)
-end
-local list_name = KEYS[1]
-local new_entry = ARGV[1]
-local due_age_us = ARGV[2]
-local now_us = read_time_us()
-if redis.replicate_commands then
-redis.replicate_commands()
-end
-local oldest_entry, added_us = unpack(redis.call('ZPOPMIN', list_name))
-if new_entry ~= '' then
-redis.call('ZADD', list_name, integer_text(now_us), new_entry)
-end
-local reply = {}
-if oldest_entry then
-if added_us + due_age_us <= now_us or redis.call('ZCARD', list_name) >= 5000 then
-reply = { added_us, oldest_entry }
-else
-redis.call('ZADD', list_name, added_us, oldest_entry)
-end
-end
-redis.call('PEXPIRE', list_name, 86400000)
-return reply
-`;
-
-/** See lua/lower-fences.lua. */
-export const LOWER_FENCES_SCRIPT: string = `
-local function read_time_us()
-local time = redis.call('TIME')
-return time[1] * 1000000 + time[2]
-end
-local function integer_text(number)
-return string.format('%.0f', number)
-end
-local function replace_record(name, record)
-local ttl_ms = redis.call('PTTL', name)
-redis.call('SET', name, record)
-if ttl_ms > 0 then
-redis.call('PEXPIRE', name, integer_text(ttl_ms))
-end
-end
-local fence_max = read_time_us() + ARGV[1]
-if redis.replicate_commands then
-redis.replicate_commands()
-end
-local lowered_count = 0
-for index, record in ipairs(redis.call('MGET', unpack(KEYS))) do
-local fence_text, rest = string.match(record or '', '^(%d+)(.*)$')
-local is_record = fence_text and (rest == '' or string.find(rest, '^ %d+ '))
-if is_record and fence_text + 0 > fence_max then
-replace_record(KEYS[index], integer_text(fence_max) .. rest)
-lowered_count = lowered_count + 1
-end
-end
-return lowered_count
 `;
