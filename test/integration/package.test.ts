@@ -19,6 +19,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { kernelFiles } from "../../scripts/kernel.mjs";
+import { filesIn as sourceFilesIn } from "../../scripts/sources.mjs";
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -87,9 +88,11 @@ test("the package contains the required files, and no tests", () => {
     "dist/index.js",
     "dist/index.d.ts",
     "dist/cli/main.js",
-    "dist/commonjs/lab/chaos/servers/clockshim.c",
   ])
     expect(files).toContain(file);
+  const shims = files.filter((file) => /^src\/.*\.c$/.test(file));
+  expect(shims).not.toEqual([]);
+  for (const file of shims) expect(files).toContain(file.replace("src/", "dist/commonjs/"));
   expect(files.filter((file) => /\/test\/|\.test\.|benchmark/.test(file))).toEqual([]);
   // An alarm for something packed by mistake, such as a dependency, or sources copied into the source maps.
   expect(packed.unpackedSize).toBeLessThan(8_000_000);
@@ -107,30 +110,24 @@ describe("for an auditor", () => {
     return sources.map((source) => join(dirname(file), source)).filter((source) => source.startsWith("src/"));
   }
 
+  /** The packed source file that declares this function. */
+  function sourceOf(name: string): string {
+    const declaration = new RegExp(`^export (?:async )?function ${name}\\b`, "m");
+    const found = filesIn(/^src\/.*\.ts$/).filter((file) => declaration.test(textOf(file)));
+    expect(found, name).toHaveLength(1);
+    return found[0] ?? "";
+  }
+
   test("every path that a packed page names is in the package", () => {
-    const ofRepository = [
-      "src",
-      "dist",
-      "docs",
-      "test",
-      "scripts",
-      "spec",
-      "benchmarks",
-      "demo",
-      "examples",
-      "site",
-    ];
-    const folders = [
-      ...ofRepository,
-      ...readdirSync(join(root, "src")).filter((name) => !name.includes(".")),
-    ];
-    const path = new RegExp(`\`((?:${folders.join("|")})/[\\w./-]*|[A-Z]+\\.md|[\\w-]+\\.lua)\``, "g");
+    // All of src/ is packed, and `npm run lint` finds a dead path in it.
+    expect(filesIn(/^src\//).toSorted()).toEqual(sourceFilesIn("src", ""));
+    const path = /`((?:dist|docs|test|scripts|spec|benchmarks|demo|examples|site)\/[\w./-]*|[A-Z]+\.md)`/g;
     const isPacked = (named: string) =>
       packed.files.some((file) => `/${file.path}/`.includes(`/${named.replace(/\/$/, "")}/`));
     const named = filesIn(/\.md$/).flatMap((page) =>
       [...textOf(page).matchAll(path)].map(([, file = ""]) => ({ page, file })),
     );
-    expect(named).toContainEqual({ page: "docs/audit.md", file: "src/protocol" });
+    expect(named).not.toEqual([]);
     expect(named.filter(({ file }) => !isPacked(file))).toEqual([]);
   });
 
@@ -141,7 +138,7 @@ describe("for an auditor", () => {
 
   test("the source maps lead to packed files", () => {
     const sources = filesIn(/^dist\/.*\.js$/).flatMap(sourcesOf);
-    expect(sources).toContain("src/protocol/attempt.ts");
+    expect(sources).toContain(sourceOf("attempt"));
     expect(sources.filter((source) => !existsSync(join(installed, source)))).toEqual([]);
   });
 
@@ -157,7 +154,7 @@ describe("for an auditor", () => {
     const kernel = new Set(kernelFiles(installed).map((file) => `src/${file}`));
     const withKernel = built.filter((file) => sourcesOf(file).some((source) => kernel.has(source)));
     expect(new Set(withKernel.map(dirname))).toEqual(new Set(["dist/commonjs/lock"]));
-    expect(textOf("dist/commonjs/lock/library.js")).toContain("\n// src/protocol/attempt.ts\n");
+    expect(textOf("dist/commonjs/lock/library.js")).toContain(`\n// ${sourceOf("attempt")}\n`);
   });
 
   test("an application loads nothing of the command line or the laboratory", async () => {
@@ -174,7 +171,7 @@ describe("for an auditor", () => {
       'try { require("holdfast").createLocker({}); } catch (error) { console.log(error.stack); }';
     const { stdout } = await run(process.execPath, ["--enable-source-maps", "-e", program], { cwd: project });
     const [, file = "", line] = /at \S*createLocker \((.*):(\d+):\d+\)/.exec(stdout) ?? [];
-    expect(file, stdout).toContain(join("node_modules", "holdfast", "src", "locker", "locker.ts"));
+    expect(file, stdout).toContain(join("node_modules", "holdfast", sourceOf("createLocker")));
     expect(readFileSync(file, "utf8").split("\n")[Number(line) - 1]).toContain("new Locker(");
   });
 });

@@ -1,6 +1,6 @@
-/** The commands, files and sections that pages mention exist. */
+/** The commands that pages mention exist, and their links resolve. `npm run lint` checks the paths that they name. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { basename, dirname, join } from "node:path";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { expect, test } from "vitest";
@@ -74,34 +74,6 @@ function isPacked(file: string): boolean {
 
 test.each(PAGES.filter((page) => page.startsWith("docs/")))("the site's navigation links to %s", (page) => {
   expect(textOf("site/.vitepress/config.mjs")).toContain(`"/${page.replace(/\.md$/, "")}"`);
-});
-
-test.each(PAGES)("every project path named in %s exists", (page) => {
-  const named = textOf(page).matchAll(
-    /`((?:src|test|docs|scripts|demo|benchmarks|examples|spec)\/[\w./-]+)`/g,
-  );
-  for (const [, file = ""] of named) expect(existsSync(join(root, file)), file).toBe(true);
-});
-
-const FILE_NAMES = new Set(
-  ["src", "test", "demo", "examples"].flatMap((folder) =>
-    readdirSync(join(root, folder), { recursive: true, encoding: "utf8" }).map((path) => basename(path)),
-  ),
-);
-
-test.each(PAGES)("every bare source file name in %s exists", (page) => {
-  for (const [, name = ""] of textOf(page).matchAll(/`([\w-]+(?:\.test)?\.ts)`/g))
-    expect(FILE_NAMES, name).toContain(name);
-});
-
-test("every source file named in a diagram exists", () => {
-  const pictures = readdirSync(join(root, "docs/images")).filter((name) => name.endsWith(".svg"));
-  expect(pictures).not.toEqual([]);
-  const named = pictures.flatMap((name) =>
-    [...textOf(`docs/images/${name}`).matchAll(/(?:[a-z-]+\/)+[a-z-]+\.ts/g)].map(([file]) => file),
-  );
-  expect(named).not.toEqual([]);
-  for (const file of named) expect(existsSync(join(root, "src", file)), file).toBe(true);
 });
 
 test("the fault catalogue lists every chaos scenario", () => {
