@@ -1,0 +1,68 @@
+/** A cluster of the primaries n1 to n3 and their replicas n4 to n6, in which n4 replaces n1. */
+import { expect, test } from "vitest";
+
+import { Recorder } from "../../src/lab/sim/recorder.ts";
+import { planOf } from "../../src/lab/sim/swarm.ts";
+import { ClusterDeployment } from "../../src/lab/sim/topologies/cluster.ts";
+import type { Topology } from "../../src/lab/sim/topologies/topology.ts";
+import { KEY, Site } from "./support/site.ts";
+
+/** A routine election takes a fixed time, and no server starts one by itself within a script. */
+const TOPOLOGY: Topology = {
+  kind: "cluster",
+  isRoutine: true,
+  downAfterMs: 60_000,
+  hasService: false,
+  hasOneReplicaAddress: false,
+  movesReplicasLate: false,
+  serverDrift: 0,
+  faults: new Map(),
+  series: [],
+  hasProbes: false,
+  options: {},
+};
+
+function startCluster() {
+  const site = new Site(6, { mode: "cluster", knows: ["n1:6379"], ttlMs: 2_000 });
+  const { simulation } = site;
+  const run = { plan: planOf("any seed", ["cluster"]), simulation, recorder: new Recorder(simulation) };
+  const cluster = new ClusterDeployment(TOPOLOGY, run, simulation.prng);
+  cluster.begin();
+  return { site, simulation, cluster };
+}
+
+test("D1: the winner of an election grants no lock while no other primary has heard of its win", async () => {
+  const { site, simulation, cluster } = startCluster();
+  const [n1, n2, n3, n4] = site.servers;
+  const lease = await site.take(await site.open("alice"));
+  cluster.failOver(n1, () => site.cut("n4", ...site.servers.filter((server) => server !== n4)));
+  await site.watch(10, lease);
+  // Bob reaches only n4, whose copy of Alice's lock expires.
+  site.cut("bob", n1, n2, n3);
+  void site.ask(site.start("bob", { knows: ["n4:6379"] }));
+  await site.watch(6_000, lease);
+  const meanwhile = {
+    primaries: [n1, n4].filter(({ isReplica }) => !isReplica).length,
+    isHeld: lease.isHeld(),
+  };
+  simulation.network.healAll();
+  await site.watch(6_000);
+  site.expectOneHolderAtATime();
+  expect(meanwhile).toEqual({ primaries: 2, isHeld: true });
+});
+
+test("T1: a new process waits for a failover if the primary refuses its login, and the replica accepts it", async () => {
+  const { site, simulation, cluster } = startCluster();
+  const [n1] = site.servers;
+  (await site.open("tool")).crash();
+  n1.password = "rotated";
+  const alice = site.start("alice", { knows: ["n4:6379"] });
+  const refusal = await simulation.run(alice.locker.acquire(KEY, { waitMs: 3_000 }).catch(String));
+  expect(refusal).toContain("WRONGPASS");
+  expect(refusal).not.toContain("waiting will not help");
+  const waiting = site.ask(alice);
+  await simulation.pass(1_000);
+  cluster.failOver(n1);
+  const lease = await simulation.run(waiting);
+  expect(simulation.server("n4").holderOf(KEY)).toBe(lease.holder);
+});
