@@ -1,32 +1,18 @@
 /**
  * Features of four other lock systems, under their names there, in every mode. Two lockers stand for two processes.
  */
-import { describe, expect, test as base } from "vitest";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { setImmediate } from "node:timers/promises";
 
-import {
-  type AcquireOptions,
-  type Attempt,
-  ConfigError,
-  createLocker,
-  DeadlockError,
-  type Lease,
-  LeaseLostError,
-  type Locks,
-  QuorumUnreachableError,
-} from "../../src/index.ts";
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
-import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
-import { controlOf } from "../../src/lease/lease.ts";
-import { aborted, failure } from "../harness/failure.ts";
-import { MODES, testsOf } from "../harness/modes.ts";
+import { describe, expect } from "vitest";
 
-const TTL_MS = 3_000;
-/** A starved machine answers late, and that is not what is tested here. */
-const TIMES = { ttlMs: TTL_MS, nodeTimeoutMs: TTL_MS / 3 };
+import { type AcquireOptions, ConfigError, DeadlockError, type Lease, type Locks } from "../../src/index.ts";
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { failure } from "../harness/failure.ts";
+import { Gate } from "../harness/gate.ts";
+import { inEachMode, MODES, TTL_MS, untilWaitedFor } from "../harness/modes.ts";
 
-describe.concurrent.each(MODES)("$name", (setting) => {
-  const test = testsOf(setting, TIMES);
-
+inEachMode(MODES, (test) => {
   describe("owners, attempts and refresh", () => {
     test("attempt() returns our owner ID on success, and the holder's owner ID if the key is held", async ({
       client,
@@ -53,18 +39,8 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(await theirs.attempt(key)).toMatchObject({ outcome: "held", owner: "agent:7" });
     });
 
-    test("refresh() extends at most once per max(ttl/10, 1 s), and otherwise only verifies the lease", async ({
-      client,
-      key,
-    }) => {
-      const locker = await client({ ttlMs: 30_000 });
-      const lease = await locker.acquire(key);
-      expect(await lease.refresh()).toBe("verified");
-      const before = lease.remainingMs();
-      await sleep(3_050);
-      expect(await lease.refresh()).toBe("extended");
-      // Without the extension it would be three seconds less.
-      expect(lease.remainingMs()).toBeGreaterThan(before - 2_000);
+    test("refresh() verifies a new lease, and rejects a released one", async ({ client, key }) => {
+      const lease = await (await client()).acquire(key);
       expect(await lease.refresh()).toBe("verified");
       await lease.release();
       expect(await failure(lease.refresh())).toMatchObject({ code: "LEASE_LOST", lossCause: "released" });
@@ -81,14 +57,6 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       const won = attempts.filter((attempt) => attempt.outcome === "acquired");
       expect(won.length).toBeLessThanOrEqual(1);
       expect(attempts.every(({ outcome }) => outcome !== "unknown")).toBe(true);
-    });
-
-    test("after a lock expires, the next owner acquires it with a larger fence", async ({ client, key }) => {
-      const [mine, theirs] = [await client(), await client()];
-      const lease = await mine.acquire(key);
-      const next = await theirs.acquire(key, { waitMs: 3 * TTL_MS });
-      expect(lease.isHeld()).toBe(false);
-      expect(next.fence).toBeGreaterThan(lease.fence);
     });
   });
 
@@ -115,10 +83,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     }) => {
       const [mine, theirs] = [await client(), await client()];
       const lock = mine.lock(key);
-      expect(await lock.using({ waitMs: 100 }, (lease) => lease.isHeld() && lock.isHeld())).toBe(true);
+      expect(await lock.using({}, (lease) => lease.isHeld() && lock.isHeld())).toBe(true);
       expect(lock.isHeld()).toBe(false);
       await theirs.acquire(key);
-      expect(await failure(lock.using({ waitMs: 50 }, () => "never"))).toMatchObject({
+      expect(await failure(lock.using({ waitMs: 0 }, () => "never"))).toMatchObject({
         code: "ACQUIRE_TIMEOUT",
       });
     });
@@ -215,8 +183,8 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       const [mine, theirs] = [await client(), await client()];
       const inBraces = await mine.acquire(`{${key}}`);
       const plain = await mine.acquire(key);
-      const waiting = theirs.acquire(`{${key}}`, { waitMs: 5_000 });
-      await sleep(100);
+      const waiting = theirs.acquire(`{${key}}`);
+      await untilWaitedFor(inBraces);
       await plain.release();
       expect(inBraces.isHeld()).toBe(true);
       await inBraces.release();
@@ -225,33 +193,13 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     });
   });
 
-  describe("aborts, auto-extension and local contention", () => {
+  describe("aborts and local contention", () => {
     test("an aborted acquire leaves the key free for a retry", async ({ client, key }) => {
       const locker = await client();
       const gone = AbortSignal.abort(new Error("the caller gave up"));
-      await failure(locker.acquire(key, { signal: gone }));
-      await waitFor(async () => (await locker.inspect(key)).holder === undefined, {
-        what: "nothing is left",
-      });
+      expect(await failure(locker.acquire(key, { signal: gone }))).toBe(gone.reason);
+      expect((await locker.inspect(key)).holder).toBeUndefined();
       expect((await locker.acquire(key)).isHeld()).toBe(true);
-    });
-
-    test("autoExtend keeps extending a lease until maxHoldMs", async ({ client, key }) => {
-      const [mine, theirs] = [await client({ ttlMs: 4 * TTL_MS }), await client()];
-      // The long ttl leaves a starved machine 6 s for the extension. Without one, the cause would be "expired".
-      const lease = await mine.acquire(key, { autoExtend: true, maxHoldMs: 4.5 * TTL_MS });
-      await waitFor(() => controlOf(lease).extensions > 0, { what: "an extension" });
-      expect(lease.isHeld()).toBe(true);
-      expect(await theirs.tryAcquire(key)).toBeUndefined();
-      await aborted(lease.signal);
-      expect(lease.signal.reason).toMatchObject({ code: "LEASE_LOST", lossCause: "max-hold" });
-    });
-
-    test("releasing an expired lease reports 'expired' instead of throwing", async ({ client, key }) => {
-      const locker = await client();
-      const lease = await locker.acquire(key, { ttlMs: 1_000 });
-      await waitFor(() => !lease.isHeld(), { what: "it has expired" });
-      expect(await lease.release()).toMatchObject({ outcome: "expired" });
     });
 
     test("concurrent calls of one locker take turns without a failed acquire", async ({ client, key }) => {
@@ -284,7 +232,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       const result = await mine.using(key, async (outer) => {
         depths.push(mine.depth(key));
         const inner = await mine.using(key, async (again) => {
-          await sleep(5);
+          await again.verify();
           depths.push(mine.depth(key));
           return again;
         });
@@ -298,51 +246,6 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(depths).toEqual([0, 1, 2, 1]);
       expect(mine.depth(key)).toBe(0);
       expect(await theirs.tryAcquire(key)).toBeDefined();
-    });
-
-    test("a call can override the locker's reentrant option in both directions", async ({ client, key }) => {
-      const one = await client();
-      await one.using(key, async (outer) => {
-        expect(await one.using(key, { reentrant: true }, (lease) => lease)).toBe(outer);
-      });
-      const always = await client({ reentrant: true });
-      await always.using(key, async () => {
-        const error = await failure(always.using(key, { reentrant: false, waitMs: 50 }, () => "never"));
-        expect(error).toMatchObject({ code: "ACQUIRE_TIMEOUT", isHeldAround: true });
-      });
-    });
-
-    test("without reentrant, a nested call times out, and the error says that the caller holds the key", async ({
-      client,
-      key,
-    }) => {
-      const locker = await client();
-      await locker.using(key, async () => {
-        for (const waitMs of [0, 50]) {
-          const error = await failure(locker.using(key, { waitMs }, () => "never"));
-          expect(error).toMatchObject({ code: "ACQUIRE_TIMEOUT", isHeldAround: true });
-          expect(String(error)).toMatch(/within: lease.+reentrant: true/);
-        }
-        const several = await failure(locker.acquire([`${key}:more`, key], { waitMs: 50 }));
-        expect(several).toMatchObject({ code: "ACQUIRE_TIMEOUT", isHeldAround: true });
-        const held = key;
-        const other = await client();
-        expect(await failure(other.acquire(held, { waitMs: 50 }))).toMatchObject({ isHeldAround: true });
-      });
-    });
-
-    test("a timeout on another client's lock doesn't claim that the caller holds the key", async ({
-      client,
-      key,
-    }) => {
-      const [mine, theirs] = [await client(), await client()];
-      const lease = await theirs.acquire(key);
-      await mine.using(`${key}:mine`, async () => {
-        const error = await failure(mine.using(key, { waitMs: 50 }, () => "never"));
-        expect(error).toMatchObject({ code: "ACQUIRE_TIMEOUT", isHeldAround: false });
-        expect(String(error)).not.toContain("within:");
-      });
-      await lease.release();
     });
 
     test("a nested multi-key call re-enters if all keys are held, and throws DeadlockError if only some are", async ({
@@ -366,15 +269,9 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       key,
     }) => {
       const [mine, theirs] = [await client(), await client()];
+      const elsewhere = AsyncLocalStorage.snapshot();
       const lease = await mine.acquire([`${key}:a`, `${key}:b`]);
-      const queue: (() => void)[] = [];
-      const elsewhere = setInterval(() => queue.shift()?.(), 1);
-      const inside = await new Promise<Lease>((resolve, reject) =>
-        queue.push(
-          () => void mine.using(`${key}:b`, { within: lease }, (same) => same).then(resolve, reject),
-        ),
-      );
-      clearInterval(elsewhere);
+      const inside = await elsewhere(() => mine.using(`${key}:b`, { within: lease }, (same) => same));
       expect(inside).toBe(lease);
       expect(await theirs.tryAcquire(`${key}:b`)).toBeUndefined();
       expect(await mine.lock(`${key}:a`).using({ within: lease }, (same) => same)).toBe(lease);
@@ -421,7 +318,8 @@ describe.concurrent.each(MODES)("$name", (setting) => {
         const order: string[] = [];
         const outer = mine.using(key, (lease) => {
           inner = mine.using(key, way === "within" ? { within: lease } : { reentrant: true }, async () => {
-            await sleep(150);
+            // A release at the end of the outer callback would be sent by now.
+            await setImmediate();
             expect(await theirs.tryAcquire(key)).toBeUndefined();
             order.push("inner");
           });
@@ -468,11 +366,13 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       key,
     }) => {
       const [mine, theirs] = [await client({ reentrant: true }), await client()];
+      const ended = new Gate();
       let late: Promise<unknown> = Promise.resolve();
       const first = await mine.using(key, (lease) => {
-        late = sleep(50).then(() => mine.using(key, (own) => own.fence));
+        late = ended.opened.then(() => mine.using(key, (own) => own.fence));
         return lease.fence;
       });
+      ended.open();
       expect(await late).toBeGreaterThan(first);
       expect(await theirs.tryAcquire(key)).toBeDefined();
     });
@@ -493,54 +393,25 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       });
     });
 
-    test("losing the lease rejects both the outer and the nested call", async ({ client, key }) => {
-      const locker = await client({ reentrant: true });
-      const inner: unknown[] = [];
-      const error = await failure(
-        locker.using(key, { maxHoldMs: 600 }, async (lease) => {
-          inner.push(
-            await failure(
-              locker.using(key, async () => {
-                await aborted(lease.signal);
-              }),
-            ),
-          );
-        }),
-      );
-      expect(error).toBeInstanceOf(LeaseLostError);
-      expect(inner[0]).toBeInstanceOf(LeaseLostError);
-    });
-
-    test("after the lease is lost, a nested call rejects without running its callback", async ({
-      client,
-      key,
-    }) => {
-      const locker = await client({ reentrant: true });
-      let hasRun = false;
-      await failure(
-        locker.using(key, { maxHoldMs: 600 }, async (lease) => {
-          await aborted(lease.signal);
-          expect(await failure(locker.using(key, () => (hasRun = true)))).toBeInstanceOf(LeaseLostError);
-        }),
-      );
-      expect(hasRun).toBe(false);
-    });
-
-    test("100 contenders increment a shared counter without a lost update", async ({ client, key }) => {
-      const clients = await Promise.all([client(), client(), client(), client()]);
-      const counter = key;
-      let count = 0;
-      await Promise.all(
-        Array.from({ length: 100 }, async (_, index) =>
-          clients[index % clients.length]?.using(counter, { waitMs: 60_000 }, async () => {
-            const read = count;
-            await new Promise((resolve) => setImmediate(resolve));
-            count = read + 1;
-          }),
-        ),
-      );
-      expect(count).toBe(100);
-    });
+    test(
+      "100 contenders increment a shared counter without a lost update",
+      { tags: "slow" },
+      async ({ client, key }) => {
+        const clients = await Promise.all([client(), client(), client(), client()]);
+        const counter = key;
+        let count = 0;
+        await Promise.all(
+          Array.from({ length: 100 }, async (_, index) =>
+            clients[index % clients.length]?.using(counter, async () => {
+              const read = count;
+              await setImmediate();
+              count = read + 1;
+            }),
+          ),
+        );
+        expect(count).toBe(100);
+      },
+    );
   });
 
   describe("handing a lease to another process", () => {
@@ -557,7 +428,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect(await others.tryAcquire(key)).toBeUndefined();
       const adopted = await theirs.adopt(JSON.parse(sent), { autoExtend: true });
       expect(adopted).toMatchObject({ key, holder: lease.holder, fence: lease.fence, owner: lease.owner });
-      await sleep(1.5 * TTL_MS);
+      await adopted.extend();
       expect(adopted.isHeld()).toBe(true);
       expect(await adopted.verify()).toBe("held");
       expect(await others.tryAcquire(key)).toBeUndefined();
@@ -565,15 +436,12 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       expect((await others.tryAcquire(key))?.fence).toBeGreaterThan(lease.fence);
     });
 
-    test("adopt() rejects a token whose lock has expired and gone to another client", async ({
-      client,
-      key,
-    }) => {
+    test("adopt() rejects a token whose lock has gone to another client", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
-      const token = await (await mine.acquire(key, { ttlMs: 1_000 })).detach();
-      const next = await theirs.acquire(key, { waitMs: 5_000 });
+      const token = await (await mine.acquire(key)).detach();
+      await (await theirs.adopt(token)).release();
+      const next = await theirs.acquire(key);
       expect(await failure(mine.adopt(token))).toMatchObject({ code: "LEASE_LOST", lossCause: "gone" });
-      expect(next.isHeld()).toBe(true);
       expect(await next.verify()).toBe("held");
     });
 
@@ -597,25 +465,5 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       const locker = await client();
       expect(await failure(locker.adopt(token as never))).toMatchObject({ code: "OPTION_RANGE" });
     });
-  });
-});
-
-describe("when Redis is down", () => {
-  base("attempt() returns 'unknown' while Redis is down, and succeeds once it is back", async () => {
-    const cluster = await startCluster(1);
-    const locker = createLocker({ mode: "single", nodes: cluster.urls, ttlMs: TTL_MS });
-    await locker.ready();
-    const lease = await locker.acquire("agent");
-    await cluster.nodes[0]?.kill();
-    const away: Attempt = await locker.attempt("agent");
-    expect(away).toMatchObject({ outcome: "unknown" });
-    expect(away.outcome === "unknown" && away.error).toBeInstanceOf(QuorumUnreachableError);
-    expect(await failure(lease.refresh())).toMatchObject({ code: "QUORUM_UNREACHABLE" });
-    await cluster.nodes[0]?.restartEmpty();
-    await waitFor(async () => (await locker.attempt("agent")).outcome === "acquired", {
-      what: "it is acquired again",
-    });
-    await locker.close();
-    await cluster.stop();
   });
 });

@@ -1,13 +1,11 @@
 /** Leaders, locks that stay for a least time, and questions about the locks of others: the same in every mode. */
-import { describe, expect } from "vitest";
+import { expect } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { type Leader, type Term } from "../../src/index.ts";
-import { MODES, testsOf } from "../harness/modes.ts";
+import { inEachMode, MODES, TTL_MS } from "../harness/modes.ts";
 
-describe.concurrent.each(MODES)("$name", (setting) => {
-  const test = testsOf(setting, { ttlMs: 10_000, nodeTimeoutMs: 3_000 });
-
+inEachMode(MODES, (test) => {
   test("three candidates lead in turn with increasing terms, and watchLeader() reports each leader", async ({
     client,
     key,
@@ -57,11 +55,11 @@ describe.concurrent.each(MODES)("$name", (setting) => {
   });
 
   test("holdAtLeastMs keeps the key locked after the callback returns", async ({ client, key }) => {
-    const [mine, theirs] = [await client({ maxTtlMs: 60_000 }), await client()];
-    expect(await mine.using(key, { holdAtLeastMs: 60_000 }, () => "done")).toBe("done");
+    const [mine, theirs] = [await client({ maxTtlMs: 6 * TTL_MS }), await client()];
+    expect(await mine.using(key, { holdAtLeastMs: 6 * TTL_MS }, () => "done")).toBe("done");
     expect(await theirs.tryAcquire(key)).toBeUndefined();
     const { remainingMs } = await theirs.inspect(key);
-    expect(remainingMs).toBeGreaterThan(20_000);
+    expect(remainingMs).toBeGreaterThan(2 * TTL_MS);
   });
 
   test(
@@ -79,9 +77,11 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       await expect(theirs.verify({ keys } as never)).rejects.toThrow(
         /token must have the keys and the holder/,
       );
-      for (const node of nodes) node.pause();
-      if (nodes.length > 0) expect(await theirs.verify({ keys, holder })).toBe("unknown");
-      for (const node of nodes) node.resume();
+      // No reply can come, so a stall only delays this timeout.
+      const impatient = await client({ nodeTimeoutMs: 200 });
+      for (const node of nodes) await node.pause();
+      if (nodes.length > 0) expect(await impatient.verify({ keys, holder })).toBe("unknown");
+      for (const node of nodes) await node.resume();
     },
   );
 });

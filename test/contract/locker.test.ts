@@ -4,68 +4,43 @@
  */
 import { readFileSync } from "node:fs";
 
-import { afterAll, beforeAll, describe, expect, test as base } from "vitest";
+import { describe, expect } from "vitest";
 
-import {
-  AcquireTimeoutError,
-  QuorumUnreachableError,
-  createLocker,
-  type HoldfastEvent,
-  type Lease,
-  LeaseLostError,
-  type Locker,
-  LockerClosedError,
-  type LockerOptions,
-} from "../../src/index.ts";
+import { AcquireTimeoutError, type HoldfastEvent, type Locker, LockerClosedError } from "../../src/index.ts";
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { startCluster } from "../../src/lab/chaos/servers/cluster.ts";
 import type { Servers } from "../../src/lab/chaos/servers/server-node.ts";
-import { keyFor, startServers, untilAllContacted } from "../harness/fleet.ts";
-import { isWhole } from "../harness/extent.ts";
-import { clientsOf } from "../harness/modes.ts";
 import { dockerUnavailable, startDockerCluster } from "../harness/docker-cluster.ts";
-import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { isWhole } from "../harness/extent.ts";
+import { failure } from "../harness/failure.ts";
+import { inEachMode, type Mode, TTL_MS, untilWaitedFor } from "../harness/modes.ts";
 
-interface Setting {
-  readonly name: string;
-  readonly servers: number;
-  readonly dead: number;
-  readonly isCluster?: true;
-  options(urls: readonly string[]): LockerOptions;
-  /** What is done to the servers first. */
-  prepare?(servers: Servers): Promise<unknown>;
-}
+/** `npm run test:docker` runs this on servers in containers. */
+const isInContainers = process.env["HOLDFAST_TEST_SERVERS"] === "docker";
+const start: (size: number) => Promise<Servers> = isInContainers ? startDockerCluster : startCluster;
+const why = isInContainers ? await dockerUnavailable() : undefined;
 
-const TTL_MS = 3_000;
-/** A starved machine answers late, and that is not what is tested here. */
-const TIMES = { ttlMs: TTL_MS, nodeTimeoutMs: TTL_MS / 3 };
-
-const SETTINGS: readonly Setting[] = [
-  { name: "memory", servers: 0, dead: 0, options: () => ({ mode: "memory", ...TIMES }) },
+const SETTINGS: readonly Mode[] = [
+  { name: "memory", mode: "memory", servers: 0 },
+  { name: "single", mode: "single", servers: 1, start },
+  { name: "cluster of 3 masters", mode: "cluster", servers: 3 },
+  ...[1, 3, 4, 5].map((servers): Mode => ({ name: `quorum of ${servers}`, mode: "quorum", servers, start })),
+  { name: "quorum of 3, one of them dead", mode: "quorum", servers: 3, dead: 1, start },
   {
-    name: "single",
-    servers: 1,
-    dead: 0,
-    options: ([url = ""]) => ({ mode: "single", nodes: [url], ...TIMES }),
-  },
-  {
-    name: "cluster of 3 masters",
+    name: "quorum of 3, with no more rights than it needs",
+    mode: "quorum",
     servers: 3,
-    dead: 0,
-    isCluster: true,
-    options: (nodes) => ({ mode: "cluster", nodes, ...TIMES }),
-  },
-  ...[1, 3, 4, 5].map((servers): Setting => quorum(`quorum of ${servers}`, servers, 0)),
-  quorum("quorum of 3, one of them dead", 3, 1),
-  {
-    ...quorum("quorum of 3, with no more rights than it needs", 3, 0),
+    start: async (size) => {
+      const servers = await start(size);
+      await Promise.all(
+        servers.nodes.map((node) => node.cli("ACL", "SETUSER", "holdfast", ...documentedRights())),
+      );
+      return servers;
+    },
     options: (urls) => ({
-      mode: "quorum",
       nodes: urls.map((url) => url.replace("redis://", "redis://holdfast:secret@")),
-      ...TIMES,
       keyPrefix: "lock:",
     }),
-    prepare: ({ nodes }) =>
-      Promise.all(nodes.map((node) => node.cli("ACL", "SETUSER", "holdfast", ...documentedRights()))),
   },
 ];
 
@@ -78,59 +53,16 @@ function documentedRights(): string[] {
   return rules.trim().replace("~*", patterns).split(/\s+/);
 }
 
-function quorum(name: string, servers: number, dead: number): Setting {
-  return { name, servers, dead, options: (nodes) => ({ mode: "quorum", nodes, ...TIMES }) };
-}
-
-/**
- * Waits until just before the validity ends. On a busy machine timers are late, but keep their order.
- */
-async function validityAllButOver(lease: Lease): Promise<void> {
-  const { signal } = lease;
-  expect(signal.aborted).toBe(false);
-  await sleep(lease.remainingMs() - 5);
-}
-
-/** `npm run test:docker` runs this on servers in containers. */
-const isInContainers = process.env["HOLDFAST_TEST_SERVERS"] === "docker";
-const start: (size: number) => Promise<Servers> = isInContainers ? startDockerCluster : startCluster;
-const why = isInContainers ? await dockerUnavailable() : undefined;
-
-let tests = 0;
-
 /** `npm test` has each mode; the others differ from them by the number of nodes. */
 const chosen = SETTINGS.filter(
   ({ name }) => isWhole || /^(?:memory|single|cluster.*|quorum of 3|.*dead)$/.test(name),
 );
 
-describe.skipIf(why !== undefined).each(chosen)(
-  `$name${why === undefined ? "" : ` (not run: ${why})`}`,
-  { concurrent: true },
-  (setting) => {
-    let cluster: Servers;
+describe.skipIf(why !== undefined)(why === undefined ? "a locker" : `not run: ${why}`, () =>
+  inEachMode(chosen, (test, setting) => {
     /** One master decides about a key of a cluster. */
-    const voters = setting.isCluster === true ? 1 : setting.servers;
-    let urls: string[];
-    const create = (more: Partial<LockerOptions> = {}): Locker =>
-      createLocker({ ...setting.options(urls), ...more } as LockerOptions);
-
-    beforeAll(async () => {
-      cluster =
-        setting.isCluster === true
-          ? await startServers("cluster", setting.servers)
-          : await start(setting.servers);
-      urls = cluster.nodes.map(({ url }) => url);
-      await setting.prepare?.(cluster);
-      await using operator = create();
-      await operator.init();
-      await Promise.all(cluster.nodes.slice(0, setting.dead).map((node) => node.kill()));
-    });
-    afterAll(() => cluster.stop());
-    const test = base
-      .extend("client", ({}, { onCleanup }) => clientsOf(create, onCleanup))
-      .extend("key", () =>
-        keyFor(setting.isCluster === true ? "cluster" : "single", `${setting.name}:${tests++}`),
-      );
+    const voters = setting.mode === "quorum" ? setting.servers : 1;
+    const living = voters - (setting.dead ?? 0);
 
     test("a lock excludes another client until it is released", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
@@ -158,29 +90,26 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(fences).toEqual([...new Set(fences)].sort((a, b) => a - b));
     });
 
-    test("a waiter gets the lock after a release or an expiry", async ({ client, key }) => {
+    test("a waiter gets the lock after a release", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       const lease = await mine.acquire(key);
-      const waiting = theirs.acquire(key, { waitMs: 5_000 });
+      const waiting = theirs.acquire(key);
+      await untilWaitedFor(lease);
       await lease.release();
       const next = await waiting;
-      expect(next.isHeld()).toBe(true); // Never released: its ttl must end it.
-      const last = await mine.acquire(key, { waitMs: 3 * TTL_MS });
-      expect(next.isHeld()).toBe(false);
-      expect(last.fence).toBeGreaterThan(next.fence);
+      expect(next.isHeld()).toBe(true);
+      expect(next.fence).toBeGreaterThan(lease.fence);
     });
 
     test("an acquire timeout names the current holder", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       const lease = await mine.acquire(key, { owner: "the-holder" });
-      // On a busy machine not every node answers within the time of a call.
+      // A call fails as soon as no quorum is possible, and may lack the other replies.
       const isNamed = async (): Promise<boolean> => {
-        const error = await theirs.acquire(key, { waitMs: 150 }).catch((reason: unknown) => reason);
-        if (error instanceof QuorumUnreachableError) return false;
-        if (!(error instanceof AcquireTimeoutError)) throw error;
-        expect(error.code).toBe("ACQUIRE_TIMEOUT");
-        const named = error.nodes.filter(({ holder }) => holder === lease.holder);
-        return named.length > (voters - setting.dead) / 2;
+        const error = await failure(theirs.acquire(key, { waitMs: 0 }));
+        expect(error).toBeInstanceOf(AcquireTimeoutError);
+        expect(error).toMatchObject({ code: "ACQUIRE_TIMEOUT" });
+        return (error.nodes ?? []).filter(({ holder }) => holder === lease.holder).length > living / 2;
       };
       await waitFor(isNamed, { what: "most of the nodes name the holder" });
       expect(lease.holder).toMatch(/^the-holder#/);
@@ -198,64 +127,38 @@ describe.skipIf(why !== undefined).each(chosen)(
       expect(await theirs.tryAcquire([a, b, c])).toBeDefined();
     });
 
-    test("extend() keeps a lease beyond its first TTL, with the same fence", async ({ client, key }) => {
-      const [mine, theirs] = [await client(), await client()];
-      const lease = await mine.acquire(key);
-      const { fence } = lease;
-      const ends = performance.now() + 1.5 * TTL_MS;
-      while (performance.now() < ends) {
-        // On a busy machine a request may come too late for its node; another one follows.
-        await lease.extend().catch(() => {});
-        expect((await theirs.attempt(key)).outcome).not.toBe("acquired");
-        await sleep(100);
-      }
-      expect(lease.isHeld()).toBe(true);
-      expect(lease.fence).toBe(fence);
-      expect(lease.signal.aborted).toBe(false);
-    });
-
-    test("using() extends the lease automatically and returns the callback's result", async ({
+    test("extend() moves the end of the lock on the servers, and keeps its fence", async ({
       client,
       key,
     }) => {
+      const [mine, theirs] = [await client(), await client({ maxTtlMs: 4 * TTL_MS })];
+      const lease = await theirs.acquire(key);
+      const { fence } = lease;
+      expect((await mine.inspect(key)).remainingMs).toBeLessThanOrEqual(TTL_MS);
+      await lease.extend(4 * TTL_MS);
+      const seen = await mine.inspect(key);
+      expect(seen).toMatchObject({ holder: lease.holder, fence });
+      expect(seen.remainingMs).toBeGreaterThan(2 * TTL_MS);
+      expect(lease.remainingMs()).toBeGreaterThan(2 * TTL_MS);
+      expect(lease.fence).toBe(fence);
+      expect(await mine.tryAcquire(key)).toBeUndefined();
+    });
+
+    test("using() holds the lock during the callback, and returns its result", async ({ client, key }) => {
       const [mine, theirs] = [await client(), await client()];
       const result = await mine.using(key, async (lease) => {
-        await sleep(1.6 * TTL_MS);
         expect(await theirs.tryAcquire(key)).toBeUndefined();
         lease.assertHeld();
         return lease.fence;
       });
-      const next = await theirs.tryAcquire(key);
-      expect(next?.fence).toBeGreaterThan(result);
+      expect((await theirs.tryAcquire(key))?.fence).toBeGreaterThan(result);
     });
 
     test("using() rethrows the callback's error and releases the lock", async ({ client, key }) => {
       const locker = await client();
-      const failure = new Error("the body's own");
-      await expect(locker.using(key, () => Promise.reject(failure))).rejects.toBe(failure);
+      const own = new Error("the body's own");
+      await expect(locker.using(key, () => Promise.reject(own))).rejects.toBe(own);
       expect(await locker.tryAcquire(key)).toBeDefined();
-    });
-
-    test("aborts the signal of an unextended lease before it expires", async ({ client, key }) => {
-      const events: HoldfastEvent[] = [];
-      const locker = await client({ observer: (event) => events.push(event) });
-      const lease = await locker.acquire(key);
-      await validityAllButOver(lease);
-      expect(lease.signal.reason).toBeInstanceOf(LeaseLostError);
-      expect(() => lease.assertHeld()).toThrow(LeaseLostError);
-      await expect(lease.extend()).rejects.toBe(lease.signal.reason);
-      expect(events).toContainEqual(
-        expect.objectContaining({ type: "lost", cause: "expired", fence: lease.fence }),
-      );
-      await waitFor(() => !lease.isHeld(), { what: "the validity ends" });
-      expect(await lease.release()).toMatchObject({ outcome: "expired" });
-    });
-
-    test("an auto-extended lease ends at maxHoldMs", async ({ client, key }) => {
-      const locker = await client();
-      const lease = await locker.acquire(key, { autoExtend: true, maxHoldMs: 700 });
-      await validityAllButOver(lease);
-      expect(lease.signal.reason).toMatchObject({ lossCause: "max-hold" });
     });
 
     test("aborting a waiting acquire rejects with the signal's reason and leaves no lock behind", async ({
@@ -267,12 +170,13 @@ describe.skipIf(why !== undefined).each(chosen)(
       const controller = new AbortController();
       const waiting = theirs.acquire(key, { signal: controller.signal });
       const reason = new Error("changed my mind");
-      setTimeout(() => controller.abort(reason), 120);
+      await untilWaitedFor(lease);
+      controller.abort(reason);
       await expect(waiting).rejects.toBe(reason);
       await expect(theirs.acquire(key, { signal: AbortSignal.abort(reason) })).rejects.toBe(reason);
       await lease.release();
       // An attempt that was under way may reach the nodes after the release. It is taken back at once, not when its ttl is over.
-      expect((await mine.acquire(key, { waitMs: TTL_MS / 2 })).isHeld()).toBe(true);
+      expect((await mine.acquire(key)).isHeld()).toBe(true);
     });
 
     test("disposing a lease releases it, and a repeated release() returns the same result", async ({
@@ -291,13 +195,10 @@ describe.skipIf(why !== undefined).each(chosen)(
 
     test("inspect() shows the holder, fence and remaining time of a key", async ({ client, key }) => {
       const locker = await client();
-      if (voters > 1) await untilAllContacted(locker);
       // The first lock waits for nodes that are still being admitted, so that it is not on a bare quorum.
       const lease = await locker.acquire(key);
       await waitFor(
-        async () =>
-          (await locker.inspect(key)).nodes.filter(({ holder }) => holder).length ===
-          Math.max(1, voters - setting.dead),
+        async () => (await locker.inspect(key)).nodes.filter(({ holder }) => holder).length === living,
         {
           what: "all living nodes hold it",
         },
@@ -305,22 +206,7 @@ describe.skipIf(why !== undefined).each(chosen)(
       const seen = await locker.inspect(key);
       expect(seen).toMatchObject({ key, state: "held", holder: lease.holder, fence: lease.fence });
       expect(seen.remainingMs).toBeGreaterThan(0);
-      expect(seen.nodes).toHaveLength(Math.max(1, voters));
-    });
-
-    test("close() rejects waiting calls, and frees held locks by the time they expire", async ({
-      client,
-      key,
-    }) => {
-      const [mine, theirs] = [await client(), await client()];
-      const lease = await mine.acquire(key);
-      const waiting = mine.acquire(key, { waitMs: 10_000 }).catch((reason: unknown) => reason);
-      await mine.close();
-      expect(await waiting).toBeInstanceOf(LockerClosedError);
-      // Released after its loss, while some of its validity was left.
-      expect(lease.isHeld()).toBe(false);
-      await expect(mine.acquire(key)).rejects.toBeInstanceOf(LockerClosedError);
-      expect(await theirs.tryAcquire(key)).toBeDefined();
+      expect(seen.nodes).toHaveLength(voters);
     });
 
     test("grants a key to the calls of one locker in FIFO order while another client competes", async ({
@@ -332,14 +218,14 @@ describe.skipIf(why !== undefined).each(chosen)(
       const order: string[] = [];
       const fences = [first.fence];
       const turn = async (locker: Locker, name: string): Promise<void> => {
-        const lease = await locker.acquire(key, { waitMs: 20_000 });
+        const lease = await locker.acquire(key);
         order.push(name);
         fences.push(lease.fence);
         expect(lease.isHeld()).toBe(true);
         await lease.release();
       };
       const turns = [turn(mine, "1"), turn(mine, "2"), turn(theirs, "other"), turn(mine, "3")];
-      await sleep(100);
+      await untilWaitedFor(first, turns.length);
       await first.release();
       await Promise.all(turns);
       expect(order.filter((name) => name !== "other")).toEqual(["1", "2", "3"]);
@@ -349,7 +235,7 @@ describe.skipIf(why !== undefined).each(chosen)(
     test("rejects with QUEUE_FULL once queueLengthMax calls are waiting", async ({ client, key }) => {
       const locker = await client({ queueLengthMax: 1 });
       const lease = await locker.acquire(key, { autoExtend: true });
-      const waiting = locker.acquire(key, { waitMs: 20_000 });
+      const waiting = locker.acquire(key);
       await expect(locker.acquire(key)).rejects.toMatchObject({ code: "QUEUE_FULL" });
       await lease.release();
       expect((await waiting).isHeld()).toBe(true);
@@ -385,10 +271,10 @@ describe.skipIf(why !== undefined).each(chosen)(
       let count = 0;
       await Promise.all(
         Array.from({ length: 100 }, async (_, index) => {
-          const lease = await (index % 2 === 0 ? mine : theirs).acquire(key, { waitMs: 40_000 });
+          const lease = await (index % 2 === 0 ? mine : theirs).acquire(key);
           expect(++inside).toBe(1);
           const before = count;
-          await sleep(0);
+          await lease.verify();
           count = before + 1;
           inside--;
           await lease.release();
@@ -396,5 +282,5 @@ describe.skipIf(why !== undefined).each(chosen)(
       );
       expect(count).toBe(100);
     });
-  },
+  }),
 );

@@ -2,19 +2,17 @@
  * Keys that readers share, and writers have alone: the same calls in memory, on one node, on a quorum and on a cluster. Two lockers stand for two
  * processes. Nothing here depends on how long a call takes.
  */
-import { describe, expect } from "vitest";
+import { expect } from "vitest";
 
 import { type HoldfastEvent, LeaseLostError, type Lease, UpgradeError } from "../../src/index.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { failure } from "../harness/failure.ts";
-import { MODES, testsOf } from "../harness/modes.ts";
+import { Gate } from "../harness/gate.ts";
+import { inEachMode, MODES, untilWaitedFor } from "../harness/modes.ts";
 
-const TIMES = { ttlMs: 10_000, nodeTimeoutMs: 2_000 };
 const READ = { shared: true };
 
-describe.concurrent.each(MODES)("$name", (setting) => {
-  const test = testsOf(setting, TIMES);
-
+inEachMode(MODES, (test) => {
   test("a key can be held by many readers or by one writer", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client({ owner: "reader" })];
     const first = await mine.acquire(key, READ);
@@ -84,7 +82,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
   }) => {
     const [reader, writer, late] = [await client(), await client(), await client()];
     const first = await reader.acquire(key, READ);
-    const writing = writer.acquire(key, { waitMs: 60_000 });
+    const writing = writer.acquire(key);
     const isKeptOut = async () => (await late.tryAcquire(key, READ).then(released)) === undefined;
     await waitFor(isKeptOut, { what: "the writer to join the queue" });
     expect(await first.verify()).toBe("held");
@@ -92,7 +90,7 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     const lease = await writing;
     expect(lease.isHeld()).toBe(true);
     await lease.release();
-    const next = await late.acquire(key, { ...READ, waitMs: 60_000 });
+    const next = await late.acquire(key, READ);
     expect(next.fence).toBeGreaterThan(lease.fence);
   });
 
@@ -101,16 +99,17 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     const writer = await client();
     const lease = await writer.acquire(key);
     let [inside, most] = [0, 0];
-    let letOut = () => {};
-    const allInside = new Promise<void>((resolve) => (letOut = resolve));
+    const allInside = new Gate();
     const readers = Array.from({ length: 9 }, (_, index) =>
-      (lockersOfReaders[index % 3] ?? writer).using(key, { ...READ, waitMs: 60_000 }, async () => {
+      (lockersOfReaders[index % 3] ?? writer).using(key, READ, async () => {
         most = Math.max(most, ++inside);
-        if (inside === 9) letOut();
-        await allInside;
+        if (inside === 9) allInside.open();
+        await allInside.opened;
         inside--;
       }),
     );
+    await untilWaitedFor(lease, lockersOfReaders.length);
+    expect(most).toBe(0);
     await lease.release();
     await Promise.all(readers);
     expect(most).toBe(9);
@@ -119,8 +118,9 @@ describe.concurrent.each(MODES)("$name", (setting) => {
   test("downgrade() turns a write lock into a read lock without releasing it", async ({ client, key }) => {
     const [mine, theirs] = [await client(), await client()];
     const lease = await mine.acquire(key);
-    const waiting = theirs.acquire(key, { ...READ, waitMs: 60_000 });
+    const waiting = theirs.acquire(key, READ);
     const { fence, holder } = lease;
+    await untilWaitedFor(lease);
     await lease.downgrade();
     const reader = await waiting;
     expect([lease.fence, lease.holder, lease.shared]).toEqual([fence, holder, [key]]);
@@ -179,10 +179,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
     const [mine, theirs] = [await client({ observer }), await client()];
     const lease = await mine.acquire(key);
     expect(lease.waiters).toBe(0);
-    const there = theirs.acquire(key, { waitMs: 60_000 });
-    const isKnown = async () => lease.extend().then(() => lease.waiters === 1);
-    await waitFor(isKnown, { what: "the other process to join the queue" });
-    const here = mine.acquire(key, { waitMs: 60_000 });
+    const there = theirs.acquire(key);
+    await untilWaitedFor(lease);
+    expect(lease.waiters).toBe(1);
+    const here = mine.acquire(key);
     await waitFor(() => lease.waiters === 2, { what: "the call of this process to wait" });
     expect(wanted).toEqual([1]);
     await lease.release();

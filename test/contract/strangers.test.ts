@@ -4,11 +4,14 @@
  */
 import { AsyncLocalStorage, AsyncResource } from "node:async_hooks";
 import { EventEmitter } from "node:events";
+import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { describe, expect } from "vitest";
 
-import { sleep } from "../../src/lab/chaos/machine/wait-for.ts";
-import { MODES, testsOf } from "../harness/modes.ts";
+import type { Lease } from "../../src/index.ts";
+import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { inEachMode, MODES } from "../harness/modes.ts";
+import { Presence } from "../harness/presence.ts";
 
 type Task = () => Promise<void>;
 
@@ -27,16 +30,16 @@ const WAYS: Readonly<Record<string, () => (task: Task) => Promise<void>>> = {
         waiting.push(() => task().then(resolve, reject));
         if (isBusy) return;
         isBusy = true;
-        setTimeout(() => void next(), 20);
+        setImmediate(() => void next());
       });
   },
   "an event emitter": () => {
     const emitter = new EventEmitter();
-    let emits: NodeJS.Timeout | undefined;
+    let emits: NodeJS.Immediate | undefined;
     return (task) =>
       new Promise((resolve, reject) => {
         emitter.once("tick", () => void task().then(resolve, reject));
-        emits ??= setTimeout(() => emitter.emit("tick"), 20);
+        emits ??= setImmediate(() => emitter.emit("tick"));
       });
   },
   "a batch loader": () => {
@@ -46,25 +49,23 @@ const WAYS: Readonly<Record<string, () => (task: Task) => Promise<void>>> = {
         const own: Task = () => task().then(resolve, reject);
         if (batch !== undefined) return void batch.push(own);
         const all = (batch = [own]);
-        setTimeout(() => all.forEach((each) => void each()), 20);
+        setImmediate(() => all.forEach((each) => void each()));
       });
   },
   "an AsyncResource": () => {
     let first: AsyncResource | undefined;
     return (task) => {
       first ??= new AsyncResource("pool");
-      return first.runInAsyncScope(() => sleep(20).then(task));
+      return first.runInAsyncScope(() => nextTurn().then(task));
     };
   },
   "an AsyncLocalStorage snapshot": () => {
     let first: ReturnType<typeof AsyncLocalStorage.snapshot> | undefined;
-    return (task) => (first ??= AsyncLocalStorage.snapshot())(() => sleep(20).then(task));
+    return (task) => (first ??= AsyncLocalStorage.snapshot())(() => nextTurn().then(task));
   },
 };
 
-describe.concurrent.each(MODES)("$name", (setting) => {
-  const test = testsOf(setting, { ttlMs: 10_000, nodeTimeoutMs: 1_000 });
-
+inEachMode(MODES, (test) => {
   describe.each(Object.entries(WAYS))("async context inherited through %s", (_, way) => {
     test("unrelated tasks that inherit the holder's async context still exclude each other", async ({
       client,
@@ -73,14 +74,14 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       const locker = await client();
       const later = way();
       const presence = new Presence();
-      const stranger: Task = () => locker.using(key, () => presence.stay(60));
+      const stranger: Task = () =>
+        locker.using(key, (own) => presence.during(() => own.verify().then(() => {})));
       const nested: Task = () => locker.using(`${key}:other`, stranger);
       await locker
-        .using(key, async () => {
+        .using(key, async (lease) => {
           const started = later(() => Promise.resolve());
           const others = [later(stranger), later(nested), later(stranger)];
-          await started;
-          await presence.stay(120);
+          await Promise.all([started, stayUntilWaitedFor(lease, others.length, presence)]);
           return { others };
         })
         .then(({ others }) => Promise.all(others));
@@ -96,11 +97,10 @@ describe.concurrent.each(MODES)("$name", (setting) => {
       const later = way();
       const presence = new Presence();
       let other: Promise<void> = Promise.resolve();
-      await locker.using([key, `${key}:more`], async () => {
+      await locker.using([key, `${key}:more`], async (lease) => {
         const started = later(() => Promise.resolve());
-        other = later(() => locker.using([key, `${key}:unheld`], () => presence.stay(10)));
-        await started;
-        await presence.stay(120);
+        other = later(() => locker.using([key, `${key}:unheld`], () => presence.during(async () => {})));
+        await Promise.all([started, stayUntilWaitedFor(lease, 1, presence)]);
       });
       await other;
       expect([presence.visits, presence.most]).toEqual([2, 1]);
@@ -108,16 +108,8 @@ describe.concurrent.each(MODES)("$name", (setting) => {
   });
 });
 
-/** How many are inside at once. */
-class Presence {
-  most = 0;
-  visits = 0;
-  #inside = 0;
-
-  async stay(ms: number): Promise<void> {
-    this.visits++;
-    this.most = Math.max(this.most, ++this.#inside);
-    await sleep(ms);
-    this.#inside--;
-  }
+/** Also ends if one of the tasks gets in. */
+function stayUntilWaitedFor(lease: Lease, tasks: number, presence: Presence): Promise<void> {
+  const haveAllAsked = () => lease.waiters === tasks || presence.most > 1;
+  return presence.during(() => waitFor(haveAllAsked, { what: "the tasks wait" }));
 }
