@@ -8,9 +8,8 @@ import { diesWithUs, hasEnded, kill, killWhenWeExit } from "./mortality.ts";
 
 /** The compiled path of a script; build/ mirrors the source tree. */
 export function builtScript(path: string, from: string): string {
-  const file = fileURLToPath(new URL(path, from));
-  const js = file.replace(/\.ts$/, ".js");
-  return from.endsWith(".ts") ? js.replace(/\/src\/(?!.*\/src\/)/, "/build/src/") : js;
+  const js = new URL(path, from).href.replace(/\.ts$/, ".js");
+  return fileURLToPath(from.endsWith(".ts") ? js.replace(/\/src\/(?!.*\/src\/)/, "/build/src/") : js);
 }
 
 interface Call {

@@ -44,6 +44,8 @@ function beginRun() {
  * survive signals to our process group. Returns a function that stops it.
  */
 export function removeWhenWeDie(folder: string): () => void {
+  // A detached shell, where there is one, would open a window. The next run removes the folder.
+  if (process.platform === "win32") return () => {};
   const watcher = spawn("sh", ["-c", 'cat; rm -rf "$1"; sleep 1; rm -rf "$1"', "sh", folder], {
     stdio: ["pipe", "ignore", "ignore"],
     detached: true,
