@@ -15,6 +15,7 @@ import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { runScript } from "../harness/program.ts";
 import { descendantsOf, isRunning, isStopped } from "./processes.ts";
 import { block, CHAOS, chaos, ENV, LOCKER, project, read, removeProjects } from "./project.ts";
+import { notRun, withoutLinux } from "../harness/system.ts";
 
 afterAll(removeProjects);
 
@@ -208,11 +209,11 @@ test.concurrent("holder-killed kills a short-lived job while it still holds its 
   expect([code, said]).toEqual([1, expect.stringContaining("failed: half done")]);
 });
 
-test.skipIf(process.platform !== "linux").for([
+test.skipIf(withoutLinux).for([
   ["SIGINT", [130, null]],
   ["SIGKILL", [null, "SIGKILL"]],
 ] as const)(
-  "%s to the command ends a paused program that a shell script has started",
+  `%s to the command ends a paused program that a shell script has started${notRun(withoutLinux)}`,
   async ([signal, exit]) => {
     const cwd = project({
       "app.js": `for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"]) process.on(signal, () => {});\n${LOOP}`,

@@ -9,9 +9,11 @@ import { fileURLToPath } from "node:url";
 
 import { afterAll, describe, expect, test } from "vitest";
 
+import { onPath } from "../../src/lab/chaos/machine/on-path.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { SEED } from "../harness/seed.ts";
 import { childrenOf, isRunning } from "./processes.ts";
+import { notRun, withoutLinux } from "../harness/system.ts";
 
 const script = fileURLToPath(new URL("../../build/test/chaos/main.js", import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), "holdfast-command-"));
@@ -46,7 +48,7 @@ test("reports a lock as not judged, rather than broken, if redis-server is missi
 });
 
 test("reports a scenario as not judged if redis-server exits at once", () => {
-  const env = { ...process.env, HOLDFAST_REDIS_SERVER: "/bin/true" };
+  const env = { ...process.env, HOLDFAST_REDIS_SERVER: onPath("true") };
   const args = [script, ...RUN, "--only", "restart-empty"];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8", env });
   expect([status, stderr]).toEqual([1, expect.stringContaining("no scenario could be judged")]);
@@ -173,8 +175,8 @@ describe("a chaos run", () => {
     expect(stdout).toContain("the locker was not ready within");
   });
 
-  test.skipIf(process.platform !== "linux")(
-    "Ctrl-C stops the run and all its child processes, and finished scenarios are still reported",
+  test.skipIf(withoutLinux)(
+    `Ctrl-C stops the run and all its child processes, and finished scenarios are still reported${notRun(withoutLinux)}`,
     async () => {
       const file = join(folder, "interrupted.json");
       writeFileSync(file, JSON.stringify([{ ...ENDLESS, name: "short", afterMs: 100 }, ENDLESS]));

@@ -9,6 +9,7 @@ import { describe, expect, test } from "vitest";
 
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { childrenOf, isRunning } from "./processes.ts";
+import { skipFor, withoutLinux } from "../harness/system.ts";
 
 const DEMO = fileURLToPath(new URL("../../build/demo/main.js", import.meta.url));
 const CLUSTER_DEMO = fileURLToPath(new URL("../../build/demo/cluster.js", import.meta.url));
@@ -69,7 +70,8 @@ test("npm run demo:cluster passes all its checks", async () => {
   expect(stdout).toContain("4 claims, every one held.");
 });
 
-test.skipIf(process.platform !== "linux")("Ctrl-C during the demo leaves no process behind", async () => {
+test("Ctrl-C during the demo leaves no process behind", async () => {
+  skipFor(withoutLinux);
   const demo = spawn(process.execPath, [DEMO]);
   let said = "";
   demo.stdout.on("data", (chunk) => (said += String(chunk)));

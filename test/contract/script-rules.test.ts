@@ -18,6 +18,7 @@ import * as codec from "../../src/node/wire/script-codec.ts";
 import { ADMIT_SCRIPT, INSPECT_SCRIPT, VOTE_SCRIPT } from "../../src/node/scripts.ts";
 import type { Wire } from "../../src/node/wire/wire.ts";
 import { admissionOf } from "../unit/support/admission.ts";
+import { notRun } from "../harness/system.ts";
 
 const START_US = 1_800_000_000_000_000;
 const TTL_MS = 1_000;
@@ -30,7 +31,9 @@ const TERMS = {
   usualTtlMs: TTL_MS,
 };
 
-describe.skipIf(clockShimUnavailable())("the Lua scripts", () => {
+const why = clockShimUnavailable();
+
+describe.skipIf(why)(`the Lua scripts${notRun(why)}`, () => {
   let cluster: Cluster;
   let redis: Redis;
   let nowUs: number;

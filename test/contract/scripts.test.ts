@@ -34,11 +34,14 @@ import { type Wire, wireOf } from "../../src/node/wire/wire.ts";
 import { extent, isWhole } from "../harness/extent.ts";
 import { SEED } from "../harness/seed.ts";
 import { admissionOf, serverOf } from "../unit/support/admission.ts";
+import { notRun } from "../harness/system.ts";
 
 const START_US = 1_800_000_000_000_000;
 const WINDOW_MS = 100;
 
-describe.skipIf(clockShimUnavailable())("the Lua scripts and their TypeScript model", () => {
+const why = clockShimUnavailable();
+
+describe.skipIf(why)(`the Lua scripts and their TypeScript model${notRun(why)}`, () => {
   let cluster: Cluster;
   let redis: Redis;
   let listener: Redis;

@@ -1,4 +1,6 @@
 /** A vitest global setup that redirects temporary files into one folder per run. The folder is removed even if the run is killed. */
+import { realpathSync } from "node:fs";
+
 import type { Scratch } from "../../src/lab/chaos/machine/scratch.ts";
 
 /** Global, because every load of this file has its own variables. */
@@ -16,7 +18,8 @@ export async function setup(project: { readonly tmpDir: string }): Promise<() =>
   runs[RUN] ??= { scratch: makeScratch("tests"), projects: 0 };
   const run = runs[RUN];
   run.projects++;
-  process.env["TMPDIR"] = run.scratch.folder;
+  // Windows reads TEMP. On macOS the folder lies behind a link, and a child process would report another path for it.
+  for (const name of ["TMPDIR", "TEMP"]) process.env[name] = realpathSync.native(run.scratch.folder);
   const dismiss = removeWhenWeDie(project.tmpDir);
   return () => {
     dismiss();

@@ -23,6 +23,7 @@ import { afterEachTest } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { type Cluster, type ServerNode, startCluster } from "../harness/index.ts";
 import { type Sentinel, startSentinel } from "../harness/sentinel.ts";
+import { skipFor, withoutLoopbackRange } from "../harness/system.ts";
 
 const cleanUp = afterEachTest();
 const tls = { ca: clientTls().ca };
@@ -105,6 +106,7 @@ describe.each<[string, (host: string, port: number, more?: object) => NodeInput]
   ])(
     "accepts a cluster node that is announced by IP if its certificate is for %s",
     async (_for, seed, host) => {
+      skipFor(withoutLoopbackRange);
       const { port, names } = await tlsProxy(server.port, host);
       const first = atAddress(node(seed, 1), { host: "127.0.0.3", port: 1 });
       expect(await locks(announced(first, { host, port }))).toBe("locked");
@@ -113,6 +115,7 @@ describe.each<[string, (host: string, port: number, more?: object) => NodeInput]
   );
 
   test("rejects a certificate that matches neither the seed's host name nor the announced IP", async () => {
+    skipFor(withoutLoopbackRange);
     const { port } = await tlsProxy(server.port, "127.0.0.2");
     const error = await failure(locks(announced(node("seed.invalid", 1), { host: "127.0.0.2", port })));
     expect(error.message).toContain("does not match certificate's altnames");
@@ -153,6 +156,7 @@ describe("TLS through a Sentinel that announces an IP address", () => {
         ),
     ],
   ])("sends the Sentinel's host name as the TLS server name to the primary, with %s", async (_, node) => {
+    skipFor(withoutLoopbackRange);
     const [first, second] = [await tlsProxy(sentinel.port), await tlsProxy(server.port, "127.0.0.2")];
     const map = { [`127.0.0.1:${server.port}`]: { host: "127.0.0.2", port: second.port } };
     expect(await locks(node(first.port, map))).toBe("locked");

@@ -1,4 +1,5 @@
 /** A cluster seeded by a Unix socket: the discovered servers are reached by host and port. */
+import { mkdtempSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 
 import { Redis as Valkey } from "iovalkey";
@@ -12,19 +13,24 @@ import { createLocker, type NodeInput } from "../../src/index.ts";
 import { iovalkey } from "../../src/clients/iovalkey.ts";
 import { nodeRedis } from "../../src/clients/node-redis.ts";
 import type { ClientAdapter } from "../../src/redis/connection.ts";
+import { removeWhenWeExit } from "../../src/lab/chaos/machine/mortality.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 
 const cleanUp = afterEachTest();
 let cluster: RedisCluster;
 let path: string;
+/** The path of a socket has at most 103 bytes on macOS, which a server's folder may exceed. */
+const short = mkdtempSync("/tmp/holdfast-");
 
 beforeAll(async () => {
   // Each server runs in its own working directory.
   cluster = await startRedisCluster({ masters: 2, replicas: 0, args: ["--unixsocket", "s"] });
-  path = join(cluster.nodes[0]?.dataFolder ?? "", "s");
+  path = join(short, "s");
+  symlinkSync(join(cluster.nodes[0]?.dataFolder ?? "", "s"), path);
 });
 afterAll(() => cluster.stop());
+afterAll(removeWhenWeExit(short));
 
 /** One on each master. */
 const KEYS = ["a", "b"];

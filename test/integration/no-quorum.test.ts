@@ -11,6 +11,7 @@ import { machine } from "../../src/locker/environment.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli } from "../harness/cli.ts";
 import { movingName } from "../harness/moving-name.ts";
+import { skipFor, withoutLoopbackRange } from "../harness/system.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -19,6 +20,7 @@ const ADDRESSES = ["127.0.0.10", "127.0.0.11", "127.0.0.12"];
 
 /** Three servers on one port, like pods, and a locker for names that lead to them. */
 async function pods() {
+  skipFor(withoutLoopbackRange);
   const [cluster, port] = [await servers(3), await freePort()];
   for (const [index, node] of cluster.nodes.entries()) {
     const listener = createServer((client) => {

@@ -10,10 +10,12 @@ import { LISTS_KEY } from "../../src/mandate/record.ts";
 import { parseMarker } from "../../src/node/marker-text.ts";
 import type * as facade from "../../src/redlock/index.ts";
 import { Redlock } from "../../src/redlock/index.ts";
+import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";
 import { runScript } from "../harness/program.ts";
 import { releasedModule, releasedUrl } from "../releases/released.ts";
+import { skipFor } from "../harness/system.ts";
 
 const cleanUp = afterEachTest();
 const startServers = serversFor(cleanUp);
@@ -251,6 +253,7 @@ test("of five servers, one more may stop beside a dead one, but not two, and non
 });
 
 test("no server may stop if the other two clocks disagree", async () => {
+  skipFor(clockShimUnavailable());
   const cluster = await startQuorum(3, { clockShim: true });
   const [a, b, c] = cluster.nodes;
   a.clock?.step(-3_000);

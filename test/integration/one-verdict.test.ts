@@ -10,8 +10,10 @@ import { fillMemory } from "../../src/lab/chaos/servers/commands.ts";
 import type { Cluster, ClusterOptions, ServerNode } from "../../src/lab/chaos/servers/cluster.ts";
 import { freePort } from "../../src/lab/chaos/machine/ports.ts";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { runCli, startCli } from "../harness/cli.ts";
+import { skipFor } from "../harness/system.ts";
 
 const cleanUp = afterEachTest();
 const startServers = serversFor(cleanUp);
@@ -237,6 +239,7 @@ test.for(Object.entries(TROUBLES))(
   "doctor, serve and a real acquire agree on whether locks work: %s",
   async ([, trouble], { skip }) => {
     const { size = 1, works = false, env: more = {}, words = /Locks work/ } = trouble;
+    if (trouble.servers?.clockShim === true) skipFor(clockShimUnavailable());
     const cluster = await startServers(size, trouble.servers);
     const [, version] = /redis_version:(\d+\.\d)/.exec(String(await cluster.nodes[0]?.cli("INFO"))) ?? [];
     skip(Number(version) < (trouble.since ?? 0), `needs Redis ${trouble.since}`);

@@ -89,7 +89,7 @@ interface Jobs {
 test("with node-cron, each occurrence runs once despite clock skew and a killed machine", async ({
   skip,
 }) => {
-  skip(withoutClocks !== undefined, withoutClocks);
+  skip(withoutClocks !== undefined, `not run: ${withoutClocks}`);
   // The observing machine runs no job.
   const program = programOf("node-cron.ts", JOBS).replace(
     "cron.schedule(",
@@ -104,7 +104,7 @@ test("with node-cron, each occurrence runs once despite clock skew and a killed 
 test("with croner and oncePer, the job runs once per period despite clock skew and a killed machine", async ({
   skip,
 }) => {
-  skip(withoutClocks !== undefined, withoutClocks);
+  skip(withoutClocks !== undefined, `not run: ${withoutClocks}`);
   const program = programOf("cron-once.ts", JOBS)
     .replace("new Cron(", 'process.env["MACHINE"] && new Cron(')
     .replace("*/2 * * *", "*/6 * * *")
@@ -122,7 +122,7 @@ test("with croner and oncePer, the job runs once per period despite clock skew a
 test("computeOnce computes once across processes, and again only if the computing process dies", async ({
   skip,
 }) => {
-  skip(withoutClocks !== undefined, withoutClocks);
+  skip(withoutClocks !== undefined, `not run: ${withoutClocks}`);
   const machines = `
 async function askSupplier() {
   const mayEnd = once(process, "message");

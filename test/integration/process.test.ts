@@ -17,6 +17,7 @@ import {
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { failure } from "../harness/failure.ts";
 import { runProgram } from "../harness/program.ts";
+import { skipFor, withoutLinux } from "../harness/system.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -79,6 +80,7 @@ describe.skipIf(clockShimUnavailable())("a client whose clock is slewed", () => 
 });
 
 test("if /proc/uptime becomes unreadable, the locker emits clock-dropped and keeps working", async () => {
+  skipFor(withoutLinux);
   const output = await runProgram(`
     import fs from "node:fs";
     import { syncBuiltinESMExports } from "node:module";

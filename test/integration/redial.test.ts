@@ -29,6 +29,7 @@ import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { movingName } from "../harness/moving-name.ts";
 import { replicates, startSentinel } from "../harness/sentinel.ts";
 import { waiterChannels } from "../harness/waiters.ts";
+import { skipFor, withoutLoopbackRange } from "../harness/system.ts";
 
 /** Longer than any test, so a free key was released rather than expired. */
 const TTL_MS = 60_000;
@@ -83,6 +84,7 @@ interface Site {
 const AT_ONCE = { args: ["--repl-diskless-sync-delay", "0"] };
 
 async function site(): Promise<Site> {
+  skipFor(withoutLoopbackRange);
   const port = await freePort();
   const [before, after] = ["127.0.0.1", "127.0.0.2"].map(
     (host) => new ServerNode(port, AT_ONCE, { host, enter: (program, args) => [program, [...args]] }),
@@ -221,6 +223,7 @@ test.each([
 ])(
   "admits both host names of one server after the name that connected %s moves to another server",
   async (_, stays, moves) => {
+    skipFor(withoutLoopbackRange);
     const port = await freePort();
     for (const host of ["127.0.0.1", "127.0.0.2", "127.0.0.3"]) {
       const each = new ServerNode(port, {}, { host, enter: (program, args) => [program, [...args]] });

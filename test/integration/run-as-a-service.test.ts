@@ -6,6 +6,7 @@ import { expect, test } from "vitest";
 import { waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
 import { startCli } from "../harness/cli.ts";
+import { notRun, withoutLinux } from "../harness/system.ts";
 
 const cleanUp = afterEachTest();
 const startServers = serversFor(cleanUp);
@@ -28,12 +29,12 @@ function isShell(pid: number): boolean {
   }
 }
 
-test.skipIf(process.platform !== "linux").each([
+test.skipIf(withoutLinux).each([
   ["run", "SIGTERM", "all processes"],
   ["lead", "SIGINT", "all processes"],
   ["run", "SIGTERM", "holdfast and its watchdog"],
 ] as const)(
-  "%s delivers %s to the command only once when it is sent to %s",
+  `%s delivers %s to the command only once when it is sent to %s${notRun(withoutLinux)}`,
   async (command, signal, whom) => {
     const { urls } = await startServers(1);
     const flags = ["--key", "job", "--ttl", "60s", "--nodes", ...urls];

@@ -16,6 +16,7 @@ import { parseMarker } from "../../src/node/marker-text.ts";
 import { afterEachTest } from "../harness/clean-up.ts";
 import { CLI_MAIN, runCli, type RunningCli, startCli } from "../harness/cli.ts";
 import { startFleet } from "../harness/fleet.ts";
+import { skipFor, withoutLinux } from "../harness/system.ts";
 
 const cleanUp = afterEachTest();
 const TERMS = ["--key", "job", "--ttl", "5s", "--wait", "60s"];
@@ -210,6 +211,7 @@ test("run doesn't start the command if SIGTERM arrives during the extension that
 });
 
 test("Ctrl-Z suspends the command of run, and a prompt fg resumes it", async () => {
+  skipFor(withoutLinux);
   const { first, fences } = await start(WRITES, "--grace", "20s");
   first.child.kill("SIGTSTP");
   const isStopped = () => readFileSync(`/proc/${first.child.pid}/stat`, "utf8").includes(") T ");

@@ -4,7 +4,9 @@ import { expect, test } from "vitest";
 import { createLocker, type Locker } from "../../src/index.ts";
 import type { Cluster } from "../../src/lab/chaos/servers/cluster.ts";
 import { sleep, waitFor } from "../../src/lab/chaos/machine/wait-for.ts";
+import { clockShimUnavailable } from "../../src/lab/chaos/servers/node-clock.ts";
 import { afterEachTest, serversFor } from "../harness/clean-up.ts";
+import { skipFor } from "../harness/system.ts";
 
 const cleanUp = afterEachTest();
 const servers = serversFor(cleanUp);
@@ -14,6 +16,7 @@ test.each([
   // They would refuse every lock for a day.
   [", even at maxmemory", ({ nodes }: Cluster) => each(nodes, "CONFIG", "SET", "maxmemory", "1")],
 ] as const)("fence records of keys that were used once are deleted after an hour%s", async (_, harm) => {
+  skipFor(clockShimUnavailable());
   const cluster = await servers(3, { clockShim: true });
   await use(cluster, "first", 1);
   // The fences of a new node are ahead of its clock for a second (A2), and such records stay.
@@ -31,6 +34,7 @@ test.each([
 });
 
 test("a server that dropped records while only its own clock was ahead votes after the correction", async () => {
+  skipFor(clockShimUnavailable());
   const cluster = await servers(3, { clockShim: true });
   const [dead, , ahead] = cluster.nodes;
   await use(cluster, "first", 1);

@@ -5,6 +5,7 @@ import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
 
 import { messageOf } from "../../src/text.ts";
+import { skipFor, withoutLoopbackRange } from "../harness/system.ts";
 
 /** Node's error when both addresses of a host refuse the connection. */
 async function refusedTwice(): Promise<unknown> {
@@ -12,6 +13,8 @@ async function refusedTwice(): Promise<unknown> {
     host: "two.example",
     port: 1,
     autoSelectFamily: true,
+    // On a busy machine, the first attempt would time out before its refusal is read.
+    autoSelectFamilyAttemptTimeout: 60_000,
     lookup: (_host, _options, found) =>
       found(null, [
         { address: "127.0.0.1", family: 4 },
@@ -22,6 +25,7 @@ async function refusedTwice(): Promise<unknown> {
 }
 
 test("reports each address's error if both addresses of a host refuse the connection", async () => {
+  skipFor(withoutLoopbackRange);
   const error = await refusedTwice();
   expect((error as Error).message).toBe("");
   expect(messageOf(error)).toBe("connect ECONNREFUSED 127.0.0.1:1; connect ECONNREFUSED 127.0.0.2:1");

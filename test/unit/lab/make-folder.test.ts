@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 
 import { makeFolder } from "../../../src/lab/make-folder.ts";
+import { skipFor, withoutLinux } from "../../harness/system.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-folder-"));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -19,6 +20,7 @@ test("makeFolder creates missing parent folders, and keeps existing contents", (
   expect(() => makeFolder(join(path, "file"))).toThrow("EEXIST");
 });
 
-test.runIf(existsSync("/proc"))("makeFolder throws instead of looping under /proc", () => {
+test("makeFolder throws instead of looping under /proc", () => {
+  skipFor(withoutLinux);
   expect(() => makeFolder("/proc/holdfast/reports")).toThrow("ENOENT");
 });

@@ -23,6 +23,7 @@ import { ConfigError } from "../../../src/index.ts";
 import { loadConfig } from "../../../src/options/load-config.ts";
 import { resolveOptions } from "../../../src/options/settings.ts";
 import type { Variables } from "../../../src/variables.ts";
+import { notRun, onWindows } from "../../harness/system.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-config-"));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -144,7 +145,7 @@ describe("paths that are not config files", () => {
     expect(refusalOf(folder)).toMatch(/it is a folder/);
   });
 
-  describe.skipIf(process.platform === "win32")("on Unix", () => {
+  describe.skipIf(onWindows)(`on Unix${notRun(onWindows)}`, () => {
     function namedPipe(name: string): string {
       const path = join(folder, name);
       execFileSync("mkfifo", [path]);
@@ -442,7 +443,9 @@ describe("files and variables as editors and shells save them", () => {
     };
     const PRINT = "console.log(JSON.stringify(process.env))";
     const readers: Record<string, (file: string) => Variables> = {
-      "a shell": (file) => read("sh", "-c", `set -a; . "$0"; "$1" -e "$2"`, file, process.execPath, PRINT),
+      ...(onWindows === undefined && {
+        "a shell": (file) => read("sh", "-c", `set -a; . "$0"; "$1" -e "$2"`, file, process.execPath, PRINT),
+      }),
       Node: (file) => read(process.execPath, `--env-file=${file}`, "-e", PRINT),
       // Each line as it is, as `docker run --env-file` and `kubectl create configmap --from-env-file` take it.
       docker: (file) =>

@@ -3,11 +3,10 @@ import { createServer } from "node:net";
 
 import { Cluster, Redis } from "ioredis";
 import { Redis as Redis5 } from "ioredis5";
-import { GlideClient } from "@valkey/valkey-glide";
 import { Redis as Valkey } from "iovalkey";
 import * as redis5 from "redis";
 import * as redis6 from "redis6";
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 import { wordsOf } from "../../harness/failure.ts";
 import { ConfigError, createLocker, loadConfig, type NodeInput } from "../../../src/index.ts";
@@ -20,6 +19,7 @@ import {
   type NodeRedisCluster,
 } from "../../../src/clients/node-redis.ts";
 import { nearest } from "../../../src/options/suggestion.ts";
+import { notRun, onWindows } from "../../harness/system.ts";
 
 const URL_ = "redis://127.0.0.1:1";
 const LAZY = { lazyConnect: true, host: "127.0.0.1", port: 1 };
@@ -101,11 +101,6 @@ test.each<[string, () => unknown, string | RegExp]>([
   ["ioredis's Cluster", () => new Cluster([LAZY], { lazyConnect: true }), /Cluster client is not a node/],
   ["ioredis-mock", () => new RedisMock(), /^an ioredis-mock client: .*memory/],
   ["iovalkey", () => new Valkey(LAZY), /^an iovalkey client: .*iovalkey\(client\) from holdfast\/iovalkey/],
-  [
-    "valkey-glide",
-    () => Object.create(GlideClient.prototype) as unknown,
-    /^a client of valkey-glide: .*valkeyGlide\(GlideClient, configuration\) from holdfast\/valkey-glide/,
-  ],
   ["a Promise of a client", () => Promise.resolve(new Redis(LAZY)), "a Promise: await it first"],
   ["a class", () => Redis, "a function: give the client it makes"],
   ["an array", () => [URL_], "an array: give each of its entries as a node"],
@@ -281,20 +276,38 @@ test.each<[string, () => unknown]>([
   expect(() => iovalkey(given() as IovalkeyClient)).toThrow(ConfigError);
 });
 
-test.each<[string, unknown, unknown, RegExp]>([
-  [
-    "a client",
-    Object.create(GlideClient.prototype),
-    { addresses: [{ host: "a" }] },
-    /must be given the class/,
-  ],
-  ["no configuration", GlideClient, undefined, /must be given the class GlideClient and its configuration/],
-  ["no address", GlideClient, { addresses: [] }, /one address, got 0/],
-  ["two addresses", GlideClient, { addresses: [{ host: "a" }, { host: "b" }] }, /one address, got 2/],
-])("valkeyGlide() rejects %s", (_, glideClient, configuration, expected) => {
-  const make = (): unknown => valkeyGlide(glideClient as typeof GlideClient, configuration as never);
-  expect(make).toThrow(expected);
-  expect(make).toThrow(ConfigError);
+describe.skipIf(onWindows)(`Valkey GLIDE${notRun(onWindows)}`, () => {
+  // It has no binary for Windows, where an import at the top would fail the whole file.
+  const load = async () => (await import("@valkey/valkey-glide")).GlideClient;
+  type GlideClass = Awaited<ReturnType<typeof load>>;
+
+  test("rejects its client as a node, with a reason", async () => {
+    expect(said(Object.create((await load()).prototype))).toMatch(
+      /^a client of valkey-glide: .*valkeyGlide\(GlideClient, configuration\) from holdfast\/valkey-glide/,
+    );
+  });
+
+  test.each<[string, (glide: GlideClass) => unknown, unknown, RegExp]>([
+    [
+      "a client",
+      (glide) => Object.create(glide.prototype) as unknown,
+      { addresses: [{ host: "a" }] },
+      /must be given the class/,
+    ],
+    [
+      "no configuration",
+      (glide) => glide,
+      undefined,
+      /must be given the class GlideClient and its configuration/,
+    ],
+    ["no address", (glide) => glide, { addresses: [] }, /one address, got 0/],
+    ["two addresses", (glide) => glide, { addresses: [{ host: "a" }, { host: "b" }] }, /one address, got 2/],
+  ])("valkeyGlide() rejects %s", async (_, argumentOf, configuration, expected) => {
+    const argument = argumentOf(await load());
+    const make = (): unknown => valkeyGlide(argument as GlideClass, configuration as never);
+    expect(make).toThrow(expected);
+    expect(make).toThrow(ConfigError);
+  });
 });
 
 test("uses the keyPrefix of a node-redis 6 client", () => {
