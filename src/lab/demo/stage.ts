@@ -5,7 +5,10 @@ export const KEY = "invoice:42";
 export const NODES = 5;
 export const TTL_MS = 3_000;
 /** `maxTtlMs` is longer than the ttl, so that the empty node is still in quarantine when the holder's validity ends. */
-export const LOCKER_OPTIONS = { ttlMs: TTL_MS, maxTtlMs: 5_000 } as const;
+export const LOCKER_OPTIONS: { readonly ttlMs: number; readonly maxTtlMs: number } = {
+  ttlMs: TTL_MS,
+  maxTtlMs: 5_000,
+};
 
 export interface Stage {
   /** The servers, in words. */
