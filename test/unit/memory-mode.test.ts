@@ -34,7 +34,7 @@ test("two copies of the library share locks and fence order in memory mode", asy
   const first = await mine.acquire("copies");
   expect(await theirs.tryAcquire("copies")).toBeUndefined();
   expect((await theirs.inspect("copies")).holder).toBe(first.holder);
-  const waiting = theirs.acquire("copies", { waitMs: 5_000 });
+  const waiting = theirs.acquire("copies", { waitMs: Infinity });
   await first.release();
   const second = await waiting;
   expect(second.fence).toBeGreaterThan(first.fence);

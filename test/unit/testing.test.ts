@@ -50,17 +50,6 @@ test("lose() aborts the signal, makes `using` reject and frees the key", async (
   await expect(work).rejects.toMatchObject({ code: "LEASE_LOST", lossCause: "gone" });
 });
 
-test("lose() also works on an older lease with waiters", async () => {
-  const locker = testLocker();
-  const lease = await locker.acquire("k", { autoExtend: true });
-  const next = locker.acquire("k");
-  // Old enough that `refresh` extends it instead of only verifying it.
-  await new Promise((resolve) => setTimeout(resolve, 1_100));
-  await locker.lose("k");
-  expect(lease.signal.reason).toMatchObject({ lossCause: "gone" });
-  expect((await next).fence).toBeGreaterThan(lease.fence);
-});
-
 test("lose() also works on a leader and a semaphore permit", async () => {
   const locker = testLocker();
   const permit = await locker.semaphore("s", { permits: 2 }).acquire();

@@ -1,7 +1,10 @@
 /** A call that gives up at any step between the reply and the lease leaves no lock behind. */
+import { setImmediate } from "node:timers/promises";
+
 import { expect, test } from "vitest";
 
 import { createLocker, type Lease } from "../../../src/index.ts";
+import { Gate } from "../../harness/gate.ts";
 
 async function steps(count: number): Promise<void> {
   for (let step = 0; step < count; step++) await Promise.resolve();
@@ -23,7 +26,7 @@ test("an abort at any step of an acquire leaves no lock behind", async () => {
     if (lease !== undefined) wins++;
     await (await first).release();
     await lease?.release();
-    await new Promise((resolve) => setTimeout(resolve, 2));
+    await setImmediate();
     for (const key of [one, other])
       expect((await locker.inspect(key)).holder, `${late}: ${key}`).toBeUndefined();
   }
@@ -50,7 +53,7 @@ test("an abort at any step of a handover leaves no lock behind", async () => {
     if (lease !== undefined) wins++;
     await released;
     await lease?.release();
-    await new Promise((resolve) => setTimeout(resolve, 2));
+    await setImmediate();
     expect((await locker.inspect(key)).holder, `${late}`).toBeUndefined();
   }
   expect(wins).toBeGreaterThan(0);
@@ -94,9 +97,14 @@ function givenBackOnClose(lease: Lease): Lease {
 test("close() waits for running work, then releases its locks", async () => {
   await using locker = createLocker({ mode: "memory" });
   await using other = createLocker({ mode: "memory" });
-  const work = locker.using("closing:work", () => new Promise((resolve) => setTimeout(resolve, 20, "done")));
+  const done = new Gate();
+  const work = locker.using("closing:work", () => done.opened.then(() => "done"));
   await locker.using("closing:started", () => {});
-  await locker.close();
+  const closing = locker.close();
+  await setImmediate();
+  expect((await other.inspect("closing:work")).state).toBe("held");
+  done.open();
+  await closing;
   expect((await other.inspect("closing:work")).holder).toBeUndefined();
   expect(await work).toBe("done");
 });

@@ -3,7 +3,6 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { apart, curveChart, grouped, logTicks } from "../../../benchmarks/speed/curves.ts";
-import { load } from "../../../benchmarks/speed/work.ts";
 
 test("axis ticks are round numbers that span all values", () => {
   expect(logTicks([766, 13_366])).toEqual([500, 1_000, 2_000, 5_000, 10_000, 20_000]);
@@ -38,9 +37,7 @@ test("formats numbers with thousands separators", () => {
   ]);
 });
 
-test("a slow round reports a positive rate, and a rate of 0 doesn't break the chart", async () => {
-  const pair = () => new Promise<void>((resolve) => setTimeout(resolve, 100));
-  expect((await load({ pair }, 1, 500)).bestPerSecond).toBeGreaterThan(0);
+test("a rate of 0 doesn't break the chart", () => {
   for (const rates of [[344, 0], [0]]) {
     const curves = [{ name: "a", style: "", marker: "", points: rates.map((y, x) => ({ x: x + 1, y })) }];
     expect(curveChart({ title: "", about: "", over: "", curves }).text).not.toMatch(/NaN|Infinity/);

@@ -1,4 +1,5 @@
 /** The queue keeps its order, and no reference to removed items. */
+import { setImmediate } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
@@ -37,7 +38,7 @@ test("removed items can be garbage-collected while others are still queued", asy
     fifo.push(item);
   }
   for (let each = 0; each < 99; each++) fifo.shift();
-  await new Promise((resolve) => setTimeout(resolve, 1)); // A WeakRef keeps its target alive until the end of the turn.
+  await setImmediate(); // A WeakRef keeps its target alive until the end of the turn.
   collect();
   expect(refs.filter((ref) => ref.deref() !== undefined)).toHaveLength(1);
 });

@@ -1,4 +1,6 @@
 /** What a node makes of answers that say no: an error is not proof that nothing was executed. */
+import { setImmediate } from "node:timers/promises";
+
 import { expect, test } from "vitest";
 
 import { VirtualClock } from "../../../src/clock/virtual-clock.ts";
@@ -202,7 +204,7 @@ test("discards an INFO reply from a connection that has since been replaced", as
   session = 2;
   void node.reread();
   for (const answer of answers) answer();
-  await new Promise((resolve) => setTimeout(resolve, 0));
+  await setImmediate();
   expect(runIds).toEqual(["2".repeat(40)]);
 });
 

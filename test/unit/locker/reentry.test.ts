@@ -27,7 +27,7 @@ test("without reentrant, a nested call waits for the outer holder", async () => 
   let stranger: Promise<unknown> = Promise.resolve();
   await locker.using(key, async () => {
     stranger = locker.using(key, () => order.push("stranger"));
-    await new Promise((resolve) => setTimeout(resolve, 10));
+    await setImmediate();
     order.push("first");
   });
   await stranger;
@@ -82,7 +82,7 @@ test("using() waits for nested bodies before it releases the lock", async () => 
   let seen: unknown = "nothing";
   await locker.using(key, (lease) => {
     void locker.using(key, { within: lease }, async () => {
-      await new Promise((resolve) => setTimeout(resolve, 10));
+      await setImmediate();
       seen = await others.tryAcquire(key);
     });
   });
@@ -95,7 +95,7 @@ test("a nested using() on another locker waits for the key instead of re-enterin
   const key = "reentry:two-lockers";
   await mine.using(key, async () => {
     expect(theirs.depth(key)).toBe(0);
-    await expect(theirs.using(key, { waitMs: 20 }, () => "never")).rejects.toMatchObject({
+    await expect(theirs.using(key, { waitMs: 0 }, () => "never")).rejects.toMatchObject({
       code: "ACQUIRE_TIMEOUT",
     });
     await theirs.using(`${key}:other`, async (lease) => {
@@ -108,16 +108,15 @@ test("a nested using() on another locker waits for the key instead of re-enterin
 describe("chained jobs don't leak memory", () => {
   test("a job scheduled from inside using() doesn't keep its predecessors in memory", async () => {
     await using locker = createLocker({ mode: "memory" });
-    expect(await survivors(locker, (start) => void setTimeout(start, 2))).toBeLessThan(5);
+    expect(await survivors(locker, (start) => void globalThis.setImmediate(start))).toBeLessThan(5);
   });
 
   test("a job that overlaps with its predecessor doesn't keep earlier jobs in memory", async () => {
     await using locker = createLocker({ mode: "memory" });
-    const pause = () => new Promise((resolve) => setTimeout(resolve, 2));
     const overlap = async (start: () => void) => {
-      await pause();
+      await setImmediate();
       start();
-      await pause();
+      await setImmediate();
     };
     expect(await survivors(locker, overlap)).toBeLessThan(5);
   });
@@ -128,22 +127,23 @@ async function survivors(
   locker: Locker,
   startNext: (start: () => void) => void | Promise<void>,
 ): Promise<number> {
-  let ended = 0;
+  const jobs: WeakRef<object>[] = [];
+  let alive = Infinity;
   let last: Promise<void> = Promise.resolve();
-  const registry = new FinalizationRegistry(() => ended++);
   await new Promise<void>((resolve) => {
     const start = (left: number): void => {
       last = locker.using(`reentry:job:${left}`, async (lease) => {
-        registry.register(lease.keys, undefined);
+        jobs.push(new WeakRef(lease.keys));
         if (left > 1) return startNext(() => start(left - 1));
         await collected();
+        alive = jobs.filter((job) => job.deref() !== undefined).length;
         resolve();
       });
     };
     start(50);
   });
   await last;
-  return 50 - ended;
+  return alive;
 }
 
 function marks(): number {
@@ -154,7 +154,7 @@ async function collected(): Promise<void> {
   setFlagsFromString("--expose-gc");
   const gc = runInNewContext("gc") as () => void;
   for (let round = 0; round < 3; round++) {
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    await setImmediate();
     gc();
   }
 }

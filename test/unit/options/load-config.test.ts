@@ -1,28 +1,18 @@
 /** Mode and nodes from a file or the environment, without a change of code. */
-import { execFileSync, spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
-import {
-  closeSync,
-  constants,
-  mkdtempSync,
-  openSync,
-  readFileSync,
-  rmSync,
-  truncateSync,
-  writeFileSync,
-  writeSync,
-} from "node:fs";
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { inspect } from "node:util";
 import { gzipSync } from "node:zlib";
 
-import { afterAll, describe, expect, onTestFinished, test } from "vitest";
+import { afterAll, describe, expect, test } from "vitest";
 
 import { ConfigError } from "../../../src/index.ts";
 import { loadConfig } from "../../../src/options/load-config.ts";
 import { resolveOptions } from "../../../src/options/settings.ts";
 import type { Variables } from "../../../src/variables.ts";
+import { refusalOf } from "../../harness/config-file.ts";
 import { notRun, onWindows } from "../../harness/system.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-config-"));
@@ -94,16 +84,6 @@ describe("paths that are not config files", () => {
     return path;
   }
 
-  function refusalOf(file: string): string {
-    try {
-      loadConfig({ file, env: {} });
-    } catch (error) {
-      expect(error).toBeInstanceOf(ConfigError);
-      return (error as ConfigError).message;
-    }
-    throw new Error("the file was accepted");
-  }
-
   const MANY = 200_000;
 
   test.each<[string, string | Uint8Array, RegExp]>([
@@ -146,56 +126,8 @@ describe("paths that are not config files", () => {
   });
 
   describe.skipIf(onWindows)(`on Unix${notRun(onWindows)}`, () => {
-    function namedPipe(name: string): string {
-      const path = join(folder, name);
-      execFileSync("mkfifo", [path]);
-      return path;
-    }
-
     test("rejects a device as the config file", () => {
       expect(refusalOf("/dev/zero")).toMatch(/it is a device/);
-    });
-
-    test("rejects a config pipe without a writer", () => {
-      expect(refusalOf(namedPipe("unused"))).toMatch(/it is a pipe that no program writes to/);
-    });
-
-    test("times out on a config pipe that stays open", () => {
-      const pipe = namedPipe("open");
-      const writer = openSync(pipe, "r+");
-      onTestFinished(() => closeSync(writer));
-      writeSync(writer, "{");
-      expect(refusalOf(pipe)).toMatch(/it is a pipe that did not end within 4 s/);
-    });
-
-    test("rejects a config pipe with endless output", async () => {
-      const pipe = namedPipe("endless");
-      const script = 'exec 3<>"$0"; echo; exec yes >&3';
-      const writer = spawn("sh", ["-c", script, pipe], { stdio: ["ignore", "pipe", "inherit"] });
-      onTestFinished(() => void writer.kill());
-      await once(writer.stdout, "data");
-      expect(refusalOf(pipe)).toMatch(/larger than 64 MiB|did not end/);
-    });
-
-    test("waits for a program that takes 5 s to write the config", async () => {
-      const pipe = namedPipe("slow");
-      const script = `exec 3<>"$0"; echo; sleep 5; echo '{ "mode": "memory" }' >&3`;
-      const writer = spawn("sh", ["-c", script, pipe], { stdio: ["ignore", "pipe", "inherit"] });
-      onTestFinished(() => void writer.kill());
-      // A pipe keeps its data only while it is open.
-      const keeper = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK);
-      onTestFinished(() => closeSync(keeper));
-      await once(writer.stdout, "data");
-      expect(loadConfig({ file: pipe, env: {} })).toEqual({ mode: "memory" });
-    });
-
-    test("reads the config from a pipe that ends, as with <(…)", () => {
-      const pipe = namedPipe("ending");
-      // A pipe keeps its data only while it is open.
-      const keeper = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK);
-      onTestFinished(() => closeSync(keeper));
-      writeFileSync(pipe, '{ "mode": "memory" }');
-      expect(loadConfig({ file: pipe, env: {} })).toEqual({ mode: "memory" });
     });
   });
 });

@@ -1,12 +1,13 @@
 /** Invalid nodes are rejected with advice before connecting, because options without an address would reach localhost:6379. */
-import { createServer } from "node:net";
+import { Socket } from "node:net";
+import { inspect } from "node:util";
 
 import { Cluster, Redis } from "ioredis";
 import { Redis as Redis5 } from "ioredis5";
 import { Redis as Valkey } from "iovalkey";
 import * as redis5 from "redis";
 import * as redis6 from "redis6";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 
 import { wordsOf } from "../../harness/failure.ts";
 import { ConfigError, createLocker, loadConfig, type NodeInput } from "../../../src/index.ts";
@@ -316,17 +317,21 @@ test("uses the keyPrefix of a node-redis 6 client", () => {
 });
 
 test("an invalid node never causes a connection to localhost:6379", async () => {
-  let dialled = 0;
-  const server = createServer(() => dialled++);
-  const isOurs = await new Promise<boolean>((resolve) => {
-    server.once("error", () => resolve(false)); // The port is already in use.
-    server.listen(6379, "127.0.0.1", () => resolve(true));
+  const dialled: string[] = [];
+  const spy = vi.spyOn(Socket.prototype, "connect").mockImplementation(function (
+    this: Socket,
+    address: unknown,
+  ) {
+    dialled.push(inspect(address));
+    return this.destroy(new Error("not in this test"));
   });
+  onTestFinished(() => spy.mockRestore());
   for (const node of [{}, { url: URL_ }, "redis://", redis5.createClient({ url: URL_ }), Promise.resolve()])
     said(node);
-  await new Promise((resolve) => setTimeout(resolve, 50));
-  expect(dialled).toBe(0);
-  if (isOurs) await new Promise((resolve) => server.close(resolve));
+  // A valid node comes last: once it has been dialled, the others would have been.
+  await using locker = createLocker({ mode: "single", nodes: [URL_] });
+  expect(await locker.attempt("k")).toMatchObject({ outcome: "unknown" });
+  expect(new Set(dialled.map((address) => /port: '?(\d+)/.exec(address)?.[1]))).toEqual(new Set(["1"]));
 });
 
 const NAMES = ["ttlMs", "waitMs", "retry", "restartGuard", "nodeTimeoutMs", "maxTtlMs", "owner"];

@@ -34,7 +34,7 @@ class Invoices {
 
   async charge(id: string): Promise<string> {
     expect(++this.atWork).toBe(1);
-    await new Promise((resolve) => setTimeout(resolve, 1));
+    await setImmediate();
     this.atWork--;
     return `${id} ${currentLease()?.key}`;
   }

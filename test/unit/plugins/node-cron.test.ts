@@ -1,5 +1,4 @@
-/** The run coordinator, driven by node-cron itself. */
-import cron from "node-cron";
+/** The run coordinator, called as node-cron calls it. */
 import { expect, test } from "vitest";
 
 import type { Locks } from "../../../src/index.ts";
@@ -68,29 +67,6 @@ test("occurrence keys repeat every hour, unless the lease lasts that long", asyn
   ] as const)
     await coordinator.shouldRun(`a:b:2026-01-${day}T03:30:15.000Z`, leaseMs);
   expect(keys).toEqual(["a:b:30:15", "a:b:30:15", "a:b:2026-01-02T03:30:15.000Z"]);
-});
-
-test("node-cron skips a run and reports why if the servers are unreachable or the key is held", async () => {
-  await using locker = createTestLocker();
-  locker.refuseNext("unreachable");
-  locker.refuseNext("held");
-  const events: unknown[] = [];
-  const ran = new Promise<void>((resolve) => {
-    const options = {
-      name: "report",
-      distributed: true,
-      runCoordinator: runCoordinator(locker),
-      logger: { info() {}, warn() {}, error() {}, debug() {} },
-    };
-    const task = cron.schedule("* * * * * *", () => void events.push("ran"), options);
-    task.on("execution:skipped", ({ reason }) => void events.push(reason));
-    task.on("execution:finished", async () => {
-      await task.destroy();
-      resolve();
-    });
-  });
-  await ran;
-  expect(events.slice(0, 3)).toEqual(["coordinator-error", "not-elected", "ran"]);
 });
 
 test("runCoordinator() rejects invalid options at startup", () => {

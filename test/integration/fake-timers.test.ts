@@ -92,7 +92,7 @@ test("memory mode acquires, hands over, waits, extends and signals loss under fa
 
 test("advancing fake timers or setting a fake date doesn't end a lease", async () => {
   const locker = memoryLocker();
-  const lease = await locker.acquire("fake:time", { ttlMs: 5_000 });
+  const lease = await locker.acquire("fake:time");
   fakeTimers();
   vi.setSystemTime(new Date("2099-01-01"));
   await vi.advanceTimersByTimeAsync(3_600_000);

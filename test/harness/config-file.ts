@@ -1,0 +1,15 @@
+/** Why `loadConfig` refuses a file. */
+import { expect } from "vitest";
+
+import { ConfigError } from "../../src/index.ts";
+import { loadConfig } from "../../src/options/load-config.ts";
+
+export function refusalOf(file: string): string {
+  try {
+    loadConfig({ file, env: {} });
+  } catch (error) {
+    expect(error).toBeInstanceOf(ConfigError);
+    return (error as ConfigError).message;
+  }
+  throw new Error("the file was accepted");
+}
