@@ -1,0 +1,124 @@
+/** P1, P5: a primary gets its mandate and keeps its record, whatever a refusal, a new Sentinel or a late request did. */
+import { expect, test, vi } from "vitest";
+
+import type { Locker } from "../../src/index.ts";
+import { Simulation } from "../../src/lab/sim/index.ts";
+import { sentinelDialler, SimReplicaSet } from "../../src/lab/sim/replica-set.ts";
+import { parseMandate } from "../../src/mandate/record.ts";
+import { MARKER_KEY } from "../../src/node/key-names.ts";
+import { parseMarker } from "../../src/node/marker-text.ts";
+import { ONE_WAY_MS } from "../unit/support/sim-world.ts";
+
+/** Longer than the quarantine of a new primary, and than the time between two check-ups. */
+const SETTLE_MS = 10_000;
+
+/** n1 is the primary, and n2 its replica. */
+function replicaSet() {
+  const simulation = new Simulation({ seed: 1, nodes: 2 });
+  simulation.network.weather = { delayMsMin: ONE_WAY_MS, delayMsMax: ONE_WAY_MS, stormChance: 0, stormMs: 0 };
+  const set = new SimReplicaSet(simulation);
+  const options = { mode: "single", restartGuard: "strict", ttlMs: 2_000 } as const;
+  const start = (name: string, node: string = SimReplicaSet.BY_SENTINEL) =>
+    simulation.start(name, { ...options, knows: [node] });
+  /** Waits for 1 s, which is less than any quarantine. Resolves to "locked" or the error. */
+  const lock = (locker: Locker) =>
+    simulation.run(locker.using("k", { waitMs: 1_000 }, () => "locked").catch(String));
+  return { simulation, set, start, lock };
+}
+
+/** The Sentinels have failed over to n2, at epoch 1. No client has seen it yet. */
+function afterFailover() {
+  const { set, ...site } = replicaSet();
+  const primary = site.simulation.server("n2");
+  primary.promote();
+  for (const sentinel of set.sentinels) sentinel.switchTo(primary, 1);
+  return { ...site, sentinels: set.sentinels, primary };
+}
+
+test("L1: an idle locker asks again for a mandate that was refused before it admitted its server anew", async () => {
+  const { simulation, set, start, lock } = replicaSet();
+  const [primary, dead] = [simulation.server("n1"), simulation.server("n2")];
+  const { locker } = start("alice", SimReplicaSet.BY_ADDRESS);
+  const detail = () => locker.nodes()[0]!.detail;
+  await simulation.run(locker.init());
+
+  // New connections fail, so Alice's check-up gets no mandate. She makes no call, which would start renewals.
+  dead.kill();
+  set.addressed = dead;
+  await simulation.pass(SETTLE_MS);
+  expect(detail()).toContain("no mandate");
+
+  // The server is unadmitted for one slow round trip, in which her next question falls due.
+  const replies = simulation.network.path(primary.name, "alice");
+  const details = new Set<string>();
+  replies.delayMs = 400;
+  primary.flush();
+  for (let ms = 0; ms < SETTLE_MS; ms += 100) {
+    await simulation.pass(100);
+    details.add(detail());
+  }
+  replies.delayMs = 0;
+  expect(details).toContain("waits for its admission");
+  expect(detail()).toContain("no mandate");
+
+  set.addressed = primary;
+  expect(await lock(locker)).toBe("locked");
+});
+
+test("L6: a process that reaches only a Sentinel that has just started begins no quarantine for later processes", async () => {
+  const { simulation, sentinels, primary, start, lock } = afterFailover();
+  start("alice");
+  await simulation.pass(SETTLE_MS);
+
+  // Until its first hello message, s1 knows neither the other Sentinels nor their epoch.
+  const [fresh, ...others] = sentinels;
+  fresh!.resetConnections();
+  fresh!.start("nothing");
+  fresh!.know([]);
+  fresh!.switchTo(primary, 0);
+  // Bob lists one address for all Sentinels, which leads him to s1.
+  simulation.names.set("service", (adapterTo) =>
+    sentinelDialler(["service"], (role, _, terms) =>
+      adapterTo(role === "sentinel" ? fresh! : primary).open(terms),
+    ),
+  );
+  const bob = start("bob", "service");
+  await simulation.pass(1_000);
+  const bobsNodes = bob.locker.nodes();
+
+  fresh!.know(others);
+  fresh!.switchTo(primary, 1);
+  expect(await lock(start("carol").locker)).toBe("locked");
+  expect(bobsNodes[0]?.detail).toContain("may not have heard of epoch 1");
+});
+
+test("L5: a MANDATE that arrives late, for an earlier incarnation, begins no quarantine for later processes", async () => {
+  const { simulation, primary, start, lock } = afterFailover();
+  const incarnation = () => {
+    const { value } = primary.execute("MGET", [MARKER_KEY]) as { value: unknown[] };
+    return parseMarker(value[0])?.incarnation;
+  };
+  // Alice's MANDATE follows her ADMIT, and is held up. She is paused, so her connection stays open.
+  const requests = simulation.network.path("alice", primary.name);
+  const alice = start("alice");
+  while (incarnation() === undefined) await simulation.clock.step(Infinity);
+  const earlier = incarnation();
+  requests.cut();
+  await simulation.pass(10);
+  alice.process.stop(10 * SETTLE_MS);
+
+  // Bob records the next incarnation, and waits out its quarantine.
+  primary.demote();
+  primary.promote();
+  const bob = start("bob");
+  await simulation.pass(SETTLE_MS);
+  expect(await lock(bob.locker)).toBe("locked");
+  expect(incarnation()).not.toBe(earlier);
+
+  const execute = vi.spyOn(primary, "execute");
+  requests.heal();
+  await simulation.pass(10);
+  const records = execute.mock.results.map(({ value: reply }) => parseMandate(reply.value));
+  expect(records).toContainEqual(expect.objectContaining({ incarnation: earlier }));
+  expect(await lock(start("carol").locker)).toBe("locked");
+});
