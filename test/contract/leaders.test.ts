@@ -34,7 +34,7 @@ inEachMode(MODES, (test) => {
     expect(await Promise.all(led)).toEqual([0, 1, 2]);
     await watching;
     const numbers = terms.map(({ term }) => term);
-    expect(numbers).toEqual([...numbers].sort((a, b) => a - b));
+    expect(numbers).toEqual([...new Set(numbers)].sort((a, b) => a - b));
     expect(seen.filter((leader) => leader !== undefined).map(({ value }) => value)).toEqual(
       terms.map(({ value }) => value),
     );
@@ -46,12 +46,14 @@ inEachMode(MODES, (test) => {
     await using first = await one.semaphore("s", { permits: 1 }).acquire({ waitMs: 0 });
     await using second = await two.semaphore("s", { permits: 1 }).acquire({ waitMs: 0 });
     expect(first.key).not.toBe(second.key);
-    expect(await one.lead("l", () => one.leader("l"), { value: "me" })).toMatchObject({ value: "me" });
-    expect(await two.leader("l")).toBeUndefined();
-    for await (const leader of two.watchLeader("l")) {
-      expect(leader).toBeUndefined();
-      break;
-    }
+    const firstSeenIn = async (workspace: typeof one) => {
+      for await (const leader of workspace.watchLeader("l")) return leader;
+      throw new Error("watchLeader() ended without a value");
+    };
+    const lookAround = () =>
+      Promise.all([one.leader("l"), firstSeenIn(one), two.leader("l"), firstSeenIn(two)]);
+    const me = expect.objectContaining({ value: "me" });
+    expect(await one.lead("l", lookAround, { value: "me" })).toEqual([me, me, undefined, undefined]);
   });
 
   test("holdAtLeastMs keeps the key locked after the callback returns", async ({ client, key }) => {

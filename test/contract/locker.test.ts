@@ -188,7 +188,7 @@ describe.skipIf(why !== undefined)(why === undefined ? "a locker" : `not run: ${
         await using lease = await locker.acquire(key);
         expect(lease.isHeld()).toBe(true);
       }
-      const lease = await locker.acquire(key);
+      const lease = await locker.acquire(key, { waitMs: 0 });
       expect(await lease.release()).toBe(await lease.release());
       await expect(lease.extend()).rejects.toMatchObject({ code: "LEASE_LOST", lossCause: "released" });
     });

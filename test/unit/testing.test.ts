@@ -1,4 +1,6 @@
 /** `holdfast/testing`: a real locker with injected faults. */
+import { setImmediate } from "node:timers/promises";
+
 import { afterEach, expect, test } from "vitest";
 
 import { createLocker, type Lease } from "../../src/index.ts";
@@ -36,6 +38,7 @@ test("hold() waits until the program releases the key", async () => {
   const locker = testLocker();
   const lease = await locker.acquire("k");
   const stranger = locker.hold("k");
+  expect(await Promise.race([stranger, setImmediate("waits")])).toBe("waits");
   await lease.release();
   expect((await stranger).isHeld()).toBe(true);
 });
